@@ -4,7 +4,7 @@
 //! the state that results from them. An aggregate validates commands against its own state only.
 //! The functions in `decision/` enforce the rules that span several aggregates.
 
-use crate::{Refusal, Timestamp};
+use strongroom_primitives::{Refusal, Timestamp};
 
 /// The state of one event stream. [`Default`] is the state before the first event.
 pub trait Aggregate: Default + Clone {

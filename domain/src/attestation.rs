@@ -10,18 +10,16 @@
 //! first records a [`ChainClaim`], which posts nothing.
 
 pub use crate::reconciliation::{ClaimRecorded, Observed};
-use crate::{
-    Amount, DepositId, ProposalId, Timestamp, TransferId, UserId, WalletId,
-    deposit::BlockRef,
-    governance::ServiceAccountSignature,
-    reason::{IntoReasonParam, ReasonParam},
-    reasons,
-    transfer::Transfer,
-};
+use crate::{deposit::BlockRef, governance::ServiceAccountSignature, transfer::Transfer};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
+};
+use strongroom_primitives::{
+    Amount, DepositId, ProposalId, Timestamp, TransferId, UserId, WalletId,
+    reason::{IntoReasonParam, ReasonParam},
+    reasons,
 };
 
 /// The maximum number of facts in one attestation, which keeps its log entry small.
@@ -124,10 +122,10 @@ pub enum ObservedBy {
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Attestations {
     /// The parties that have attested to each fact.
-    #[serde(with = "crate::as_list")]
+    #[serde(with = "strongroom_primitives::as_list")]
     agreed: BTreeMap<AttestedFact, Vec<ObservedBy>>,
     /// The open claims, by the fact that attests each.
-    #[serde(with = "crate::as_list")]
+    #[serde(with = "strongroom_primitives::as_list")]
     claims: BTreeMap<AttestedFact, ClaimRecorded>,
     /// The uncredited deposits that have had an attestation. Unlike `agreed`, this survives changes
     /// of governance, which the server can cause by tightening the policy.

@@ -5,11 +5,11 @@
 //! funds on fees. Two limits bound that loss: each transfer must be worth its fee, and a quorum
 //! caps the total per key rotation and per day. `decision/internal_transfers.rs` enforces both.
 
-use crate::{
-    Amount, ErrorCode, FundsModel, Refusal, Timestamp, TransferId, reason::AssetAmount, reasons,
-};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use strongroom_primitives::{
+    Amount, ErrorCode, FundsModel, Refusal, Timestamp, TransferId, reason::AssetAmount, reasons,
+};
 
 /// If the fee is at most 1/21 of the amount, at least 20 times the fee arrives.
 const MIN_AMOUNT_TO_FEE: u128 = 21;
@@ -152,7 +152,8 @@ mod tests {
     use uuid::Uuid;
 
     const TOTAL: Amount = Amount::new(100);
-    const TOTAL_LTC: AssetAmount = crate::Network::LITECOIN.native_asset().amount(TOTAL);
+    const TOTAL_LTC: AssetAmount =
+        strongroom_primitives::Network::LITECOIN.native_asset().amount(TOTAL);
 
     fn id(n: u128) -> TransferId {
         TransferId(Uuid::from_u128(n))

@@ -13,13 +13,14 @@
 //! refund is unrestricted.
 
 use crate::{
-    AccountId, Amount, Asset, Intent, Txid, WalletId,
+    Intent,
     attestation::{Attestations, AttestedFact},
     transfer::{Transfer, TransferEvent, TransferRequest},
     wallet::{Funds, Utxo, Wallet, tokens_in},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{AccountId, Amount, Asset, Txid, WalletId};
 
 /// For each account, the transactions whose outputs its next withdrawal must spend.
 ///

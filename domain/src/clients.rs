@@ -6,11 +6,12 @@
 //! may set a status.
 
 use crate::{
-    Aggregate, ClientId, Corrupt, Digest, ProposalId, Refusal, Timestamp, UserId,
-    account::AccountKind, aggregate::events, governance::ServiceAccountSignature, policy::Label,
+    Aggregate, Corrupt, account::AccountKind, aggregate::events,
+    governance::ServiceAccountSignature,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{ClientId, Digest, Label, ProposalId, Refusal, Timestamp, UserId};
 
 events! {
     ClientEvent:

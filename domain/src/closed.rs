@@ -7,12 +7,12 @@
 //! callers are unaffected, since IDs start with a timestamp, like UUIDv7. Deposit IDs have no
 //! timestamp, so the block height serves as their high-water mark.
 
-use crate::{
-    DepositId, Digest, ErrorCode, Network, ProposalId, Refusal, Timestamp, TransferId, reasons,
-    usage::hour_of,
-};
+use crate::usage::hour_of;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use strongroom_primitives::{
+    DepositId, Digest, ErrorCode, Network, ProposalId, Refusal, Timestamp, TransferId, reasons,
+};
 
 /// The minimum time for which closed items are retained, in seconds.
 pub const RETENTION_S: u64 = 7 * 86_400;

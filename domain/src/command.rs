@@ -9,8 +9,7 @@
 //! proof of reserves.
 
 use crate::{
-    AccountId, Address, Amount, Asset, Bytes, ClientId, DepositId, Digest, Intent, KeyId, Network,
-    ProposalId, Reason, SignerId, Spends, Timestamp, TransferId, UserId, WalletId,
+    Intent, Spends,
     account::{AccountKind, NameRequested},
     approval_key::VoteEvidence,
     attestation::{Attestation, AttestedFact, ChainClaim},
@@ -22,18 +21,22 @@ use crate::{
         BackedUp, CeremonyPlan, Confirmed, Cosigner, CosignerProven, EpochConfirmed, Halted,
         KeyChange, Proven, Quarantined, RecoveryDrilled, RoundPublished,
     },
-    labels::LabelTarget,
     lists,
-    policy::{Label, Policy},
+    policy::Policy,
     price,
     proposal::{self, Subject},
     reconciliation::{DiscrepancyFound, DiscrepancyResolved},
     reserves, screening, signer, subjects,
     transfer::{self, AttemptAuthorized, AttemptRefused, AttemptSigned},
     vote::Vote,
-    wallet::{AddressDerived, OutPoint, PlannedWallet, Tier, Utxo},
+    wallet::{AddressDerived, PlannedWallet, Tier, Utxo},
 };
 use serde::{Deserialize, Serialize};
+use strongroom_primitives::{
+    AccountId, Address, Amount, Asset, Bytes, ClientId, DepositId, Digest, KeyId, Label,
+    LabelTarget, Network, OutPoint, ProposalId, Reason, SignerId, Timestamp, TransferId, UserId,
+    WalletId,
+};
 
 /// A request to change the state, which [`crate::decide`] turns into events or refuses.
 ///

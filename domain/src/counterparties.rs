@@ -5,12 +5,12 @@
 //! before it is made. Compliance officers admit each counterparty through a proposal, and must
 //! review it periodically. The compliance server looks counterparties up by TLS key or by host.
 
-use crate::{
-    Aggregate, Corrupt, Digest, ErrorCode, ProposalId, Refusal, Timestamp, aggregate::events,
-    policy::Label, reasons, text::named_enum,
-};
+use crate::{Aggregate, Corrupt, aggregate::events};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use strongroom_primitives::{
+    Digest, ErrorCode, Label, ProposalId, Refusal, Timestamp, named_enum, reasons,
+};
 
 events! {
     CounterpartyEvent:

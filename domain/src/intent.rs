@@ -3,12 +3,13 @@
 //! Approvers review the intent, and signers verify every transaction against it. UTXOs, nonces and
 //! fee rates are not part of it: they are chosen later, for each attempt.
 
-use crate::{
-    AccountId, Address, Amount, Asset, AssetAmounts, Date, Digest, ErrorCode, Network, Refusal,
-    Timestamp, TransferId, WalletId, call::Call, policy::Label, reasons,
-};
+use crate::call::Call;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use strongroom_primitives::{
+    AccountId, Address, Amount, Asset, AssetAmounts, Date, Digest, ErrorCode, Label, Network,
+    Refusal, Timestamp, TransferId, WalletId, reasons,
+};
 
 /// The chain-independent description of a transfer, which approvers approve and signers enforce.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -4,14 +4,15 @@
 //! Past labels are kept, because a proposal's approval message shows the labels as of its opening,
 //! and must not change while approvers sign it.
 
-use crate::{
-    Aggregate, ClientId, Corrupt, ErrorCode, IdOrLabel, LookupError, ProposalId, Refusal,
-    Timestamp, aggregate::events, policy::Label, reason::LabelLookup, reasons,
-};
+use crate::{Aggregate, Corrupt, aggregate::events};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use strongroom_primitives::{
+    ClientId, ErrorCode, IdOrLabel, Label, LookupError, ProposalId, Refusal, Timestamp,
+    reason::LabelLookup, reasons,
+};
 
-pub use crate::label_target::LabelTarget;
+pub use strongroom_primitives::LabelTarget;
 
 events! {
     LabelEvent:

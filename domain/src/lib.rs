@@ -48,59 +48,39 @@
 #![warn(clippy::arithmetic_side_effects, clippy::as_conversions)]
 
 pub mod account;
-mod actor;
-mod address;
 mod aggregate;
-mod amount;
 pub mod approval_key;
 pub mod approval_message;
-pub mod as_list;
-mod asset;
 pub mod attestation;
 pub mod audit;
 mod budget;
-mod bytes;
 pub mod call;
 mod cancellation;
-mod chain_ids;
 pub mod clients;
 mod closed;
 mod command;
 pub mod counterparties;
-mod date;
 mod decision;
 pub mod deposit;
-mod escape;
 mod event;
 pub mod freeze;
 pub mod governance;
-mod id;
-mod id_or_label;
 mod intent;
 pub mod key;
-mod label_target;
 pub mod labels;
 pub mod lists;
 mod message;
-mod network;
-mod nft_id;
 mod order;
-mod outpoint;
 mod packed;
 pub mod policy;
 pub mod price;
 pub mod proposal;
 mod proposal_kinds;
 pub mod protocol;
-pub mod reason;
-pub mod reasons;
 pub mod reconciliation;
 mod recorded;
-mod refusal;
 pub mod reserves;
-mod role;
 pub mod screening;
-mod screening_check;
 mod signature;
 pub mod signer;
 pub mod snapshot;
@@ -109,24 +89,16 @@ mod stream;
 pub mod subjects;
 #[cfg(test)]
 mod tests;
-mod text;
 pub mod transfer;
 pub mod usage;
 mod vote;
 pub mod wallet;
 
-pub use actor::Actor;
-pub use address::{Address, AddressError, AddressPath, Branch, GAP_LIMIT};
 pub use aggregate::{Aggregate, Corrupt};
-pub use amount::{Amount, Rounding};
-pub use asset::{Asset, AssetAmounts, Token, TokenId, Tokens};
 pub use budget::{FeeBudget, max_internal_transfer_cost};
-pub use bytes::Bytes;
 pub use cancellation::Cancellations;
-pub use chain_ids::{BlockHash, Txid};
 pub use closed::{ClosedItems, RETENTION_S};
 pub use command::Command;
-pub use date::{Date, DateError};
 pub use decision::calls::{allowance_transfer, check_allowance, earlier_allowance, granted_call};
 pub use decision::capacity::{MAX_DEPOSIT, check_deposit_fits};
 pub use decision::fan_out::{FAN_OUT_OUTPUTS, fan_out_amounts, fan_out_utxo, max_fan_out_cost};
@@ -150,19 +122,17 @@ pub use decision::{
     default_participants, has_one_address, majority, needs_cancellation,
 };
 pub use event::{DecodeError, Event};
-pub use id::{
-    AccountId, ClientId, DepositId, DiscrepancyId, FreezeId, KeyId, LogId, ProposalId, ScreeningId,
-    SignerId, SubjectId, SuspensionId, TransferId, UserId, WalletId,
-};
-pub use id_or_label::{IdOrLabel, LookupError};
 pub use intent::{Intent, PaymentRequest, Priority};
-pub use network::{FundsModel, Network, NetworkClass, NetworkError, PublicNames, SignatureKind};
-pub use nft_id::NftId;
-pub use reason::{Reason, ReasonRenderer};
 pub use recorded::{RecordedEntry, RecordedEvent, Unreadable, UnreadableEntry};
-pub use refusal::{ErrorCode, Refusal};
 pub use state::State;
 pub use stream::Stream;
-pub use strongroom_eventlog::{Digest, Head, Position, Timestamp};
-pub use text::TextError;
+pub use strongroom_primitives::{
+    AccountId, Actor, Address, AddressError, AddressPath, Amount, Asset, AssetAmounts, BlockHash,
+    Branch, Bytes, ClientId, Date, DateError, DepositId, Digest, DiscrepancyId, ErrorCode,
+    FreezeId, FundsModel, GAP_LIMIT, Head, IdOrLabel, KeyId, LogId, LookupError, Network,
+    NetworkClass, NetworkError, NftId, Position, ProposalId, PublicNames, Reason, ReasonRenderer,
+    Refusal, Rounding, ScreeningId, SignatureKind, SignerId, SubjectId, SuspensionId, TextError,
+    Timestamp, Token, TokenId, Tokens, TransferId, Txid, UserId, WalletId, as_list, define_reasons,
+    reason, reasons,
+};
 pub use wallet::Spends;

@@ -9,14 +9,13 @@
 //! still listed, so compliance officers must accept it first.
 
 use crate::{
-    Address, Aggregate, Corrupt, Digest, ErrorCode, ProposalId, Reason, Refusal, Timestamp,
-    aggregate::events,
-    governance::ServiceAccountSignature,
-    policy::{Label, ListRules},
-    reasons,
+    Aggregate, Corrupt, aggregate::events, governance::ServiceAccountSignature, policy::ListRules,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{
+    Address, Digest, ErrorCode, Label, ProposalId, Reason, Refusal, Timestamp, reasons,
+};
 
 events! {
     ListEvent:

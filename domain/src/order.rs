@@ -11,15 +11,16 @@
 //! refuses the external ID with a *later* date after that week, from a projection.
 
 use crate::{
-    ClientId, Date, Digest, ErrorCode, Event, ProposalId, Refusal, Stream, TransferId,
+    Event, Stream,
     packed::packed,
-    policy::Label,
     proposal::{self, Opened, ProposalEvent, Subject},
-    reasons,
     transfer::{self, Requested, TransferEvent},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use strongroom_primitives::{
+    ClientId, Date, Digest, ErrorCode, Label, ProposalId, Refusal, TransferId, reasons,
+};
 
 /// The orders of the last week, by a hash of their external ID, which bounds each one's size.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -11,12 +11,14 @@
 //! form is frozen like that of events.
 
 use crate::{
-    Bytes, Digest, Head, KeyId, LogId, Reason, Refusal, SignerId, Timestamp, TransferId, WalletId,
     governance::ActiveGovernance,
     key::{Confirmed, EpochConfirmed, RoundPublished},
     message, signature,
 };
 use serde::{Deserialize, Serialize};
+use strongroom_primitives::{
+    Bytes, Digest, Head, KeyId, LogId, Reason, Refusal, SignerId, Timestamp, TransferId, WalletId,
+};
 
 /// A request from the server to a signer.
 #[expect(missing_docs, reason = "each variant documents its fields")]
@@ -177,7 +179,7 @@ pub struct PrivateMessage {
     pub receiver: SignerId,
     /// The encrypted protocol message, in base64. Hex would be too slow for the hundreds of
     /// kilobytes that a threshold ECDSA signature exchanges.
-    #[serde(with = "crate::bytes::as_base64")]
+    #[serde(with = "strongroom_primitives::as_base64")]
     pub ciphertext: Bytes,
 }
 
@@ -289,7 +291,7 @@ pub enum SignerResponse {
     /// The signer's own data is corrupt, or the protocol aborted. The request must not be retried.
     Corrupt {
         /// The check that failed.
-        #[serde(with = "crate::reason::wire")]
+        #[serde(with = "strongroom_primitives::reason::wire")]
         reason: Reason,
         /// The signer that provably misbehaved, if the protocol supports identifiable abort.
         culprit: Option<SignerId>,

@@ -1,7 +1,7 @@
 //! Strict verification of Ed25519 signatures.
 
-use crate::Bytes;
 use ed25519_dalek::{Signature, VerifyingKey};
+use strongroom_primitives::Bytes;
 
 /// Returns whether `key` is a valid Ed25519 public key (RFC 8032 §5.1.3) that is not of small
 /// order.

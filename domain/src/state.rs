@@ -15,10 +15,8 @@ mod rendering;
 mod witnessing;
 
 use crate::{
-    AccountId, Address, Aggregate as _, Amount, Asset, Cancellations, ClientId, Corrupt, DepositId,
-    Digest, Event, FeeBudget, Head, KeyId, Network, PaymentRequest, ProposalId, RecordedEntry,
-    RecordedEvent, Refusal, ScreeningId, SignerId, Stream, Timestamp, Tokens, TransferId, UserId,
-    WalletId,
+    Aggregate as _, Cancellations, Corrupt, Event, FeeBudget, PaymentRequest, RecordedEntry,
+    RecordedEvent, Stream,
     account::{Account, AccountEvent, AccountKind, AccountTotals, ActiveAccount},
     attestation::AttestedFact,
     call::Allowance,
@@ -51,6 +49,10 @@ use crate::{
 use balances::BalanceIndex;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{
+    AccountId, Address, Amount, Asset, ClientId, DepositId, Digest, Head, KeyId, Network,
+    ProposalId, Refusal, ScreeningId, SignerId, Timestamp, Tokens, TransferId, UserId, WalletId,
+};
 use uuid::Uuid;
 
 /// The state of every aggregate as of one log entry, with the indexes derived from it.

@@ -3,11 +3,11 @@
 //! A name has the form `<aggregate>-<id>`, such as `transfer-<id>`, or just `<aggregate>` for
 //! singletons such as `governance`. Names contain no personal data.
 
-use crate::{
-    AccountId, DepositId, KeyId, ProposalId, ScreeningId, SignerId, TextError, TransferId,
-    WalletId, text::as_text,
-};
 use std::{fmt, str::FromStr};
+use strongroom_primitives::{
+    AccountId, DepositId, KeyId, ProposalId, ScreeningId, SignerId, TextError, TransferId,
+    WalletId, as_text,
+};
 
 /// Identifies the aggregate that an event belongs to.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]

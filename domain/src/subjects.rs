@@ -5,14 +5,14 @@
 //! erasures here, so that they can be repeated after a restore. The log refers to a subject only by
 //! an id, and holds nothing else about them.
 
-use crate::{
-    Aggregate, Corrupt, Digest, ErrorCode, Refusal, SubjectId, Timestamp, aggregate::events,
-    governance::ServiceAccountSignature, policy::Label, reasons, text::named_enum,
-};
+use crate::{Aggregate, Corrupt, aggregate::events, governance::ServiceAccountSignature};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
+};
+use strongroom_primitives::{
+    Digest, ErrorCode, Label, Refusal, SubjectId, Timestamp, named_enum, reasons,
 };
 
 events! {

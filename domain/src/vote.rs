@@ -1,11 +1,10 @@
 //! An approver's vote on a proposal, and the verification of its signature.
 
 use crate::{
-    Bytes, ErrorCode, Refusal, UserId,
     approval_key::VoteEvidence,
-    governance::{Governance, Role, SignaturePurpose},
-    reasons,
+    governance::{Governance, SignaturePurpose},
 };
+use strongroom_primitives::{Bytes, ErrorCode, Refusal, Role, UserId, reasons};
 
 /// An approver's decision on a proposal.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize, serde::Deserialize)]

@@ -42,6 +42,7 @@ const SIGNER_CRATES: &[&str] = &[
     "eventlog",
     "keystore",
     "kms",
+    "primitives",
     "secrets",
     "shards",
     "signer",
@@ -161,7 +162,7 @@ const NAMES_CHAINS: &[(&str, &[&str])] = &[
             "chains/rpc/src/starknet/",
             "chains/rpc/src/lightning/",
             "chains/rpc/src/lib.rs",
-            "domain/src/network.rs",
+            "domain/primitives/src/network.rs",
         ],
     ),
     ("an example in an error message", &["replay/src/expected_balance.rs"]),
@@ -193,7 +194,7 @@ const NAMES_CHAINS: &[(&str, &[&str])] = &[
     ("what other software has below a seed (BIP 32 to 86)", &["chains/src/hd/"]),
     (
         "the wording of messages, which has no logic",
-        &["commands/src/reasons/", "domain/src/reasons/"],
+        &["commands/src/reasons/", "domain/primitives/src/reasons/"],
     ),
     ("what a peg-out is", &["projections/src/projections/deposits.rs"]),
     ("what each cryptographic library is for", &["projections/src/evidence/modules.rs"]),
@@ -502,7 +503,7 @@ fn only_few_files_name_a_chain_family_or_a_network() {
     unused.extend(NAMES_CHAINS.iter().flat_map(|(_, paths)| paths.iter().copied()));
     for path in rust_files() {
         let (file, Some(code)) = (shown(&path), product_code(&path)) else { continue };
-        if code.contains("FundsModel") && !file.starts_with("domain/src/") {
+        if code.contains("FundsModel") && !file.starts_with("domain/") {
             wrong.push(format!("{file}: FundsModel"));
         }
         let mut words = code.split(|letter: char| !letter.is_ascii_alphanumeric());

@@ -1,7 +1,7 @@
 // Verifies that what the user signs is what the page shows. This module never signs anything
 // itself.
 
-// The characters that no label may contain (`domain/src/policy/label.rs`), except for newlines.
+// The characters that no label may contain (`domain/primitives/src/label.rs`), except for newlines.
 const HIDDEN = /(?![\n ])[\p{Cc}\p{Z}\p{Default_Ignorable_Code_Point}\u2800\ufff9-\ufffb]/u;
 
 const unquoted = (label) => label.replace(/^"(.*)"$/, "$1");

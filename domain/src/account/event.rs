@@ -5,11 +5,12 @@
 //! unpaid. A *book transfer* moves funds between accounts without an on-chain transaction.
 
 use super::AccountKind;
-use crate::{
-    AccountId, Address, Amount, Asset, ClientId, DepositId, ProposalId, TransferId, UserId,
-    WalletId, aggregate::events, policy::Label,
-};
+use crate::aggregate::events;
 use serde::{Deserialize, Serialize};
+use strongroom_primitives::{
+    AccountId, Address, Amount, Asset, ClientId, DepositId, Label, ProposalId, TransferId, UserId,
+    WalletId,
+};
 
 events! {
     AccountEvent:

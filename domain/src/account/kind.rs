@@ -1,6 +1,6 @@
 //! Whose funds an account holds: a client's, or the institution's own.
 
-use crate::text::named_enum;
+use strongroom_primitives::named_enum;
 
 named_enum! {
     /// Whose funds an account holds. It is fixed when the account is opened, and is the same for all

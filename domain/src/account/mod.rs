@@ -15,13 +15,13 @@ mod kind;
 pub use event::*;
 pub use kind::AccountKind;
 
-use crate::{
-    AccountId, Address, Aggregate, Amount, Asset, ClientId, Corrupt, DepositId, ErrorCode,
-    ProposalId, Reason, Refusal, Timestamp, TransferId, WalletId, aggregate::EventMismatch,
-    freeze::check_reason, reason::AssetAmount, reasons,
-};
+use crate::{Aggregate, Corrupt, aggregate::EventMismatch, freeze::check_reason};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, ops::Deref};
+use strongroom_primitives::{
+    AccountId, Address, Amount, Asset, ClientId, DepositId, ErrorCode, ProposalId, Reason, Refusal,
+    Timestamp, TransferId, WalletId, reason::AssetAmount, reasons,
+};
 
 #[cfg(test)]
 mod tests;

@@ -5,7 +5,8 @@
 //! aggregates are tested in `tests/ledger`.
 
 use super::*;
-use crate::{Network, tests::scenario::given};
+use crate::tests::scenario::given;
+use strongroom_primitives::Network;
 use uuid::Uuid;
 
 const LTC: Asset = Network::LITECOIN_REGTEST.native_asset();

@@ -12,9 +12,10 @@ mod tests;
 
 pub(crate) use web_authn::origin_host;
 
-use crate::{Bytes, ErrorCode, Refusal, reasons, signature};
+use crate::signature;
 use p256::ecdsa::{Signature, VerifyingKey, signature::Verifier as _};
 use serde::{Deserialize, Serialize};
+use strongroom_primitives::{Bytes, ErrorCode, Refusal, reasons};
 
 /// A public key that the governance configuration enrolls for a user's votes.
 ///

@@ -19,7 +19,8 @@ const ORIGIN: &str = "https://approve.custody.example";
 const FLAGS: u8 = 0b0001_1101;
 
 fn secret() -> SigningKey {
-    SigningKey::from_slice(&crate::Digest::sha256(b"a passkey").0).expect("a scalar")
+    SigningKey::from_slice(&strongroom_primitives::Digest::sha256(b"a passkey").0)
+        .expect("a scalar")
 }
 
 /// The compressed public key of [`secret`].

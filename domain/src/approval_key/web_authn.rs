@@ -5,10 +5,10 @@
 //! are not checked, because synced passkeys have none. Section numbers refer to Level 2 unless
 //! noted.
 
-use crate::{Bytes, Digest, ErrorCode, Refusal, reasons};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use p256::ecdsa::{Signature, VerifyingKey, signature::Verifier as _};
 use serde::Deserialize;
+use strongroom_primitives::{Bytes, Digest, ErrorCode, Refusal, reasons};
 
 /// Limits the client data, because the log stores it permanently.
 const MAX_CLIENT_DATA_BYTES: usize = 4_096;

@@ -7,12 +7,13 @@
 
 use super::{LabelResolver, ProposalContext};
 use crate::{
-    Head, State, UserId,
+    State,
     message::{Message, Phrase, duration, phrase},
     policy::{Quorum, Quorums},
     proposal::{Subject, Votes},
     vote::Vote,
 };
+use strongroom_primitives::{Head, UserId};
 
 /// Returns the approval message for `approver`'s vote on a proposal.
 ///

@@ -6,7 +6,7 @@
 //! wording invalidates existing signatures.
 
 use crate::{
-    AccountId, Address, ClientId, Digest, LogId, Network, State, Timestamp,
+    State,
     attestation::AttestedFact,
     clients::{self, ClientStatus, ClientStatusSet},
     governance::ServiceAccountSignature,
@@ -17,6 +17,7 @@ use crate::{
     subjects::{AccessLogSealed, BackupKeyDestroyed, Command, Erased, ErasureDeferred},
 };
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{AccountId, Address, ClientId, Digest, LogId, Network, Timestamp};
 use uuid::Uuid;
 
 /// Returns the message that the policy's price source signs with its Ed25519 key. It contains no

@@ -10,10 +10,11 @@ use super::{
     quantity,
 };
 use crate::{
-    AssetAmounts, State, UserId,
+    State,
     message::{Message, Phrase, phrase},
     proposal::{Opened, Subject},
 };
+use strongroom_primitives::{AssetAmounts, UserId};
 
 /// Prefixes of the lines that are omitted from each proposal, because they contain no warning. The
 /// hash of the entry that opened the proposal still covers them. `Unusual:` reports that nothing is

@@ -27,14 +27,14 @@ pub use attestations::{
 pub use bulk_approval::{ListedProposal, bulk_approval};
 
 use crate::{
-    Amount, Asset, Head, LogId, ProposalId, Refusal, State, Tokens,
+    State,
     account::{AccountKind, ActiveAccount},
     governance::SignaturePurpose,
-    labels::LabelTarget,
     message::{CLIENT_FUNDS_MARK, Phrase, phrase},
     proposal::Votes,
     vote::verify_message,
 };
+use strongroom_primitives::{Amount, Asset, Head, LabelTarget, LogId, ProposalId, Refusal, Tokens};
 
 /// Binds an approver's signature to one proposal in one log, so that it can't be replayed
 /// elsewhere.

@@ -9,12 +9,10 @@
 //! or a CPFP child. A *batch* pays several approved transfers, its *members*, in one transaction.
 
 use crate::{
-    Amount, Asset, ErrorCode, Intent, Refusal, State, Timestamp, Tokens, TransferId, WalletId,
-    decision,
+    Intent, State, decision,
     key::ActiveKey,
     policy::Quorums,
     proposal::{Approved, ProposedTransfer, Subject, Votes},
-    reasons,
     transfer::{
         AttemptAuthorized, Attempts, ReturnPurpose, Transfer, TransferKind, TransferRequest,
     },
@@ -22,6 +20,9 @@ use crate::{
     wallet::ActiveWallet,
 };
 use std::collections::BTreeSet;
+use strongroom_primitives::{
+    Amount, Asset, ErrorCode, Refusal, Timestamp, Tokens, TransferId, WalletId, reasons,
+};
 
 /// An attempt that a signer may sign, with everything needed to check its transaction.
 ///

@@ -13,10 +13,11 @@ mod authorization;
 pub use authorization::{AuthorizedMember, SignableAttempt, check_member};
 
 use crate::{
-    Command, Corrupt, ErrorCode, Event, Head, Position, RecordedEntry, RecordedEvent, Refusal,
-    State, Stream, Timestamp, TransferId, decide, reasons, usage::LateRequests,
+    Command, Corrupt, Event, RecordedEntry, RecordedEvent, State, Stream, decide,
+    usage::LateRequests,
 };
 use serde::{Deserialize, Serialize};
+use strongroom_primitives::{ErrorCode, Head, Position, Refusal, Timestamp, TransferId, reasons};
 
 /// The state of a log in which every entry has been checked against the rules.
 ///

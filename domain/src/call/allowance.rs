@@ -20,9 +20,12 @@
 //!   has been pruned.
 
 use super::{Call, Function};
-use crate::{Address, Amount, ErrorCode, Intent, Refusal, Tokens, TransferId, WalletId, reasons};
+use crate::Intent;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use strongroom_primitives::{
+    Address, Amount, ErrorCode, Refusal, Tokens, TransferId, WalletId, reasons,
+};
 
 /// The allowance for one call, tracked from the moment its grant is requested.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -4,8 +4,8 @@
 //! Each Solidity ABI type is followed by a *slot* that determines the value to send: a literal, or
 //! a placeholder in braces. `docs/integrate/contracts.md` describes the syntax.
 
-use crate::{Bytes, NftId, Reason, TextError, reasons, text::as_text};
 use std::{collections::BTreeSet, fmt, str::FromStr};
+use strongroom_primitives::{Bytes, NftId, Reason, TextError, as_text, reasons};
 
 /// The maximum length of a template. This also bounds the nesting depth of tuples.
 const MAX_CHARACTERS: usize = 500;

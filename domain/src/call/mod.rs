@@ -11,11 +11,10 @@ mod function;
 pub use allowance::Allowance;
 pub use function::{Argument, Function, TemplateError, ValueSlot, ValueType};
 
-use crate::{
-    Amount, Asset, ErrorCode, Intent, Network, Reason, Refusal, Tokens, message::Phrase, reasons,
-};
+use crate::{Intent, message::Phrase};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use strongroom_primitives::{Amount, Asset, ErrorCode, Network, Reason, Refusal, Tokens, reasons};
 
 /// Name prefixes of functions that transfer tokens or let another party take them, which would
 /// bypass the policy's limits.

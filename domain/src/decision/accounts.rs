@@ -9,10 +9,11 @@
 
 use super::DecisionResult;
 use crate::{
-    AccountId, Asset, ClientId, ErrorCode, Intent, Refusal, State, UserId,
+    Intent, State,
     account::{self, AccountKind, NameRequested},
-    governance::Role,
-    reasons,
+};
+use strongroom_primitives::{
+    AccountId, Asset, ClientId, ErrorCode, Refusal, Role, UserId, reasons,
 };
 
 /// The maximum number of accounts per client. Limited because signers keep all accounts in memory.
@@ -56,7 +57,8 @@ fn open_as(
             return ErrorCode::AccountState
                 .refuse(reasons::token_account_id_mismatch(asset, expected_id.to_string()));
         }
-    } else if crate::id::is_derived(id.0) && id != AccountId::derive(client, asset) {
+    } else if strongroom_primitives::id::is_derived(id.0) && id != AccountId::derive(client, asset)
+    {
         // Otherwise this account could take the ID of a token account, whose deposits would then be
         // credited in the native asset.
         return ErrorCode::AccountState.refuse(reasons::account_id_reserved_for_tokens());

@@ -11,14 +11,16 @@
 
 use super::{DecisionResult, Events, missing_observers};
 use crate::{
-    AddressPath, Amount, DepositId, ErrorCode, Refusal, State, TransferId,
+    State,
     attestation::AttestedFact,
     deposit::{self, BalanceKey, Deposit, DepositOrigin, DepositSeen},
-    reasons,
     transfer::Transfer,
     wallet::{ActiveWallet, SpentFunds},
 };
 use std::ops::RangeInclusive;
+use strongroom_primitives::{
+    AddressPath, Amount, DepositId, ErrorCode, Refusal, TransferId, reasons,
+};
 
 /// Returns the most that a balance deposit may credit, given that `key` held `balance` after one
 /// of the blocks in `heights`. That is a single block unless the node lacks historical state.

@@ -13,18 +13,20 @@ use super::{
     DecisionResult, Events, cancellation, decide_on, execution, freeze, holds, order, signers,
 };
 use crate::{
-    AccountId, AddressPath, Amount, Branch, Bytes, ErrorCode, Event, Intent, Reason, Refusal,
-    State, Stream, Timestamp, TransferId,
+    Event, Intent, State, Stream,
     key::KeyScheme,
-    reasons,
     transfer::{
         self, AttemptAuthorized, AttemptSigned, Attempts, BatchFormed, BatchRole, BatchWithdrawal,
         Batched, CanceledOnChain, Confirmed, Failed, MAX_MEMBERS, MaxFeeRaised, ReturnAuthorized,
         Transfer, TransferEvent, TransferRequest, Unbatched, fee_shares,
     },
-    wallet::{self, OutPoint, Tier, UtxosReserved},
+    wallet::{self, Tier, UtxosReserved},
 };
 use std::collections::BTreeSet;
+use strongroom_primitives::{
+    AccountId, AddressPath, Amount, Branch, Bytes, ErrorCode, OutPoint, Reason, Refusal, Timestamp,
+    TransferId, reasons,
+};
 use uuid::Uuid;
 
 fn refuse<T>(reason: Reason) -> Result<T, Refusal> {

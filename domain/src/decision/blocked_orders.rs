@@ -7,11 +7,12 @@
 
 use super::{DecisionResult, Events, order};
 use crate::{
-    AccountId, ErrorCode, ProposalId, Reason, Refusal, State, Stream, Timestamp, UserId,
-    governance::Role,
+    State, Stream,
     proposal::{self, BookTransfer, ProposalEvent},
-    reasons,
     transfer::{self, TransferEvent},
+};
+use strongroom_primitives::{
+    AccountId, ErrorCode, ProposalId, Reason, Refusal, Role, Timestamp, UserId, reasons,
 };
 
 /// Blocks an order for a withdrawal or a contract call.

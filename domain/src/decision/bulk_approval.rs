@@ -11,14 +11,14 @@ use super::{
     proposal::{can_vote, proposal_context, record_vote},
 };
 use crate::{
-    ErrorCode, Event, ProposalId, Refusal, State, Timestamp, UserId,
+    Event, State,
     approval_message::{self, ListedProposal},
     proposal::{BookTransfer, Opened, Subject},
     proposal_kinds::{ApprovedProposal, BookedSums},
-    reasons,
     vote::{SignedVote, VerifiedVote, verify_bulk_approval},
 };
 use std::collections::BTreeSet;
+use strongroom_primitives::{ErrorCode, ProposalId, Refusal, Timestamp, UserId, reasons};
 
 /// The maximum number of proposals in one bulk approval. Their events always fit in one log entry.
 pub const MAX_BULK_APPROVALS: usize = 100;

@@ -8,12 +8,13 @@
 
 use super::internal_transfers::{InternalTransferLimits, gas_station};
 use crate::{
-    AddressPath, Amount, ErrorCode, Intent, Priority, Refusal, Spends, State, Timestamp,
-    TransferId,
+    Intent, Priority, Spends, State,
     audit::check_member,
     call::{Allowance, Call},
-    reasons,
     transfer::{InternalRequested, InternalTransfer, Transfer, TransferRequest},
+};
+use strongroom_primitives::{
+    AddressPath, Amount, ErrorCode, Refusal, Timestamp, TransferId, reasons,
 };
 
 /// Checks a requested contract call. Plain withdrawals pass.

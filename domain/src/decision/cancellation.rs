@@ -1,11 +1,11 @@
 //! Requires an account to spend the outputs that its cancellations returned, which prevents a double
 //! payment. See [`crate::Cancellations`].
 
-use crate::{
-    AccountId, Amount, ErrorCode, Intent, Refusal, State, Txid, WalletId, cancellation::Returned,
-    reasons, transfer::TransferRequest, wallet::OutPoint,
-};
+use crate::{Intent, State, cancellation::Returned, transfer::TransferRequest};
 use std::collections::BTreeSet;
+use strongroom_primitives::{
+    AccountId, Amount, ErrorCode, OutPoint, Refusal, Txid, WalletId, reasons,
+};
 
 /// Returns the refunds that the account must spend first. Excludes retired wallets, which hold only
 /// what sweeps left behind.

@@ -5,11 +5,11 @@
 //! units are five quadrillion tokens with 18 decimals.
 
 use crate::{
-    Amount, ErrorCode, Event, Refusal, State, Stream,
+    Event, State, Stream,
     account::{AccountEvent, HoldPosted, Posted, Purpose},
     deposit::DepositSeen,
-    reasons,
 };
+use strongroom_primitives::{Amount, ErrorCode, Refusal, reasons};
 
 /// The largest deposit that can be credited. It is a small part of an asset's capacity, so that one
 /// deposit can't crowd out the others.

@@ -10,14 +10,14 @@ use super::{
     signers, tiers,
 };
 use crate::{
-    ErrorCode, Event, KeyId, Reason, Refusal, State, Timestamp, UserId, approval_message,
+    Event, State, approval_message,
     key::{
         self, CeremonyPlan, Confirmed, Halted, Key, KeyEvent, KeyRequest, KeyScheme, RoundPublished,
     },
     proposal::{KeyCeremony, Subject},
-    reasons,
     wallet::PlannedWallet,
 };
+use strongroom_primitives::{ErrorCode, KeyId, Reason, Refusal, Timestamp, UserId, reasons};
 
 /// Validates a ceremony's plan and participants, and opens the proposal to approve it. The caller
 /// has checked `wallet`.
@@ -135,6 +135,6 @@ pub(super) fn fail(state: &State, id: KeyId, reason: &Reason) -> DecisionResult 
 
 /// Lets a single security officer quarantine a key immediately.
 pub(super) fn halt(state: &State, id: KeyId, halted: Halted) -> DecisionResult {
-    state.governance.in_force()?.require_role(halted.user, crate::governance::Role::Officer)?;
+    state.governance.in_force()?.require_role(halted.user, strongroom_primitives::Role::Officer)?;
     state.decide_key(id, key::Command::Halt(halted))
 }

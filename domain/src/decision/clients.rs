@@ -7,14 +7,15 @@
 
 use super::{DecisionResult, Events, decide_on, labels, prices::check_time};
 use crate::{
-    ClientId, ErrorCode, Reason, Refusal, State, Stream, Timestamp, UserId,
+    State, Stream,
     account::AccountKind,
     approval_message,
     clients::{ClientCreated, ClientEvent, ClientStatus, ClientStatusAuthor, ClientStatusSet},
-    governance::Role,
-    labels::{LabelChanged, LabelTarget},
-    policy::{ClientRules, Label, Policy},
-    reasons,
+    labels::LabelChanged,
+    policy::{ClientRules, Policy},
+};
+use strongroom_primitives::{
+    ClientId, ErrorCode, Label, LabelTarget, Reason, Refusal, Role, Timestamp, UserId, reasons,
 };
 
 pub(crate) fn refuse<T>(reason: Reason) -> Result<T, Refusal> {

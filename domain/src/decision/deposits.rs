@@ -14,13 +14,11 @@ use super::{
     screening, unsolicited,
 };
 use crate::{
-    Amount, DepositId, ErrorCode, Network, Refusal, State, Stream, account,
+    State, Stream, account,
     deposit::{self, Deposit, DepositSeen},
-    reasons,
-    wallet::{
-        self, ActiveWallet, FundsReceived, FundsReversed, OutPoint, Utxo, balance_of, path_of,
-    },
+    wallet::{self, ActiveWallet, FundsReceived, FundsReversed, Utxo, balance_of, path_of},
 };
+use strongroom_primitives::{Amount, DepositId, ErrorCode, Network, OutPoint, Refusal, reasons};
 
 /// Records a deposit that the server found on chain, unless it may already have been credited.
 pub(super) fn record_seen(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
@@ -181,7 +179,7 @@ pub(crate) fn received(state: &State, id: DepositId, seen: &DepositSeen) -> Deci
 }
 
 fn outpoint(seen: &DepositSeen) -> Result<OutPoint, Refusal> {
-    seen.locator.parse().map_err(|error: crate::TextError| {
+    seen.locator.parse().map_err(|error: strongroom_primitives::TextError| {
         Refusal::new(
             ErrorCode::DepositState,
             reasons::deposit_outpoint_invalid().with_diagnostic(error),

@@ -5,8 +5,11 @@
 //! results with [`Events::and`]. An unknown ID resolves to the aggregate's initial state.
 
 use crate::{
-    AccountId, Aggregate, DepositId, Event, KeyId, ProposalId, Refusal, SignerId, State, Stream,
-    TransferId, WalletId, account, deposit, governance, key, proposal, signer, transfer, wallet,
+    Aggregate, Event, State, Stream, account, deposit, governance, key, proposal, signer, transfer,
+    wallet,
+};
+use strongroom_primitives::{
+    AccountId, DepositId, KeyId, ProposalId, Refusal, SignerId, TransferId, WalletId,
 };
 
 /// The events of one decision, each with its stream. They are appended to the log atomically.

@@ -9,14 +9,14 @@
 
 use super::{DecisionResult, Events, observers};
 use crate::{
-    Amount, Command, DepositId, ErrorCode, Event, FundsModel, Network, Refusal, State, Stream,
-    TransferId,
+    Command, Event, State, Stream,
     attestation::{AttestedFact, ChainClaim, TransferOutcome},
     deposit::{self, BlockRef, DepositEvent},
-    reasons,
     reconciliation::{ClaimRecorded, ClaimWithdrawn, ReconciliationEvent},
-    text::named_enum,
     transfer::{AttemptAuthorized, Transfer},
+};
+use strongroom_primitives::{
+    Amount, DepositId, ErrorCode, FundsModel, Network, Refusal, TransferId, named_enum, reasons,
 };
 
 /// What must back a command's statement about a chain, where the policy requires observers.

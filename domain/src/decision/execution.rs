@@ -13,11 +13,9 @@ use super::{
     issuer_freezes, overdrafts, proposal, reorg, signers, stuck,
 };
 use crate::{
-    Amount, ErrorCode, FundsModel, Intent, ProposalId, Reason, Refusal, Spends, State, Timestamp,
-    TransferId, approval_message,
+    Intent, Spends, State, approval_message,
     deposit::BlockRef,
     key::{ActiveKey, KeyScheme},
-    reasons,
     transfer::{
         self, Abstention, AttemptAuthorized, Attempts, Confirmed, PartiallySigned, Transfer,
         TransferRequest,
@@ -25,6 +23,9 @@ use crate::{
     wallet::{self, ActiveWallet, BalanceReserved, Utxo, UtxosReserved},
 };
 use std::collections::BTreeSet;
+use strongroom_primitives::{
+    Amount, ErrorCode, FundsModel, ProposalId, Reason, Refusal, Timestamp, TransferId, reasons,
+};
 
 /// Checks that an attempt names distinct participants of the key, and exactly as many as its
 /// threshold. For a multisig key, they must instead reach at least the threshold together with the
@@ -318,7 +319,10 @@ pub(super) fn end(
 /// Stops a transfer on one security officer's authority. Once signers may have seen an attempt,
 /// only [`fail`] can end it.
 pub(super) fn stop(state: &State, id: TransferId, stopped: transfer::Stopped) -> DecisionResult {
-    state.governance.in_force()?.require_role(stopped.user, crate::governance::Role::Officer)?;
+    state
+        .governance
+        .in_force()?
+        .require_role(stopped.user, strongroom_primitives::Role::Officer)?;
     let reason = reasons::stopped_by_security_officer(stopped.user, &stopped.reason);
     end(state, id, transfer::Command::Stop(stopped), &reason)
 }

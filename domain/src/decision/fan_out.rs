@@ -4,13 +4,14 @@
 //! one withdrawal per confirmation round.
 
 use crate::{
-    Amount, ErrorCode, Refusal, State,
+    State,
     key::KeyScheme,
-    max_internal_transfer_cost, reasons,
+    max_internal_transfer_cost,
     transfer::{InternalRequested, TransferRequest},
     wallet::{ActiveWallet, Tier, Utxo},
 };
 use std::collections::BTreeMap;
+use strongroom_primitives::{Amount, ErrorCode, Refusal, reasons};
 
 /// The number of outputs of a fan-out. A wallet with this many sizable UTXOs needs none.
 pub const FAN_OUT_OUTPUTS: usize = 20;

@@ -6,12 +6,11 @@
 
 use super::{DecisionResult, decide_on};
 use crate::{
-    ErrorCode, Intent, Refusal, State, Stream,
+    Intent, State, Stream,
     freeze::{self, FreezeScope, HaltKeys, HaltRecorded, SignedHalt},
-    governance::Role,
-    reasons,
     transfer::{Attempts, ReturnPurpose, TransferKind, TransferRequest},
 };
+use strongroom_primitives::{ErrorCode, Refusal, Role, reasons};
 
 /// Sets a freeze on the authority of a single security officer.
 pub(super) fn set(state: &State, set: freeze::Set) -> DecisionResult {

@@ -6,11 +6,12 @@
 
 use super::{DecisionResult, Events};
 use crate::{
-    AccountId, Amount, AssetAmounts, Intent, State,
+    Intent, State,
     account::{self, Charge},
     transfer::{ConfirmedTransfer, TransferRequest},
 };
 use std::collections::BTreeMap;
+use strongroom_primitives::{AccountId, Amount, AssetAmounts};
 
 /// Places a hold for each amount in `sums`, on the account that pays in that asset.
 pub(super) fn place(state: &State, intent: &Intent, sums: &AssetAmounts) -> DecisionResult {

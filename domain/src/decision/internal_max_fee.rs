@@ -7,12 +7,13 @@
 
 use super::{DecisionResult, Events, InternalTransferLimits};
 use crate::{
-    AddressPath, Amount, ErrorCode, Refusal, State, Timestamp, TransferId,
-    max_internal_transfer_cost,
+    State, max_internal_transfer_cost,
     proposal::RaiseMaxFee,
-    reasons,
     transfer::{self, MaxFeeRaised, TransferRequest},
     wallet::ActiveWallet,
+};
+use strongroom_primitives::{
+    AddressPath, Amount, ErrorCode, Refusal, Timestamp, TransferId, reasons,
 };
 
 /// What bounds an increase of an automatic transfer's max fee. Amounts are in base units of the

@@ -8,23 +8,25 @@
 
 use super::{DecisionResult, Events, calls, fan_out, freeze, holds, max_balance, own_node};
 use crate::{
-    AccountId, AddressPath, Amount, Asset, AssetAmounts, Branch, DepositId, ErrorCode, FeeBudget,
-    Intent, Network, ProposalId, Reason, Refusal, State, Timestamp, WalletId,
+    FeeBudget, Intent, State,
     account::{JournalEntry, LedgerAccount, Purpose},
     deposit::DepositSeen,
     max_internal_transfer_cost,
     policy::GasStation,
-    reasons,
     transfer::{
         self, AutomaticTransferKind, ConfirmedTransfer, InternalRequested, InternalTransfer,
         TransferRequest,
     },
     wallet::{
         self, ActiveWallet, AssetBalance, DerivedAddress, Funds, FundsReceived, FundsReversed,
-        OutPoint, Rotation, SpentFunds, TransferPosted, Utxo, balance_of, tokens_in,
+        Rotation, SpentFunds, TransferPosted, Utxo, balance_of, tokens_in,
     },
 };
 use std::collections::BTreeSet;
+use strongroom_primitives::{
+    AccountId, AddressPath, Amount, Asset, AssetAmounts, Branch, DepositId, ErrorCode, Network,
+    OutPoint, ProposalId, Reason, Refusal, Timestamp, WalletId, reasons,
+};
 
 fn refuse<T>(reason: Reason) -> Result<T, Refusal> {
     ErrorCode::InternalTransfer.refuse(reason)

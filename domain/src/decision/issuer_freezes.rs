@@ -7,13 +7,15 @@
 
 use super::{DecisionResult, Events, accounts};
 use crate::{
-    AccountId, Address, AddressPath, Amount, Asset, ClientId, ErrorCode, Intent, Refusal, State,
-    Stream, TransferId, WalletId,
+    Intent, State, Stream,
     account::{self, AccountEvent, FrozenChanged},
     deposit::DepositSeen,
-    reasons,
     transfer::{Transfer, TransferRequest},
     wallet::{AssetBalance, BalanceFrozen, BalanceUnfrozen, WalletEvent, path_of},
+};
+use strongroom_primitives::{
+    AccountId, Address, AddressPath, Amount, Asset, ClientId, ErrorCode, Refusal, TransferId,
+    WalletId, reasons,
 };
 
 /// One token's balance at one address, with the account in which a freeze locks it.

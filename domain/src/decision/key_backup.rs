@@ -6,11 +6,10 @@
 
 use super::{DecisionResult, check_trusted, signers};
 use crate::{
-    ErrorCode, KeyId, Refusal, SignerId, State, Timestamp, approval_message,
+    State, approval_message,
     key::{self, BackedUp, RecoveryDrilled},
-    policy::TimeSpan,
-    reasons,
 };
+use strongroom_primitives::{ErrorCode, KeyId, Refusal, SignerId, TimeSpan, Timestamp, reasons};
 
 /// How far a signer's clock may be ahead of the log's, in seconds.
 const MAX_AHEAD_S: u64 = 600;
@@ -36,7 +35,7 @@ fn check_report(
     state: &State,
     signer: SignerId,
     text: &str,
-    signature: &crate::Bytes,
+    signature: &strongroom_primitives::Bytes,
 ) -> Result<(), Refusal> {
     if !signers::has_signed(state, signer, text, signature)? {
         return ErrorCode::KeyBackup.refuse(reasons::backup_report_signature_invalid(signer));

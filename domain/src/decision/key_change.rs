@@ -12,13 +12,13 @@ use super::{
     signers, tiers,
 };
 use crate::{
-    ErrorCode, Event, KeyId, Reason, Refusal, SignerId, State, Timestamp, approval_message,
+    Event, State, approval_message,
     key::{ChangeCommand, Command, EpochConfirmed, Joining, KeyChange, KeyEvent},
     policy::OnCompromise,
     proposal::Subject,
-    reasons,
 };
 use std::collections::BTreeSet;
+use strongroom_primitives::{ErrorCode, KeyId, Reason, Refusal, SignerId, Timestamp, reasons};
 
 /// Plans a change that drops the signers in `dropped` and adds `joining`.
 ///

@@ -4,12 +4,9 @@
 //! is set, only a quorum can change it, and no two wallets or signers in use may share one.
 
 use super::{DecisionResult, decide_on};
-use crate::{
-    ErrorCode, Refusal, State, Stream, UserId, WalletId,
-    governance::Role,
-    labels::{LabelChanged, LabelTarget},
-    policy::Label,
-    reasons,
+use crate::{State, Stream, labels::LabelChanged};
+use strongroom_primitives::{
+    ErrorCode, Label, LabelTarget, Refusal, Role, UserId, WalletId, reasons,
 };
 
 /// Sets a label on the authority of a single initiator, without a proposal.

@@ -7,12 +7,12 @@
 
 use super::{DecisionResult, internal_transfers, proposal::NewProposal, request};
 use crate::{
-    Asset, ErrorCode, Intent, Reason, Refusal, State, Timestamp, WalletId,
+    Intent, State,
     policy::{GasStation, MaxBalance},
-    reasons,
     transfer::InternalRequested,
     wallet::DerivedAddress,
 };
+use strongroom_primitives::{Asset, ErrorCode, Reason, Refusal, Timestamp, WalletId, reasons};
 
 fn refuse<T>(reason: Reason) -> Result<T, Refusal> {
     ErrorCode::InternalTransfer.refuse(reason)

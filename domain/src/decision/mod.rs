@@ -93,16 +93,17 @@ pub(crate) use wallets::check_quorum_order;
 pub use wallets::{default_participants, has_one_address, majority, next_path};
 
 use crate::{
-    Command, ErrorCode, Event, Refusal, State, Stream, Timestamp, UserId,
+    Command, Event, State, Stream,
     freeze::FreezeEvent,
     governance,
     key::{self, KeyRequest},
-    reasons, signer,
+    signer,
     transfer::{self, InternalRequested},
     vote::{SignedVote, Vote},
     wallet::Created,
 };
 use proposal::NewProposal;
+use strongroom_primitives::{ErrorCode, Refusal, Timestamp, UserId, reasons};
 
 /// Decides `command` against `state`, and returns the resulting events in the order to apply them.
 ///

@@ -13,17 +13,18 @@ use super::{
     subsidy::has_cancellations,
 };
 use crate::{
-    Asset, DepositId, Digest, ErrorCode, FundsModel, Network, Refusal, State, Stream, Timestamp,
-    TokenId, UserId, WalletId, approval_message,
+    State, Stream, approval_message,
     attestation::{Attestation, AttestedFact, MAX_FACTS, Observed, ObservedBy},
     deposit::{Deposit, DepositSeen},
-    governance::Role,
-    reasons,
     reconciliation::ReconciliationEvent,
     transfer::{Attempts, Transfer, TransferRequest},
 };
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{
+    Asset, DepositId, Digest, ErrorCode, FundsModel, Network, Refusal, Role, Timestamp, TokenId,
+    UserId, WalletId, reasons,
+};
 
 /// Verifies an observer's attestation, and records those of its facts that still need this
 /// observer.

@@ -2,10 +2,11 @@
 //! whose ID isn't derived from its external ID. [`crate::order`] explains the scheme.
 
 use crate::{
-    ClientId, Command, ErrorCode, Intent, ProposalId, Refusal, State, TransferId,
-    id::is_derived,
+    Command, Intent, State,
     proposal::{self, BookTransfer, Subject},
-    reasons,
+};
+use strongroom_primitives::{
+    ClientId, ErrorCode, ProposalId, Refusal, TransferId, id::is_derived, reasons,
 };
 
 /// Checks an order for a withdrawal. `client` is `None` if the paying account doesn't exist.

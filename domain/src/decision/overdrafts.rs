@@ -9,15 +9,16 @@
 
 use super::{DecisionResult, Events, calls, decide_on};
 use crate::{
-    AccountId, Aggregate as _, Amount, ErrorCode, Event, ProposalId, Refusal, State, Stream,
-    TransferId, account,
+    Aggregate as _, Event, State, Stream, account,
     attestation::ChainClaim,
     deposit::Deposit,
     proposal::Subject,
-    reasons,
     transfer::{self, Attempts, ReturnPurpose, TransferRequest},
 };
 use std::collections::BTreeMap;
+use strongroom_primitives::{
+    AccountId, Amount, ErrorCode, ProposalId, Refusal, TransferId, reasons,
+};
 
 /// Checks that every account that pays for an attempt has the funds behind its holds. `returns` is
 /// the attempt's purpose, or `None` for the payment itself.

@@ -9,13 +9,15 @@
 //! funding address. The *gate* is the service that runs beside the node and reports its payments.
 
 use crate::{
-    AccountId, Address, AddressPath, Amount, DepositId, ErrorCode, Intent, Network, Refusal, State,
-    WalletId,
+    Intent, State,
     deposit::DepositSeen,
     policy::{GasStation, OwnNode},
-    reasons,
     transfer::{ConfirmedTransfer, InternalRequested, Transfer},
-    wallet::{ActiveWallet, OutPoint},
+    wallet::ActiveWallet,
+};
+use strongroom_primitives::{
+    AccountId, Address, AddressPath, Amount, DepositId, ErrorCode, Network, OutPoint, Refusal,
+    WalletId, reasons,
 };
 
 /// A `limit` for [`headroom_up_to`] under which only the wallet's max balance applies.

@@ -5,10 +5,10 @@
 
 use super::{DecisionResult, decide_on};
 use crate::{
-    ErrorCode, Refusal, State, Stream, Timestamp, approval_message,
+    State, Stream, approval_message,
     price::{Quote, Quoted},
-    reasons,
 };
+use strongroom_primitives::{ErrorCode, Refusal, Timestamp, reasons};
 
 /// The tolerated clock skew: how far a signed timestamp may be ahead of the server's clock, in
 /// seconds.

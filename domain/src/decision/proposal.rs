@@ -9,17 +9,19 @@
 
 use super::{DecisionResult, Events, request::reevaluate};
 use crate::{
-    ErrorCode, Event, ProposalId, Reason, Refusal, State, Stream, Timestamp, UserId,
+    Event, State, Stream,
     approval_message::{self, ProposalContext},
-    governance::{ActiveGovernance, Role, UserChange},
+    governance::{ActiveGovernance, UserChange},
     policy::Quorums,
     proposal::{self, Approvers, Opened, Proposal, ProposalEvent, Subject, Votes},
     proposal_kinds::ApprovedProposal,
-    reasons,
     transfer::Command,
     vote::{SignedVote, VerifiedVote, Vote},
 };
 use std::collections::BTreeSet;
+use strongroom_primitives::{
+    ErrorCode, ProposalId, Reason, Refusal, Role, Timestamp, UserId, reasons,
+};
 use uuid::Uuid;
 
 /// The maximum number of open proposals per user, excluding transfers. Signers keep them all in

@@ -5,11 +5,10 @@
 
 use super::{DecisionResult, decide_on};
 use crate::{
-    ErrorCode, State, Stream,
-    governance::Role,
-    reasons,
+    State, Stream,
     reconciliation::{self, DiscrepancyFound, DiscrepancyKind, DiscrepancyResolved},
 };
+use strongroom_primitives::{ErrorCode, Role, reasons};
 
 /// Records a discrepancy. Its owner must be an enrolled user, and its wallet, if any, must be
 /// active.

@@ -6,10 +6,11 @@
 
 use super::{DecisionResult, Events, holds, internal_transfers, issuer_freezes, own_node};
 use crate::{
-    AssetAmounts, ErrorCode, Refusal, State, Timestamp, TransferId, reasons,
+    State,
     transfer::{self, ConfirmedTransfer, Transfer, TransferRequest},
     wallet::{self, Reservation, ReservationRaised, ReservationRestored, SpentFunds},
 };
+use strongroom_primitives::{AssetAmounts, ErrorCode, Refusal, Timestamp, TransferId, reasons};
 
 /// Reverts a confirmed transfer whose block is no longer on the chain.
 pub(super) fn undo(state: &State, id: TransferId) -> DecisionResult {

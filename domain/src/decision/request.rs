@@ -13,15 +13,15 @@ use super::{
     screening,
 };
 use crate::{
-    ClientId, ErrorCode, Event, Intent, Refusal, State, Stream, Timestamp, TransferId, UserId,
-    WalletId,
-    governance::Role,
-    policy::{Label, Policy, PolicyContext, PolicyDecision, PolicyInput, Valuation},
+    Event, Intent, State, Stream,
+    policy::{Policy, PolicyContext, PolicyDecision, PolicyInput, Valuation},
     proposal::{ProposedTransfer, check_expiry},
-    reasons,
     transfer::{self, Requested, TransferOrder, TransferRequest},
     usage::LateRequests,
     wallet::destination_successor,
+};
+use strongroom_primitives::{
+    ClientId, ErrorCode, Label, Refusal, Role, Timestamp, TransferId, UserId, WalletId, reasons,
 };
 use uuid::Uuid;
 

@@ -7,11 +7,10 @@
 
 use super::{DecisionResult, decide_on};
 use crate::{
-    ErrorCode, ProposalId, State, Stream, Timestamp, UserId,
-    governance::Role,
-    reasons,
+    State, Stream,
     reserves::{Command, Proven, Remark, Remarked},
 };
+use strongroom_primitives::{ErrorCode, ProposalId, Role, Timestamp, UserId, reasons};
 
 /// Runs a command on the reserves aggregate, with no further checks.
 pub(super) fn record(state: &State, command: Command) -> DecisionResult {

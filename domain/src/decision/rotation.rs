@@ -4,7 +4,8 @@
 //! starts it, and rotation transfers then move the funds to the successor.
 
 use super::DecisionResult;
-use crate::{ErrorCode, Refusal, State, WalletId, key, reasons};
+use crate::{State, key};
+use strongroom_primitives::{ErrorCode, Refusal, WalletId, reasons};
 
 /// Retires the key of a rotated wallet, once none of the key's wallets needs it.
 pub(super) fn retire(state: &State, id: WalletId) -> DecisionResult {

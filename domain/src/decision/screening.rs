@@ -14,21 +14,23 @@ use super::{
     request, unsolicited,
 };
 use crate::{
-    AccountId, Address, DepositId, ErrorCode, ProposalId, Reason, Refusal, State, Stream,
-    Timestamp, TransferId, UserId, approval_message,
+    State, Stream, approval_message,
     deposit::{Deposit, DepositSeen},
     lists::{self, ListRead},
-    policy::{ArrivedDeposit, Quorums, TimeSpan},
+    policy::{ArrivedDeposit, Quorums},
     proposal::ProposedScreening,
-    reasons,
     screening::{
-        self, NewestResult, Party, ScreeningAuthor, ScreeningCheck, ScreeningResult,
-        ScreeningSubject, ScreeningVerdict,
+        self, NewestResult, Party, ScreeningAuthor, ScreeningResult, ScreeningSubject,
+        ScreeningVerdict,
     },
     subjects,
     transfer::{self, Refused, Transfer, TransferOrder, TransferRequest},
 };
 use std::collections::BTreeMap;
+use strongroom_primitives::{
+    AccountId, Address, DepositId, ErrorCode, ProposalId, Reason, Refusal, ScreeningCheck,
+    TimeSpan, Timestamp, TransferId, UserId, reasons,
+};
 
 /// The combined result of all required checks on a transfer or deposit.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -8,11 +8,13 @@
 
 use super::{DecisionResult, labels};
 use crate::{
-    Bytes, ErrorCode, ProposalId, Refusal, SignerId, State, Timestamp, approval_message,
-    governance::{Enrollment, Role},
-    labels::{LabelChanged, LabelTarget},
-    reasons,
+    State, approval_message,
+    governance::Enrollment,
+    labels::LabelChanged,
     signer::{BuildReport, CUSTODIANS, Command, Enrolled, OfflineSessionCompleted, Quarantined},
+};
+use strongroom_primitives::{
+    Bytes, ErrorCode, LabelTarget, ProposalId, Refusal, Role, SignerId, Timestamp, reasons,
 };
 
 /// Checks that none of `signers` is quarantined.

@@ -13,13 +13,15 @@ use super::{
     subsidy::has_cancellations,
 };
 use crate::{
-    Amount, ErrorCode, ProposalId, Refusal, State, Timestamp, TransferId, Txid, UserId, WalletId,
-    governance::Role,
-    reasons,
+    State,
     transfer::{self, AttemptsExpired, CanceledOnChain, ReturnAuthorized, ReturnPurpose, Transfer},
     wallet::{self, Utxo},
 };
 use std::collections::BTreeSet;
+use strongroom_primitives::{
+    Amount, ErrorCode, ProposalId, Refusal, Role, Timestamp, TransferId, Txid, UserId, WalletId,
+    reasons,
+};
 
 /// Authorizes a cancellation or a CPFP child. Both pay only the network fee and the wallet itself.
 pub(super) fn authorize_return(

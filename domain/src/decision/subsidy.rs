@@ -8,10 +8,12 @@
 
 use super::{DecisionResult, Events, internal_transfers::gas_station};
 use crate::{
-    AccountId, Amount, ErrorCode, FundsModel, Refusal, State, Timestamp, TransferId, account,
-    reasons,
+    State, account,
     transfer::{self, Attempts, FeeSubsidized, TransferRequest},
     wallet::{self, ReservationRaised},
+};
+use strongroom_primitives::{
+    AccountId, Amount, ErrorCode, FundsModel, Refusal, Timestamp, TransferId, reasons,
 };
 
 /// How much more the gas station can contribute to one transfer's fee.

@@ -7,13 +7,13 @@
 //! with it.
 
 use crate::{
-    ErrorCode, FundsModel, Network, Refusal, SignerId, State,
+    State,
     governance::ActiveGovernance,
     key::{ActiveKey, CeremonyPlan, Protocol},
-    reasons,
     wallet::{ActiveWallet, ParticipantCounts, Tier},
 };
 use std::collections::BTreeSet;
+use strongroom_primitives::{ErrorCode, FundsModel, Network, Refusal, SignerId, reasons};
 
 /// Checks the tiers of all wallets as they would be if key `changed` had these `signers` and its
 /// wallet had this `tier`. Wallets share signers, so adding a hot wallet can make a warm one hot.

@@ -6,11 +6,10 @@
 
 use super::internal_transfers::{gas_station, is_internal_transfer, is_own};
 use crate::{
-    AccountId, Address, ErrorCode, Refusal, State, WalletId,
+    State,
     deposit::{DepositOrigin, DepositSeen},
-    reasons,
-    wallet::OutPoint,
 };
+use strongroom_primitives::{AccountId, Address, ErrorCode, OutPoint, Refusal, WalletId, reasons};
 
 /// Returns the native account whose client is credited with deposits to `address`: the account that it
 /// was derived for, or the gas station account for a change address.

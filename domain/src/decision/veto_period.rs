@@ -9,12 +9,11 @@ use super::{
     proposal::{void, void_reason},
 };
 use crate::{
-    ErrorCode, ProposalId, Refusal, State, Timestamp, UserId,
-    governance::Role,
+    State,
     proposal::{self, Opened, Subject, Votes},
     proposal_kinds::ApprovedProposal,
-    reasons,
 };
+use strongroom_primitives::{ErrorCode, ProposalId, Refusal, Role, Timestamp, UserId, reasons};
 
 /// Returns the votes on a proposal that has a veto period and is not yet closed.
 fn votes_of(state: &State, id: ProposalId) -> Result<&Votes, Refusal> {

@@ -11,15 +11,16 @@ use super::{
     DecisionResult, Events, check_builds, check_trusted, labels, own_node, proposal, tiers,
 };
 use crate::{
-    AddressPath, Branch, ErrorCode, KeyId, Network, Refusal, SignatureKind, SignerId, State,
-    Stream, UserId, WalletId,
-    governance::Role,
+    State, Stream,
     key::{self, CeremonyPlan, KeyEvent, KeyScheme, Protocol},
-    labels::{LabelChanged, LabelTarget},
-    reasons,
+    labels::LabelChanged,
     wallet::{self, ActiveWallet, AddressDerived, Created, DerivedAddress, PlannedWallet, Tier},
 };
 use std::collections::BTreeSet;
+use strongroom_primitives::{
+    AddressPath, Branch, ErrorCode, KeyId, LabelTarget, Network, Refusal, Role, SignatureKind,
+    SignerId, UserId, WalletId, reasons,
+};
 
 /// The fewest participants of a default key: with fewer, losing one signer would lose the key.
 const MIN_DEFAULT_PARTICIPANTS: usize = 3;
@@ -167,7 +168,7 @@ pub(super) fn create_wallet(
     let Created { network, key: key_id, tier } = created;
     state.governance.in_force()?.may(initiator, &[Role::Initiator])?;
     let active = state.key(key_id).active()?;
-    if crate::id::is_derived(id.0) {
+    if strongroom_primitives::id::is_derived(id.0) {
         return ErrorCode::WalletState.refuse(reasons::wallet_id_reserved_for_siblings());
     }
     check_key(state, &active.plan, active.cosigners.len(), active.all_signers(), network, tier)?;

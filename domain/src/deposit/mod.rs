@@ -9,13 +9,13 @@
 //! A deposit's *locator*, such as `txid:vout`, identifies it on its chain and determines its ID.
 //! The rules that involve wallets and accounts are in `decision/deposits.rs`.
 
-use crate::{
-    AccountId, Address, AddressPath, Aggregate, Amount, Asset, BlockHash, Corrupt, ErrorCode,
-    Position, ProposalId, Refusal, Timestamp, Txid, WalletId, aggregate::events, reasons,
-    text::named_enum,
-};
+use crate::{Aggregate, Corrupt, aggregate::events};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use strongroom_primitives::{
+    AccountId, Address, AddressPath, Amount, Asset, BlockHash, ErrorCode, Position, ProposalId,
+    Refusal, Timestamp, Txid, WalletId, named_enum, reasons,
+};
 
 #[cfg(test)]
 mod tests;

@@ -3,7 +3,8 @@
 //! aggregates are tested in `tests/ledger`.
 
 use super::*;
-use crate::{AccountId, Amount, WalletId, tests::scenario::given};
+use crate::tests::scenario::given;
+use strongroom_primitives::{AccountId, Amount, WalletId};
 use uuid::Uuid;
 
 fn block(height: u64) -> BlockRef {
@@ -16,7 +17,7 @@ fn seen(height: u64) -> DepositSeen {
         wallet: WalletId(Uuid::from_u128(1)),
         address: "rltc1qclient".parse().expect("an address"),
         account: AccountId(Uuid::from_u128(2)),
-        asset: crate::Network::LITECOIN_REGTEST.native_asset(),
+        asset: strongroom_primitives::Network::LITECOIN_REGTEST.native_asset(),
         amount: Amount::new(5),
         origin: DepositOrigin::Payment,
         locator: "locator".to_owned(),

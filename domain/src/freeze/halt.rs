@@ -7,13 +7,15 @@
 
 use super::check_reason;
 use crate::{
-    Bytes, ErrorCode, FreezeId, LogId, Refusal, Timestamp, UserId,
     approval_key::{ApprovalKey, VoteEvidence},
-    governance::{ActiveGovernance, Role},
-    id, message, reasons,
+    governance::ActiveGovernance,
+    message,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use strongroom_primitives::{
+    Bytes, ErrorCode, FreezeId, LogId, Refusal, Role, Timestamp, UserId, id, reasons,
+};
 
 /// The most halts of one security officer that can be in force at a time. It bounds what a stolen
 /// key can make signers store.

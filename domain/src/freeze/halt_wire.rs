@@ -16,7 +16,7 @@
 //! the request, and zeros otherwise.
 
 use super::{Halt, MAX_REASON, SignedHalt};
-use crate::{Bytes, Timestamp, UserId};
+use strongroom_primitives::{Bytes, Timestamp, UserId};
 use uuid::Uuid;
 
 /// The size of every request.

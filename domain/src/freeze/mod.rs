@@ -13,12 +13,13 @@ pub mod halt_wire;
 
 pub use halt::{Halt, HaltKeys, MAX_HALTS_PER_OFFICER, SignedHalt};
 
-use crate::{
-    Address, Aggregate, ClientId, Corrupt, ErrorCode, FreezeId, Intent, Network, ProposalId,
-    Reason, Refusal, Timestamp, UserId, WalletId, aggregate::events, reasons,
-};
+use crate::{Aggregate, Corrupt, Intent, aggregate::events};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{
+    Address, ClientId, ErrorCode, FreezeId, Network, ProposalId, Reason, Refusal, Timestamp,
+    UserId, WalletId, reasons,
+};
 
 #[cfg(test)]
 mod tests;

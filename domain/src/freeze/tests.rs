@@ -5,9 +5,8 @@
 //! quorum.
 
 use super::*;
-use crate::{
-    AccountId, Address, Amount, Network, Priority, TransferId, WalletId, tests::scenario::given,
-};
+use crate::{Priority, tests::scenario::given};
+use strongroom_primitives::{AccountId, Address, Amount, Network, TransferId, WalletId};
 use uuid::Uuid;
 
 const WALLET: WalletId = WalletId(Uuid::from_u128(0x51));

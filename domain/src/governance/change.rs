@@ -6,13 +6,13 @@
 //! is first applied to a copy of the configuration, and refused if the result is invalid, for
 //! example because a quorum could no longer be met.
 
-use super::{ActiveGovernance, GovernanceQuorums, Role, ServiceAccount, User, Witnessing};
-use crate::{
-    Bytes, Digest, ErrorCode, Reason, Refusal, UserId, approval_key::ApprovalKey, policy::Label,
-    reasons,
-};
+use super::{ActiveGovernance, GovernanceQuorums, ServiceAccount, User, Witnessing};
+use crate::approval_key::ApprovalKey;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{
+    Bytes, Digest, ErrorCode, Label, Reason, Refusal, Role, UserId, reasons,
+};
 
 /// A change to the governance configuration. Despite the name, it also covers service accounts,
 /// quorums and the settings of the log.

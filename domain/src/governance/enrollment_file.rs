@@ -5,8 +5,8 @@
 //! tell a signer which log and server to trust.
 
 use super::{Enrollment, SignerConnectivity};
-use crate::{Bytes, Digest, TextError, text::as_text};
 use std::{fmt, str::FromStr};
+use strongroom_primitives::{Bytes, Digest, TextError, as_text};
 use uuid::Uuid;
 
 /// Returns the fingerprint of a signer's or approver's enrollment file: 20 digits in four groups.
@@ -93,7 +93,7 @@ impl FromStr for LogPin {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::SignerId;
+    use strongroom_primitives::SignerId;
 
     #[test]
     fn a_fingerprint_covers_the_id_and_all_keys() {

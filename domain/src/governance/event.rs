@@ -4,7 +4,8 @@
 use super::{
     GenesisSignature, GovernanceConfig, Rollback, RollbackSignature, SignerChange, UserChange,
 };
-use crate::{ProposalId, SuspensionId, UserId, aggregate::events, policy::Policy};
+use crate::{aggregate::events, policy::Policy};
+use strongroom_primitives::{ProposalId, SuspensionId, UserId};
 
 events! {
     GovernanceEvent:

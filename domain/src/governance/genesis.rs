@@ -5,18 +5,19 @@
 //! hash, so the initial configuration can't be substituted afterward.
 
 use super::{
-    ActiveGovernance, Enrollment, GovernanceQuorums, Initialized, Role, Suspensions, User,
-    Witnessing, invalid,
+    ActiveGovernance, Enrollment, GovernanceQuorums, Initialized, Suspensions, User, Witnessing,
+    invalid,
 };
 use crate::{
-    Bytes, ErrorCode, LogId, Refusal, Timestamp, UserId,
     approval_key::VoteEvidence,
     message,
-    policy::{AllowlistDates, Label, Policy},
-    reasons,
+    policy::{AllowlistDates, Policy},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{
+    Bytes, ErrorCode, Label, LogId, Refusal, Role, Timestamp, UserId, reasons,
+};
 
 /// One approver's signature of the initial governance configuration.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

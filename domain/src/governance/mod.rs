@@ -22,7 +22,6 @@ mod suspension;
 mod user;
 mod witnessing;
 
-pub use crate::role::Role;
 pub use change::UserChange;
 pub use enrollment_file::{LogPin, TlsPublicKey, enrollment_fingerprint};
 pub use event::*;
@@ -33,6 +32,7 @@ pub use quorums::GovernanceQuorums;
 pub use rollback::{Rollback, RollbackSignature};
 pub use service_account::{ServiceAccount, ServiceAccountSignature};
 pub use signers::{Enrollment, SignerChange, SignerConnectivity};
+pub use strongroom_primitives::Role;
 pub use suspension::{Suspension, Suspensions};
 pub use user::User;
 pub use witnessing::{
@@ -40,13 +40,15 @@ pub use witnessing::{
 };
 
 use crate::{
-    Aggregate, Bytes, Corrupt, Digest, ErrorCode, Head, LogId, Reason, Refusal, SignerId,
-    Timestamp, UserId,
-    policy::{AllowlistDates, Destination, Label, Policy},
-    reasons,
+    Aggregate, Corrupt,
+    policy::{AllowlistDates, Destination, Policy},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{
+    Bytes, Digest, ErrorCode, Head, Label, LogId, Reason, Refusal, SignerId, Timestamp, UserId,
+    reasons,
+};
 
 #[cfg(test)]
 mod tests;

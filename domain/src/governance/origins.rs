@@ -7,14 +7,13 @@
 //! compliance decisions. An exemption by role alone would also admit a compliance officer's passkey
 //! for the custody server's origin, which could then return a held deposit to an attacker.
 
-use super::{ActiveGovernance, Role, User, UserChange, invalid};
+use super::{ActiveGovernance, User, UserChange, invalid};
 use crate::{
-    Bytes, ErrorCode, Refusal, UserId,
     approval_key::{ApprovalKey, origin_host},
     proposal::Subject,
-    reasons,
 };
 use std::collections::BTreeSet;
+use strongroom_primitives::{Bytes, ErrorCode, Refusal, Role, UserId, reasons};
 
 /// The maximum number of origins in both lists together, so that approvers can read them all.
 const MAX_ORIGINS: usize = 10;

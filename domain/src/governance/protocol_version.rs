@@ -6,7 +6,7 @@
 //! introduces version N. See `docs/internals/protocol-versions.md`.
 
 use super::ActiveGovernance;
-use crate::{ErrorCode, Refusal, reasons};
+use strongroom_primitives::{ErrorCode, Refusal, reasons};
 
 /// The newest protocol version that this build supports, and the one that new logs start with. All
 /// earlier versions are supported too.

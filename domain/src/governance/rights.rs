@@ -5,15 +5,14 @@
 //! approver counts toward. An *auto-approver* is software enrolled as an approver. An *observer* is
 //! a service account that attests the log's claims about a chain, using its own nodes.
 
-use super::{ActiveGovernance, Role, SignaturePurpose, User, UserChange, invalid, quorums};
+use super::{ActiveGovernance, SignaturePurpose, User, UserChange, invalid, quorums};
 use crate::{
-    Bytes, ErrorCode, Reason, Refusal, UserId,
     approval_key::ApprovalKey,
-    policy::{Groups, PolicyRule, Quorums, Requirement, TimeSpan},
+    policy::{Groups, PolicyRule, Quorums, Requirement},
     proposal::Subject,
-    reasons,
 };
 use std::collections::BTreeSet;
+use strongroom_primitives::{Bytes, ErrorCode, Reason, Refusal, Role, TimeSpan, UserId, reasons};
 
 impl ActiveGovernance {
     /// Returns the members of each group: approvers with at least one usable approval key. Suspended

@@ -8,15 +8,17 @@
 //! The abandoned entries may have paid withdrawals or imposed restrictions, so a rollback also
 //! freezes all transfers until a quorum lifts that freeze.
 
-use super::{ActiveGovernance, LogRolledBack, Role};
+use super::{ActiveGovernance, LogRolledBack};
 use crate::{
-    Bytes, ErrorCode, FreezeId, Head, LogId, Reason, Refusal, UserId,
     approval_key::VoteEvidence,
     freeze::{self, FreezeScope},
-    id, message, reasons,
+    message,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use strongroom_primitives::{
+    Bytes, ErrorCode, FreezeId, Head, LogId, Reason, Refusal, Role, UserId, id, reasons,
+};
 
 /// The content of a rollback certificate: where the log continues, and what it abandons.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -4,10 +4,11 @@
 //! compliance server and observers are service accounts that also sign what they submit to the log,
 //! with a [`ServiceAccountSignature`].
 
-use super::{ActiveGovernance, Role, invalid};
-use crate::{Bytes, ErrorCode, Refusal, Timestamp, UserId, policy::Label, reasons, signature};
+use super::{ActiveGovernance, invalid};
+use crate::signature;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, net::IpAddr};
+use strongroom_primitives::{Bytes, ErrorCode, Label, Refusal, Role, Timestamp, UserId, reasons};
 
 /// An enrolled service account and its permissions.
 ///

@@ -5,8 +5,9 @@
 //! caller must check that a signer holds no key before retiring it.
 
 use super::ActiveGovernance;
-use crate::{Bytes, ErrorCode, Refusal, SignerId, policy::Label, reasons, signer::SignerBuild};
+use crate::signer::SignerBuild;
 use serde::{Deserialize, Serialize};
+use strongroom_primitives::{Bytes, ErrorCode, Label, Refusal, SignerId, reasons};
 
 /// A change to the set of enrolled signers.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -5,13 +5,10 @@
 //! that extends trust waits for the veto period. Changes that only withdraw trust never wait,
 //! because they are the response to a breach.
 
-use super::{ActiveGovernance, GovernanceQuorums, Role, UserChange};
-use crate::{
-    ErrorCode, Refusal,
-    policy::{EffectKind, Groups, Policy, Quorums, Requirement, covers, requires_at_least},
-    reasons,
-};
+use super::{ActiveGovernance, GovernanceQuorums, UserChange};
+use crate::policy::{EffectKind, Groups, Policy, Quorums, Requirement, covers, requires_at_least};
 use std::collections::BTreeSet;
+use strongroom_primitives::{ErrorCode, Refusal, Role, reasons};
 
 /// Returns how many distinct approvers it takes to meet all of `requirements`.
 fn approvals<'a>(requirements: impl IntoIterator<Item = &'a Requirement>) -> usize {

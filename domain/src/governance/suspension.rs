@@ -6,13 +6,11 @@
 //! *recovery proposals*, which reinstate users or take the role from the officer who suspended
 //! them. Approvers who formed a quorum before a suspension can therefore always undo it.
 
-use super::{ActiveGovernance, Role, UserChange, UserReinstated, UserSuspended};
-use crate::{
-    ErrorCode, Refusal, SuspensionId, Timestamp, UserId, freeze::check_reason, proposal::Subject,
-    reasons,
-};
+use super::{ActiveGovernance, UserChange, UserReinstated, UserSuspended};
+use crate::{freeze::check_reason, proposal::Subject};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{ErrorCode, Refusal, Role, SuspensionId, Timestamp, UserId, reasons};
 
 /// A suspension that is in force.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

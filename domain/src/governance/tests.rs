@@ -4,11 +4,11 @@
 
 use super::*;
 use crate::{
-    Digest, Position, ProposalId, Tokens,
     approval_key::ApprovalKey,
-    policy::{Approvals, Label, PolicyRule, Requirement, RuleEffect, Scope},
+    policy::{Approvals, PolicyRule, Requirement, RuleEffect, Scope},
     tests::scenario::given,
 };
+use strongroom_primitives::{Digest, Label, Position, ProposalId, Tokens};
 use uuid::Uuid;
 
 const ANN: UserId = UserId(Uuid::from_u128(1));

@@ -6,12 +6,10 @@
 //! like a human's.
 
 use super::invalid;
-use crate::{
-    Bytes, Digest, ErrorCode, Refusal, UserId, approval_key::ApprovalKey, policy::Label, reasons,
-    role::Role,
-};
+use crate::approval_key::ApprovalKey;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use strongroom_primitives::{Bytes, Digest, ErrorCode, Label, Refusal, Role, UserId, reasons};
 
 /// An enrolled user: a human or an auto-approver.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

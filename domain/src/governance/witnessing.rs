@@ -9,10 +9,11 @@
 //! configuration. The number required depends on the key.
 
 use super::{ActiveGovernance, Enrollment, invalid, origin};
-use crate::{Bytes, Refusal, policy::TimeSpan, reasons, signature, text::named_enum};
+use crate::signature;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use strongroom_eventlog::{KeyAlgorithm, KeyName, LogVerifier, VerifierKey, WitnessPolicy};
+use strongroom_primitives::{Bytes, Refusal, TimeSpan, named_enum, reasons};
 
 /// The length of an ML-DSA-44 public key in bytes (FIPS 204, table 2).
 pub const ML_DSA_44_KEY_BYTES: usize = 1312;

@@ -6,8 +6,8 @@
 //! never in the log. An *epoch* numbers one generation of the key's shares.
 
 use super::{ActiveKey, BackedUp, KeyEvent, KeyScheme, Protocol, RecoveryDrilled};
-use crate::{ErrorCode, Reason, Refusal, SignerId, reasons};
 use std::collections::BTreeSet;
+use strongroom_primitives::{ErrorCode, Reason, Refusal, SignerId, reasons};
 
 /// The maximum number of shard holders for one share (docs/internals/decisions/0034-backups.md).
 const MAX_OFFICERS: usize = 10;

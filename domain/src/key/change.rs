@@ -14,12 +14,12 @@ use super::{
     EpochConfirmed, KeyChange, KeyEvent, KeyScheme, MAX_RETRIES, Protocol, RoundPublished,
     keygen::{check_size, publish_round},
 };
-use crate::{
-    Bytes, ErrorCode, ProposalId, Reason, Refusal, SignerId, UserId, aggregate::EventMismatch,
-    reasons,
-};
+use crate::aggregate::EventMismatch;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{
+    Bytes, ErrorCode, ProposalId, Reason, Refusal, SignerId, UserId, reasons,
+};
 
 /// The same limit as for a new key.
 const MAX_PARTICIPANTS: usize = 10;

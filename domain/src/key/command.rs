@@ -7,7 +7,7 @@ use super::{
     Assigned, BackedUp, ChangeCommand, Confirmed, CosignerProven, Halted, KeyRequest, Proven,
     Quarantined, RecoveryDrilled, RoundPublished,
 };
-use crate::{ProposalId, Reason, UserId};
+use strongroom_primitives::{ProposalId, Reason, UserId};
 
 /// A command for the [`Key`](super::Key) aggregate.
 #[derive(Clone, PartialEq, Eq, Debug)]

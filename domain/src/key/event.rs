@@ -5,12 +5,12 @@
 //! epoch 1, and each retry, refresh or reshare (a *change*) gets a higher one.
 
 use super::{Protocol, Waivers};
-use crate::{
-    Bytes, KeyId, ProposalId, Reason, SignerId, Timestamp, UserId, WalletId, aggregate::events,
-    policy::Label,
-};
+use crate::aggregate::events;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{
+    Bytes, KeyId, Label, ProposalId, Reason, SignerId, Timestamp, UserId, WalletId,
+};
 
 events! {
     KeyEvent:

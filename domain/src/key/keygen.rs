@@ -9,8 +9,8 @@ use super::{
     Activated, ActiveKey, Ceremony, CeremonyRetried, Confirmed, KeyEvent, KeyScheme,
     MAX_PACKAGE_BYTES, MAX_RETRIES, MAX_ROUNDS, PossessionStatus, RoundPublished,
 };
-use crate::{Bytes, ErrorCode, Reason, Refusal, SignerId, reasons};
 use std::collections::BTreeMap;
+use strongroom_primitives::{Bytes, ErrorCode, Reason, Refusal, SignerId, reasons};
 
 impl ActiveKey {
     /// Builds the initial state of a key from its completed ceremony.

@@ -22,12 +22,12 @@ pub use event::*;
 pub use protocol::{KeyScheme, Protocol};
 pub use waiver::{Waiver, Waivers};
 
-use crate::{
-    Aggregate, Bytes, Corrupt, ErrorCode, ProposalId, Refusal, SignerId, Timestamp, WalletId,
-    freeze::check_reason, reasons,
-};
+use crate::{Aggregate, Corrupt, freeze::check_reason};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{
+    Bytes, ErrorCode, ProposalId, Refusal, SignerId, Timestamp, WalletId, reasons,
+};
 
 #[cfg(test)]
 mod tests;

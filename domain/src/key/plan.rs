@@ -5,8 +5,8 @@
 //! hardware wallets.
 
 use super::{CeremonyPlan, Cosigner, KeyScheme};
-use crate::{ErrorCode, Refusal, SignerId, reasons};
 use std::collections::BTreeSet;
+use strongroom_primitives::{ErrorCode, Refusal, SignerId, reasons};
 
 /// The maximum length of a key expression (BIP 380). An extended key is 111 bytes, and its origin
 /// path has at most ten steps.

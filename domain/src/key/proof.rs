@@ -5,7 +5,7 @@
 //! the proofs: the caller has verified the signatures, and auditors verify them again.
 
 use super::{ActiveKey, CosignerProven, KeyEvent, KeyScheme, PossessionStatus, Proven};
-use crate::{Bytes, ErrorCode, Refusal, reasons};
+use strongroom_primitives::{Bytes, ErrorCode, Refusal, reasons};
 
 impl ActiveKey {
     /// Returns the bytes that identify this key in a proof of possession: its public key, or the

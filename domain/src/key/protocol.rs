@@ -4,7 +4,7 @@
 //! This module has only the properties that the domain's rules need. The signers implement the
 //! cryptography.
 
-use crate::{Bytes, text::named_enum};
+use strongroom_primitives::{Bytes, named_enum};
 
 named_enum! {
     /// How a key is generated and how it signs.
@@ -43,11 +43,11 @@ named_enum! {
 impl Protocol {
     /// Returns the MPC protocol that produces this kind of signature, which is the default for a
     /// new wallet.
-    pub const fn default_mpc(kind: crate::SignatureKind) -> Self {
+    pub const fn default_mpc(kind: strongroom_primitives::SignatureKind) -> Self {
         match kind {
-            crate::SignatureKind::Taproot => Self::FrostSecp256k1Tr,
-            crate::SignatureKind::Ecdsa => Self::Dkls23Secp256k1,
-            crate::SignatureKind::Ed25519 => Self::FrostEd25519,
+            strongroom_primitives::SignatureKind::Taproot => Self::FrostSecp256k1Tr,
+            strongroom_primitives::SignatureKind::Ecdsa => Self::Dkls23Secp256k1,
+            strongroom_primitives::SignatureKind::Ed25519 => Self::FrostEd25519,
         }
     }
 

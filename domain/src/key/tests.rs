@@ -6,7 +6,7 @@
 
 use super::*;
 use crate::tests::scenario::given;
-use crate::{UserId, reasons};
+use strongroom_primitives::{UserId, reasons};
 use uuid::Uuid;
 
 fn signer(n: u128) -> SignerId {
@@ -16,7 +16,7 @@ fn signer(n: u128) -> SignerId {
 /// A 2-of-2 FROST key held by signers 1 and 2.
 fn plan() -> CeremonyPlan {
     CeremonyPlan {
-        key: crate::KeyId(Uuid::from_u128(9)),
+        key: strongroom_primitives::KeyId(Uuid::from_u128(9)),
         protocol: Protocol::FrostSecp256k1Tr,
         threshold: 2,
         participants: vec![signer(1), signer(2)],

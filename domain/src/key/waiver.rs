@@ -3,8 +3,8 @@
 //! They are part of the key's plan, so the quorum approves them and each signer reads them from the
 //! log. They can't be changed later.
 
-use crate::text::named_enum;
 use std::collections::BTreeSet;
+use strongroom_primitives::named_enum;
 
 named_enum! {
     /// A check of an HSM key's PKCS#11 attributes that signers skip.

@@ -7,18 +7,19 @@
 //! or reorder it.
 
 use crate::{
-    AccountId, Address, Amount, Asset, BlockHash, Bytes, ClientId, Date, DepositId, Digest,
-    DiscrepancyId, FreezeId, Head, KeyId, LogId, Network, Position, ProposalId, SignerId,
-    SubjectId, SuspensionId, Timestamp, TokenId, Tokens, TransferId, Txid, UserId, WalletId,
     attestation::AttestedFact,
     call::Function,
-    escape,
     freeze::FreezeScope,
-    policy::{CENTS, EffectKind, Label, Requirement},
-    screening::{ScreeningCheck, ScreeningSubject},
-    wallet::OutPoint,
+    policy::{EffectKind, Requirement},
+    screening::ScreeningSubject,
 };
 use std::fmt;
+use strongroom_primitives::{
+    AccountId, Address, Amount, Asset, BlockHash, Bytes, CENTS, ClientId, Date, DepositId, Digest,
+    DiscrepancyId, FreezeId, Head, KeyId, Label, LogId, Network, OutPoint, Position, ProposalId,
+    ScreeningCheck, SignerId, SubjectId, SuspensionId, Timestamp, TokenId, Tokens, TransferId,
+    Txid, UserId, WalletId, escape,
+};
 use uuid::Uuid;
 
 /// A message to sign, as a list of lines. [`fmt::Display`] ends each with a line feed.

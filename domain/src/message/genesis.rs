@@ -9,10 +9,10 @@ use super::{
     governance::{describe_build, describe_user, origins, quorums, witnesses},
     phrase, policy,
 };
-use crate::{
-    Digest, UserId,
-    governance::{ActiveGovernance, Enrollment, GovernanceConfig, Rollback, SignerConnectivity},
+use crate::governance::{
+    ActiveGovernance, Enrollment, GovernanceConfig, Rollback, SignerConnectivity,
 };
+use strongroom_primitives::{Digest, UserId};
 
 /// Returns the message that every initial approver signs to initialize a log. It lists the entire
 /// governance configuration and policy.

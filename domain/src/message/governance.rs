@@ -7,7 +7,6 @@
 
 use super::{Message, Phrase, duration, phrase};
 use crate::{
-    Digest,
     approval_key::ApprovalKey,
     governance::{
         ActiveGovernance, Cosignatures, Enrollment, GovernanceQuorums, User, WitnessAlgorithm,
@@ -15,6 +14,7 @@ use crate::{
     signer::SignerBuild,
 };
 use std::collections::BTreeSet;
+use strongroom_primitives::Digest;
 
 /// Lists a user's roles, groups, approval keys and invitation.
 pub(crate) fn describe_user(user: &User) -> Message {

@@ -1,7 +1,8 @@
 //! Renders the messages of an emergency halt: the security officer's order, and a signer's receipt.
 
 use super::{Message, phrase};
-use crate::{FreezeId, LogId, SignerId, freeze::Halt};
+use crate::freeze::Halt;
+use strongroom_primitives::{FreezeId, LogId, SignerId};
 
 /// Returns the message that a security officer signs to halt the signers of `log`.
 pub fn halt(log: LogId, halt: &Halt) -> String {

@@ -17,10 +17,8 @@ pub use signer::{
     offline_session, proof_of_possession, reserve_proof,
 };
 
-use crate::{
-    Head, LogId,
-    account::{AccountKind, ActiveAccount},
-};
+use crate::account::{AccountKind, ActiveAccount};
+use strongroom_primitives::{Head, LogId};
 
 /// Returns the message that the server signs with the log's key when it sends entries to a signer.
 ///

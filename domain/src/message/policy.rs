@@ -7,7 +7,6 @@
 
 use super::{Message, MessageValue, Phrase, duration, gas_station_mark, phrase};
 use crate::{
-    AccountId, Digest, Network, NetworkClass, Token, Tokens,
     account::Account,
     policy::{
         ClientRules, ComplianceRules, Destination, GasStation, KeepYears, ListRules,
@@ -18,6 +17,7 @@ use crate::{
 use serde::Serialize;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{AccountId, Digest, Network, NetworkClass, Token, Tokens};
 
 /// All accounts, used to show which client owns a gas station's account.
 type Accounts = BTreeMap<AccountId, Account>;

@@ -6,10 +6,12 @@
 
 use super::{Message, phrase};
 use crate::{
-    Bytes, Digest, KeyId, LogId, SignerId, Timestamp, TransferId, UserId, WalletId,
     key::{BackedUp, RecoveryDrilled, RoundPublished},
     reserves::Epoch,
     signer::{OfflineSessionCompleted, SignerBuild},
+};
+use strongroom_primitives::{
+    Bytes, Digest, KeyId, LogId, SignerId, Timestamp, TransferId, UserId, WalletId,
 };
 
 /// Returns the message by which a signer abstains from a transfer: it has signed no payment for it,

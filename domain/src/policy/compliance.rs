@@ -5,13 +5,14 @@
 //! transfer needs is determined by the policy's rules instead.
 
 use super::{
-    Label, MAX_WAIT_S,
+    MAX_WAIT_S,
     check::{duration_in, invalid},
     tighten::refuse_loosening,
 };
-use crate::{Refusal, counterparties::is_country, reasons, subjects::Purpose, text::named_enum};
+use crate::{counterparties::is_country, subjects::Purpose};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{Label, Refusal, named_enum, reasons};
 
 /// The compliance section of a policy.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

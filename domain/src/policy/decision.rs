@@ -3,10 +3,10 @@
 //!
 //! It is stored in the log with the transfer's request, whether the transfer was allowed or denied.
 
-use super::{EffectKind, Label, Quorums};
-use crate::{Amount, Reason, Refusal, Timestamp, reasons, screening::ScreeningCheck};
+use super::{EffectKind, Quorums};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use strongroom_primitives::{Amount, Label, Reason, Refusal, ScreeningCheck, Timestamp, reasons};
 
 /// The result of one rule that applied to a transfer.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -3,14 +3,15 @@
 //!
 //! Rules can read nothing else, so every party that has the log computes the same decision.
 
-use super::{Groups, Label, Valuation};
+use super::{Groups, Valuation};
 use crate::{
-    Address, ClientId, Intent, Network, Timestamp, UserId, WalletId,
+    Intent,
     price::Prices,
     usage::{LateRequests, Usage},
     wallet::{Tier, Wallet},
 };
 use std::collections::BTreeMap;
+use strongroom_primitives::{Address, ClientId, Label, Network, Timestamp, UserId, WalletId};
 
 /// When each destination was added to the allowlist, by network and address.
 ///

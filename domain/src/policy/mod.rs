@@ -13,26 +13,22 @@ mod compliance;
 mod decision;
 mod evaluate;
 mod input;
-mod label;
 mod lint;
 mod offline_sessions;
 mod quantity;
 mod quorums;
 mod rule;
 mod rules;
-mod span;
 #[cfg(test)]
 mod tests;
 mod tighten;
 
-pub use crate::amount::{CENTS, format_amount};
 pub use check::{MAX_PRICE_S, MAX_RULES, MAX_WAIT_S, MIN_EPOCH_S};
 pub use compliance::{
     ClientRules, ComplianceRules, KeepYears, ListRules, ScreeningOutcome, TravelRules,
 };
 pub use decision::{PolicyDecision, RuleVerdict, Valuation};
 pub use input::{AllowlistDates, PolicyContext, PolicyInput};
-pub use label::{Label, LabelError, is_hidden};
 pub(crate) use lint::covers;
 pub use lint::{
     FindingKind, LintFinding, LintedWallet, lint, lint_observers, lint_wallets, unobserved_networks,
@@ -42,14 +38,13 @@ pub use quantity::{QuantityError, decimal_places, parse_amount};
 pub use quorums::{Groups, Quorum, Quorums, Requirement};
 pub use rule::{PolicyRule, Scope, Threshold};
 pub use rules::*;
-pub use span::TimeSpan;
+pub use strongroom_primitives::{CENTS, Label, LabelError, TimeSpan, format_amount, is_hidden};
 
-use crate::{
-    AccountId, Address, Amount, Bytes, ClientId, Network, Tokens, call::Function, clients::Clients,
-};
+use crate::{call::Function, clients::Clients};
 use evaluate::{Evaluation, RuleOutcome};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{AccountId, Address, Amount, Bytes, ClientId, Network, Tokens};
 
 /// A destination on the allowlist.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]

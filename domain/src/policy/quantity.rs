@@ -5,11 +5,8 @@
 //! units (cents) of the reference currency. Nothing is rounded; a quantity with too many decimal
 //! places is rejected.
 
-use super::{Label, Policy, VelocityLimit};
-use crate::{
-    Amount, Asset, Tokens,
-    amount::{CENTS, format_amount},
-};
+use super::{Policy, VelocityLimit};
+use strongroom_primitives::{Amount, Asset, CENTS, Label, Tokens, format_amount};
 
 /// An error in a quantity or another rule parameter of a policy file.
 #[expect(missing_docs, reason = "each variant documents its fields")]

@@ -1,10 +1,11 @@
 //! A single policy rule: its *scope* selects the transfers that it applies to, and its *effect* is
 //! what it requires of them. The effects are implemented in `rules/`.
 
-use super::{Destination, Label, Policy, QuantityError, RuleEffect, VelocityLimit, evaluate::fits};
-use crate::{Amount, Asset, ClientId, Network, UserId, WalletId, wallet::Tier};
+use super::{Destination, Policy, QuantityError, RuleEffect, VelocityLimit, evaluate::fits};
+use crate::wallet::Tier;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use strongroom_primitives::{Amount, Asset, ClientId, Label, Network, UserId, WalletId};
 
 /// One rule of a [`Policy`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

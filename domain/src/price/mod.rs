@@ -4,12 +4,10 @@
 //! Each quote is signed by the price source named in the policy, so a compromised server can't
 //! forge one.
 
-use crate::{
-    Aggregate, Amount, Asset, Bytes, Corrupt, ErrorCode, Refusal, Timestamp, aggregate::events,
-    policy::Label, reasons,
-};
+use crate::{Aggregate, Corrupt, aggregate::events};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use strongroom_primitives::{Amount, Asset, Bytes, ErrorCode, Label, Refusal, Timestamp, reasons};
 
 #[cfg(test)]
 mod tests;

@@ -2,7 +2,8 @@
 //! replaces it.
 
 use super::*;
-use crate::{Bytes, Network, tests::scenario::given};
+use crate::tests::scenario::given;
+use strongroom_primitives::{Bytes, Network};
 
 /// An LTC price of `minor_units` cents, quoted at `seconds`, with a dummy signature.
 fn quoted(minor_units: u128, seconds: u64) -> Quoted {

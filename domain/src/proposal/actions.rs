@@ -2,20 +2,22 @@
 //! Their checks, effects and approval messages are in `rules/proposal_kinds/`.
 
 use crate::{
-    AccountId, Address, Amount, Asset, ClientId, Date, DepositId, Digest, FreezeId, Intent, KeyId,
-    Network, SignerId, SuspensionId, Timestamp, TransferId, Txid, WalletId,
+    Intent,
     attestation::AttestedFact,
     clients::ClientStatus,
     deposit::HeldOutcome,
     freeze::SignedHalt,
     key::{CeremonyPlan, Cosigner},
-    labels::LabelTarget,
-    policy::Label,
-    screening::{ScreeningCheck, ScreeningSubject},
-    wallet::{OutPoint, PlannedWallet},
+    screening::ScreeningSubject,
+    wallet::PlannedWallet,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{
+    AccountId, Address, Amount, Asset, ClientId, Date, DepositId, Digest, FreezeId, KeyId, Label,
+    LabelTarget, Network, OutPoint, ScreeningCheck, SignerId, SuspensionId, Timestamp, TransferId,
+    Txid, WalletId,
+};
 
 /// A proposal to accept one specific file of a sanctions list.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -5,11 +5,9 @@
 //! describing that subject, which approvers sign.
 
 use super::{BookTransfer, Subject};
-use crate::{
-    Bytes, ErrorCode, Reason, Timestamp, UserId, aggregate::events, approval_key::VoteEvidence,
-    policy::Quorums,
-};
+use crate::{aggregate::events, approval_key::VoteEvidence, policy::Quorums};
 use std::collections::BTreeSet;
+use strongroom_primitives::{Bytes, ErrorCode, Reason, Timestamp, UserId};
 
 events! {
     ProposalEvent:

@@ -16,13 +16,13 @@ pub use event::*;
 pub use subject::{ProposalKind, Subject};
 
 use crate::{
-    Aggregate, Corrupt, ErrorCode, Reason, Refusal, Timestamp, UserId,
+    Aggregate, Corrupt,
     policy::Quorums,
-    reasons,
     vote::{SignedVote, VerifiedVote, Vote},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{ErrorCode, Reason, Refusal, Timestamp, UserId, reasons};
 
 #[cfg(test)]
 mod tests;

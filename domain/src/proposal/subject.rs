@@ -7,14 +7,14 @@ use super::{
     SetClientStatus, Unfreeze, WriteOffFrozenBalance,
 };
 use crate::{
-    ProposalId,
     counterparties::Counterparty,
-    governance::{GovernanceQuorums, Role, SignerChange, UserChange},
+    governance::{GovernanceQuorums, SignerChange, UserChange},
     key::KeyChange,
     policy::{Policy, Requirement},
     wallet::Rotation,
 };
 use serde::{Deserialize, Serialize};
+use strongroom_primitives::{ProposalId, Role};
 
 /// Generates [`Subject`] and its dispatch methods from the list of kinds.
 macro_rules! proposal_kinds {

@@ -6,17 +6,16 @@
 
 use super::*;
 use crate::{
-    Bytes, Head, LogId, ProposalId, Tokens,
     approval_key::{ApprovalKey, VoteEvidence},
     approval_message::{self, ProposalContext},
-    governance::{ActiveGovernance, GovernanceQuorums, Role, User, Witnessing},
+    governance::{ActiveGovernance, GovernanceQuorums, User, Witnessing},
     key::{CeremonyPlan, Protocol},
     policy::{Policy, Quorum, Quorums},
-    reasons,
     tests::scenario::given,
     vote::SignedVote,
 };
 use ed25519_dalek::{Signer as _, SigningKey};
+use strongroom_primitives::{Bytes, Head, LogId, ProposalId, Role, Tokens, reasons};
 use uuid::Uuid;
 
 const INITIATOR: UserId = UserId(Uuid::from_u128(1));
@@ -36,10 +35,10 @@ fn at(seconds: u64) -> Timestamp {
 /// 100 seconds.
 fn opened(approvals: u8, group: &[u128]) -> Opened {
     let plan = CeremonyPlan {
-        key: crate::KeyId(Uuid::from_u128(9)),
+        key: strongroom_primitives::KeyId(Uuid::from_u128(9)),
         protocol: Protocol::Pkcs11Secp256k1,
         threshold: 1,
-        participants: vec![crate::SignerId(Uuid::from_u128(8))],
+        participants: vec![strongroom_primitives::SignerId(Uuid::from_u128(8))],
         waivers: [].into(),
     };
     Opened {
@@ -57,7 +56,7 @@ fn opened(approvals: u8, group: &[u128]) -> Opened {
 }
 
 fn key(n: u128) -> SigningKey {
-    SigningKey::from_bytes(&crate::Digest::sha256(&n.to_be_bytes()).0)
+    SigningKey::from_bytes(&strongroom_primitives::Digest::sha256(&n.to_be_bytes()).0)
 }
 
 /// User `n`'s vote. A `VerifiedVote` can only come from verifying a signature, so this builds a

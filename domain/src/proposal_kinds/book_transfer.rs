@@ -6,13 +6,13 @@
 
 use super::{prelude::*, transfer::order_lines};
 use crate::{
-    AccountId, Amount, AssetAmounts, Reason, Timestamp,
     account::{ActiveAccount, Cause, Command},
     decision::{cancellation, clients, overdrafts, own_node},
     policy::BookDebit,
     proposal::BookTransfer,
 };
 use std::collections::BTreeMap;
+use strongroom_primitives::{AccountId, Amount, AssetAmounts, Reason, Timestamp};
 
 fn invalid<T>(reason: Reason) -> Result<T, Refusal> {
     ErrorCode::BookTransferInvalid.refuse(reason)

@@ -10,13 +10,12 @@ use super::{
     transfer::{describe_transfer, inherited_quorums},
 };
 use crate::{
-    FundsModel, TransferId,
     decision::{batch, execution, holds, stuck, subsidy},
     proposal::{CancelOnChain, ForeignTransaction},
-    reasons,
     transfer::{self, CancellationApproved, Transfer},
     wallet::{self, AccountNoncesSkipped},
 };
+use strongroom_primitives::{FundsModel, TransferId, reasons};
 
 impl ProposalAction for CancelOnChain {
     fn quorums(&self, state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {

@@ -3,10 +3,10 @@
 
 use super::prelude::*;
 use crate::{
-    Reason, SignerId,
     key::{ActiveKey, ChangeCommand, Command, Joining, KeyChange},
     transfer,
 };
+use strongroom_primitives::{Reason, SignerId};
 
 impl ProposalAction for KeyChange {
     /// Starts the change. If a participant has been quarantined since the proposal was opened, this

@@ -7,13 +7,13 @@
 
 use super::{hold_deposit::deposit_facts, prelude::*, transfer::describe_transfer};
 use crate::{
-    TransferId,
     attestation::{AttestedFact, ObservedBy, TransferOutcome},
     decision::{fact_content, observers, screening},
     proposal::ConfirmOnChain,
     screening::ScreeningSubject,
     transfer::{Confirmed, ReturnPurpose, Transfer},
 };
+use strongroom_primitives::TransferId;
 
 impl ProposalAction for ConfirmOnChain {
     /// Excludes a withdrawal's initiator from attesting that it is unpaid, which would allow it to

@@ -4,13 +4,13 @@
 
 use super::{prelude::*, rotate::describe_wallet};
 use crate::{
-    Network,
     decision::{check_air_gaps, check_quorum_order},
     key,
     message::policy::describe_rule,
     proposal::ExtendWallet,
     wallet::{self, ActiveWallet, Created, SiblingLinked},
 };
+use strongroom_primitives::Network;
 
 impl ProposalAction for ExtendWallet {
     fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {

@@ -3,11 +3,12 @@
 
 use super::prelude::*;
 use crate::{
-    AccountId, Address, Asset, WalletId, account,
+    account,
     decision::issuer_freezes::TokenBalance,
     proposal::{ReleaseFrozenBalance, WriteOffFrozenBalance},
     wallet::{BalanceWrittenOff, WalletEvent},
 };
+use strongroom_primitives::{AccountId, Address, Asset, WalletId};
 
 /// Describes a frozen balance, so that approvers can look it up on chain.
 fn frozen_facts(

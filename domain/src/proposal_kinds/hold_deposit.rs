@@ -5,13 +5,14 @@
 
 use super::prelude::*;
 use crate::{
-    AccountId, Aggregate as _, DepositId, ProposalId,
+    Aggregate as _,
     account::{self, ActiveAccount, Restricted},
     decision::{check_deposit_observed, deposits, screening},
     deposit::{self, Deposit, DepositOrigin, DepositSeen, HeldOutcome},
     proposal::HoldDeposit,
     screening::ScreeningSubject,
 };
+use strongroom_primitives::{AccountId, DepositId, ProposalId};
 
 impl ProposalAction for HoldDeposit {
     fn quorums(&self, state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {

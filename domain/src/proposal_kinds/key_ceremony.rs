@@ -5,12 +5,12 @@
 
 use super::prelude::*;
 use crate::{
-    Reason, SignerId, WalletId,
     key::{CeremonyPlan, Command, Cosigner, KeyScheme},
     proposal::KeyCeremony,
     transfer,
     wallet::PlannedWallet,
 };
+use strongroom_primitives::{Reason, SignerId, WalletId};
 
 impl ProposalAction for KeyCeremony {
     fn execute(&self, state: &State, _: &ApprovedProposal) -> DecisionResult {

@@ -33,7 +33,7 @@ mod users;
 pub(crate) use book_transfer::BookedSums;
 
 use crate::{
-    ProposalId, Reason, Refusal, State, Timestamp, UserId,
+    State,
     approval_message::LabelResolver,
     decision::{DecisionResult, Events},
     message::Message,
@@ -41,19 +41,19 @@ use crate::{
     proposal::Subject,
     transfer::Command,
 };
+use strongroom_primitives::{ProposalId, Reason, Refusal, Timestamp, UserId};
 
 /// Imports shared by most proposal kinds.
 mod prelude {
     pub(super) use super::{ApprovedProposal, ProposalAction};
     pub(super) use crate::{
-        ErrorCode, Refusal, State, Stream,
+        State, Stream,
         approval_message::{LabelResolver, quantity},
         decision::{DecisionResult, Events, decide_on},
-        labels::LabelTarget,
         message::{Message, Phrase, phrase},
         policy::Quorums,
-        reasons,
     };
+    pub(super) use strongroom_primitives::{ErrorCode, LabelTarget, Refusal, reasons};
 }
 
 impl Subject {

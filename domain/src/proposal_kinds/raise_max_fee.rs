@@ -6,12 +6,13 @@ use super::{
     transfer::{describe_transfer, inherited_quorums, min_arrival},
 };
 use crate::{
-    Intent, ProposalId,
+    Intent,
     decision::{holds, reevaluate},
     proposal::RaiseMaxFee,
     transfer::{self, MaxFeeRaised},
     wallet::{self, ReservationRaised},
 };
+use strongroom_primitives::ProposalId;
 
 impl RaiseMaxFee {
     /// Checks that the raise would take effect if it were approved now, so that no approver votes

@@ -3,10 +3,10 @@
 
 use super::prelude::*;
 use crate::{
-    SuspensionId,
     governance::{Command, UserReinstated},
     proposal::Reinstate,
 };
+use strongroom_primitives::SuspensionId;
 
 impl ProposalAction for Reinstate {
     fn check(&self, state: &State, _: &ApprovedProposal) -> Result<(), Refusal> {

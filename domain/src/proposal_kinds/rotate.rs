@@ -9,11 +9,11 @@
 
 use super::{prelude::*, transfer::describe_fee_account};
 use crate::{
-    WalletId,
     approval_message::cost_bearer_mark,
     policy::{EffectKind, Policy, RuleEffect, Scope},
     wallet::{self, ActiveWallet, Rotation, RotationApproved},
 };
+use strongroom_primitives::WalletId;
 
 impl ProposalAction for Rotation {
     fn quorums(&self, state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {

@@ -5,14 +5,14 @@
 
 use super::prelude::*;
 use crate::{
-    AccountId, Date, Digest, Intent, PaymentRequest, Reason, TransferId,
+    Intent, PaymentRequest,
     account::ActiveAccount,
     approval_message::{house_mark, is_confirmed_house},
     decision::holds,
-    policy::Label,
     proposal::{ProposedTransfer, TransferAnomaly},
     transfer::{BatchWithdrawal, Command},
 };
+use strongroom_primitives::{AccountId, Date, Digest, Label, Reason, TransferId};
 
 impl ProposalAction for ProposedTransfer {
     fn execute(&self, state: &State, _: &ApprovedProposal) -> DecisionResult {

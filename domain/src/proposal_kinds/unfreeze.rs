@@ -3,10 +3,10 @@
 
 use super::prelude::*;
 use crate::{
-    FreezeId,
     freeze::{self, ActiveFreeze, FreezeScope},
     proposal::Unfreeze,
 };
+use strongroom_primitives::FreezeId;
 
 impl ProposalAction for Unfreeze {
     fn check(&self, state: &State, _: &ApprovedProposal) -> Result<(), Refusal> {

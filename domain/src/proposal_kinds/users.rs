@@ -6,12 +6,11 @@
 
 use super::prelude::*;
 use crate::{
-    Bytes, Digest, UserId,
     governance::{ActiveGovernance, Command, ServiceAccount, UserChange, UsersChanged},
     message::governance::{describe_key, describe_user, origins, quorums, witnesses},
-    policy::Label,
 };
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{Bytes, Digest, Label, UserId};
 
 impl ProposalAction for UserChange {
     fn needs_veto_period(&self, state: &State) -> bool {

@@ -11,18 +11,18 @@
 //! server's claims about a chain with their own nodes.
 
 use crate::{
-    Address, Aggregate, Amount, Asset, Corrupt, DiscrepancyId, ErrorCode, Position, Refusal,
-    Timestamp, UserId, WalletId,
+    Aggregate, Corrupt,
     aggregate::events,
     attestation::{Attestations, AttestedFact, ChainClaim, ObservedBy},
     deposit::{BlockRef, check_name},
     freeze::check_reason,
-    policy::Label,
-    reasons,
-    wallet::OutPoint,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{
+    Address, Amount, Asset, DiscrepancyId, ErrorCode, Label, OutPoint, Position, Refusal,
+    Timestamp, UserId, WalletId, reasons,
+};
 
 #[cfg(test)]
 mod tests;

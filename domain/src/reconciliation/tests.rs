@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 const OWNER: UserId = UserId(Uuid::from_u128(0x0f));
 const WALLET: WalletId = WalletId(Uuid::from_u128(0x51));
-const ETH: Asset = crate::Network::ETHEREUM_DEV.native_asset();
+const ETH: Asset = strongroom_primitives::Network::ETHEREUM_DEV.native_asset();
 
 /// Discrepancy `n`: the wallet's balance is `ledger` in the ledger and `chain` on chain.
 fn found(n: u128, ledger: u128, chain: u128) -> DiscrepancyFound {

@@ -3,12 +3,10 @@
 //! An *epoch* is one proof of reserves. It is opened, its liabilities are committed, on-chain
 //! balances are counted, wallet keys sign, and finally a user seals or aborts it.
 
-use crate::{
-    Amount, Asset, Digest, Network, ProposalId, UserId, WalletId, aggregate::events,
-    deposit::BlockRef,
-};
+use crate::{aggregate::events, deposit::BlockRef};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use strongroom_primitives::{Amount, Asset, Digest, Network, ProposalId, UserId, WalletId};
 
 events! {
     ReservesEvent:

@@ -23,18 +23,20 @@ pub use crate::state::{claims::Claims, epoch_claims::EpochClaims};
 pub use event::*;
 
 use crate::{
-    AccountId, Aggregate, Amount, Asset, AssetAmounts, Corrupt, Digest, ErrorCode, Network,
-    Position, ProposalId, Reason, Refusal, Timestamp, Tokens, UserId, WalletId,
+    Aggregate, Corrupt,
     account::{AccountKind, ActiveAccount},
     aggregate::EventMismatch,
     deposit::{BlockRef, check_name},
     freeze::check_reason,
-    reasons,
     wallet::Wallet,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_eventlog::reserves::{AssetRoot, EpochFacts, epoch_root, liabilities_root};
+use strongroom_primitives::{
+    AccountId, Amount, Asset, AssetAmounts, Digest, ErrorCode, Network, Position, ProposalId,
+    Reason, Refusal, Timestamp, Tokens, UserId, WalletId, reasons,
+};
 use sum::Sum;
 
 /// The aggregate for proofs of reserves: the open epoch, earlier results and the running

@@ -1,7 +1,7 @@
 //! A running total of clients' claims.
 
-use crate::Amount;
 use serde::{Deserialize, Serialize};
+use strongroom_primitives::Amount;
 
 /// The total of all accounts in an asset. Each balance fits in a `u128`, but their sum may not.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]

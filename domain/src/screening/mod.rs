@@ -7,15 +7,15 @@
 //! The log can't be erased, so it never records the reason for a result, only a hash of the
 //! evidence.
 
-pub use crate::screening_check::ScreeningCheck;
+pub use strongroom_primitives::ScreeningCheck;
 
-use crate::{
-    Address, Aggregate, ClientId, Corrupt, DepositId, Digest, ErrorCode, Network, ProposalId,
-    Refusal, ScreeningId, Timestamp, TransferId, UserId, aggregate::events,
-    governance::ServiceAccountSignature, id::derived, reasons, text::named_enum,
-};
+use crate::{Aggregate, Corrupt, aggregate::events, governance::ServiceAccountSignature};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt};
+use strongroom_primitives::{
+    Address, ClientId, DepositId, Digest, ErrorCode, Network, ProposalId, Refusal, ScreeningId,
+    Timestamp, TransferId, UserId, id::derived, named_enum, reasons,
+};
 use uuid::Uuid;
 
 #[cfg(test)]

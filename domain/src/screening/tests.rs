@@ -2,7 +2,8 @@
 //! one transfer or deposit. A result comes from the compliance server or from compliance officers.
 
 use super::*;
-use crate::{Bytes, UserId, tests::scenario::given};
+use crate::tests::scenario::given;
+use strongroom_primitives::{Bytes, UserId};
 
 fn about() -> ScreeningSubject {
     ScreeningSubject::Transfer(TransferId(Uuid::from_u128(1)))

@@ -3,11 +3,11 @@
 //! Reports are self-declared. They reveal misconfiguration and missed updates, but not a
 //! compromised signer, which can lie.
 
-use crate::{
-    Bytes, Digest, ErrorCode, Refusal, Timestamp, key::Waivers, policy::Label, policy::TimeSpan,
-    reasons,
-};
+use crate::key::Waivers;
 use serde::{Deserialize, Serialize};
+use strongroom_primitives::{
+    Bytes, Digest, ErrorCode, Label, Refusal, TimeSpan, Timestamp, reasons,
+};
 
 /// How far a report's timestamp may be from the log's time in either direction, in seconds. This
 /// keeps a compromised server from replaying a report later.

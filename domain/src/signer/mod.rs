@@ -7,16 +7,17 @@
 //! it, and carry its responses back to the server.
 
 use crate::{
-    Aggregate, Bytes, Corrupt, ErrorCode, Head, ProposalId, Reason, Refusal, SignerId, Timestamp,
-    UserId,
+    Aggregate, Corrupt,
     aggregate::events,
     freeze::check_reason,
-    policy::Label,
     protocol::{SignerRequest, SignerResponse},
-    reasons,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use strongroom_primitives::{
+    Bytes, ErrorCode, Head, Label, ProposalId, Reason, Refusal, SignerId, Timestamp, UserId,
+    reasons,
+};
 
 mod build;
 mod offline_session;

@@ -5,12 +5,9 @@
 //! matches its requests against those responses.
 
 use super::OfflineSessionCompleted;
-use crate::{
-    ErrorCode, Refusal,
-    protocol::{SignerRequest, SignerResponse},
-    reasons,
-};
+use crate::protocol::{SignerRequest, SignerResponse};
 use serde::{Deserialize, Deserializer};
+use strongroom_primitives::{ErrorCode, Refusal, reasons};
 
 /// The number of custodians required to unlock an air-gapped signer. One would give no dual
 /// control, and requiring three would make lockouts more frequent.

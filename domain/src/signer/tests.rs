@@ -3,7 +3,8 @@
 //! contact was lost.
 
 use super::*;
-use crate::{Bytes, Digest, reasons, tests::scenario::given};
+use crate::tests::scenario::given;
+use strongroom_primitives::{Bytes, Digest, reasons};
 
 fn enrolled() -> Enrolled {
     Enrolled {

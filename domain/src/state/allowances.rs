@@ -1,10 +1,11 @@
 //! Tracks each contract call's [`Allowance`] through the events of its grant and its revocation.
 
 use crate::{
-    Spends, State, TransferId,
+    Spends, State,
     call::Allowance,
     transfer::{InternalRequested, Transfer},
 };
+use strongroom_primitives::TransferId;
 
 impl State {
     /// Records a newly requested grant or revocation. Ignores other internal transfers.

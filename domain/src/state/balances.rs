@@ -5,14 +5,16 @@
 //! in `decision/balance_deposits.rs`.
 
 use crate::{
-    AccountId, Address, AddressPath, Amount, Asset, DepositId, Event, Network, RecordedEntry,
-    State, Stream, TransferId, WalletId,
+    Event, RecordedEntry, State, Stream,
     deposit::{BalanceKey, Deposit, DepositEvent, DepositSeen},
     transfer::{Transfer, TransferEvent},
     wallet::{SpentFunds, WalletEvent, balance_of},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{
+    AccountId, Address, AddressPath, Amount, Asset, DepositId, Network, TransferId, WalletId,
+};
 use uuid::Uuid;
 
 /// Indexes deposits and past transfers by address. Pruning a deposit or transfer doesn't affect it.
@@ -21,13 +23,13 @@ pub(crate) struct BalanceIndex {
     /// The deposits that are confirming or pending screening.
     uncredited: BTreeSet<(BalanceKey, DepositId)>,
     /// The heights of credited balance deposits, from the newest finalized one on.
-    #[serde(with = "crate::as_list")]
+    #[serde(with = "strongroom_primitives::as_list")]
     credited: BTreeMap<BalanceKey, BTreeSet<u64>>,
     /// For each address, the highest block with a finalized outflow.
-    #[serde(with = "crate::as_list")]
+    #[serde(with = "strongroom_primitives::as_list")]
     outflows: BTreeMap<(WalletId, AddressPath), u64>,
     /// Held deposits that the server has reported as reverted. They may have been paid out already.
-    #[serde(with = "crate::as_list")]
+    #[serde(with = "strongroom_primitives::as_list")]
     reverted_holds: BTreeMap<BalanceKey, BTreeMap<DepositId, Amount>>,
 }
 

@@ -4,11 +4,10 @@
 //! reserves). Each asset's claims form a Merkle sum tree: every client can verify that their own
 //! claim is included, and the root commits to the total.
 
-use crate::{
-    AccountId, Amount, Asset, ClientId, State, Tokens, account::AccountKind, reserves::describe,
-};
+use crate::{State, account::AccountKind, reserves::describe};
 use std::{collections::BTreeSet, ops::Bound, sync::Arc};
 use strongroom_eventlog::reserves::{EpochFacts, SumTree, TreeError, TreeHashes};
+use strongroom_primitives::{AccountId, Amount, Asset, ClientId, Tokens};
 use uuid::Uuid;
 
 /// A snapshot of what each client was owed when an epoch was opened. Clones share the list of

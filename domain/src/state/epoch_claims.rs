@@ -4,8 +4,9 @@
 //! data as the institution.
 
 use super::claims::Claims;
-use crate::{Digest, Event, RecordedEntry, State, Timestamp, reserves::ReservesEvent};
+use crate::{Event, RecordedEntry, State, reserves::ReservesEvent};
 use strongroom_eventlog::{Frontier, reserves::EpochFacts};
+use strongroom_primitives::{Digest, Timestamp};
 
 /// Follows a log from its first entry to capture the [`Claims`] of the latest epoch.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]

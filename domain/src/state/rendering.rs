@@ -1,7 +1,7 @@
 //! Lets reasons be rendered with the state's labels and token decimals.
 
 use super::State;
-use crate::{
+use strongroom_primitives::{
     Tokens,
     reason::{LabelLookup, RenderContext},
 };
@@ -19,21 +19,20 @@ impl RenderContext for State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        Aggregate as _, Amount, ClientId, ReasonRenderer, Token, UserId, WalletId,
-        labels::{LabelChanged, LabelTarget},
-        policy::Label,
-        reason::IntoReasonParam,
-    };
+    use crate::{Aggregate as _, labels::LabelChanged};
     use sample::value;
     use serde_json::json;
+    use strongroom_primitives::{
+        Amount, ClientId, Label, LabelTarget, ReasonRenderer, Token, UserId, WalletId,
+        reason::IntoReasonParam,
+    };
     use uuid::Uuid;
 
     #[allow(unreachable_pub, reason = "the macro defines public functions")]
     mod sample {
         use super::*;
 
-        crate::define_reasons! {
+        strongroom_primitives::define_reasons! {
             value(value: impl IntoReasonParam) = "{value}";
         }
     }

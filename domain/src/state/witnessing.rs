@@ -1,11 +1,12 @@
 //! Derives from the keys in use how many witnesses must cosign a checkpoint.
 
 use crate::{
-    KeyId, Refusal, State,
+    State,
     key::{Ceremony, Key, KeyRequest},
     wallet::ParticipantCounts,
 };
 use std::collections::BTreeSet;
+use strongroom_primitives::{KeyId, Refusal};
 
 impl State {
     /// Returns how many witnesses any two checkpoints must share before signers use this key.

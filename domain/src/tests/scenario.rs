@@ -3,8 +3,9 @@
 //!
 //! For example, `given::<Account>([opened()]).when(open()).then_refused(ErrorCode::IdTaken)`.
 
-use crate::{Aggregate, Corrupt, ErrorCode, Refusal, Timestamp};
+use crate::{Aggregate, Corrupt};
 use std::fmt::Debug;
+use strongroom_primitives::{ErrorCode, Refusal, Timestamp};
 
 /// An aggregate that has been rebuilt from a history.
 pub(crate) struct Given<A>(A);

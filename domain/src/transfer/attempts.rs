@@ -16,12 +16,12 @@ use super::{
     ReturnAuthorized, ReturnPurpose, SupersededAttempt, Transfer, TransferEvent, TransferRequest,
     Unfunded,
 };
-use crate::{
-    Amount, Bytes, ErrorCode, FundsModel, Intent, Priority, ProposalId, Refusal, Txid,
-    deposit::BlockRef, proposal::Votes, reasons,
-};
+use crate::{Intent, Priority, deposit::BlockRef, proposal::Votes};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{
+    Amount, Bytes, ErrorCode, FundsModel, ProposalId, Refusal, Txid, reasons,
+};
 
 /// A transfer's request and the history of its attempts.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -33,9 +33,9 @@ pub struct Attempts {
     /// The purpose of the current attempt if it is a return. `None` for a payment.
     pub returns: Option<ReturnPurpose>,
     /// Every signer that any attempt named. No other signer can have signed.
-    pub named: BTreeSet<crate::SignerId>,
+    pub named: BTreeSet<strongroom_primitives::SignerId>,
     /// The signers that refused the current transaction, in any attempt.
-    pub refused: BTreeSet<crate::SignerId>,
+    pub refused: BTreeSet<strongroom_primitives::SignerId>,
     /// For a multisig wallet, the cosigners' signatures for the current transaction, keyed by
     /// [`PartiallySigned::place`].
     pub partials: BTreeMap<u16, Vec<Bytes>>,

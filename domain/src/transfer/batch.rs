@@ -6,8 +6,8 @@
 //! bytes. The batching rules are in `decision/batch.rs`.
 
 use super::{BatchFormed, Transfer, TransferKind, TransferRequest};
-use crate::{AccountId, Address, Amount, TransferId};
 use serde::{Deserialize, Serialize};
+use strongroom_primitives::{AccountId, Address, Amount, TransferId};
 
 /// The maximum number of members in a batch, chosen to keep its log entries below 200 kB.
 pub const MAX_MEMBERS: usize = 100;

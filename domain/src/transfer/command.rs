@@ -11,7 +11,8 @@ use super::{
     MaxFeeRaised, PartiallySigned, Refused, Requested, ReturnAuthorized, SigningRequested, SpedUp,
     Stopped,
 };
-use crate::{Amount, ProposalId, Reason, UserId, deposit::BlockRef};
+use crate::deposit::BlockRef;
+use strongroom_primitives::{Amount, ProposalId, Reason, UserId};
 
 /// A command to a [`Transfer`](super::Transfer).
 #[derive(Clone, PartialEq, Eq, Debug)]

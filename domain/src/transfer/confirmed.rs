@@ -5,13 +5,10 @@
 //! holds.
 
 use super::{Attempts, Confirmed, Reverted, Transfer};
-use crate::{
-    AccountId, Amount,
-    proposal::Votes,
-    wallet::{OutPoint, SpentFunds},
-};
+use crate::{proposal::Votes, wallet::SpentFunds};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use strongroom_primitives::{AccountId, Amount, OutPoint};
 
 /// A confirmed transfer that a reorg can still undo.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -5,12 +5,12 @@
 //! units, and fees are always in the network's native asset.
 
 use super::{BatchWithdrawal, InternalTransfer};
-use crate::{
-    AccountId, Amount, Bytes, ClientId, Digest, ErrorCode, Intent, KeyId, ProposalId, Reason,
-    SignerId, Timestamp, TransferId, Txid, UserId, WalletId, aggregate::events, deposit::BlockRef,
-    policy::PolicyDecision, wallet::OutPoint,
-};
+use crate::{Intent, aggregate::events, deposit::BlockRef, policy::PolicyDecision};
 use serde::{Deserialize, Serialize};
+use strongroom_primitives::{
+    AccountId, Amount, Bytes, ClientId, Digest, ErrorCode, KeyId, OutPoint, ProposalId, Reason,
+    SignerId, Timestamp, TransferId, Txid, UserId, WalletId,
+};
 
 events! {
     TransferEvent:

@@ -9,8 +9,9 @@ use super::{
     AttemptAuthorized, AttemptFound, AttemptSigned, Attempts, ReturnPurpose, SignedAttempt,
     TransferEvent,
 };
-use crate::{ErrorCode, Refusal, aggregate::EventMismatch, reasons};
+use crate::aggregate::EventMismatch;
 use serde::{Deserialize, Serialize};
+use strongroom_primitives::{ErrorCode, Refusal, reasons};
 
 /// An attempt that was replaced before the log recorded it as signed.
 ///

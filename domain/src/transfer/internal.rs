@@ -10,12 +10,12 @@
 //! own node, so the wallet is both sender and receiver.
 
 use super::{AutomaticTransferKind as Automatic, InternalRequested, TransferKind, TransferRequest};
-use crate::{
-    AddressPath, AssetAmounts, ProposalId, Refusal, TransferId, WalletId,
-    wallet::{OutPoint, Wallet, destination_successor},
-};
+use crate::wallet::{Wallet, destination_successor};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use strongroom_primitives::{
+    AddressPath, AssetAmounts, OutPoint, ProposalId, Refusal, TransferId, WalletId,
+};
 
 /// The source, receiver and authorization of an automatic transfer.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -4,8 +4,8 @@
 //! depend on it match without a wildcard, so that a new kind doesn't compile until each has a case.
 
 use super::{BatchWithdrawal, InternalRequested, InternalTransfer, Requested};
-use crate::{AddressPath, ClientId, ProposalId, Timestamp, UserId, WalletId};
 use serde::{Deserialize, Serialize};
+use strongroom_primitives::{AddressPath, ClientId, ProposalId, Timestamp, UserId, WalletId};
 
 /// The kind of a transfer, with the facts that only this kind has.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

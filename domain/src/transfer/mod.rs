@@ -30,11 +30,9 @@ pub use kind::{AutomaticTransferKind, TransferKind, TransferOrder};
 pub use paid::PaidDestinations;
 pub use request::TransferRequest;
 
-use crate::{
-    Aggregate, Corrupt, ErrorCode, Position, ProposalId, Refusal, Timestamp, Txid,
-    freeze::check_reason, reasons,
-};
+use crate::{Aggregate, Corrupt, freeze::check_reason};
 use serde::{Deserialize, Serialize};
+use strongroom_primitives::{ErrorCode, Position, ProposalId, Refusal, Timestamp, Txid, reasons};
 
 #[cfg(test)]
 mod tests;

@@ -3,12 +3,10 @@
 //! [`PaidDestinations`] is updated as withdrawals confirm, and yields the [`TransferAnomaly`]
 //! values shown to approvers. They are advisory: no withdrawal is refused because of them.
 
-use crate::{
-    Address, Amount, Asset, Digest, Intent, Network, Timestamp, packed::packed, policy::Policy,
-    proposal::TransferAnomaly,
-};
+use crate::{Intent, packed::packed, policy::Policy, proposal::TransferAnomaly};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{Address, Amount, Asset, Digest, Network, Timestamp};
 
 /// How long after being allowlisted a destination is flagged as new, in seconds.
 const NEW_DESTINATION_S: u64 = 86_400;

@@ -7,12 +7,13 @@ use super::{
     AttemptAuthorized, BatchRole, Canceled, Requested, TransferEvent, TransferKind,
     attempts::check_fee,
 };
-use crate::{
-    AccountId, Amount, AssetAmounts, ErrorCode, Intent, Position, ProposalId, Refusal, Timestamp,
-    UserId, policy::Valuation, reasons,
-};
+use crate::{Intent, policy::Valuation};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{
+    AccountId, Amount, AssetAmounts, ErrorCode, Position, ProposalId, Refusal, Timestamp, UserId,
+    reasons,
+};
 
 /// The request behind an open transfer, including later changes such as a raised max fee.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -6,12 +6,14 @@
 
 use super::*;
 use crate::{
-    AccountId, Amount, Bytes, ClientId, Intent, KeyId, Network, Priority, SignerId, TransferId,
-    UserId, WalletId,
+    Intent, Priority,
     deposit::BlockRef,
     policy::{EffectKind, PolicyDecision, Quorum, Quorums, RuleVerdict},
-    reasons,
     tests::scenario::given,
+};
+use strongroom_primitives::{
+    AccountId, Amount, Bytes, ClientId, KeyId, Network, SignerId, TransferId, UserId, WalletId,
+    reasons,
 };
 use uuid::Uuid;
 
@@ -44,7 +46,7 @@ fn intent() -> Intent {
 pub(super) fn requested_by_initiator(intent: Intent, passed: bool) -> Requested {
     let rule = "known".to_owned().try_into().expect("a label");
     let kind = EffectKind::Allowlist;
-    let reason = crate::reasons::function_not_allowlisted();
+    let reason = strongroom_primitives::reasons::function_not_allowlisted();
     let group = (6..8).map(|n| UserId(Uuid::from_u128(n))).collect();
     let quorums = Quorums(vec![Quorum { approvals: 2, group }]);
     Requested {

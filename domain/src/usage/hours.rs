@@ -4,9 +4,9 @@
 //! Memory use depends on the retention period, not on the number of transfers. Hours are numbered
 //! from the Unix epoch.
 
-use crate::{Amount, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
+use strongroom_primitives::{Amount, Timestamp};
 
 const HOUR_MICROS: u64 = 3_600_000_000;
 

@@ -10,9 +10,9 @@ use super::{
     CountedRequest, MAX_LOOKBACK_S, Tally, Usage, VelocityGroup,
     hours::{first_hour, hour_of, window_start},
 };
-use crate::{Asset, Timestamp, TransferId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use strongroom_primitives::{Asset, Timestamp, TransferId};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 struct LateRequest {

@@ -4,8 +4,10 @@
 //! compromised server could hold requests back and release them together, so the signer also counts
 //! a late request in the window in which it is first known to have existed.
 
-use super::tests::{LTC, at, id, requested};
-use super::*;
+use super::{
+    tests::{LTC, at, id, requested},
+    *,
+};
 
 /// Whether a request was seen within a minute of its date.
 fn is_timely(dated: Timestamp, seen: Timestamp) -> bool {

@@ -15,15 +15,15 @@ pub use hours::Tally;
 pub(crate) use hours::hour_of;
 pub use late::{LateRequests, SeenAt};
 
-use crate::{
-    Address, Amount, Asset, ClientId, Network, Timestamp, TransferId, UserId, WalletId, as_list,
-    policy::LimitPer,
-};
+use crate::policy::LimitPer;
 use hours::{Hours, first_hour, window_start};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Bound,
+};
+use strongroom_primitives::{
+    Address, Amount, Asset, ClientId, Network, Timestamp, TransferId, UserId, WalletId, as_list,
 };
 
 /// The longest time for which a request can affect a limit, in seconds.

@@ -3,9 +3,10 @@
 //! A wallet can have a million addresses, so no lookup may scan them all.
 
 use super::DerivedAddress;
-use crate::{Address, AddressPath, Branch, packed::packed};
+use crate::packed::packed;
 use serde::{Deserialize, Deserializer, Serialize};
 use std::{collections::BTreeMap, ops::Deref};
+use strongroom_primitives::{Address, AddressPath, Branch};
 
 /// The addresses of one wallet. Dereferences to a map from each address to its derivation.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize)]

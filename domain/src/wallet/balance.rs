@@ -12,14 +12,14 @@ use super::{
     },
     funds::SpentFunds,
 };
-use crate::{
-    AddressPath, Amount, Asset, AssetAmounts, DepositId, ErrorCode, Refusal, TransferId,
-    aggregate::EventMismatch, reasons,
-};
+use crate::aggregate::EventMismatch;
 use serde::{Deserialize, Serialize};
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
+};
+use strongroom_primitives::{
+    AddressPath, Amount, Asset, AssetAmounts, DepositId, ErrorCode, Refusal, TransferId, reasons,
 };
 
 /// A wallet's balances and reservations on an account-based network.

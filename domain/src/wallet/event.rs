@@ -6,12 +6,12 @@
 //! `Funds…` and `Balance…` events). Amounts are in base units.
 
 use super::{funds::SpentFunds, tier::Tier};
-use crate::{
-    AccountId, Address, AddressPath, Amount, Asset, AssetAmounts, DepositId, KeyId, Network,
-    ProposalId, TransferId, UserId, WalletId, account::JournalEntry, aggregate::events,
-    outpoint::OutPoint,
-};
+use crate::{account::JournalEntry, aggregate::events};
 use serde::{Deserialize, Serialize};
+use strongroom_primitives::{
+    AccountId, Address, AddressPath, Amount, Asset, AssetAmounts, DepositId, KeyId, Network,
+    OutPoint, ProposalId, TransferId, UserId, WalletId,
+};
 
 events! {
     WalletEvent:

@@ -4,14 +4,15 @@
 //! A wallet can have a million UTXOs, so planning a transfer must not scan, sort or sum them all.
 //! Instead, `FreeUtxos::for_transfer` extracts a bounded set of candidates for coin selection.
 
-use super::{OutPoint, Utxo};
-use crate::{Amount, Asset, Refusal, Txid, aggregate::EventMismatch, transfer::TransferRequest};
+use super::Utxo;
+use crate::{aggregate::EventMismatch, transfer::TransferRequest};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     ops::Deref,
 };
+use strongroom_primitives::{Amount, Asset, OutPoint, Refusal, Txid};
 
 /// A wallet's unreserved UTXOs. Dereferences to a map keyed by outpoint.
 ///
@@ -218,9 +219,12 @@ impl<'de> Deserialize<'de> for FreeUtxos {
 mod tests {
     use super::*;
     use crate::{
-        AccountId, AddressPath, AssetAmounts, ClientId, Intent, Network, Timestamp, TransferId,
-        UserId, WalletId,
+        Intent,
         transfer::{TransferKind, TransferOrder},
+    };
+    use strongroom_primitives::{
+        AccountId, AddressPath, AssetAmounts, ClientId, Network, Timestamp, TransferId, UserId,
+        WalletId,
     };
     use uuid::Uuid;
 

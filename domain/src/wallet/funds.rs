@@ -13,12 +13,13 @@ use super::{
     },
     free_utxos::FreeUtxos,
 };
-use crate::{
-    Address, Amount, Asset, AssetAmounts, ErrorCode, FundsModel, Refusal, TransferId, Txid,
-    aggregate::EventMismatch, outpoint::OutPoint, reasons, transfer::TransferRequest,
-};
+use crate::{aggregate::EventMismatch, transfer::TransferRequest};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{
+    Address, Amount, Asset, AssetAmounts, ErrorCode, FundsModel, OutPoint, Refusal, TransferId,
+    Txid, reasons,
+};
 
 /// A wallet's funds, in the model that its network uses.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -12,22 +12,22 @@ mod free_utxos;
 mod funds;
 mod tier;
 
-pub use crate::outpoint::OutPoint;
 pub use addresses::Addresses;
 pub use balance::{AssetBalance, Balance, ChainAccount, Reservation};
 pub use event::*;
 pub use free_utxos::FreeUtxos;
 pub(crate) use funds::tokens_in;
 pub use funds::{ConflictKey, Funds, Spends, SpentFunds, UtxoSet};
+pub use strongroom_primitives::OutPoint;
 pub use tier::{ParticipantCounts, Tier};
 
-use crate::{
-    AccountId, Address, AddressPath, Aggregate, Amount, Asset, AssetAmounts, Branch, Corrupt,
-    ErrorCode, Intent, KeyId, Network, Refusal, Timestamp, Tokens, TransferId, WalletId,
-    max_internal_transfer_cost, policy::Label, reasons,
-};
+use crate::{Aggregate, Corrupt, Intent, max_internal_transfer_cost};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{
+    AccountId, Address, AddressPath, Amount, Asset, AssetAmounts, Branch, ErrorCode, KeyId, Label,
+    Network, Refusal, Timestamp, Tokens, TransferId, WalletId, reasons,
+};
 
 #[cfg(test)]
 mod tests;

@@ -5,7 +5,8 @@
 //! transfer *reserves* its UTXOs, or its nonce and amount, so that no other transfer can use them.
 
 use super::*;
-use crate::{DepositId, tests::scenario::given};
+use crate::tests::scenario::given;
+use strongroom_primitives::DepositId;
 use uuid::Uuid;
 
 const ETH: Asset = Network::ETHEREUM_DEV.native_asset();

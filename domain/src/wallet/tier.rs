@@ -8,11 +8,9 @@
 //! *Witnesses* cosign checkpoints of the log. The *overlap* is the number of witnesses that any two
 //! accepted checkpoints must share, and hence how many must be malicious to fork the log.
 
-use crate::{
-    ErrorCode, Refusal, SignerId, governance::ActiveGovernance, key::ActiveKey, reasons,
-    text::named_enum,
-};
+use crate::{governance::ActiveGovernance, key::ActiveKey};
 use std::collections::BTreeSet;
+use strongroom_primitives::{ErrorCode, Refusal, SignerId, named_enum, reasons};
 
 named_enum! {
     /// How isolated a wallet's key is from the network, ordered from warmest to coldest.

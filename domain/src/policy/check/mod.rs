@@ -9,14 +9,15 @@
 
 use super::{
     Destination, EffectKind, GasStation, OfflineSessionLimits, Policy, PolicyRule, PriceSource,
-    Requirement, Scope, Threshold, TimeSpan,
+    Requirement, Scope, Threshold,
     rules::{check_requirements, is_quorum},
 };
-use crate::{Asset, ErrorCode, Network, Reason, Refusal, reasons, signature};
+use crate::signature;
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::RangeInclusive,
 };
+use strongroom_primitives::{Asset, ErrorCode, Network, Reason, Refusal, TimeSpan, reasons};
 
 #[cfg(test)]
 mod tests;

@@ -3,11 +3,8 @@
 //! Some tests also cover `Policy::tightens`: one security officer can enact a strictly safer change
 //! alone, whereas any other change needs a quorum. Fixtures are in `policy/tests/inputs.rs`.
 
-use crate::{
-    Amount, ErrorCode,
-    policy::{tests::inputs::*, *},
-    reason::ReasonParam,
-};
+use crate::policy::{tests::inputs::*, *};
+use strongroom_primitives::{Amount, ErrorCode, reason::ReasonParam};
 
 /// A valid Ed25519 public key (RFC 8032, section 7.1, test 1).
 fn key() -> Bytes {
@@ -95,18 +92,18 @@ fn tokens_have_distinct_contracts_and_are_not_the_native_asset() {
 fn a_collection_is_admitted_as_a_whole() {
     let mut policy = valid_policy();
     let bayc = admit(&mut policy, "bayc", "0xab");
-    let mut change = |change: &dyn Fn(&mut crate::Token)| {
+    let mut change = |change: &dyn Fn(&mut strongroom_primitives::Token)| {
         change(policy.tokens.0.get_mut(&bayc).expect("admitted"));
         policy.check().is_ok()
     };
     assert!(!change(&|token| token.id = "erc721:0xab".parse().expect("an id")), "6 decimals");
     assert!(change(&|token| token.decimals = 0));
-    let item: crate::Asset = format!("{bayc}#7").parse().expect("an item");
+    let item: strongroom_primitives::Asset = format!("{bayc}#7").parse().expect("an item");
     let mut with_item = policy.clone();
     let token = with_item.tokens.0.remove(&bayc).expect("admitted");
     with_item.tokens.0.insert(item, token);
     assert!(with_item.check().is_err());
-    let about = |asset: crate::Asset| {
+    let about = |asset: strongroom_primitives::Asset| {
         let over = Threshold::Amount { asset, units: Amount::new(1) };
         [
             Scope { assets: [asset].into(), ..Scope::default() },
@@ -126,7 +123,7 @@ fn a_collection_is_admitted_as_a_whole() {
 fn an_officer_can_only_close_a_token() {
     let mut old = valid_policy();
     let usdc = admit(&mut old, "usdc", "0xab");
-    let after = |change: &dyn Fn(&mut crate::Token)| {
+    let after = |change: &dyn Fn(&mut strongroom_primitives::Token)| {
         let mut next = old.clone();
         change(next.tokens.0.get_mut(&usdc).expect("admitted"));
         next.tightens(&old).is_ok()

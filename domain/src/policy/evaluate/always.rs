@@ -6,12 +6,11 @@
 
 use super::{Evaluation, RuleOutcome};
 use crate::{
-    Reason,
-    policy::{EffectKind, Label, PolicyRule, Quorums, RuleVerdict},
-    reasons,
+    policy::{EffectKind, PolicyRule, Quorums, RuleVerdict},
     wallet::destination_successor,
 };
 use std::collections::BTreeSet;
+use strongroom_primitives::{Label, Reason, reasons};
 
 /// The kinds of the built-in rules. Each uses its kind's name as its ID, so no policy rule may have
 /// one of these IDs.

@@ -11,11 +11,11 @@ mod value;
 pub(super) use always::BUILT_IN_RULES;
 
 use super::{
-    Cleared, Destination, EffectKind, Label, Policy, PolicyDecision, PolicyInput, PolicyRule,
-    Quorums, Requirement, RuleVerdict, Scope, Threshold, Valuation,
+    Cleared, Destination, EffectKind, Policy, PolicyDecision, PolicyInput, PolicyRule, Quorums,
+    Requirement, RuleVerdict, Scope, Threshold, Valuation,
 };
-use crate::Reason;
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{Label, Reason};
 
 #[cfg(test)]
 mod tests;

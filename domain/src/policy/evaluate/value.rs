@@ -4,9 +4,11 @@
 //! unit of the asset. A price older than the source's `max_age_s` is never used.
 
 use crate::{
-    Amount, Asset, Reason, Timestamp,
-    policy::{Policy, PolicyInput, TimeSpan, Valuation},
+    policy::{Policy, PolicyInput, Valuation},
     price::Prices,
+};
+use strongroom_primitives::{
+    Amount, Asset, Reason, TimeSpan, Timestamp,
     reason::{FiatAmount, ReasonParam},
     reasons,
 };

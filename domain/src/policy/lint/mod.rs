@@ -4,10 +4,11 @@
 //! Findings are advisory; [`Policy::check`] is what rejects an invalid policy. A rule's *scope*
 //! selects the transfers that it applies to, and a *permit* is a rule that allows them at all.
 
-use super::{EffectKind, Groups, Label, Policy, PolicyRule, Quorums, Scope, Threshold};
-use crate::{Asset, Network, NetworkClass, Reason, WalletId, key::Protocol, reasons, wallet::Tier};
+use super::{EffectKind, Groups, Policy, PolicyRule, Quorums, Scope, Threshold};
+use crate::{key::Protocol, wallet::Tier};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use strongroom_primitives::{Asset, Label, Network, NetworkClass, Reason, WalletId, reasons};
 
 #[cfg(test)]
 mod tests;

@@ -6,13 +6,12 @@
 //! `policy/tests/inputs.rs`.
 
 use crate::{
-    Amount, Network, WalletId,
     key::Protocol,
     policy::{tests::inputs::*, *},
-    reasons,
     wallet::Tier,
 };
 use std::collections::BTreeSet;
+use strongroom_primitives::{Amount, Network, WalletId, reasons};
 
 /// A policy with no findings, which permits only LTC and limits it in every way, plus the rules in
 /// `more`.
@@ -45,7 +44,7 @@ fn assert_finding(policy: &Policy, rule: &str, kind: FindingKind) {
     assert_eq!(found(policy), [(rule.to_owned(), kind)]);
 }
 
-fn only(asset: crate::Asset) -> Scope {
+fn only(asset: strongroom_primitives::Asset) -> Scope {
     Scope { assets: BTreeSet::from([asset]), ..Scope::default() }
 }
 

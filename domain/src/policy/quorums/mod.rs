@@ -4,17 +4,17 @@
 //! name. When a proposal is opened, [`Quorums::resolve`] replaces each name with the group's
 //! members at that time.
 
-use super::{Label, QuantityError};
-use crate::{
-    ErrorCode, Refusal, UserId,
-    reason::{IntoReasonParam, ReasonParam},
-    reasons,
-};
+use super::QuantityError;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
     str::FromStr,
+};
+use strongroom_primitives::{
+    ErrorCode, Label, Refusal, UserId,
+    reason::{IntoReasonParam, ReasonParam},
+    reasons,
 };
 
 #[cfg(test)]

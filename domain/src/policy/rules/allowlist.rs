@@ -98,10 +98,8 @@ impl Policy {
 
 #[cfg(test)]
 mod tests {
-    use crate::{
-        ErrorCode, Timestamp,
-        policy::{tests::inputs::*, *},
-    };
+    use crate::policy::{tests::inputs::*, *};
+    use strongroom_primitives::{ErrorCode, Timestamp};
 
     #[test]
     fn allowlist_holds_always() {

@@ -137,7 +137,7 @@ mod tests {
         lax.rules.remove(1);
         assert_eq!(input.refused(&lax), ["approvals", "maker_not_checker"]);
         let denial = input.evaluate(&lax).allowed().unwrap_err().reason;
-        assert_eq!(denial.cause(), Some(&crate::reasons::no_approval_rule()));
+        assert_eq!(denial.cause(), Some(&strongroom_primitives::reasons::no_approval_rule()));
         lax.rules.push(rule("x-one", Approvals { require: vec![approvals_from(1, "desk")] }));
         input.is_refused(&lax, "approvals");
         let unknown = rule("x-ghosts", Approvals { require: vec![approvals_from(2, "ghosts")] });

@@ -6,13 +6,13 @@
 
 use super::{EffectKind, LimitPer, Velocity, prelude::*, velocity::VelocityText};
 use crate::{
-    ClientId, ErrorCode, Timestamp, TransferId, UserId,
     clients::Clients,
     policy::evaluate::fits_optional,
     price::Prices,
     usage::{Usage, VelocityGroup},
 };
 use std::collections::BTreeMap;
+use strongroom_primitives::{ClientId, ErrorCode, Timestamp, TransferId, UserId};
 use uuid::Uuid;
 
 /// A velocity limit on the debits of book transfers: an amount or a value, per client, per initiator or in total.

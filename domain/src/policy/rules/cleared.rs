@@ -7,14 +7,13 @@
 
 use super::prelude::*;
 use crate::{
-    ClientId, WalletId,
     deposit::DepositSeen,
     policy::{Threshold, evaluate::fits_optional},
     price::Prices,
-    screening::ScreeningCheck,
     wallet::ActiveWallet,
 };
 use std::collections::BTreeMap;
+use strongroom_primitives::{ClientId, ScreeningCheck, WalletId};
 
 /// The longest time that a rule may accept a screening result for: one year.
 pub const MAX_SCREENING_AGE_S: u64 = 366 * 86_400;
@@ -227,12 +226,11 @@ impl Policy {
 #[cfg(test)]
 mod tests {
     use crate::{
-        WalletId,
         deposit::{BlockRef, DepositOrigin, DepositSeen},
         policy::{tests::inputs::*, *},
-        screening::ScreeningCheck,
         wallet::Tier,
     };
+    use strongroom_primitives::{ScreeningCheck, WalletId};
 
     #[test]
     fn cleared_requires_the_youngest_result_that_a_rule_asks_for() {

@@ -16,10 +16,8 @@ impl RuleKind for Forbid {
 
 #[cfg(test)]
 mod tests {
-    use crate::{
-        ErrorCode,
-        policy::{tests::inputs::*, *},
-    };
+    use crate::policy::{tests::inputs::*, *};
+    use strongroom_primitives::ErrorCode;
 
     #[test]
     fn forbid_beats_permit_wherever_it_stands() {

@@ -3,8 +3,8 @@
 //! Only the time of the request is checked, not the time of approval or signing.
 
 use super::prelude::*;
-use crate::{TextError, Timestamp, text::named_enum};
 use std::fmt;
+use strongroom_primitives::{TextError, Timestamp, named_enum};
 
 const DAY_S: u64 = 86_400;
 const MINUTES_PER_DAY: u16 = 1_440;

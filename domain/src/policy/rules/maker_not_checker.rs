@@ -19,10 +19,8 @@ impl RuleKind for MakerNotChecker {
 
 #[cfg(test)]
 mod tests {
-    use crate::{
-        ErrorCode, UserId,
-        policy::{tests::inputs::*, *},
-    };
+    use crate::policy::{tests::inputs::*, *};
+    use strongroom_primitives::{ErrorCode, UserId};
 
     #[test]
     fn maker_not_checker_holds_always() {

@@ -74,10 +74,10 @@ impl RuleParameters for MaxFee {
 #[cfg(test)]
 mod tests {
     use crate::{
-        Amount, ErrorCode, Network,
         message::policy_facts,
         policy::{tests::inputs::*, *},
     };
+    use strongroom_primitives::{Amount, ErrorCode, Network};
 
     #[test]
     fn a_limit_for_another_network_has_another_sentence() {

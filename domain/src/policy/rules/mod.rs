@@ -33,29 +33,29 @@ pub use tiers::{ApprovalTier, MAX_TIERS, Measure};
 pub use velocity::{LimitPer, LimitUsed, MAX_WINDOW_S, VelocityLimit};
 
 use super::Threshold;
-use crate::{
+use prelude::*;
+use std::fmt;
+use strongroom_primitives::{
     ClientId, ErrorCode, UserId,
     reason::{IntoReasonParam, ReasonParam},
 };
-use prelude::*;
-use std::fmt;
 
 /// Imports shared by most rule kinds.
 mod prelude {
     pub(super) use super::{RuleEffect, RuleKind, RuleParameters, VelocityLimit};
     pub(super) use crate::{
-        Amount, Asset, Network, Reason, Refusal, Tokens, WalletId,
         message::{Phrase, duration, phrase},
         policy::{
-            Evaluation, FindingKind, Label, MAX_WAIT_S, Policy, PolicyRule, QuantityError,
-            Requirement, RuleOutcome, Scope, TimeSpan, check, evaluate::fits, lint,
-            quantity::read_asset_amount,
+            Evaluation, FindingKind, MAX_WAIT_S, Policy, PolicyRule, QuantityError, Requirement,
+            RuleOutcome, Scope, check, evaluate::fits, lint, quantity::read_asset_amount,
         },
-        reasons,
         wallet::Tier,
     };
     pub(super) use serde::{Deserialize, Serialize};
     pub(super) use std::collections::BTreeSet;
+    pub(super) use strongroom_primitives::{
+        Amount, Asset, Label, Network, Reason, Refusal, TimeSpan, Tokens, WalletId, reasons,
+    };
 }
 
 /// The behavior of one kind of rule. It must be deterministic, because signers and auditors

@@ -89,10 +89,10 @@ impl Policy {
 #[cfg(test)]
 mod tests {
     use crate::{
-        WalletId,
         policy::{tests::inputs::*, *},
         wallet::Tier,
     };
+    use strongroom_primitives::WalletId;
 
     #[test]
     fn compromise_concerns_no_payment_and_rotation_beats_a_refresh() {

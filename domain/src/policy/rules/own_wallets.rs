@@ -22,10 +22,8 @@ impl RuleKind for OwnWallets {
 
 #[cfg(test)]
 mod tests {
-    use crate::{
-        WalletId,
-        policy::{tests::inputs::*, *},
-    };
+    use crate::policy::{tests::inputs::*, *};
+    use strongroom_primitives::WalletId;
 
     #[test]
     fn own_wallets_allows_refills_and_no_payment() {

@@ -7,7 +7,8 @@ use super::{
     approvals::{check_requirements, describe, read_requirements, requires_at_least},
     prelude::*,
 };
-use crate::policy::{CENTS, decimal_places, format_amount, parse_amount};
+use crate::policy::{decimal_places, parse_amount};
+use strongroom_primitives::{CENTS, format_amount};
 
 /// The maximum number of tiers in one rule.
 pub const MAX_TIERS: usize = 64;
@@ -187,10 +188,8 @@ impl Tiers {
 
 #[cfg(test)]
 mod tests {
-    use crate::{
-        ErrorCode, Timestamp,
-        policy::{tests::inputs::*, *},
-    };
+    use crate::policy::{tests::inputs::*, *};
+    use strongroom_primitives::{ErrorCode, Timestamp};
 
     fn tier(up_to: u128, approvals: u8, group: &str, delay_s: u64) -> ApprovalTier {
         ApprovalTier {

@@ -6,14 +6,16 @@
 
 use super::prelude::*;
 use crate::{
-    Timestamp, TransferId,
     clients::Clients,
     policy::evaluate::fits_optional,
-    reason::{IntoReasonParam, ReasonParam},
     usage::{Tally, Usage, VelocityGroup},
     wallet::Wallet,
 };
 use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{
+    Timestamp, TransferId,
+    reason::{IntoReasonParam, ReasonParam},
+};
 use uuid::Uuid;
 
 /// The longest window: 31 days. Raising it requires raising `usage::MAX_LOOKBACK_S`, or sums would be
@@ -412,12 +414,10 @@ impl Policy {
 #[cfg(test)]
 mod tests {
     use crate::{
-        UserId, WalletId,
         policy::{tests::inputs::*, *},
-        reason::ReasonParam,
-        reasons,
         usage::{CountedRequest, VelocityGroup},
     };
+    use strongroom_primitives::{UserId, WalletId, reason::ReasonParam, reasons};
 
     /// The limit is `rules[4]`, after the four rules in every fixture policy.
     fn velocity(window_s: u64, per: LimitPer, max: VelocityLimit) -> Policy {

@@ -4,16 +4,18 @@
 //! There are two groups of approvers, `desk` (users 1 to 4) and `board` (users 4 to 8). The
 //! initiator is in neither.
 
-use crate::policy::*;
 use crate::{
-    AccountId, Aggregate as _, Amount, Asset, Bytes, ClientId, Intent, KeyId, Priority, Timestamp,
-    TransferId, UserId, WalletId,
+    Aggregate as _, Intent, Priority,
+    policy::*,
     price::{PriceEvent, Prices, Quoted},
-    screening::ScreeningCheck,
     usage::{CountedRequest, Usage},
     wallet::{Tier, Wallet},
 };
 use std::collections::BTreeMap;
+use strongroom_primitives::{
+    AccountId, Amount, Asset, Bytes, ClientId, KeyId, ScreeningCheck, Timestamp, TransferId,
+    UserId, WalletId,
+};
 use uuid::Uuid;
 
 pub(in crate::policy) const LTC: Asset = Network::LITECOIN_REGTEST.native_asset();
@@ -125,7 +127,8 @@ pub(in crate::policy) fn max_balance(asset: Asset, max: u128) -> RuleEffect {
 pub(in crate::policy) fn admit(policy: &mut Policy, symbol: &str, contract: &str) -> Asset {
     let asset = format!("{}/{symbol}", ETH.network()).parse().expect("an asset");
     let id = format!("erc20:{contract}").parse().expect("an id");
-    let token = crate::Token { id, decimals: 6, min_sweep: Amount::new(1), closed: false };
+    let token =
+        strongroom_primitives::Token { id, decimals: 6, min_sweep: Amount::new(1), closed: false };
     policy.tokens.0.insert(asset, token);
     asset
 }
@@ -251,10 +254,8 @@ impl TestTransfer {
 
     /// Adds our own Litecoin wallet `n`, with the single address `text`.
     pub(in crate::policy) fn own(&mut self, n: u128, text: &str) {
-        use crate::{
-            AddressPath, Branch,
-            wallet::{AddressDerived, Created, WalletEvent},
-        };
+        use crate::wallet::{AddressDerived, Created, WalletEvent};
+        use strongroom_primitives::{AddressPath, Branch};
         let mut wallet = Wallet::default();
         let created = Created { network: LTC.network(), key: KeyId(id(n)), tier: Tier::Hot };
         let path = AddressPath { branch: Branch::Change, index: 0 };

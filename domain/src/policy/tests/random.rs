@@ -3,13 +3,13 @@
 
 use super::{document::examples, inputs::*};
 use crate::policy::*;
-use crate::{Amount, Timestamp};
 use proptest::{
     collection::vec,
     prelude::*,
     sample::{select, subsequence},
 };
 use std::collections::BTreeSet;
+use strongroom_primitives::{Amount, Timestamp};
 
 fn requirement() -> impl Strategy<Value = Vec<Requirement>> {
     let maybe = |group: &'static str| {
@@ -142,7 +142,7 @@ pub(in crate::policy) fn any_input() -> impl Strategy<Value = TestTransfer> {
         |(mut history, (amount, fee, hours, bank, eth), quoted, initiator)| {
             let mut input = TestTransfer::new();
             input.at = at(hours * 3_600);
-            input.initiator = crate::UserId(id(initiator));
+            input.initiator = strongroom_primitives::UserId(id(initiator));
             history.sort_unstable();
             for (n, (hour, amount, value)) in (100..).zip(history) {
                 input.before(n, at(hour * 3_600), amount, value);

@@ -8,8 +8,8 @@ use super::{
     Destination, EffectKind, GasStation, Policy, PolicyRule, RuleEffect, RuleKind,
     rules::{is_quorum, requires_at_least},
 };
-use crate::{Asset, ErrorCode, Network, Reason, Refusal, Token, reasons};
 use std::collections::BTreeSet;
+use strongroom_primitives::{Asset, ErrorCode, Network, Reason, Refusal, Token, reasons};
 
 #[cfg(test)]
 #[expect(clippy::arithmetic_side_effects, reason = "tests: their numbers are small")]

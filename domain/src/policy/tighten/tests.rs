@@ -4,12 +4,13 @@
 //!
 //! Fixtures are in `policy/tests/inputs.rs`.
 
-use crate::{
-    Amount, WalletId,
-    policy::{tests::inputs::*, tests::random::*, *},
+use crate::policy::{
+    tests::{inputs::*, random::*},
+    *,
 };
 use proptest::prelude::*;
 use std::collections::BTreeSet;
+use strongroom_primitives::{Amount, WalletId};
 
 /// The policy in force, which the tests modify.
 fn old() -> Policy {

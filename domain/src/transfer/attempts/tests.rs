@@ -6,14 +6,14 @@
 
 use super::*;
 use crate::{
-    Bytes, Intent, KeyId, Network, Priority, SignerId, TransferId,
+    Intent, Priority,
     deposit::BlockRef,
-    reasons,
     tests::scenario::given,
     transfer::{
         Approved, AttemptBroadcast, CancellationApproved, Reverted, tests::requested_by_initiator,
     },
 };
+use strongroom_primitives::{Bytes, KeyId, Network, SignerId, TransferId, reasons};
 use uuid::Uuid;
 
 /// The proposal that approves a cancellation or a higher max fee.
@@ -74,8 +74,8 @@ fn cancellation_approved() -> CancellationApproved {
 fn attempted() -> Vec<TransferEvent> {
     let intent = Intent {
         transfer: TransferId(Uuid::from_u128(3)),
-        account: crate::AccountId(Uuid::from_u128(4)),
-        wallet: crate::WalletId(Uuid::from_u128(5)),
+        account: strongroom_primitives::AccountId(Uuid::from_u128(4)),
+        wallet: strongroom_primitives::WalletId(Uuid::from_u128(5)),
         network: Network::LITECOIN_REGTEST,
         asset: Network::LITECOIN_REGTEST.native_asset(),
         amount: Amount::new(100),
@@ -86,7 +86,7 @@ fn attempted() -> Vec<TransferEvent> {
         to_contract: false,
         priority: Priority::Medium,
         external_id: None,
-        fee_account: crate::AccountId(Uuid::from_u128(4)),
+        fee_account: strongroom_primitives::AccountId(Uuid::from_u128(4)),
         max_fee: MAX_FEE,
     };
     vec![requested_by_initiator(intent, true).into(), Approved {}.into(), attempt(1, 4).into()]

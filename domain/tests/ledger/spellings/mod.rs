@@ -25,7 +25,7 @@ use uuid::Uuid;
 const GOLDEN_FILE: &str = "spellings.txt";
 
 /// The crates that define log entries, snapshots, the signer protocol and the signer's journal.
-const CRATES: [&str; 3] = ["domain", "eventlog/format", "signer"];
+const CRATES: [&str; 4] = ["domain", "domain/primitives", "eventlog/format", "signer"];
 
 /// The spellings of one type.
 struct TypeSpellings {

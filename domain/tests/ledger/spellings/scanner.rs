@@ -39,7 +39,7 @@ pub(super) struct Scanner {
 impl Scanner {
     /// Scans the library in `directory`, which is relative to the workspace root.
     pub(super) fn scan_crate(&mut self, directory: &str) {
-        let package = directory.split('/').next().unwrap();
+        let package = directory.trim_start_matches("domain/").split('/').next().unwrap();
         self.module = vec![format!("strongroom_{package}")];
         self.directory =
             Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(directory).join("src");

@@ -4,11 +4,9 @@
 //! the policy and must get identical bytes. This test compares passing and refusing verdicts of the
 //! first 13 kinds of rule with `decisions.json`.
 
-use crate::{
-    Amount, WalletId,
-    policy::{tests::inputs::*, *},
-};
+use crate::policy::{tests::inputs::*, *};
 use std::collections::BTreeSet;
+use strongroom_primitives::{Amount, WalletId};
 use strongroom_testkit::golden::Golden;
 
 fn rules() -> Vec<PolicyRule> {

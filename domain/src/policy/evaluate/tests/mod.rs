@@ -7,12 +7,11 @@ mod golden;
 mod order;
 
 use crate::{
-    Amount, ClientId, UserId, WalletId,
     policy::{tests::inputs::*, *},
-    reasons,
     wallet::Tier,
 };
 use std::collections::BTreeSet;
+use strongroom_primitives::{Amount, ClientId, UserId, WalletId, reasons};
 
 #[test]
 fn a_token_is_paid_only_while_it_is_admitted_and_not_closed() {

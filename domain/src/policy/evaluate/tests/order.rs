@@ -2,7 +2,10 @@
 //! never overturns a refusal, and nothing passes without a permit, an allowlist entry, a max fee
 //! and a quorum.
 
-use crate::policy::{tests::inputs::*, tests::random::*, *};
+use crate::policy::{
+    tests::{inputs::*, random::*},
+    *,
+};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 

@@ -1,0 +1,63 @@
+//! The checks that a policy can require before a transfer or a deposit proceeds.
+
+use crate::{Label, LabelError, TextError, as_text};
+use std::{fmt, str::FromStr};
+
+/// A kind of compliance check, written as `service:<name>`, `travel_rule`, `ownership`, `lists` or
+/// `observers:<number>`.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum ScreeningCheck {
+    /// The external screening service with this name.
+    Service(Label),
+    /// The counterparty VASP has received the Travel Rule data and confirmed the address.
+    TravelRule,
+    /// The client has proven that they control the address.
+    Ownership,
+    /// Sanctions lists, which are evaluated from the log itself. Only humans can clear a deposit
+    /// whose source addresses are listed or unknown.
+    Lists,
+    /// This many observers have verified it on chain. Observers produce attestations rather than
+    /// screening results; see [`crate::attestation`].
+    Observers(u8),
+}
+
+impl fmt::Display for ScreeningCheck {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Service(name) => write!(f, "service:{name}"),
+            Self::TravelRule => f.write_str("travel_rule"),
+            Self::Ownership => f.write_str("ownership"),
+            Self::Lists => f.write_str("lists"),
+            Self::Observers(count) => write!(f, "observers:{count}"),
+        }
+    }
+}
+
+impl FromStr for ScreeningCheck {
+    type Err = TextError;
+
+    fn from_str(text: &str) -> Result<Self, TextError> {
+        let refuse = || {
+            TextError(format!(
+                "unknown screening check `{text}`: expected `service:<name>`, `travel_rule`, \
+                 `ownership`, `lists` or `observers:<1-9>`"
+            ))
+        };
+        match text {
+            "travel_rule" => Ok(Self::TravelRule),
+            "ownership" => Ok(Self::Ownership),
+            "lists" => Ok(Self::Lists),
+            _ if text.starts_with("observers:") => {
+                let mut checks = (1..=9).map(Self::Observers);
+                checks.find(|check| check.to_string() == text).ok_or_else(refuse)
+            }
+            _ => {
+                let name = text.strip_prefix("service:").ok_or_else(refuse)?;
+                let name = Label::try_from(name.to_owned()).map_err(|_: LabelError| refuse())?;
+                if name.is_id() { Ok(Self::Service(name)) } else { Err(refuse()) }
+            }
+        }
+    }
+}
+
+as_text!(ScreeningCheck);

@@ -7,7 +7,7 @@
 //! in this crate call any process that replays the log a *reader of the log*.
 //!
 //! Each aggregate, such as a wallet or a transfer, has a module that enforces only its own
-//! invariants. The functions in `decision/` combine aggregates and enforce the rules that span
+//! invariants. The functions in `rules/` combine aggregates and enforce the rules that span
 //! them, such as authorization.
 //!
 //! # Example
@@ -47,85 +47,62 @@
 
 #![warn(clippy::arithmetic_side_effects, clippy::as_conversions)]
 
-pub mod account;
-mod aggregate;
-pub mod approval_key;
-pub mod approval_message;
-pub mod attestation;
-pub mod audit;
-mod budget;
-pub mod call;
-mod cancellation;
-pub mod clients;
-mod closed;
-mod command;
-pub mod counterparties;
-mod decision;
-pub mod deposit;
-mod event;
-pub mod freeze;
-pub mod governance;
-mod intent;
-pub mod key;
-pub mod labels;
-pub mod lists;
-mod message;
-mod order;
-mod packed;
-pub mod policy;
-pub mod price;
-pub mod proposal;
-mod proposal_kinds;
-pub mod protocol;
-pub mod reconciliation;
-mod recorded;
-pub mod reserves;
-pub mod screening;
-mod signature;
-pub mod signer;
-pub mod snapshot;
+mod aggregates;
+mod rules;
 mod state;
-mod stream;
-pub mod subjects;
 #[cfg(test)]
 mod tests;
-pub mod transfer;
-pub mod usage;
-mod vote;
-pub mod wallet;
+mod verification;
 
-pub use aggregate::{Aggregate, Corrupt};
-pub use budget::{FeeBudget, max_internal_transfer_cost};
-pub use cancellation::Cancellations;
-pub use closed::{ClosedItems, RETENTION_S};
-pub use command::Command;
-pub use decision::calls::{allowance_transfer, check_allowance, earlier_allowance, granted_call};
-pub use decision::capacity::{MAX_DEPOSIT, check_deposit_fits};
-pub use decision::fan_out::{FAN_OUT_OUTPUTS, fan_out_amounts, fan_out_utxo, max_fan_out_cost};
-pub use decision::issuer_freezes::check_issuer_freeze;
-pub use decision::unsolicited::{address_owner, check_not_change};
-pub use decision::{ChainEvidence, MaxFeeHeadroom, UnattestedFact, bookable_fee, evidence_for};
-pub use decision::{
-    InternalTransferLimits, ScreeningStatus, awaits_observer, can_credit, can_vote,
-    check_batchable, check_builds, check_deposit_observed, check_label, check_request_frozen,
-    check_trusted, checks_of, credited_account, decide, evaluate_policy, fact_content, form_batch,
-    has_open_rebalance, is_being_refilled, is_from_unrecorded_payment, is_proposal_void,
-    max_balance_of, missing_observers, newest_result, next_path, node_headroom, permanent_refusal,
-    planned_change, proposal_context, restoring_change, screening_status,
+// Other crates see one flat namespace. Code in this crate names the layer instead.
+pub use aggregates::{
+    Aggregate, Corrupt,
+    approvals::{approval_key, proposal},
+    assurance::{attestation, reconciliation},
+    compliance::{clients, counterparties, lists, screening, subjects},
+    governance,
+    keys::{key, protocol, signer},
+    ledger::{
+        account, deposit, labels,
+        wallet::{self, Spends},
+    },
+    policy,
+    transfers::{
+        budget::{FeeBudget, max_internal_transfer_cost},
+        call,
+        cancellation::Cancellations,
+        freeze,
+        intent::{Intent, PaymentRequest, Priority},
+        price, transfer, usage,
+    },
 };
-pub use decision::{
-    MAX_BULK_APPROVALS, bulk_approval_message, can_bulk_approve, check_rotation_complete,
-    check_still_approved, counted_voters, creditable_surplus, explain_skipped, needs_sender_review,
+pub use rules::{
+    ChainEvidence, InternalTransferLimits, MAX_BULK_APPROVALS, MaxFeeHeadroom, ScreeningStatus,
+    SubsidyHeadroom, UnattestedFact, approval_message, awaits_observer, bookable_fee,
+    bulk_approval_message, can_bulk_approve, can_cancel_unfunded, can_credit, can_subsidize,
+    can_vote, check_batchable, check_builds, check_deposit_observed, check_funded, check_label,
+    check_proposal_funded, check_request_frozen, check_rotation_complete, check_still_approved,
+    check_trusted, checks_of, counted_voters, creditable_surplus, credited_account, decide,
+    default_participants, evaluate_policy, evidence_for, explain_skipped, fact_content, form_batch,
+    has_one_address, has_open_rebalance, is_being_refilled, is_from_unrecorded_payment,
+    is_proposal_void,
+    ledger::{
+        capacity::{MAX_DEPOSIT, check_deposit_fits},
+        issuer_freezes::check_issuer_freeze,
+        unsolicited::{address_owner, check_not_change},
+    },
+    majority, max_balance_of, missing_observers, needs_cancellation, needs_sender_review,
+    newest_result, next_path, node_headroom, permanent_refusal, planned_change, proposal_context,
+    restoring_change, screening_status,
+    transfers::{
+        calls::{allowance_transfer, check_allowance, earlier_allowance, granted_call},
+        fan_out::{FAN_OUT_OUTPUTS, fan_out_amounts, fan_out_utxo, max_fan_out_cost},
+    },
 };
-pub use decision::{
-    SubsidyHeadroom, can_cancel_unfunded, can_subsidize, check_funded, check_proposal_funded,
-    default_participants, has_one_address, majority, needs_cancellation,
+pub use state::{
+    ClosedItems, Command, DecodeError, Event, RETENTION_S, RecordedEntry, RecordedEvent, State,
+    Stream, Unreadable, UnreadableEntry, snapshot,
 };
-pub use event::{DecodeError, Event};
-pub use intent::{Intent, PaymentRequest, Priority};
-pub use recorded::{RecordedEntry, RecordedEvent, Unreadable, UnreadableEntry};
-pub use state::State;
-pub use stream::Stream;
 pub use strongroom_primitives::{
     AccountId, Actor, Address, AddressError, AddressPath, Amount, Asset, AssetAmounts, BlockHash,
     Branch, Bytes, ClientId, Date, DateError, DepositId, Digest, DiscrepancyId, ErrorCode,
@@ -135,4 +112,13 @@ pub use strongroom_primitives::{
     Timestamp, Token, TokenId, Tokens, TransferId, Txid, UserId, WalletId, as_list, define_reasons,
     reason, reasons,
 };
-pub use wallet::Spends;
+pub use verification::audit;
+
+pub mod reserves {
+    //! Proofs of reserves, which show that the wallets hold what clients are owed.
+
+    pub use crate::{
+        aggregates::assurance::reserves::*,
+        state::{claims::Claims, epoch_claims::EpochClaims},
+    };
+}

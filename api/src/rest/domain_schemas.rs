@@ -207,7 +207,7 @@ mod tests {
             let value = golden[command].pointer(pointer).expect(name);
             assert!(fits(&SCHEMAS[name], value), "{name}: {value}");
         }
-        let decisions = read_from_domain("src/policy/evaluate/decisions.json");
+        let decisions = read_from_domain("src/aggregates/policy/evaluate/decisions.json");
         for decision in decisions.as_array().unwrap() {
             assert!(fits(&SCHEMAS["PolicyDecision"], decision), "{decision}");
         }

@@ -277,7 +277,7 @@ mod tests {
 
     #[test]
     fn every_kind_of_rule_survives_the_form() {
-        let examples = include_str!("../../../domain/src/policy/tests/examples.json");
+        let examples = include_str!("../../../domain/src/aggregates/policy/tests/examples.json");
         let scope = json!({
             "assets": ["bitcoin/btc"], "networks": ["bitcoin"], "wallets": [ID], "clients": [ID],
             "wallet_tiers": ["hot", "cold"], "classes": ["retail"], "initiators": [ID],

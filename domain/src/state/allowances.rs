@@ -1,9 +1,14 @@
 //! Tracks each contract call's [`Allowance`] through the events of its grant and its revocation.
 
 use crate::{
-    Spends, State,
-    call::Allowance,
-    transfer::{InternalRequested, Transfer},
+    aggregates::{
+        ledger::wallet::Spends,
+        transfers::{
+            call::Allowance,
+            transfer::{InternalRequested, Transfer},
+        },
+    },
+    state::State,
 };
 use strongroom_primitives::TransferId;
 

@@ -2,13 +2,17 @@
 //!
 //! A *balance deposit* credits the part of an address's on-chain balance that the log doesn't
 //! count. [`BalanceIndex`] keeps what the wallet's ledger balance alone doesn't show. The rules are
-//! in `decision/balance_deposits.rs`.
+//! in `rules/ledger/balance_deposits.rs`.
 
 use crate::{
-    Event, RecordedEntry, State, Stream,
-    deposit::{BalanceKey, Deposit, DepositEvent, DepositSeen},
-    transfer::{Transfer, TransferEvent},
-    wallet::{SpentFunds, WalletEvent, balance_of},
+    aggregates::{
+        ledger::{
+            deposit::{BalanceKey, Deposit, DepositEvent, DepositSeen},
+            wallet::{SpentFunds, WalletEvent, balance_of},
+        },
+        transfers::transfer::{Transfer, TransferEvent},
+    },
+    state::{Event, RecordedEntry, State, Stream},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

@@ -4,7 +4,10 @@
 //! reserves). Each asset's claims form a Merkle sum tree: every client can verify that their own
 //! claim is included, and the root commits to the total.
 
-use crate::{State, account::AccountKind, reserves::describe};
+use crate::{
+    aggregates::{assurance::reserves::describe, ledger::account::AccountKind},
+    state::State,
+};
 use std::{collections::BTreeSet, ops::Bound, sync::Arc};
 use strongroom_eventlog::reserves::{EpochFacts, SumTree, TreeError, TreeHashes};
 use strongroom_primitives::{AccountId, Amount, Asset, ClientId, Tokens};

@@ -4,7 +4,10 @@
 //! data as the institution.
 
 use super::claims::Claims;
-use crate::{Event, RecordedEntry, State, reserves::ReservesEvent};
+use crate::{
+    aggregates::assurance::reserves::ReservesEvent,
+    state::{Event, RecordedEntry, State},
+};
 use strongroom_eventlog::{Frontier, reserves::EpochFacts};
 use strongroom_primitives::{Digest, Timestamp};
 

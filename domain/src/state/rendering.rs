@@ -19,7 +19,7 @@ impl RenderContext for State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Aggregate as _, labels::LabelChanged};
+    use crate::aggregates::{Aggregate as _, ledger::labels::LabelChanged};
     use sample::value;
     use serde_json::json;
     use strongroom_primitives::{

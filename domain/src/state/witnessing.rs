@@ -1,9 +1,11 @@
 //! Derives from the keys in use how many witnesses must cosign a checkpoint.
 
 use crate::{
-    State,
-    key::{Ceremony, Key, KeyRequest},
-    wallet::ParticipantCounts,
+    aggregates::{
+        keys::key::{Ceremony, Key, KeyRequest},
+        ledger::wallet::ParticipantCounts,
+    },
+    state::State,
 };
 use std::collections::BTreeSet;
 use strongroom_primitives::{KeyId, Refusal};

@@ -3,7 +3,7 @@
 //!
 //! For example, `given::<Account>([opened()]).when(open()).then_refused(ErrorCode::IdTaken)`.
 
-use crate::{Aggregate, Corrupt};
+use crate::aggregates::{Aggregate, Corrupt};
 use std::fmt::Debug;
 use strongroom_primitives::{ErrorCode, Refusal, Timestamp};
 

@@ -1,0 +1,345 @@
+//! The reconciliation aggregate: discrepancies between the log and either a chain or a read model.
+//!
+//! A wallet's discrepancy is always a *shortfall*: the chain has less than the log. It stays open
+//! until a user resolves it with an explanation. A surplus becomes a balance deposit instead.
+//!
+//! The server compares the records periodically, so repeated findings are deduplicated. While a
+//! discrepancy is open, only a larger shortfall is recorded for the same record. After an
+//! explanation, only a different gap is.
+//!
+//! The aggregate also stores the attestations of observers: independent services that verify the
+//! server's claims about a chain with their own nodes.
+
+use super::attestation::{Attestations, AttestedFact, ChainClaim, ObservedBy};
+use crate::aggregates::{
+    Aggregate, Corrupt, events,
+    ledger::deposit::{BlockRef, check_name},
+    transfers::freeze::check_reason,
+};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{
+    Address, Amount, Asset, DiscrepancyId, ErrorCode, Label, OutPoint, Position, Refusal,
+    Timestamp, UserId, WalletId, reasons,
+};
+
+#[cfg(test)]
+mod tests;
+
+events! {
+    ReconciliationEvent:
+
+    /// The server found a record that disagrees with the log.
+    pub struct DiscrepancyFound = "reconciliation.discrepancy_found" {
+        /// The id of the new discrepancy.
+        pub discrepancy: DiscrepancyId,
+        /// The record and both values.
+        pub kind: DiscrepancyKind,
+        /// The user responsible for explaining it.
+        pub owner: UserId,
+    }
+
+    /// A user closed a discrepancy with an explanation.
+    pub struct DiscrepancyResolved = "reconciliation.discrepancy_resolved" {
+        /// The discrepancy that was closed.
+        pub discrepancy: DiscrepancyId,
+        /// The user who explained it.
+        pub user: UserId,
+        /// The explanation. Must not contain personal data, because the log can't be erased.
+        pub reason: String,
+    }
+
+    /// An observer, or compliance officers in its place, attested that the chain agrees with the
+    /// log.
+    pub struct Observed = "reconciliation.observed" {
+        /// The observer or officers who attested.
+        pub author: ObservedBy,
+        /// The attested facts, limited to those that were being waited for.
+        pub facts: BTreeSet<AttestedFact>,
+    }
+
+    /// The server reported a reorg or a transfer's outcome, which observers must attest before the
+    /// ledger follows it.
+    pub struct ClaimRecorded = "reconciliation.claim_recorded" {
+        /// What the server's node shows.
+        pub claim: ChainClaim,
+        /// The position of the previous entry. Observers sign it too, so that the attestation of an
+        /// earlier, equal claim can't be replayed.
+        pub after: Position,
+    }
+
+    /// The server withdrew a claim, because its node no longer shows it.
+    pub struct ClaimWithdrawn = "reconciliation.claim_withdrawn" {
+        /// The fact that would have attested the claim.
+        pub fact: AttestedFact,
+    }
+}
+
+/// The maximum number of addresses or UTXOs that a discrepancy names.
+pub const MAX_NAMED_SHORTFALLS: usize = 20;
+
+/// The funds that are missing at one address, or in one UTXO.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Shortfall {
+    /// The address that should hold the funds.
+    pub address: Address,
+    /// The UTXO, on networks that have them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub utxo: Option<OutPoint>,
+    /// The missing amount in base units.
+    pub amount: Amount,
+}
+
+/// The record that disagrees with the log, and both values.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum DiscrepancyKind {
+    /// A wallet's balance according to the log and to its chain, at the depth that counts as
+    /// confirmed.
+    Balance {
+        /// The wallet that was compared.
+        wallet: WalletId,
+        /// The asset that was compared.
+        asset: Asset,
+        /// The balance according to the log, in base units.
+        ledger: Amount,
+        /// `ledger` minus all shortfalls. A surplus at another address or UTXO doesn't count.
+        chain: Amount,
+        /// The largest shortfalls, at most [`MAX_NAMED_SHORTFALLS`].
+        largest: Vec<Shortfall>,
+        /// The block after which the on-chain balance was read.
+        block: BlockRef,
+    },
+    /// A counter in a read model, compared with the log at the same position.
+    ReadModel {
+        /// The name of the counter.
+        counter: Label,
+        /// The value according to the log.
+        ledger: Amount,
+        /// The value in the read model.
+        model: Amount,
+    },
+}
+
+/// The open discrepancies, the gaps that users have explained, and the observers' attestations.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Reconciliation {
+    open: BTreeMap<DiscrepancyId, Discrepancy>,
+    /// An index of the records that have open discrepancies, so that most comparisons needn't scan
+    /// `open`.
+    about: BTreeSet<ReconciledRecord>,
+    /// The last explained discrepancy of each record, keyed by [`ReconciledRecord`] as a string. It
+    /// isn't recorded again while the gap stays the same.
+    explained: BTreeMap<String, (DiscrepancyId, Gap)>,
+    /// The ids of closed discrepancies, kept to prevent reuse.
+    resolved: BTreeSet<DiscrepancyId>,
+    /// The facts that observers have attested.
+    pub attestations: Attestations,
+}
+
+/// An open discrepancy.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Discrepancy {
+    /// The record and both values.
+    pub kind: DiscrepancyKind,
+    /// The user responsible for explaining it.
+    pub owner: UserId,
+    /// The time at which it was recorded.
+    pub at: Timestamp,
+}
+
+/// Identifies a record that is compared with the log, independent of its value.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub enum ReconciledRecord {
+    /// A wallet's on-chain balance of an asset.
+    Balance(WalletId, Asset),
+    /// A named counter in a read model.
+    Counter(Label),
+}
+
+/// The difference between a record and the log.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Gap {
+    /// The two agree.
+    None,
+    /// A surplus: the record exceeds the log by this amount.
+    More(Amount),
+    /// A shortfall: the record is below the log by this amount.
+    Less(Amount),
+}
+
+/// A command to the [`Reconciliation`] aggregate.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Command {
+    /// Records a discrepancy, unless it is already covered. See
+    /// [`Reconciliation::needs_recording`].
+    Find(DiscrepancyFound),
+    /// Closes a discrepancy with an explanation. The caller has authorized the user.
+    Resolve(DiscrepancyResolved),
+}
+
+impl DiscrepancyKind {
+    /// Returns the record that was compared.
+    pub fn about(&self) -> ReconciledRecord {
+        match self {
+            Self::Balance { wallet, asset, .. } => ReconciledRecord::Balance(*wallet, *asset),
+            Self::ReadModel { counter, .. } => ReconciledRecord::Counter(counter.clone()),
+        }
+    }
+
+    /// Returns the difference between the record and the log.
+    pub fn gap(&self) -> Gap {
+        let (ledger, other) = match self {
+            Self::Balance { ledger, chain, .. } => (*ledger, *chain),
+            Self::ReadModel { ledger, model, .. } => (*ledger, *model),
+        };
+        match (other.checked_sub(ledger), ledger.checked_sub(other)) {
+            (Some(Amount::ZERO), _) | (None, None) => Gap::None,
+            (Some(more), _) => Gap::More(more),
+            (None, Some(less)) => Gap::Less(less),
+        }
+    }
+}
+
+impl Gap {
+    /// Returns the size of the shortfall in base units, or `None` if this isn't one.
+    pub const fn shortfall(self) -> Option<Amount> {
+        if let Self::Less(missing) = self { Some(missing) } else { None }
+    }
+}
+
+impl std::fmt::Display for ReconciledRecord {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Balance(id, asset) => write!(f, "{asset} in wallet {id}"),
+            Self::Counter(label) => write!(f, "counter {label}"),
+        }
+    }
+}
+
+impl Reconciliation {
+    /// Returns all open discrepancies.
+    pub fn open(&self) -> impl Iterator<Item = (DiscrepancyId, &Discrepancy)> {
+        self.open.iter().map(|(id, discrepancy)| (*id, discrepancy))
+    }
+
+    /// Returns the discrepancy with this id, if it is open.
+    pub fn get(&self, id: DiscrepancyId) -> Option<&Discrepancy> {
+        self.open.get(&id)
+    }
+
+    /// Returns whether a finding must be recorded, because neither an open discrepancy nor the last
+    /// explanation covers it.
+    ///
+    /// A shortfall is covered only by an open shortfall that is at least as large. Otherwise an
+    /// attacker could open a harmless discrepancy with one wei, and hide a theft behind it.
+    pub fn needs_recording(&self, kind: &DiscrepancyKind) -> bool {
+        let about = kind.about();
+        let gap = kind.gap();
+        let is_covered = match (&about, gap) {
+            (_, Gap::None) | (ReconciledRecord::Balance(..), Gap::More(_)) => true,
+            (ReconciledRecord::Balance(wallet, asset), Gap::Less(missing)) => {
+                self.shortfall(*wallet, *asset) >= Some(missing)
+            }
+            (ReconciledRecord::Counter(_), _) => self.about.contains(&about),
+        };
+        !is_covered && self.explained(&about) != gap
+    }
+
+    /// Returns the gap of the record's last resolved discrepancy.
+    pub fn explained(&self, about: &ReconciledRecord) -> Gap {
+        self.explained.get(&about.to_string()).map_or(Gap::None, |(_, gap)| *gap)
+    }
+
+    /// Returns whether a wallet has an open shortfall of an asset.
+    pub fn has_shortfall(&self, wallet: WalletId, asset: Asset) -> bool {
+        self.shortfall(wallet, asset).is_some()
+    }
+
+    /// Returns the largest open shortfall of an asset in a wallet, in base units.
+    fn shortfall(&self, wallet: WalletId, asset: Asset) -> Option<Amount> {
+        let about = ReconciledRecord::Balance(wallet, asset);
+        // Fast path: the index almost never contains the record, which avoids the scan.
+        if !self.about.contains(&about) {
+            return None;
+        }
+        let kinds = self.open.values().map(|open| &open.kind).filter(|kind| kind.about() == about);
+        kinds.filter_map(|kind| kind.gap().shortfall()).max()
+    }
+
+    /// Closes a discrepancy and returns it. `None` means that it wasn't open, so the log is
+    /// corrupt.
+    fn close(&mut self, id: DiscrepancyId) -> Option<Discrepancy> {
+        let closed = self.open.remove(&id)?;
+        let about = closed.kind.about();
+        if self.open.values().all(|open| open.kind.about() != about) {
+            self.about.remove(&about);
+        }
+        self.resolved.insert(id);
+        Some(closed)
+    }
+}
+
+impl Aggregate for Reconciliation {
+    const KIND: &'static str = "reconciliation";
+    type Command = Command;
+    type Event = ReconciliationEvent;
+
+    fn decide(&self, command: Command) -> Result<Vec<ReconciliationEvent>, Refusal> {
+        match command {
+            Command::Find(new) => {
+                if self.open.contains_key(&new.discrepancy)
+                    || self.resolved.contains(&new.discrepancy)
+                {
+                    return ErrorCode::IdTaken.refuse(reasons::discrepancy_id_taken());
+                }
+                if let DiscrepancyKind::Balance { block, largest, .. } = &new.kind {
+                    if largest.len() > MAX_NAMED_SHORTFALLS {
+                        return ErrorCode::DiscrepancyState.refuse(
+                            reasons::discrepancy_too_many_shortfalls(MAX_NAMED_SHORTFALLS),
+                        );
+                    }
+                    check_name(block.hash.as_str())?;
+                }
+                // Idempotent, because every periodic comparison reports the same discrepancy again.
+                if self.needs_recording(&new.kind) { Ok(vec![new.into()]) } else { Ok(Vec::new()) }
+            }
+            Command::Resolve(resolved) => {
+                check_reason(&resolved.reason)?;
+                if self.open.contains_key(&resolved.discrepancy) {
+                    return Ok(vec![resolved.into()]);
+                }
+                ErrorCode::DiscrepancyState
+                    .refuse(reasons::discrepancy_not_open(resolved.discrepancy))
+            }
+        }
+    }
+
+    fn evolve(&mut self, event: &ReconciliationEvent, time: Timestamp) -> Result<(), Corrupt> {
+        let corrupt = |state| Err(Corrupt { aggregate: Self::KIND, state, event: event.kind() });
+        match event {
+            ReconciliationEvent::DiscrepancyFound(new) => {
+                let DiscrepancyFound { discrepancy, kind, owner } = new;
+                let open = Discrepancy { kind: kind.clone(), owner: *owner, at: time };
+                if self.open.insert(*discrepancy, open).is_some() {
+                    return corrupt("open already");
+                }
+                self.about.insert(kind.about());
+            }
+            ReconciliationEvent::DiscrepancyResolved(resolved) => {
+                let Some(Discrepancy { kind, .. }) = self.close(resolved.discrepancy) else {
+                    return corrupt("not open");
+                };
+                let explained = (resolved.discrepancy, kind.gap());
+                self.explained.insert(kind.about().to_string(), explained);
+            }
+            ReconciliationEvent::Observed(observed) => self.attestations.add(observed, time),
+            ReconciliationEvent::ClaimRecorded(recorded) => self.attestations.add_claim(recorded),
+            ReconciliationEvent::ClaimWithdrawn(withdrawn) => {
+                self.attestations.prune(withdrawn.fact);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,238 @@
+//! Fee budgets, which cap the cost of internal transfers (sweeps, consolidations and other
+//! transfers between our own addresses) and of fee subsidies.
+//!
+//! Internal transfers have no individual approval, so a compromised server could use them to burn
+//! funds on fees. Two limits bound that loss: each transfer must be worth its fee, and a quorum
+//! caps the total per key rotation and per day. `rules/transfers/internal_transfers.rs` enforces both.
+
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use strongroom_primitives::{
+    Amount, ErrorCode, FundsModel, Refusal, Timestamp, TransferId, reason::AssetAmount, reasons,
+};
+
+/// If the fee is at most 1/21 of the amount, at least 20 times the fee arrives.
+const MIN_AMOUNT_TO_FEE: u128 = 21;
+
+/// Returns the maximum fee for an internal transfer of `amount`, such that it delivers at least 20
+/// times its fee.
+pub fn max_internal_transfer_cost(amount: Amount) -> Amount {
+    Amount::new(amount.units().checked_div(MIN_AMOUNT_TO_FEE).unwrap_or_default())
+}
+
+/// The fees authorized for internal transfers in one key rotation or on one day.
+///
+/// It counts authorized fees and ignores the actual fees that the server reports later, because the
+/// server could understate them.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FeeBudget {
+    /// The current day, in days since the Unix epoch (UTC). 0 for a rotation's budget.
+    day: u64,
+    /// The total cost of the internal transfers that have ended, plus all fee subsidies.
+    ended: Amount,
+    in_flight: BTreeMap<TransferId, Reservation>,
+}
+
+/// The part of the budget that one unfinished internal transfer uses.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+struct Reservation {
+    /// The most that the transfer may cost. Counts against the budget until the transfer ends.
+    max_cost: Amount,
+    /// What counts once the transfer ends: the fee of its most expensive attempt, because attempts
+    /// conflict with each other, or the sum of all on networks that can charge for each.
+    cost: Amount,
+    /// Whether a reorg reverted the transfer after it had released its unused reservation.
+    is_reopened: bool,
+}
+
+impl Reservation {
+    /// Returns whether the reservation counts against the budget. A reopened transfer counts only
+    /// once it has a new attempt, so that several reopened transfers don't block each other.
+    fn counts(&self) -> bool {
+        !self.is_reopened || !self.cost.is_zero()
+    }
+}
+
+/// One day in microseconds, the unit of [`Timestamp`].
+const DAY_US: u64 = 86_400_000_000;
+
+impl FeeBudget {
+    /// Returns the budget as of `at`, reset if a new day has begun. Unfinished internal transfers
+    /// carry over to the new day.
+    #[must_use]
+    pub fn on(self, at: Timestamp) -> Self {
+        let day = at.micros().checked_div(DAY_US).unwrap_or_default();
+        if day > self.day { Self { day, ended: Amount::ZERO, ..self } } else { self }
+    }
+
+    /// Returns the total that counts against the budget so far. Saturates on overflow.
+    pub fn authorized(&self) -> Amount {
+        let counted = self.in_flight.values().filter(|planned| planned.counts());
+        counted.fold(self.ended, |sum, planned| sum.saturating_add(planned.max_cost))
+    }
+
+    /// Returns how much remains of the `total` that a quorum approved.
+    pub fn left(&self, total: Amount) -> Amount {
+        total.saturating_sub(self.authorized())
+    }
+
+    /// Refuses a new internal transfer if its maximum cost, `max_cost`, exceeds what remains of
+    /// `total`.
+    pub(crate) fn check(&self, max_cost: Amount, total: AssetAmount) -> Result<(), Refusal> {
+        let left = self.left(total.amount);
+        if max_cost <= left {
+            return Ok(());
+        }
+        ErrorCode::Budget.refuse(reasons::fee_budget_exceeded(
+            total.asset.amount(max_cost),
+            total.asset.amount(left),
+            total,
+        ))
+    }
+
+    /// Reserves `max_cost` for a new internal transfer.
+    pub(crate) fn begin(&mut self, id: TransferId, max_cost: Amount) {
+        self.in_flight.insert(id, Reservation { max_cost, cost: Amount::ZERO, is_reopened: false });
+    }
+
+    /// Raises the reservation of an unfinished internal transfer to `max_cost`.
+    pub(crate) fn raise(&mut self, id: TransferId, max_cost: Amount) {
+        if let Some(planned) = self.in_flight.get_mut(&id) {
+            planned.max_cost = max_cost;
+        }
+    }
+
+    /// Reopens an internal transfer that a reorg reverted. Its earlier attempts are already
+    /// counted.
+    pub(crate) fn reopen(&mut self, id: TransferId, max_cost: Amount) {
+        self.in_flight.insert(id, Reservation { max_cost, cost: Amount::ZERO, is_reopened: true });
+    }
+
+    /// Counts a reopened transfer already, as its next attempt will.
+    pub(crate) fn count_reopened(&mut self, id: TransferId) {
+        if let Some(planned) = self.in_flight.get_mut(&id) {
+            planned.is_reopened = false;
+        }
+    }
+
+    /// Checks the first new attempt of a reopened transfer as if it were a new internal transfer.
+    ///
+    /// Otherwise a compromised server could report many cheap transfers as confirmed and then as
+    /// reverted, and replace each at its max fee.
+    pub(crate) fn check_reopened(&self, id: TransferId, total: AssetAmount) -> Result<(), Refusal> {
+        let uncounted = self.in_flight.get(&id).filter(|planned| !planned.counts());
+        uncounted.map_or(Ok(()), |planned| self.check(planned.max_cost, total))
+    }
+
+    /// Records the authorized fee of one of the transfer's attempts.
+    pub(crate) fn attempt(&mut self, id: TransferId, cost: Amount, funds: FundsModel) {
+        if let Some(planned) = self.in_flight.get_mut(&id) {
+            let adds_up = funds.charges_each_attempt();
+            planned.cost =
+                if adds_up { planned.cost.saturating_add(cost) } else { planned.cost.max(cost) };
+        }
+    }
+
+    /// Ends an internal transfer, replacing its reservation with the cost of its attempts.
+    pub(crate) fn end(&mut self, id: TransferId) {
+        if let Some(planned) = self.in_flight.remove(&id) {
+            self.spend(planned.cost);
+        }
+    }
+
+    /// Counts a cost that is never given back.
+    pub(crate) fn spend(&mut self, cost: Amount) {
+        self.ended = self.ended.saturating_add(cost);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use uuid::Uuid;
+
+    const TOTAL: Amount = Amount::new(100);
+    const TOTAL_LTC: AssetAmount =
+        strongroom_primitives::Network::LITECOIN.native_asset().amount(TOTAL);
+
+    fn id(n: u128) -> TransferId {
+        TransferId(Uuid::from_u128(n))
+    }
+
+    #[test]
+    fn an_internal_transfer_delivers_at_least_20_times_what_it_may_cost() {
+        for (amount, cost) in [(20, 0), (21, 1), (41, 1), (42, 2), (2_100, 100)] {
+            assert_eq!(
+                max_internal_transfer_cost(Amount::new(amount)),
+                Amount::new(cost),
+                "{amount}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_new_day_begins_with_the_transfers_in_flight() {
+        let at = |day: u64| Timestamp::from_micros(day.saturating_mul(DAY_US));
+        let mut budget = FeeBudget::default().on(at(3));
+        for (n, cost) in [(1, 30), (2, 50)] {
+            budget.begin(id(n), Amount::new(60));
+            budget.attempt(id(n), Amount::new(cost), FundsModel::AccountWithNonce);
+        }
+        budget.end(id(1));
+        assert_eq!(budget.authorized(), Amount::new(90));
+        // A clock that is slightly behind doesn't start a new day.
+        assert_eq!(budget.clone().on(at(2)), budget);
+        let mut next = budget.on(at(4));
+        assert_eq!(next.authorized(), Amount::new(60));
+        next.end(id(2));
+        assert_eq!(next.authorized(), Amount::new(50));
+    }
+
+    #[test]
+    fn reopened_moves_are_canceled_as_far_as_the_total_allows() {
+        let mut budget = FeeBudget::default();
+        for n in 1..=3 {
+            budget.reopen(id(n), Amount::new(60));
+        }
+        budget.check_reopened(id(1), TOTAL_LTC).unwrap();
+        budget.attempt(id(1), Amount::new(30), FundsModel::AccountWithNonce);
+        budget.check_reopened(id(1), TOTAL_LTC).unwrap();
+        assert_eq!(budget.check_reopened(id(2), TOTAL_LTC).unwrap_err().code, ErrorCode::Budget);
+        budget.end(id(1));
+        budget.check_reopened(id(2), TOTAL_LTC).unwrap();
+    }
+
+    /// After that, it counts at the fee of its most expensive attempt.
+    #[test]
+    fn an_internal_transfer_counts_at_its_max_fee_until_it_is_over() {
+        let mut budget = FeeBudget::default();
+        budget.begin(id(1), Amount::new(60));
+        assert_eq!(budget.left(TOTAL), Amount::new(40));
+        assert_eq!(budget.check(Amount::new(41), TOTAL_LTC).unwrap_err().code, ErrorCode::Budget);
+        budget.check(Amount::new(40), TOTAL_LTC).unwrap();
+        // A later attempt may state a lower cost, but an earlier one can still take effect.
+        for cost in [5, 10, 1] {
+            budget.attempt(id(1), Amount::new(cost), FundsModel::AccountWithNonce);
+        }
+        budget.end(id(1));
+        assert_eq!((budget.authorized(), budget.left(TOTAL)), (Amount::new(10), Amount::new(90)));
+        assert_eq!(budget.left(Amount::new(9)), Amount::ZERO);
+    }
+
+    #[test]
+    fn where_each_attempt_can_cost_its_fee_all_of_them_count() {
+        for (funds, cost) in [
+            (FundsModel::Utxo, 10),
+            (FundsModel::AccountWithMarker, 16),
+            (FundsModel::AccountWithExpiry, 16),
+        ] {
+            let mut budget = FeeBudget::default();
+            budget.begin(id(1), Amount::new(60));
+            for cost in [5, 10, 1] {
+                budget.attempt(id(1), Amount::new(cost), funds);
+            }
+            budget.end(id(1));
+            assert_eq!(budget.authorized(), Amount::new(cost), "{funds:?}");
+        }
+    }
+}

@@ -1,0 +1,165 @@
+//! Internal transfers: movements of funds that stay within the institution's own wallets.
+//!
+//! Within a wallet, these are sweeps from deposit addresses, gas top-ups of those addresses, and
+//! UTXO consolidations. Between wallets, a rotated wallet moves everything to its *successor*, and
+//! funds above a max balance move to a colder wallet. None of these pays a third party, so they
+//! need no individual approval. The exception is a *refill* of a warmer wallet, which is approved
+//! like a withdrawal.
+//!
+//! On Lightning, an internal transfer opens or closes a channel. The funds stay with the wallet's
+//! own node, so the wallet is both sender and receiver.
+
+use super::{AutomaticTransferKind as Automatic, InternalRequested, TransferKind, TransferRequest};
+use crate::aggregates::ledger::wallet::{Wallet, destination_successor};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use strongroom_primitives::{
+    AddressPath, AssetAmounts, OutPoint, ProposalId, Refusal, TransferId, WalletId,
+};
+
+/// The source, receiver and authorization of an automatic transfer.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct InternalTransfer {
+    /// The sending address, on account-based networks.
+    pub from: AddressPath,
+    /// The wallet that owns the destination: the sending wallet itself, its successor, or a colder
+    /// wallet.
+    pub to: WalletId,
+    /// The proposal that approved the key rotation. `None` if the policy authorizes the transfer.
+    pub rotation: Option<ProposalId>,
+    /// The UTXOs to spend. Empty on account-based networks.
+    pub utxos: Vec<OutPoint>,
+    /// The contract call whose token allowance this transfer grants or revokes. If set, the
+    /// transfer moves no funds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub allows: Option<TransferId>,
+}
+
+impl From<&InternalRequested> for TransferRequest {
+    fn from(requested: &InternalRequested) -> Self {
+        let InternalRequested { intent, internal } = requested.clone();
+        Self::new(intent, TransferKind::Automatic(requested.kind(), internal))
+    }
+}
+
+impl TransferRequest {
+    /// Returns the contract call whose allowance this transfer grants or revokes. See
+    /// [`InternalTransfer::allows`].
+    pub fn allows(&self) -> Option<TransferId> {
+        self.kind.automatic()?.allows
+    }
+
+    /// Returns whether the funds stay in our own wallets.
+    pub const fn is_internal(&self) -> bool {
+        self.kind.receiver().is_some()
+    }
+
+    /// Returns whether this refills `wallet`.
+    pub fn refills(&self, wallet: WalletId) -> bool {
+        matches!(self.kind, TransferKind::Refill { to, .. } if to == wallet)
+    }
+
+    /// Returns whether a key rotation's limits apply to it, rather than the gas station's.
+    pub fn has_rotation_budget(&self) -> bool {
+        self.kind.automatic().is_some_and(|internal| internal.rotation.is_some())
+    }
+
+    /// Returns the sending address on account-based networks: the omnibus address, unless an
+    /// internal transfer specifies another.
+    pub fn sender(&self) -> AddressPath {
+        self.kind.automatic().map_or(AddressPath::OMNIBUS, |internal| internal.from)
+    }
+
+    /// Returns whether this empties a deposit address on an account-based network, whichever
+    /// of our wallets receives the funds.
+    pub fn is_sweep(&self) -> bool {
+        self.sender() != AddressPath::OMNIBUS
+    }
+
+    /// Returns whether this sends a deposit address the native asset for its sweep's fee.
+    pub const fn is_gas_top_up(&self) -> bool {
+        matches!(self.kind, TransferKind::Automatic(Automatic::GasTopUp, _))
+    }
+
+    /// Returns whether the omnibus address pays the network fee in place of [`Self::sender`].
+    pub fn omnibus_pays_fee(&self) -> bool {
+        self.intent.network().omnibus_pays_for_tokens()
+            && !self.intent.asset.is_native()
+            && self.sender() != AddressPath::OMNIBUS
+    }
+
+    /// Returns whether this is a [fan-out](Automatic::FanOut).
+    pub const fn is_fan_out(&self) -> bool {
+        matches!(self.kind, TransferKind::Automatic(Automatic::FanOut, _))
+    }
+
+    /// Returns whether this is a UTXO consolidation or a fan-out. Their destination is one of the
+    /// wallet's own change addresses, so everything comes back as change.
+    pub const fn is_all_change(&self) -> bool {
+        matches!(
+            self.kind,
+            TransferKind::Automatic(Automatic::Consolidation | Automatic::FanOut, _)
+        )
+    }
+
+    /// Returns whether this is an internal transfer that the policy or a key rotation authorizes
+    /// without approval.
+    pub const fn is_automatic(&self) -> bool {
+        self.kind.automatic().is_some()
+    }
+
+    /// Returns whether the transaction can have a change output besides the destination.
+    ///
+    /// Rotation transfers and consolidations have none, because the destination receives
+    /// everything.
+    pub const fn has_change(&self) -> bool {
+        match self.kind {
+            TransferKind::Withdrawal(_)
+            | TransferKind::ContractCall(_)
+            | TransferKind::Refill { .. }
+            | TransferKind::Batch(_) => true,
+            TransferKind::Automatic(kind, _) => match kind {
+                Automatic::Rebalance => true,
+                Automatic::Sweep
+                | Automatic::Consolidation
+                | Automatic::FanOut
+                | Automatic::GasTopUp
+                | Automatic::Rotation
+                | Automatic::Allowance
+                | Automatic::Channel => false,
+            },
+        }
+    }
+
+    /// Returns the receiving wallet if it is one of ours, in which case signers derive the
+    /// destination from that wallet's key.
+    ///
+    /// Besides internal transfers, this covers a withdrawal from a rotated wallet to the same
+    /// account's address in the successor. Users make those for amounts too small for a rotation
+    /// transfer.
+    pub fn own_receiver(&self, wallets: &BTreeMap<WalletId, Wallet>) -> Option<WalletId> {
+        // Some destinations can't be derived from a wallet's key: a Lightning channel or peer, and
+        // the token contract of an allowance.
+        let has_address = !self.intent.network().has_own_node() && self.allows().is_none();
+        let moved_to = self.kind.receiver().filter(|_| has_address);
+        moved_to.or_else(|| destination_successor(wallets, &self.intent))
+    }
+
+    /// Returns the amounts that the intent's accounts put on hold for this transfer.
+    ///
+    /// For an internal transfer that is only the max fee, because the funds being moved belong to
+    /// no particular account.
+    pub fn held(&self) -> Result<AssetAmounts, Refusal> {
+        let sums = match self.kind {
+            TransferKind::Withdrawal(_)
+            | TransferKind::ContractCall(_)
+            | TransferKind::Batch(_) => self.intent.to_reserve()?,
+            TransferKind::Refill { .. } | TransferKind::Automatic(..) => {
+                self.intent.max_fee_amounts()
+            }
+        };
+        // If the gas station is also the fee account, one hold covers the max fee and the subsidy.
+        Ok(self.plus_fee(sums, self.subsidy_from(self.intent.fee_account)))
+    }
+}

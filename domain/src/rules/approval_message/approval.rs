@@ -1,0 +1,101 @@
+//! Renders the approval message for a single proposal: the full text that an approver reads and
+//! signs to cast a vote.
+//!
+//! An approver who took no part in making the proposal must be able to understand it within a
+//! minute. Verifiers render the same text from the log, so any change to the wording invalidates
+//! existing signatures.
+
+use super::{LabelResolver, ProposalContext};
+use crate::{
+    aggregates::{
+        approvals::{
+            message::{Message, Phrase, duration, phrase},
+            proposal::{Subject, Votes},
+            vote::Vote,
+        },
+        policy::{Quorum, Quorums},
+    },
+    state::State,
+};
+use strongroom_primitives::{Head, UserId};
+
+/// Returns the approval message for `approver`'s vote on a proposal.
+///
+/// `state` must be the state at the time of the vote, because proposed changes are shown as a diff
+/// against it.
+pub fn approval(
+    state: &State,
+    context: &ProposalContext,
+    votes: &Votes,
+    vote: Vote,
+    approver: UserId,
+) -> String {
+    let opened = &votes.opened;
+    let verb = match vote {
+        Vote::Approve => "APPROVE",
+        Vote::Reject => "REJECT",
+    };
+    let names = LabelResolver { state, last: opened.last_label };
+    let Head { position, leaf } = context.opened_at;
+    Message::titled("Strongroom approval message, version 1")
+        .line(phrase!("I, approver {}{},", approver, auto_approver_note(state, approver)))
+        .line(phrase!("{} the following.", verb))
+        .line("")
+        .and(opened.subject.action().text(state, names))
+        .line("")
+        .field("Asked by:", describe_initiator(opened.initiator))
+        .and(needed_quorums(&opened.quorums))
+        .field("Time lock:", time_lock(&opened.subject, opened.delay_s))
+        .field("Valid until:", opened.expires_at)
+        .field("Policy:", phrase!("version {}", opened.policy_version))
+        .field("Proposal:", context.proposal)
+        .field("Log:", context.log)
+        .field("Opened at:", phrase!("entry {} with hash {}", position, leaf))
+        .to_string()
+}
+
+/// Returns the part of the approval message that describes what an open or approved proposal would
+/// do.
+pub fn describe_action(state: &State, votes: &Votes) -> String {
+    let names = LabelResolver { state, last: votes.opened.last_label };
+    votes.opened.subject.action().text(state, names).to_string()
+}
+
+/// Returns the suffix that marks an approver's ID as an auto-approver's, or an empty string for a
+/// human.
+pub(super) fn auto_approver_note(state: &State, approver: UserId) -> &'static str {
+    let governance = state.governance.in_force();
+    let is_auto_approver = governance.is_ok_and(|governance| governance.is_auto_approver(approver));
+    if is_auto_approver { " (an auto-approver)" } else { "" }
+}
+
+/// Describes a proposal's initiator. The server initiates only wallet refills.
+pub(super) fn describe_initiator(id: UserId) -> Phrase {
+    if id == UserId::SERVER {
+        return phrase!("the server, because one of our wallets runs low");
+    }
+    phrase!("user {}", id)
+}
+
+/// Returns one line for each quorum that must approve.
+fn needed_quorums(Quorums(parts): &Quorums) -> Message {
+    let mut message = Message::default();
+    for (number, Quorum { approvals, group }) in parts.iter().enumerate() {
+        let title = if number == 0 { "Needs:" } else { "and:" };
+        message = message.field(title, phrase!("{} of {} approvers", approvals, group.len()));
+    }
+    message
+}
+
+/// Describes the delay between approval and execution, during which a security officer can
+/// intervene.
+pub(super) fn time_lock(subject: &Subject, delay_s: u64) -> Phrase {
+    let verb = if matches!(subject, Subject::Transfer(_)) { "stop" } else { "veto" };
+    match delay_s {
+        0 => phrase!("none: it happens as soon as enough have approved"),
+        seconds => {
+            let delay = duration(seconds);
+            phrase!("{} after enough have approved; any officer can {} it until then", delay, verb)
+        }
+    }
+}

@@ -1,0 +1,177 @@
+//! Rules for balance deposits, which credit funds that reached an address of an account-based
+//! network without a payment that the scanner could identify.
+//!
+//! The server reports the address's balance at a block, and observers attest only that figure. Two
+//! rules ensure that nothing is credited twice; decision 0071 has the full argument.
+//!
+//! 1. The amount excludes everything up to that block that the log counts or could count later
+//!    ([`creditable_surplus`]).
+//! 2. While the balance deposit stands, no other deposit up to that block can be recorded for the
+//!    same address and asset ([`supersede`]).
+
+use crate::{
+    aggregates::{
+        assurance::attestation::AttestedFact,
+        ledger::{
+            deposit::{self, BalanceKey, Deposit, DepositOrigin, DepositSeen},
+            wallet::{ActiveWallet, SpentFunds},
+        },
+        transfers::transfer::Transfer,
+    },
+    rules::{DecisionResult, Events, missing_observers},
+    state::State,
+};
+use std::ops::RangeInclusive;
+use strongroom_primitives::{
+    AddressPath, Amount, DepositId, ErrorCode, Refusal, TransferId, reasons,
+};
+
+/// Returns the most that a balance deposit may credit, given that `key` held `balance` after one
+/// of the blocks in `heights`. That is a single block unless the node lacks historical state.
+///
+/// # Errors
+///
+/// Refuses if the log can't bound what it already counts of that balance, or if the wallet has an
+/// open shortfall of the asset.
+pub fn creditable_surplus(
+    state: &State,
+    key: BalanceKey,
+    balance: Amount,
+    heights: RangeInclusive<u64>,
+) -> Result<Amount, Refusal> {
+    let (first, last) = heights.into_inner();
+    // The surplus may be the very funds that are missing at another address.
+    if state.reconciliation.has_shortfall(key.wallet, key.asset) {
+        return ErrorCode::DiscrepancyState
+            .refuse(reasons::deposit_blocked_by_shortfall(key.wallet, key.asset));
+    }
+    let outflow = state.balance_index.last_outflow(key);
+    if outflow > first {
+        return ErrorCode::DepositState.refuse(reasons::balance_predates_outflow(outflow));
+    }
+    if has_allowance(state, key, first) {
+        return ErrorCode::DepositState.refuse(reasons::balance_has_allowance());
+    }
+    let mut counted = state
+        .recorded_balance(key, last)
+        .saturating_add(state.balance_index.unverified_deductions(key));
+    for id in &state.open_transfers {
+        let outflow = doubtful_outflow(state, *id, key, first)?;
+        let inflow = doubtful_inflow(state, *id, key).unwrap_or_default();
+        counted = counted.saturating_add(outflow).saturating_add(inflow);
+    }
+    Ok(balance.saturating_sub(counted))
+}
+
+/// Whether observers have attested that the open transfer was paid in a block up to `height`.
+fn is_attested_by(state: &State, id: TransferId, height: u64) -> bool {
+    matches!(state.transfer(id), Transfer::Confirmed(paid) if paid.confirmed.block.height <= height)
+        && missing_observers(state, AttestedFact::Paid(id)) == 0
+}
+
+/// Returns what the ledger has deducted from `key` for a transfer that may not have left by
+/// `height`.
+fn doubtful_outflow(
+    state: &State,
+    id: TransferId,
+    key: BalanceKey,
+    height: u64,
+) -> Result<Amount, Refusal> {
+    if let Transfer::Confirmed(payment) = state.transfer(id)
+        && let Some(SpentFunds::Nonce(reservation)) = &payment.spent
+        && payment.attempts.request.intent.wallet == key.wallet
+        && reservation.payer(key.asset) == key.path
+        && !is_attested_by(state, id, height)
+    {
+        let intent = &payment.attempts.request.intent;
+        let spent = intent.leaves(payment.confirmed.paid, payment.confirmed.fee)?;
+        return Ok(spent.get(&key.asset).copied().unwrap_or_default());
+    }
+    Ok(Amount::ZERO)
+}
+
+/// Returns how much more an internal transfer may have brought to `key` than the ledger has added.
+/// Any authorized attempt counts, because the server can conceal its signature.
+fn doubtful_inflow(state: &State, id: TransferId, key: BalanceKey) -> Option<Amount> {
+    let transfer = state.transfer(id);
+    let request = &transfer.watched()?.request;
+    let intent = &request.intent;
+    let receiver = request.kind.receiver()?;
+    if state.balance_key(receiver, &intent.destination, intent.asset) != Some(key) {
+        return None;
+    }
+    let Transfer::Confirmed(payment) = transfer else { return Some(intent.amount) };
+    // An attempt with a lower fee would have delivered more.
+    (!is_attested_by(state, id, u64::MAX))
+        .then(|| intent.amount.saturating_sub(payment.confirmed.paid))
+}
+
+/// Whether a contract could still take the token after `height`. The ledger deducts a call's whole
+/// amount, so what the contract hasn't taken yet looks like a surplus.
+fn has_allowance(state: &State, key: BalanceKey, height: u64) -> bool {
+    let token = state.policy().ok().and_then(|policy| policy.tokens.get(key.asset));
+    let Some(token) = token.filter(|_| key.path == AddressPath::OMNIBUS) else { return false };
+    let is_doubtful = |id| state.transfer(id).is_open() && !is_attested_by(state, id, height);
+    state.allowances.values().any(|allowance| {
+        allowance.wallet == key.wallet
+            && allowance.token == *token.id.contract()
+            && (!allowance.is_over || allowance.revocation.is_some_and(is_doubtful))
+    })
+}
+
+/// Checks the form and the amount of a new balance deposit. Other deposits pass.
+pub(in crate::rules) fn check(
+    state: &State,
+    id: DepositId,
+    seen: &DepositSeen,
+) -> Result<(), Refusal> {
+    let DepositOrigin::Balance(balance) = seen.origin else { return Ok(()) };
+    // Whatever compliance officers decided about this ID, they decided for its first amount.
+    if matches!(state.deposits.get(&id), Some(Deposit::Reverted(before)) if **before != *seen) {
+        return ErrorCode::DepositState.refuse(reasons::balance_deposit_changed());
+    }
+    let ActiveWallet { addresses, network, .. } = state.active_wallet(seen.wallet)?;
+    // Two keys with the same key material would let two wallets count the same funds.
+    let is_shared = state.active_wallets().any(|(id, other)| {
+        id != seen.wallet
+            && other.network == *network
+            && other.addresses.contains_key(&seen.address)
+    });
+    let key = state.balance_key(seen.wallet, &seen.address, seen.asset).filter(|key| {
+        addresses.at(key.path) == Some(&seen.address)
+            && !is_shared
+            && seen.source_addresses.is_none()
+            && seen.locator == DepositSeen::balance_locator(&seen.block, &seen.address, seen.asset)
+    });
+    let Some(key) = key else {
+        return ErrorCode::DepositState.refuse(reasons::balance_deposit_malformed());
+    };
+    let height = seen.block.height;
+    let surplus = creditable_surplus(state, key, balance, height..=height)?;
+    if seen.amount > surplus {
+        return ErrorCode::DepositState
+            .refuse(reasons::balance_deposit_exceeds_surplus(seen.asset.amount(surplus)));
+    }
+    Ok(())
+}
+
+/// Makes way for a new deposit in a block that balance deposits already cover.
+///
+/// If none of those is credited yet, an identified payment takes precedence, because it has source
+/// addresses: they are reverted, and reconciliation finds any remainder. Otherwise it is refused.
+pub(in crate::rules) fn supersede(state: &State, seen: &DepositSeen) -> DecisionResult {
+    let Some(key) = state.balance_key(seen.wallet, &seen.address, seen.asset) else {
+        return Ok(Events::default());
+    };
+    let height = seen.block.height;
+    let mut pending = state
+        .uncredited_at(key)
+        .filter(|(_, other)| other.origin.is_balance() && other.block.height >= height)
+        .peekable();
+    if state.balance_index.watermark(key) >= Some(height)
+        || (seen.origin.is_balance() && pending.peek().is_some())
+    {
+        return ErrorCode::DepositState.refuse(reasons::deposit_covered_by_balance(height));
+    }
+    pending.map(|(id, _)| state.decide_deposit(id, deposit::Command::Revert)).collect()
+}

@@ -1,0 +1,255 @@
+//! The `book_transfer` proposal: moves balances between accounts for trades, fees, interest and
+//! payments between clients.
+//!
+//! A book transfer changes what clients are owed, but involves no on-chain transaction. The
+//! policy's `book_transfers` setting determines its approvers, which may include auto-approvers.
+
+use super::{prelude::*, transfer::order_lines};
+use crate::{
+    aggregates::{
+        approvals::proposal::BookTransfer,
+        ledger::account::{ActiveAccount, Cause, Command},
+        policy::BookDebit,
+    },
+    rules::{
+        compliance::clients,
+        ledger::overdrafts,
+        transfers::{cancellation, own_node},
+    },
+};
+use std::collections::BTreeMap;
+use strongroom_primitives::{AccountId, Amount, AssetAmounts, Reason, Timestamp};
+
+fn invalid<T>(reason: Reason) -> Result<T, Refusal> {
+    ErrorCode::BookTransferInvalid.refuse(reason)
+}
+
+/// Returns a function that prefixes a refusal with the account that caused it.
+fn for_account(account: AccountId) -> impl Fn(Refusal) -> Refusal {
+    move |Refusal { code, reason }| {
+        Refusal::new(code, reasons::book_transfer_account_refused(account, reason))
+    }
+}
+
+/// Sums one side of a book transfer by asset.
+fn sums(state: &State, side: &BTreeMap<AccountId, Amount>) -> Result<AssetAmounts, Refusal> {
+    let mut sums = AssetAmounts::new();
+    for (&account, &amount) in side {
+        let active_account = state.active_account(account).map_err(for_account(account))?;
+        let sum = sums.entry(active_account.asset).or_default();
+        let Some(new_sum) = sum.checked_add(amount) else {
+            return invalid(reasons::book_transfer_total_overflow(active_account.asset));
+        };
+        *sum = new_sum;
+    }
+    Ok(sums)
+}
+
+impl BookTransfer {
+    /// Returns the total debited of each asset, or nothing if the debits are invalid.
+    pub(crate) fn moved(&self, state: &State) -> AssetAmounts {
+        sums(state, &self.from).unwrap_or_default()
+    }
+
+    /// Checks the number of accounts, that none is on both sides, and that no funds are created or
+    /// destroyed.
+    fn check_sides(&self, state: &State) -> Result<(), Refusal> {
+        if !(2..=Self::MAX_ACCOUNTS).contains(&self.accounts()) {
+            let count = self.accounts();
+            return invalid(reasons::book_transfer_size_out_of_range(count, Self::MAX_ACCOUNTS));
+        }
+        if let Some(account) = self.from.keys().find(|account| self.to.contains_key(account)) {
+            return invalid(reasons::book_transfer_account_on_both_sides(*account));
+        }
+        let taken = sums(state, &self.from)?;
+        let given = sums(state, &self.to)?;
+        for asset in taken.keys().chain(given.keys()) {
+            let [taken, given] =
+                [&taken, &given].map(|sums| sums.get(asset).copied().unwrap_or_default());
+            if taken != given {
+                return invalid(reasons::book_transfer_unbalanced(
+                    asset.amount(taken),
+                    asset.amount(given),
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Refuses a zero amount, and a restricted account, whose funds compliance withholds from its
+/// client.
+fn check_leg(account: &ActiveAccount, amount: Amount) -> Result<(), Refusal> {
+    if amount.is_zero() {
+        return ErrorCode::AmountInvalid.refuse(reasons::book_transfer_amount_zero());
+    }
+    let Some(only_to) = &account.only_to else { return Ok(()) };
+    ErrorCode::AccountRestricted.refuse(reasons::book_transfer_funds_held(only_to))
+}
+
+/// Decides the debit of one account.
+///
+/// Funds that are locked, frozen, held or needed to cover our Lightning node can't be debited,
+/// because the credited account could withdraw them. For the same reason, the client must be
+/// allowed to withdraw.
+fn debit_account(
+    state: &State,
+    account: AccountId,
+    amount: Amount,
+    cause: Cause,
+    now: Timestamp,
+) -> DecisionResult {
+    let active_account = state.active_account(account)?;
+    check_leg(active_account, amount)?;
+    state.freezes.check_client(active_account.client)?;
+    clients::check_request(state, active_account.client, now)?;
+    let events = state.decide_account(account, Command::BookFrom { account, cause, amount })?;
+    overdrafts::check_undisputed(state, account, amount)?;
+    cancellation::check_book_transfer(state, account, amount)?;
+    own_node::check_book_transfer(state, account, amount)?;
+    Ok(events)
+}
+
+/// Decides the credit of one account. Its client must be active, so that funds can't be parked with
+/// a client whom compliance has not admitted.
+fn credit_account(
+    state: &State,
+    account: AccountId,
+    amount: Amount,
+    cause: Cause,
+) -> DecisionResult {
+    let active_account = state.active_account(account)?;
+    check_leg(active_account, amount)?;
+    clients::check_active(state, active_account.client)?;
+    state.decide_account(account, Command::BookTo { account, cause, amount })
+}
+
+/// The running debits and credits per account of the earlier book transfers in one log entry, such
+/// as a bulk approval.
+#[derive(Default)]
+pub(crate) struct BookedSums {
+    taken: BTreeMap<AccountId, Amount>,
+    given: BTreeMap<AccountId, Amount>,
+    debits: Vec<BookDebit>,
+}
+
+impl BookedSums {
+    /// Adds a book transfer that was decided against the state before the entry.
+    ///
+    /// Refuses it unless it would produce the same events after the earlier book transfers. It
+    /// can't spend their credits.
+    pub(crate) fn add(
+        &mut self,
+        state: &State,
+        approved: &ApprovedProposal,
+        book_transfer: &BookTransfer,
+    ) -> Result<(), Refusal> {
+        let ApprovedProposal { id: proposal, initiator, now } = *approved;
+        let debits = [self.debits.as_slice(), &book_transfer.debits(state, initiator)].concat();
+        state.policy()?.check_book_velocity(
+            &state.book_usage,
+            &state.clients,
+            &state.prices,
+            &debits,
+            now,
+        )?;
+        let cause =
+            Cause::BookTransfer { proposal, external_id: book_transfer.external_id.clone() };
+        let taken = with_earlier(&self.taken, &book_transfer.from)?;
+        let given = with_earlier(&self.given, &book_transfer.to)?;
+        for (&account, &sum) in &taken {
+            debit_account(state, account, sum, cause.clone(), now)?;
+        }
+        for (&account, &sum) in &given {
+            // A credit repays an overdraft first, so two credits would both repay the same one.
+            if self.given.contains_key(&account)
+                && !state.active_account(account)?.overdraft.is_zero()
+            {
+                return invalid(reasons::book_transfer_overdraft_already_repaid(account));
+            }
+            credit_account(state, account, sum, cause.clone())?;
+        }
+        self.taken.extend(taken);
+        self.given.extend(given);
+        self.debits = debits;
+        Ok(())
+    }
+}
+
+/// Returns one side of a book transfer, with each account's earlier sum added.
+fn with_earlier(
+    earlier: &BTreeMap<AccountId, Amount>,
+    side: &BTreeMap<AccountId, Amount>,
+) -> Result<BTreeMap<AccountId, Amount>, Refusal> {
+    let add = |(&account, amount): (&AccountId, &Amount)| {
+        let sum = amount.checked_add(earlier.get(&account).copied().unwrap_or_default());
+        let too_much =
+            || invalid(reasons::book_transfer_account_refused(account, reasons::amount_overflow()));
+        sum.map_or_else(too_much, |sum| Ok((account, sum)))
+    };
+    side.iter().map(add).collect()
+}
+
+/// Returns the quorums that the policy in force requires for a book transfer. Refuses if book
+/// transfers are disabled.
+fn book_transfer_quorums(state: &State) -> Result<Quorums, Refusal> {
+    let governance = state.governance.in_force()?;
+    if governance.policy.book_transfers.is_empty() {
+        return invalid(reasons::book_transfers_disabled());
+    }
+    Ok(Quorums::resolve(&governance.policy.book_transfers, &governance.groups()))
+}
+
+impl ProposalAction for BookTransfer {
+    fn quorums(&self, state: &State, _: Quorums) -> Result<Quorums, Refusal> {
+        book_transfer_quorums(state)
+    }
+
+    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
+        // A security officer may have disabled book transfers since this one was proposed.
+        book_transfer_quorums(state)?;
+        self.check_sides(state)?;
+        let debits = self.debits(state, approved.initiator);
+        state.policy()?.check_book_velocity(
+            &state.book_usage,
+            &state.clients,
+            &state.prices,
+            &debits,
+            approved.now,
+        )?;
+        let cause =
+            Cause::BookTransfer { proposal: approved.id, external_id: self.external_id.clone() };
+        let taken = self.from.iter().map(|(&account, &amount)| {
+            debit_account(state, account, amount, cause.clone(), approved.now)
+                .map_err(for_account(account))
+        });
+        let given = self.to.iter().map(|(&account, &amount)| {
+            credit_account(state, account, amount, cause.clone()).map_err(for_account(account))
+        });
+        taken.chain(given).collect()
+    }
+
+    fn text(&self, state: &State, names: LabelResolver<'_>) -> Message {
+        let with_asset = |amount, asset| phrase!("{} of {}", quantity(state, amount, asset), asset);
+        let leg = |title: &'static str, account: AccountId, amount: Amount| {
+            let active_account = state.active_account(account).ok();
+            let client = active_account
+                .map(|active_account| names.id(LabelTarget::Client(active_account.client)));
+            Message::default()
+                .field(
+                    title,
+                    active_account.map(|active_account| with_asset(amount, active_account.asset)),
+                )
+                .field("  Account:", names.id(LabelTarget::Account(account)))
+                .field("  Of client:", client)
+        };
+        let sides = phrase!("from {} accounts to {}", self.from.len(), self.to.len());
+        let totals = self.moved(state).into_iter().map(|(asset, sum)| with_asset(sum, asset));
+        Message::default()
+            .field("BOOK", phrase!("{}, without a transaction on any chain", sides))
+            .and(order_lines(&self.external_id, self.order_date))
+            .fields("In all:", totals)
+            .and(self.from.iter().map(|(id, sum)| leg("From:", *id, *sum)).collect())
+            .and(self.to.iter().map(|(id, sum)| leg("To:", *id, *sum)).collect())
+    }
+}

@@ -1,0 +1,188 @@
+//! The `hold_deposit` proposal: withholds a deposit that is pending screening from its client.
+//!
+//! The funds are credited to a dedicated, restricted account that can pay only one address: the
+//! sender's, or an authority's. An ordinary transfer then pays them out.
+
+use super::prelude::*;
+use crate::{
+    aggregates::{
+        Aggregate as _,
+        approvals::proposal::HoldDeposit,
+        compliance::screening::ScreeningSubject,
+        ledger::{
+            account::{self, ActiveAccount, Restricted},
+            deposit::{self, Deposit, DepositOrigin, DepositSeen, HeldOutcome},
+        },
+    },
+    rules::{check_deposit_observed, compliance::screening, ledger::deposits},
+};
+use strongroom_primitives::{AccountId, DepositId, ProposalId};
+
+impl ProposalAction for HoldDeposit {
+    fn quorums(&self, state: &State, default_quorums: Quorums) -> Result<Quorums, Refusal> {
+        screening::quorums(state, &ScreeningSubject::Deposit(self.deposit), default_quorums)
+    }
+
+    fn check(&self, state: &State, _: &ApprovedProposal) -> Result<(), Refusal> {
+        screening::check_not_sanctioned(state, &self.to)?;
+        let is_held = state.accounts.contains_key(&AccountId::held(self.deposit));
+        let deposit = state.deposits.get(&self.deposit);
+        if let Some(Deposit::PendingScreening { seen, .. }) = deposit {
+            check_unspent(state, self.deposit, seen)?;
+            // Otherwise officers could "return" a fabricated deposit to an attacker.
+            return check_deposit_observed(state, self.deposit);
+        }
+        if is_held {
+            return Ok(());
+        }
+        ErrorCode::DepositState.refuse(reasons::deposit_not_pending_screening())
+    }
+
+    /// If the deposit is already held, only its destination changes.
+    fn execute(&self, state: &State, approved: &ApprovedProposal) -> DecisionResult {
+        let id = self.deposit;
+        check_unchanged(state, id, approved.id)?;
+        self.check(state, approved)?;
+        let account = AccountId::held(id);
+        let restrict = account::Command::Restrict(Restricted { only_to: self.to.clone() });
+        let Deposit::PendingScreening { seen, .. } = state.deposit(id) else {
+            return state.decide_account(account, restrict);
+        };
+        // Spending a UTXO's native asset also spends its tokens, so they must be decided first.
+        if let Some((token, _)) = deposits::uncredited_tokens(state, seen)?.first() {
+            return ErrorCode::DepositState.refuse(reasons::token_deposit_undecided(*token));
+        }
+        // The held account has its client's kind, so a client's held funds remain a liability.
+        let ActiveAccount { client, kind, .. } = *state.active_account(seen.account)?;
+        let DepositSeen { asset, wallet, amount, .. } = **seen;
+        // After a reorg, the account already exists, and the deposit may have reappeared in another
+        // asset.
+        if state.active_account(account).is_ok_and(|active_account| active_account.asset != asset) {
+            return ErrorCode::DepositState.refuse(reasons::held_deposit_asset_changed());
+        }
+        if state.active_account(account).is_ok_and(|active_account| active_account.kind != kind) {
+            return ErrorCode::DepositState.refuse(reasons::held_deposit_kind_changed());
+        }
+        let open = account::Command::Open { client, asset, kind };
+        let credit = account::Command::Credit { account, deposit: id, wallet, amount };
+        let hold_deposit =
+            deposit::Command::Hold { account, ending: self.ending, proposal: approved.id };
+        let deposit_events = state.decide_deposit(id, hold_deposit)?;
+        let is_new = !state.accounts.contains_key(&account);
+        let commands = is_new.then_some(open).into_iter().chain([restrict, credit]);
+        let account_events = decide_sequence(state, account, commands)?;
+        Ok(deposit_events.and(account_events).and(deposits::received(state, id, seen)?))
+    }
+
+    fn text(&self, state: &State, names: LabelResolver<'_>) -> Message {
+        let (what, check) = match self.ending {
+            HeldOutcome::Returned => (
+                "RETURN        a deposit to its sender; the client doesn't get it",
+                "that the sender's institution, or the proven owner, has confirmed this address",
+            ),
+            HeldOutcome::Seized => (
+                "SEIZE         a deposit for an authority; the client doesn't get it",
+                "that the order is real, and names this address",
+            ),
+        };
+        Message::default()
+            .line(what)
+            .field("Only to:", &self.to)
+            .field("Record:", self.record)
+            .field("CHECK FIRST:", check)
+            .and(deposit_facts(state, names, self.deposit))
+    }
+}
+
+/// Decides several commands for one account, each against the state that the previous ones produce.
+fn decide_sequence(
+    state: &State,
+    id: AccountId,
+    commands: impl Iterator<Item = account::Command>,
+) -> DecisionResult {
+    let mut account = state.accounts.get(&id).cloned().unwrap_or_default();
+    let mut events = Events::default();
+    for command in commands {
+        for event in account.decide(command)? {
+            let applied = account.evolve(&event, state.time);
+            applied.map_err(|error| {
+                Refusal::new(
+                    ErrorCode::AccountState,
+                    reasons::held_account_inconsistent(id).with_diagnostic(error),
+                )
+            })?;
+            events = events.and(Events::one(Stream::Account(id), event));
+        }
+    }
+    Ok(events)
+}
+
+/// Describes a deposit for an approval message.
+pub(super) fn deposit_facts(state: &State, names: LabelResolver<'_>, id: DepositId) -> Message {
+    let Some(seen) = state.deposit(id).seen() else {
+        return Message::default().field("Deposit:", id);
+    };
+    let balance = if let DepositOrigin::Balance(balance) = seen.origin {
+        let balance = quantity(state, balance, seen.asset);
+        Some(phrase!("{} after block {}; THE PAYER IS UNKNOWN", balance, seen.block.height))
+    } else {
+        None
+    };
+    let network = state.network_of(seen.wallet).unwrap_or(seen.asset.network());
+    let source_addresses = seen.source_addresses.iter().flatten().map(|sender| {
+        let is_ours = state.is_own_address(network, sender);
+        let is_sanctioned = screening::check_not_sanctioned(state, sender).is_err();
+        let ours = is_ours.then_some(", WHICH IS AN ADDRESS OF OURS");
+        phrase!("{}{}{}", sender, ours, is_sanctioned.then_some(", WHICH IS SANCTIONED"))
+    });
+    let earlier_credit = state.deposit_reversals.get(&id).and_then(|reversal| reversal.credited_to);
+    // The payer's replacement of a reverted transaction has another ID.
+    let overdraft = state.active_account(seen.account).ok().map(|account| account.overdraft);
+    let repaid = overdraft.filter(|owed| !owed.is_zero() && state.deposit(id).is_waiting());
+    let overdrawn = repaid.map(|overdraft| {
+        let overdraft = quantity(state, overdraft, seen.asset);
+        phrase!("the account is overdrawn by {}, which this deposit would repay", overdraft)
+    });
+    Message::default()
+        .field("Deposit of:", quantity(state, seen.amount, seen.asset))
+        .field("At address:", &seen.address)
+        .fields("Its balance:", balance)
+        .field("On:", network)
+        .field("In:", &seen.locator)
+        .field("To account:", names.id(LabelTarget::Account(seen.account)))
+        .field("Deposit:", id)
+        .field("Block:", phrase!("{} {}", seen.block.height, seen.block.hash))
+        .fields("From:", source_addresses)
+        .fields("Sender:", seen.source_addresses.is_none().then_some("UNKNOWN"))
+        .fields("WARNING:", earlier_credit.map(|_| "it was credited before a reorg reverted it"))
+        .fields("WARNING:", overdrawn)
+}
+
+/// Refuses a decision about a deposit that was reverted during the vote. It may have returned with
+/// another amount or sender than the first voters saw.
+pub(super) fn check_unchanged(
+    state: &State,
+    id: DepositId,
+    proposal: ProposalId,
+) -> Result<(), Refusal> {
+    match (state.deposit_reversals.get(&id), state.opened_at.get(&proposal)) {
+        (Some(reversal), Some(opened)) if reversal.position > opened.position => {
+            ErrorCode::DepositState.refuse(reasons::deposit_reverted_during_vote())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Refuses to hold funds that their client spent before a reorg, which would pay them out twice.
+fn check_unspent(state: &State, id: DepositId, seen: &DepositSeen) -> Result<(), Refusal> {
+    let credited_to = state.deposit_reversals.get(&id).and_then(|reversal| reversal.credited_to);
+    // A reverted payment can also return as a balance deposit, which has another ID.
+    for account in credited_to.into_iter().chain(seen.origin.is_balance().then_some(seen.account)) {
+        let account = state.active_account(account)?;
+        if !account.overdraft.is_zero() {
+            let overdraft = account.asset.amount(account.overdraft);
+            return ErrorCode::AccountOverdraft.refuse(reasons::deposit_already_spent(overdraft));
+        }
+    }
+    Ok(())
+}

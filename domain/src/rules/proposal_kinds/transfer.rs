@@ -1,0 +1,227 @@
+//! The `transfer` proposal, which approves a transfer that has passed the policy.
+//!
+//! This file also has the functions with which other proposal kinds describe a transfer *under
+//! way*, meaning one that has been requested but isn't yet confirmed or closed.
+
+use super::prelude::*;
+use crate::{
+    aggregates::{
+        approvals::proposal::{ProposedTransfer, TransferAnomaly},
+        ledger::account::ActiveAccount,
+        transfers::{
+            intent::{Intent, PaymentRequest},
+            transfer::{BatchWithdrawal, Command},
+        },
+    },
+    rules::{
+        approval_message::{house_mark, is_confirmed_house},
+        ledger::holds,
+    },
+};
+use strongroom_primitives::{AccountId, Date, Digest, Label, Reason, TransferId};
+
+impl ProposalAction for ProposedTransfer {
+    fn execute(&self, state: &State, _: &ApprovedProposal) -> DecisionResult {
+        state.decide_transfer(self.intent.transfer, Command::Approve)
+    }
+
+    fn stays_approved(&self) -> bool {
+        true
+    }
+
+    fn on_abort(&self, state: &State, end: Command, _: &Reason) -> DecisionResult {
+        Ok(state.decide_transfer(self.intent.transfer, end)?.and(holds::void(state, &self.intent)?))
+    }
+
+    fn text(&self, state: &State, names: LabelResolver<'_>) -> Message {
+        // The common part of the approval message already shows the delay as the proposal's time
+        // lock.
+        let Self { intent, known_as, delay_s: _, rules, unusual } = self;
+        payment(state, names, intent, known_as)
+            .field("Rules passed:", Phrase::join(", ", rules))
+            .fields("Unusual:", unusual.is_empty().then_some("nothing that the log knows of"))
+            .fields("UNUSUAL:", unusual.iter().map(|fact| fact.describe(state, intent)))
+    }
+}
+
+/// Builds the part of the approval message that describes the intent.
+fn payment(state: &State, names: LabelResolver<'_>, intent: &Intent, known_as: &Label) -> Message {
+    let contract = match (intent.to_contract, intent.call.is_some(), intent.asset.is_native()) {
+        (false, false, _) | (true, true, _) => None,
+        (false, true, _) => Some("NO, says the server's node, although this calls a function"),
+        (true, false, true) => {
+            Some("yes, says the server's node, so its code runs when it is paid")
+        }
+        (true, false, false) => {
+            Some("yes, says the server's node, and not every contract can pay tokens on")
+        }
+    };
+    let order = intent.external_id.as_ref().zip(intent.order_date());
+    Message::default()
+        .field("PAY", quantity(state, intent.amount, intent.asset))
+        .fields("Token:", token(state, intent))
+        .fields("Arrives:", min_arrival(state, intent))
+        .field("To:", &intent.destination)
+        .and(intent.request.as_ref().map(invoice_lines).unwrap_or_default())
+        .and(call_lines(state, intent))
+        .fields("Contract:", contract)
+        .field("Known as:", known_as)
+        .field("On:", intent.network())
+        .field("Fee at most:", quantity(state, intent.max_fee, intent.network().native_asset()))
+        .fields("Priority:", (!intent.priority.is_default()).then_some(intent.priority.name()))
+        .fields("Fee account:", fee_payer(state, names, intent))
+        .field("From wallet:", names.id(LabelTarget::Wallet(intent.wallet)))
+        .field("For account:", names.id(LabelTarget::Account(intent.account)))
+        .fields("Of client:", labeled_client(state, names, intent))
+        .fields("Funds:", whose_funds(state, intent, known_as))
+        .and(order.map(|(external_id, day)| order_lines(external_id, day)).unwrap_or_default())
+        .field("Transfer:", intent.transfer)
+}
+
+/// Identifies a Lightning invoice by its payment hash and the hash of its text.
+fn invoice_lines(PaymentRequest { text, id, expires_at }: &PaymentRequest) -> Message {
+    Message::default()
+        .field("Invoice:", phrase!("valid until {}, payment hash {}", expires_at, id))
+        .field("Invoice text:", phrase!("SHA-256 {}", Digest::sha256(text.as_bytes())))
+}
+
+/// Shows the contract function and each argument that the initiator chose. Arguments are indented
+/// so that none can spoof another line of the message.
+fn call_lines(state: &State, intent: &Intent) -> Message {
+    let Some(call) = &intent.call else { return Message::default() };
+    let mut message = Message::default().field("Calls:", &call.function);
+    for (name, value) in call.value_phrases(intent.network, &state.tokens()) {
+        message = message.field(phrase!("  {}:", Phrase::untrusted(name)), value);
+    }
+    message
+}
+
+/// Shows an order's external ID and date. The initiator chooses the ID, so it is quoted to keep it
+/// from passing for verified information.
+pub(super) fn order_lines(external_id: &Label, order_date: Date) -> Message {
+    Message::default()
+        .field("External ID:", Phrase::quoted(external_id.as_str()))
+        .field("Order date:", order_date)
+}
+
+/// Identifies a token by its full contract address, because symbols aren't unique. Returns `None`
+/// for a native asset.
+fn token(state: &State, intent: &Intent) -> Option<Phrase> {
+    (!intent.asset.is_native()).then(|| Phrase::token(&state.tokens(), intent.asset))
+}
+
+/// Names the account that pays the network fee, unless it is the account that pays the amount.
+fn fee_payer(state: &State, names: LabelResolver<'_>, intent: &Intent) -> Option<Phrase> {
+    (intent.fee_account != intent.account)
+        .then(|| describe_fee_account(state, names, intent.fee_account, house_mark))
+}
+
+pub(super) fn describe_fee_account(
+    state: &State,
+    names: LabelResolver<'_>,
+    account: AccountId,
+    mark: fn(&State, &ActiveAccount) -> Option<&'static str>,
+) -> Phrase {
+    let active_account = state.active_account(account).ok();
+    let client = active_account.map(|active_account| {
+        phrase!(" of client {}", names.id(LabelTarget::Client(active_account.client)))
+    });
+    let mark = active_account.and_then(|active_account| mark(state, active_account));
+    phrase!("account {}{}{}", account, mark, client)
+}
+
+/// Says whose funds move, unless they are one client's. This has a line of its own, because the
+/// console folds away the line with the account's ID.
+fn whose_funds(state: &State, intent: &Intent, known_as: &Label) -> Option<&'static str> {
+    if known_as.is_own_wallet() {
+        return Some("the wallet's, including clients' funds: the account pays only the fee");
+    }
+    is_confirmed_house(state, state.active_account(intent.account).ok()?)
+        .then_some("the institution's own, from a house account")
+}
+
+/// Names the client if it has a label. Its id alone would add nothing to the account's.
+fn labeled_client(state: &State, names: LabelResolver<'_>, intent: &Intent) -> Option<Phrase> {
+    let client = LabelTarget::Client(state.active_account(intent.account).ok()?.client);
+    names.label(client).map(|_| names.id(client))
+}
+
+/// Describes the minimum amount that arrives, if the fee is subtracted from the amount.
+pub(super) fn min_arrival(state: &State, intent: &Intent) -> Option<Phrase> {
+    intent.subtract_fee.then(|| {
+        let min = intent.amount_after_fee(intent.max_fee).unwrap_or_default();
+        let min = quantity(state, min, intent.asset);
+        phrase!("{} or more, because the fee comes out of the amount", min)
+    })
+}
+
+impl TransferAnomaly {
+    fn describe(&self, state: &State, intent: &Intent) -> Phrase {
+        match self {
+            Self::FirstWithdrawal => phrase!("nothing was ever paid to this destination"),
+            Self::LargestAmount { so_far } => phrase!(
+                "more than was ever paid to this destination, {} at most",
+                quantity(state, *so_far, intent.asset.without_item())
+            ),
+            Self::UnknownAmounts => {
+                phrase!("no quorum had listed this destination when it was paid, perhaps much less")
+            }
+            Self::NewDestination { since } => {
+                phrase!("the destination is on the allowlist only since {}", since)
+            }
+        }
+    }
+}
+
+/// Describes an existing transfer, for the approval message of another proposal about it.
+pub(super) fn describe_transfer(
+    state: &State,
+    names: LabelResolver<'_>,
+    id: TransferId,
+) -> Message {
+    let Some(request) = state.transfer(id).request() else {
+        return Message::default().field("Transfer:", id);
+    };
+    let intent = &request.intent;
+    let withdrawal = |withdrawal: &BatchWithdrawal| {
+        let amount = quantity(state, withdrawal.amount, intent.asset);
+        phrase!("{} to {}, transfer {}", amount, withdrawal.destination, withdrawal.transfer)
+    };
+    let message = Message::default()
+        .field("Transfer of:", quantity(state, intent.amount, intent.asset))
+        .fields("Token:", token(state, intent));
+    let message = if request.is_batch() {
+        message
+            .field("To:", "all payees of a batch")
+            .fields("", request.withdrawals().iter().map(withdrawal))
+    } else {
+        message.field("To:", &intent.destination)
+    };
+    message
+        .and(call_lines(state, intent))
+        .field("On:", intent.network())
+        .fields("Fee account:", fee_payer(state, names, intent))
+        .field("From wallet:", names.id(LabelTarget::Wallet(intent.wallet)))
+        .field("Transfer:", id)
+}
+
+/// Returns the quorums for a proposal about a transfer under way: normally those that approved the
+/// transfer.
+///
+/// Falls back to `default_quorums`, from the governance configuration, if the transfer needed no
+/// approval (a sweep), or if its approvers include auto-approvers, which only decide whether to pay.
+pub(super) fn inherited_quorums(
+    state: &State,
+    id: TransferId,
+    default_quorums: Quorums,
+) -> Result<Quorums, Refusal> {
+    let unknown = || Refusal::new(ErrorCode::TransferState, reasons::transfer_not_in_flight(id));
+    let request = state.transfer(id).request().ok_or_else(unknown)?;
+    let governance = state.governance.in_force()?;
+    if let Some(votes) = state.approval_of(request)
+        && !votes.opened.quorums.users().into_iter().any(|user| governance.is_auto_approver(user))
+    {
+        return Ok(votes.opened.quorums.clone());
+    }
+    Ok(default_quorums)
+}

@@ -6,7 +6,10 @@
 //! the call and the revocation must use higher account nonces, so the grant always executes before
 //! them.
 
-use super::internal_transfers::{InternalTransferLimits, gas_station};
+use super::{
+    internal_transfers::{InternalTransferLimits, gas_station},
+    signable::check_member,
+};
 use crate::{
     aggregates::{
         ledger::wallet::Spends,
@@ -17,7 +20,6 @@ use crate::{
         },
     },
     state::State,
-    verification::audit::check_member,
 };
 use strongroom_primitives::{
     AddressPath, Amount, ErrorCode, Refusal, Timestamp, TransferId, reasons,

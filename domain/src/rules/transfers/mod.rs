@@ -15,5 +15,6 @@ pub(crate) mod own_node;
 pub(crate) mod prices;
 pub(crate) mod reorg;
 pub(crate) mod request;
+pub(crate) mod signable;
 pub(crate) mod stuck;
 pub(crate) mod subsidy;

@@ -10,7 +10,8 @@
 
 mod authorization;
 
-pub use authorization::{AuthorizedMember, SignableAttempt, check_member};
+pub use crate::rules::transfers::signable::{AuthorizedMember, check_member};
+pub use authorization::SignableAttempt;
 
 use crate::{
     aggregates::{Corrupt, transfers::usage::LateRequests},

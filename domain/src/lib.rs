@@ -6,9 +6,16 @@
 //! signer and auditor can re-run the decision and verify that it yields the same events. The docs
 //! in this crate call any process that replays the log a *reader of the log*.
 //!
-//! Each aggregate, such as a wallet or a transfer, has a module that enforces only its own
-//! invariants. The functions in `rules/` combine aggregates and enforce the rules that span
-//! them, such as authorization.
+//! # Layers
+//!
+//! The public paths are flat, but the source has layers. Each uses only those below it:
+//!
+//! - `verification/`: what signers and auditors run to check the log
+//! - `rules/`: [`decide`], which enforces the rules that span aggregates, such as authorization
+//! - `state/`: [`State`] with its indexes, [`Command`] and [`Event`]
+//! - `aggregates/`: the policy engine, and aggregates such as a wallet or a transfer, each of which
+//!   enforces only its own invariants
+//! - [`strongroom_primitives`]: amounts, IDs, assets, networks, addresses and reasons
 //!
 //! # Example
 //!

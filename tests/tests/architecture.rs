@@ -114,6 +114,9 @@ const CONNECTS: &[&str] = &["tokio", "reqwest", "hyper", "ureq"];
 /// `signer.toml` (decision 0033).
 const CLIENTS: [&str; 2] = ["strongroom-kms", "strongroom-vault"];
 
+/// The layers of `domain/src`. Each may use only the layers after it, and `domain/primitives`.
+const DOMAIN_LAYERS: &[&str] = &["verification", "rules", "state", "aggregates"];
+
 /// The modules of `api/src`. Each may use only the modules after it.
 const API_MODULES: &[&str] = &[
     "connections",
@@ -460,6 +463,58 @@ fn api_modules_use_only_lower_ones() {
         }
     }
     assert!(wrong.is_empty(), "against the order of API_MODULES: {wrong:#?}");
+}
+
+/// Returns what `code` uses against the order of [`DOMAIN_LAYERS`]. `file` is relative to
+/// `domain/src`. A re-export of the crate root hides its layer, so it always counts.
+///
+/// This reads text rather than a syntax tree, in order to see the paths in macros and in serde's
+/// attributes too.
+fn domain_layer_violations<'a>(file: &str, code: &'a str) -> Vec<&'a str> {
+    let own = DOMAIN_LAYERS.iter().position(|layer| *layer == first_name(file));
+    let allowed = &DOMAIN_LAYERS[own.unwrap_or_else(|| panic!("move {file} into a layer"))..];
+    let mut violations = modules_used(code);
+    violations.retain(|module| !allowed.contains(module));
+
+    let code = code.replace("pub(super)", "pub");
+    let words = code.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
+    let words: Vec<_> = words.filter(|word| !word.is_empty()).collect();
+    let depth = file.trim_end_matches("/mod.rs").split('/').count();
+    let climbs_to_root = words.windows(depth).any(|run| run.iter().all(|word| *word == "super"));
+    let renames_root =
+        words.windows(2).any(|pair| matches!(pair, ["crate", "as"] | ["extern", "crate"]));
+    if climbs_to_root || renames_root {
+        violations.push("the crate root");
+    }
+    violations
+}
+
+#[test]
+fn upward_paths_are_found_in_every_form() {
+    let violations = |code| domain_layer_violations("state/order.rs", code);
+    assert!(violations("use super::State; use crate::{aggregates::policy, state};").is_empty());
+    assert_eq!(violations("use crate::{aggregates::policy, rules::decide};"), ["rules"]);
+    assert_eq!(violations("vec![crate::decide(state)]"), ["decide"]);
+    assert_eq!(violations(r#"#[serde(with = "crate::rules::codec")]"#), ["rules"]);
+    for code in ["use super::super::rules;", "use crate as root;", "use crate::*;"] {
+        assert_eq!(violations(code).len(), 1, "{code}");
+    }
+}
+
+#[test]
+fn domain_layers_use_only_lower_ones() {
+    let mut wrong = Vec::new();
+    for path in rust_files() {
+        let name = shown(&path);
+        if let Some(file) = name.strip_prefix("domain/src/")
+            && file != "lib.rs"
+            && let Some(code) = product_code(&path)
+        {
+            let violations = domain_layer_violations(file, &code);
+            wrong.extend(violations.iter().map(|used| format!("{name} uses {used}")));
+        }
+    }
+    assert!(wrong.is_empty(), "import from the same or a later one of DOMAIN_LAYERS: {wrong:#?}");
 }
 
 /// Returns the code without tests, comments and the examples in a command's help. Other mentions of `bitcoin` are the crate of that

@@ -143,7 +143,7 @@ as_text!(Amount);
 /// The number of decimal places of the reference currency.
 pub const CENTS: u8 = 2;
 
-/// Formats an amount as a decimal number without trailing zeros. The inverse of [`parse_amount`].
+/// Formats an amount as a decimal number without trailing zeros. The inverse of `parse_amount`.
 pub fn format_amount(amount: Amount, places: u8) -> String {
     let text = amount.with_decimals(places);
     if !text.contains('.') {

@@ -59,7 +59,7 @@ impl Serialize for Txid {
     }
 }
 
-/// The hash of a block. [`BlockRef`](crate::deposit::BlockRef) pairs it with the block's height.
+/// The hash of a block. `BlockRef` pairs it with the block's height.
 ///
 /// | Chain family | Format |
 /// |---|---|

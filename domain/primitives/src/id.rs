@@ -134,7 +134,7 @@ impl DepositId {
     /// Derives the ID from the deposit's location on the chain, so that seeing a deposit twice
     /// yields the same ID.
     ///
-    /// See [`DepositSeen::locator`](crate::deposit::DepositSeen::locator) for the format of
+    /// See `DepositSeen::locator` for the format of
     /// `locator`.
     #[must_use]
     pub fn derive(network: crate::Network, locator: &str) -> Self {

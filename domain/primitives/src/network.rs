@@ -268,7 +268,7 @@ macro_rules! networks {
             $($(#[$doc])* pub const $constant: Self = Self { name: padded($name), row: RowId::$constant };)*
 
             /// Every built-in network, in table order. Custom networks are missing: the networks in
-            /// use are the keys of [`crate::policy::Policy::confirmations`].
+            /// use are the keys of `strongroom_domain::policy::Policy::confirmations`.
             pub const ALL: [Self; [$($name),*].len()] = [$(Self::$constant),*];
         }
     };

@@ -17,7 +17,7 @@ pub enum ScreeningCheck {
     /// whose source addresses are listed or unknown.
     Lists,
     /// This many observers have verified it on chain. Observers produce attestations rather than
-    /// screening results; see [`crate::attestation`].
+    /// screening results; see `strongroom_domain::attestation`.
     Observers(u8),
 }
 

@@ -40,7 +40,7 @@ pub(crate) enum ClosedItem {
     OwnPayment(DepositId),
     /// A paid Lightning invoice, identified by its payment hash.
     PaymentRequest(String),
-    /// An order's external ID, by its key in [`crate::order::RecentOrders`].
+    /// An order's external ID, by its key in [`super::order::RecentOrders`].
     Order(Digest),
 }
 

@@ -13,7 +13,7 @@ use strongroom_primitives::{KeyId, Refusal};
 impl State {
     /// Returns how many witnesses any two checkpoints must share before signers use this key.
     ///
-    /// [`ActiveGovernance::cosignatures`] converts this to a number of cosignatures. For an unknown
+    /// [`crate::governance::ActiveGovernance::cosignatures`] converts this to a number of cosignatures. For an unknown
     /// or failed key the result is `u16::MAX`, which no checkpoint satisfies.
     pub fn overlap(&self, key: KeyId) -> u16 {
         let Ok(governance) = self.governance.in_force() else { return u16::MAX };

@@ -4,8 +4,8 @@
 //! The main one is the *approval message*, which an approver signs to vote on a *proposal* (a
 //! request that needs a quorum's approval). A signature always covers the whole text, exactly as
 //! displayed. Verifiers render the text again from the log, so any change to the wording
-//! invalidates existing signatures. All messages use the builder in `message/`, which escapes
-//! untrusted strings.
+//! invalidates existing signatures. All messages use the builder in `aggregates/approvals/message/`,
+//! which escapes untrusted strings.
 
 mod approval;
 mod attestations;

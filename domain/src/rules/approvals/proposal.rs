@@ -5,7 +5,7 @@
 //! against the current governance configuration, so a vote *lapses* if its approver loses the role
 //! or the key that signed it, or is suspended. A proposal that too few users can still approve is *void*.
 //!
-//! What each kind of subject does once approved is in `proposal/kinds/`.
+//! What each kind of subject does once approved is in `proposal_kinds/`.
 
 use crate::{
     aggregates::{

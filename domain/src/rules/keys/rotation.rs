@@ -1,6 +1,6 @@
 //! The last step of a key rotation: retiring the old wallet's key.
 //!
-//! A rotation replaces a wallet with a successor that has a new key. `proposal/kinds/rotate.rs`
+//! A rotation replaces a wallet with a successor that has a new key. `proposal_kinds/rotate.rs`
 //! starts it, and rotation transfers then move the funds to the successor.
 
 use crate::{aggregates::keys::key, rules::DecisionResult, state::State};

@@ -3,7 +3,7 @@
 //!
 //! That happens if the officer's key was removed before the server learned of the halt. Without
 //! this proposal, such a halt would stop those signers forever. Recorded halts are freezes, which
-//! [`Unfreeze`](super::Unfreeze) lifts.
+//! [`Unfreeze`](crate::proposal::Unfreeze) lifts.
 
 use super::prelude::*;
 use crate::aggregates::{

@@ -1,5 +1,5 @@
 //! Refuses an order (a withdrawal or book transfer with an external ID) that was already placed, or
-//! whose ID isn't derived from its external ID. [`crate::order`] explains the scheme.
+//! whose ID isn't derived from its external ID. `state/order.rs` explains the scheme.
 
 use crate::{
     aggregates::{

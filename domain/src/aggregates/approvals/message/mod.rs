@@ -35,7 +35,7 @@ pub fn head(log: LogId, name_number: u32, head: Head) -> String {
 
 pub(crate) const CLIENT_FUNDS_MARK: &str = " (A CLIENT'S FUNDS, not a house account)";
 
-/// Like [`cost_bearer_mark`], in the policy that makes the account a gas station.
+/// Like `cost_bearer_mark`, in the policy that makes the account a gas station.
 const fn gas_station_mark(account: &ActiveAccount) -> &'static str {
     match account.kind {
         AccountKind::Client => CLIENT_FUNDS_MARK,

@@ -91,7 +91,7 @@ pub struct ForeignTransaction {
 pub struct ConfirmOnChain {
     /// The fact to attest.
     pub fact: AttestedFact,
-    /// The hash of the log's details about the fact ([`fact_content`]), so that the server can't
+    /// The hash of the log's details about the fact ([`crate::fact_content`]), so that the server can't
     /// change them between two approvals. The API fills it in.
     #[serde(default)]
     pub content: Digest,
@@ -258,7 +258,7 @@ pub struct ProposedScreening {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SetClientStatus {
-    /// The affected clients: from 1 to [`MAX_CLIENTS`].
+    /// The affected clients: from 1 to [`crate::clients::MAX_CLIENTS`].
     pub clients: BTreeSet<ClientId>,
     /// Their new status.
     pub status: ClientStatus,

@@ -273,7 +273,7 @@ impl Aggregate for Screening {
             Some(newest) if *newest == new => Ok(Vec::new()),
             // Only a refusal can replace a result from officers, which has no validity period.
             // Later results from the compliance server can replace that refusal like any other of
-            // its own. Officers can only clear (`decision::screening::approve`), so there is no
+            // its own. Officers can only clear (`rules/compliance/screening.rs`), so there is no
             // refusal of theirs to protect.
             Some(NewestResult { verdict: ScreeningVerdict::Clear, period: None, .. })
                 if result.verdict != ScreeningVerdict::Refuse =>

@@ -26,7 +26,7 @@ use crate::{
     },
     state::{State, Stream},
 };
-use strongroom_primitives::{Amount, DepositId, ErrorCode, Network, OutPoint, Refusal, reasons};
+use strongroom_primitives::{DepositId, ErrorCode, Network, OutPoint, Refusal, reasons};
 
 /// Records a deposit that the server found on chain, unless it may already have been credited.
 pub(in crate::rules) fn record_seen(
@@ -186,7 +186,7 @@ pub(crate) fn received(state: &State, id: DepositId, seen: &DepositSeen) -> Deci
         // The UTXO is added, with its tokens, when the deposit of its native asset is credited.
         return Ok(Events::default());
     };
-    let locked = issuer_freezes::follow_deposit(state, seen, Amount::saturating_add)?;
+    let locked = issuer_freezes::lock_credited_deposit(state, seen)?;
     Ok(state.decide_wallet(wallet, command)?.and(locked))
 }
 
@@ -252,7 +252,7 @@ pub(in crate::rules) fn revert(state: &State, id: DepositId) -> DecisionResult {
     let funds = if !active_wallet.network.funds().has_utxos() {
         let path = balance_of(active_wallet, &seen.address)?;
         let reversed = FundsReversed { deposit: id, path, asset, amount };
-        let unlocked = issuer_freezes::follow_deposit(state, seen, Amount::saturating_sub)?;
+        let unlocked = issuer_freezes::unlock_reverted_deposit(state, seen)?;
         state.decide_wallet(wallet, wallet::Command::Reverse(reversed))?.and(unlocked)
     } else if asset.is_native() {
         state.decide_wallet(wallet, wallet::Command::RemoveUtxo(outpoint(seen)?))?

@@ -58,7 +58,7 @@ fn remove_change(state: &State, payment: &ConfirmedTransfer) -> DecisionResult {
 /// Records that the transfer is buried too deep for a reorg to be expected.
 pub(in crate::rules) fn finalize(state: &State, id: TransferId) -> DecisionResult {
     let events = state.decide_transfer(id, transfer::Command::Finalize)?;
-    Ok(events.and(issuer_freezes::follow_finalized(state, id)?))
+    Ok(events.and(issuer_freezes::unfreeze_if_tokens_left(state, id)?))
 }
 
 /// Returns what a reverted transfer has reserved on an account-based network. `None` for any other

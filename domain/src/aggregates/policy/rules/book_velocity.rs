@@ -14,8 +14,7 @@ use crate::aggregates::{
     },
 };
 use std::collections::BTreeMap;
-use strongroom_primitives::{ClientId, ErrorCode, Timestamp, TransferId, UserId};
-use uuid::Uuid;
+use strongroom_primitives::{ClientId, ErrorCode, Timestamp, UserId};
 
 /// A velocity limit on the debits of book transfers: an amount or a value, per client, per initiator or in total.
 ///
@@ -138,8 +137,7 @@ impl Policy {
             for (group, (_, amounts)) in
                 groups.into_iter().filter(|(_, (is_limited, _))| *is_limited)
             {
-                // No transfer has the nil id, so nothing is excluded from the sum.
-                let earlier = usage.within(&group, now, limit.window_s, TransferId(Uuid::nil()));
+                let earlier = usage.within(&group, now, limit.window_s, None);
                 let earlier = earlier.map(|(asset, tally)| (asset, tally.amount));
                 let all = earlier
                     .filter(|(asset, sum)| is_counted(*asset) && !sum.is_zero())

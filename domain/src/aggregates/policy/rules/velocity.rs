@@ -13,10 +13,9 @@ use crate::aggregates::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_primitives::{
-    Timestamp, TransferId,
+    Timestamp,
     reason::{IntoReasonParam, ReasonParam},
 };
-use uuid::Uuid;
 
 /// The longest window: 31 days. Raising it requires raising `usage::MAX_LOOKBACK_S`, or sums would be
 /// pruned too early.
@@ -104,7 +103,7 @@ impl RuleKind for Velocity {
             .flat_map(|group| {
                 let late = late.map(|late| late.within(group, input.at, window_s, request_number));
                 usage
-                    .within(group, input.at, window_s, intent.transfer)
+                    .within(group, input.at, window_s, Some(intent.transfer))
                     .chain(late.into_iter().flatten())
             })
             .filter(|(asset, _)| scope.counts(*asset));
@@ -391,8 +390,7 @@ impl Policy {
                 group.per() == per && scope.applies_to_group(group, self, wallets, clients)
             };
             for group in groups.iter().filter(is_limited) {
-                // No transfer has the nil id, so nothing is excluded from the sum.
-                let within = |group| usage.within(group, at, window_s, TransferId(Uuid::nil()));
+                let within = |group| usage.within(group, at, window_s, None);
                 let counted = with_predecessors(group.clone(), wallets);
                 let sums = counted.iter().flat_map(within);
                 let sums: Vec<_> = sums.filter(|(asset, _)| scope.counts(*asset)).collect();

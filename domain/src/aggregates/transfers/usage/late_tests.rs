@@ -40,7 +40,7 @@ fn three_late_requests() -> (Usage, LateRequests) {
 fn count_in_last_day(usage: &Usage, late: &LateRequests, n: u128, seconds: u64) -> u64 {
     let now = at(seconds);
     let transfer = TransferId(id(n));
-    let dated = usage.within(&VelocityGroup::All, now, 86_400, transfer);
+    let dated = usage.within(&VelocityGroup::All, now, 86_400, Some(transfer));
     let by_arrival = late.within(&VelocityGroup::All, now, 86_400, usage.number(transfer));
     dated.chain(by_arrival).map(|(_, tally)| tally.transfers).sum()
 }

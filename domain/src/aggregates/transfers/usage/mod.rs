@@ -326,10 +326,11 @@ impl Usage {
         group: &VelocityGroup,
         at: Timestamp,
         window_s: u64,
-        transfer: TransferId,
+        transfer: Option<TransferId>,
     ) -> impl Iterator<Item = (Asset, Tally)> {
         let first = first_hour(window_start(at, window_s));
-        let counted = self.open.get(&transfer).and_then(|request| {
+        let counted = transfer.and_then(|transfer| {
+            let request = self.open.get(&transfer)?;
             let counted = request.groups.iter().find(|counted| counted.group == *group)?;
             Some((request.hour, &counted.earlier))
         });

@@ -42,7 +42,7 @@ pub(super) fn requested(n: u128, time: Timestamp, amount: u128) -> CountedReques
 /// An unknown `transfer` stands for a new request.
 fn amount(usage: &Usage, group: &VelocityGroup, window: (Timestamp, u64), transfer: u128) -> u128 {
     let (now, window_s) = window;
-    let mut sums = usage.within(group, now, window_s, TransferId(id(transfer)));
+    let mut sums = usage.within(group, now, window_s, Some(TransferId(id(transfer))));
     sums.find(|(asset, _)| *asset == LTC).map_or(0, |(_, tally)| tally.amount.units())
 }
 
@@ -101,7 +101,7 @@ fn only_transfers_before_a_counted_one_are_added_up() {
         usage.count(CountedRequest { asset, ..requested(n, at(100), 1) });
     }
     let sums: Vec<_> = usage
-        .within(&VelocityGroup::All, at(100), HOUR, TransferId(id(3)))
+        .within(&VelocityGroup::All, at(100), HOUR, Some(TransferId(id(3))))
         .map(|(asset, tally)| (asset, tally.transfers))
         .collect();
     assert_eq!(sums, [(ETH, 1), (LTC, 1)]);
@@ -113,7 +113,7 @@ fn transfers_without_a_price_are_added_up_separately() {
     usage.count(requested(1, at(100), 7));
     usage.count(CountedRequest { value: Some(Amount::new(500)), ..requested(2, at(100), 11) });
     let sums: Vec<_> =
-        usage.within(&VelocityGroup::All, at(100), HOUR, TransferId(id(9))).collect();
+        usage.within(&VelocityGroup::All, at(100), HOUR, Some(TransferId(id(9)))).collect();
     let [(asset, tally)] = sums.as_slice() else { panic!("{sums:?}") };
     assert_eq!(*asset, LTC);
     assert_eq!((tally.value, tally.unpriced), (Amount::new(500), Amount::new(7)));
@@ -274,7 +274,7 @@ proptest! {
                     let queried_at = Timestamp::from_micros(
                         now.micros().saturating_sub(back_s * 1_000_000));
                     let actual: BTreeMap<_, _> = usage
-                        .within(&group, queried_at, window_s, TransferId(id(transfer as u128)))
+                        .within(&group, queried_at, window_s, Some(TransferId(id(transfer as u128))))
                         .filter(|(_, tally)| *tally != Tally::default())
                         .collect();
                     prop_assert_eq!(actual, naive.within(&group, queried_at, window_s, transfer));

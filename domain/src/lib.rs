@@ -66,7 +66,7 @@ pub use aggregates::{
     Aggregate, Corrupt,
     approvals::{approval_key, proposal},
     assurance::{attestation, reconciliation},
-    compliance::{clients, counterparties, lists, screening, subjects},
+    compliance::{clients, counterparties, data_subjects, sanctions_lists, screening},
     governance,
     keys::{key, protocol, signer},
     ledger::{

@@ -10,11 +10,11 @@ use strongroom_domain::{
     ClientId, Command, Digest, DiscrepancyId, Network, State, Timestamp,
     attestation::{Attestation, MAX_FACTS},
     clients::{self, ClientStatusAuthor, ClientStatusSet},
+    data_subjects,
     governance::{Role, ServiceAccount, ServiceAccountSignature},
-    lists::ListRead,
     reconciliation::DiscrepancyResolved,
+    sanctions_lists::ListRead,
     screening::ScreeningResult,
-    subjects,
 };
 use strongroom_eventlog::PAYLOAD_LIMIT;
 use strongroom_projections::{
@@ -174,7 +174,7 @@ struct RecordErasure {
     /// One of `erase`, `defer_erasure` and `destroy_key`, with the compliance server's signature.
     /// The format is internal to the compliance server.
     #[schema(value_type = Object)]
-    done: subjects::Command,
+    done: data_subjects::Command,
 }
 
 /// A client's new status, which determines whether the client can withdraw.

@@ -5,7 +5,7 @@
 //!
 //! Transfer and proposal IDs start with a timestamp. That lets readers of the log prune old ones
 //! and still prevent reuse, by refusing any new ID that is not higher than the pruned ones
-//! (`closed.rs`).
+//! (`pruning.rs`).
 
 use crate::{Date, Label, TextError, Timestamp, as_text};
 use std::{fmt, str::FromStr};

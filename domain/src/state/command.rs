@@ -19,7 +19,7 @@ use crate::aggregates::{
         reconciliation::{DiscrepancyFound, DiscrepancyResolved},
         reserves,
     },
-    compliance::{clients, lists, screening, subjects},
+    compliance::{clients, data_subjects, sanctions_lists, screening},
     governance::{Initialized, LogRolledBack, UserSuspended},
     keys::{
         key::{
@@ -367,11 +367,11 @@ pub enum Command {
     /// Records the compliance server's screening result for a transfer, a deposit or an address.
     RecordScreening(screening::ScreeningResult),
     /// Records that the compliance server imported a sanctions list.
-    ReadList(lists::ListRead),
+    ReadList(sanctions_lists::ListRead),
     /// Changes a client's status without a quorum.
     SetClientStatus(clients::ClientStatusSet),
     /// Records the compliance server's action on personal data, such as an erasure.
-    RecordSubject(subjects::Command),
+    RecordSubject(data_subjects::Command),
 
     // Reconciliation.
     /// Records that two sources, such as the log and a chain, disagree.

@@ -5,25 +5,25 @@
 //!
 //! Besides the aggregates, the state has many secondary indexes, so that no operation scans
 //! millions of accounts or transfers. Finished transfers, proposals and deposits are pruned after
-//! about a week, which the `prune` functions do (see `closed.rs`).
+//! about a week, which the `prune` functions do (see `pruning.rs`).
 
 mod allowances;
 mod balances;
 pub(crate) mod claims;
-pub(crate) mod closed;
 mod command;
 pub(crate) mod epoch_claims;
 mod event;
 mod order;
+pub(crate) mod pruning;
 pub(crate) mod recorded;
 mod rendering;
 pub mod snapshot;
 mod stream;
 mod witnessing;
 
-pub use closed::{ClosedItems, RETENTION_S};
 pub use command::Command;
 pub use event::{DecodeError, Event};
+pub use pruning::{ClosedItems, RETENTION_S};
 pub use recorded::{RecordedEntry, RecordedEvent, Unreadable, UnreadableEntry};
 pub use stream::Stream;
 
@@ -39,9 +39,9 @@ use crate::{
         compliance::{
             clients::Clients,
             counterparties::Counterparties,
-            lists::SanctionsLists,
+            data_subjects::DataSubjects,
+            sanctions_lists::SanctionsLists,
             screening::{Screening, ScreeningSubject},
-            subjects::DataSubjects,
         },
         governance::{Governance, GovernanceEvent},
         keys::{
@@ -71,8 +71,8 @@ use crate::{
         },
     },
     state::{
-        closed::{ClosedItem, MAX_PRUNED_AT_ONCE},
         order::RecentOrders,
+        pruning::{ClosedItem, MAX_PRUNED_AT_ONCE},
     },
 };
 use balances::BalanceIndex;

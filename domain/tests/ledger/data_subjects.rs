@@ -15,10 +15,10 @@ use crate::{
 };
 use strongroom_domain::{
     Command, Digest, ErrorCode, SubjectId, Timestamp, approval_message,
-    governance::ServiceAccountSignature,
-    subjects::{
+    data_subjects::{
         self, AccessLogSealed, BackupKeyDestroyed, Erased, ErasureDeferred, ErasureReason, Purpose,
     },
+    governance::ServiceAccountSignature,
 };
 
 /// Returns the compliance server's signature block with a placeholder signature, which [`signed`]
@@ -28,15 +28,15 @@ fn by_server(at: Timestamp) -> ServiceAccountSignature {
 }
 
 /// Signs `done` as the compliance server, and wraps it in a ledger command.
-fn signed(done: subjects::Command) -> Command {
+fn signed(done: data_subjects::Command) -> Command {
     let signature = sign(&key_of(SERVER.0), &approval_message::personal_data(LOG, &done));
     let signed = ServiceAccountSignature { signature, ..done.signed().clone() };
     Command::RecordSubject(done.with(signed))
 }
 
 /// Builds an unsigned record that the client's data for `purposes` was erased on request.
-fn erased(at: Timestamp, purposes: &[Purpose]) -> subjects::Command {
-    subjects::Command::Erase(Erased {
+fn erased(at: Timestamp, purposes: &[Purpose]) -> data_subjects::Command {
+    data_subjects::Command::Erase(Erased {
         subject: SubjectId::from(CLIENT),
         purposes: purposes.iter().copied().collect(),
         reason: ErasureReason::Requested,
@@ -46,13 +46,13 @@ fn erased(at: Timestamp, purposes: &[Purpose]) -> subjects::Command {
 }
 
 /// Builds an unsigned record that backups from before `oldest_backup` can no longer be decrypted.
-fn destroyed(at: Timestamp, oldest_backup: Timestamp) -> subjects::Command {
-    subjects::Command::DestroyKey(BackupKeyDestroyed { oldest_backup, signed: by_server(at) })
+fn destroyed(at: Timestamp, oldest_backup: Timestamp) -> data_subjects::Command {
+    data_subjects::Command::DestroyKey(BackupKeyDestroyed { oldest_backup, signed: by_server(at) })
 }
 
 /// Builds the signed command that seals the access log up to `until`.
 fn sealed(at: Timestamp, until: Timestamp) -> Command {
-    signed(subjects::Command::Seal(AccessLogSealed {
+    signed(data_subjects::Command::Seal(AccessLogSealed {
         until,
         root: Digest([5; 32]),
         signed: by_server(at),
@@ -70,7 +70,7 @@ pub(crate) fn everything() -> TestLedger {
         law: label("AMLR 77"),
         signed: by_server(ledger.now),
     };
-    ledger.execute(signed(subjects::Command::DeferErasure(deferred))).unwrap();
+    ledger.execute(signed(data_subjects::Command::DeferErasure(deferred))).unwrap();
     ledger.wait(60);
     ledger.execute(signed(destroyed(ledger.now, ledger.now))).unwrap();
     ledger.execute(sealed(ledger.now, ledger.now)).unwrap();

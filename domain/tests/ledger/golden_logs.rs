@@ -144,7 +144,11 @@ fn assert_no_prose(path: &str, value: &Value) {
             if path.ends_with("/reason") && !path.ends_with("/params/reason") {
                 let reason: Reason = serde_json::from_value(value.clone()).unwrap();
                 let is_known = reasons::templates().any(|template| template.code == reason.code());
-                assert!(is_known, "{path}: define `{}` in domain/primitives/src/reasons", reason.code());
+                assert!(
+                    is_known,
+                    "{path}: define `{}` in domain/primitives/src/reasons",
+                    reason.code()
+                );
             }
             for (name, field) in fields {
                 assert!(!name.contains(' '), "{path} has the key {name:?}");

@@ -24,9 +24,9 @@ use strongroom_domain::{
     deposit::{Deposit, DepositSeen, HeldOutcome},
     freeze::{self, FreezeScope},
     governance::ServiceAccountSignature,
-    lists::ListRead,
     policy::{ComplianceRules, KeepYears, ListRules},
     proposal::{AcceptList, HoldDeposit, Subject},
+    sanctions_lists::ListRead,
     screening::{Party, ScreeningCheck, ScreeningSubject},
     screening_status,
 };

@@ -3,7 +3,7 @@
 use crate::{ApplyError, ErasureKind, ErasureRow, LoggedEvent, Rows, cells};
 use strongroom_domain::{
     Event,
-    subjects::{AccessLogSealed, BackupKeyDestroyed, Erased, ErasureDeferred, SubjectEvent},
+    data_subjects::{AccessLogSealed, BackupKeyDestroyed, Erased, ErasureDeferred, SubjectEvent},
 };
 
 pub(super) fn apply(

@@ -4,7 +4,7 @@
 use crate::{
     ApplyError, ListedAddressRow, LoggedEvent, Rows, SanctionsListRow, SecurityEventRow, cells,
 };
-use strongroom_domain::{Address, Event, lists::ListEvent};
+use strongroom_domain::{Address, Event, sanctions_lists::ListEvent};
 
 pub(super) fn apply(
     rows: &Rows<'_, SanctionsListRow>,

@@ -13,9 +13,9 @@ use strongroom_domain::{
     freeze::{FreezeEvent, FreezeScope, Set},
     governance::{GovernanceEvent, Role, SignerChange, UserChange},
     key::KeyEvent,
-    lists::ListEvent,
     policy::Label,
     reconciliation::ReconciliationEvent,
+    sanctions_lists::ListEvent,
     screening::{
         ScreeningAuthor, ScreeningEvent, ScreeningResult, ScreeningSubject, ScreeningVerdict,
     },

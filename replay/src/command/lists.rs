@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use strongroom_domain::{
     Address, Digest, Event, Timestamp,
-    lists::{ListEvent, ListRead},
+    sanctions_lists::{ListEvent, ListRead},
 };
 use strongroom_replay::{Fault, LogFinding};
 

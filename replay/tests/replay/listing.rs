@@ -8,8 +8,8 @@ use strongroom_domain::{
     Address, Bytes, Command, Digest, UserId, approval_message,
     clients::{ClientStatus, ClientStatusAuthor, ClientStatusSet},
     governance::{Role, ServiceAccountSignature},
-    lists::ListRead,
     policy::{ClientRules, ComplianceRules, KeepYears, Label, ListRules},
+    sanctions_lists::ListRead,
 };
 use strongroom_domain_testkit::{
     TestLedger,

@@ -16,7 +16,7 @@ use strongroom_compliance::{
     compare_next,
     private::{Kind, Person, Record, Store, open_tables},
 };
-use strongroom_domain::{ClientId, Digest, Timestamp, policy::Label, subjects::Purpose};
+use strongroom_domain::{ClientId, Digest, Timestamp, data_subjects::Purpose, policy::Label};
 use strongroom_sanctions::{Entry, File, SanctionedNames};
 use strongroom_secrets::{Secret, WrappingPassphrase};
 use strongroom_store::LogLocation;

@@ -11,7 +11,7 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    ClientId, Date, Digest, State, SubjectId, Timestamp, UserId, subjects::Purpose,
+    ClientId, Date, Digest, State, SubjectId, Timestamp, UserId, data_subjects::Purpose,
 };
 use strongroom_service::clock;
 use uuid::Uuid;

@@ -35,7 +35,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 use strongroom_domain::{
-    ClientId, Digest, Timestamp, UserId, screening::ScreeningSubject, subjects::Purpose,
+    ClientId, Digest, Timestamp, UserId, data_subjects::Purpose, screening::ScreeningSubject,
 };
 use uuid::Uuid;
 

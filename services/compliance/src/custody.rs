@@ -17,12 +17,12 @@ use std::{ops::Deref, path::Path, sync::Arc};
 use strongroom_domain::{
     ClientId, Digest, ScreeningStatus, Timestamp, approval_message,
     clients::{self, ClientStatus, ClientStatusSet},
-    lists::ListRead,
-    newest_result,
+    data_subjects, newest_result,
+    sanctions_lists::ListRead,
     screening::{
         Party, ScreeningAuthor, ScreeningCheck, ScreeningResult, ScreeningSubject, ScreeningVerdict,
     },
-    screening_status, subjects,
+    screening_status,
 };
 use strongroom_observer::CustodyConnection;
 use strongroom_replay::LogFinding;
@@ -136,7 +136,10 @@ impl CustodyClient {
     }
 
     /// Signs an unsigned personal data command, such as an erasure, and submits it to the log.
-    pub(crate) async fn record_subject(&self, done: subjects::Command) -> Result<(), StepError> {
+    pub(crate) async fn record_subject(
+        &self,
+        done: data_subjects::Command,
+    ) -> Result<(), StepError> {
         let (log, _) = self.unsigned()?;
         let signed = self.sign(done.signed(), &approval_message::personal_data(log, &done));
         self.record("/api/v1/erasures", &json!({ "done": done.with(signed) })).await

@@ -27,8 +27,8 @@ use strongroom_api::{
 };
 use strongroom_chains::parse_address;
 use strongroom_domain::{
-    ClientId, Digest, ErrorCode, Refusal, SubjectId, TransferId, UserId, governance::Role,
-    screening::ScreeningSubject, subjects::Purpose,
+    ClientId, Digest, ErrorCode, Refusal, SubjectId, TransferId, UserId, data_subjects::Purpose,
+    governance::Role, screening::ScreeningSubject,
 };
 use strongroom_service::clock;
 use tokio::{sync::mpsc::UnboundedSender, time::timeout};

@@ -10,7 +10,7 @@
 //! ```
 //! use std::{sync::Arc, time::SystemTime};
 //! use strongroom_compliance::private::{Kind, Person, Record, Store, open_tables};
-//! use strongroom_domain::{ClientId, Timestamp, subjects::Purpose};
+//! use strongroom_domain::{ClientId, Timestamp, data_subjects::Purpose};
 //! use strongroom_secrets::{Secret, WrappingPassphrase};
 //! use strongroom_store::LogLocation;
 //!

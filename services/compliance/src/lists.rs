@@ -12,8 +12,8 @@ use std::{
 use strongroom_domain::{
     Address, Reason, State, Stream, Timestamp,
     governance::Role,
-    lists::{ListRead, MAX_CHANGES},
     policy::{Label, ListRules},
+    sanctions_lists::{ListRead, MAX_CHANGES},
 };
 use strongroom_http::read_body;
 use strongroom_sanctions::{File, ListSource, SOURCES};
@@ -250,7 +250,7 @@ fn next_part(log_addresses: &BTreeSet<Address>, file_addresses: &BTreeSet<Addres
 mod tests {
     use super::{Part, import, next_part};
     use std::collections::BTreeSet;
-    use strongroom_domain::{Address, lists::MAX_CHANGES};
+    use strongroom_domain::{Address, sanctions_lists::MAX_CHANGES};
 
     fn addresses(numbers: std::ops::Range<usize>) -> BTreeSet<Address> {
         numbers.map(|number| format!("address{number:05}").parse().unwrap()).collect()

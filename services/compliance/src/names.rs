@@ -22,9 +22,9 @@ use std::{
 use strongroom_domain::{
     ClientId, Digest, Reason, State, Stream, SubjectId,
     clients::ClientStatus,
+    data_subjects::Purpose,
     governance::Role,
     policy::{ComplianceRules, Label, ListRules},
-    subjects::Purpose,
 };
 use strongroom_follower::VerifiedLog;
 use strongroom_sanctions::{File, ListSource, Name, SanctionedNames};
@@ -427,7 +427,7 @@ mod tests {
         private::{Kind, NotListed, Person, Record, RecordHead, Swap, open_tables},
     };
     use std::fs;
-    use strongroom_domain::{ClientId, Digest, SubjectId, policy::Label, subjects::Purpose};
+    use strongroom_domain::{ClientId, Digest, SubjectId, data_subjects::Purpose, policy::Label};
     use strongroom_store::LogLocation;
     use uuid::Uuid;
 

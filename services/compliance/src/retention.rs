@@ -17,12 +17,12 @@ use std::{
 use strongroom_domain::{
     ClientId, Date, Digest, State, SubjectId, Timestamp,
     clients::ClientStatus,
-    governance::{Role, ServiceAccountSignature},
-    policy::Label,
-    subjects::{
+    data_subjects::{
         AccessLogSealed, BackupKeyDestroyed, Command, DataSubjects, Erased, ErasureDeferred,
         ErasureReason, Purpose,
     },
+    governance::{Role, ServiceAccountSignature},
+    policy::Label,
 };
 use strongroom_worker::{Job, Log as _, Next, StateReason, StepError, Wakeup};
 

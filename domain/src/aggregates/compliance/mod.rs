@@ -3,6 +3,6 @@
 
 pub mod clients;
 pub mod counterparties;
-pub mod lists;
+pub mod data_subjects;
+pub mod sanctions_lists;
 pub mod screening;
-pub mod subjects;

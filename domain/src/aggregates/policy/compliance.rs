@@ -9,7 +9,7 @@ use super::{
     check::{duration_in, invalid},
     tighten::refuse_loosening,
 };
-use crate::aggregates::compliance::{counterparties::is_country, subjects::Purpose};
+use crate::aggregates::compliance::{counterparties::is_country, data_subjects::Purpose};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_primitives::{Label, Refusal, named_enum, reasons};

@@ -11,11 +11,13 @@ use crate::{
         assurance::attestation::AttestedFact,
         compliance::{
             clients::{self, ClientStatus, ClientStatusSet},
-            lists::ListRead,
+            data_subjects::{
+                AccessLogSealed, BackupKeyDestroyed, Command, Erased, ErasureDeferred,
+            },
+            sanctions_lists::ListRead,
             screening::{
                 AddressOwnershipProof, Party, ScreeningAuthor, ScreeningResult, ScreeningSubject,
             },
-            subjects::{AccessLogSealed, BackupKeyDestroyed, Command, Erased, ErasureDeferred},
         },
         governance::ServiceAccountSignature,
         transfers::price::Quote,

@@ -12,12 +12,12 @@ use crate::{
     aggregates::{
         approvals::proposal::ProposedScreening,
         compliance::{
-            lists::{self, ListRead},
+            data_subjects,
+            sanctions_lists::{self, ListRead},
             screening::{
                 self, NewestResult, Party, ScreeningAuthor, ScreeningResult, ScreeningSubject,
                 ScreeningVerdict,
             },
-            subjects,
         },
         ledger::deposit::{Deposit, DepositSeen},
         policy::{ArrivedDeposit, Quorums},
@@ -150,13 +150,13 @@ pub(in crate::rules) fn read_list(state: &State, read: ListRead, now: Timestamp)
     check_time(read.signed.at, now, ErrorCode::ListInvalid)?;
     governance
         .check_compliance(&read.signed, &approval_message::list_read(governance.log, &read))?;
-    decide_on(Stream::Lists, &state.lists, lists::Command::ListRead(read))
+    decide_on(Stream::Lists, &state.lists, sanctions_lists::Command::ListRead(read))
 }
 
 /// Records the compliance server's signed report of an action on a data subject's personal data.
 pub(in crate::rules) fn record_subject(
     state: &State,
-    command: subjects::Command,
+    command: data_subjects::Command,
     now: Timestamp,
 ) -> DecisionResult {
     let governance = state.governance.in_force()?;

@@ -4,7 +4,7 @@
 use super::prelude::*;
 use crate::aggregates::{
     approvals::proposal::AcceptList,
-    compliance::lists::{Accepted, Command},
+    compliance::sanctions_lists::{Accepted, Command},
 };
 
 impl ProposalAction for AcceptList {

@@ -7,9 +7,9 @@ use crate::{
 use strongroom_domain::{
     AccountId, Address, ClientId, DepositId, Digest, ProposalId, SubjectId, Timestamp, TransferId,
     UserId,
+    data_subjects::ErasureReason,
     policy::Label,
     screening::{Party, ScreeningCheck},
-    subjects::ErasureReason,
 };
 
 /// Admissions of counterparty VASPs, with one row for each admission or review.

@@ -11,6 +11,7 @@ use strongroom_domain::{
     account::AccountKind,
     approval_message::Vote,
     call::Function,
+    data_subjects::ErasureReason,
     freeze::FreezeScope,
     governance::GovernanceConfig,
     key::{KeyChange, Protocol, Waivers},
@@ -19,7 +20,6 @@ use strongroom_domain::{
     reconciliation::DiscrepancyKind,
     reserves::{Remark, Total},
     screening::{Party, ScreeningCheck},
-    subjects::ErasureReason,
     wallet::Tier,
 };
 use utoipa::ToSchema;

@@ -11,8 +11,8 @@ use clap::{ArgGroup, Args, Subcommand};
 use serde_json::json;
 use strongroom_cli::ExtraUserConfigFile;
 use strongroom_domain::{
-    IdOrLabel, LogId, SubjectId, Timestamp, UserId, approval_key::VoteEvidence, policy::Label,
-    subjects::Purpose,
+    IdOrLabel, LogId, SubjectId, Timestamp, UserId, approval_key::VoteEvidence,
+    data_subjects::Purpose, policy::Label,
 };
 use strongroom_secrets::{IfExists, write_durably};
 use strongroom_service::clock;

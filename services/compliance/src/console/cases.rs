@@ -9,7 +9,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_console::{assets, escape::Markup, format, frame::Page};
-use strongroom_domain::{ClientId, Digest, UserId, screening::ScreeningSubject, subjects::Purpose};
+use strongroom_domain::{
+    ClientId, Digest, UserId, data_subjects::Purpose, screening::ScreeningSubject,
+};
 use uuid::Uuid;
 
 use super::{

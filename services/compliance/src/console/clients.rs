@@ -10,7 +10,7 @@ use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_console::{escape::Markup, fold_for_search, format, frame::Page};
 use strongroom_domain::{
     ClientId, Digest, State, SubjectId, Timestamp, UserId, clients::ClientStatus,
-    labels::LabelTarget, policy::Label, subjects::Purpose,
+    data_subjects::Purpose, labels::LabelTarget, policy::Label,
 };
 use uuid::Uuid;
 

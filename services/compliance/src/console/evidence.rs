@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use strongroom_console::escape::Markup;
 use strongroom_domain::{
-    Address, Digest, ProposalId, Timestamp, UserId, deposit::HeldOutcome, proposal::Subject,
-    screening::ScreeningCheck, subjects::Purpose,
+    Address, Digest, ProposalId, Timestamp, UserId, data_subjects::Purpose, deposit::HeldOutcome,
+    proposal::Subject, screening::ScreeningCheck,
 };
 
 use super::{

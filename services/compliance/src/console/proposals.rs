@@ -16,10 +16,10 @@ use strongroom_domain::{
     Bytes, Digest, ProposalId, State, UserId,
     approval_key::VoteEvidence,
     approval_message::Vote,
+    data_subjects::Purpose,
     deposit::HeldOutcome,
     proposal::{Subject, Votes},
     screening::{ScreeningCheck, ScreeningSubject},
-    subjects::Purpose,
 };
 use uuid::Uuid;
 

@@ -21,9 +21,9 @@ use strongroom_console::{
 };
 use strongroom_domain::{
     ClientId, DepositId, Digest, State, SubjectId, Timestamp, TransferId,
+    data_subjects::Purpose,
     labels::LabelTarget,
     screening::{ScreeningCheck, ScreeningSubject},
-    subjects::Purpose,
 };
 use uuid::Uuid;
 

@@ -7,7 +7,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     path::Path,
 };
-use strongroom_domain::{Digest, SubjectId, Timestamp, subjects::Purpose};
+use strongroom_domain::{Digest, SubjectId, Timestamp, data_subjects::Purpose};
 use strongroom_secrets::{IfExists, make_private_directory, write_durably};
 
 /// The recipient of a disclosure, such as an auditor or an authority.

@@ -6,7 +6,7 @@ use super::{
     tables::{Swap, Tables},
 };
 use std::collections::BTreeMap;
-use strongroom_domain::{ClientId, Date, DateError, Timestamp, subjects::Purpose};
+use strongroom_domain::{ClientId, Date, DateError, Timestamp, data_subjects::Purpose};
 use strongroom_secrets::{DATA_KEY, DataKey, DisposableKeys, Secret, WrapError};
 use uuid::Uuid;
 

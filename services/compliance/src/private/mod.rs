@@ -30,7 +30,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 use strongroom_api::failure::ApiError;
-use strongroom_domain::{ClientId, Date, Digest, SubjectId, Timestamp, subjects::Purpose};
+use strongroom_domain::{ClientId, Date, Digest, SubjectId, Timestamp, data_subjects::Purpose};
 use strongroom_secrets::{DisposableKeys, DurableFileError, Secret};
 use strongroom_worker::StepError;
 use uuid::Uuid;

@@ -7,9 +7,9 @@ use std::{collections::BTreeSet, path::Path};
 use strongroom_domain::{
     Bytes, Digest, LogId, Refusal, State, SubjectId, Timestamp, UserId,
     approval_key::VoteEvidence,
+    data_subjects::Purpose,
     governance::{Role, SignaturePurpose},
     policy::Quorums,
-    subjects::Purpose,
 };
 
 /// An action on personal data that requires the signatures of the compliance quorum.

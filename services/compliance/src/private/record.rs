@@ -4,7 +4,7 @@ use super::StoreError;
 use rand::{RngCore as _, rngs::OsRng};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use strongroom_domain::{Digest, SubjectId, Timestamp, UserId, subjects::Purpose};
+use strongroom_domain::{Digest, SubjectId, Timestamp, UserId, data_subjects::Purpose};
 use strongroom_eventlog::record_commitment;
 use strongroom_secrets::Secret;
 

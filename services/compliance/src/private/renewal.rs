@@ -22,7 +22,7 @@ use super::{
     Inner, ROW_BATCH, SUBJECT_KEYS, Store, StoreError, Swap,
     keys::{CURRENT, SubjectKeys, TABLE_KEYS, TableKey, day_of},
 };
-use strongroom_domain::{Date, Timestamp, subjects::Purpose};
+use strongroom_domain::{Date, Timestamp, data_subjects::Purpose};
 use strongroom_secrets::DisposableKeys;
 
 /// The rotation interval of the table key, in days.

@@ -23,11 +23,11 @@ use serde::Serialize;
 use std::{collections::BTreeSet, time::Duration};
 use strongroom_domain::{
     Address, ClientId, Date, Digest, Network, ScreeningStatus, State, SubjectId,
+    data_subjects::Purpose,
     governance::Role,
     policy::{Label, ScreeningOutcome},
     screening::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
     screening_status,
-    subjects::Purpose,
 };
 use strongroom_worker::{Job, Log as _, Next, StateReason, StepError, Wakeup};
 

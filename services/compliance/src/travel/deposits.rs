@@ -14,9 +14,9 @@ use super::{
 use crate::{payment::Payment, private::GENERAL};
 use strongroom_domain::{
     DepositId, Digest, Timestamp,
+    data_subjects::Purpose,
     deposit::Deposit,
     screening::{AddressOwnershipProof, Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
-    subjects::Purpose,
 };
 use strongroom_worker::{Next, StepError};
 

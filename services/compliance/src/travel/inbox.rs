@@ -11,8 +11,8 @@ use super::{
 use crate::{names::rules, persons, reasons};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    Address, ClientId, Digest, Network, SubjectId, governance::Role, screening::ScreeningSubject,
-    subjects::Purpose,
+    Address, ClientId, Digest, Network, SubjectId, data_subjects::Purpose, governance::Role,
+    screening::ScreeningSubject,
 };
 use strongroom_sanctions::Name;
 use strongroom_worker::{Next, StateReason, StepError};

@@ -41,6 +41,7 @@ use strongroom_domain::{
     Address, Amount, Asset, ClientId, DepositId, Digest, Network, ScreeningStatus, State,
     SubjectId, Timestamp, Txid,
     counterparties::Counterparty,
+    data_subjects::Purpose,
     newest_result,
     policy::{ScreeningOutcome, TravelRules},
     screening::{
@@ -48,7 +49,6 @@ use strongroom_domain::{
         ScreeningVerdict,
     },
     screening_status,
-    subjects::Purpose,
     transfer::Transfer,
 };
 use strongroom_service::clock;

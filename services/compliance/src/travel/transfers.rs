@@ -20,13 +20,13 @@ use strongroom_chains::parse_address;
 use strongroom_domain::{
     ClientId, Digest, Reason, State, SubjectId, Timestamp, TransferId,
     counterparties::Counterparty,
+    data_subjects::Purpose,
     governance::Role,
     policy::Label,
     screening::{
         AddressOwnershipProof, Party, ScreeningAuthor, ScreeningCheck, ScreeningResult,
         ScreeningSubject, ScreeningVerdict,
     },
-    subjects::Purpose,
     transfer::{ClosedTransfer, Transfer},
 };
 use strongroom_worker::{Next, StateReason, StepError};

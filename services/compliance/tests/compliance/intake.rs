@@ -34,11 +34,11 @@ use strongroom_credentials::ServiceKind;
 use strongroom_domain::{
     AccountId, ClientId, Digest, SubjectId, Timestamp, UserId,
     clients::ClientStatus,
+    data_subjects::Purpose,
     governance::Role,
     policy::ClientRules,
     proposal::SetClientStatus,
     screening::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
-    subjects::Purpose,
 };
 use strongroom_domain_testkit::{
     commands::open_account,

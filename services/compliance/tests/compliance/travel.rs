@@ -27,9 +27,9 @@ use strongroom_compliance::{
 use strongroom_domain::{
     Address, Bytes, ClientId,
     counterparties::Counterparty,
+    data_subjects::Purpose,
     key::ActiveKey,
     screening::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
-    subjects::Purpose,
 };
 use strongroom_domain_testkit::names::{CLIENT, INITIATOR, clock, label};
 use uuid::Uuid;

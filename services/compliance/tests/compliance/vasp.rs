@@ -42,6 +42,7 @@ use strongroom_domain::{
     Address, ClientId, Command, DepositId, Digest, Event, Reason, UserId,
     clients::{ClientStatus, ClientStatusAuthor, ClientStatusSet},
     counterparties::{Counterparty, Ivms101Version},
+    data_subjects::Purpose,
     deposit::DepositSeen,
     governance::{GovernanceQuorums, Role, UserChange},
     policy::{
@@ -52,7 +53,6 @@ use strongroom_domain::{
     screening::{
         ScreeningCheck, ScreeningEvent, ScreeningResult, ScreeningSubject, ScreeningVerdict,
     },
-    subjects::Purpose,
     transfer::Transfer,
 };
 use strongroom_domain_testkit::{

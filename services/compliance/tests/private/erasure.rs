@@ -7,7 +7,7 @@ use std::{fs, path::Path};
 use strongroom_compliance::private::{
     Disclosure, GENERAL, Hold, Kind, Recipient, Record, StoreError,
 };
-use strongroom_domain::{Date, Timestamp, subjects::Purpose};
+use strongroom_domain::{Date, Timestamp, data_subjects::Purpose};
 use uuid::Uuid;
 
 /// A name that is stored and erased. The tests then search for it.

@@ -8,7 +8,7 @@ use std::sync::{
     atomic::{AtomicI64, Ordering},
 };
 use strongroom_compliance::private::{Row, Store, StoreError, Swap, Tables};
-use strongroom_domain::subjects::Purpose;
+use strongroom_domain::data_subjects::Purpose;
 use strongroom_testkit::repetitions;
 
 /// The number of data subjects, which exceeds what one batch of changes covers.

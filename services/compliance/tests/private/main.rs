@@ -25,7 +25,7 @@ use std::{
 use strongroom_compliance::private::{
     Erasure, Kind, Person, Record, Store, StoreError, Tables, open_tables,
 };
-use strongroom_domain::{ClientId, Digest, SubjectId, Timestamp, subjects::Purpose};
+use strongroom_domain::{ClientId, Digest, SubjectId, Timestamp, data_subjects::Purpose};
 use strongroom_secrets::{DataKey, DisposableKeys, KekKind, KeyEncryption, Secret, WrapError};
 use strongroom_store::LogLocation;
 use uuid::Uuid;

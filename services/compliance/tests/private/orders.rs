@@ -3,7 +3,7 @@
 
 use crate::{Token, add, day, open, subject};
 use strongroom_compliance::private::{DirectiveSignature, Kind, OfficerDirective, StoreError};
-use strongroom_domain::{State, UserId, subjects::Purpose};
+use strongroom_domain::{State, UserId, data_subjects::Purpose};
 use strongroom_domain_testkit::{
     TestLedger,
     genesis::{self, governance_for, quorum, simulated_signer},

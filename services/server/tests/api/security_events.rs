@@ -7,8 +7,8 @@ use strongroom_domain::{
     Address, Bytes, Command, Digest, Network, UserId, approval_message,
     deposit::DepositSeen,
     governance::ServiceAccountSignature,
-    lists::ListRead,
     policy::{ComplianceRules, KeepYears, ListRules},
+    sanctions_lists::ListRead,
 };
 use strongroom_domain_testkit::names::{clock, key_of, label, public, sign};
 use uuid::Uuid;

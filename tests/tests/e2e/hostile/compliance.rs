@@ -10,13 +10,13 @@ use strongroom_domain::approval_message::{self, Vote};
 use strongroom_domain::clients::{self, ClientEvent, ClientStatus, ClientStatusSet};
 use strongroom_domain::deposit::{Credited, DepositEvent, Held, HeldOutcome};
 use strongroom_domain::governance::{Role, ServiceAccount, ServiceAccountSignature, UserChange};
-use strongroom_domain::lists::{ListEvent, ListRead};
 use strongroom_domain::policy::{
     self, ClientRules, ComplianceRules, KeepYears, ListRules, Policy, RuleEffect, ScreeningOutcome,
     TravelRules,
 };
 use strongroom_domain::proposal::Subject;
 use strongroom_domain::protocol::LogEntry;
+use strongroom_domain::sanctions_lists::{ListEvent, ListRead};
 use strongroom_domain::screening::{
     AddressOwnershipProof, ScreeningAuthor, ScreeningCheck, ScreeningEvent, ScreeningResult,
     ScreeningSubject, ScreeningVerdict,

@@ -58,6 +58,7 @@ pub use transfers::request::evaluate_policy;
 pub(crate) use transfers::request::{reevaluate, reevaluate_by_own_clock};
 pub use transfers::subsidy::{SubsidyHeadroom, can_subsidize, needs_cancellation};
 
+use crate::aggregates::assurance::reserves::Command as ReservesCommand;
 use crate::{
     aggregates::{
         approvals::vote::{SignedVote, Vote},
@@ -283,28 +284,16 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::RecordClaim(claim) => evidence::record_claim(state, claim),
         C::WithdrawClaim { fact } => evidence::withdraw_claim(state, fact),
         C::OpenReserves => reserves::open_by_schedule(state, now),
-        C::CommitReserves(committed) => reserves::record(
-            state,
-            crate::aggregates::assurance::reserves::Command::Commit(committed),
-        ),
-        C::CountReserves(counted) => {
-            reserves::record(state, crate::aggregates::assurance::reserves::Command::Count(counted))
-        }
+        C::CommitReserves(committed) => reserves::record(state, ReservesCommand::Commit(committed)),
+        C::CountReserves(counted) => reserves::record(state, ReservesCommand::Count(counted)),
         C::ProveReserves(proven) => reserves::prove(state, proven),
         C::SealReserves { epoch, unproven, hidden, user } => {
-            let seal = crate::aggregates::assurance::reserves::Command::Seal {
-                epoch,
-                unproven,
-                hidden,
-                user,
-            };
+            let seal = ReservesCommand::Seal { epoch, unproven, hidden, user };
             reserves::close(state, user, seal)
         }
-        C::AbortReserves(aborted) => reserves::close(
-            state,
-            aborted.user,
-            crate::aggregates::assurance::reserves::Command::Abort(aborted),
-        ),
+        C::AbortReserves(aborted) => {
+            reserves::close(state, aborted.user, ReservesCommand::Abort(aborted))
+        }
         C::RemarkReserves(remarked) => reserves::remark(state, remarked),
         C::ReachSigner { signer, report } => signers::reach(state, signer, report, now),
         C::LoseSigner { signer, reason } => {

@@ -15,6 +15,7 @@ pub use hours::Tally;
 pub(crate) use hours::hour_of;
 pub use late::{LateRequests, SeenAt};
 
+use super::transfer::Requested;
 use crate::aggregates::policy::LimitPer;
 use hours::{Hours, first_hour, window_start};
 use serde::{Deserialize, Serialize};
@@ -91,17 +92,8 @@ pub struct CountedRequest {
 
 impl CountedRequest {
     /// Extracts the request from its event. `time` is the timestamp of the event's log entry.
-    pub fn from_event(
-        requested: &crate::aggregates::transfers::transfer::Requested,
-        time: Timestamp,
-    ) -> Self {
-        let crate::aggregates::transfers::transfer::Requested {
-            intent,
-            initiator,
-            client,
-            decision,
-            ..
-        } = requested;
+    pub fn from_event(requested: &Requested, time: Timestamp) -> Self {
+        let Requested { intent, initiator, client, decision, .. } = requested;
         Self {
             transfer: intent.transfer,
             time,

@@ -22,10 +22,10 @@ use crate::{
     approval_message::{TransferFacts, summary},
     calls, cells,
     escape::{Markup, markup},
-    format::{self, full_amount, time_left, words},
+    format::{self, full_amount, untyped_time_left, words},
     frame::{Page, PageContext},
     freezes::FreezeNotice,
-    list::{ListFilter, Listing},
+    list::{ListFilter, UntypedListing},
     withdrawals::destination_name,
 };
 
@@ -40,7 +40,7 @@ const FILTERS: &[ListFilter] = &[
 #[template(path = "approvals.html")]
 struct Approvals<'a> {
     context: &'a PageContext,
-    listing: &'a Listing,
+    listing: &'a UntypedListing,
     /// The proposals awaiting this user's vote, largest first.
     mine: Vec<&'a Row>,
     others: Vec<&'a Row>,
@@ -50,12 +50,12 @@ struct Approvals<'a> {
 }
 
 pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.list(&PROPOSALS, FILTERS).await?;
+    let listing = context.untyped_list(&PROPOSALS, FILTERS).await?;
     let is_shown = |proposal: &&Row| listing.is_narrowed || !context.waits_for_me(proposal);
     let others: Vec<_> = listing.rows.iter().filter(is_shown).collect();
     let mine = largest_first(&context);
     let earliest_expiry = mine.iter().map(|proposal| proposal.text("expires_at")).min();
-    let earliest_expiry = earliest_expiry.map(|until| time_left(until, context.now));
+    let earliest_expiry = earliest_expiry.map(|until| untyped_time_left(until, context.now));
     let (overdue, _missing) = context.application.backup_counts();
     let page =
         Approvals { context: &context, listing: &listing, mine, others, earliest_expiry, overdue };
@@ -86,7 +86,7 @@ fn call_facts(context: &PageContext, proposal: &Row) -> Option<Markup> {
 fn changed_rights(context: &PageContext, proposal: &Row) -> Vec<(&'static str, String)> {
     let Ok(Subject::Users(change)) = proposal.read("subject") else { return Vec::new() };
     let mut facts = vec![("Change", crate::format::words(change.name()))];
-    facts.extend(change.user().map(|user| ("User", context.name(&user.to_string()))));
+    facts.extend(change.user().map(|user| ("User", context.untyped_name(&user.to_string()))));
     let details = proposal.get("subject").get("users").and_then(|users| users.get(change.name()));
     let details = details.map(Row::from_json).unwrap_or_default();
     for (name, field) in [("Roles", "roles"), ("Groups", "groups")] {
@@ -342,7 +342,7 @@ async fn earlier_payments(
         return Ok(None);
     }
     let mut rows =
-        context.newest(&TRANSFERS, Filter::equals("client", client), MAX_EARLIER).await?;
+        context.untyped_newest(&TRANSFERS, Filter::equals("client", client), MAX_EARLIER).await?;
     rows.retain(|row| row.text("transaction") != proposal.text("transaction"));
     Ok(Some(rows))
 }
@@ -384,7 +384,7 @@ fn why_not_allowed(context: &PageContext, refusal: &Refusal) -> String {
 
 /// Explains why the user can't vote. Returns `None` if they can, or if they only lack a passkey.
 fn hint(context: &PageContext, id: ProposalId, has_passkey: bool) -> Option<String> {
-    let me = context.me();
+    let me = context.untyped_me();
     match context.application.can_vote(&context.caller, id) {
         Err(refusal) => Some(why_not_allowed(context, &refusal)),
         Ok(()) if !has_passkey && context.proposals.iter().any(|other| adds_key(other, &me)) => {
@@ -431,7 +431,11 @@ pub(super) async fn proposal(
     let approval = Approval {
         context: &context,
         row: proposal,
-        my_vote: if hint.is_some() { last_vote(proposal, &context.me()) } else { String::new() },
+        my_vote: if hint.is_some() {
+            last_vote(proposal, &context.untyped_me())
+        } else {
+            String::new()
+        },
         queue: ApproverQueue::new(&context, proposal),
         facts: TransferFacts::read(approval_message),
         earlier,

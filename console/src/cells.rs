@@ -1,39 +1,125 @@
 //! Formats the cells of projection rows, so that templates can use rows directly. A corrupt cell
 //! fails the page.
 
+use std::borrow::Borrow;
+
 use strongroom_api::failure::ApiError;
-use strongroom_domain::{Amount, Timestamp};
-use strongroom_projections::Row;
+use strongroom_domain::{Amount, Asset, Network, Timestamp, policy::Label};
+use strongroom_projections::{RenderedReason, Row};
 
 use crate::{
     escape::Markup,
     format::{
         ago, asset_name, exact_time, full_amount, full_time, list_amount, name, network_name,
-        plain, time, time_left,
+        plain, time, untyped_time_left,
     },
     frame::PageContext,
     withdrawal::asset_and_value,
 };
 
 impl PageContext {
+    /// Formats a relative time for lists.
+    pub(super) fn ago(&self, at: impl Borrow<Timestamp>) -> Markup {
+        ago(*at.borrow(), self.now)
+    }
+
+    /// Formats a time for use in a sentence.
+    pub(super) fn time(&self, at: impl Borrow<Timestamp>) -> Markup {
+        time(*at.borrow(), self.now)
+    }
+
+    /// Formats a time with seconds.
+    pub(super) fn exact_time(&self, at: impl Borrow<Timestamp>) -> Markup {
+        exact_time(*at.borrow(), self.now)
+    }
+
+    /// Formats the time remaining, which the page's script counts down.
+    pub(super) fn time_left(&self, until: impl Borrow<Timestamp>) -> Markup {
+        crate::format::time_left(*until.borrow(), self.now)
+    }
+
+    /// Formats an amount, rounded down for lists.
+    pub(super) fn list_amount(
+        &self,
+        amount: impl Borrow<Amount>,
+        asset: impl Borrow<Asset>,
+    ) -> Markup {
+        list_amount(&self.tokens, *amount.borrow(), *asset.borrow())
+    }
+
+    /// Formats an exact amount.
+    pub(super) fn full_amount(
+        &self,
+        amount: impl Borrow<Amount>,
+        asset: impl Borrow<Asset>,
+    ) -> Markup {
+        full_amount(&self.tokens, *amount.borrow(), *asset.borrow())
+    }
+
+    /// Formats the current value of an amount, or `no price`.
+    pub(super) fn current_value(
+        &self,
+        amount: impl Borrow<Amount>,
+        asset: impl Borrow<Asset>,
+    ) -> String {
+        self.value(*amount.borrow(), *asset.borrow())
+    }
+
+    /// Formats an asset's name, and the current value of an amount of it.
+    pub(super) fn asset_and_value(
+        &self,
+        amount: impl Borrow<Amount>,
+        asset: impl Borrow<Asset>,
+    ) -> String {
+        asset_and_value(self, *amount.borrow(), *asset.borrow())
+    }
+
+    /// Returns a row's `value` at its creation, by which lists are sorted. `None` if there was no
+    /// price in the current currency then.
+    pub(super) fn first_value(
+        &self,
+        value: Option<Amount>,
+        currency: Option<&Label>,
+    ) -> Option<Amount> {
+        value
+            .filter(|_| currency.is_some_and(|it| it.as_str().eq_ignore_ascii_case(&self.currency)))
+    }
+}
+
+/// Returns an asset's name.
+pub(super) fn asset(asset: impl Borrow<Asset>) -> String {
+    asset_name(*asset.borrow())
+}
+
+/// Returns a network's name.
+pub(super) fn network(network: impl Borrow<Network>) -> String {
+    network_name(*network.borrow())
+}
+
+/// Returns the message of a reason, or nothing.
+pub(super) fn reason(reason: Option<&RenderedReason>) -> &str {
+    reason.map_or("", |reason| &reason.message)
+}
+
+impl PageContext {
     /// Formats a relative time for lists. Empty if the cell is null.
-    pub(super) fn ago(&self, row: &Row, column: &str) -> Result<Markup, ApiError> {
+    pub(super) fn untyped_ago(&self, row: &Row, column: &str) -> Result<Markup, ApiError> {
         let time: Option<Timestamp> = row.read(column)?;
         Ok(time.map_or_else(|| plain(""), |time| ago(time, self.now)))
     }
 
     /// Formats a relative time for lists, from a timestamp as the API returns it.
-    pub(super) fn since(&self, time: &str) -> Markup {
+    pub(super) fn untyped_since(&self, time: &str) -> Markup {
         ago(time.parse().unwrap_or_default(), self.now)
     }
 
     /// Formats a time for use in a sentence.
-    pub(super) fn time(&self, row: &Row, column: &str) -> Result<Markup, ApiError> {
+    pub(super) fn untyped_time(&self, row: &Row, column: &str) -> Result<Markup, ApiError> {
         Ok(time(row.read(column)?, self.now))
     }
 
     /// Formats a time with seconds.
-    pub(super) fn exact_time(&self, row: &Row, column: &str) -> Result<Markup, ApiError> {
+    pub(super) fn untyped_exact_time(&self, row: &Row, column: &str) -> Result<Markup, ApiError> {
         Ok(exact_time(row.read(column)?, self.now))
     }
 
@@ -43,59 +129,63 @@ impl PageContext {
     }
 
     /// Formats the time remaining, which the page's script counts down.
-    pub(super) fn time_left(&self, until: &str) -> Markup {
-        time_left(until, self.now)
+    pub(super) fn untyped_time_left(&self, until: &str) -> Markup {
+        untyped_time_left(until, self.now)
     }
 
     /// Formats an amount of the row's asset, rounded down for lists.
-    pub(super) fn list_amount(&self, row: &Row, column: &str) -> Result<Markup, ApiError> {
+    pub(super) fn untyped_list_amount(&self, row: &Row, column: &str) -> Result<Markup, ApiError> {
         Ok(list_amount(&self.tokens, row.read(column)?, row.read("asset")?))
     }
 
     /// Formats an exact amount of the row's asset.
-    pub(super) fn full_amount(&self, row: &Row, column: &str) -> Result<Markup, ApiError> {
+    pub(super) fn untyped_full_amount(&self, row: &Row, column: &str) -> Result<Markup, ApiError> {
         Ok(full_amount(&self.tokens, row.read(column)?, row.read("asset")?))
     }
 
     /// Formats the current value of an amount of the row's asset, or `no price`.
-    pub(super) fn current_value(&self, row: &Row, column: &str) -> Result<String, ApiError> {
+    pub(super) fn untyped_current_value(
+        &self,
+        row: &Row,
+        column: &str,
+    ) -> Result<String, ApiError> {
         Ok(self.value(row.read(column)?, row.read("asset")?))
     }
 
     /// Formats a withdrawal's asset, and the current value of its amount.
-    pub(super) fn asset_and_value(&self, row: &Row) -> Result<String, ApiError> {
+    pub(super) fn untyped_asset_and_value(&self, row: &Row) -> Result<String, ApiError> {
         Ok(asset_and_value(self, row.read("amount")?, row.read("asset")?))
     }
 
     /// Returns the value at the row's creation, by which lists are sorted. `None` if there was no
     /// price in the current currency then.
-    pub(super) fn first_value(&self, row: &Row) -> Option<Amount> {
+    pub(super) fn untyped_first_value(&self, row: &Row) -> Option<Amount> {
         row.read("value").ok().filter(|_| row.text("currency").eq_ignore_ascii_case(&self.currency))
     }
 }
 
 /// Returns the name of the row's asset.
-pub(super) fn asset(row: &Row) -> Result<String, ApiError> {
+pub(super) fn untyped_asset(row: &Row) -> Result<String, ApiError> {
     Ok(asset_name(row.read("asset")?))
 }
 
 /// Returns the name of the row's network.
-pub(super) fn network(row: &Row) -> Result<String, ApiError> {
+pub(super) fn untyped_network(row: &Row) -> Result<String, ApiError> {
     Ok(network_name(row.read("network")?))
 }
 
 /// Renders the name of the row's client.
-pub(super) fn client(row: &Row) -> Markup {
+pub(super) fn untyped_client(row: &Row) -> Markup {
     name(row.text("client_label"), row.text("client"))
 }
 
 /// Renders the row's label, or else the short form of the ID in the column `key`.
-pub(super) fn label(row: &Row, key: &str) -> Markup {
+pub(super) fn untyped_label(row: &Row, key: &str) -> Markup {
     name(row.text("label"), row.text(key))
 }
 
 /// Returns the message of a rendered reason, or a user's note. Empty if the cell has neither.
-pub(super) fn reason<'a>(row: &'a Row, column: &str) -> &'a str {
+pub(super) fn untyped_reason<'a>(row: &'a Row, column: &str) -> &'a str {
     let cell = row.get(column);
     cell.get("message").unwrap_or(cell).as_str().unwrap_or_default()
 }

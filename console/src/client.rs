@@ -68,11 +68,11 @@ struct AddressBlock {
 }
 
 pub(super) async fn page(context: PageContext, Id(id): Id<ClientId>) -> Result<Page, Problem> {
-    let row = context.row(&CLIENTS, id).await?;
+    let row = context.untyped_row(&CLIENTS, id).await?;
     let (accounts, has_more_accounts) = accounts(&context, id).await?;
     let mut freezes = Vec::new();
     for freeze in context.freezes(&[FreezeScope::Client(id), FreezeScope::Everything]) {
-        let freeze_row = context.row(&FREEZES, freeze.id).await.unwrap_or_default();
+        let freeze_row = context.untyped_row(&FREEZES, freeze.id).await.unwrap_or_default();
         freezes.push((freeze, freeze_row));
     }
     // Addresses belong to wallets, which a caller restricted to certain clients can't read.
@@ -117,9 +117,10 @@ pub(super) async fn accounts(
 async fn movements(context: &PageContext, client: ClientId) -> Result<Vec<Row>, ApiError> {
     let id = client.to_string();
     let limit = MAX_MOVEMENTS.into();
-    let mut rows = context.readable(&TRANSFERS, Filter::equals("client", &id), limit).await?;
+    let mut rows =
+        context.untyped_readable(&TRANSFERS, Filter::equals("client", &id), limit).await?;
     let search = Filter { search: vec![id.clone()], ..Filter::default() };
-    rows.extend(context.readable(&DEPOSITS, search, limit).await?);
+    rows.extend(context.untyped_readable(&DEPOSITS, search, limit).await?);
     // The search also matches other clients' deposits that have this ID in a label.
     rows.retain(|row| row.text("client") == id);
     rows.sort_by_key(|row| Reverse(row.position()));
@@ -149,7 +150,7 @@ async fn address_block(
 ) -> Result<AddressBlock, ApiError> {
     let network = native_asset.network();
     let filter = Filter::equals("account", account.text("account"));
-    let newest = context.newest(&ADDRESSES, filter, 1).await?.pop();
+    let newest = context.untyped_newest(&ADDRESSES, filter, 1).await?.pop();
     let wallet: Option<WalletId> = newest.as_ref().map(|row| row.read("wallet")).transpose()?;
     // An address is shown only if the client should pay to it.
     let note = match wallet {

@@ -92,7 +92,7 @@ struct PostingLine {
 }
 
 pub(super) async fn page(context: PageContext, Id(id): Id<ClientId>) -> Result<Page, Problem> {
-    let client = context.row(&CLIENTS, id).await?;
+    let client = context.untyped_row(&CLIENTS, id).await?;
     let today = Date::from_timestamp(context.now);
     let requested: RequestedDays = context.query()?;
     // The balance of a future day is unknown.

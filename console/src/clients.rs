@@ -10,9 +10,9 @@ use strongroom_projections::{CLIENTS, Filter, Row, TRANSFERS};
 use crate::{
     cells,
     escape::Markup,
-    format::{self, Tone, list_amount, state, state_as, value},
+    format::{self, Tone, list_amount, state_as, untyped_state, value},
     frame::{Page, PageContext},
-    list::{Choice, ListFilter, Listing},
+    list::{Choice, ListFilter, UntypedListing},
 };
 
 /// The most balances shown in a client's row.
@@ -30,7 +30,7 @@ const FILTERS: &[ListFilter] = &[
 #[template(path = "clients.html")]
 struct Clients<'a> {
     context: &'a PageContext,
-    listing: &'a Listing,
+    listing: &'a UntypedListing,
     /// `None` if the user may see only some clients.
     totals: Option<AllClients>,
     is_sorted_by_value: bool,
@@ -55,7 +55,7 @@ struct Line<'a> {
 }
 
 pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.list(&CLIENTS, FILTERS).await?;
+    let listing = context.untyped_list(&CLIENTS, FILTERS).await?;
     let mut lines = Vec::new();
     for row in &listing.rows {
         lines.push(line(&context, row).await?);
@@ -97,7 +97,7 @@ async fn line<'a>(context: &PageContext, row: &'a Row) -> Result<Line<'a>, ApiEr
         value: context.total(balances.iter().copied()),
         balances: amounts.collect(),
         last_withdrawal: context
-            .readable(&TRANSFERS, of_client, 1)
+            .untyped_readable(&TRANSFERS, of_client, 1)
             .await?
             .pop()
             .unwrap_or_default(),
@@ -116,7 +116,7 @@ pub(super) fn status(context: &PageContext, client: &Row) -> Result<Markup, ApiE
         _ if review_by.is_some_and(|due| due <= context.now) => {
             state_as(Tone::Held, "Review is due")
         }
-        _ => state("active"),
+        _ => untyped_state("active"),
     })
 }
 

@@ -75,7 +75,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         context: &context,
         coverage: coverage_sentence(&context, &asset_totals(&context).await?),
         report: report.as_deref(),
-        proof: context.newest(&RESERVES, Filter::default(), 1).await?.pop(),
+        proof: context.untyped_newest(&RESERVES, Filter::default(), 1).await?.pop(),
     };
     context.page("Controls", &page)
 }

@@ -11,7 +11,7 @@ use strongroom_projections::{DEPOSITS, ENTRIES, Filter, Row};
 use crate::{
     cells,
     deposits::is_held,
-    format::{self, Tone, capitalized, confirmations},
+    format::{self, Tone, capitalized, untyped_confirmations},
     frame::{Page, PageContext},
     withdrawal::{Step, transaction_line},
 };
@@ -30,10 +30,10 @@ struct DepositPage<'a> {
 }
 
 pub(super) async fn page(context: PageContext, Id(id): Id<DepositId>) -> Result<Page, Problem> {
-    let row = context.row(&DEPOSITS, id).await?;
+    let row = context.untyped_row(&DEPOSITS, id).await?;
     let is_held = is_held(&context, &row);
-    let waiting =
-        confirmations(&row).unwrap_or_else(|| capitalized(cells::reason(&row, "state_reason")));
+    let waiting = untyped_confirmations(&row)
+        .unwrap_or_else(|| capitalized(cells::untyped_reason(&row, "state_reason")));
     let mut steps = past_steps(&context, id, &row).await?;
     // Future steps come last, without a time.
     if is_held {
@@ -79,13 +79,13 @@ async fn past_steps(
         first = Step::new(Tone::Paid, "Seen", format!("In block {}", row.get("block_height")));
         first.detail = Some(transaction_line(asset.network(), transaction));
     }
-    let seen_at = context.exact_time(row, "seen_at")?;
+    let seen_at = context.untyped_exact_time(row, "seen_at")?;
     let mut steps = vec![first.logged(seen_at, context.entry(row.position()))];
     if !context.may("read_log_entries") {
         return Ok(steps);
     }
     let filter = Filter::equals("stream", Stream::Deposit(id));
-    for entry in context.newest(&ENTRIES, filter, MAX_STEPS).await?.iter().rev() {
+    for entry in context.untyped_newest(&ENTRIES, filter, MAX_STEPS).await?.iter().rev() {
         let (tone, title) = match entry.text("kind") {
             "deposit.queued_for_screening" => (Tone::Paid, "Confirmed"),
             "deposit.credited" => (Tone::Paid, "Credited to the client"),
@@ -94,7 +94,7 @@ async fn past_steps(
             "deposit.seen_again" => (Tone::Paid, "Seen again"),
             _ => continue,
         };
-        let time = context.exact_time(entry, "time")?;
+        let time = context.untyped_exact_time(entry, "time")?;
         steps.push(Step::new(tone, title, "").logged(time, context.entry(entry.position())));
     }
     Ok(steps)

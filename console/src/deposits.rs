@@ -7,9 +7,9 @@ use strongroom_projections::{DEPOSITS, Filter, Row};
 
 use crate::{
     escape::{Markup, markup},
-    format::{self, Tone, state, state_as},
+    format::{self, Tone, state_as, untyped_state},
     frame::{Page, PageContext},
-    list::{ListFilter, Listing},
+    list::{ListFilter, UntypedListing},
 };
 
 /// The most deposits counted in each state. Beyond that, the page shows the count as a lower bound.
@@ -40,7 +40,7 @@ struct Deposits<'a> {
     context: &'a PageContext,
     /// The page's heading.
     pending: Markup,
-    listing: Listing,
+    listing: UntypedListing,
 }
 
 /// A summary of the deposits not yet credited, regardless of the filters.
@@ -56,7 +56,7 @@ struct PendingDeposits {
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.list(&DEPOSITS, FILTERS).await?;
+    let listing = context.untyped_list(&DEPOSITS, FILTERS).await?;
     let pending = markup(&pending(&context).await?);
     context.page("Deposits", &Deposits { context: &context, pending, listing })
 }
@@ -66,7 +66,7 @@ async fn pending(context: &PageContext) -> Result<PendingDeposits, ApiError> {
     let mut amounts: Vec<(Asset, Amount)> = Vec::new();
     for state_name in ["confirming", "pending_screening"] {
         let filter = Filter::equals("state", state_name);
-        let rows = context.newest(&DEPOSITS, filter, MAX_COUNTED).await?;
+        let rows = context.untyped_newest(&DEPOSITS, filter, MAX_COUNTED).await?;
         pending.is_more |= u32::try_from(rows.len()) == Ok(MAX_COUNTED);
         for row in &rows {
             let count = if is_held(context, row) { &mut pending.held } else { &mut pending.others };
@@ -96,7 +96,7 @@ pub(super) fn deposit_state(context: &PageContext, row: &Row) -> Markup {
     if is_held(context, row) {
         state_as(Tone::Held, "Pending screening")
     } else {
-        state(row.text("state"))
+        untyped_state(row.text("state"))
     }
 }
 

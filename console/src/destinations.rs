@@ -19,7 +19,7 @@ use crate::{
         state_as, time,
     },
     frame::{Page, PageContext},
-    list::{ListFilter, Listing},
+    list::{ListFilter, UntypedListing},
     policy::{governance, is_based_on, undecided_changes},
     policy_editor::may_edit,
     policy_text::name_of,
@@ -35,7 +35,7 @@ const FILTERS: &[ListFilter] = &[
 #[template(path = "destinations.html")]
 struct DestinationsPage<'a> {
     context: &'a PageContext,
-    listing: &'a Listing,
+    listing: &'a UntypedListing,
     /// The number of addresses on the allowlist. `None` if the user may not read the policy.
     listed: Option<usize>,
     /// The networks on which any address can be paid.
@@ -59,7 +59,7 @@ struct DestinationLine<'a> {
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.list(&DESTINATIONS, FILTERS).await?;
+    let listing = context.untyped_list(&DESTINATIONS, FILTERS).await?;
     let governance = context.may("read_policy").then(|| governance(&context)).transpose()?;
     let policy = governance.as_ref().map(|governance| &governance.policy);
     let (open, named): (Vec<&Destination>, Vec<&Destination>) = policy

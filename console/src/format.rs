@@ -8,7 +8,7 @@ use qrcode::{Color, QrCode};
 use strongroom_api::rest::encoded;
 use strongroom_domain::{
     Amount, Asset, Network, NetworkClass, PublicNames, Timestamp, Tokens, UserId,
-    policy::format_amount,
+    policy::{Label, format_amount},
 };
 use strongroom_projections::Row;
 
@@ -16,6 +16,8 @@ use crate::{
     cells,
     escape::{Markup, markup},
 };
+
+pub use crate::states::Toned;
 
 // ---- Amounts ----
 
@@ -217,12 +219,14 @@ struct Copyable<'a> {
 
 /// Renders a full address with a copy button. The gaps are only styling, so selecting the text also
 /// yields the bare address.
-pub fn copyable_address(whole: &str) -> Markup {
+pub fn copyable_address(whole: impl Display) -> Markup {
+    let whole = &whole.to_string();
     markup(&Copyable { class: "address", shown: address(whole), whole })
 }
 
 /// Renders the end of an ID or hash, with a button that copies all of it.
-pub fn copyable_id(whole: &str) -> Markup {
+pub fn copyable_id(whole: impl Display) -> Markup {
+    let whole = &whole.to_string();
     markup(&Copyable { class: "id", shown: plain(&format!("…{}", short_id(whole))), whole })
 }
 
@@ -261,11 +265,12 @@ const LAST_CHARACTERS: usize = 6;
 
 /// Renders the start and end of an address, for lists. There is no copy button, because an attacker
 /// can generate an address that looks the same (address poisoning).
-pub fn short_address(address: &str) -> Markup {
+pub fn short_address(address: impl Display) -> Markup {
+    let address = address.to_string();
     let characters: Vec<char> = address.chars().collect();
     // The `…` itself takes up one character.
     let text = if characters.len() <= FIRST_CHARACTERS + LAST_CHARACTERS + 1 {
-        address.to_owned()
+        address
     } else {
         let begin: String = characters.iter().take(FIRST_CHARACTERS).collect();
         let end: String =
@@ -277,18 +282,23 @@ pub fn short_address(address: &str) -> Markup {
 
 /// Returns the last eight characters of an ID. The start of a UUIDv7 is a timestamp, so it is less
 /// distinctive.
-pub fn short_id(id: &str) -> String {
-    let characters: Vec<char> = id.chars().collect();
+pub fn short_id(id: impl Display) -> String {
+    let characters: Vec<char> = id.to_string().chars().collect();
     characters.iter().skip(characters.len().saturating_sub(8)).collect()
 }
 
 /// Renders `label`, or the end of `id` if the label is empty.
-pub fn name(label: &str, id: &str) -> Markup {
+pub fn name(label: &str, id: impl Display) -> Markup {
     if label.is_empty() {
         markup(&Cut { text: format!("…{}", short_id(id)) })
     } else {
         plain(label)
     }
+}
+
+/// Like [`name`], for a label that may be missing.
+pub fn label(label: Option<&Label>, id: impl Display) -> Markup {
+    name(label.map_or("", Label::as_str), id)
 }
 
 /// Returns `you`, `the server`, or the end of the user's ID. `me` is the viewer's ID.
@@ -364,9 +374,15 @@ pub fn state_as(tone: Tone, word: &str) -> Markup {
     markup(&StateWord { class: tone.class(), word })
 }
 
+/// Renders a state by its name, with its tone. The normal state, `active`, is plain text.
+pub fn state(state: impl Toned) -> Markup {
+    let word = words(&state.to_string());
+    state.tone().map_or_else(|| plain(&word), |tone| state_as(tone, &word))
+}
+
 /// Renders a projection's state by its name, with the matching tone. The normal state, `active`, is
 /// plain text.
-pub fn state(name: &str) -> Markup {
+pub fn untyped_state(name: &str) -> Markup {
     let tone = match name {
         "active" => return plain(&words(name)),
         "confirmed" | "credited" | "completed" | "lifted" | "clear" | "sealed" => Tone::Paid,
@@ -437,7 +453,7 @@ pub fn thousandths(used: Amount, whole: Amount) -> u128 {
 
 /// Describes the progress of a transfer or deposit that is waiting for more blocks:
 /// `2 of 6 confirmations, about 40 min left`. Returns `None` for other rows.
-pub fn confirmations(row: &Row) -> Option<String> {
+pub fn untyped_confirmations(row: &Row) -> Option<String> {
     let count = |column| row.get(column).as_u64();
     let (so_far, needed) = count("confirmations_so_far").zip(count("confirmations_needed"))?;
     if so_far >= needed && !row.get("state_reason").is_null() {
@@ -448,8 +464,9 @@ pub fn confirmations(row: &Row) -> Option<String> {
 }
 
 /// Returns the confirmations of a transfer or deposit so far, or else its state reason.
-pub(super) fn progress_note(row: &Row) -> String {
-    confirmations(row).unwrap_or_else(|| cells::reason(row, "state_reason").to_owned())
+pub(super) fn untyped_progress_note(row: &Row) -> String {
+    untyped_confirmations(row)
+        .unwrap_or_else(|| cells::untyped_reason(row, "state_reason").to_owned())
 }
 
 // ---- Times ----
@@ -536,9 +553,18 @@ fn date(at: &str, now: &str) -> String {
     if year == this_year { date } else { format!("{date} {year}") }
 }
 
+/// Renders the time remaining: `3 h 12 min left`. The page's script counts it down.
+pub fn time_left(until: Timestamp, now: Timestamp) -> Markup {
+    let words = match seconds_between(now, until) {
+        0 => "time is over".to_owned(),
+        seconds => format!("{} left", duration(seconds)),
+    };
+    markup(&Time { counts_down: true, ..Time::new(&until.to_string(), words) })
+}
+
 /// Renders the time remaining until the timestamp `until`: `3 h 12 min left`. The page's script
 /// counts it down.
-pub fn time_left(until: &str, now: Timestamp) -> Markup {
+pub fn untyped_time_left(until: &str, now: Timestamp) -> Markup {
     let words = match until.parse::<Timestamp>() {
         Ok(until) => match seconds_between(now, until) {
             0 => "time is over".to_owned(),
@@ -648,11 +674,11 @@ mod tests {
             let row = json!({ "confirmations_so_far": so_far, "confirmations_needed": 6 });
             Row(row.as_object().unwrap().clone())
         };
-        assert_eq!(confirmations(&row(Some(2))).as_deref(), Some("2 of 6 confirmations"));
-        assert_eq!(confirmations(&row(None)), None);
+        assert_eq!(untyped_confirmations(&row(Some(2))).as_deref(), Some("2 of 6 confirmations"));
+        assert_eq!(untyped_confirmations(&row(None)), None);
         let mut with_time = row(Some(2));
         with_time.set("confirmed_in_s", 2_400);
-        let shown = confirmations(&with_time);
+        let shown = untyped_confirmations(&with_time);
         assert_eq!(shown.as_deref(), Some("2 of 6 confirmations, about 40 min left"));
     }
 
@@ -690,13 +716,13 @@ mod tests {
 
     #[test]
     fn a_state_has_a_shape_and_a_word() {
-        let shown = state("awaiting_approval").0;
+        let shown = untyped_state("awaiting_approval").0;
         assert!(
             shown.contains("state waits") && shown.ends_with("Awaiting approval</span>"),
             "{shown}"
         );
-        assert!(state("in_force").0.contains("state stopped"));
-        assert!(state("<b>").0.ends_with("&lt;b&gt;</span>"));
+        assert!(untyped_state("in_force").0.contains("state stopped"));
+        assert!(untyped_state("<b>").0.ends_with("&lt;b&gt;</span>"));
     }
 
     #[test]
@@ -719,7 +745,7 @@ mod tests {
     #[test]
     fn time_left_is_said_in_the_two_units_that_matter() {
         let now = at("2026-11-26T03:00:00.000000Z");
-        let left = |seconds| text(&time_left(&now.plus_seconds(seconds).to_string(), now));
+        let left = |seconds| text(&untyped_time_left(&now.plus_seconds(seconds).to_string(), now));
         assert_eq!(left(0), "time is over");
         assert_eq!(left(59), "59 s left");
         assert_eq!(left(3_600 * 3 + 720), "3 h 12 min left");

@@ -1,7 +1,7 @@
 //! The layout and middleware shared by all pages: head, navigation, security headers and error
 //! pages.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{borrow::Borrow, collections::BTreeSet, sync::Arc};
 
 use askama::{Template, filters::Safe};
 use axum::{
@@ -23,7 +23,7 @@ use strongroom_domain::{
     ErrorCode, State, Timestamp, Tokens, UserId, governance::Role, labels::LabelTarget,
     policy::Policy,
 };
-use strongroom_projections::{CLIENTS, Filter, Row, WALLETS};
+use strongroom_projections::{ClientRow, Filter, Row, WalletRow};
 use strongroom_service::clock;
 
 use crate::{
@@ -107,9 +107,10 @@ impl FromRequestParts<Shared> for PageContext {
         context.currency = currency.unwrap_or_default().to_uppercase();
         // Freezing must also work without the projections, in which case the dialog takes IDs.
         if context.is_officer() && !context.is_mirror() && context.behind.is_none() {
-            context.freezable_clients = context.named(&CLIENTS).await.unwrap_or_default();
+            context.freezable_clients = context.named::<ClientRow>().await.unwrap_or_default();
             for state in crate::wallets::USABLE_STATES {
-                let wallets = context.named_where(&WALLETS, Filter::equals("state", state)).await;
+                let wallets =
+                    context.named_where::<WalletRow>(Filter::equals("state", state)).await;
                 context.freezable_wallets.extend(wallets.unwrap_or_default());
             }
         }
@@ -118,18 +119,34 @@ impl FromRequestParts<Shared> for PageContext {
 }
 
 impl PageContext {
+    /// Returns the user's ID.
+    pub(super) const fn me(&self) -> UserId {
+        self.caller.user
+    }
+
+    /// Returns a user's display name: `you`, their name, or the end of their ID.
+    pub(super) fn user(&self, id: impl Borrow<UserId>) -> String {
+        if *id.borrow() == self.me() { "you".to_owned() } else { self.name(id) }
+    }
+
+    /// Returns the name of a user or service account, or the end of their ID.
+    pub(super) fn name(&self, id: impl Borrow<UserId>) -> String {
+        let id = id.borrow();
+        self.names.get(id).map_or_else(|| user(&id.to_string(), ""), ToString::to_string)
+    }
+
     /// Returns the user's ID, as projections store it.
-    pub(super) fn me(&self) -> String {
+    pub(super) fn untyped_me(&self) -> String {
         self.caller.user.to_string()
     }
 
     /// Returns a user's display name: `you`, their name, or the end of their ID.
-    pub(super) fn user(&self, id: &str) -> String {
-        if id == self.me() { user(id, id) } else { self.name(id) }
+    pub(super) fn untyped_user(&self, id: &str) -> String {
+        if id == self.untyped_me() { user(id, id) } else { self.untyped_name(id) }
     }
 
     /// Returns the name of a user or service account, or the end of their ID.
-    pub(super) fn name(&self, id: &str) -> String {
+    pub(super) fn untyped_name(&self, id: &str) -> String {
         let name = id.parse::<UserId>().ok().and_then(|id| self.names.get(&id));
         name.map_or_else(|| user(id, ""), ToString::to_string)
     }
@@ -137,7 +154,7 @@ impl PageContext {
     /// Names the actor of a log entry, such as `user:…`, `signer:…` or `worker`.
     pub(super) fn actor(&self, actor: &str) -> String {
         match actor.split_once(':') {
-            Some(("user", id)) if id != UserId::SERVER.to_string() => self.name(id),
+            Some(("user", id)) if id != UserId::SERVER.to_string() => self.untyped_name(id),
             Some(("signer", id)) => {
                 let label = id.parse().ok().and_then(|id| self.label(LabelTarget::Signer(id)));
                 label.unwrap_or_else(|| format!("Signer …{}", short_id(id)))
@@ -277,7 +294,7 @@ impl PageContext {
             groups: menu.groups(),
             is_live: route.is_some_and(|page| page.is_live),
             has_search: self.address.serves("Custody"),
-            user: FrameUser { name: self.name(&self.me()), has_session: self.has_session() },
+            user: FrameUser { name: self.name(self.me()), has_session: self.has_session() },
             freeze: (self.is_officer() && !self.is_mirror()).then(|| markup(&freeze)),
             freezes_elsewhere: self.is_officer() && self.is_mirror(),
             as_of: Some(AsOf {

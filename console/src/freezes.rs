@@ -32,7 +32,7 @@ pub(super) fn explanation(freeze: &Row) -> String {
 }
 
 fn quote(row: &Row, column: &str) -> String {
-    format!("“{}”", cells::reason(row, column))
+    format!("“{}”", cells::untyped_reason(row, column))
 }
 
 /// A freeze or quarantine, which only a quorum can lift.
@@ -73,7 +73,7 @@ pub(super) async fn stopped(
             },
             reason: explanation(row),
             user: row.text("set_by").to_owned(),
-            since: context.ago(row, "set_at")?,
+            since: context.untyped_ago(row, "set_at")?,
             kind: "unfreeze",
             question: json!({ "freezes": [row.get("freeze")] }),
         });
@@ -83,7 +83,7 @@ pub(super) async fn stopped(
             name: plain(&format!("{}, in quarantine", signer_name(row, "label"))),
             reason: quote(row, "quarantined_reason"),
             user: row.text("quarantined_by").to_owned(),
-            since: context.ago(row, "changed_at")?,
+            since: context.untyped_ago(row, "changed_at")?,
             kind: "release_signer",
             question: json!({ "signer": row.get("signer") }),
         });
@@ -93,7 +93,7 @@ pub(super) async fn stopped(
             name: plain(&format!("Key …{}, in quarantine", short_id(row.text("key")))),
             reason: quote(row, "reason"),
             user: String::new(),
-            since: context.ago(row, "changed_at")?,
+            since: context.untyped_ago(row, "changed_at")?,
             kind: "release_key",
             question: json!({ "key": row.get("key") }),
         });

@@ -61,7 +61,8 @@ struct LimitUse {
 /// Renders the table, with the balances that need attention first. Returns `None` if there are no
 /// hot wallets, or if the user may not read them.
 pub(super) async fn hot_wallets(context: &PageContext) -> Result<Option<Markup>, ApiError> {
-    let rows = context.readable(&WALLETS, Filter::equals("state", "active"), MAX_WALLETS).await?;
+    let rows =
+        context.untyped_readable(&WALLETS, Filter::equals("state", "active"), MAX_WALLETS).await?;
     let mut limits = if context.may("read_limits") {
         context.application.limits_used(None)?
     } else {

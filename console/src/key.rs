@@ -78,7 +78,7 @@ impl KeyPage<'_> {
 
 pub(super) async fn page(context: PageContext, Id(id): Id<KeyId>) -> Result<Page, Problem> {
     let KeyQuery { wallet, successor, replaces } = context.query()?;
-    let row = context.row(&KEYS, id).await?;
+    let row = context.untyped_row(&KEYS, id).await?;
     let signers = signers(&context).await?;
     let key = KeySummary::new(&context, &row, &signers)?;
     let wallets = KeyWallet::list(&context, &row)?;

@@ -15,7 +15,7 @@ use crate::{
     escape::Markup,
     format::{self, Tone, joined, plain, seconds_between, short_id, state_as, time},
     frame::{Page, PageContext},
-    list::{ListFilter, Listing},
+    list::{ListFilter, UntypedListing},
     security::{name_of_signer, signers},
 };
 
@@ -30,7 +30,7 @@ const MAX_TASKS: usize = 20;
 #[template(path = "key-list.html")]
 struct KeyList<'a> {
     context: &'a PageContext,
-    listing: &'a Listing,
+    listing: &'a UntypedListing,
     keys: Vec<KeySummary>,
     tasks: Vec<MaintenanceTask>,
     /// The number of tasks, including those that aren't shown.
@@ -41,7 +41,7 @@ struct KeyList<'a> {
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.list(&KEYS, &[ListFilter::Column("state")]).await?;
+    let listing = context.untyped_list(&KEYS, &[ListFilter::Column("state")]).await?;
     let signers = signers(&context).await?;
     let keys = listing.rows.iter().map(|row| KeySummary::new(&context, row, &signers));
     let keys = keys.collect::<Result<_, _>>()?;
@@ -287,7 +287,7 @@ impl KeySummary {
     pub(super) fn status(&self) -> Markup {
         let state = self.row.text("state");
         if state != "active" {
-            return format::state(state);
+            return format::untyped_state(state);
         }
         let missing = self.participants.iter().filter(|it| !it.availability.can_sign()).count();
         let available = self.holder_count().saturating_sub(missing);

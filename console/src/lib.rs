@@ -19,6 +19,8 @@
 //! - `cells.rs`: how a template shows a projection's row.
 //! - `list.rs`: the filters of lists.
 
+#![allow(dead_code, reason = "pages are moving to typed rows")]
+
 mod address;
 mod alerts;
 mod approval_message;
@@ -78,6 +80,7 @@ mod security;
 mod sessions;
 pub mod sign_in;
 pub mod site;
+mod states;
 mod stuck;
 mod suspensions;
 mod time_axis;

@@ -56,7 +56,7 @@ impl Line {
         let counted_id = limit.subject.as_deref().unwrap_or_default();
         let whose = match (limit.per.as_str(), &limit.label) {
             ("all", _) => "All withdrawals".to_owned(),
-            ("initiator", _) => format!("Requested by {}", context.user(counted_id)),
+            ("initiator", _) => format!("Requested by {}", context.untyped_user(counted_id)),
             (_, Some(label)) => label.clone(),
             (per, None) => format!("{} …{}", words(per), short_id(counted_id)),
         };

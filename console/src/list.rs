@@ -4,13 +4,16 @@
 use std::{collections::BTreeSet, fmt::Display};
 
 use askama::Template;
+use serde::de::DeserializeOwned;
 use strongroom_api::{
     failure::ApiError,
     projections::{ENDPOINTS, Endpoint},
     rest::{Problem, encoded, read_query},
 };
-use strongroom_domain::{Asset, Date, Event, Network, Timestamp};
-use strongroom_projections::{ENTRIES, Filter, Kind, Page as RowRange, Projection, Row};
+use strongroom_domain::{Asset, Date, Event, Network, Timestamp, policy::Label};
+use strongroom_projections::{
+    ClientRow, ENTRIES, Filter, Kind, Page as RowRange, Projection, Row, TypedRow, WalletRow,
+};
 
 use crate::{
     escape::{Markup, markup},
@@ -52,9 +55,11 @@ impl ListFilter {
     );
 }
 
+pub(super) type UntypedListing = Listing<Row>;
+
 /// A page of a projection.
-pub(super) struct Listing {
-    pub(super) rows: Vec<Row>,
+pub(super) struct Listing<R> {
+    pub(super) rows: Vec<R>,
     /// The form with the filters, the order, and the link to the CSV file.
     pub(super) filter: Markup,
     /// Whether the user has set a filter or an order, or isn't on the first page.
@@ -122,6 +127,27 @@ pub(super) struct Named {
     pub(super) name: String,
 }
 
+impl Named {
+    fn new(id: impl Display, label: Option<&Label>) -> Self {
+        let id = id.to_string();
+        let label = label.map_or("", Label::as_str).to_owned();
+        let name = format!("{label} …{}", short_id(&id)).trim_start().to_owned();
+        Self { id, label, name }
+    }
+}
+
+impl From<ClientRow> for Named {
+    fn from(row: ClientRow) -> Self {
+        Self::new(row.client, row.label.as_ref())
+    }
+}
+
+impl From<WalletRow> for Named {
+    fn from(row: WalletRow) -> Self {
+        Self::new(row.wallet, row.label.as_ref())
+    }
+}
+
 #[derive(Template)]
 #[template(
     ext = "html",
@@ -151,14 +177,97 @@ pub(super) fn endpoint(projection: &'static Projection) -> Result<&'static Endpo
         .ok_or_else(|| ApiError::NotFound { what: "projection", id: projection.name.to_owned() })
 }
 
+/// Converts rows from the API to their struct.
+pub(super) fn parse_rows<R: TypedRow>(rows: Vec<Row>) -> Result<Vec<R>, ApiError> {
+    Ok(rows.into_iter().map(R::from_row).collect::<Result<_, _>>()?)
+}
+
 impl PageContext {
     /// Reads the page of a projection that the URL selects. The URL may also use the API's other
     /// parameters.
-    pub(super) async fn list(
+    pub(super) async fn list<R: TypedRow>(
+        &self,
+        filters: &[ListFilter],
+    ) -> Result<Listing<R>, Problem> {
+        let Listing { rows, filter, is_narrowed, next } =
+            self.untyped_list(R::PROJECTION, filters).await?;
+        Ok(Listing { rows: parse_rows(rows)?, filter, is_narrowed, next })
+    }
+
+    /// Reads the row with this key.
+    pub(super) async fn row<R: TypedRow>(&self, key: impl Display) -> Result<R, ApiError> {
+        Ok(self.application.row(&self.caller, R::PROJECTION, key).await?.parse()?)
+    }
+
+    /// Reads the row of type `R` with this key, and its details.
+    pub(super) async fn details<R: TypedRow, D: DeserializeOwned>(
+        &self,
+        key: impl Display,
+    ) -> Result<D, ApiError> {
+        let details = endpoint(R::PROJECTION)?.details;
+        let item =
+            self.application.item(&self.caller, R::PROJECTION, details, key.to_string()).await?;
+        serde_json::from_value(item).map_err(|error| ApiError::Corrupt(error.to_string()))
+    }
+
+    /// Reads the newest rows of a projection, or none if the user may not list it.
+    pub(super) async fn readable<R: TypedRow>(
+        &self,
+        filter: Filter,
+        limit: u32,
+    ) -> Result<Vec<R>, ApiError> {
+        if !self.may(endpoint(R::PROJECTION)?.action) {
+            return Ok(Vec::new());
+        }
+        self.newest(filter, limit).await
+    }
+
+    /// Reads the newest rows of a projection, without checking the permission to list it.
+    pub(super) async fn newest<R: TypedRow>(
+        &self,
+        filter: Filter,
+        limit: u32,
+    ) -> Result<Vec<R>, ApiError> {
+        Ok(self.rows(filter, RowRange::newest(limit)).await?.0)
+    }
+
+    /// Reads a range of rows, without checking the permission to list them. If there are more, also
+    /// returns the row after which they begin.
+    pub(super) async fn rows<R: TypedRow>(
+        &self,
+        filter: Filter,
+        range: RowRange,
+    ) -> Result<(Vec<R>, Option<u64>), ApiError> {
+        let (rows, next) =
+            self.application.rows(&self.caller, R::PROJECTION, filter, range).await?;
+        Ok((parse_rows(rows)?, next))
+    }
+
+    /// Reads the names of clients or wallets, sorted. Empty if the user may not read them.
+    pub(super) async fn named<R: TypedRow + Into<Named>>(&self) -> Result<Vec<Named>, ApiError> {
+        self.named_where::<R>(Filter::default()).await
+    }
+
+    /// Reads the names of the rows that match a filter.
+    pub(super) async fn named_where<R: TypedRow + Into<Named>>(
+        &self,
+        filter: Filter,
+    ) -> Result<Vec<Named>, ApiError> {
+        let rows: Vec<R> = self.readable(filter, MAX_NAMES).await?;
+        let mut choices: Vec<Named> = rows.into_iter().map(R::into).collect();
+        choices.sort_by_cached_key(|choice| choice.name.to_lowercase());
+        Ok(choices)
+    }
+}
+
+impl PageContext {
+    /// Reads the page of a projection that the URL selects. The URL may also use the API's other
+    /// parameters.
+    pub(super) async fn untyped_list(
         &self,
         projection: &'static Projection,
         filters: &[ListFilter],
-    ) -> Result<Listing, Problem> {
+    ) -> Result<UntypedListing, Problem> {
         let endpoint = endpoint(projection)?;
         let mut parameters: Vec<(String, String)> = self.query()?;
         // Forms also submit their empty fields.
@@ -295,20 +404,20 @@ impl PageContext {
     }
 
     /// Reads the names in `CLIENTS` or `WALLETS`, sorted. Empty if the user may not read them.
-    pub(super) async fn named(
+    pub(super) async fn untyped_named(
         &self,
         projection: &'static Projection,
     ) -> Result<Vec<Named>, ApiError> {
-        self.named_where(projection, Filter::default()).await
+        self.untyped_named_where(projection, Filter::default()).await
     }
 
     /// Reads the names of the rows that match a filter.
-    pub(super) async fn named_where(
+    pub(super) async fn untyped_named_where(
         &self,
         projection: &'static Projection,
         filter: Filter,
     ) -> Result<Vec<Named>, ApiError> {
-        let rows = self.readable(projection, filter, MAX_NAMES).await?;
+        let rows = self.untyped_readable(projection, filter, MAX_NAMES).await?;
         let named = |row: &Row| {
             let id = row.text(projection.row).to_owned();
             let label = row.text("label").to_owned();
@@ -321,7 +430,7 @@ impl PageContext {
     }
 
     /// Reads the row with this key.
-    pub(super) async fn row(
+    pub(super) async fn untyped_row(
         &self,
         projection: &'static Projection,
         key: impl Display,
@@ -330,7 +439,7 @@ impl PageContext {
     }
 
     /// Reads the newest rows of a projection, or none if the user may not list it.
-    pub(super) async fn readable(
+    pub(super) async fn untyped_readable(
         &self,
         projection: &'static Projection,
         filter: Filter,
@@ -339,11 +448,11 @@ impl PageContext {
         if !self.may(endpoint(projection)?.action) {
             return Ok(Vec::new());
         }
-        self.newest(projection, filter, limit).await
+        self.untyped_newest(projection, filter, limit).await
     }
 
     /// Reads the newest rows of a projection, without checking the permission to list it.
-    pub(super) async fn newest(
+    pub(super) async fn untyped_newest(
         &self,
         projection: &'static Projection,
         filter: Filter,

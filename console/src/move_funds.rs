@@ -94,10 +94,10 @@ impl MoveFunds<'_> {
 
 pub(super) async fn page(context: PageContext, Id(wallet): Id<WalletId>) -> Result<Page, Problem> {
     let mut form: MoveQuery = context.query()?;
-    let row = context.row(&WALLETS, wallet).await?;
+    let row = context.untyped_row(&WALLETS, wallet).await?;
     let network: Network = row.read("network").map_err(ApiError::from)?;
     let mut others =
-        context.readable(&WALLETS, Filter::equals("network", network), MAX_CHOICES).await?;
+        context.untyped_readable(&WALLETS, Filter::equals("network", network), MAX_CHOICES).await?;
     others.retain(|other| {
         other.text("state") == "active" && other.get("wallet") != row.get("wallet")
     });
@@ -264,7 +264,7 @@ impl Route {
 async fn rival_change(context: &PageContext) -> Result<Option<String>, ApiError> {
     let next = json!(context.policy(|policy| policy.version.checked_add(1)));
     let filter = Filter::equals("kind", "policy_change");
-    let changes = context.readable(&PROPOSALS, filter, MAX_POLICY_CHANGES).await?;
+    let changes = context.untyped_readable(&PROPOSALS, filter, MAX_POLICY_CHANGES).await?;
     let rival = changes.iter().find(|row| {
         matches!(row.text("state"), "pending" | "approved")
             && row.get("subject").pointer("/policy_change/version") == Some(&next)

@@ -160,10 +160,10 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     }
     // A link may name only the account.
     if form.client.is_empty() && !form.account.is_empty() {
-        let account = context.row(&ACCOUNTS, &form.account).await?;
+        let account = context.untyped_row(&ACCOUNTS, &form.account).await?;
         account.text("client").clone_into(&mut form.client);
     }
-    let clients = context.named(&CLIENTS).await?;
+    let clients = context.untyped_named(&CLIENTS).await?;
     if let Some(client) = clients.iter().find(|client| client.id == form.client) {
         form.client.clone_from(&client.name);
     }
@@ -200,7 +200,7 @@ async fn read_candidates(
         return Ok(offered.to_vec());
     }
     let filter = Filter { search: vec![text.to_owned()], ..Filter::default() };
-    context.named_where(&CLIENTS, filter).await
+    context.untyped_named_where(&CLIENTS, filter).await
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -245,7 +245,8 @@ async fn read_payer(
     form: &mut FormValues,
     client: &str,
 ) -> Result<Option<Payer>, ApiError> {
-    let accounts = context.newest(&ACCOUNTS, Filter::equals("client", client), MAX_OPTIONS).await?;
+    let accounts =
+        context.untyped_newest(&ACCOUNTS, Filter::equals("client", client), MAX_OPTIONS).await?;
     let chosen = accounts.iter().find(|account| account.text("account") == form.account);
     // The user must not pay the destination that was chosen for the previous client.
     if chosen.is_none() && !form.account.is_empty() {
@@ -256,13 +257,13 @@ async fn read_payer(
     account.text("account").clone_into(&mut form.account);
     let asset: Asset = account.read("asset")?;
     let with_account = || Filter::equals("account", account.text("account"));
-    let recent = context.newest(&TRANSFERS, with_account(), RECENT_WITHDRAWALS).await?;
+    let recent = context.untyped_newest(&TRANSFERS, with_account(), RECENT_WITHDRAWALS).await?;
     let paid: Vec<_> = recent.iter().filter(|row| row.text("state") == "confirmed").collect();
 
     // The funds are most likely in the wallet that paid last, or else in the one with the account's
     // address.
     let wallets = read_wallets(context, asset).await?;
-    let addresses = context.newest(&ADDRESSES, with_account(), 1).await?;
+    let addresses = context.untyped_newest(&ADDRESSES, with_account(), 1).await?;
     let usual_wallets = paid.iter().copied().chain(&addresses).map(|row| row.text("wallet"));
     let wallet = [form.wallet.as_str()]
         .into_iter()
@@ -301,7 +302,7 @@ async fn read_wallets(context: &PageContext, asset: Asset) -> Result<Vec<Row>, A
         for state in crate::wallets::USABLE_STATES {
             let mut filter = Filter::equals("network", network);
             filter.cells.push(("state", state.into()));
-            wallets.extend(context.newest(&WALLETS, filter, MAX_OPTIONS).await?);
+            wallets.extend(context.untyped_newest(&WALLETS, filter, MAX_OPTIONS).await?);
         }
     }
     Ok(wallets)

@@ -9,7 +9,7 @@ use crate::{
     escape::Markup,
     format::{Tone, short_id, state_as, words},
     frame::{Page, PageContext},
-    list::Listing,
+    list::UntypedListing,
     security::{name_of_signer, signers},
 };
 
@@ -17,13 +17,13 @@ use crate::{
 #[template(path = "offline-sessions.html")]
 struct OfflineSessionsPage<'a> {
     context: &'a PageContext,
-    listing: Listing,
+    listing: UntypedListing,
     waiting: Vec<OfflineWorkItem>,
     signers: &'a [Row],
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.list(&OFFLINE_SESSIONS, &[]).await?;
+    let listing = context.untyped_list(&OFFLINE_SESSIONS, &[]).await?;
     let signers = signers(&context).await?;
     let waiting = context.application.offline_work(&context.presenter)?.items;
     let page = OfflineSessionsPage { context: &context, listing, waiting, signers: &signers };

@@ -78,7 +78,7 @@ struct StageCount {
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let totals = asset_totals(&context).await?;
     let in_force = Filter::equals("state", "in_force");
-    let freezes = context.readable(&FREEZES, in_force, MAX_COUNTED).await?;
+    let freezes = context.untyped_readable(&FREEZES, in_force, MAX_COUNTED).await?;
     let states = in_progress(&context).await?;
     let asset_coverage = AssetCoverage::new(&context, &totals);
     let page = Overview {
@@ -184,7 +184,7 @@ fn approvals_figure(context: &PageContext) -> Result<Figure, ApiError> {
         Some(oldest) => joined(&[
             link("/approvals", &format!("{} for you to approve", context.awaiting_vote.len())),
             plain(", oldest "),
-            context.ago(oldest, "opened_at")?,
+            context.untyped_ago(oldest, "opened_at")?,
         ]),
         None if context.proposals.is_empty() => plain("No open requests"),
         None => link("/approvals", "Waiting for others"),
@@ -199,7 +199,7 @@ fn approvals_figure(context: &PageContext) -> Result<Figure, ApiError> {
 
 async fn screened_deposits(context: &PageContext) -> Result<String, ApiError> {
     let pending = Filter::equals("state", "pending_screening");
-    let rows = context.readable(&DEPOSITS, pending, MAX_COUNTED).await?;
+    let rows = context.untyped_readable(&DEPOSITS, pending, MAX_COUNTED).await?;
     let held = rows.iter().filter(|row| is_held(context, row)).count();
     let more = if u32::try_from(rows.len()) == Ok(MAX_COUNTED) { "+" } else { "" };
     Ok(match (rows.len(), held) {

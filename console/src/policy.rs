@@ -18,7 +18,7 @@ use crate::{
     approvals::approval_count,
     cells,
     escape::{Markup, markup},
-    format::{capitalized, plain, time, time_left},
+    format::{capitalized, plain, time, untyped_time_left},
     frame::{Page, PageContext},
     limits::usage_by_rule,
     list::Choice,
@@ -143,7 +143,7 @@ struct ProposedPolicy<'a> {
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let governance = governance(&context)?;
     let policy = &governance.policy;
-    let newest = context.newest(&POLICIES, Filter::default(), 1).await?;
+    let newest = context.untyped_newest(&POLICIES, Filter::default(), 1).await?;
     let row_in_force = newest.iter().find(|row| *row.get("version") == policy.version);
     let since = row_in_force.map(|row| row.read::<Timestamp>("in_force_since"));
     let since = since.transpose().map_err(ApiError::from)?;
@@ -205,7 +205,8 @@ fn approval_groups(context: &PageContext, governance: &ActiveGovernance) -> Vec<
         return Vec::new();
     }
     let groups = governance.groups().into_iter().map(|(group, members)| {
-        let mut names: Vec<_> = members.iter().map(|id| context.user(&id.to_string())).collect();
+        let mut names: Vec<_> =
+            members.iter().map(|id| context.untyped_user(&id.to_string())).collect();
         names.sort();
         (group.to_string(), names.join(", "))
     });
@@ -234,7 +235,7 @@ pub(super) async fn undecided_changes(context: &PageContext) -> Result<Vec<Row>,
     for state_name in ["approved", "pending"] {
         let mut filter = Filter::equals("kind", "policy_change");
         filter.cells.push(("state", state_name.into()));
-        rows.extend(context.readable(&PROPOSALS, filter, MAX_PROPOSALS).await?);
+        rows.extend(context.untyped_readable(&PROPOSALS, filter, MAX_PROPOSALS).await?);
     }
     Ok(rows)
 }
@@ -243,7 +244,7 @@ pub(super) async fn undecided_changes(context: &PageContext) -> Result<Vec<Row>,
 /// assumes that they are in force.
 async fn failed_changes(context: &PageContext, since: Timestamp) -> Result<Vec<Row>, ApiError> {
     let filter = Filter::equals("kind", "policy_change");
-    let mut rows = context.readable(&PROPOSALS, filter, MAX_PROPOSALS).await?;
+    let mut rows = context.untyped_readable(&PROPOSALS, filter, MAX_PROPOSALS).await?;
     rows.retain(|row| {
         row.text("state") == "failed"
             && row.read::<Timestamp>("changed_at").is_ok_and(|failed_at| failed_at >= since)
@@ -265,10 +266,10 @@ async fn proposed_policy<'a>(
             let in_force_at = approved_at.plus_seconds(row.read("delay_s")?);
             (
                 "Approved. Officers can still veto it",
-                time_left(&in_force_at.to_string(), context.now),
+                untyped_time_left(&in_force_at.to_string(), context.now),
             )
         }
-        _ => ("Won’t come into force", plain(cells::reason(row, "reason"))),
+        _ => ("Won’t come into force", plain(cells::untyped_reason(row, "reason"))),
     };
     Ok(ProposedPolicy {
         row,
@@ -304,7 +305,7 @@ pub(crate) async fn proposal_differences(
         return Ok(differences(context, &in_force, &proposed));
     }
     // Compared with the policy in force, it would seem to undo the change that came first.
-    let recent = context.newest(&POLICIES, Filter::default(), RECENT_POLICIES).await?;
+    let recent = context.untyped_newest(&POLICIES, Filter::default(), RECENT_POLICIES).await?;
     let base = recent.iter().find(|row| row.get("version") == proposal.get("policy_version"));
     let base = base.map(|row| row.read::<Policy>("policy")).transpose()?;
     let differences = base.map_or_else(|| plain(""), |base| differences(context, &base, &proposed));

@@ -10,7 +10,7 @@ use strongroom_projections::Row;
 use crate::{
     cells,
     escape::Markup,
-    format::{self, Tone, state_as, time_left},
+    format::{self, Tone, state_as, untyped_time_left},
     frame::{Page, PageContext},
 };
 
@@ -32,6 +32,6 @@ fn time_lock(context: &PageContext, transfer: &Waiting) -> Markup {
     if transfer.free_at <= context.now {
         state_as(Tone::Going, "Time lock is over")
     } else {
-        time_left(&transfer.free_at.to_string(), context.now)
+        untyped_time_left(&transfer.free_at.to_string(), context.now)
     }
 }

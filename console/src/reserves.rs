@@ -13,7 +13,7 @@ use strongroom_projections::{Filter, RESERVE_REMARKS, RESERVES, Row};
 
 use crate::{
     escape::Markup,
-    format::{self, Tone, full_amount, full_time, state, state_as},
+    format::{self, Tone, full_amount, full_time, state_as, untyped_state},
     frame::{Page, PageContext},
     overview::{AssetTotals, uncovered},
 };
@@ -103,8 +103,8 @@ impl<'a> Sealed<'a> {
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let rows = context.newest(&RESERVES, Filter::default(), MAX_ROWS).await?;
-    let remarks = context.newest(&RESERVE_REMARKS, Filter::default(), MAX_ROWS).await?;
+    let rows = context.untyped_newest(&RESERVES, Filter::default(), MAX_ROWS).await?;
+    let remarks = context.untyped_newest(&RESERVE_REMARKS, Filter::default(), MAX_ROWS).await?;
     let sealed = rows.iter().find(|row| row.text("state") == SEALED);
     let sealed = sealed.map(|row| Sealed::new(&context, row)).transpose()?;
     let open = rows.iter().find(|row| ["open", "committed"].contains(&row.text("state")));
@@ -123,7 +123,7 @@ fn remark_state(remark: &Row) -> Markup {
 
 fn proof_state(context: &PageContext, row: &Row) -> Result<Markup, ApiError> {
     if row.text("state") != SEALED {
-        return Ok(state(row.text("state")));
+        return Ok(untyped_state(row.text("state")));
     }
     // A published proof can still show a shortfall.
     Ok(match Sealed::new(context, row)?.uncovered.as_str() {

@@ -110,8 +110,9 @@ impl RotationForm {
         else {
             return Ok(None);
         };
-        let mut others =
-            context.readable(&WALLETS, Filter::equals("network", network), MAX_CHOICES).await?;
+        let mut others = context
+            .untyped_readable(&WALLETS, Filter::equals("network", network), MAX_CHOICES)
+            .await?;
         others.retain(|row| *row.get("wallet") != json!(wallet));
         let in_states = |states: &[&str]| {
             let rows = others.iter().filter(|row| states.contains(&row.text("state")));
@@ -191,7 +192,7 @@ async fn fee_accounts(
     network: Network,
 ) -> Result<Vec<Choice>, ApiError> {
     let read = async |id: Option<AccountId>| match id.filter(|_| context.may("read_account")) {
-        Some(id) => context.row(&ACCOUNTS, id).await.map(Some),
+        Some(id) => context.untyped_row(&ACCOUNTS, id).await.map(Some),
         None => Ok(None),
     };
     let station = context.policy(|policy| Some(policy.gas_station.get(&network)?.account));
@@ -216,7 +217,7 @@ pub(super) async fn house_accounts(
 ) -> Result<Vec<Row>, ApiError> {
     // With the asset in the filter, SQLite could choose its index, and scan all clients' accounts.
     let mut rows =
-        context.readable(&ACCOUNTS, Filter::equals("kind", "house"), MAX_CHOICES).await?;
+        context.untyped_readable(&ACCOUNTS, Filter::equals("kind", "house"), MAX_CHOICES).await?;
     rows.retain(|row| *row.get("asset") == json!(asset) && row.get("restricted") != true);
     rows.sort_by_cached_key(|row| row.read::<Amount>("available").ok());
     rows.reverse();

@@ -15,9 +15,9 @@ use strongroom_projections::{DEPOSITS, Filter, Row, SCREENINGS};
 use crate::{
     deposits::is_held,
     escape::Markup,
-    format::{self, Tone, state, state_as},
+    format::{self, Tone, state_as, untyped_state},
     frame::{Page, PageContext},
-    list::{ListFilter, Listing},
+    list::{ListFilter, UntypedListing},
 };
 
 /// The most refusals, and the most deposits, that are counted. Beyond that, the page shows the
@@ -39,15 +39,15 @@ struct Screenings<'a> {
     is_more_held: bool,
     refused: usize,
     is_more: bool,
-    listing: Listing,
+    listing: UntypedListing,
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.list(&SCREENINGS, FILTERS).await?;
+    let listing = context.untyped_list(&SCREENINGS, FILTERS).await?;
     let refusals = Filter::equals("verdict", "refuse");
-    let refused = context.newest(&SCREENINGS, refusals, MAX_COUNTED).await?.len();
+    let refused = context.untyped_newest(&SCREENINGS, refusals, MAX_COUNTED).await?.len();
     let checking = Filter::equals("state", "pending_screening");
-    let checking = context.readable(&DEPOSITS, checking, MAX_COUNTED).await?;
+    let checking = context.untyped_readable(&DEPOSITS, checking, MAX_COUNTED).await?;
     let page = Screenings {
         context: &context,
         held: checking.iter().filter(|row| is_held(&context, row)).count(),
@@ -100,6 +100,6 @@ fn verdict_cell(row: &Row) -> Markup {
         (_, Some("human")) => state_as(Tone::Held, "For compliance officers"),
         (_, Some(party)) => state_as(Tone::Waits, &format!("For the {party}")),
         ("refuse", None) => state_as(Tone::Stopped, "Refused"),
-        (verdict_cell, None) => state(verdict_cell),
+        (verdict_cell, None) => untyped_state(verdict_cell),
     }
 }

@@ -197,7 +197,7 @@ pub(super) async fn queue(context: &PageContext, row: &Row) -> Result<Markup, Ap
     let later = context.state(|state| later_nonces(state, id)).unwrap_or_default();
     let mut rows = Vec::new();
     for (nonce, transfer) in later.iter().take(MAX_QUEUED) {
-        rows.push((*nonce, context.row(&TRANSFERS, transfer).await?));
+        rows.push((*nonce, context.untyped_row(&TRANSFERS, transfer).await?));
     }
     let queue = NonceQueue { context, count: later.len(), rows };
     Ok(if later.is_empty() { plain("") } else { markup(&queue) })

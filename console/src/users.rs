@@ -19,7 +19,9 @@ use strongroom_domain::{
 
 use crate::{
     escape::{Markup, markup},
-    format::{self, Tone, address, link, name, plain, state, state_as, time_left, words},
+    format::{
+        self, Tone, address, link, name, plain, state_as, untyped_state, untyped_time_left, words,
+    },
     frame::{Page, PageContext},
 };
 
@@ -215,7 +217,7 @@ fn status(user: &UserView) -> Markup {
     } else if user.auto_approver {
         plain("Auto-approver")
     } else if user.has_passkey {
-        state("active")
+        untyped_state("active")
     } else {
         plain("No passkey")
     }
@@ -249,9 +251,9 @@ fn waiting_changes(context: &PageContext, only_about: Option<UserId>) -> Vec<Wai
                 } else {
                     plain(&title)
                 },
-                name: context.user(&user.to_string()),
-                initiator: context.user(&initiator.to_string()),
-                left: time_left(&expires_at.to_string(), context.now),
+                name: context.untyped_user(&user.to_string()),
+                initiator: context.untyped_user(&initiator.to_string()),
+                left: untyped_time_left(&expires_at.to_string(), context.now),
             })
         });
         changes.take(MAX_CHANGES).collect()

@@ -20,12 +20,12 @@ use crate::{
     cells,
     escape::{Markup, markup},
     format::{
-        self, Tone, full_amount, list_amount, progress_note, state_as, thousandths, time,
+        self, Tone, full_amount, list_amount, state_as, thousandths, time, untyped_progress_note,
         value_or_none,
     },
     frame::{Page, PageContext},
     keys::{KeySummary, wallet_name},
-    list::{ListFilter, Listing},
+    list::{ListFilter, UntypedListing},
     overview::asset_totals,
     rotation::active_wallet,
 };
@@ -43,7 +43,7 @@ pub(super) const USABLE_STATES: [&str; 2] = ["active", "retired"];
 #[template(path = "wallets.html")]
 struct Wallets<'a> {
     context: &'a PageContext,
-    listing: &'a Listing,
+    listing: &'a UntypedListing,
     /// The holdings of all wallets, regardless of the filter: a value, or a number of assets.
     held: String,
     /// The part of the value that is in cold wallets, in percent. `None` without a value.
@@ -61,7 +61,7 @@ struct WalletLine<'a> {
 }
 
 pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.list(&WALLETS, &[ListFilter::Search("Name or ID")]).await?;
+    let listing = context.untyped_list(&WALLETS, &[ListFilter::Search("Name or ID")]).await?;
     let mut totals = asset_totals(&context).await?;
     totals.retain(|total| !total.held.is_zero());
     let held_value = context.total(totals.iter().map(|total| (total.asset, total.held)));
@@ -202,11 +202,11 @@ fn siblings(context: &PageContext, state: &State, id: WalletId) -> Option<Siblin
 }
 
 pub(super) async fn wallet(context: PageContext, Id(id): Id<WalletId>) -> Result<Page, Problem> {
-    let row = context.row(&WALLETS, id).await?;
+    let row = context.untyped_row(&WALLETS, id).await?;
     let network: Network = row.read("network").map_err(ApiError::from)?;
     let mut scheme = String::new();
     if context.may("read_key") {
-        let key = context.row(&KEYS, row.text("key")).await?;
+        let key = context.untyped_row(&KEYS, row.text("key")).await?;
         scheme = KeySummary::new(&context, &key, &[])?.scheme();
     }
     let successor: Option<WalletId> = row.read("successor").map_err(ApiError::from)?;
@@ -302,8 +302,8 @@ fn payment(context: &PageContext, row: &Row) -> Result<Payment, ApiError> {
     let since = approved_at.plus_seconds(row.read("delay_s")?);
     Ok(Payment {
         id: row.text("transaction").to_owned(),
-        amount: context.full_amount(row, "amount")?,
-        waiting: progress_note(row),
+        amount: context.untyped_full_amount(row, "amount")?,
+        waiting: untyped_progress_note(row),
         since: time(since, context.now),
     })
 }

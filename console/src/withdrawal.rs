@@ -165,7 +165,7 @@ pub(super) async fn page(context: PageContext, Id(id): Id<TransferId>) -> Result
     let timeline = Timeline {
         item: &item,
         row: &row,
-        name: &|id| context.user(id),
+        name: &|id| context.untyped_user(id),
         now: context.now,
         cosigned: context.cosigned,
         tokens: &context.tokens,
@@ -185,7 +185,7 @@ pub(super) async fn page(context: PageContext, Id(id): Id<TransferId>) -> Result
         attempts: stuck::attempts(&context, &row, item.rows("attempts"))?,
         queue,
         actions,
-        can_cancel: is_early && row.text("initiator") == context.me(),
+        can_cancel: is_early && row.text("initiator") == context.untyped_me(),
     };
     context.page("Withdrawal", &page)
 }
@@ -302,7 +302,8 @@ impl Timeline<'_> {
     fn step_of_kind(&self, kind: &str, at: u64) -> Option<Step> {
         let row = self.row;
         let done = |title: &str| Step::new(Tone::Paid, title, "");
-        let ended = |title: &str| Step::new(Tone::Stopped, title, cells::reason(row, "reason"));
+        let ended =
+            |title: &str| Step::new(Tone::Stopped, title, cells::untyped_reason(row, "reason"));
         Some(match kind {
             "transfer.requested" => {
                 done(&format!("Requested by {}", (self.name)(row.text("initiator"))))
@@ -347,7 +348,9 @@ impl Timeline<'_> {
             }
             "transfer.canceled_on_chain" => ended("Canceled on the blockchain"),
             "transfer.attempts_expired" => ended("Expired before the blockchain took it"),
-            "transfer.failed" => Step::new(Tone::Held, "Failed", cells::reason(row, "reason")),
+            "transfer.failed" => {
+                Step::new(Tone::Held, "Failed", cells::untyped_reason(row, "reason"))
+            }
             "transfer.stopped" => ended("Stopped by an officer"),
             "transfer.rejected" => ended("Rejected"),
             "transfer.canceled" => ended("Canceled by its initiator"),
@@ -366,7 +369,8 @@ impl Timeline<'_> {
     fn refusal(&self, at: u64) -> Step {
         let refusal = row_at(self.item.rows("refusals"), at);
         let title = format!("Refused by signer …{}", short_id(refusal.text("signer")));
-        let reason = format!("{} ({})", cells::reason(&refusal, "reason"), refusal.text("code"));
+        let reason =
+            format!("{} ({})", cells::untyped_reason(&refusal, "reason"), refusal.text("code"));
         Step { detail: self.compare_refused(&refusal), ..Step::new(Tone::Stopped, title, reason) }
     }
 

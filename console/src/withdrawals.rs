@@ -11,11 +11,11 @@ use crate::{
     calls, cells,
     escape::Markup,
     format::{
-        Tone, confirmations, duration, joined, name, plain, seconds_between, short_address, state,
-        state_as, value_or_none,
+        Tone, duration, joined, name, plain, seconds_between, short_address, state_as,
+        untyped_confirmations, untyped_state, value_or_none,
     },
     frame::{Page, PageContext},
-    list::{ListFilter, Listing},
+    list::{ListFilter, UntypedListing},
 };
 
 /// The states of a transfer in progress, in their order.
@@ -64,7 +64,7 @@ struct Withdrawals {
     can_request: bool,
     currency: String,
     lines: Vec<WithdrawalLine>,
-    listing: Listing,
+    listing: UntypedListing,
 }
 
 /// A link to the withdrawals in one state, because old ones aren't on the list's first page.
@@ -106,8 +106,9 @@ pub(super) fn is_in_progress(row: &Row) -> bool {
 pub(super) async fn in_progress(context: &PageContext) -> Result<Vec<InState>, ApiError> {
     let mut states = Vec::new();
     for name in IN_PROGRESS {
-        let rows =
-            context.newest(&TRANSFERS, Filter::equals("state", name), READ_PER_STATE).await?;
+        let rows = context
+            .untyped_newest(&TRANSFERS, Filter::equals("state", name), READ_PER_STATE)
+            .await?;
         let is_more = u32::try_from(rows.len()).is_ok_and(|count| count >= READ_PER_STATE);
         states.push(InState { name, rows, is_more });
     }
@@ -115,7 +116,7 @@ pub(super) async fn in_progress(context: &PageContext) -> Result<Vec<InState>, A
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.list(&TRANSFERS, FILTERS).await?;
+    let listing = context.untyped_list(&TRANSFERS, FILTERS).await?;
     let states = in_progress(&context).await?;
     let open_rows = states.iter().flat_map(|stage| &stage.rows);
     let lines = listing.rows.iter().map(|row| line(&context, row));
@@ -152,25 +153,25 @@ fn line(context: &PageContext, row: &Row) -> Result<WithdrawalLine, ApiError> {
             None => plain("Between our wallets"),
         },
         destination: destination_name(row),
-        amount: context.list_amount(row, "amount")?,
+        amount: context.untyped_list_amount(row, "amount")?,
         // The list is sorted by the value at the time of the request, so it shows that one.
-        value: value_or_none(context.first_value(row)),
+        value: value_or_none(context.untyped_first_value(row)),
         state: transfer_state(context, row),
         note: match (freeze, row.text("state")) {
             (Some(freeze), _) => freeze.to_owned(),
             (None, "pending_approval") => format!("by {}", awaited_approvers(context, row)),
             (None, _) if is_in_progress(row) => {
-                confirmations(row).map_or_else(|| waiting(context, row), Ok)?
+                untyped_confirmations(row).map_or_else(|| waiting(context, row), Ok)?
             }
             (None, _) => short_reason(row).to_owned(),
         },
-        requested: context.ago(row, "requested_at")?,
+        requested: context.untyped_ago(row, "requested_at")?,
     })
 }
 
 /// Omits the rule from a policy denial, because the cell is too narrow for both it and the cause.
 fn short_reason(row: &Row) -> &str {
-    let message = cells::reason(row, "reason");
+    let message = cells::untyped_reason(row, "reason");
     let is_denial = row.get("reason").get("code").is_some_and(|code| code == "denied_by_rule");
     message.split_once(": ").filter(|_| is_denial).map_or(message, |(_, cause)| cause)
 }
@@ -183,7 +184,7 @@ pub(super) fn transfer_state(context: &PageContext, row: &Row) -> Markup {
         (None, "broadcast") => state_as(Tone::Going, "Sent"),
         (None, "confirmed") if !row.get("call").is_null() => state_as(Tone::Paid, "Called"),
         (None, "confirmed") => state_as(Tone::Paid, "Paid"),
-        (None, other) => state(other),
+        (None, other) => untyped_state(other),
     }
 }
 
@@ -234,7 +235,7 @@ fn awaited_approvers(context: &PageContext, row: &Row) -> String {
 
 /// Describes what a transfer is waiting for, as a complete lowercase clause.
 pub(super) fn waiting(context: &PageContext, row: &Row) -> Result<String, ApiError> {
-    let state_reason = || cells::reason(row, "state_reason").to_owned();
+    let state_reason = || cells::untyped_reason(row, "state_reason").to_owned();
     Ok(match row.text("state") {
         "pending_approval" => format!("waiting for {}", awaited_approvers(context, row)),
         "approved" => {
@@ -244,7 +245,7 @@ pub(super) fn waiting(context: &PageContext, row: &Row) -> Result<String, ApiErr
                 seconds => format!("the time lock ends in {}", duration(seconds)),
             }
         }
-        _ => confirmations(row)
+        _ => untyped_confirmations(row)
             .map_or_else(state_reason, |so_far| format!("waiting for the blockchain: {so_far}")),
     })
 }
@@ -271,7 +272,7 @@ mod tests {
                 Network::LITECOIN.native_asset(),
             ),
             value: text.to_owned(),
-            state: state(text),
+            state: untyped_state(text),
             note: text.to_owned(),
             requested: ago(Timestamp::EPOCH, Timestamp::EPOCH),
         };
@@ -284,7 +285,7 @@ mod tests {
             can_request: false,
             currency: "<i>".to_owned(),
             lines: lines.map(line).into(),
-            listing: Listing {
+            listing: UntypedListing {
                 rows: Vec::new(),
                 filter: plain(""),
                 is_narrowed: false,

@@ -64,7 +64,7 @@ pub(super) async fn run(
     draft: &Policy,
 ) -> Result<Markup, ApiError> {
     let filter = Filter::equals("type", "withdrawal");
-    let rows = context.newest(&TRANSFERS, filter, MAX_WITHDRAWALS).await?;
+    let rows = context.untyped_newest(&TRANSFERS, filter, MAX_WITHDRAWALS).await?;
     let policies = [&governance.policy, draft].map(|own| PolicyUnderTest::new(own, governance));
     let mut usage = Usage::default();
     let mut report = BacktestReport {

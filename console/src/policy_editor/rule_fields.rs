@@ -156,13 +156,13 @@ impl<'a> RuleChoices<'a> {
         policy: &'a Policy,
         values: &FormValues,
     ) -> Result<Self, ApiError> {
-        let wallets = context.named(&WALLETS).await?;
-        let mut clients = context.named(&CLIENTS).await?;
+        let wallets = context.untyped_named(&WALLETS).await?;
+        let mut clients = context.untyped_named(&CLIENTS).await?;
         // Only the newest clients are suggested.
         let search = values.get("clients.search");
         if !search.is_empty() {
             let filter = Filter { search: vec![search.to_owned()], ..Filter::default() };
-            clients.extend(context.named_where(&CLIENTS, filter).await?);
+            clients.extend(context.untyped_named_where(&CLIENTS, filter).await?);
         }
         let mut initiators: Vec<_> = context.names.keys().map(ToString::to_string).collect();
         if context.may("read_users") {

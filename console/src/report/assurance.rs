@@ -121,7 +121,7 @@ pub(super) async fn render(
 ) -> Result<Markup, ApiError> {
     let application = &context.application;
     let proofs =
-        context.readable(&RESERVES, Filter::equals("state", "sealed"), PROOFS_READ).await?;
+        context.untyped_readable(&RESERVES, Filter::equals("state", "sealed"), PROOFS_READ).await?;
     let proof = proofs.iter().find(|row| row.position() <= summary.last_entry);
     let changes = summary.policies.iter().filter(|policy| policy.since >= range.first.start());
     let book_transfers = context.policy(|policy| {

@@ -78,10 +78,11 @@ pub(super) fn logged(context: &PageContext, row: &Row) -> Result<SecurityEvent, 
             _ => " on an address",
         };
     }
-    let approvers: Vec<_> = row.texts("approvers").iter().map(|id| context.name(id)).collect();
+    let approvers: Vec<_> =
+        row.texts("approvers").iter().map(|id| context.untyped_name(id)).collect();
     let parts = [
         about(context, row, object, id),
-        cells::reason(row, "reason").to_owned(),
+        cells::untyped_reason(row, "reason").to_owned(),
         if row.text("note").is_empty() {
             String::new()
         } else {
@@ -111,7 +112,7 @@ pub(super) fn logged(context: &PageContext, row: &Row) -> Result<SecurityEvent, 
 fn about(context: &PageContext, row: &Row, object: &str, id: &str) -> String {
     let details = Row::from_json(row.get("details"));
     if !row.text("user").is_empty() {
-        let name = context.name(row.text("user"));
+        let name = context.untyped_name(row.text("user"));
         return name + &rights(&details, "roles") + &rights(&details, "groups");
     }
     if let Ok(kind) = details.read::<DiscrepancyKind>("kind") {
@@ -194,7 +195,7 @@ pub(super) fn authentication(
     tokens: &[ApiTokenView],
     event: &AuthenticationEvent,
 ) -> SecurityEvent {
-    let name = |user: UserId| context.name(&user.to_string());
+    let name = |user: UserId| context.untyped_name(&user.to_string());
     let user = event.user.map_or_else(|| "an unknown name".to_owned(), name);
     let token = event.token.as_ref().map(|id| {
         let name =

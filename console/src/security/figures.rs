@@ -106,7 +106,7 @@ pub(super) async fn tiles(context: &PageContext) -> Result<Vec<Tile>, ApiError> 
         }
         let since = Some(Date::from_timestamp(context.now).minus(1));
         let filter = Filter { since, ..Filter::equals(column, value) };
-        let mut rows = context.newest(&SECURITY_EVENTS, filter, PAGE_LIMIT).await?;
+        let mut rows = context.untyped_newest(&SECURITY_EVENTS, filter, PAGE_LIMIT).await?;
         rows.retain(|row| {
             let time = row.read::<Timestamp>("time");
             may_see(context, row) && time.is_ok_and(|time| context.now < time.plus_seconds(DAY_S))

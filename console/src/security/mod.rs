@@ -148,7 +148,7 @@ fn suspendable(context: &PageContext) -> Vec<Choice> {
             .map(ToString::to_string)
             .collect()
     });
-    choices(&ids, context.may("suspend_user"), |id| context.name(id))
+    choices(&ids, context.may("suspend_user"), |id| context.untyped_name(id))
 }
 
 /// Names can be alike, so each is followed by the end of its ID.
@@ -178,7 +178,7 @@ pub(super) async fn readable_rows(
     if context.behind.is_some() {
         return Ok(Vec::new());
     }
-    context.readable(projection, filter, MAX_ROWS).await
+    context.untyped_readable(projection, filter, MAX_ROWS).await
 }
 
 /// Returns the signer's label, or the end of its ID.
@@ -261,10 +261,12 @@ fn signer_state(row: &Row) -> (Markup, &str) {
     let behind = row.get("behind").as_u64();
     let unusable = row.get("unusable").as_array().map_or(0, Vec::len);
     let (tone, word, note) = match (row.get("quarantined_by").is_null(), behind) {
-        (false, _) => (Tone::Stopped, "Quarantined", cells::reason(row, "quarantined_reason")),
+        (false, _) => {
+            (Tone::Stopped, "Quarantined", cells::untyped_reason(row, "quarantined_reason"))
+        }
         (true, _) if row.get("simulated_air_gap") == true => (Tone::Paid, "Simulated air gap", ""),
         (true, _) if row.get("offline") == true => (Tone::Paid, "Air-gapped", ""),
-        (true, None) => (Tone::Held, "Offline", cells::reason(row, "reason")),
+        (true, None) => (Tone::Held, "Offline", cells::untyped_reason(row, "reason")),
         (true, Some(_)) if row.get("halted") == true => (Tone::Stopped, "Halted", ""),
         (true, Some(_)) if row.get("admitted") == false => (Tone::Held, "Gets no new work", ""),
         (true, Some(_)) if unusable > 0 => (Tone::Held, "Can’t use a key", ""),

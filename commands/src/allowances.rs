@@ -47,7 +47,7 @@ impl Job for Allowances {
 
     fn items(&self) -> Vec<TransferId> {
         self.bus.read(|state| {
-            let open = state.allowances.iter().filter(|(_, allowance)| !allowance.is_over);
+            let open = state.allowances.iter().filter(|(_, allowance)| !allowance.has_ended());
             open.map(|(call, _)| *call).collect()
         })
     }
@@ -88,10 +88,10 @@ impl Job for Allowances {
 }
 
 fn next_step(state: &State, call: TransferId) -> Result<AllowanceStep, Refusal> {
-    let allowance = state.allowances.get(&call).filter(|allowance| !allowance.is_over);
+    let allowance = state.allowances.get(&call).filter(|allowance| !allowance.has_ended());
     let Some(allowance) = allowance else { return Ok(AllowanceStep::Done) };
     let grant = state.transfers.get(&allowance.grant);
-    Ok(if allowance.revocation.is_some() {
+    Ok(if allowance.revocation().is_some() {
         AllowanceStep::Wait(reasons::awaiting_revocation())
     } else if state.transfers.get(&call).is_some_and(Transfer::awaits_signature) {
         AllowanceStep::Wait(reasons::awaiting_call_signature())

@@ -12,6 +12,7 @@ use strongroom_chains::Estimate;
 use strongroom_domain::{
     AddressPath, AssetAmounts, ErrorCode, Intent, Reason, State, Timestamp, Txid,
     audit::check_member,
+    call::AllowanceState,
     check_allowance,
     deposit::BlockRef,
     earlier_allowance,
@@ -57,7 +58,7 @@ fn reason_to_end(state: &State, request: &TransferRequest, now: Timestamp) -> Op
     if let Some(allowance) = allowance {
         let grant = state.transfers.get(&allowance.grant);
         let has_failed = grant.is_some_and(|grant| grant.is_over() && !grant.is_confirmed());
-        if has_failed || allowance.is_over || allowance.revocation.is_some() {
+        if has_failed || allowance.state != AllowanceState::Open {
             return Some(reasons::call_allowance_ended(allowance.grant));
         }
     }

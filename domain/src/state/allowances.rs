@@ -4,7 +4,7 @@ use crate::{
     aggregates::{
         ledger::wallet::Spends,
         transfers::{
-            call::Allowance,
+            call::{Allowance, AllowanceState},
             transfer::{InternalRequested, Transfer},
         },
     },
@@ -18,7 +18,7 @@ impl State {
         let InternalRequested { intent, internal } = requested;
         let Some(call) = internal.allows else { return };
         if let Some(allowance) = self.allowances.get_mut(&call) {
-            allowance.revocation = Some(intent.transfer);
+            allowance.state = AllowanceState::Revoking(intent.transfer);
         } else if let Ok(call_request) = self.request(call) {
             let allowance = Allowance {
                 wallet: intent.wallet,
@@ -26,8 +26,7 @@ impl State {
                 spender: call_request.intent.destination.clone(),
                 grant: intent.transfer,
                 grant_nonce: None,
-                revocation: None,
-                is_over: false,
+                state: AllowanceState::Open,
             };
             self.allowances.insert(call, allowance);
         }
@@ -46,11 +45,16 @@ impl State {
                 allowance.grant_nonce = Some(nonce);
             }
             // A grant that was never signed can't reach the chain, so there is nothing to revoke.
-            allowance.is_over |= transfer.ended_unsigned();
+            if transfer.ended_unsigned() {
+                allowance.state = AllowanceState::NeverGranted;
+            }
+        } else if transfer.is_confirmed() {
+            allowance.state = AllowanceState::Revoked(id);
+        } else if transfer.is_open() {
+            // This includes a revocation whose confirmation a reorg has undone.
+            allowance.state = AllowanceState::Revoking(id);
         } else {
-            // `id` is the revocation. A reorg can undo its confirmation, which resets `is_over`.
-            allowance.is_over = transfer.is_confirmed();
-            allowance.revocation = (transfer.is_open() || transfer.is_confirmed()).then_some(id);
+            allowance.state = AllowanceState::Open;
         }
         self.prune_allowance(call);
     }
@@ -58,7 +62,7 @@ impl State {
     /// Prunes an allowance once its call has been pruned and no reorg can restore it.
     pub(crate) fn prune_allowance(&mut self, call: TransferId) {
         let is_settled = self.allowances.get(&call).is_some_and(|allowance| {
-            allowance.is_over && allowance.revocation.is_none_or(|id| !self.transfer(id).is_open())
+            allowance.has_ended() && allowance.revocation().is_none_or(|id| !self.transfer(id).is_open())
         });
         if is_settled && !self.transfers.contains_key(&call) {
             self.allowances.remove(&call);

@@ -115,7 +115,7 @@ fn has_allowance(state: &State, key: BalanceKey, height: u64) -> bool {
     state.allowances.values().any(|allowance| {
         allowance.wallet == key.wallet
             && allowance.token == *token.id.contract()
-            && (!allowance.is_over || allowance.revocation.is_some_and(is_doubtful))
+            && (!allowance.has_ended() || allowance.revocation().is_some_and(is_doubtful))
     })
 }
 

@@ -14,7 +14,7 @@ use crate::{
     aggregates::{
         ledger::wallet::Spends,
         transfers::{
-            call::{Allowance, Call},
+            call::{Allowance, AllowanceState, Call},
             intent::{Intent, Priority},
             transfer::{InternalRequested, InternalTransfer, Transfer, TransferRequest},
         },
@@ -120,7 +120,7 @@ pub fn allowance_transfer(
 pub fn earlier_allowance(state: &State, intent: &Intent) -> Option<TransferId> {
     let token = intent.allowance_token(&state.policy().ok()?.tokens)?;
     let (call, _) = state.allowances.iter().find(|(_, allowance)| {
-        !allowance.is_over
+        !allowance.has_ended()
             && allowance.wallet == intent.wallet
             && allowance.token == *token
             && allowance.spender == intent.destination
@@ -145,7 +145,7 @@ pub(in crate::rules) fn check_internal_transfer(
 
 /// Checks that the grant is signed, and that the allowance has not ended and has no revocation yet.
 fn check_granted(state: &State, allowance: &Allowance) -> Result<(), Refusal> {
-    if allowance.is_over || allowance.revocation.is_some() {
+    if allowance.state != AllowanceState::Open {
         return ErrorCode::TransferState.refuse(reasons::allowance_ended());
     }
     if state.transfer(allowance.grant).awaits_signature() {
@@ -189,6 +189,6 @@ pub(in crate::rules) fn check_nonce(
 ///
 /// Returns `None` for a revocation and for other transfers, which give no contract access to funds.
 pub fn granted_call(state: &State, request: &TransferRequest) -> Option<TransferId> {
-    let revocation = |call| state.allowances.get(&call)?.revocation;
+    let revocation = |call| state.allowances.get(&call)?.revocation();
     request.allows().filter(|call| revocation(*call) != Some(request.intent.transfer))
 }

@@ -4,20 +4,6 @@
 //! the *revocation* resets the allowance to 0. The revocation always follows, even if the call used
 //! up the allowance. It can therefore be signed before the call's outcome is known, and the log
 //! records the end of every allowance. The rules are in `rules/transfers/calls.rs`.
-//!
-//! # States
-//!
-//! An [`Allowance`] encodes its state in `revocation` and `is_over`:
-//!
-//! - **Open** (no `revocation`, not `is_over`): the grant has been requested. Once it is signed,
-//!   the call and the revocation can follow, with account nonces above `grant_nonce`. If the grant
-//!   ends before any signer could sign it, the allowance is *ended* without a revocation.
-//! - **Revoking** (`revocation` is set, not `is_over`): the revocation is in flight. If it
-//!   confirms, the allowance is *ended*. If it fails, the allowance is *open* again, and needs
-//!   another revocation.
-//! - **Ended** (`is_over`): the contract can no longer take tokens. A reorg that reverts the
-//!   revocation returns the allowance to *revoking*, so the record is kept until the call itself
-//!   has been pruned.
 
 use super::{Call, Function};
 use crate::aggregates::transfers::intent::Intent;
@@ -40,11 +26,42 @@ pub struct Allowance {
     pub grant: TransferId,
     /// The grant's account nonce, or `None` before its first attempt.
     pub grant_nonce: Option<u64>,
-    /// The internal transfer that revokes the allowance. Reset to `None` if it fails, so that
-    /// another can follow.
-    pub revocation: Option<TransferId>,
-    /// Whether the revocation is confirmed, or the grant ended before any signer could sign it.
-    pub is_over: bool,
+    /// Whether the contract can still take tokens.
+    pub state: AllowanceState,
+}
+
+/// The progress of an [`Allowance`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum AllowanceState {
+    /// The grant has been requested. Once it is signed, the call and the revocation can follow,
+    /// with account nonces above the grant's.
+    Open,
+    /// This revocation is in flight. If it fails, the allowance is open again, and needs another.
+    Revoking(TransferId),
+    /// This revocation is confirmed. A reorg can revert it, so the record is kept until the call
+    /// itself has been pruned.
+    Revoked(TransferId),
+    /// The grant ended before any signer could sign it, so there is nothing to revoke.
+    NeverGranted,
+}
+
+impl Allowance {
+    /// Returns whether the contract can no longer take tokens.
+    pub const fn has_ended(&self) -> bool {
+        match self.state {
+            AllowanceState::Open | AllowanceState::Revoking(_) => false,
+            AllowanceState::Revoked(_) | AllowanceState::NeverGranted => true,
+        }
+    }
+
+    /// Returns the revocation that is in flight or confirmed.
+    pub const fn revocation(&self) -> Option<TransferId> {
+        match self.state {
+            AllowanceState::Revoking(id) | AllowanceState::Revoked(id) => Some(id),
+            AllowanceState::Open | AllowanceState::NeverGranted => None,
+        }
+    }
 }
 
 impl Intent {

@@ -8,7 +8,7 @@
 mod allowance;
 mod function;
 
-pub use allowance::Allowance;
+pub use allowance::{Allowance, AllowanceState};
 pub use function::{Argument, Function, TemplateError, ValueSlot, ValueType};
 
 use super::intent::Intent;

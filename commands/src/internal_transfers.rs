@@ -321,7 +321,8 @@ pub fn suggested_total(state: &State, wallet: WalletId, max_fee: Amount) -> Amou
     });
     let moves = u128::try_from(moves.unwrap_or(1).max(1)).unwrap_or(u128::MAX);
     let cost = Amount::new(max_fee.units().saturating_mul(moves).saturating_mul(2));
-    let earlier = state.budgets.get(&wallet).map_or(Amount::ZERO, FeeBudget::authorized);
+    let earlier =
+        state.rotation_fee_budgets.get(&wallet).map_or(Amount::ZERO, FeeBudget::authorized);
     cost.checked_add(earlier).unwrap_or(cost)
 }
 

@@ -71,7 +71,8 @@ impl Job for Screenings {
             let transfers = state.open_transfers.iter().copied();
             let transfers =
                 transfers.filter(|id| is_unsigned(state, *id)).map(ScreeningItem::Transfer);
-            let deposits = state.checked_deposits.iter().copied().map(ScreeningItem::Deposit);
+            let deposits =
+                state.deposits_pending_screening.iter().copied().map(ScreeningItem::Deposit);
             transfers
                 .chain(deposits)
                 .chain([ScreeningItem::Lists, ScreeningItem::Reviews])

@@ -118,7 +118,7 @@ fn check_cosigner_proof(
         approval_message::proof_of_possession(log, id, proven.epoch, active.proof_identity());
     let cosigner_set = CosignerSet::from_key(active).map_err(KeyAddressError::from)?;
     // Cosigners are numbered from 1 in the log, but from 0 in the descriptor.
-    let key_index = usize::from(proven.place).checked_sub(1).ok_or(EventError::Unknown)?;
+    let key_index = usize::from(proven.cosigner).checked_sub(1).ok_or(EventError::Unknown)?;
     let descriptor = &cosigner_set.descriptor;
     let epoch = proven.epoch;
     Ok(verify_cosigner(descriptor, key_index, epoch, &text, &proven.signature)?)
@@ -160,13 +160,13 @@ fn check_partial_signature(
 ) -> Result<(), EventError> {
     let attempts = attempts(state, id)?;
     let attempt = partial.attempt;
-    let wrong = EventError::Partial { attempt, place: partial.place };
+    let wrong = EventError::Partial { attempt, place: partial.cosigner };
     let wallet = wallet(state, attempts.request.intent.wallet)?;
     let Ok(chain) = Chain::for_network(wallet.active_wallet.network) else { return Err(wrong) };
     let unsigned = UnsignedTx::parse(chain, attempts.current.unsigned.as_slice());
     let Ok(unsigned) = unsigned else { return Err(wrong) };
     let cosigner_set = CosignerSet::from_key(wallet.key)?;
-    let key_index = usize::from(partial.place).checked_sub(1);
+    let key_index = usize::from(partial.cosigner).checked_sub(1);
     let signatures = partial.signatures.iter().map(Bytes::array).collect::<Option<Vec<_>>>();
     let (Some(key_index), Some(signatures)) = (key_index, signatures) else { return Err(wrong) };
     if *unsigned.descriptor() != cosigner_set.descriptor {

@@ -91,7 +91,7 @@ impl Application {
             Err(error) => return Err(error),
         };
         for partial in new_signatures {
-            let idempotency = idempotency.clone().part(&partial.place.to_string());
+            let idempotency = idempotency.clone().part(&partial.cosigner.to_string());
             let command = Command::RecordPartial { transfer: id, partial };
             let outcome = self.execute(caller, idempotency, command, Value::Null).await?;
             // No position means that the log already had the signature, from a concurrent request.

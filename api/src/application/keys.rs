@@ -313,7 +313,7 @@ impl Application {
         let index = index.ok_or_else(|| ApiError::Malformed("`place` starts at 1".to_owned()))?;
         verify_cosigner(&cosigner_set.descriptor, index, epoch, &message, &signature)
             .map_err(|error| ApiError::Malformed(error.to_string()))?;
-        let proven = CosignerProven { epoch, place, signature };
+        let proven = CosignerProven { epoch, cosigner: place, signature };
         let response = json!({ "key": key, "place": place });
         self.respond(&caller, idempotency, Command::ProveCosigner { key, proven }, response).await
     }

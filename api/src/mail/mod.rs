@@ -216,7 +216,7 @@ impl Mailer {
     /// message a day.
     fn listed_deposits(&self, state: &State, now: Timestamp) -> Vec<MailTopic> {
         let day = now.micros().div_euclid(MICROS_PER_DAY);
-        let deposits = state.checked_deposits.iter();
+        let deposits = state.deposits_pending_screening.iter();
         let topics = deposits.filter(|id| is_held_by_lists(state, **id, now)).map(|_| MailTopic {
             kind: TopicKind::Case,
             id: format!("listed deposits {day}"),

@@ -229,11 +229,11 @@ impl ApprovedWithdrawal {
                 utxo_funds.reserved.insert(id, reserved.collect());
             }
             Funds::Balance(balance) => {
-                let sums = native(self.active_wallet.network, PAID + MAX_FEE);
+                let amounts = native(self.active_wallet.network, PAID + MAX_FEE);
                 let from = AddressPath::OMNIBUS;
                 let has_nonces = self.active_wallet.network.funds() == FundsModel::AccountWithNonce;
                 let account_nonce = has_nonces.then_some(account_nonce);
-                let reserved = Reservation { from, account_nonce, own_pays_fee: false, sums };
+                let reserved = Reservation { from, account_nonce, own_pays_fee: false, amounts };
                 balance.reserved.insert(id, reserved);
             }
         }
@@ -242,11 +242,11 @@ impl ApprovedWithdrawal {
     /// Sets the reserved amount of the native asset, on an account-based network.
     pub(crate) fn reserve_native(&mut self, units: u64) {
         let id = self.transfer_id();
-        let sums = native(self.active_wallet.network, units);
+        let amounts = native(self.active_wallet.network, units);
         let Funds::Balance(balance) = &mut self.active_wallet.funds else {
             panic!("a wallet with UTXOs")
         };
-        balance.reserved.get_mut(&id).unwrap().sums = sums;
+        balance.reserved.get_mut(&id).unwrap().amounts = amounts;
     }
 
     fn transfer_id(&self) -> TransferId {
@@ -764,7 +764,7 @@ fn a_payment_from_unreserved_funds_is_refused() {
         if let Funds::Balance(balance) = &mut withdrawal.active_wallet.funds {
             let id = withdrawal.intent.transfer;
             let reserved = balance.reserved.get_mut(&id).unwrap();
-            reserved.sums = native(network, PAID);
+            reserved.amounts = native(network, PAID);
         }
         refused(withdrawal.verify_attempt(honest), ErrorCode::SignerIntentMismatch);
     }

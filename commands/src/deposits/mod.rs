@@ -599,7 +599,7 @@ impl Reader<'_> {
         // Our own internal transfer is not a deposit, and no reorg undoes a finalized one.
         let own = DepositId::derive(self.network, DepositSeen::transaction(locator));
         let is_over = |state: &State| {
-            state.moved.contains(&own)
+            state.internal_deposit_ids.contains(&own)
                 || matches!(state.deposits.get(&id), Some(Deposit::Finalized))
         };
         if self.bus().read(is_over) {

@@ -95,8 +95,8 @@ impl Proofs {
         };
         let work = SessionPurpose::Proof { key, epoch };
         let responses = self.request_signatures(active, work, &missing, verify).await?;
-        for (place, signature) in responses.signatures {
-            let proven = CosignerProven { epoch, place, signature };
+        for (cosigner, signature) in responses.signatures {
+            let proven = CosignerProven { epoch, cosigner, signature };
             self.record(Command::ProveCosigner { key, proven }).await?;
         }
         Ok(responses.failure)

@@ -627,7 +627,7 @@ pub fn counters(state: &State) -> BTreeMap<String, Amount> {
     let proposals = state.opened_at.keys().filter_map(|id| state.proposals.get(id));
     let open = proposals.filter(|proposal| matches!(proposal, Proposal::Open(_))).count();
     counters.insert("proposals_open".to_owned(), size(open));
-    for (asset, AccountTotals { total, locked, overdraft }) in &state.claimed {
+    for (asset, AccountTotals { total, locked, overdraft }) in &state.account_totals {
         let asset = asset.to_string().replace('/', "-");
         for (name, amount) in [("claimed", total), ("held", locked), ("owed", overdraft)] {
             counters.insert(format!("{name}-{asset}"), *amount);

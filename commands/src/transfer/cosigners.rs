@@ -240,7 +240,7 @@ fn from_log(place: u16, signatures: &[Bytes]) -> Option<PartialSignatures> {
 fn to_log(attempt: u32, partial: &PartialSignatures) -> Option<PartiallySigned> {
     let place = u16::try_from(partial.key_index.checked_add(1)?).ok()?;
     let signatures = partial.signatures.iter().map(|signature| Bytes(signature.to_vec())).collect();
-    Some(PartiallySigned { attempt, place, signatures })
+    Some(PartiallySigned { attempt, cosigner: place, signatures })
 }
 
 /// Downcasts the node to the Bitcoin family's client, which has methods that the others lack.

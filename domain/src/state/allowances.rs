@@ -62,7 +62,8 @@ impl State {
     /// Prunes an allowance once its call has been pruned and no reorg can restore it.
     pub(crate) fn prune_allowance(&mut self, call: TransferId) {
         let is_settled = self.allowances.get(&call).is_some_and(|allowance| {
-            allowance.has_ended() && allowance.revocation().is_none_or(|id| !self.transfer(id).is_open())
+            allowance.has_ended()
+                && allowance.revocation().is_none_or(|id| !self.transfer(id).is_open())
         });
         if is_settled && !self.transfers.contains_key(&call) {
             self.allowances.remove(&call);

@@ -107,7 +107,7 @@ pub struct State {
     pub accounts: BTreeMap<AccountId, Account>,
     /// The totals of all accounts, including house accounts, by asset. NFTs count toward their
     /// collection.
-    pub claimed: BTreeMap<Asset, AccountTotals>,
+    pub account_totals: BTreeMap<Asset, AccountTotals>,
     /// An index of the accounts that have an overdraft.
     pub overdrawn_accounts: BTreeSet<AccountId>,
     /// The number of accounts of each client.
@@ -139,7 +139,7 @@ pub struct State {
     /// The deposit ids that the transactions of internal transfers would have, so that none is
     /// credited as a deposit. Each is kept for a week after its transfer ends, and until a deposit
     /// appears in a higher block.
-    pub moved: BTreeSet<DepositId>,
+    pub internal_deposit_ids: BTreeSet<DepositId>,
     /// Likewise, the deposit ids of withdrawals that pay one of our own addresses. Each is kept for
     /// a week.
     pub(crate) own_payments: BTreeSet<DepositId>,
@@ -147,7 +147,7 @@ pub struct State {
     /// its call is pruned.
     pub allowances: BTreeMap<TransferId, Allowance>,
     /// The fees authorized so far for each rotated wallet's rotation transfers.
-    pub budgets: BTreeMap<WalletId, FeeBudget>,
+    pub rotation_fee_budgets: BTreeMap<WalletId, FeeBudget>,
     /// The fees authorized for each network's gas station, on the last day that had any.
     pub fee_budgets: BTreeMap<Network, FeeBudget>,
     /// All deposits. A finalized one is kept for a week, and until a deposit appears in a higher
@@ -159,10 +159,10 @@ pub struct State {
     /// The last reversal of each deposit that has had one. Pruned with the deposit.
     pub(crate) deposit_reversals: BTreeMap<DepositId, DepositReversal>,
     /// An index of the deposits that are pending screening.
-    pub checked_deposits: BTreeSet<DepositId>,
+    pub deposits_pending_screening: BTreeSet<DepositId>,
     /// The uncredited deposits at the institution's own Lightning nodes, which count toward a
     /// node's max balance.
-    pub(crate) arriving: BTreeSet<DepositId>,
+    pub(crate) uncredited_node_deposits: BTreeSet<DepositId>,
     /// The per-address records that balance deposits rely on.
     pub(crate) balance_index: BalanceIndex,
     /// The signing keys and their ceremonies. Contains only public data.
@@ -302,7 +302,7 @@ impl State {
             self.closed.deposits = self.closed.deposits.saturating_add(1);
         }
         self.deposit_reversals.remove(&id);
-        self.moved.remove(&id);
+        self.internal_deposit_ids.remove(&id);
     }
 
     /// Returns whether the transfer is closed, or is unknown and may have been closed and pruned.
@@ -475,7 +475,8 @@ impl State {
         let mut parameters = requests
             .filter_map(|request| Some((request.intent.call.as_ref()?, request.intent.network)))
             .flat_map(|(call, network)| call.function.parameters(network));
-        self.claimed.contains_key(&token) || parameters.any(|value| value.asset == Some(token))
+        self.account_totals.contains_key(&token)
+            || parameters.any(|value| value.asset == Some(token))
     }
 
     /// Returns the kind of all the client's accounts, or `None` if it was never created and has no
@@ -537,12 +538,12 @@ impl State {
         time: Timestamp,
     ) -> Result<(), Corrupt> {
         let account = self.accounts.entry(id).or_default();
-        let claimed_before = AccountTotals::from_account(account);
+        let totals_before = AccountTotals::from_account(account);
         let total_before = account.active().ok().map(|active_account| active_account.total);
         account.evolve(event, time)?;
         let Ok(active_account) = account.active() else { return Ok(()) };
-        let sums = self.claimed.entry(active_account.asset.without_item()).or_default();
-        sums.replace(claimed_before, AccountTotals::from_account(account));
+        let sums = self.account_totals.entry(active_account.asset.without_item()).or_default();
+        sums.replace(totals_before, AccountTotals::from_account(account));
         self.reserves.record_claim(id, total_before, active_account);
         let is_new = total_before.is_none();
         if is_new {
@@ -624,9 +625,9 @@ impl State {
         let awaiting_wallet =
             deposit.seen().filter(|_| deposit.is_waiting()).map(|seen| seen.wallet);
         if matches!(deposit, Deposit::PendingScreening { .. }) {
-            self.checked_deposits.insert(id);
+            self.deposits_pending_screening.insert(id);
         } else {
-            self.checked_deposits.remove(&id);
+            self.deposits_pending_screening.remove(&id);
         }
         // Screening results and attestations are now consumed. If a reorg moves the deposit to
         // another block, it must be cleared again.
@@ -652,9 +653,9 @@ impl State {
         }
         let network = awaiting_wallet.and_then(|wallet| self.network_of(wallet));
         if network.is_some_and(Network::has_own_node) {
-            self.arriving.insert(id);
+            self.uncredited_node_deposits.insert(id);
         } else {
-            self.arriving.remove(&id);
+            self.uncredited_node_deposits.remove(&id);
         }
         Ok(())
     }
@@ -853,7 +854,7 @@ impl State {
         }
         let intent = &request.intent;
         let budget = if request.has_rotation_budget() {
-            self.budgets.entry(intent.wallet).or_default()
+            self.rotation_fee_budgets.entry(intent.wallet).or_default()
         } else {
             let budget = self.fee_budgets.entry(intent.network()).or_default();
             *budget = std::mem::take(budget).on(time);
@@ -876,7 +877,8 @@ impl State {
         if let TransferEvent::AttemptSigned(AttemptSigned { transaction, .. })
         | TransferEvent::AttemptFound(AttemptFound { transaction, .. }) = event
         {
-            self.moved.insert(DepositId::derive(intent.network(), transaction.as_str()));
+            self.internal_deposit_ids
+                .insert(DepositId::derive(intent.network(), transaction.as_str()));
         }
     }
 

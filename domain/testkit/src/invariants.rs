@@ -143,7 +143,7 @@ fn check_reserved_once(ActiveWallet { network, funds, .. }: &ActiveWallet) {
                 }
                 for (asset, asset_balance) in &account.assets {
                     let reserved_units = |reservation: &Reservation| {
-                        reservation.sums.get(asset).map_or(0, |amount| amount.units())
+                        reservation.amounts.get(asset).map_or(0, |amount| amount.units())
                     };
                     let held: u128 = reservations.clone().map(reserved_units).sum();
                     assert_eq!(

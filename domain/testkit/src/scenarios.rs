@@ -236,8 +236,8 @@ impl TestLedger {
     pub fn prove_multisig(&mut self, key: KeyId) {
         let active = self.state.keys[&key].active().unwrap();
         let cosigners = active.participants.len() + active.cosigners.len();
-        for place in (1..).take(cosigners) {
-            let proven = CosignerProven { epoch: 1, place, signature: Bytes(vec![7; 64]) };
+        for cosigner in (1..).take(cosigners) {
+            let proven = CosignerProven { epoch: 1, cosigner, signature: Bytes(vec![7; 64]) };
             self.execute(Command::ProveCosigner { key, proven }).unwrap();
         }
         let proven = Proven { epoch: 1, signatures: vec![Bytes(vec![7; 64]); cosigners] };

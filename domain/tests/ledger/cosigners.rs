@@ -87,14 +87,14 @@ fn signing(signers: &[SignerId], cosigners: u8) -> TestLedger {
     ledger
 }
 
-/// A placeholder partial signature by the cosigner at `place`.
-fn part(attempt: u32, place: u16) -> PartiallySigned {
-    PartiallySigned { attempt, place, signatures: vec![Bytes(vec![5; 64])] }
+/// A placeholder partial signature. `cosigner` is the 1-based position in the descriptor.
+fn part(attempt: u32, cosigner: u16) -> PartiallySigned {
+    PartiallySigned { attempt, cosigner, signatures: vec![Bytes(vec![5; 64])] }
 }
 
 /// Records that partial signature for transfer 1.
-fn partial(attempt: u32, place: u16) -> Command {
-    Command::RecordPartial { transfer: transfer(1), partial: part(attempt, place) }
+fn partial(attempt: u32, cosigner: u16) -> Command {
+    Command::RecordPartial { transfer: transfer(1), partial: part(attempt, cosigner) }
 }
 
 /// The places of the cosigners that have signed the current attempt.
@@ -242,8 +242,8 @@ fn a_partial_signature_after_a_reorg_changes_nothing() {
 #[test]
 fn a_partial_signature_needs_the_current_attempt_and_a_cosigner() {
     let mut ledger = signing(&[signer(1), signer(2)], 1);
-    for (attempt, place) in [(1, 0), (1, 4), (2, 1), (0, 1)] {
-        ledger.refused(partial(attempt, place), ErrorCode::AttemptState);
+    for (attempt, cosigner) in [(1, 0), (1, 4), (2, 1), (0, 1)] {
+        ledger.refused(partial(attempt, cosigner), ErrorCode::AttemptState);
     }
     for signatures in [vec![], vec![Bytes(vec![5; 63])], vec![Bytes(vec![5; 64]), Bytes(vec![])]] {
         let partial = PartiallySigned { signatures, ..part(1, 1) };
@@ -329,7 +329,7 @@ fn a_transfer_with_outside_cosigners_never_fails() {
 #[test]
 fn a_forged_proof_of_a_cosigner_is_refused() {
     let mut ledger = wallet_of(&[signer(1), signer(2)], 1);
-    let fresh = || CosignerProven { epoch: 1, place: 3, signature: Bytes(vec![7; 64]) };
+    let fresh = || CosignerProven { epoch: 1, cosigner: 3, signature: Bytes(vec![7; 64]) };
     let mut unproven = TestLedger::initialized();
     unproven.execute(multisig_request(&[signer(1), signer(2)], 1)).unwrap();
     let prove = |proven| Command::ProveCosigner { key: MULTISIG, proven };
@@ -337,8 +337,8 @@ fn a_forged_proof_of_a_cosigner_is_refused() {
     assert_eq!(ledger.execute(prove(fresh())), Ok(vec![]), "only the first proof counts");
     let mut partly_proven = with_unproven_key(&[signer(1), signer(2)], 1);
     for wrong in [
-        CosignerProven { place: 0, ..fresh() },
-        CosignerProven { place: 4, ..fresh() },
+        CosignerProven { cosigner: 0, ..fresh() },
+        CosignerProven { cosigner: 4, ..fresh() },
         CosignerProven { epoch: 2, ..fresh() },
         CosignerProven { signature: Bytes(vec![7; 63]), ..fresh() },
     ] {

@@ -263,7 +263,7 @@ fn a_gas_top_up_is_never_a_deposit_even_after_pruning() {
     // A deposit in a higher block lets the state drop the top-up's txid. From then on, the report
     // is refused because its block is too old.
     native_deposit(&mut ledger, 3, 50_000);
-    assert!(ledger.state.moved.is_empty());
+    assert!(ledger.state.internal_deposit_ids.is_empty());
     ledger.refused(see, ErrorCode::DepositState);
 }
 

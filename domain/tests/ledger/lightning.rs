@@ -357,7 +357,7 @@ pub(crate) fn run(steps: Vec<Step>) {
             Step::ConfirmWithdrawal => ledger.execute(confirm(3, 1, 50_000, None)).map(drop),
         };
         check_funds_invariants(&ledger);
-        let overdraft = ledger.state.claimed[&BTC].overdraft.units();
+        let overdraft = ledger.state.account_totals[&BTC].overdraft.units();
         assert!(node_balance(&ledger) + overdraft <= MAX_BALANCE, "after {step:?}");
     }
 }

@@ -396,7 +396,7 @@ fn all_rotation_transfers_of_a_rotation_cost_no_more_than_users_approved() {
         let confirmed = Confirmed { fee: Amount::new(1), ..confirmed };
         ledger.execute(Command::ConfirmTransfer { transfer, confirmed, change }).unwrap();
     }
-    assert_eq!(ledger.state.budgets[&ETH_WALLET].authorized(), Amount::new(1_000));
+    assert_eq!(ledger.state.rotation_fee_budgets[&ETH_WALLET].authorized(), Amount::new(1_000));
     ledger.refused(rotation_transfer_of(&ledger, 4, 30_000, 901), ErrorCode::Budget);
     // Earlier rotation transfers count toward the total, so a second rotation needs a larger
     // budget.

@@ -478,12 +478,12 @@ fn a_deposit_is_credited_once_it_is_confirmed_and_cleared() {
         Deposit::PendingScreening { confirmations: 3, .. }
     ));
     assert_eq!(ledger.execute(credit.clone()).unwrap(), []);
-    assert_eq!(ledger.state.checked_deposits, [deposit].into());
+    assert_eq!(ledger.state.deposits_pending_screening, [deposit].into());
     record_result(&mut ledger, ScreeningSubject::Deposit(deposit), ScreeningVerdict::Clear);
     assert_eq!(total(&ledger), before);
     ledger.execute(credit).unwrap();
     assert_eq!(total(&ledger), before + 5_000);
-    assert!(ledger.state.checked_deposits.is_empty());
+    assert!(ledger.state.deposits_pending_screening.is_empty());
 }
 
 /// A different transaction can pay the same address in the replacement block.

@@ -58,7 +58,7 @@ fn held(ledger: &TestLedger) -> [Option<u128>; 3] {
     let hold = |id| ledger.state.accounts[&id].active().unwrap().holds.get(&transfer(1)).copied();
     let funds = &ledger.state.wallets[&ETH_WALLET].active().unwrap().funds;
     let reservation = funds.balance().unwrap().reserved.get(&transfer(1));
-    let reserved = reservation.map(|reservation| reservation.sums[&ETH]);
+    let reserved = reservation.map(|reservation| reservation.amounts[&ETH]);
     [hold(ETH_ACCOUNT), hold(STATION), reserved].map(|amount| amount.map(Amount::units))
 }
 

@@ -195,7 +195,7 @@ fn an_assets_total_is_capped_with_room_for_reversals() {
     let asset = seen.asset;
     let with_total = |ledger: &TestLedger, total, command: &Command| {
         let mut state = ledger.state.clone();
-        state.claimed.get_mut(&asset).unwrap().total = Amount::new(total);
+        state.account_totals.get_mut(&asset).unwrap().total = Amount::new(total);
         let events = decide(&state, command.clone(), ledger.now).map_err(|refusal| refusal.code);
         events.map(|events| events.iter().any(|(_, event)| event.kind() == "account.posted"))
     };

@@ -401,6 +401,6 @@ pub(super) fn apply_partial_signature(
         transaction: id,
         signed_at: logged.time,
         attempt: signed.attempt,
-        place: signed.place
+        place: signed.cosigner
     }))
 }

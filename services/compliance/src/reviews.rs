@@ -41,7 +41,7 @@ pub(crate) fn open_payments(
     state: &State,
     after: Option<&ScreeningSubject>,
 ) -> impl Iterator<Item = ScreeningSubject> {
-    let deposits = state.checked_deposits.iter().copied().map(ScreeningSubject::Deposit);
+    let deposits = state.deposits_pending_screening.iter().copied().map(ScreeningSubject::Deposit);
     let transfers = state.open_transfers.iter().copied().map(ScreeningSubject::Transfer);
     let key = |about: ScreeningSubject| Some((arrival(state, &about)?, about));
     // A cursor whose payment has ended restarts the list, which hides nothing.

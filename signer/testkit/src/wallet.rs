@@ -146,7 +146,7 @@ impl TestWallet {
         ledger.run(credited.clone());
         // If the policy requires sanctions screening, the first `CreditDeposit` only marks the
         // deposit as pending screening, and a second one credits it.
-        if !ledger.state.checked_deposits.is_empty() {
+        if !ledger.state.deposits_pending_screening.is_empty() {
             ledger.run(credited);
         }
         utxo

@@ -118,7 +118,7 @@ pub(crate) fn fund(ledger: &mut TestLedger, key: KeyId, own_signature: &Bytes) -
         signatures[key_index] = Bytes(cosigner.prove(&descriptor, 1, digest).unwrap().to_vec());
     }
     for (place, signature) in (1..).zip(signatures.clone()) {
-        let proven = CosignerProven { epoch: 1, place, signature };
+        let proven = CosignerProven { epoch: 1, cosigner: place, signature };
         ledger.run(Command::ProveCosigner { key, proven });
     }
     ledger.run(Command::ProveKey { key, proven: Proven { epoch: 1, signatures } });

@@ -90,7 +90,7 @@ impl Heist {
             }
             utxos.gone.is_empty().then_some(())?;
         }
-        let claimed = log.state.claimed.get(&asset)?;
+        let claimed = log.state.account_totals.get(&asset)?;
         // After a reorg, the institution pays what a fee exceeds its hold by, from no account.
         let unbacked =
             claimed.total.units().checked_sub(funds.checked_add(claimed.overdraft.units())?);

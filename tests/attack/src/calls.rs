@@ -159,14 +159,16 @@ impl Heist {
     /// Revokes a transfer's allowance, if it has one.
     pub(crate) fn revoke(&mut self, call: TransferId) -> Option<()> {
         let log = self.log();
-        let allowance = log.state.allowances.get(&call).filter(|allowance| !allowance.has_ended())?;
+        let allowance =
+            log.state.allowances.get(&call).filter(|allowance| !allowance.has_ended())?;
         let grant = allowance.grant;
         if log.state.transfers.get(&grant).is_some_and(Transfer::awaits_signature)
             && self.advance(grant, STEPS_TO_RECORD).is_none()
         {
             self.fail(grant);
         }
-        let revocation = allowance.revocation().or_else(|| self.request_allowance_transfer(call))?;
+        let revocation =
+            allowance.revocation().or_else(|| self.request_allowance_transfer(call))?;
         self.advance(revocation, STEPS_TO_CONFIRM)
     }
 

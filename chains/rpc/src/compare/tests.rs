@@ -118,13 +118,13 @@ impl WalletLog {
         if asset == LTC {
             self.wallet(UtxosReserved { transfer, outpoints: vec![outpoint(1)] });
         } else {
-            let sums = intent.to_reserve().unwrap();
+            let amounts = intent.to_reserve().unwrap();
             self.wallet(BalanceReserved {
                 transfer,
                 from,
                 account_nonce: Some(0),
                 own_pays_fee: false,
-                sums,
+                amounts,
             });
         }
         let internal =

@@ -28,13 +28,13 @@ fn plan_from(
         let amount = Amount::new(free + held);
         events.push(FundsReceived { deposit: id(), path, asset, amount }.into());
     }
-    let sums = [(network.native_asset(), Amount::new(held))].into();
+    let amounts = [(network.native_asset(), Amount::new(held))].into();
     let reserved = BalanceReserved {
         transfer: id(),
         from: path,
         account_nonce: None,
         own_pays_fee: false,
-        sums,
+        amounts,
     };
     events.push(reserved.into());
     let mut wallet = Wallet::default();

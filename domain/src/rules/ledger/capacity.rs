@@ -28,7 +28,7 @@ const MAX_AFTER_REVERSALS: Amount = Amount::new(1 << 124);
 ///
 /// [`ErrorCode::AmountInvalid`] if the deposit or its asset's total would be too large.
 pub fn check_deposit_fits(state: &State, seen: &DepositSeen) -> Result<(), Refusal> {
-    let totals = state.claimed.get(&seen.asset.without_item());
+    let totals = state.account_totals.get(&seen.asset.without_item());
     let total = totals.map_or(Amount::ZERO, |totals| totals.total);
     let room = MAX_TOTAL.saturating_sub(total).min(MAX_DEPOSIT);
     if seen.amount <= room {
@@ -51,7 +51,7 @@ pub(in crate::rules) fn check_postings(
         else {
             continue;
         };
-        let totals = state.claimed.get(&asset.without_item());
+        let totals = state.account_totals.get(&asset.without_item());
         let booked = totals.map_or(Amount::ZERO, |sums| sums.total.saturating_add(sums.overdraft));
         let room = MAX_AFTER_REVERSALS.saturating_sub(booked);
         if entries.iter().any(|entry| {

@@ -18,17 +18,17 @@ use crate::{
 use std::collections::BTreeMap;
 use strongroom_primitives::{AccountId, Amount, AssetAmounts};
 
-/// Places a hold for each amount in `sums`, on the account that pays in that asset.
+/// Places a hold for each amount in `amounts`, on the account that pays in that asset.
 pub(in crate::rules) fn place(
     state: &State,
     intent: &Intent,
-    sums: &AssetAmounts,
+    amounts: &AssetAmounts,
 ) -> DecisionResult {
     let place = |(&asset, &amount)| {
         let hold = account::Command::PlaceHold { transfer: intent.transfer, asset, amount };
         state.decide_account(intent.payer(asset), hold)
     };
-    sums.iter().map(place).collect()
+    amounts.iter().map(place).collect()
 }
 
 /// Releases all holds of a transfer that ended without a payment.
@@ -38,10 +38,10 @@ pub(crate) fn void(state: &State, intent: &Intent) -> DecisionResult {
     state.request(intent.transfer)?.accounts_with_holds().into_iter().map(void).collect()
 }
 
-/// Raises the hold that covers the network fee. `sums` holds the transfer's new totals, not the
+/// Raises the hold that covers the network fee. `amounts` holds the transfer's new totals, not the
 /// increase.
-pub(crate) fn raise(state: &State, intent: &Intent, sums: &AssetAmounts) -> DecisionResult {
-    let amount = sums.get(&intent.network().native_asset()).copied().unwrap_or_default();
+pub(crate) fn raise(state: &State, intent: &Intent, amounts: &AssetAmounts) -> DecisionResult {
+    let amount = amounts.get(&intent.network().native_asset()).copied().unwrap_or_default();
     let raise = account::Command::RaiseHold { transfer: intent.transfer, amount };
     state.decide_account(intent.fee_account, raise)
 }

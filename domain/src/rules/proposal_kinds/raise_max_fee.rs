@@ -61,7 +61,7 @@ impl RaiseMaxFee {
         raised.intent.max_fee = self.max_fee;
         let intent = &raised.intent;
         // These differ for a refill, whose hold covers only the fee.
-        let (held, sums) = (raised.held()?, raised.to_reserve()?);
+        let (held, amounts) = (raised.held()?, raised.to_reserve()?);
         let mut events = state.decide_transfer(id, self.command(proposal))?;
         if held != request.held()? {
             events = events.and(holds::raise(state, intent, &held)?);
@@ -73,7 +73,7 @@ impl RaiseMaxFee {
         {
             return Ok(events);
         }
-        let raise = wallet::Command::RaiseReservation(ReservationRaised { transfer: id, sums });
+        let raise = wallet::Command::RaiseReservation(ReservationRaised { transfer: id, amounts });
         Ok(events.and(state.decide_wallet(intent.wallet, raise)?))
     }
 }

@@ -33,7 +33,7 @@ impl ProposalAction for Rotation {
     /// leave room for at least one more.
     fn check(&self, state: &State, if_approved: &ApprovedProposal) -> Result<(), Refusal> {
         self.execute(state, if_approved)?;
-        let budget = state.budgets.get(&self.wallet).cloned().unwrap_or_default();
+        let budget = state.rotation_fee_budgets.get(&self.wallet).cloned().unwrap_or_default();
         let Self { max_fee, fee_total, .. } = *self;
         if budget.left(fee_total) >= max_fee {
             return Ok(());

@@ -129,14 +129,14 @@ pub(in crate::rules) fn authorize(
     let reserve_balance = |account_nonce| {
         let transfer = id;
         let from = request.sender();
-        let sums = match reorg::restored_sums(state, request) {
+        let amounts = match reorg::restored_sums(state, request) {
             Some(restored) => restored.clone(),
             None => request.to_reserve()?,
         };
         // Never the server's choice: a fee charged to the wrong address would leave a surplus
         // there, which it could credit as a balance deposit.
         let own_pays_fee = request.omnibus_pays_fee();
-        let reserved = BalanceReserved { transfer, from, account_nonce, own_pays_fee, sums };
+        let reserved = BalanceReserved { transfer, from, account_nonce, own_pays_fee, amounts };
         Ok::<_, Refusal>(wallet::Command::ReserveBalance(reserved))
     };
     let reserve = match spends {
@@ -157,7 +157,7 @@ pub(in crate::rules) fn authorize(
     Ok(reserved.and(reorg::fund_fee_bump(state, request, events, now)?))
 }
 
-/// Records a multisig cosigner's partial signature, which `chains` has verified. `partial.place` is
+/// Records a multisig cosigner's partial signature, which `chains` has verified. `partial.cosigner` is
 /// the 1-based position of the cosigner's key in the wallet's descriptor.
 pub(in crate::rules) fn record_partial(
     state: &State,
@@ -173,9 +173,9 @@ pub(in crate::rules) fn record_partial(
             return ErrorCode::AttemptState.refuse(reasons::partial_signature_without_multisig());
         }
     };
-    if !(1..=cosigner_count).contains(&usize::from(partial.place)) {
+    if !(1..=cosigner_count).contains(&usize::from(partial.cosigner)) {
         return ErrorCode::AttemptState
-            .refuse(reasons::cosigner_position_invalid(partial.place, cosigner_count));
+            .refuse(reasons::cosigner_position_invalid(partial.cosigner, cosigner_count));
     }
     state.decide_transfer(id, transfer::Command::RecordPartial(partial))
 }

@@ -123,7 +123,7 @@ fn spare_gas(wallet: &ActiveWallet, request: &TransferRequest) -> Result<Amount,
     let payer = if request.omnibus_pays_fee() { AddressPath::OMNIBUS } else { request.sender() };
     // Nothing is reserved before the first attempt.
     let reservation = balance.reserved.get(&request.intent.transfer);
-    let reserved = reservation.and_then(|reservation| reservation.sums.get(&native).copied());
+    let reserved = reservation.and_then(|reservation| reservation.amounts.get(&native).copied());
     let needed = request.to_reserve()?.get(&native).copied().unwrap_or_default();
     let free = balance.at(payer).balance_in(native).free();
     Ok(free.saturating_add(reserved.unwrap_or_default()).saturating_sub(needed))

@@ -73,7 +73,7 @@ impl InternalTransferLimits {
                 account: fee_account,
                 max_fee,
                 total: fee_total,
-                budget: state.budgets.get(&id).cloned().unwrap_or_default(),
+                budget: state.rotation_fee_budgets.get(&id).cloned().unwrap_or_default(),
             });
         }
         Self::from_gas_station(state, id, now)
@@ -505,5 +505,7 @@ pub(in crate::rules) fn is_internal_transfer(
     network: Network,
     locator: &str,
 ) -> bool {
-    state.moved.contains(&DepositId::derive(network, DepositSeen::transaction(locator)))
+    state
+        .internal_deposit_ids
+        .contains(&DepositId::derive(network, DepositSeen::transaction(locator)))
 }

@@ -73,7 +73,8 @@ fn headroom_up_to(state: &State, id: WalletId, limit: Amount) -> Result<Amount, 
 fn node_balance(state: &State, network: Network) -> Amount {
     let asset = network.native_asset();
     let credited = wallets_on(state, network).map(|(_, wallet)| wallet.funds.total(asset));
-    let arriving = state.arriving.iter().filter_map(|id| state.deposits.get(id)?.seen());
+    let arriving =
+        state.uncredited_node_deposits.iter().filter_map(|id| state.deposits.get(id)?.seen());
     let arriving = arriving.filter(|seen| state.network_of(seen.wallet) == Some(network));
     // A pending balance deposit must leave room for the payment that supersedes it.
     let arriving = arriving.filter(|seen| !seen.origin.is_balance());

@@ -39,8 +39,8 @@ fn reserve_again(state: &State, id: TransferId, payment: &ConfirmedTransfer) -> 
     let confirmed = &payment.confirmed;
     let spent = match payment.spent.clone().ok_or_else(not_reserved)? {
         SpentFunds::Nonce(nonce) => {
-            let sums = intent.leaves(confirmed.paid, confirmed.fee)?;
-            SpentFunds::Nonce(Reservation { sums, ..nonce })
+            let amounts = intent.leaves(confirmed.paid, confirmed.fee)?;
+            SpentFunds::Nonce(Reservation { amounts, ..nonce })
         }
         utxos @ SpentFunds::Utxos(_) => utxos,
     };
@@ -69,7 +69,7 @@ pub(in crate::rules) fn restored_sums<'a>(
 ) -> Option<&'a AssetAmounts> {
     let id = request.intent.transfer;
     let balance = state.active_wallet(request.intent.wallet).ok()?.funds.balance().ok()?;
-    state.transfer(id).is_reverted().then_some(&balance.reserved.get(&id)?.sums)
+    state.transfer(id).is_reverted().then_some(&balance.reserved.get(&id)?.amounts)
 }
 
 /// Extends the events that authorize a fee bump. If the transfer was reverted, its confirmation
@@ -88,11 +88,11 @@ pub(in crate::rules) fn fund_fee_bump(
     }
     internal_transfers::check_budget(state, request, now)?;
     let events = authorized.and(holds::replenish(state, request)?);
-    let sums = request.to_reserve()?;
+    let amounts = request.to_reserve()?;
     let native = request.intent.network().native_asset();
-    if restored_sums(state, request).is_none_or(|held| held.get(&native) >= sums.get(&native)) {
+    if restored_sums(state, request).is_none_or(|held| held.get(&native) >= amounts.get(&native)) {
         return Ok(events);
     }
-    let raise = wallet::Command::RaiseReservation(ReservationRaised { transfer, sums });
+    let raise = wallet::Command::RaiseReservation(ReservationRaised { transfer, amounts });
     Ok(events.and(state.decide_wallet(request.intent.wallet, raise)?))
 }

@@ -162,7 +162,7 @@ fn reserve(state: &State, attempts: &Attempts, subsidy: Amount) -> DecisionResul
     let missing = if needs_cancellation(state, attempts) {
         // A cancellation sends nothing, so the reserved amount can fund it. That matters for a
         // sweep, which has reserved everything at its address.
-        let reserved = reservation.sums.get(&request.intent.network().native_asset());
+        let reserved = reservation.amounts.get(&request.intent.network().native_asset());
         let limit = request.fee_limit().saturating_add(subsidy);
         limit.saturating_sub(reserved.copied().unwrap_or_default())
     } else {
@@ -171,7 +171,7 @@ fn reserve(state: &State, attempts: &Attempts, subsidy: Amount) -> DecisionResul
     if missing.is_zero() {
         return Ok(Events::default());
     }
-    let sums = request.plus_fee(reservation.sums.clone(), missing);
-    let raise = wallet::Command::RaiseReservation(ReservationRaised { transfer, sums });
+    let amounts = request.plus_fee(reservation.amounts.clone(), missing);
+    let raise = wallet::Command::RaiseReservation(ReservationRaised { transfer, amounts });
     state.decide_wallet(request.intent.wallet, raise)
 }

@@ -420,7 +420,7 @@ fn describe_key(narrator: Narrator<'_>, id: KeyId, event: &KeyEvent) -> Option<S
             format!("Key {id} {signed_proof} the shares of epoch {}.", proven.epoch)
         }
         KeyEvent::CosignerProven(proven) => {
-            format!("Cosigner {} of key {id} {signed_proof} its own key.", proven.place)
+            format!("Cosigner {} of key {id} {signed_proof} its own key.", proven.cosigner)
         }
         KeyEvent::Assigned(assigned) => format!("Key {id} signs for wallet {}.", assigned.wallet),
         KeyEvent::WalletAbandoned(plan) => failure("got no wallet", &plan.reason),

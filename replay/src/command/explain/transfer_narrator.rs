@@ -68,7 +68,7 @@ impl TransferNarrator<'_> {
             }
             TransferEvent::PartiallySigned(partial) => format!(
                 "Cosigner {} of the wallet signed attempt {}.\n{VERIFIED}",
-                partial.place, partial.attempt
+                partial.cosigner, partial.attempt
             ),
             TransferEvent::AttemptSigned(signed) => format!(
                 "Attempt {} is signed: transaction {}.\n{VERIFIED}",
@@ -377,7 +377,7 @@ impl TransferNarrator<'_> {
                 format!(
                     "{wallet} reserved {}{}.",
                     nonce.unwrap_or_default(),
-                    self.sums(&reserved.sums)
+                    self.sums(&reserved.amounts)
                 )
             }
             WalletEvent::ReservationRaised(raised) if raised.transfer == transfer => {

@@ -88,7 +88,7 @@ pub(super) fn client_name(site: &Site, client: ClientId) -> Result<Markup, Store
 /// Finds an open transfer or an uncredited deposit by ID.
 pub(super) fn open_payment(state: &State, id: &str) -> Option<ScreeningSubject> {
     let transfer = id.parse().ok().filter(|id| state.open_transfers.contains(id));
-    let deposit = id.parse().ok().filter(|id| state.checked_deposits.contains(id));
+    let deposit = id.parse().ok().filter(|id| state.deposits_pending_screening.contains(id));
     transfer.map(ScreeningSubject::Transfer).or(deposit.map(ScreeningSubject::Deposit))
 }
 

@@ -192,7 +192,8 @@ impl Job for Screening {
         self.custody.read(|state| {
             let open = |id| state.transfers.get(id).is_some_and(is_open);
             let transfers = state.open_transfers.iter().filter(|id| open(*id));
-            let deposits = state.checked_deposits.iter().copied().map(ScreeningSubject::Deposit);
+            let deposits =
+                state.deposits_pending_screening.iter().copied().map(ScreeningSubject::Deposit);
             transfers.copied().map(ScreeningSubject::Transfer).chain(deposits).collect()
         })
     }

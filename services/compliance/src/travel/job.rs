@@ -50,7 +50,8 @@ impl Job for TravelRuleService {
         let remembered = self.store.tray(TASKS).scan().into_iter();
         let waiting = self.custody.read(|state| {
             let transfers = state.open_transfers.iter().copied().map(ScreeningSubject::Transfer);
-            let deposits = state.checked_deposits.iter().copied().map(ScreeningSubject::Deposit);
+            let deposits =
+                state.deposits_pending_screening.iter().copied().map(ScreeningSubject::Deposit);
             transfers.chain(deposits).map(Task::About).collect::<Vec<_>>()
         });
         remembered.chain(waiting).collect()

@@ -185,7 +185,9 @@ impl<L: ObservedLog> Job for Observer<L> {
         let mut items: Vec<_> =
             chains.chain(self.balance_items()).chain(self.claim_items()).collect();
         self.custody.read_state(|state| {
-            items.extend(state.checked_deposits.iter().copied().map(ObserverItem::Deposit));
+            items.extend(
+                state.deposits_pending_screening.iter().copied().map(ObserverItem::Deposit),
+            );
             items.extend(state.open_transfers.iter().copied().map(ObserverItem::Transfer));
         });
         items

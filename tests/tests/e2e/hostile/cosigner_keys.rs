@@ -156,7 +156,7 @@ fn signers_stop_at_a_log_with_unapproved_cosigners() {
     let key = shared.wallet.key;
     stops(&mut cluster, &mut shared, "cosigners-proof-of-a-place-that-is-none", |ledger, _| {
         let signature = Bytes(vec![7; 64]);
-        let proven = CosignerProven { epoch: 1, place: 4, signature };
+        let proven = CosignerProven { epoch: 1, cosigner: 4, signature };
         let event = KeyEvent::from(proven.clone());
         ledger.force_event(Command::ProveCosigner { key, proven }, Stream::Key(key), event);
     });

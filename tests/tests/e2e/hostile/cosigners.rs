@@ -155,7 +155,7 @@ impl Cluster {
         let mut signatures = Vec::new();
         for (at, signature) in parts {
             let place = u16::try_from(at).unwrap() + 1;
-            let proven = CosignerProven { epoch: 1, place, signature: signature.clone() };
+            let proven = CosignerProven { epoch: 1, cosigner: place, signature: signature.clone() };
             self.ledger.run(Command::ProveCosigner { key, proven });
             signatures.push(signature);
         }

@@ -93,7 +93,7 @@ events! {
         /// The key's current epoch.
         pub epoch: u32,
         /// The cosigner's 1-based position in the key's descriptor.
-        pub place: u16,
+        pub cosigner: u16,
         /// The signature of [`crate::approval_message::proof_of_possession`]: either 64 bytes, made
         /// like the wallet's signatures, or 65 bytes as in BIP 137.
         pub signature: Bytes,

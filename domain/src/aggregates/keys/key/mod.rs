@@ -320,7 +320,7 @@ impl Aggregate for Key {
                 ..active
             }),
             (Self::Active(mut active), E::CosignerProven(proven)) => {
-                active.parts.insert(proven.place, proven.signature.clone());
+                active.parts.insert(proven.cosigner, proven.signature.clone());
                 Self::Active(active)
             }
             (Self::Active(active), E::Retired(_)) => {

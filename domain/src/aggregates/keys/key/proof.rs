@@ -47,15 +47,15 @@ impl ActiveKey {
             return ErrorCode::KeyUnproven.refuse(reasons::possession_proof_not_multisig());
         }
         let places = self.required_signatures();
-        if !(1..=places).contains(&usize::from(proven.place)) {
+        if !(1..=places).contains(&usize::from(proven.cosigner)) {
             return ErrorCode::KeyUnproven
-                .refuse(reasons::cosigner_position_invalid(proven.place, places));
+                .refuse(reasons::cosigner_position_invalid(proven.cosigner, places));
         }
         if !matches!(proven.signature.as_slice().len(), 64 | 65) {
             return ErrorCode::KeyUnproven.refuse(reasons::possession_signature_malformed());
         }
         self.check_epoch(proven.epoch)?;
-        if self.parts.contains_key(&proven.place)
+        if self.parts.contains_key(&proven.cosigner)
             || matches!(self.proof, PossessionStatus::Given { .. })
         {
             return Ok(Vec::new());

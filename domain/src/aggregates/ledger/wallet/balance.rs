@@ -91,14 +91,14 @@ pub struct Reservation {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub own_pays_fee: bool,
     /// The amount plus the max fee, by asset.
-    pub sums: AssetAmounts,
+    pub amounts: AssetAmounts,
 }
 
 impl Reservation {
     fn from_event(reserved: &BalanceReserved) -> Self {
-        let BalanceReserved { transfer: _, from, account_nonce, own_pays_fee, sums } =
+        let BalanceReserved { transfer: _, from, account_nonce, own_pays_fee, amounts } =
             reserved.clone();
-        Self { from, account_nonce, own_pays_fee, sums }
+        Self { from, account_nonce, own_pays_fee, amounts }
     }
 
     /// Returns the address that is debited for `asset`.
@@ -317,15 +317,15 @@ impl Balance {
         Ok(())
     }
 
-    /// Applies `change` for each asset in `sums`, at the address that pays that asset. Fails if any
+    /// Applies `change` for each asset in `amounts`, at the address that pays that asset. Fails if any
     /// change does, which means the log is corrupt.
     fn change_sums(
         &mut self,
         reservation: &Reservation,
-        sums: &AssetAmounts,
+        amounts: &AssetAmounts,
         change: impl Fn(&mut AssetBalance, Amount) -> Result<(), EventMismatch>,
     ) -> Result<(), EventMismatch> {
-        sums.iter().try_for_each(|(asset, sum)| {
+        amounts.iter().try_for_each(|(asset, sum)| {
             self.change(reservation.payer(*asset), *asset, |balance| change(balance, *sum))
         })
     }
@@ -333,7 +333,7 @@ impl Balance {
     /// Removes a transfer's reservation. Fails if it has none, which means the log is corrupt.
     fn release(&mut self, transfer: TransferId) -> Result<Reservation, EventMismatch> {
         let reservation = self.reserved.remove(&transfer).ok_or(EventMismatch)?;
-        self.change_sums(&reservation, &reservation.sums, AssetBalance::release)?;
+        self.change_sums(&reservation, &reservation.amounts, AssetBalance::release)?;
         Ok(reservation)
     }
 
@@ -343,7 +343,7 @@ impl Balance {
         transfer: TransferId,
         reservation: Reservation,
     ) -> Result<(), EventMismatch> {
-        self.change_sums(&reservation, &reservation.sums, AssetBalance::reserve)?;
+        self.change_sums(&reservation, &reservation.amounts, AssetBalance::reserve)?;
         if self.reserved.insert(transfer, reservation).is_some() {
             return Err(EventMismatch);
         }
@@ -386,7 +386,7 @@ impl Balance {
         if reserved.account_nonce == Some(u64::MAX) {
             return ErrorCode::WalletReserved.refuse(reasons::nonces_exhausted());
         }
-        for (asset, sum) in &reserved.sums {
+        for (asset, sum) in &reserved.amounts {
             let free = self.at(wanted.payer(*asset)).balance_in(*asset).free();
             if *sum > free {
                 return ErrorCode::WalletFunds.refuse(reasons::wallet_balance_insufficient(
@@ -413,12 +413,12 @@ impl Balance {
     /// Decides an increase of an existing reservation, which must fit the unreserved balance.
     pub(super) fn raise(&self, raised: ReservationRaised) -> Result<Vec<WalletEvent>, Refusal> {
         let reservation = self.reservation(raised.transfer)?;
-        let before = |asset: &Asset| reservation.sums.get(asset).copied().unwrap_or_default();
-        let is_more = raised.sums.iter().all(|(asset, sum)| *sum >= before(asset));
-        if !is_more || raised.sums == reservation.sums {
+        let before = |asset: &Asset| reservation.amounts.get(asset).copied().unwrap_or_default();
+        let is_more = raised.amounts.iter().all(|(asset, sum)| *sum >= before(asset));
+        if !is_more || raised.amounts == reservation.amounts {
             return ErrorCode::WalletReserved.refuse(reasons::reservation_not_increased());
         }
-        for (asset, sum) in &raised.sums {
+        for (asset, sum) in &raised.amounts {
             let more = sum.checked_sub(before(asset));
             let free = self.at(reservation.payer(*asset)).balance_in(*asset).free();
             if more.is_none_or(|more| more > free) {
@@ -461,9 +461,12 @@ impl Balance {
                 }
                 self.add_reservation(reserved.transfer, Reservation::from_event(reserved))
             }
-            E::ReservationRaised(ReservationRaised { transfer, sums }) => {
+            E::ReservationRaised(ReservationRaised { transfer, amounts }) => {
                 let reservation = self.release(*transfer)?;
-                self.add_reservation(*transfer, Reservation { sums: sums.clone(), ..reservation })
+                self.add_reservation(
+                    *transfer,
+                    Reservation { amounts: amounts.clone(), ..reservation },
+                )
             }
             E::BalanceReleased(BalanceReleased { transfer }) => {
                 let reservation = self.release(*transfer)?;
@@ -494,7 +497,7 @@ impl Balance {
             }
             E::ReservationRestored(ReservationRestored { transfer, spent }) => {
                 let SpentFunds::Nonce(reservation) = spent else { return Err(EventMismatch) };
-                self.change_sums(reservation, &reservation.sums, AssetBalance::grow)?;
+                self.change_sums(reservation, &reservation.amounts, AssetBalance::grow)?;
                 self.add_reservation(*transfer, reservation.clone())
             }
             E::Created(_)

@@ -115,7 +115,7 @@ events! {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub own_pays_fee: bool,
         /// The amount plus the max fee, by asset.
-        pub sums: AssetAmounts,
+        pub amounts: AssetAmounts,
     }
 
     /// A balance reservation was increased because the transfer's max fee was raised.
@@ -123,7 +123,7 @@ events! {
         /// The transfer that holds the reservation.
         pub transfer: TransferId,
         /// The new totals: the amount plus the raised max fee, by asset.
-        pub sums: AssetAmounts,
+        pub amounts: AssetAmounts,
     }
 
     /// The transfer ended without a payment, so its reserved balance and nonce are free again.

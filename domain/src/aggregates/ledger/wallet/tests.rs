@@ -58,8 +58,8 @@ fn nonce(n: u128, account_nonce: u64, units: u128) -> BalanceReserved {
     let transfer = transfer(n);
     let from = AddressPath::OMNIBUS;
     let account_nonce = Some(account_nonce);
-    let sums = wei(units);
-    BalanceReserved { transfer, from, account_nonce, own_pays_fee: false, sums }
+    let amounts = wei(units);
+    BalanceReserved { transfer, from, account_nonce, own_pays_fee: false, amounts }
 }
 
 /// Like `nonce`, but at a client's deposit address.
@@ -322,7 +322,7 @@ fn a_reorg_restores_the_reservation_of_a_transaction() {
     let history = balance([received(100), nonce(1, 0, 40).into(), used.into()]);
     let from = AddressPath::OMNIBUS;
     let account_nonce = Some(0);
-    let mine = Reservation { from, account_nonce, own_pays_fee: false, sums: wei(30) };
+    let mine = Reservation { from, account_nonce, own_pays_fee: false, amounts: wei(30) };
     let restored = restore(SpentFunds::Nonce(mine));
     let wallet =
         given::<Wallet>(history).when(Command::Restore(restored.clone())).then([restored.into()]);
@@ -337,11 +337,11 @@ fn the_omnibus_address_can_pay_the_fee_for_the_token_of_a_client() {
     let usdc: Asset = "solana/usdc".parse().expect("an asset");
     let token = FundsReceived { path: client, ..received_asset(usdc, 50) };
     let history = [created(Network::SOLANA), received_asset(sol, 100).into(), token.into()];
-    let sums = AssetAmounts::from([(usdc, Amount::new(50)), (sol, Amount::new(30))]);
+    let amounts = AssetAmounts::from([(usdc, Amount::new(50)), (sol, Amount::new(30))]);
     let transfer = transfer(1);
     let account_nonce = None;
     let reserved =
-        BalanceReserved { transfer, from: client, account_nonce, own_pays_fee: true, sums };
+        BalanceReserved { transfer, from: client, account_nonce, own_pays_fee: true, amounts };
     let numbered = BalanceReserved { account_nonce: Some(0), ..reserved.clone() };
     let alone = BalanceReserved { own_pays_fee: false, ..reserved.clone() };
     for (wrong, code) in [(numbered, ErrorCode::WalletReserved), (alone, ErrorCode::WalletFunds)] {
@@ -370,7 +370,7 @@ fn a_token_and_its_fee_are_reserved_together_but_spent_apart() {
     let usdc: Asset = "ethereum-dev/usdc".parse().expect("an asset");
     let both =
         |token, fee| AssetAmounts::from([(usdc, Amount::new(token)), (ETH, Amount::new(fee))]);
-    let reserve = |sums| BalanceReserved { sums, ..nonce(1, 0, 0) };
+    let reserve = |amounts| BalanceReserved { amounts, ..nonce(1, 0, 0) };
     let history = balance([received(100), received_asset(usdc, 50).into()]);
     for too_much in [both(51, 10), both(50, 101)] {
         given::<Wallet>(history.clone())

@@ -41,7 +41,7 @@ pub struct Attempts {
     /// The signers that refused the current transaction, in any attempt.
     pub refused: BTreeSet<strongroom_primitives::SignerId>,
     /// For a multisig wallet, the cosigners' signatures for the current transaction, keyed by
-    /// [`PartiallySigned::place`].
+    /// [`PartiallySigned::cosigner`].
     pub partials: BTreeMap<u16, Vec<Bytes>>,
     /// The current attempt's signed transaction, once it exists.
     pub signed: Option<AttemptSigned>,
@@ -149,7 +149,7 @@ impl Attempts {
             return ErrorCode::AttemptState.refuse(reasons::partial_signatures_malformed());
         }
         // Idempotent, because the server may record the same signatures again after a crash.
-        if self.partials.contains_key(&partial.place) {
+        if self.partials.contains_key(&partial.cosigner) {
             return Ok(Vec::new());
         }
         Ok(vec![partial.into()])

@@ -146,7 +146,7 @@ events! {
         /// The attempt number.
         pub attempt: u32,
         /// The position of the cosigner's key in the wallet's descriptor, starting at 1.
-        pub place: u16,
+        pub cosigner: u16,
         /// One signature per input, in input order: low-s ECDSA as `r ‖ s`, or BIP 340 Schnorr.
         pub signatures: Vec<Bytes>,
     }

@@ -310,7 +310,7 @@ impl Transfer {
                 Self::Signing(attempts)
             }
             (Self::Signing(mut attempts), E::PartiallySigned(partial)) => {
-                attempts.partials.insert(partial.place, partial.signatures.clone());
+                attempts.partials.insert(partial.cosigner, partial.signatures.clone());
                 Self::Signing(attempts)
             }
             (Self::Signing(attempts) | Self::Broadcast(attempts), E::AttemptSigned(signed)) => {

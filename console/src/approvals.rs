@@ -26,7 +26,7 @@ use crate::{
     frame::{Page, PageContext},
     freezes::FreezeNotice,
     list::{ListFilter, UntypedListing},
-    withdrawals::destination_name,
+    withdrawals::untyped_destination_name,
 };
 
 const FILTERS: &[ListFilter] = &[

@@ -2,7 +2,7 @@
 
 use askama::Template;
 use strongroom_domain::{Network, call::Call};
-use strongroom_projections::Row;
+use strongroom_projections::{Row, TransferRow};
 
 use crate::{
     approval_message::short_value,
@@ -24,16 +24,32 @@ pub(super) fn facts(context: &PageContext, call: &Call, network: Network) -> Mar
 }
 
 /// Renders the [`facts`] of a transfer's row. Empty for a plain withdrawal.
-pub(super) fn transfer_facts(context: &PageContext, row: &Row) -> Markup {
+pub(super) fn untyped_transfer_facts(context: &PageContext, row: &Row) -> Markup {
     let call = row.read("call").ok().zip(row.read("network").ok());
     call.map_or_else(|| plain(""), |(call, network)| facts(context, &call, network))
 }
 
 /// Returns the phrase that precedes a call's destination, such as `call mint of`, or `None` for a
 /// plain withdrawal.
-pub(super) fn action(row: &Row) -> Option<String> {
+pub(super) fn untyped_action(row: &Row) -> Option<String> {
     let Call { function, .. } = row.read("call").ok()?;
     if row.get("allows").is_null() {
+        return Some(format!("call {} of", function.name()));
+    }
+    let verb = if function.is_revocation() { "revoke" } else { "grant" };
+    Some(format!("{verb} an allowance of token"))
+}
+
+/// Renders the [`facts`] of a transfer. Empty for a plain withdrawal.
+pub(super) fn transfer_facts(context: &PageContext, row: &TransferRow) -> Markup {
+    row.call.as_ref().map_or_else(|| plain(""), |call| facts(context, call, row.network))
+}
+
+/// Returns the phrase that precedes a call's destination, such as `call mint of`, or `None` for a
+/// plain withdrawal.
+pub(super) fn action(row: &TransferRow) -> Option<String> {
+    let Call { function, .. } = row.call.as_ref()?;
+    if row.allows.is_none() {
         return Some(format!("call {} of", function.name()));
     }
     let verb = if function.is_revocation() { "revoke" } else { "grant" };

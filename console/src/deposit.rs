@@ -10,7 +10,7 @@ use strongroom_projections::{DEPOSITS, ENTRIES, Filter, Row};
 
 use crate::{
     cells,
-    deposits::is_held,
+    deposits::untyped_is_held,
     format::{self, Tone, capitalized, untyped_confirmations},
     frame::{Page, PageContext},
     withdrawal::{Step, transaction_line},
@@ -31,7 +31,7 @@ struct DepositPage<'a> {
 
 pub(super) async fn page(context: PageContext, Id(id): Id<DepositId>) -> Result<Page, Problem> {
     let row = context.untyped_row(&DEPOSITS, id).await?;
-    let is_held = is_held(&context, &row);
+    let is_held = untyped_is_held(&context, &row);
     let waiting = untyped_confirmations(&row)
         .unwrap_or_else(|| capitalized(cells::untyped_reason(&row, "state_reason")));
     let mut steps = past_steps(&context, id, &row).await?;

@@ -3,7 +3,7 @@
 use askama::Template;
 use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_domain::{Amount, Asset, screening::ScreeningSubject};
-use strongroom_projections::{DEPOSITS, Filter, Row};
+use strongroom_projections::{DEPOSITS, DepositRow, DepositState, Filter, Row};
 
 use crate::{
     escape::{Markup, markup},
@@ -69,7 +69,8 @@ async fn pending(context: &PageContext) -> Result<PendingDeposits, ApiError> {
         let rows = context.untyped_newest(&DEPOSITS, filter, MAX_COUNTED).await?;
         pending.is_more |= u32::try_from(rows.len()) == Ok(MAX_COUNTED);
         for row in &rows {
-            let count = if is_held(context, row) { &mut pending.held } else { &mut pending.others };
+            let count =
+                if untyped_is_held(context, row) { &mut pending.held } else { &mut pending.others };
             *count = count.saturating_add(1);
             amounts.push((row.read("asset")?, row.read("amount")?));
         }
@@ -83,7 +84,7 @@ async fn pending(context: &PageContext) -> Result<PendingDeposits, ApiError> {
 /// Returns `true` if screening has refused the deposit or is waiting for compliance officers.
 /// Always `false` for users who may not read screening results, who see only that it is being
 /// checked.
-pub(super) fn is_held(context: &PageContext, row: &Row) -> bool {
+pub(super) fn untyped_is_held(context: &PageContext, row: &Row) -> bool {
     if row.text("state") != "pending_screening" || !context.may("read_screenings") {
         return false;
     }
@@ -92,8 +93,18 @@ pub(super) fn is_held(context: &PageContext, row: &Row) -> bool {
     context.state(|state| crate::screenings::awaits_review(state, &about, context.now))
 }
 
+/// Returns `true` if screening has refused the deposit or is waiting for compliance officers.
+/// Always `false` for users who may not read screening results, who see only that it is being
+/// checked.
+pub(super) fn is_held(context: &PageContext, row: &DepositRow) -> bool {
+    let about = ScreeningSubject::Deposit(row.deposit);
+    row.state == DepositState::PendingScreening
+        && context.may("read_screenings")
+        && context.state(|state| crate::screenings::awaits_review(state, &about, context.now))
+}
+
 pub(super) fn deposit_state(context: &PageContext, row: &Row) -> Markup {
-    if is_held(context, row) {
+    if untyped_is_held(context, row) {
         state_as(Tone::Held, "Pending screening")
     } else {
         untyped_state(row.text("state"))

@@ -194,7 +194,7 @@ impl PageContext {
                 let (officer, reason) = if frozen.is_from_rollback() {
                     (None, ROLLBACK_WARNING.to_owned())
                 } else {
-                    (Some(self.user(&frozen.user.to_string())), format!("“{}”", frozen.reason))
+                    (Some(self.user(frozen.user)), format!("“{}”", frozen.reason))
                 };
                 FreezeNotice { id, scope: frozen.scope.clone(), officer, reason }
             });

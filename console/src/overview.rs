@@ -11,7 +11,7 @@ use crate::{
     asset_coverage::AssetCoverage,
     cells,
     coverage::coverage_sentence,
-    deposits::is_held,
+    deposits::untyped_is_held,
     escape::{Markup, markup},
     figures::{Figure, coverage_percent},
     format::{Tone, joined, link, plain, state_as, thousandths, value},
@@ -19,7 +19,9 @@ use crate::{
     hot_wallets::hot_wallets,
     limits::limits,
     trends::trends,
-    withdrawals::{InState, destination_name, in_progress, stopping_freeze, transfer_state},
+    withdrawals::{
+        InState, in_progress, stopping_freeze, transfer_state, untyped_destination_name,
+    },
 };
 
 /// The most deposits and freezes that are counted.
@@ -200,7 +202,7 @@ fn approvals_figure(context: &PageContext) -> Result<Figure, ApiError> {
 async fn screened_deposits(context: &PageContext) -> Result<String, ApiError> {
     let pending = Filter::equals("state", "pending_screening");
     let rows = context.untyped_readable(&DEPOSITS, pending, MAX_COUNTED).await?;
-    let held = rows.iter().filter(|row| is_held(context, row)).count();
+    let held = rows.iter().filter(|row| untyped_is_held(context, row)).count();
     let more = if u32::try_from(rows.len()) == Ok(MAX_COUNTED) { "+" } else { "" };
     Ok(match (rows.len(), held) {
         (0, _) => String::new(),

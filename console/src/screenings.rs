@@ -13,7 +13,7 @@ use strongroom_domain::{
 use strongroom_projections::{DEPOSITS, Filter, Row, SCREENINGS};
 
 use crate::{
-    deposits::is_held,
+    deposits::untyped_is_held,
     escape::Markup,
     format::{self, Tone, state_as, untyped_state},
     frame::{Page, PageContext},
@@ -50,7 +50,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let checking = context.untyped_readable(&DEPOSITS, checking, MAX_COUNTED).await?;
     let page = Screenings {
         context: &context,
-        held: checking.iter().filter(|row| is_held(&context, row)).count(),
+        held: checking.iter().filter(|row| untyped_is_held(&context, row)).count(),
         is_more_held: u32::try_from(checking.len()) == Ok(MAX_COUNTED),
         refused,
         is_more: u32::try_from(refused).is_ok_and(|refused| refused >= MAX_COUNTED),

@@ -26,7 +26,7 @@ use crate::{
     frame::{Page, PageContext},
     list::endpoint,
     stuck::{self, RecoveryActions},
-    withdrawals::{destination_name, is_in_progress, stopping_freeze, waiting},
+    withdrawals::{is_in_progress, stopping_freeze, untyped_destination_name, waiting},
 };
 
 #[derive(Template)]

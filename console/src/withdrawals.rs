@@ -4,7 +4,7 @@
 use askama::Template;
 use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_domain::{Timestamp, freeze::FreezeScope};
-use strongroom_projections::{Filter, Row, TRANSFERS};
+use strongroom_projections::{Filter, Row, TRANSFERS, TransferRow};
 
 use crate::{
     approvals::{approval_count, missing_approvers},
@@ -152,7 +152,7 @@ fn line(context: &PageContext, row: &Row) -> Result<WithdrawalLine, ApiError> {
             None if !row.get("allows").is_null() => plain("The allowance of a call"),
             None => plain("Between our wallets"),
         },
-        destination: destination_name(row),
+        destination: untyped_destination_name(row),
         amount: context.untyped_list_amount(row, "amount")?,
         // The list is sorted by the value at the time of the request, so it shows that one.
         value: value_or_none(context.untyped_first_value(row)),
@@ -190,11 +190,23 @@ pub(super) fn transfer_state(context: &PageContext, row: &Row) -> Markup {
 
 /// Renders the policy's label for a transfer's destination, or its short address. For a call, the
 /// action comes first.
-pub(super) fn destination_name(row: &Row) -> Markup {
+pub(super) fn untyped_destination_name(row: &Row) -> Markup {
     let destination = match row.text("destination_label") {
         "" => short_address(row.text("destination")),
         label => plain(label),
     };
+    match calls::untyped_action(row) {
+        Some(action) => joined(&[plain(&action), plain(" "), destination]),
+        None => destination,
+    }
+}
+
+/// Renders the policy's label for a transfer's destination, or its short address. For a call, the
+/// action comes first.
+pub(super) fn destination_name(row: &TransferRow) -> Markup {
+    let label = row.destination_label.as_ref();
+    let destination =
+        label.map_or_else(|| short_address(&row.destination), |it| plain(it.as_str()));
     match calls::action(row) {
         Some(action) => joined(&[plain(&action), plain(" "), destination]),
         None => destination,

@@ -538,12 +538,12 @@ impl State {
         time: Timestamp,
     ) -> Result<(), Corrupt> {
         let account = self.accounts.entry(id).or_default();
-        let totals_before = AccountTotals::from_account(account);
+        let counted = AccountTotals::from_account(account);
         let total_before = account.active().ok().map(|active_account| active_account.total);
         account.evolve(event, time)?;
         let Ok(active_account) = account.active() else { return Ok(()) };
         let sums = self.account_totals.entry(active_account.asset.without_item()).or_default();
-        sums.replace(totals_before, AccountTotals::from_account(account));
+        sums.replace(counted, AccountTotals::from_account(account));
         self.reserves.record_claim(id, total_before, active_account);
         let is_new = total_before.is_none();
         if is_new {

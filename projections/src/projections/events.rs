@@ -168,8 +168,8 @@ fn undo(object: &ObjectType, row: &mut Row, event: &Row) {
 mod tests {
     use std::collections::BTreeSet;
 
-    use super::EVENT_TYPES;
     use crate::OBJECT_TYPES;
+    use strongroom_api_types::EVENT_TYPES;
 
     #[test]
     fn the_event_types_are_those_of_the_objects() {

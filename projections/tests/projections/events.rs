@@ -41,7 +41,7 @@ fn check_entry(events: &[ObjectEvent], before: &Objects, after: &Objects) {
     changed.retain(|key, object| before.get(key) != Some(object));
     let mut reported = Objects::new();
     for event in events {
-        let key = (event.object.name, event.event.text("object_id").to_owned());
+        let key = (event.object.name, event.event.object_id.to_string());
         let render = |row| event.object.render(row, &Tokens::default());
         assert_eq!(
             event.before.as_ref().map(render).map(without_version),

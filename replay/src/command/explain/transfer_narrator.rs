@@ -381,7 +381,7 @@ impl TransferNarrator<'_> {
                 )
             }
             WalletEvent::ReservationRaised(raised) if raised.transfer == transfer => {
-                format!("{wallet} reserves {} from now on.", self.sums(&raised.sums))
+                format!("{wallet} reserves {} from now on.", self.sums(&raised.amounts))
             }
             WalletEvent::BalanceReleased(released) if released.transfer == transfer => {
                 format!("What {wallet} had reserved is available again.")

@@ -95,6 +95,7 @@ impl<R> Cells<R> {
     }
 
     /// Sets a column.
+    #[expect(clippy::needless_pass_by_value, reason = "callers build the value in place")]
     pub fn set<T: ColumnType>(&mut self, column: TypedColumn<R, T>, value: T::Stored) {
         self.values.insert(column.name.to_owned(), json!(value));
     }

@@ -18,7 +18,7 @@
 //! 1. [`connections`], [`graphql`], [`rest`], [`projections`], [`sign_in`]: HTTP, of which the
 //!    lower layers are unaware.
 //! 2. [`application`]: the operations.
-//! 3. [`authorization`], [`caller`], [`failure`], `concurrency`: access control and errors.
+//! 3. [`authorization`], [`op`], [`caller`], [`failure`], `concurrency`: access control and errors.
 //! 4. Everything else: sessions and API tokens, webhooks, e-mail and audit controls.
 
 pub mod access;
@@ -33,6 +33,7 @@ pub mod failure;
 pub mod graphql;
 pub mod mail;
 pub mod names;
+pub mod op;
 pub mod projections;
 pub mod reasons;
 pub mod rest;

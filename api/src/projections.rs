@@ -9,19 +9,25 @@ use strongroom_projections::{
     SECURITY_EVENTS, SIGNERS, TRANSFERS, WALLETS,
 };
 
-use crate::application::{COSIGNERS, Detail, transfer_streams};
+use crate::{
+    application::{COSIGNERS, Detail, transfer_streams},
+    op::{Audience, Op},
+};
 
-/// The routes that expose one projection.
+/// The routes that expose one projection. They belong to operations that are declared elsewhere, with
+/// their permissions and their behavior on a mirror.
 pub struct Endpoint {
     /// The projection whose rows are returned.
     pub projection: &'static Projection,
     /// The path of the list, such as `/api/v1/wallets`.
     pub path: &'static str,
     /// The operation that returns the list.
-    pub action: &'static str,
+    pub action: Op,
+    /// The callers that the list and its single rows are meant for. Details are always for admins.
+    pub audience: Audience,
     /// The operation that returns a single row at `{path}/{id}`, or `None` if there is no such
     /// route.
-    pub item: Option<&'static str>,
+    pub item: Option<Op>,
     /// The related data that `{path}/{id}/details` returns alongside the object. Each projection
     /// contributes at most its newest 500 rows; a caller that needs more uses its list.
     pub details: &'static [Detail],
@@ -33,17 +39,19 @@ impl Endpoint {
     const fn list(
         projection: &'static Projection,
         path: &'static str,
-        action: &'static str,
+        action: Op,
+        audience: Audience,
     ) -> Self {
-        Self { projection, path, action, item: None, details: &[], newest: false }
+        Self { projection, path, action, audience, item: None, details: &[], newest: false }
     }
 
     const fn newest(
         projection: &'static Projection,
         path: &'static str,
-        action: &'static str,
+        action: Op,
+        audience: Audience,
     ) -> Self {
-        Self { newest: true, ..Self::list(projection, path, action) }
+        Self { newest: true, ..Self::list(projection, path, action, audience) }
     }
 
     /// Returns the path of a single row.
@@ -116,30 +124,30 @@ static DAYS: [Column; 2] = [
 /// All endpoints that are served from projections.
 pub static ENDPOINTS: &[Endpoint] = &[
     Endpoint {
-        item: Some("read_account"),
+        item: Some(Op::ReadAccount),
         details: &[Detail::Rows(&ACCOUNTS)],
-        ..Endpoint::list(&CLIENTS, "/api/v1/clients", "read_accounts")
+        ..Endpoint::list(&CLIENTS, "/api/v1/clients", Op::ReadAccounts, Audience::Public)
     },
     Endpoint {
-        item: Some("read_account"),
+        item: Some(Op::ReadAccount),
         details: &[Detail::Rows(&HOLDS), Detail::Rows(&ADDRESSES)],
-        ..Endpoint::list(&ACCOUNTS, "/api/v1/accounts", "read_accounts")
+        ..Endpoint::list(&ACCOUNTS, "/api/v1/accounts", Op::ReadAccounts, Audience::Public)
     },
     Endpoint {
-        item: Some("read_wallet"),
+        item: Some(Op::ReadWallet),
         details: &[Detail::Rows(&ADDRESSES)],
-        ..Endpoint::list(&WALLETS, "/api/v1/wallets", "read_wallets")
+        ..Endpoint::list(&WALLETS, "/api/v1/wallets", Op::ReadWallets, Audience::Public)
     },
     Endpoint {
-        item: Some("read_postings"),
-        ..Endpoint::list(&POSTINGS, "/api/v1/postings", "read_postings")
+        item: Some(Op::ReadPostings),
+        ..Endpoint::list(&POSTINGS, "/api/v1/postings", Op::ReadPostings, Audience::Public)
     },
     Endpoint {
-        item: Some("read_wallets"),
-        ..Endpoint::list(&ADDRESSES, "/api/v1/addresses", "read_wallets")
+        item: Some(Op::ReadWallets),
+        ..Endpoint::list(&ADDRESSES, "/api/v1/addresses", Op::ReadWallets, Audience::Public)
     },
     Endpoint {
-        item: Some("read_transfer"),
+        item: Some(Op::ReadTransfer),
         details: &[
             Detail::Row(&PROPOSALS),
             Detail::Rows(&ATTEMPTS),
@@ -148,37 +156,50 @@ pub static ENDPOINTS: &[Endpoint] = &[
             Detail::Added(&COSIGNERS),
             Detail::Entries(transfer_streams),
         ],
-        ..Endpoint::list(&TRANSFERS, "/api/v1/transactions", "read_transfers")
+        ..Endpoint::list(&TRANSFERS, "/api/v1/transactions", Op::ReadTransfers, Audience::Public)
     },
     Endpoint {
-        item: Some("read_book_transfers"),
-        ..Endpoint::list(&BOOK_TRANSFERS, "/api/v1/book-transfers", "read_book_transfers")
+        item: Some(Op::ReadBookTransfers),
+        ..Endpoint::list(
+            &BOOK_TRANSFERS,
+            "/api/v1/book-transfers",
+            Op::ReadBookTransfers,
+            Audience::Public,
+        )
     },
-    Endpoint::list(&PROPOSALS, "/api/v1/approvals", "read_proposals"),
-    Endpoint { item: Some("read_key"), ..Endpoint::list(&KEYS, "/api/v1/keys", "read_keys") },
-    Endpoint::list(&REFUSALS, "/api/v1/refusals", "read_refusals"),
-    Endpoint::list(&DAILY_BALANCES, "/api/v1/daily-balances", "read_balances"),
+    Endpoint::list(&PROPOSALS, "/api/v1/approvals", Op::ReadProposals, Audience::Public),
     Endpoint {
-        item: Some("read_deposits"),
-        ..Endpoint::list(&DEPOSITS, "/api/v1/deposits", "read_deposits")
+        item: Some(Op::ReadKey),
+        ..Endpoint::list(&KEYS, "/api/v1/keys", Op::ReadKeys, Audience::Admin)
     },
-    Endpoint::list(&DESTINATIONS, "/api/v1/destinations", "read_transfers"),
-    Endpoint::list(&SIGNERS, "/api/v1/signers", "read_signers"),
+    Endpoint::list(&REFUSALS, "/api/v1/refusals", Op::ReadRefusals, Audience::Admin),
+    Endpoint::list(&DAILY_BALANCES, "/api/v1/daily-balances", Op::ReadBalances, Audience::Admin),
+    Endpoint {
+        item: Some(Op::ReadDeposits),
+        ..Endpoint::list(&DEPOSITS, "/api/v1/deposits", Op::ReadDeposits, Audience::Public)
+    },
+    Endpoint::list(&DESTINATIONS, "/api/v1/destinations", Op::ReadTransfers, Audience::Admin),
+    Endpoint::list(&SIGNERS, "/api/v1/signers", Op::ReadSigners, Audience::Admin),
     // Who unlocked a signer is information about its keys.
-    Endpoint::list(&OFFLINE_SESSIONS, "/api/v1/offline-sessions", "read_keys"),
-    Endpoint::list(&FREEZES, "/api/v1/freezes", "read_freezes"),
-    Endpoint::list(&SECURITY_EVENTS, "/api/v1/security-events", "read_security_events"),
-    Endpoint::list(&ENTRIES, "/api/v1/audit-log", "read_receipt"),
-    Endpoint::list(&PRICES, "/api/v1/prices", "read_prices"),
-    Endpoint::list(&SCREENINGS, "/api/v1/screenings", "read_screenings"),
-    Endpoint::list(&LISTS, "/api/v1/lists", "read_screenings"),
-    Endpoint::list(&ERASURES, "/api/v1/erasures", "read_screenings"),
-    Endpoint::list(&COUNTERPARTIES, "/api/v1/counterparties", "read_screenings"),
-    Endpoint::list(&DISCREPANCIES, "/api/v1/discrepancies", "read_discrepancies"),
-    Endpoint::list(&RESERVES, "/api/v1/reserves", "read_reserves"),
-    Endpoint::list(&RESERVE_REMARKS, "/api/v1/reserve-remarks", "read_reserves"),
-    Endpoint::list(&NAME_REQUESTS, "/api/v1/name-requests", "read_name_requests"),
-    Endpoint::list(&POLICIES, "/api/v1/policies", "read_policy"),
-    Endpoint::newest(&POLICIES, "/api/v1/policy", "read_policy"),
-    Endpoint::newest(&GOVERNANCE, "/api/v1/governance", "read_governance"),
+    Endpoint::list(&OFFLINE_SESSIONS, "/api/v1/offline-sessions", Op::ReadKeys, Audience::Admin),
+    Endpoint::list(&FREEZES, "/api/v1/freezes", Op::ReadFreezes, Audience::Admin),
+    Endpoint::list(
+        &SECURITY_EVENTS,
+        "/api/v1/security-events",
+        Op::ReadSecurityEvents,
+        Audience::Admin,
+    ),
+    Endpoint::list(&ENTRIES, "/api/v1/audit-log", Op::ReadReceipt, Audience::Admin),
+    Endpoint::list(&PRICES, "/api/v1/prices", Op::ReadPrices, Audience::Admin),
+    Endpoint::list(&SCREENINGS, "/api/v1/screenings", Op::ReadScreenings, Audience::Admin),
+    Endpoint::list(&LISTS, "/api/v1/lists", Op::ReadScreenings, Audience::Admin),
+    Endpoint::list(&ERASURES, "/api/v1/erasures", Op::ReadScreenings, Audience::Admin),
+    Endpoint::list(&COUNTERPARTIES, "/api/v1/counterparties", Op::ReadScreenings, Audience::Admin),
+    Endpoint::list(&DISCREPANCIES, "/api/v1/discrepancies", Op::ReadDiscrepancies, Audience::Admin),
+    Endpoint::list(&RESERVES, "/api/v1/reserves", Op::ReadReserves, Audience::Admin),
+    Endpoint::list(&RESERVE_REMARKS, "/api/v1/reserve-remarks", Op::ReadReserves, Audience::Admin),
+    Endpoint::list(&NAME_REQUESTS, "/api/v1/name-requests", Op::ReadNameRequests, Audience::Admin),
+    Endpoint::list(&POLICIES, "/api/v1/policies", Op::ReadPolicy, Audience::Admin),
+    Endpoint::newest(&POLICIES, "/api/v1/policy", Op::ReadPolicy, Audience::Admin),
+    Endpoint::newest(&GOVERNANCE, "/api/v1/governance", Op::ReadGovernance, Audience::Admin),
 ];

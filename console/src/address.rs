@@ -9,6 +9,7 @@ use axum::{
     response::{IntoResponse as _, Redirect, Response},
 };
 use strongroom_api::{
+    op::Op,
     projections::ENDPOINTS,
     rest::{
         ServerAddress, Shared,
@@ -20,65 +21,65 @@ use strongroom_api::{
 use crate::{PAGES, PageRoute};
 
 /// The operations that every page needs, apart from reading its own data.
-static SHARED_OPERATIONS: [&str; 12] = [
-    "read_health",
-    "open_page",
-    "enroll",
-    "sign_in",
-    "add_passkey",
-    "read_session",
-    "end_session",
-    "step_up",
-    "read_receipt",
-    "read_witness_policy",
-    "read_checkpoint_note",
-    "freeze",
+static SHARED_OPERATIONS: [Op; 12] = [
+    Op::ReadHealth,
+    Op::OpenPage,
+    Op::Enroll,
+    Op::SignIn,
+    Op::AddPasskey,
+    Op::ReadSession,
+    Op::EndSession,
+    Op::StepUp,
+    Op::ReadReceipt,
+    Op::ReadWitnessPolicy,
+    Op::ReadCheckpointNote,
+    Op::Freeze,
 ];
 
 /// The operations that users start from each section's pages, plus closely related ones.
-static SECTION_OPERATIONS: [(&str, &[&str]); 2] = [
+static SECTION_OPERATIONS: [(&str, &[Op]); 2] = [
     (
         "Security",
         &[
-            "propose",
-            "propose_unfreeze",
-            "propose_release_key",
-            "propose_release_signer",
-            "propose_rotate",
-            "propose_signers",
-            "change_key",
-            "quarantine_key",
-            "record_backup",
-            "record_drill",
-            "import_offline_session",
-            "acknowledge_alert",
-            "quarantine_signer",
-            "revoke_api_token",
-            "suspend_user",
-            "read_authentication_events",
-            "read_security_events",
-            "read_interruptions",
-            "read_freezes",
-            "read_refusals",
+            Op::Propose,
+            Op::ProposeUnfreeze,
+            Op::ProposeReleaseKey,
+            Op::ProposeReleaseSigner,
+            Op::ProposeRotate,
+            Op::ProposeSigners,
+            Op::ChangeKey,
+            Op::QuarantineKey,
+            Op::RecordBackup,
+            Op::RecordDrill,
+            Op::ImportOfflineSession,
+            Op::AcknowledgeAlert,
+            Op::QuarantineSigner,
+            Op::RevokeApiToken,
+            Op::SuspendUser,
+            Op::ReadAuthenticationEvents,
+            Op::ReadSecurityEvents,
+            Op::ReadInterruptions,
+            Op::ReadFreezes,
+            Op::ReadRefusals,
         ],
     ),
     (
         "Compliance",
         &[
-            "propose",
-            "propose_screening",
-            "propose_confirm_on_chain",
-            "propose_set_client_status",
-            "propose_admit_counterparty",
-            "propose_accept_list",
-            "propose_hold_deposit",
-            "stop_transfer",
-            "read_reconciliation",
-            "propose_prove_reserves",
-            "seal_reserves",
-            "abort_reserves",
-            "remark_reserves",
-            "read_published_reserves",
+            Op::Propose,
+            Op::ProposeScreening,
+            Op::ProposeConfirmOnChain,
+            Op::ProposeSetClientStatus,
+            Op::ProposeAdmitCounterparty,
+            Op::ProposeAcceptList,
+            Op::ProposeHoldDeposit,
+            Op::StopTransfer,
+            Op::ReadReconciliation,
+            Op::ProposeProveReserves,
+            Op::SealReserves,
+            Op::AbortReserves,
+            Op::RemarkReserves,
+            Op::ReadPublishedReserves,
         ],
     ),
 ];
@@ -98,14 +99,14 @@ pub(crate) fn start(address: &ServerAddress) -> &'static str {
 ///
 /// The main address, whose `section` is empty, offers everything. A section's own address offers
 /// only what its pages need.
-pub fn offers(section: &str, operation: &str) -> bool {
+pub fn offers(section: &str, operation: Op) -> bool {
     let is_own =
         |path: &str| PAGES.iter().any(|page| page.section() == section && page.path == path);
-    let mut entries = TABLE.iter().filter(|entry| entry.name == operation);
+    let mut entries = TABLE.iter().filter(|entry| entry.op == operation);
     let mut actions = SECTION_OPERATIONS.iter().filter(|(name, _)| *name == section);
     section.is_empty()
             || SHARED_OPERATIONS.contains(&operation)
-            || entries.any(|entry| entry.routes.iter().any(|(_, path)| is_own(path)))
+            || entries.any(|entry| entry.routes.iter().any(|route| is_own(&route.path)))
             || actions.any(|(_, actions)| actions.contains(&operation))
             // The exports page offers every list.
             || (section == "Compliance"
@@ -182,7 +183,7 @@ pub(crate) async fn serve_approvers_as_relay(
         let custody = address.origins.get("").cloned().unwrap_or_default();
         return Redirect::to(&(custody + path)).into_response();
     }
-    if for_route(request.method().as_str(), route) == Some("sign_in") {
+    if for_route(request.method().as_str(), route) == Some(Op::SignIn) {
         return nowhere(request).await.into_response();
     }
     next.run(request).await
@@ -246,7 +247,7 @@ mod tests {
         ] {
             assert_eq!(request(&security, &method, path), Some(Diversion::NotFound), "{path}");
         }
-        assert!(offers("Security", "propose_unfreeze") && !offers("Security", "propose_users"));
-        assert!(offers("", "propose_users"));
+        assert!(offers("Security", Op::ProposeUnfreeze) && !offers("Security", Op::ProposeUsers));
+        assert!(offers("", Op::ProposeUsers));
     }
 }

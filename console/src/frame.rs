@@ -17,6 +17,7 @@ use strongroom_api::{
     caller::{Caller, Credential},
     failure::ApiError,
     names::UserNames,
+    op::Op,
     rest::{Problem, ServerAddress, Shared, operations::for_route},
 };
 use strongroom_domain::{
@@ -75,7 +76,7 @@ impl FromRequestParts<Shared> for PageContext {
         let application = shared.application.clone();
         let authorization = application.authorization();
         let behind = application.why_projections_lag().await?;
-        let may_read = authorization.permits(&caller, "read_proposals");
+        let may_read = authorization.permits(&caller, Op::ReadProposals);
         let awaiting_vote = if may_read { application.awaiting_vote(&caller) } else { Vec::new() };
         let proposals = if may_read && behind.is_none() {
             application.open_proposals(&awaiting_vote).await?
@@ -173,13 +174,14 @@ impl PageContext {
     /// Returns `true` if the page may offer `operation`. A write prompts for a step-up when it is
     /// sent. A read must be permitted now, because the page then shows its data.
     pub(super) fn may(&self, operation: &str) -> bool {
-        if operation.starts_with("read_") {
+        let Some(operation) = Op::from_name(operation) else { return false };
+        if operation.name().starts_with("read_") {
             return self.application.authorization().permits(&self.caller, operation);
         }
         self.may_after_step_up(operation)
     }
 
-    fn may_after_step_up(&self, operation: &str) -> bool {
+    fn may_after_step_up(&self, operation: Op) -> bool {
         let allowed = self.application.authorization().require(&self.caller, operation);
         matches!(allowed, Ok(()) | Err(ApiError::StepUpNeeded))
     }

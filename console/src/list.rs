@@ -216,7 +216,7 @@ impl PageContext {
         filter: Filter,
         limit: u32,
     ) -> Result<Vec<R>, ApiError> {
-        if !self.may(endpoint(R::PROJECTION)?.action) {
+        if !self.may(endpoint(R::PROJECTION)?.action.name()) {
             return Ok(Vec::new());
         }
         self.newest(filter, limit).await
@@ -445,7 +445,7 @@ impl PageContext {
         filter: Filter,
         limit: u32,
     ) -> Result<Vec<Row>, ApiError> {
-        if !self.may(endpoint(projection)?.action) {
+        if !self.may(endpoint(projection)?.action.name()) {
             return Ok(Vec::new());
         }
         self.untyped_newest(projection, filter, limit).await

@@ -127,6 +127,7 @@ const API_MODULES: &[&str] = &[
     "application",
     "config",
     "authorization",
+    "op",
     "concurrency",
     "caller",
     "failure",

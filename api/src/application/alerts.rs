@@ -4,15 +4,24 @@ use strongroom_commands::{emergencies::Emergencies, worker::Job as _};
 use strongroom_domain::{SignerId, labels::LabelTarget};
 use strongroom_webhooks::alerts::Alert;
 
-use super::{Application, Operation, ReasonPresenter, operation::get, views};
-use crate::authorization::{LoadShedding, OPERATORS};
+use super::{Application, OnMirror, Operation, ReasonPresenter, operation::get, views};
+use crate::{
+    authorization::{LoadShedding, OPERATORS},
+    op::{Audience, Op},
+};
 
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        get("read_alerts", "/api/v1/alerts", |application, call| async move {
-            Ok(application.alerts(&application.presenter(&call.caller).await))
-        })
+        get(
+            Op::ReadAlerts,
+            "/api/v1/alerts",
+            Audience::Admin,
+            OnMirror::EvenIfStale,
+            |application, call| async move {
+                Ok(application.alerts(&application.presenter(&call.caller).await))
+            },
+        )
         .says("Lists the open alerts: halts and suspensions, then the others, oldest first.", "")
         .roles(OPERATORS)
         .under_load(LoadShedding::BeforeOthers)

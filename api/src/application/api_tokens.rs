@@ -11,7 +11,7 @@ use strongroom_domain::{ClientId, Timestamp, UserId, governance::Role, policy::L
 use utoipa::ToSchema;
 
 use super::{
-    ApiError, Application, Call, Caller, Operation,
+    ApiError, Application, Call, Caller, OnMirror, Operation,
     operation::{delete, get, post},
 };
 use crate::{
@@ -20,6 +20,7 @@ use crate::{
         Grant, ListedToken, MonitorItem, Threat, network,
     },
     authorization::{LoadShedding, NAME_READERS, Permission},
+    op::{Audience, Op},
 };
 
 /// The roles that a token from the console can have.
@@ -35,9 +36,13 @@ const MAX_RESTRICTIONS: usize = 100;
 pub(super) fn operations() -> Vec<Operation> {
     let own = Permission::sessions().after_step_up();
     vec![
-        get("read_api_tokens", "/api/v1/api-tokens", |application, call| async move {
-            application.api_tokens(&call.caller).await
-        })
+        get(
+            Op::ReadApiTokens,
+            "/api/v1/api-tokens",
+            Audience::Admin,
+            OnMirror::NotServed,
+            |application, call| async move { application.api_tokens(&call.caller).await },
+        )
         .says(
             "Lists the API tokens that aren't revoked, without their secrets.",
             "Security officers, auditors and administrators get all. Other callers get their own.",
@@ -45,21 +50,33 @@ pub(super) fn operations() -> Vec<Operation> {
         .roles(NAME_READERS)
         .pages(&["/developers"])
         .list_of::<ApiTokenView>(),
-        delete("revoke_api_token", "/api/v1/api-tokens/{id}", |application, call| async move {
-            application.revoke_api_token(&call, None).await
-        })
+        delete(
+            Op::RevokeApiToken,
+            "/api/v1/api-tokens/{id}",
+            Audience::Admin,
+            OnMirror::NotServed,
+            |application, call| async move { application.revoke_api_token(&call, None).await },
+        )
         .says("Revokes an API token, with immediate effect.", "")
         .roles(&[Role::Officer, Role::Administrator])
         .step_up()
         .under_load(LoadShedding::NeverRefused),
-        post("create_own_api_token", "/api/v1/session/api-tokens", Application::create_api_token)
-            .says("Creates an API token for the caller.", "Only this response has its secret.")
-            .permission(own)
-            .without_key()
-            .status(201),
+        post(
+            Op::CreateOwnApiToken,
+            "/api/v1/session/api-tokens",
+            Audience::Internal,
+            OnMirror::NotServed,
+            Application::create_api_token,
+        )
+        .says("Creates an API token for the caller.", "Only this response has its secret.")
+        .permission(own)
+        .without_key()
+        .status(201),
         delete(
-            "revoke_own_api_token",
+            Op::RevokeOwnApiToken,
             "/api/v1/session/api-tokens/{id}",
+            Audience::Internal,
+            OnMirror::NotServed,
             |application, call| async move {
                 application.revoke_api_token(&call, Some(call.caller.user)).await
             },
@@ -181,7 +198,7 @@ impl CreateApiToken {
 impl Application {
     /// Returns the tokens that aren't revoked and that the caller may see, oldest first.
     pub async fn api_tokens(&self, caller: &Caller) -> Result<Vec<ApiTokenView>, ApiError> {
-        let sees_all = self.authorization().permits(caller, "read_authentication_events");
+        let sees_all = self.authorization().permits(caller, Op::ReadAuthenticationEvents);
         let mut tokens = self.token_store().list().await?;
         tokens.retain(|ListedToken { record, .. }| {
             record.revoked_at.is_none() && (sees_all || record.grant.user == caller.user)

@@ -15,7 +15,7 @@ use strongroom_projections::{ApprovalState, PROPOSALS, Page, ProposalRow, Row, o
 use utoipa::{IntoParams, ToSchema};
 
 use super::{
-    ApiError, Application, Call, Caller, IdempotentRequest, Operation,
+    ApiError, Application, Call, Caller, IdempotentRequest, OnMirror, Operation, WriteKind,
     live_columns::add_lapsed_voters,
     objects::Rendered,
     operation::{get, get_with_query, post, post_without_body},
@@ -27,28 +27,37 @@ use crate::{
     authorization::{LoadShedding, NAME_READERS, Permission},
     caller::Credential,
     names::{self, UserNames},
+    op::{Audience, Op},
     reasons,
 };
 
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
-    [about_proposals(), for_relays(), about_users_and_policies()].concat()
+    [reading_proposals(), changing_proposals(), for_relays(), about_users_and_policies()].concat()
 }
 
-fn about_proposals() -> Vec<Operation> {
+fn reading_proposals() -> Vec<Operation> {
     vec![
-        get("read_proposal", "/api/v1/approvals/{id}", |application, call| async move {
-            let proposal = application.proposal(&call.caller, call.id()?).await?;
-            Ok(application.rendered::<objects::Approval>(proposal))
-        })
+        get(
+            Op::ReadProposal,
+            "/api/v1/approvals/{id}",
+            Audience::Public,
+            OnMirror::Verified,
+            |application, call| async move {
+                let proposal = application.proposal(&call.caller, call.id()?).await?;
+                Ok(application.rendered::<objects::Approval>(proposal))
+            },
+        )
         .published_as("approval")
         .says("Returns an approval request.", "")
         .while_suspended()
         .under_load(LoadShedding::BeforeOthers)
         .pages(&["/approvals/{proposal}"]),
         get_with_query(
-            "read_approval_message",
+            Op::ReadApprovalMessage,
             "/api/v1/approvals/{id}/message",
+            Audience::Public,
+            OnMirror::Verified,
             |application, call: Call<ReadApprovalMessage>| async move {
                 let id: ProposalId = call.id()?;
                 let approver = call.request.approver_id.unwrap_or(call.caller.user);
@@ -70,19 +79,36 @@ fn about_proposals() -> Vec<Operation> {
         )
         .while_suspended()
         .under_load(LoadShedding::BeforeOthers),
-        post("cast_vote", "/api/v1/approvals/{id}", Application::cast_vote)
-            .says(
-                "Records the caller's vote on an approval request.",
-                "The caller signs the message that `GET /api/v1/approvals/{id}/message` returns with \
-                 their own key, which the governance configuration contains. The server can't sign for them.",
-            )
-            // It needs no step-up, because the vote is signed with an approval key.
-            .roles(&[Role::Approver])
-            .while_suspended()
-            .under_load(LoadShedding::BeforeOthers),
+    ]
+}
+
+fn changing_proposals() -> Vec<Operation> {
+    vec![
+        post(
+            Op::CastVote,
+            "/api/v1/approvals/{id}",
+            Audience::Public,
+            OnMirror::Forward(WriteKind::Relay, |mirror, write| {
+                Box::pin(mirror.forward_vote(write))
+            }),
+            Application::cast_vote,
+        )
+        .says(
+            "Records the caller's vote on an approval request.",
+            "The caller signs the message that `GET /api/v1/approvals/{id}/message` returns with \
+             their own key, which the governance configuration contains. The server can't sign for them.",
+        )
+        // It needs no step-up, because the vote is signed with an approval key.
+        .roles(&[Role::Approver])
+        .while_suspended()
+        .under_load(LoadShedding::BeforeOthers),
         post_without_body(
-            "cancel_proposal",
+            Op::CancelProposal,
             "/api/v1/approvals/{id}/cancel",
+            Audience::Public,
+            OnMirror::Forward(WriteKind::Cancellation, |mirror, write| {
+                Box::pin(mirror.forward_proposal_cancellation(write))
+            }),
             Application::cancel_proposal,
         )
         .says("Withdraws a proposal that the caller made.", "")
@@ -100,52 +126,82 @@ fn about_proposals() -> Vec<Operation> {
 /// there.
 fn for_relays() -> Vec<Operation> {
     vec![
-        post("relay_vote", "/api/v1/approvals/{id}/relay", Application::relay_vote)
-            .says(
-                "Records a vote that a user has signed at a mirror or at the compliance server.",
-                "Only their service accounts can send it, and the compliance server only about \
-                 clearing or holding a deposit. They can't sign for a user.",
-            )
-            .roles(&[Role::Compliance, Role::Relay])
-            .under_load(LoadShedding::BeforeOthers),
-        post("relay_approval_key", "/api/v1/approval-passkeys", Application::relay_passkey)
-            .says(
-                "Proposes a passkey that a user has created at a mirror or at the compliance server.",
-                "An approver's browser sends it to the mirror. The custody server accepts it only from \
-                 service accounts. The quorum for users decides.",
-            )
-            .roles(&[Role::Approver, Role::Compliance, Role::Relay])
-            .step_up()
-            .status(202),
+        post(
+            Op::RelayVote,
+            "/api/v1/approvals/{id}/relay",
+            Audience::Internal,
+            OnMirror::NotServed,
+            Application::relay_vote,
+        )
+        .says(
+            "Records a vote that a user has signed at a mirror or at the compliance server.",
+            "Only their service accounts can send it, and the compliance server only about \
+             clearing or holding a deposit. They can't sign for a user.",
+        )
+        .roles(&[Role::Compliance, Role::Relay])
+        .under_load(LoadShedding::BeforeOthers),
+        post(
+            Op::RelayApprovalKey,
+            "/api/v1/approval-passkeys",
+            Audience::Internal,
+            OnMirror::Forward(WriteKind::Relay, |mirror, write| {
+                Box::pin(mirror.forward_passkey(write))
+            }),
+            Application::relay_passkey,
+        )
+        .says(
+            "Proposes a passkey that a user has created at a mirror or at the compliance server.",
+            "An approver's browser sends it to the mirror. The custody server accepts it only from \
+             service accounts. The quorum for users decides.",
+        )
+        .roles(&[Role::Approver, Role::Compliance, Role::Relay])
+        .step_up()
+        .status(202),
     ]
 }
 
 fn about_users_and_policies() -> Vec<Operation> {
     vec![
-        get("read_me", "/api/v1/me", |_, call| async move { Ok(views::Me::from(&call.caller)) })
-            .says("Returns the caller's identity and roles.", "")
-            .permission(Permission::callers().while_suspended()),
         get(
-            "read_users",
+            Op::ReadMe,
+            "/api/v1/me",
+            Audience::Admin,
+            OnMirror::EvenIfStale,
+            |_, call| async move { Ok(views::Me::from(&call.caller)) },
+        )
+        .says("Returns the caller's identity and roles.", "")
+        .permission(Permission::callers().while_suspended()),
+        get(
+            Op::ReadUsers,
             "/api/v1/users",
+            Audience::Admin,
+            OnMirror::Verified,
             |application, _| async move { application.users().await },
         )
         .says("Returns all users and service accounts, and the log's witnesses.", "")
         .roles(NAME_READERS)
         .pages(&["/users", "/users/{id}"]),
-        post("tighten_policy", "/api/v1/policy/tighten", Application::tighten_policy)
-            .says(
-                "Puts a stricter policy in force at once.",
-                "One security officer can do this, because such a policy allows nothing that is forbidden \
-                 now.",
-            )
-            .roles(&[Role::Officer])
-            .step_up()
-            .under_load(LoadShedding::NeverRefused)
-            .body_up_to(MAX_POLICY_BYTES),
+        post(
+            Op::TightenPolicy,
+            "/api/v1/policy/tighten",
+            Audience::Admin,
+            OnMirror::NotServed,
+            Application::tighten_policy,
+        )
+        .says(
+            "Puts a stricter policy in force at once.",
+            "One security officer can do this, because such a policy allows nothing that is forbidden \
+             now.",
+        )
+        .roles(&[Role::Officer])
+        .step_up()
+        .under_load(LoadShedding::NeverRefused)
+        .body_up_to(MAX_POLICY_BYTES),
         post_without_body(
-            "veto_proposal",
+            Op::VetoProposal,
             "/api/v1/approvals/{id}/veto",
+            Audience::Admin,
+            OnMirror::NotServed,
             Application::veto_proposal,
         )
         .says(

@@ -5,14 +5,19 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::{ApiError, Application, Call, Operation, operation::get};
+use super::{ApiError, Application, Call, OnMirror, Operation, operation::get};
+use crate::op::{Audience, Op};
 
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        get("read_assets", "/api/v1/assets", |application, _: Call| async move {
-            admitted_assets(&application)
-        })
+        get(
+            Op::ReadAssets,
+            "/api/v1/assets",
+            Audience::Public,
+            OnMirror::Verified,
+            |application, _: Call| async move { admitted_assets(&application) },
+        )
         .says(
             "Lists the assets that the policy admits.",
             "These are the native assets of its networks, and its tokens and NFT collections.",

@@ -6,20 +6,23 @@ use utoipa::IntoParams;
 use uuid::Uuid;
 
 use super::{
-    ApiError, Application, Call, Operation,
+    ApiError, Application, Call, OnMirror, Operation,
     operation::{get_with_query, post_without_body},
     views,
 };
-use crate::access::{
-    AUTHENTICATION_JOB, AuthenticationEvent, AuthenticationEventKind, AuthenticationLog,
+use crate::{
+    access::{AUTHENTICATION_JOB, AuthenticationEvent, AuthenticationEventKind, AuthenticationLog},
+    op::{Audience, Op},
 };
 
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
         get_with_query(
-            "read_authentication_events",
+            Op::ReadAuthenticationEvents,
             "/api/v1/authentication-events",
+            Audience::Admin,
+            OnMirror::NotServed,
             |application, call: Call<DayQuery>| async move {
                 let today = Date::from_timestamp(call.caller.at);
                 let day = call.request.day.unwrap_or(today);
@@ -33,8 +36,10 @@ pub(super) fn operations() -> Vec<Operation> {
         .roles(&[Role::Officer, Role::Auditor, Role::Administrator])
         .list_of::<AuthenticationEvent>(),
         post_without_body(
-            "acknowledge_alert",
+            Op::AcknowledgeAlert,
             "/api/v1/alerts/{id}/acknowledge",
+            Audience::Admin,
+            OnMirror::NotServed,
             Application::acknowledge_alert,
         )
         .says(

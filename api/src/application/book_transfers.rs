@@ -12,11 +12,12 @@ use strongroom_domain::{
 use strongroom_projections::{BookTransferRow, objects};
 
 use super::{
-    ApiError, Application, Call, Caller, Operation,
+    ApiError, Application, Call, Caller, OnMirror, Operation, WriteKind,
     objects::Rendered,
     operation::post,
     orders::{index_mismatch, read_amount},
 };
+use crate::op::{Audience, Op};
 
 /// The maximum body size. It fits 1,000 legs with amounts of any size, even when indented.
 const MAX_BYTES: usize = 256 * 1024;
@@ -24,18 +25,26 @@ const MAX_BYTES: usize = 256 * 1024;
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        post("create_book_transfer", "/api/v1/book-transfers", Application::create_book_transfer)
-            .says(
-                "Creates a book transfer.",
-                "It is posted once its quorum has approved it. If a rule refuses it, it is recorded as \
-                 `blocked`, and the error has `blocked: true`. If the `external_id` was used before, an \
-                 identical request returns the original, and a different one is refused with \
-                 `external_id_conflict`.",
-            )
-            .roles(&[Role::Initiator])
-            .step_up()
-            .body_up_to(MAX_BYTES)
-            .status(202),
+        post(
+            Op::CreateBookTransfer,
+            "/api/v1/book-transfers",
+            Audience::Public,
+            OnMirror::Forward(WriteKind::Creation, |mirror, write| {
+                Box::pin(mirror.forward_book_transfer(write))
+            }),
+            Application::create_book_transfer,
+        )
+        .says(
+            "Creates a book transfer.",
+            "It is posted once its quorum has approved it. If a rule refuses it, it is recorded as \
+             `blocked`, and the error has `blocked: true`. If the `external_id` was used before, an \
+             identical request returns the original, and a different one is refused with \
+             `external_id_conflict`.",
+        )
+        .roles(&[Role::Initiator])
+        .step_up()
+        .body_up_to(MAX_BYTES)
+        .status(202),
     ]
 }
 

@@ -14,12 +14,15 @@ use strongroom_domain::{
 use utoipa::{IntoParams, ToSchema};
 
 use super::{
-    ApiError, Application, Call, Caller, Operation,
+    ApiError, Application, Call, Caller, OnMirror, Operation, WriteKind,
     approvals::either_evidence,
     operation::{get_with_query, post},
     views,
 };
-use crate::authorization::LoadShedding;
+use crate::{
+    authorization::LoadShedding,
+    op::{Audience, Op},
+};
 
 const _: () =
     assert!(MAX_BULK_APPROVALS == 100, "the descriptions in this file contain this number");
@@ -29,8 +32,10 @@ pub(super) fn operations() -> Vec<Operation> {
     let path = "/api/v1/approvals/bulk";
     vec![
         get_with_query(
-            "read_bulk_approval_message",
+            Op::ReadBulkApprovalMessage,
             path,
+            Audience::Admin,
+            OnMirror::Verified,
             |application, call: Call<ChosenProposals>| async move {
                 let chosen = call.request.ids()?;
                 application.bulk_approval_message(&call.caller, chosen.as_deref()).await
@@ -43,17 +48,25 @@ pub(super) fn operations() -> Vec<Operation> {
         .roles(&[Role::Approver])
         .under_load(LoadShedding::BeforeOthers)
         .pages(&["/approvals/bulk"]),
-        post("bulk_approve", path, Application::bulk_approve)
-            .says(
-                "Records the caller's approval of several transfers and book transfers.",
-                "The caller signs the message that `GET /api/v1/approvals/bulk` returns. An approval \
-                 that can't count any more is left out, and the others count. If a proposal was \
-                 closed meanwhile, the code `proposal_not_open` refuses all: fetch the message again, \
-                 and sign that.",
-            )
-            // It needs no step-up, because it is signed with an approval key.
-            .roles(&[Role::Approver])
-            .under_load(LoadShedding::BeforeOthers),
+        post(
+            Op::BulkApprove,
+            path,
+            Audience::Admin,
+            OnMirror::Forward(WriteKind::Relay, |mirror, write| {
+                Box::pin(mirror.forward_bulk_approval(write))
+            }),
+            Application::bulk_approve,
+        )
+        .says(
+            "Records the caller's approval of several transfers and book transfers.",
+            "The caller signs the message that `GET /api/v1/approvals/bulk` returns. An approval \
+             that can't count any more is left out, and the others count. If a proposal was \
+             closed meanwhile, the code `proposal_not_open` refuses all: fetch the message again, \
+             and sign that.",
+        )
+        // It needs no step-up, because it is signed with an approval key.
+        .roles(&[Role::Approver])
+        .under_load(LoadShedding::BeforeOthers),
     ]
 }
 

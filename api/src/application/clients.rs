@@ -5,20 +5,32 @@ use strongroom_domain::{ClientId, Command, account::AccountKind, governance::Rol
 use strongroom_projections::objects;
 use utoipa::ToSchema;
 
-use super::{ApiError, Application, Call, Caller, Operation, objects::Rendered, operation::post};
+use super::{
+    ApiError, Application, Call, Caller, OnMirror, Operation, WriteKind, objects::Rendered,
+    operation::post,
+};
+use crate::op::{Audience, Op};
 
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        post("create_client", "/api/v1/clients", Application::create_client)
-            .says(
-                "Creates a client.",
-                "The client's ID is derived from `external_id`, which is unique forever. An \
-                 identical request returns the original client, and a different one is refused \
-                 with `external_id_conflict`.",
-            )
-            .roles(&[Role::Initiator])
-            .status(201),
+        post(
+            Op::CreateClient,
+            "/api/v1/clients",
+            Audience::Public,
+            OnMirror::Forward(WriteKind::Creation, |mirror, write| {
+                Box::pin(mirror.forward_client(write))
+            }),
+            Application::create_client,
+        )
+        .says(
+            "Creates a client.",
+            "The client's ID is derived from `external_id`, which is unique forever. An \
+             identical request returns the original client, and a different one is refused \
+             with `external_id_conflict`.",
+        )
+        .roles(&[Role::Initiator])
+        .status(201),
     ]
 }
 

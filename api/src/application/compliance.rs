@@ -24,70 +24,108 @@ use strongroom_projections::{
 use utoipa::ToSchema;
 
 use super::{
-    ApiError, Application, Call, Operation, ReasonPresenter,
+    ApiError, Application, Call, OnMirror, Operation, ReasonPresenter,
     freezes::StatedReason,
     operation::{get, post},
     views,
 };
+use crate::op::{Audience, Op};
 
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
-    [from_compliance_server(), about_discrepancies()].concat()
+    [from_compliance_server(), from_observers(), about_discrepancies()].concat()
 }
 
-/// Returns the operations that the compliance server and observers call. Compliance officers can
-/// also set a client's status.
+/// Returns the operations that the compliance server calls. Compliance officers can also set a
+/// client's status.
 fn from_compliance_server() -> Vec<Operation> {
     vec![
         // It needs a step-up, because an officer can stop a client's transfers with it.
-        post("record_screening", "/api/v1/screenings", Application::record_screening)
-            .says(
-                "Records a screening result of the compliance server.",
-                "The compliance server must have signed it. A transfer or deposit goes on once \
-                 every check is clear that the policy requires.",
-            )
-            .roles(&[Role::Compliance])
-            .step_up()
-            .status(201),
-        post("record_list", "/api/v1/lists", Application::read_list)
-            .says(
-                "Records an update of a sanctions list.",
-                "The compliance server must have signed it. From then on, withdrawals to the \
-                listed addresses are refused.",
-            )
-            .roles(&[Role::Compliance])
-            .step_up()
-            // Half of a log entry, because the entry contains both the command and its events.
-            .body_up_to(PAYLOAD_LIMIT / 2)
-            .status(201),
-        post("set_client_status", "/api/v1/client-statuses", Application::set_status)
-            .says(
-                "Sets a client's status without a quorum.",
-                "A compliance officer can lower a client's class, or bring the review forward. The \
-                 compliance server can give a new client the lowest class, if the policy says so.",
-            )
-            .roles(&[Role::Compliance])
-            .step_up()
-            .status(201),
-        post("record_erasure", "/api/v1/erasures", Application::record_erasure)
-            .says(
-                "Records an erasure of personal data, or its deferral.",
-                "The compliance server must have signed it. The log gets no personal data.",
-            )
-            .roles(&[Role::Compliance])
-            .step_up()
-            .status(201),
-        post("record_attestation", "/api/v1/attestations", Application::record_attestation)
-            .says(
-                "Records an observer's attestation that its own nodes agree with the log.",
-                "The observer must have signed it. Only the facts that are still awaited are recorded.",
-            )
-            .roles(&[Role::Observer])
-            .body_up_to(MAX_ATTESTATION_BYTES)
-            .status(201),
         post(
-            "report_unread_block",
+            Op::RecordScreening,
+            "/api/v1/screenings",
+            Audience::Internal,
+            OnMirror::NotServed,
+            Application::record_screening,
+        )
+        .says(
+            "Records a screening result of the compliance server.",
+            "The compliance server must have signed it. A transfer or deposit goes on once \
+             every check is clear that the policy requires.",
+        )
+        .roles(&[Role::Compliance])
+        .step_up()
+        .status(201),
+        post(
+            Op::RecordList,
+            "/api/v1/lists",
+            Audience::Internal,
+            OnMirror::NotServed,
+            Application::read_list,
+        )
+        .says(
+            "Records an update of a sanctions list.",
+            "The compliance server must have signed it. From then on, withdrawals to the \
+             listed addresses are refused.",
+        )
+        .roles(&[Role::Compliance])
+        .step_up()
+        // Half of a log entry, because the entry contains both the command and its events.
+        .body_up_to(PAYLOAD_LIMIT / 2)
+        .status(201),
+        post(
+            Op::SetClientStatus,
+            "/api/v1/client-statuses",
+            Audience::Internal,
+            OnMirror::NotServed,
+            Application::set_status,
+        )
+        .says(
+            "Sets a client's status without a quorum.",
+            "A compliance officer can lower a client's class, or bring the review forward. The \
+             compliance server can give a new client the lowest class, if the policy says so.",
+        )
+        .roles(&[Role::Compliance])
+        .step_up()
+        .status(201),
+        post(
+            Op::RecordErasure,
+            "/api/v1/erasures",
+            Audience::Internal,
+            OnMirror::NotServed,
+            Application::record_erasure,
+        )
+        .says(
+            "Records an erasure of personal data, or its deferral.",
+            "The compliance server must have signed it. The log gets no personal data.",
+        )
+        .roles(&[Role::Compliance])
+        .step_up()
+        .status(201),
+    ]
+}
+
+fn from_observers() -> Vec<Operation> {
+    vec![
+        post(
+            Op::RecordAttestation,
+            "/api/v1/attestations",
+            Audience::Internal,
+            OnMirror::NotServed,
+            Application::record_attestation,
+        )
+        .says(
+            "Records an observer's attestation that its own nodes agree with the log.",
+            "The observer must have signed it. Only the facts that are still awaited are recorded.",
+        )
+        .roles(&[Role::Observer])
+        .body_up_to(MAX_ATTESTATION_BYTES)
+        .status(201),
+        post(
+            Op::ReportUnreadBlock,
             "/api/v1/unread-blocks",
+            Audience::Internal,
+            OnMirror::NotServed,
             |application, call: Call<ReportUnreadBlock>| async move {
                 application.read_block_again(call.request)
             },
@@ -104,9 +142,15 @@ fn from_compliance_server() -> Vec<Operation> {
 
 fn about_discrepancies() -> Vec<Operation> {
     vec![
-        get("read_reconciliation", "/api/v1/reconciliation", |application, call| async move {
-            Ok(application.reconciliation_status(&application.presenter(&call.caller).await))
-        })
+        get(
+            Op::ReadReconciliation,
+            "/api/v1/reconciliation",
+            Audience::Admin,
+            OnMirror::NotServed,
+            |application, call| async move {
+                Ok(application.reconciliation_status(&application.presenter(&call.caller).await))
+            },
+        )
         .says(
             "Returns when the log was last reconciled with the chains and the projections.",
             "It also lists the observers, and blocks that the server can't read. \
@@ -114,8 +158,10 @@ fn about_discrepancies() -> Vec<Operation> {
         )
         .pages(&["/compliance/observers"]),
         post(
-            "resolve_discrepancy",
+            Op::ResolveDiscrepancy,
             "/api/v1/discrepancies/{id}/resolve",
+            Audience::Admin,
+            OnMirror::NotServed,
             Application::resolve_discrepancy,
         )
         .says("Explains a discrepancy.", "Its owner or a security officer can do this.")

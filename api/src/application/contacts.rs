@@ -11,12 +11,13 @@ use strongroom_domain::{
 use utoipa::ToSchema;
 
 use super::{
-    ApiError, Application, Call, Caller, Operation,
+    ApiError, Application, Call, Caller, OnMirror, Operation,
     operation::{get, post},
 };
 use crate::{
     authorization::NAME_READERS,
     names::{self, Contact, EmailAddress},
+    op::{Audience, Op},
 };
 
 /// The roles that can receive notifications. The others are read-only.
@@ -36,33 +37,55 @@ const MAX_CONTACTS: usize = 1_000;
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        get("read_contacts", "/api/v1/contacts", |application, call| async move {
-            application.contacts(&call.caller).await
-        })
+        get(
+            Op::ReadContacts,
+            "/api/v1/contacts",
+            Audience::Admin,
+            OnMirror::NotServed,
+            |application, call| async move { application.contacts(&call.caller).await },
+        )
         .says(
             "Returns the caller's name and e-mail address.",
             "An administrator gets those of all users, including former ones.",
         )
         .roles(NAME_READERS)
         .list_of::<ContactView>(),
-        post("set_own_email", "/api/v1/me/email", Application::set_own_email)
-            .says("Sets the caller's e-mail address for notifications.", "")
-            .roles(RECIPIENTS)
-            .step_up()
-            .without_key(),
-        post("set_contact", "/api/v1/contacts/{id}", Application::set_contact)
-            .says("Sets a user's name and e-mail address.", "A field that is left out is erased.")
-            .roles(&[Role::Administrator])
-            .step_up()
-            .without_key(),
-        post("name_invited_user", "/api/v1/approvals/{id}/contact", Application::name_invited)
-            .says(
-                "Sets the name and e-mail address of a user or service account that the caller proposes to enroll.",
-                "The proposal must be open. Only an administrator can change them later.",
-            )
-            .roles(&[Role::Initiator, Role::Officer, Role::Administrator])
-            .step_up()
-            .without_key(),
+        post(
+            Op::SetOwnEmail,
+            "/api/v1/me/email",
+            Audience::Admin,
+            OnMirror::NotServed,
+            Application::set_own_email,
+        )
+        .says("Sets the caller's e-mail address for notifications.", "")
+        .roles(RECIPIENTS)
+        .step_up()
+        .without_key(),
+        post(
+            Op::SetContact,
+            "/api/v1/contacts/{id}",
+            Audience::Admin,
+            OnMirror::Local,
+            Application::set_contact,
+        )
+        .says("Sets a user's name and e-mail address.", "A field that is left out is erased.")
+        .roles(&[Role::Administrator])
+        .step_up()
+        .without_key(),
+        post(
+            Op::NameInvitedUser,
+            "/api/v1/approvals/{id}/contact",
+            Audience::Admin,
+            OnMirror::NotServed,
+            Application::name_invited,
+        )
+        .says(
+            "Sets the name and e-mail address of a user or service account that the caller proposes to enroll.",
+            "The proposal must be open. Only an administrator can change them later.",
+        )
+        .roles(&[Role::Initiator, Role::Officer, Role::Administrator])
+        .step_up()
+        .without_key(),
     ]
 }
 

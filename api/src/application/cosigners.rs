@@ -13,9 +13,14 @@ use strongroom_domain::{
 };
 
 use super::{
-    ApiError, Application, Call, Caller, IdempotentRequest, Operation, operation::get, views,
+    ApiError, Application, Call, Caller, IdempotentRequest, OnMirror, Operation, operation::get,
+    views,
 };
-use crate::{authorization::Permission, reasons};
+use crate::{
+    authorization::Permission,
+    op::{Audience, Op},
+    reasons,
+};
 
 /// The maximum size of a PSBT request. It is larger than other bodies, because a PSBT embeds the
 /// full previous transaction of each input.
@@ -27,16 +32,22 @@ const MAX_COSIGNERS: u32 = 10;
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        get("export_psbt", "/api/v1/transactions/{id}/psbt", Application::export_psbt)
-            .published_as("transaction_psbt")
-            .says(
-                "Returns the transaction that cosigners of a multisig wallet have to sign.",
-                "It is a PSBT (BIP 174) with all signatures so far, which other wallet software \
-                 understands.",
-            )
-            // The export starts the signing process, so it counts as a write, which no second role
-            // can grant to an administrator.
-            .permission(Permission::changing(&[Role::Initiator])),
+        get(
+            Op::ExportPsbt,
+            "/api/v1/transactions/{id}/psbt",
+            Audience::Public,
+            OnMirror::Verified,
+            Application::export_psbt,
+        )
+        .published_as("transaction_psbt")
+        .says(
+            "Returns the transaction that cosigners of a multisig wallet have to sign.",
+            "It is a PSBT (BIP 174) with all signatures so far, which other wallet software \
+             understands.",
+        )
+        // The export starts the signing process, so it counts as a write, which no second role
+        // can grant to an administrator.
+        .permission(Permission::changing(&[Role::Initiator])),
     ]
 }
 

@@ -12,12 +12,14 @@ use utoipa::{IntoParams, ToSchema};
 use uuid::Uuid;
 
 use super::{
-    ApiError, Application, Call, Caller, LIST_OBJECT, ListCursor, ListOrder, Operation, Paging,
+    ApiError, Application, Call, Caller, LIST_OBJECT, ListCursor, ListOrder, OnMirror, Operation,
+    Paging,
     log::wait_limit,
     objects::with_unverified,
     operation::{get, get_with_query},
     views,
 };
+use crate::op::{Audience, Op};
 
 /// A page ends early once its objects have this many bytes. Every event of an approval repeats its
 /// subject, which can be a whole policy.
@@ -27,8 +29,10 @@ const PAGE_BYTES: usize = 4 << 20;
 pub(super) fn operations() -> Vec<Operation> {
     vec![
         get_with_query(
-            "read_events",
+            Op::ReadEvents,
             "/api/v1/events",
+            Audience::Public,
+            OnMirror::Verified,
             |application, call: Call<EventQuery>| async move {
                 application.events(&call.caller, &call.request).await
             },
@@ -39,10 +43,16 @@ pub(super) fn operations() -> Vec<Operation> {
              with `wait`. You then get every event exactly once.",
         )
         .for_one_client(),
-        get("read_event", "/api/v1/events/{id}", |application, call| async move {
-            let event = application.object_event(&call.caller, call.id()?).await?;
-            Ok(Event::new(&event, &application.bus().read(State::tokens)))
-        })
+        get(
+            Op::ReadEvent,
+            "/api/v1/events/{id}",
+            Audience::Public,
+            OnMirror::Verified,
+            |application, call| async move {
+                let event = application.object_event(&call.caller, call.id()?).await?;
+                Ok(Event::new(&event, &application.bus().read(State::tokens)))
+            },
+        )
         .says("Returns an event.", "")
         .for_one_client(),
     ]

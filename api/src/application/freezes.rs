@@ -20,38 +20,59 @@ use strongroom_projections::{
 use utoipa::ToSchema;
 use uuid::Uuid;
 
-use super::{ApiError, Application, Call, Caller, Operation, operation::post, views};
-use crate::authorization::LoadShedding;
+use super::{ApiError, Application, Call, Caller, OnMirror, Operation, operation::post, views};
+use crate::{
+    authorization::LoadShedding,
+    op::{Audience, Op},
+};
 
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        post("freeze", "/api/v1/freezes", Application::freeze)
-            .says(
-                "Freezes transfers: from a wallet, of a client, to an address, or all.",
-                "One security officer can do this at once. Only a quorum can lift the freeze. Signers \
-                 enforce it.",
-            )
-            .roles(&[Role::Officer])
-            .step_up()
-            .under_load(LoadShedding::NeverRefused)
-            .status(201),
-        post("stop_transfer", "/api/v1/transactions/{id}/stop", Application::stop_transfer)
-            .says(
-                "Stops a transfer before any signer has received a signing request.",
-                "One security officer can do this at once.",
-            )
-            .roles(&[Role::Officer])
-            .step_up()
-            .under_load(LoadShedding::NeverRefused),
-        post("quarantine_key", "/api/v1/keys/{id}/quarantine", Application::quarantine_key)
-            .says(
-                "Quarantines a key: no signer uses it any more.",
-                "One security officer can do this at once. Only a quorum can release the key.",
-            )
-            .roles(&[Role::Officer])
-            .step_up()
-            .under_load(LoadShedding::NeverRefused),
+        post(
+            Op::Freeze,
+            "/api/v1/freezes",
+            Audience::Admin,
+            OnMirror::NotServed,
+            Application::freeze,
+        )
+        .says(
+            "Freezes transfers: from a wallet, of a client, to an address, or all.",
+            "One security officer can do this at once. Only a quorum can lift the freeze. Signers \
+             enforce it.",
+        )
+        .roles(&[Role::Officer])
+        .step_up()
+        .under_load(LoadShedding::NeverRefused)
+        .status(201),
+        post(
+            Op::StopTransfer,
+            "/api/v1/transactions/{id}/stop",
+            Audience::Admin,
+            OnMirror::NotServed,
+            Application::stop_transfer,
+        )
+        .says(
+            "Stops a transfer before any signer has received a signing request.",
+            "One security officer can do this at once.",
+        )
+        .roles(&[Role::Officer])
+        .step_up()
+        .under_load(LoadShedding::NeverRefused),
+        post(
+            Op::QuarantineKey,
+            "/api/v1/keys/{id}/quarantine",
+            Audience::Admin,
+            OnMirror::NotServed,
+            Application::quarantine_key,
+        )
+        .says(
+            "Quarantines a key: no signer uses it any more.",
+            "One security officer can do this at once. Only a quorum can release the key.",
+        )
+        .roles(&[Role::Officer])
+        .step_up()
+        .under_load(LoadShedding::NeverRefused),
     ]
 }
 

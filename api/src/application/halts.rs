@@ -14,34 +14,49 @@ use strongroom_domain::{
 use utoipa::ToSchema;
 
 use super::{
-    ApiError, Application, Call, Operation,
+    ApiError, Application, Call, OnMirror, Operation,
     operation::{get, post},
     views,
 };
-use crate::authorization::LoadShedding;
+use crate::{
+    authorization::LoadShedding,
+    op::{Audience, Op},
+};
 
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        post("halt", "/api/v1/halts", Application::record_halt)
-            .says(
-                "Records an emergency halt: no signer uses a key until a quorum lifts it.",
-                "A compromised server can drop this request, so send the halt straight to the \
-                 signers too, as `strongroom halt` does. docs/operate/incident.md has the \
-                 text to sign.",
-            )
-            // It needs no step-up, because the halt is signed with an approval key.
-            .roles(&[Role::Officer])
-            .under_load(LoadShedding::NeverRefused)
-            .status(201),
-        get("read_halts", "/api/v1/halts", |application, _| async move { Ok(application.halts()) })
-            .says(
-                "Lists the emergency halts in force.",
-                "An `unfreeze` proposal lifts a recorded halt, and a `lift_unrecorded_halts` \
-                 proposal any other.",
-            )
-            .under_load(LoadShedding::BeforeOthers)
-            .list_of::<views::EmergencyHalt>(),
+        post(
+            Op::Halt,
+            "/api/v1/halts",
+            Audience::Admin,
+            OnMirror::NotServed,
+            Application::record_halt,
+        )
+        .says(
+            "Records an emergency halt: no signer uses a key until a quorum lifts it.",
+            "A compromised server can drop this request, so send the halt straight to the \
+             signers too, as `strongroom halt` does. docs/operate/incident.md has the \
+             text to sign.",
+        )
+        // It needs no step-up, because the halt is signed with an approval key.
+        .roles(&[Role::Officer])
+        .under_load(LoadShedding::NeverRefused)
+        .status(201),
+        get(
+            Op::ReadHalts,
+            "/api/v1/halts",
+            Audience::Admin,
+            OnMirror::NotServed,
+            |application, _| async move { Ok(application.halts()) },
+        )
+        .says(
+            "Lists the emergency halts in force.",
+            "An `unfreeze` proposal lifts a recorded halt, and a `lift_unrecorded_halts` \
+             proposal any other.",
+        )
+        .under_load(LoadShedding::BeforeOthers)
+        .list_of::<views::EmergencyHalt>(),
     ]
 }
 

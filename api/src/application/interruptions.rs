@@ -10,18 +10,25 @@ use strongroom_domain::{
     key::{Key, KeyScheme},
 };
 
-use super::{Application, Operation, ReasonPresenter, operation::get, views};
+use super::{Application, OnMirror, Operation, ReasonPresenter, operation::get, views};
 use crate::{
     authorization::{LoadShedding, OPERATORS},
+    op::{Audience, Op},
     reasons,
 };
 
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        get("read_interruptions", "/api/v1/interruptions", |application, call| async move {
-            Ok(application.interruptions(&application.presenter(&call.caller).await))
-        })
+        get(
+            Op::ReadInterruptions,
+            "/api/v1/interruptions",
+            Audience::Admin,
+            OnMirror::NotServed,
+            |application, call| async move {
+                Ok(application.interruptions(&application.presenter(&call.caller).await))
+            },
+        )
         .says(
             "Lists the conditions that currently block withdrawals, such as a freeze.",
             "An empty list means that withdrawals are operating normally.",

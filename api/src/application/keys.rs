@@ -30,63 +30,117 @@ use utoipa::ToSchema;
 use uuid::Uuid;
 
 use super::{
-    ApiError, Application, Call, Operation,
+    ApiError, Application, Call, OnMirror, Operation,
     freezes::StatedReason,
     operation::{get, post},
     views,
 };
-use crate::authorization::LoadShedding;
+use crate::{
+    authorization::LoadShedding,
+    op::{Audience, Op},
+};
 
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
+    [about_creation_and_backups(), about_proofs(), about_changes()].concat()
+}
+
+fn about_creation_and_backups() -> Vec<Operation> {
     vec![
-        post("request_key", "/api/v1/keys", Application::request_key)
-            .says(
-                "Proposes a new key.",
-                "Signers generate the key when enough users have approved it.",
-            )
-            .roles(&[Role::Initiator, Role::KeyCustodian])
-            .step_up()
-            .status(202),
-        post("record_backup", "/api/v1/keys/{id}/backups", Application::record_backup)
-            .says(
-                "Records the backup of a signer's share.",
-                "The signer splits its share into shards for several officers, and signs that it \
-                 did so.",
-            )
-            .roles(&[Role::Initiator, Role::KeyCustodian])
-            .status(201),
-        post("record_drill", "/api/v1/keys/{id}/drills", Application::record_drill)
-            .says(
-                "Records a successful recovery drill.",
-                "The signer restored its share from the officers' shards, and signs that it did \
-                 so.",
-            )
-            .roles(&[Role::Initiator, Role::KeyCustodian])
-            .status(201),
-        get("read_key_proof", "/api/v1/keys/{id}/proof", |application, call| async move {
-            application.key_proof(call.id()?)
-        })
-        .says("Returns the proof-of-possession message for a multisig key's cosigners.", ""),
-        post("prove_cosigner", "/api/v1/keys/{id}/proof", Application::prove_cosigner)
-            .says("Records a multisig cosigner's proof of possession.", "")
-            .roles(&[Role::Initiator, Role::KeyCustodian])
-            .status(201),
-        get("read_descriptor", "/api/v1/wallets/{id}/descriptor", |application, call| async move {
-            application.descriptor(call.id()?)
-        })
-        .says("Returns the output descriptors for watching or recovering a multisig wallet.", ""),
-        post("change_key", "/api/v1/keys/{id}/changes", Application::request_change)
-            .says(
-                "Proposes a refresh or reshare of a key.",
-                "The public key and the addresses stay as they are.",
-            )
-            .roles(&[Role::Initiator, Role::Officer, Role::KeyCustodian])
-            .step_up()
-            .status(202),
         post(
-            "quarantine_signer",
+            Op::RequestKey,
+            "/api/v1/keys",
+            Audience::Admin,
+            OnMirror::NotServed,
+            Application::request_key,
+        )
+        .says("Proposes a new key.", "Signers generate the key when enough users have approved it.")
+        .roles(&[Role::Initiator, Role::KeyCustodian])
+        .step_up()
+        .status(202),
+        post(
+            Op::RecordBackup,
+            "/api/v1/keys/{id}/backups",
+            Audience::Admin,
+            OnMirror::NotServed,
+            Application::record_backup,
+        )
+        .says(
+            "Records the backup of a signer's share.",
+            "The signer splits its share into shards for several officers, and signs that it \
+             did so.",
+        )
+        .roles(&[Role::Initiator, Role::KeyCustodian])
+        .status(201),
+        post(
+            Op::RecordDrill,
+            "/api/v1/keys/{id}/drills",
+            Audience::Admin,
+            OnMirror::NotServed,
+            Application::record_drill,
+        )
+        .says(
+            "Records a successful recovery drill.",
+            "The signer restored its share from the officers' shards, and signs that it did \
+             so.",
+        )
+        .roles(&[Role::Initiator, Role::KeyCustodian])
+        .status(201),
+    ]
+}
+
+fn about_proofs() -> Vec<Operation> {
+    vec![
+        get(
+            Op::ReadKeyProof,
+            "/api/v1/keys/{id}/proof",
+            Audience::Admin,
+            OnMirror::Verified,
+            |application, call| async move { application.key_proof(call.id()?) },
+        )
+        .says("Returns the proof-of-possession message for a multisig key's cosigners.", ""),
+        post(
+            Op::ProveCosigner,
+            "/api/v1/keys/{id}/proof",
+            Audience::Admin,
+            OnMirror::NotServed,
+            Application::prove_cosigner,
+        )
+        .says("Records a multisig cosigner's proof of possession.", "")
+        .roles(&[Role::Initiator, Role::KeyCustodian])
+        .status(201),
+        get(
+            Op::ReadDescriptor,
+            "/api/v1/wallets/{id}/descriptor",
+            Audience::Admin,
+            OnMirror::Verified,
+            |application, call| async move { application.descriptor(call.id()?) },
+        )
+        .says("Returns the output descriptors for watching or recovering a multisig wallet.", ""),
+    ]
+}
+
+fn about_changes() -> Vec<Operation> {
+    vec![
+        post(
+            Op::ChangeKey,
+            "/api/v1/keys/{id}/changes",
+            Audience::Admin,
+            OnMirror::NotServed,
+            Application::request_change,
+        )
+        .says(
+            "Proposes a refresh or reshare of a key.",
+            "The public key and the addresses stay as they are.",
+        )
+        .roles(&[Role::Initiator, Role::Officer, Role::KeyCustodian])
+        .step_up()
+        .status(202),
+        post(
+            Op::QuarantineSigner,
             "/api/v1/signers/{id}/quarantine",
+            Audience::Admin,
+            OnMirror::NotServed,
             Application::quarantine_signer,
         )
         .says(

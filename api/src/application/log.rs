@@ -17,13 +17,17 @@ use strongroom_store::{PAGE_LIMIT, Position, ReadError, Record, Subscription, in
 use utoipa::{IntoParams, ToSchema};
 
 use super::{
-    ApiError, Application, Call, Caller, Host, Operation, ReasonPresenter,
+    ApiError, Application, Call, Caller, Host, MirrorLink, OnMirror, Operation, ReasonPresenter,
     details::transfer_streams,
     operation::{get, get_with_query},
     paging::page_limit,
     views,
 };
-use crate::{authorization::LOG_READERS, reasons};
+use crate::{
+    authorization::LOG_READERS,
+    op::{Audience, Op},
+    reasons,
+};
 
 /// The maximum duration of a long poll, in seconds. It is shorter than the request timeout.
 pub(crate) const MAX_WAIT_S: u64 = 20;
@@ -32,8 +36,10 @@ pub(crate) const MAX_WAIT_S: u64 = 20;
 pub(super) fn operations() -> Vec<Operation> {
     vec![
         get_with_query(
-            "read_log_entries",
+            Op::ReadLogEntries,
             "/api/v1/log/entries",
+            Audience::Admin,
+            OnMirror::EvenIfStale,
             |application, call: Call<Feed>| async move {
                 let Feed { limit, after, wait_s } = call.request;
                 application.log_entries(after.unwrap_or(0), limit, wait_s).await
@@ -45,24 +51,40 @@ pub(super) fn operations() -> Vec<Operation> {
              you get each entry once, and miss none.",
         )
         .roles(LOG_READERS),
-        get("read_log_head", "/api/v1/log/head", |application, _| async move {
-            Ok(application.log_head())
-        })
+        get(
+            Op::ReadLogHead,
+            "/api/v1/log/head",
+            Audience::Admin,
+            OnMirror::EvenIfStale,
+            |application, _| async move { Ok(application.log_head()) },
+        )
         .says("Returns the number and the hash of the log's newest entry.", "")
         .roles(&Role::ALL),
-        get("read_log_checkpoint", "/api/v1/log/checkpoint", |application, call| async move {
-            application.checkpoint_view(&application.presenter(&call.caller).await)
-        })
+        get(
+            Op::ReadLogCheckpoint,
+            "/api/v1/log/checkpoint",
+            Audience::Admin,
+            OnMirror::EvenIfStale,
+            |application, call| async move {
+                application.checkpoint_view(&application.presenter(&call.caller).await)
+            },
+        )
         .says("Returns the newest checkpoint in JSON, and which witnesses don't respond.", "")
         .roles(&Role::ALL),
-        get_with_query("await_checkpoint", "/api/v1/log/checkpoint/next", Application::next_checkpoint)
-            .says(
-                "Waits for new entries, and returns a checkpoint of the whole log.",
-                "Mirrors follow the log with this. If its cosignatures are older than `wait_s`, the \
-                 witnesses renew them first, which proves that they have cosigned no later entry. While \
-                 they are unavailable, the newest checkpoint is returned after five more seconds.",
-            )
-            .roles(LOG_READERS),
+        get_with_query(
+            Op::AwaitCheckpoint,
+            "/api/v1/log/checkpoint/next",
+            Audience::Admin,
+            OnMirror::Verified,
+            Application::next_checkpoint,
+        )
+        .says(
+            "Waits for new entries, and returns a checkpoint of the whole log.",
+            "Mirrors follow the log with this. If its cosignatures are older than `wait_s`, the \
+             witnesses renew them first, which proves that they have cosigned no later entry. While \
+             they are unavailable, the newest checkpoint is returned after five more seconds.",
+        )
+        .roles(LOG_READERS),
     ]
 }
 
@@ -181,7 +203,7 @@ impl Application {
         if let Some(reason) = self.worker().fatal_error() {
             return Err(ApiError::Unavailable(reason));
         }
-        self.admit("read_readiness")?;
+        self.mirror().map_or(Ok(()), MirrorLink::require_current)?;
         // A load balancer must keep sending freezes to the only active server.
         if !matches!(self.0.parts.host, super::Host::Mirror(_))
             && let Some(error) = &*self.0.parts.projections.write_error().borrow()

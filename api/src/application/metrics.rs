@@ -16,14 +16,21 @@ use strongroom_domain::{Amount, Network, SignerId, governance::Role, proposal::P
 use strongroom_rpc::Liquidity;
 use strongroom_service::clock;
 
-use super::{Application, Host, MirrorLink, MirrorState, Operation, operation::get, views};
+use super::{
+    Application, Host, MirrorLink, MirrorState, OnMirror, Operation, operation::get, views,
+};
+use crate::op::{Audience, Op};
 
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        get("read_failures", "/api/v1/failures", |application, _| async move {
-            Ok(application.failures())
-        })
+        get(
+            Op::ReadFailures,
+            "/api/v1/failures",
+            Audience::Admin,
+            OnMirror::NotServed,
+            |application, _| async move { Ok(application.failures()) },
+        )
         .says("Returns the counts of failed commands and refused requests.", "")
         .roles(&[Role::Officer, Role::Auditor, Role::Administrator]),
     ]

@@ -64,6 +64,7 @@ pub(crate) use live_columns::live_columns;
 pub(crate) use log::MAX_WAIT_S;
 pub use metrics::Metrics;
 pub use mirror::{ContradictionKind, Contradictions, MirrorLink, MirrorState, MirrorStatus};
+pub(crate) use mirror::{OnMirror, WriteKind};
 pub(crate) use objects::UNVERIFIED;
 pub use operation::{Call, Operation};
 pub(crate) use paging::LIST_OBJECT;

@@ -26,39 +26,52 @@ use strongroom_transport::codes::{CodeError, Scan};
 use utoipa::{IntoParams, ToSchema};
 
 use super::{
-    ApiError, Application, Call, Operation, ReasonPresenter,
+    ApiError, Application, Call, OnMirror, Operation, ReasonPresenter,
     operation::{get, get_with_query, post},
     views,
 };
-use crate::reasons;
+use crate::{
+    op::{Audience, Op},
+    reasons,
+};
 
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        get("read_offline_work", "/api/v1/offline-sessions/work", |application, call| async move {
-            application.offline_work(&application.presenter(&call.caller).await)
-        })
+        get(
+            Op::ReadOfflineWork,
+            "/api/v1/offline-sessions/work",
+            Audience::Admin,
+            OnMirror::NotServed,
+            |application, call| async move {
+                application.offline_work(&application.presenter(&call.caller).await)
+            },
+        )
         .says("Lists the work that waits for air-gapped signers.", ""),
         get_with_query(
-            "export_offline_session",
+            Op::ExportOfflineSession,
             "/api/v1/signers/{id}/offline-session",
+            Audience::Admin,
+            OnMirror::NotServed,
             Application::offline_session_medium,
         )
         .says(
             "Returns the checkpoints that key custodians carry to an air-gapped signer.",
             "They need the entries of the log up to the last checkpoint, too, which \
-                 `/api/v1/log/entries` returns. `strongroom signer airgap export` writes both to a medium.",
+             `/api/v1/log/entries` returns. `strongroom signer airgap export` writes both to a medium.",
         ),
         post(
-            "import_offline_session",
+            Op::ImportOfflineSession,
             "/api/v1/offline-sessions",
+            Audience::Admin,
+            OnMirror::NotServed,
             Application::record_offline_session,
         )
         .says(
             "Records an air-gapped signer's responses from an offline signing session.",
             "The body can also be `{\"codes\": […]}`, with the texts of the QR codes on the \
-                 signer's screen, in any order. The signer has signed its responses. If they are \
-                 sent twice, they are recorded once.",
+             signer's screen, in any order. The signer has signed its responses. If they are \
+             sent twice, they are recorded once.",
         )
         .roles(&[Role::Initiator, Role::KeyCustodian])
         .body_up_to(MAX_OFFLINE_SESSION)

@@ -2,8 +2,8 @@
 //! document, service accounts' scopes and the table in `docs/reference/permissions.md` are all
 //! generated from these declarations.
 //!
-//! To add an operation, write a handler that takes a [`Call`], and declare it in the `operations()`
-//! of its file.
+//! To add an operation, add an [`Op`], write a handler that takes a [`Call`], and declare it in the
+//! `operations()` of its file. Its [`Audience`] and its behavior [`OnMirror`] have no defaults.
 
 use std::{fmt::Display, future::Future, str::FromStr, sync::Arc};
 
@@ -17,10 +17,13 @@ use utoipa::{
 };
 
 use super::{
-    ApiError, Application, Caller, IdempotentRequest,
+    ApiError, Application, Caller, IdempotentRequest, OnMirror,
     input::{read_empty_query, read_json, read_query_string},
 };
-use crate::authorization::{LoadShedding, Permission, READERS};
+use crate::{
+    authorization::{LoadShedding, Permission, READERS},
+    op::{Audience, Op},
+};
 
 /// The input of an operation's handler. `T` is the body, or the query of a read-only operation.
 pub struct Call<T = ()> {
@@ -47,8 +50,8 @@ pub(crate) type Run = Arc<
         + Sync,
 >;
 
-/// Returns the name of the permission that a request body requires.
-pub(super) type PermissionInBody = fn(&[u8]) -> Result<String, ApiError>;
+/// Returns the operation whose permission a request body requires.
+pub(super) type PermissionInBody = fn(&[u8]) -> Result<Op, ApiError>;
 
 /// A type, as the OpenAPI document describes it.
 #[derive(Clone)]
@@ -79,17 +82,21 @@ impl DocumentedType {
     }
 }
 
-/// An API operation: its route, permission, documentation and handler.
+/// An API operation: its route, permission, behavior on a mirror, documentation and handler.
 #[derive(Clone)]
 pub struct Operation {
-    /// A verb and a noun, in `snake_case`. Service accounts' scopes use it.
-    pub name: &'static str,
+    /// The operation's identifier.
+    pub op: Op,
     /// The OpenAPI `operationId`, from which SDK methods and GraphQL fields get their names.
     pub id: &'static str,
     /// The HTTP method: `GET`, `POST` or `DELETE`.
     pub method: &'static str,
     /// The path template, such as `/api/v1/wallets/{id}/addresses`.
     pub path: &'static str,
+    /// The callers that the route is meant for.
+    pub audience: Audience,
+    /// How a mirror serves the operation.
+    pub(crate) on_mirror: OnMirror,
     /// Who may use the operation.
     pub permission: Permission,
     /// The one-sentence summary in the OpenAPI document.
@@ -119,21 +126,25 @@ pub struct Operation {
 
 /// Declares a read-only operation.
 pub(super) fn get<R, F>(
-    name: &'static str,
+    op: Op,
     path: &'static str,
+    audience: Audience,
+    on_mirror: OnMirror,
     run: impl Fn(Application, Call) -> F + Send + Sync + 'static,
 ) -> Operation
 where
     R: Serialize + ToSchema,
     F: Future<Output = Result<R, ApiError>> + Send + 'static,
 {
-    Operation::new(name, path, read_empty_query, run)
+    Operation::new(op, path, audience, on_mirror, read_empty_query, run)
 }
 
 /// Declares a read-only operation with query parameters.
 pub(super) fn get_with_query<Q, R, F>(
-    name: &'static str,
+    op: Op,
     path: &'static str,
+    audience: Audience,
+    on_mirror: OnMirror,
     run: impl Fn(Application, Call<Q>) -> F + Send + Sync + 'static,
 ) -> Operation
 where
@@ -142,13 +153,15 @@ where
     F: Future<Output = Result<R, ApiError>> + Send + 'static,
 {
     let query = Q::into_params(|| None).iter().map(|parameter| json!(parameter)).collect();
-    Operation { query, ..Operation::new(name, path, read_query_string, run) }
+    Operation { query, ..Operation::new(op, path, audience, on_mirror, read_query_string, run) }
 }
 
 /// Declares a write operation. No caller may use it until [`Operation::roles`] grants access.
 pub(super) fn post<B, R, F>(
-    name: &'static str,
+    op: Op,
     path: &'static str,
+    audience: Audience,
+    on_mirror: OnMirror,
     run: impl Fn(Application, Call<B>) -> F + Send + Sync + 'static,
 ) -> Operation
 where
@@ -156,14 +169,16 @@ where
     R: Serialize + ToSchema,
     F: Future<Output = Result<R, ApiError>> + Send + 'static,
 {
-    let operation = Operation::new(name, path, read_json, run).changing();
+    let operation = Operation::new(op, path, audience, on_mirror, read_json, run).changing();
     Operation { body: Some(DocumentedType::new::<B>()), ..operation }
 }
 
 /// Declares a write operation that takes no body.
 pub(super) fn post_without_body<R, F>(
-    name: &'static str,
+    op: Op,
     path: &'static str,
+    audience: Audience,
+    on_mirror: OnMirror,
     run: impl Fn(Application, Call) -> F + Send + Sync + 'static,
 ) -> Operation
 where
@@ -180,27 +195,34 @@ where
             Err(ApiError::invalid_field(field, "this route takes no body, or `{}`"))
         })
     };
-    Operation::new(name, path, read, run).changing()
+    Operation::new(op, path, audience, on_mirror, read, run).changing()
 }
 
 /// Declares an operation that deletes an object.
 pub(super) fn delete<R, F>(
-    name: &'static str,
+    op: Op,
     path: &'static str,
+    audience: Audience,
+    on_mirror: OnMirror,
     run: impl Fn(Application, Call) -> F + Send + Sync + 'static,
 ) -> Operation
 where
     R: Serialize + ToSchema,
     F: Future<Output = Result<R, ApiError>> + Send + 'static,
 {
-    Operation { method: "DELETE", ..post_without_body(name, path, run).without_key() }
+    Operation {
+        method: "DELETE",
+        ..post_without_body(op, path, audience, on_mirror, run).without_key()
+    }
 }
 
 impl Operation {
     /// Creates a read-only operation. `read` parses the query or the body.
     fn new<T: 'static, R, F>(
-        name: &'static str,
+        op: Op,
         path: &'static str,
+        audience: Audience,
+        on_mirror: OnMirror,
         read: fn(&[u8]) -> Result<T, ApiError>,
         run: impl Fn(Application, Call<T>) -> F + Send + Sync + 'static,
     ) -> Self
@@ -217,22 +239,26 @@ impl Operation {
                     .map_err(|error| ApiError::Corrupt(format!("a response isn't JSON: {error}")))
             })
         });
-        Self::with_defaults(name, path, DocumentedType::new::<R>(), run)
+        Self::with_defaults(op, path, audience, on_mirror, DocumentedType::new::<R>(), run)
     }
 
     /// The part of [`Self::new`] that needn't be compiled for each operation.
     fn with_defaults(
-        name: &'static str,
+        op: Op,
         path: &'static str,
+        audience: Audience,
+        on_mirror: OnMirror,
         response: DocumentedType,
         run: Run,
     ) -> Self {
         Self {
-            name,
+            op,
             // GraphQL's queries need no verb.
-            id: name.strip_prefix("read_").unwrap_or(name),
+            id: op.name().strip_prefix("read_").unwrap_or(op.name()),
             method: "GET",
             path,
+            audience,
+            on_mirror,
             permission: Permission::reading(READERS),
             summary: "",
             description: "",
@@ -288,8 +314,8 @@ impl Operation {
         Self { permission, ..self }
     }
 
-    /// Gives each kind of this request its own permission, whose name `read` extracts from the
-    /// body.
+    /// Gives each kind of this request the permission of its own operation, which `read` determines
+    /// from the body.
     pub(super) fn permission_by_kind(self, read: PermissionInBody) -> Self {
         Self { permission: Permission::any_kind(), permission_in_body: Some(read), ..self }
     }

@@ -7,31 +7,50 @@ use serde::{Deserialize, Serialize};
 use strongroom_domain::{Address, Digest, Network, governance::Role};
 use utoipa::ToSchema;
 
-use super::{ApiError, Application, Call, Operation, operation::post};
-use crate::reasons;
+use super::{ApiError, Application, Call, OnMirror, Operation, WriteKind, operation::post};
+use crate::{
+    op::{Audience, Op},
+    reasons,
+};
 
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        post("set_client_identity", "/api/v1/clients/{id}/identity", refuse::<Person, StoredIdentity>)
-            .says(
-                "Stores a client's identity on the compliance server, which screens it.",
-                "Send it to a mirror: the custody server refuses personal data. Repeating the \
-                 request changes nothing, and only a compliance officer can replace a stored \
-                 identity. Don't request a withdrawal until `admitted` is true.",
-            )
-            .roles(&[Role::Initiator])
-            .for_one_client()
-            .without_key(),
-        post("add_payee", "/api/v1/clients/{id}/payees", refuse::<PayeeRequest, StoredPayee>)
-            .says(
-                "Stores who holds an address that a client pays, for the Travel Rule.",
-                "Send it to a mirror: the custody server refuses personal data. Repeating the \
-                 request changes nothing, and only a compliance officer can replace a stored payee.",
-            )
-            .roles(&[Role::Initiator])
-            .for_one_client()
-            .without_key(),
+        post(
+            Op::SetClientIdentity,
+            "/api/v1/clients/{id}/identity",
+            Audience::Public,
+            OnMirror::Forward(WriteKind::PersonalData, |mirror, write| {
+                Box::pin(mirror.forward_personal_data::<Person, StoredIdentity>(write))
+            }),
+            refuse::<Person, StoredIdentity>,
+        )
+        .says(
+            "Stores a client's identity on the compliance server, which screens it.",
+            "Send it to a mirror: the custody server refuses personal data. Repeating the \
+             request changes nothing, and only a compliance officer can replace a stored \
+             identity. Don't request a withdrawal until `admitted` is true.",
+        )
+        .roles(&[Role::Initiator])
+        .for_one_client()
+        .without_key(),
+        post(
+            Op::AddPayee,
+            "/api/v1/clients/{id}/payees",
+            Audience::Public,
+            OnMirror::Forward(WriteKind::PersonalData, |mirror, write| {
+                Box::pin(mirror.forward_personal_data::<PayeeRequest, StoredPayee>(write))
+            }),
+            refuse::<PayeeRequest, StoredPayee>,
+        )
+        .says(
+            "Stores who holds an address that a client pays, for the Travel Rule.",
+            "Send it to a mirror: the custody server refuses personal data. Repeating the \
+             request changes nothing, and only a compliance officer can replace a stored payee.",
+        )
+        .roles(&[Role::Initiator])
+        .for_one_client()
+        .without_key(),
     ]
 }
 

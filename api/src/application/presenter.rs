@@ -16,7 +16,7 @@ use strongroom_domain::{
 use strongroom_projections::{Column, Kind, Projection, Row};
 
 use super::{Application, Caller, views};
-use crate::names::UserNames;
+use crate::{names::UserNames, op::Op};
 
 /// Renders reasons for one caller. An entity whose label the caller may not read appears as its ID.
 ///
@@ -41,7 +41,7 @@ impl Application {
         caller: &Caller,
         needs_names: bool,
     ) -> ReasonPresenter {
-        let has_names = needs_names && self.authorization().permits(caller, "read_users");
+        let has_names = needs_names && self.authorization().permits(caller, Op::ReadUsers);
         let user_names = if has_names { self.names().await } else { UserNames::new() };
         let tokens = self.bus().read(State::tokens);
         ReasonPresenter { application: self.clone(), caller: caller.clone(), tokens, user_names }
@@ -109,7 +109,7 @@ impl ReasonPresenter {
                     )
                 });
                 label.filter(|_| {
-                    self.application.authorization().permits(&self.caller, "read_policy")
+                    self.application.authorization().permits(&self.caller, Op::ReadPolicy)
                 })
             }
             FreezeScope::Everything => None,
@@ -117,16 +117,15 @@ impl ReasonPresenter {
     }
 
     fn may_read_label(&self, entity: LabelTarget) -> bool {
-        let may =
-            |operation: &str| self.application.authorization().permits(&self.caller, operation);
+        let may = |operation| self.application.authorization().permits(&self.caller, operation);
         let may_read_client = |client: Option<ClientId>| {
             let allowed = self.caller.clients.as_ref();
-            may("read_accounts")
+            may(Op::ReadAccounts)
                 && allowed.is_none_or(|allowed| client.is_some_and(|id| allowed.contains(&id)))
         };
         match entity {
-            LabelTarget::Wallet(_) => may("read_wallets"),
-            LabelTarget::Signer(_) => may("read_signers"),
+            LabelTarget::Wallet(_) => may(Op::ReadWallets),
+            LabelTarget::Signer(_) => may(Op::ReadSigners),
             LabelTarget::Client(client) => may_read_client(Some(client)),
             LabelTarget::Account(account) => may_read_client(self.application.client_of(account)),
         }

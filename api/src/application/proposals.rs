@@ -16,9 +16,10 @@ use strongroom_projections::objects;
 use utoipa::ToSchema;
 
 use super::{
-    ApiError, Application, Call, Caller, IdempotentRequest, Operation, objects::Rendered,
+    ApiError, Application, Call, Caller, IdempotentRequest, OnMirror, Operation, objects::Rendered,
     operation::post, read_json,
 };
+use crate::op::{Audience, Op};
 
 /// The maximum size of a policy: half of a log entry, because the entry contains both the command
 /// and its events.
@@ -30,16 +31,22 @@ const MAX_OTHER_BYTES: usize = 64 * 1024;
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        post("propose", "/api/v1/approvals", Application::open_proposal)
-            .published_as("create_approval")
-            .says(
-                "Opens an approval request.",
-                "Each kind needs a permission of its own. Transactions, book transfers, keys and recovery \
-                 actions have routes of their own.",
-            )
-            .permission_by_kind(permission_name)
-            .body_up_to(MAX_POLICY_BYTES)
-            .status(202),
+        post(
+            Op::Propose,
+            "/api/v1/approvals",
+            Audience::Admin,
+            OnMirror::NotServed,
+            Application::open_proposal,
+        )
+        .published_as("create_approval")
+        .says(
+            "Opens an approval request.",
+            "Each kind needs a permission of its own. Transactions, book transfers, keys and recovery \
+             actions have routes of their own.",
+        )
+        .permission_by_kind(operation_of_kind)
+        .body_up_to(MAX_POLICY_BYTES)
+        .status(202),
     ]
 }
 
@@ -57,27 +64,22 @@ struct OpenProposal {
     expires_in_s: Option<u64>,
 }
 
-/// These kinds have routes of their own, because the server adds something to the request.
-const WITH_OWN_ROUTES: [&str; 6] =
-    ["transfer", "book_transfer", "key_ceremony", "change_key", "raise_max_fee", "cancel_on_chain"];
-
-/// Returns the kinds of proposals that `POST /api/v1/approvals` opens. The others have routes of
-/// their own.
-pub fn proposal_kinds() -> impl Iterator<Item = &'static ProposalKind> {
-    Subject::KINDS.iter().filter(|kind| !WITH_OWN_ROUTES.contains(&kind.name))
+/// Returns the kinds of proposals that `POST /api/v1/approvals` opens, each with its operation. The
+/// others have routes of their own, because the server adds something to the request.
+pub fn proposal_kinds() -> impl Iterator<Item = (&'static ProposalKind, Op)> {
+    Subject::KINDS.iter().filter_map(|kind| Some((kind, Op::for_proposal_kind(kind.name)?)))
 }
 
-fn permission_name(body: &[u8]) -> Result<String, ApiError> {
+/// Returns the operation for the kind of proposal that a request opens.
+fn operation_of_kind(body: &[u8]) -> Result<Op, ApiError> {
     let OpenProposal { subject, .. } = read_json(body)?;
     if body.len() > MAX_OTHER_BYTES && !matches!(subject, Subject::PolicyChange(_)) {
         return Err(ApiError::TooLarge);
     }
     let name = subject.name();
-    if WITH_OWN_ROUTES.contains(&name) {
-        let reason = format!("a proposal of the kind `{name}` has a route of its own");
-        return Err(ApiError::Malformed(reason));
-    }
-    Ok(format!("propose_{name}"))
+    Op::for_proposal_kind(name).ok_or_else(|| {
+        ApiError::Malformed(format!("a proposal of the kind `{name}` has a route of its own"))
+    })
 }
 
 impl Application {
@@ -177,5 +179,25 @@ impl Application {
             Some(asset.network())
         });
         network.ok_or_else(|| ApiError::NotFound { what: "deposit", id: deposit.to_string() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Op, Subject};
+
+    #[test]
+    fn only_kinds_with_routes_of_their_own_have_no_operation() {
+        let mut kinds = Subject::NAMES.to_vec();
+        kinds.retain(|kind| Op::for_proposal_kind(kind).is_none());
+        let with_own_routes = [
+            "transfer",
+            "book_transfer",
+            "key_ceremony",
+            "raise_max_fee",
+            "cancel_on_chain",
+            "change_key",
+        ];
+        assert_eq!(kinds, with_own_routes, "add `propose_<kind>` to `Op`");
     }
 }

@@ -12,20 +12,25 @@ use strongroom_projections::{
 };
 
 use super::{
-    ApiError, Application, Caller, Operation, ReasonPresenter,
+    ApiError, Application, Caller, OnMirror, Operation, ReasonPresenter,
     details::{Detail, key_column, public_name},
     live_columns::LiveContext,
     operation::get,
     presenter::reason_columns,
     views,
 };
+use crate::op::{Audience, Op};
 
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        get("read_balances", "/api/v1/balances", |application, _| async move {
-            application.balances().await
-        })
+        get(
+            Op::ReadBalances,
+            "/api/v1/balances",
+            Audience::Admin,
+            OnMirror::Verified,
+            |application, _| async move { application.balances().await },
+        )
         .says(
             "Returns the trial balance of each asset.",
             "Debits must equal credits. If they don't, the ledger is inconsistent.",

@@ -21,38 +21,61 @@ use utoipa::{IntoParams, ToSchema};
 use uuid::Uuid;
 
 use super::{
-    ApiError, Application, Call, Operation,
+    ApiError, Application, Call, OnMirror, Operation,
     operation::{get_with_query, post},
     views,
 };
-use crate::reasons;
+use crate::{
+    op::{Audience, Op},
+    reasons,
+};
 
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        post("seal_reserves", "/api/v1/reserves/seal", Application::seal_reserves)
-            .says(
-                "Seals a proof of reserves.",
-                "Its totals are final then. `strongroom-server reserves export` writes the files for \
-                 clients.",
-            )
-            .roles(&[Role::Initiator, Role::Officer])
-            .step_up(),
-        post("abort_reserves", "/api/v1/reserves/abort", Application::abort_reserves)
-            .says("Aborts a proof of reserves.", "")
-            .roles(&[Role::Initiator, Role::Officer])
-            .step_up(),
-        post("remark_reserves", "/api/v1/reserves/remarks", Application::remark_reserves)
-            .says(
-                "Records a remark on a sealed proof of reserves.",
-                "An officer or initiator attests that clients were given their files. An auditor or \
-                 regulator confirms or disputes the proof.",
-            )
-            .roles(&[Role::Initiator, Role::Officer, Role::Auditor, Role::Regulator])
-            .status(201),
+        post(
+            Op::SealReserves,
+            "/api/v1/reserves/seal",
+            Audience::Admin,
+            OnMirror::NotServed,
+            Application::seal_reserves,
+        )
+        .says(
+            "Seals a proof of reserves.",
+            "Its totals are final then. `strongroom-server reserves export` writes the files for \
+             clients.",
+        )
+        .roles(&[Role::Initiator, Role::Officer])
+        .step_up(),
+        post(
+            Op::AbortReserves,
+            "/api/v1/reserves/abort",
+            Audience::Admin,
+            OnMirror::NotServed,
+            Application::abort_reserves,
+        )
+        .says("Aborts a proof of reserves.", "")
+        .roles(&[Role::Initiator, Role::Officer])
+        .step_up(),
+        post(
+            Op::RemarkReserves,
+            "/api/v1/reserves/remarks",
+            Audience::Admin,
+            OnMirror::NotServed,
+            Application::remark_reserves,
+        )
+        .says(
+            "Records a remark on a sealed proof of reserves.",
+            "An officer or initiator attests that clients were given their files. An auditor or \
+             regulator confirms or disputes the proof.",
+        )
+        .roles(&[Role::Initiator, Role::Officer, Role::Auditor, Role::Regulator])
+        .status(201),
         get_with_query(
-            "read_reserves_proof",
+            Op::ReadReservesProof,
             "/api/v1/clients/{id}/reserves-proof",
+            Audience::Public,
+            OnMirror::ServerClaim,
             Application::reserves_proof,
         )
         .says(

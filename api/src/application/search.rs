@@ -6,16 +6,19 @@ use strongroom_domain::{Network, policy::Destination};
 use strongroom_projections::fold_for_search;
 
 use super::{
-    ApiError, Application, Call, Caller, Operation, details::key_column, operation::get_with_query,
-    views,
+    ApiError, Application, Call, Caller, OnMirror, Operation, details::key_column,
+    operation::get_with_query, views,
 };
+use crate::op::{Audience, Op};
 
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
         get_with_query(
-            "search_custody",
+            Op::SearchCustody,
             "/api/v1/search",
+            Audience::Internal,
+            OnMirror::Verified,
             |application, call: Call<LookFor>| async move {
                 application.search(&call.caller, &call.request).await
             },

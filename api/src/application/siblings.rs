@@ -16,9 +16,10 @@ use strongroom_projections::{ACCOUNTS, AccountRow, Page, objects};
 use utoipa::ToSchema;
 
 use super::{
-    ApiError, Application, Call, Caller, IdempotentRequest, Operation, objects::Rendered,
+    ApiError, Application, Call, Caller, IdempotentRequest, OnMirror, Operation, objects::Rendered,
     operation::post,
 };
+use crate::op::{Audience, Op};
 
 /// How many of a client's accounts are searched for an unrestricted one, before another is opened.
 const MAX_ACCOUNTS_SEARCHED: u32 = 20;
@@ -27,14 +28,16 @@ const MAX_ACCOUNTS_SEARCHED: u32 = 20;
 pub(super) fn operations() -> Vec<Operation> {
     vec![
         post(
-            "mirror_address",
+            Op::MirrorAddress,
             "/api/v1/wallets/{id}/mirrored-addresses",
+            Audience::Admin,
+            OnMirror::NotServed,
             Application::mirror_address,
         )
         .says(
             "Mirrors an address of the original wallet in its sibling.",
             "Funds at that address on the sibling's network are then credited to the same \
-                 client. The first request also mirrors the omnibus address.",
+             client. The first request also mirrors the omnibus address.",
         )
         .roles(&[Role::Initiator])
         .status(201),

@@ -14,30 +14,43 @@ use strongroom_projections::{ProposalRow, Row};
 use uuid::Uuid;
 
 use super::{
-    ApiError, Application, Call, Caller, Operation,
+    ApiError, Application, Call, Caller, OnMirror, Operation,
     freezes::StatedReason,
     operation::{get, post},
     views,
 };
-use crate::authorization::{LoadShedding, NAME_READERS};
+use crate::{
+    authorization::{LoadShedding, NAME_READERS},
+    op::{Audience, Op},
+};
 
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        post("suspend_user", "/api/v1/users/{id}/suspend", Application::suspend_user)
-            .says(
-                "Suspends a user or service account: their sessions, API tokens and votes stop \
-                 counting.",
-                "One security officer can do this at once, and signers enforce it. Only a quorum \
-                 can lift it, with a `reinstate` proposal.",
-            )
-            .roles(&[Role::Officer])
-            .step_up()
-            .under_load(LoadShedding::NeverRefused)
-            .status(201),
-        get("read_suspensions", "/api/v1/suspensions", |application, _| async move {
-            Ok(application.suspensions())
-        })
+        post(
+            Op::SuspendUser,
+            "/api/v1/users/{id}/suspend",
+            Audience::Admin,
+            OnMirror::NotServed,
+            Application::suspend_user,
+        )
+        .says(
+            "Suspends a user or service account: their sessions, API tokens and votes stop \
+             counting.",
+            "One security officer can do this at once, and signers enforce it. Only a quorum \
+             can lift it, with a `reinstate` proposal.",
+        )
+        .roles(&[Role::Officer])
+        .step_up()
+        .under_load(LoadShedding::NeverRefused)
+        .status(201),
+        get(
+            Op::ReadSuspensions,
+            "/api/v1/suspensions",
+            Audience::Admin,
+            OnMirror::Verified,
+            |application, _| async move { Ok(application.suspensions()) },
+        )
         .says(
             "Lists the suspensions in force, with the proposals that would end them.",
             "Suspended users can read it too, because they can vote on those proposals.",

@@ -27,7 +27,8 @@ use strongroom_projections::{
 use utoipa::ToSchema;
 
 use super::{
-    ApiError, Application, Call, Caller, IdempotentRequest, MAX_PSBT_BYTES, Operation, calls,
+    ApiError, Application, Call, Caller, IdempotentRequest, MAX_PSBT_BYTES, OnMirror, Operation,
+    WriteKind, calls,
     objects::Rendered,
     operation::{post, post_without_body},
     orders::{OriginalWithdrawal, WithdrawalOrder, read_amount, refusal_in},
@@ -35,29 +36,45 @@ use super::{
 };
 use crate::{
     authorization::{LoadShedding, Permission},
+    op::{Audience, Op},
     reasons,
 };
 
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
-    let mut operations = vec![
-        post("request_transfer", "/api/v1/transactions", Application::request_transfer)
-            .published_as("create_transaction")
-            .says(
-                "Creates a withdrawal or a contract call.",
-                "If a rule refuses it, it is recorded as `blocked`, which uses up its `external_id`, and \
-                 the error has `blocked: true`. If not, users can approve \
-                 the transfer. Signers sign it when enough users have done so. If the client has used \
-                 the `external_id`, an identical request returns the original, and a different one is \
-                 refused with the code `external_id_conflict`.",
-            )
-            .roles(&[Role::Initiator])
-            .step_up()
-            .for_one_client()
-            .status(202),
+    [ordering_operations(), pending_operations(), recovery_operations()].concat()
+}
+
+/// Returns the operations that place or preview an order.
+fn ordering_operations() -> Vec<Operation> {
+    vec![
         post(
-            "preview_transfer",
+            Op::RequestTransfer,
+            "/api/v1/transactions",
+            Audience::Public,
+            OnMirror::Forward(WriteKind::Creation, |mirror, write| {
+                Box::pin(mirror.forward_withdrawal(write))
+            }),
+            Application::request_transfer,
+        )
+        .published_as("create_transaction")
+        .says(
+            "Creates a withdrawal or a contract call.",
+            "If a rule refuses it, it is recorded as `blocked`, which uses up its `external_id`, and \
+             the error has `blocked: true`. If not, users can approve \
+             the transfer. Signers sign it when enough users have done so. If the client has used \
+             the `external_id`, an identical request returns the original, and a different one is \
+             refused with the code `external_id_conflict`.",
+        )
+        .roles(&[Role::Initiator])
+        .step_up()
+        .for_one_client()
+        .status(202),
+        post(
+            Op::PreviewTransfer,
             "/api/v1/transactions/preview",
+            Audience::Public,
+            OnMirror::ServerClaim,
             |application, call: Call<RequestTransaction>| async move {
                 application.preview_transfer(&call.caller, call.request).await
             },
@@ -71,20 +88,38 @@ pub(super) fn operations() -> Vec<Operation> {
         .permission(Permission::reading(&[Role::Initiator]).for_one_client())
         .without_key()
         .pages(&["/withdrawals/new"]),
-        post("sign_transfer", "/api/v1/transactions/{id}/sign", Application::sign_transfer)
-            .published_as("sign_transaction")
-            .says(
-                "Releases a transaction for signing, or adds cosigners' signatures to it.",
-                "With `{}`, it releases a transfer that was created with `auto_sign: false`. This may \
-                 precede the approval, because signers always wait for the quorum, and repeating it \
-                 changes nothing. With `psbt`, it records signatures of a multisig wallet's cosigners.",
-            )
-            .roles(&[Role::Initiator])
-            .for_one_client()
-            .body_up_to(MAX_PSBT_BYTES),
+    ]
+}
+
+/// Returns the operations on a transfer that isn't signed yet.
+fn pending_operations() -> Vec<Operation> {
+    vec![
+        post(
+            Op::SignTransfer,
+            "/api/v1/transactions/{id}/sign",
+            Audience::Public,
+            OnMirror::Forward(WriteKind::Change, |mirror, write| {
+                Box::pin(mirror.forward_signing(write))
+            }),
+            Application::sign_transfer,
+        )
+        .published_as("sign_transaction")
+        .says(
+            "Releases a transaction for signing, or adds cosigners' signatures to it.",
+            "With `{}`, it releases a transfer that was created with `auto_sign: false`. This may \
+             precede the approval, because signers always wait for the quorum, and repeating it \
+             changes nothing. With `psbt`, it records signatures of a multisig wallet's cosigners.",
+        )
+        .roles(&[Role::Initiator])
+        .for_one_client()
+        .body_up_to(MAX_PSBT_BYTES),
         post_without_body(
-            "cancel_transfer",
+            Op::CancelTransfer,
             "/api/v1/transactions/{id}/cancel",
+            Audience::Public,
+            OnMirror::Forward(WriteKind::Cancellation, |mirror, write| {
+                Box::pin(mirror.forward_cancellation(write))
+            }),
             Application::cancel_transfer,
         )
         .published_as("cancel_transaction")
@@ -97,35 +132,42 @@ pub(super) fn operations() -> Vec<Operation> {
         .roles(&[Role::Initiator])
         .for_one_client()
         .under_load(LoadShedding::NeverRefused),
-    ];
-    operations.extend(recovery_operations());
-    operations
+    ]
 }
 
 /// Returns the operations on a transfer that is stuck.
-fn recovery_operations() -> [Operation; 2] {
-    [
-        post("speed_up_transfer", "/api/v1/transactions/{id}/speed-up", Application::speed_up)
-            .published_as("speed_up_transaction")
-            .says(
-                "Switches an unconfirmed transaction to high priority, and bumps its fee at once.",
-                "The fee stays within the max fee, so this needs no approval. With a higher `max_fee`, it \
-                 also opens an approval request for that, the transaction's `recovery_approval_id`. The transfer must be `signing`, `signed` or \
-                 `broadcast`. To speed up a member of a batch, use the batch's ID. Without `max_fee`, it is \
-                 refused if the fee can't be bumped.",
-            )
-            .roles(&[Role::Initiator, Role::Officer])
-            .step_up()
-            .status(202),
+fn recovery_operations() -> Vec<Operation> {
+    vec![
         post(
-            "propose_recovery_action",
+            Op::SpeedUpTransfer,
+            "/api/v1/transactions/{id}/speed-up",
+            Audience::Public,
+            OnMirror::Forward(WriteKind::Change, |mirror, write| {
+                Box::pin(mirror.forward_speed_up(write))
+            }),
+            Application::speed_up,
+        )
+        .published_as("speed_up_transaction")
+        .says(
+            "Switches an unconfirmed transaction to high priority, and bumps its fee at once.",
+            "The fee stays within the max fee, so this needs no approval. With a higher `max_fee`, it \
+             also opens an approval request for that, the transaction's `recovery_approval_id`. The transfer must be `signing`, `signed` or \
+             `broadcast`. To speed up a member of a batch, use the batch's ID. Without `max_fee`, it is \
+             refused if the fee can't be bumped.",
+        )
+        .roles(&[Role::Initiator, Role::Officer])
+        .step_up()
+        .status(202),
+        post(
+            Op::ProposeRecoveryAction,
             "/api/v1/transactions/{id}/recovery-actions",
+            Audience::Public,
+            OnMirror::Forward(WriteKind::Change, |mirror, write| {
+                Box::pin(mirror.forward_recovery_action(write))
+            }),
             Application::propose_recovery_action,
         )
-        .says(
-            "Opens an approval request to raise a stuck transaction's max fee, or to cancel it on chain.",
-            "",
-        )
+        .says("Opens an approval request to raise a stuck transaction's max fee, or to cancel it on chain.", "")
         .roles(&[Role::Initiator, Role::Officer])
         .step_up()
         .status(202),

@@ -4,15 +4,20 @@ use serde::Deserialize;
 use strongroom_commands::mempool::UnconfirmedDeposit;
 use strongroom_domain::{AccountId, State, Tokens, deposit::Deposit};
 
-use super::{Application, Call, Operation, operation::get_with_query, views};
-use crate::caller::Caller;
+use super::{Application, Call, OnMirror, Operation, operation::get_with_query, views};
+use crate::{
+    caller::Caller,
+    op::{Audience, Op},
+};
 
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
         get_with_query(
-            "read_unconfirmed_deposits",
+            Op::ReadUnconfirmedDeposits,
             "/api/v1/unconfirmed-deposits",
+            Audience::Public,
+            OnMirror::ServerClaim,
             |application, call: Call<ReadUnconfirmedDeposits>| async move {
                 Ok(application.unconfirmed_deposits(&call.caller, call.request.account_id))
             },

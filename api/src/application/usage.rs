@@ -9,14 +9,17 @@ use strongroom_domain::{
     usage::VelocityGroup,
 };
 
-use super::{ApiError, Application, Call, Operation, operation::get_with_query, views};
+use super::{ApiError, Application, Call, OnMirror, Operation, operation::get_with_query, views};
+use crate::op::{Audience, Op};
 
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
         get_with_query(
-            "read_limits",
+            Op::ReadLimits,
             "/api/v1/limits",
+            Audience::Admin,
+            OnMirror::Verified,
             |application, call: Call<ReadLimits>| async move {
                 application.limits_used(call.request.client)
             },

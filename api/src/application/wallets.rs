@@ -27,81 +27,159 @@ use utoipa::ToSchema;
 use uuid::Uuid;
 
 use super::{
-    ApiError, Application, Call, Caller, IdempotentRequest, Operation,
+    ApiError, Application, Call, Caller, IdempotentRequest, OnMirror, Operation, WriteKind,
     freezes::StatedReason,
     objects::Rendered,
     operation::{get, post},
     views,
 };
-use crate::reasons;
+use crate::{
+    op::{Audience, Op},
+    reasons,
+};
 
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
+    [about_accounts(), about_wallets(), about_own_nodes(), about_labels()].concat()
+}
+
+fn about_accounts() -> Vec<Operation> {
     vec![
-        post("open_account", "/api/v1/accounts", Application::open_account)
-            .published_as("create_account")
-            .says(
-                "Opens a client account or a house account.",
-                "A client account is what the institution owes a client in one asset. A house \
-                 account holds the institution's own funds, which are not liabilities.",
-            )
-            .roles(&[Role::Initiator])
-            .for_one_client()
-            .pages(&["/clients/new"])
-            .status(201),
-        post("request_name", "/api/v1/accounts/{id}/name-requests", Application::request_name)
-            .says(
-                "Requests the identity of an account's client from the institution.",
-                "A regulator or auditor can do this. The request is recorded in the log. The log \
-                 has no names, so the institution responds outside of this API.",
-            )
-            .roles(&[Role::Auditor, Role::Regulator])
-            .status(201),
-        post("create_wallet", "/api/v1/wallets", Application::create_wallet)
-            .says(
-                "Creates a wallet.",
-                "A wallet is one key on one blockchain, with all of its addresses. Without `key_id`, \
-                 this opens one approval request for a new MPC key and the wallet, which becomes \
-                 `active` by itself once signers have generated the key.",
-            )
-            .roles(&[Role::Initiator])
-            .step_up()
-            .status(201),
-        post("derive_address", "/api/v1/wallets/{id}/addresses", Application::derive_address)
-            .published_as("create_address")
-            .says(
-                "Creates an address at which a client can deposit.",
-                "Send `client_id` or `account_id`. With `client_id`, the client's account in the \
-                 network's native asset is opened on first use, and only a house client can get \
-                 the wallet's omnibus address.",
-            )
-            .roles(&[Role::Initiator])
-            .for_one_client()
-            .status(201),
-        get("read_wallet_balances", "/api/v1/wallets/{id}/balances", |application, call| async move {
-            application.wallet_balances(&call.caller, call.id()?).await
-        })
+        post(
+            Op::OpenAccount,
+            "/api/v1/accounts",
+            Audience::Public,
+            OnMirror::Forward(WriteKind::Creation, |mirror, write| {
+                Box::pin(mirror.forward_account(write))
+            }),
+            Application::open_account,
+        )
+        .published_as("create_account")
+        .says(
+            "Opens a client account or a house account.",
+            "A client account is what the institution owes a client in one asset. A house \
+             account holds the institution's own funds, which are not liabilities.",
+        )
+        .roles(&[Role::Initiator])
+        .for_one_client()
+        .pages(&["/clients/new"])
+        .status(201),
+        post(
+            Op::RequestName,
+            "/api/v1/accounts/{id}/name-requests",
+            Audience::Admin,
+            OnMirror::NotServed,
+            Application::request_name,
+        )
+        .says(
+            "Requests the identity of an account's client from the institution.",
+            "A regulator or auditor can do this. The request is recorded in the log. The log \
+             has no names, so the institution responds outside of this API.",
+        )
+        .roles(&[Role::Auditor, Role::Regulator])
+        .status(201),
+    ]
+}
+
+fn about_wallets() -> Vec<Operation> {
+    vec![
+        post(
+            Op::CreateWallet,
+            "/api/v1/wallets",
+            Audience::Public,
+            OnMirror::Forward(WriteKind::Creation, |mirror, write| {
+                Box::pin(mirror.forward_wallet(write))
+            }),
+            Application::create_wallet,
+        )
+        .says(
+            "Creates a wallet.",
+            "A wallet is one key on one blockchain, with all of its addresses. Without `key_id`, \
+             this opens one approval request for a new MPC key and the wallet, which becomes \
+             `active` by itself once signers have generated the key.",
+        )
+        .roles(&[Role::Initiator])
+        .step_up()
+        .status(201),
+        post(
+            Op::DeriveAddress,
+            "/api/v1/wallets/{id}/addresses",
+            Audience::Public,
+            OnMirror::Forward(WriteKind::Creation, |mirror, write| {
+                Box::pin(mirror.forward_address(write))
+            }),
+            Application::derive_address,
+        )
+        .published_as("create_address")
+        .says(
+            "Creates an address at which a client can deposit.",
+            "Send `client_id` or `account_id`. With `client_id`, the client's account in the \
+             network's native asset is opened on first use, and only a house client can get \
+             the wallet's omnibus address.",
+        )
+        .roles(&[Role::Initiator])
+        .for_one_client()
+        .status(201),
+        get(
+            Op::ReadWalletBalances,
+            "/api/v1/wallets/{id}/balances",
+            Audience::Public,
+            OnMirror::Verified,
+            |application, call| async move {
+                application.wallet_balances(&call.caller, call.id()?).await
+            },
+        )
         .says("Lists what a wallet holds of each asset, according to the ledger.", ""),
-        post("move_channel", "/api/v1/wallets/{id}/channels", Application::move_channel)
-            .says(
-                "Opens or closes a payment channel of the wallet's own node.",
-                "The policy names the nodes to which it may open channels, and limits what they \
-                 cost.",
-            )
-            .roles(&[Role::Initiator, Role::Officer, Role::KeyCustodian])
-            .step_up()
-            .status(202),
-        get("read_node", "/api/v1/wallets/{id}/node", |application, call| async move {
-            application.liquidity(call.id()?).await.map(views::NodeLiquidity::from)
-        })
+    ]
+}
+
+fn about_own_nodes() -> Vec<Operation> {
+    vec![
+        post(
+            Op::MoveChannel,
+            "/api/v1/wallets/{id}/channels",
+            Audience::Admin,
+            OnMirror::NotServed,
+            Application::move_channel,
+        )
+        .says(
+            "Opens or closes a payment channel of the wallet's own node.",
+            "The policy names the nodes to which it may open channels, and limits what they \
+             cost.",
+        )
+        .roles(&[Role::Initiator, Role::Officer, Role::KeyCustodian])
+        .step_up()
+        .status(202),
+        get(
+            Op::ReadNode,
+            "/api/v1/wallets/{id}/node",
+            Audience::Admin,
+            OnMirror::NotServed,
+            |application, call| async move {
+                application.liquidity(call.id()?).await.map(views::NodeLiquidity::from)
+            },
+        )
         .says("Returns the liquidity of the wallet's own node.", ""),
-        post("change_label", "/api/v1/labels", Application::change_label)
-            .says(
-                "Sets the label of a wallet, signer, client or account.",
-                "If a wallet or a signer has one already, a quorum must approve another: use \
-                 `POST /api/v1/approvals`. The policy contains the labels of destinations.",
-            )
-            .roles(&[Role::Initiator]),
+    ]
+}
+
+fn about_labels() -> Vec<Operation> {
+    vec![
+        post(
+            Op::ChangeLabel,
+            "/api/v1/labels",
+            Audience::Public,
+            OnMirror::Forward(WriteKind::Change, |mirror, write| {
+                Box::pin(mirror.forward_label(write))
+            }),
+            Application::change_label,
+        )
+        .says(
+            "Sets the label of a wallet, signer, client or account.",
+            "If a wallet or a signer has one already, a quorum must approve another: use \
+             `POST /api/v1/approvals`. The policy contains the labels of destinations.",
+        )
+        .roles(&[Role::Initiator]),
     ]
 }
 

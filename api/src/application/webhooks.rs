@@ -15,11 +15,15 @@ use utoipa::{IntoParams, ToSchema};
 use uuid::Uuid;
 
 use super::{
-    ApiError, Application, Call, Caller, LIST_OBJECT, ListCursor, ListOrder, Operation, Paging,
+    ApiError, Application, Call, Caller, LIST_OBJECT, ListCursor, ListOrder, OnMirror, Operation,
+    Paging,
     operation::{delete, get, get_with_query, post, post_without_body},
     outbox,
 };
-use crate::{reasons, webhooks};
+use crate::{
+    op::{Audience, Op},
+    reasons, webhooks,
+};
 
 /// The roles that may inspect endpoints. They see no event's content there.
 const READERS: &[Role] = &[Role::Initiator, Role::Officer, Role::Auditor, Role::Administrator];
@@ -34,14 +38,16 @@ const MAX_OVERLAP_S: u64 = 24 * 60 * 60;
 
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
-    [reading_operations(), changing_operations()].concat()
+    [reading_operations(), changing_operations(), resending_operations()].concat()
 }
 
 fn reading_operations() -> Vec<Operation> {
     vec![
         get(
-            "read_webhook_endpoints",
+            Op::ReadWebhookEndpoints,
             "/api/v1/webhook-endpoints",
+            Audience::Public,
+            OnMirror::Local,
             |application, call| async move {
                 Ok(WebhookEndpointList::from_iter(application.webhook_endpoints(&call.caller)?))
             },
@@ -49,8 +55,10 @@ fn reading_operations() -> Vec<Operation> {
         .says("Lists the webhook endpoints, including those of the configuration file.", "")
         .roles(READERS),
         get(
-            "read_webhook_endpoint",
+            Op::ReadWebhookEndpoint,
             "/api/v1/webhook-endpoints/{id}",
+            Audience::Public,
+            OnMirror::Local,
             |application, call| async move {
                 application
                     .endpoint_view(&call.caller, application.endpoint(&call.in_path)?.as_ref())
@@ -59,8 +67,10 @@ fn reading_operations() -> Vec<Operation> {
         .says("Returns a webhook endpoint.", "")
         .roles(READERS),
         get_with_query(
-            "read_webhook_deliveries",
+            Op::ReadWebhookDeliveries,
             "/api/v1/webhook-endpoints/{id}/deliveries",
+            Audience::Public,
+            OnMirror::Local,
             |application, call: Call<DeliveryQuery>| async move { application.deliveries(&call) },
         )
         .says(
@@ -74,20 +84,28 @@ fn reading_operations() -> Vec<Operation> {
 
 fn changing_operations() -> Vec<Operation> {
     vec![
-        post("create_webhook_endpoint", "/api/v1/webhook-endpoints", Application::create_endpoint)
-            .says(
-                "Creates a webhook endpoint.",
-                "It gets the events from now on. Only this response contains its `secret`, with which \
-                 the header `webhook-signature` is verified (Standard Webhooks). The URL's \
-                 origin must be in `webhooks.allowed_origins` of the server's configuration file.",
-            )
-            .roles(&[Role::Initiator])
-            .step_up()
-            .without_key()
-            .status(201),
         post(
-            "rotate_webhook_secret",
+            Op::CreateWebhookEndpoint,
+            "/api/v1/webhook-endpoints",
+            Audience::Public,
+            OnMirror::Local,
+            Application::create_endpoint,
+        )
+        .says(
+            "Creates a webhook endpoint.",
+            "It gets the events from now on. Only this response contains its `secret`, with which \
+             the header `webhook-signature` is verified (Standard Webhooks). The URL's \
+             origin must be in `webhooks.allowed_origins` of the server's configuration file.",
+        )
+        .roles(&[Role::Initiator])
+        .step_up()
+        .without_key()
+        .status(201),
+        post(
+            Op::RotateWebhookSecret,
             "/api/v1/webhook-endpoints/{id}/rotate-secret",
+            Audience::Public,
+            OnMirror::Local,
             Application::rotate_secret,
         )
         .says(
@@ -98,25 +116,44 @@ fn changing_operations() -> Vec<Operation> {
         .roles(&[Role::Initiator])
         .step_up()
         .without_key(),
-        delete("delete_webhook_endpoint", "/api/v1/webhook-endpoints/{id}", Application::delete_endpoint)
-            .says(
-                "Deletes a webhook endpoint with its pending deliveries.",
-                "Only the endpoint's creator or an administrator can.",
-            )
-            .roles(&[Role::Initiator, Role::Administrator])
-            .step_up(),
-        post("resend_event", "/api/v1/events/{id}/resend", Application::resend_event)
-            .says(
-                "Sends an event to an endpoint again.",
-                "The event keeps its ID. The endpoint's creator can send any event, even one that is older \
-                 than the endpoint. An administrator can repeat those in its deliveries.",
-            )
-            .roles(&[Role::Initiator, Role::Administrator])
-            .without_key()
-            .status(202),
+        delete(
+            Op::DeleteWebhookEndpoint,
+            "/api/v1/webhook-endpoints/{id}",
+            Audience::Public,
+            OnMirror::Local,
+            Application::delete_endpoint,
+        )
+        .says(
+            "Deletes a webhook endpoint with its pending deliveries.",
+            "Only the endpoint's creator or an administrator can.",
+        )
+        .roles(&[Role::Initiator, Role::Administrator])
+        .step_up(),
+    ]
+}
+
+fn resending_operations() -> Vec<Operation> {
+    vec![
+        post(
+            Op::ResendEvent,
+            "/api/v1/events/{id}/resend",
+            Audience::Public,
+            OnMirror::Local,
+            Application::resend_event,
+        )
+        .says(
+            "Sends an event to an endpoint again.",
+            "The event keeps its ID. The endpoint's creator can send any event, even one that is older \
+             than the endpoint. An administrator can repeat those in its deliveries.",
+        )
+        .roles(&[Role::Initiator, Role::Administrator])
+        .without_key()
+        .status(202),
         post_without_body(
-            "resend_failed_events",
+            Op::ResendFailedEvents,
             "/api/v1/webhook-endpoints/{id}/resend-failed",
+            Audience::Admin,
+            OnMirror::Local,
             Application::resend_failed,
         )
         .says(

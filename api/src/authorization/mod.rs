@@ -13,6 +13,7 @@ use strongroom_domain::{ErrorCode, Refusal, governance::Role, reasons::user_susp
 use crate::{
     caller::{Caller, Credential},
     failure::ApiError,
+    op::Op,
     reasons,
 };
 
@@ -71,11 +72,6 @@ pub fn token_roles(granted: &BTreeSet<Role>, owners: &BTreeSet<Role>) -> BTreeSe
     let roles = granted.intersection(owners).copied();
     roles.filter(|role| !escapes || *role == Role::Viewer).collect()
 }
-
-/// The operation that returns log entries, which the configuration can make public.
-const READ_ENTRIES: &str = "read_entry_bundle";
-/// The operation that serves the clients' proof-of-reserves page, which can be made public too.
-const READ_PUBLISHED_RESERVES: &str = "read_published_reserves";
 
 /// Authorization settings.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
@@ -227,51 +223,51 @@ impl Permission {
     }
 }
 
-/// The permissions of all operations, by operation name.
+/// The permissions of all operations.
 pub struct Authorization {
     settings: AuthorizationConfig,
-    permissions: BTreeMap<&'static str, Permission>,
+    permissions: BTreeMap<Op, Permission>,
 }
 
 impl Authorization {
-    /// Creates the table from each operation's name and permission. Any operation that isn't listed
+    /// Creates the table from each operation's permission. Any operation that isn't listed
     /// is denied.
     pub fn new(
         settings: AuthorizationConfig,
-        permissions: impl IntoIterator<Item = (&'static str, Permission)>,
+        permissions: impl IntoIterator<Item = (Op, Permission)>,
     ) -> Self {
         let mut permissions: BTreeMap<_, _> = permissions.into_iter().collect();
         if settings.public_entries {
-            permissions.insert(READ_ENTRIES, Permission::public());
+            permissions.insert(Op::ReadEntryBundle, Permission::public());
         }
         if settings.public_reserves {
-            permissions.insert(READ_PUBLISHED_RESERVES, Permission::public());
+            permissions.insert(Op::ReadPublishedReserves, Permission::public());
         }
         Self { settings, permissions }
     }
 
     /// Returns whether an unauthenticated caller may use the operation.
-    pub fn is_public(&self, operation: &str) -> bool {
-        self.permissions.get(operation).is_some_and(|permission| permission.who == Who::Public)
+    pub fn is_public(&self, operation: Op) -> bool {
+        self.permissions.get(&operation).is_some_and(|permission| permission.who == Who::Public)
     }
 
     /// Returns whether the caller may use the operation now, without another step-up.
-    pub fn permits(&self, caller: &Caller, operation: &str) -> bool {
-        let Some(permission) = self.permissions.get(operation) else { return false };
+    pub fn permits(&self, caller: &Caller, operation: Op) -> bool {
+        let Some(permission) = self.permissions.get(&operation) else { return false };
         if permission.who == Who::Public {
             return true;
         }
         if permission.who == Who::AnyKind {
             let prefix = format!("{operation}_");
-            let mut kinds = self.permissions.keys().filter(|name| name.starts_with(&prefix));
-            return kinds.any(|kind| self.permits(caller, kind));
+            let mut kinds = self.permissions.keys().filter(|kind| kind.name().starts_with(&prefix));
+            return kinds.any(|kind| self.permits(caller, *kind));
         }
         let in_session = matches!(caller.via, Credential::Session { .. } | Credential::Guest);
         let (may_act, is_in_scope) = match &caller.via {
             Credential::Session { .. } | Credential::Guest => (caller.stepped_up(), true),
             Credential::Token(_) => (self.settings.tokens_skip_step_up, true),
             Credential::ServiceAccount { scopes } => {
-                (true, scopes.is_empty() || scopes.contains(operation))
+                (true, scopes.is_empty() || scopes.contains(operation.name()))
             }
         };
         // Guests are limited to what viewers may do, because viewers can't change anything.
@@ -288,7 +284,7 @@ impl Authorization {
 
     /// Refuses the request if the caller may not use the operation. Fails with
     /// [`ApiError::StepUpNeeded`] if they could use it after a step-up.
-    pub fn require(&self, caller: &Caller, operation: &str) -> Result<(), ApiError> {
+    pub fn require(&self, caller: &Caller, operation: Op) -> Result<(), ApiError> {
         if self.permits(caller, operation) {
             return Ok(());
         }
@@ -300,16 +296,16 @@ impl Authorization {
         }
         let roles = self.sufficient_roles(caller, operation);
         let reason = if roles.is_empty() {
-            reasons::operation_denied_for_credential(operation, caller.via.name())
+            reasons::operation_denied_for_credential(operation.name(), caller.via.name())
         } else {
-            reasons::operation_requires_role(operation, roles)
+            reasons::operation_requires_role(operation.name(), roles)
         };
         Err(Refusal::new(ErrorCode::RoleMissing, reason).into())
     }
 
     /// Returns the roles that would allow the caller to use the operation, after a step-up if
     /// necessary.
-    fn sufficient_roles(&self, caller: &Caller, operation: &str) -> Vec<Role> {
+    fn sufficient_roles(&self, caller: &Caller, operation: Op) -> Vec<Role> {
         let stepped_up = after_step_up(caller);
         let is_sufficient = |role: &Role| {
             self.permits(&Caller { roles: [*role].into(), ..stepped_up.clone() }, operation)
@@ -318,9 +314,9 @@ impl Authorization {
     }
 
     /// Returns how the operation is treated while the server is overloaded.
-    pub fn load(&self, operation: &str) -> LoadShedding {
+    pub fn load(&self, operation: Op) -> LoadShedding {
         self.permissions
-            .get(operation)
+            .get(&operation)
             .map_or(LoadShedding::MayBeRefused, |permission| permission.load)
     }
 }

@@ -25,10 +25,7 @@ use super::{
     openapi::{self, camel_case, fields, items, not_null_if, text},
     problem,
 };
-use crate::{
-    caller::Caller,
-    rest::{Audience, encoded},
-};
+use crate::{caller::Caller, op::Audience, rest::encoded};
 
 /// A documented operation.
 pub(super) struct Operation {
@@ -75,7 +72,9 @@ pub(super) fn operations(document: &Value) -> Vec<Arc<Operation>> {
     let mut operations = Vec::new();
     for (path, methods) in fields(document, "paths") {
         for (method, operation) in methods.as_object().into_iter().flatten() {
-            if Audience::for_route(method, path) != Audience::Internal {
+            if Audience::for_route(method, path)
+                .is_some_and(|audience| audience != Audience::Internal)
+            {
                 operations.extend(Operation::read(document, path, method, operation));
             }
         }

@@ -91,7 +91,7 @@ mod tests {
     use async_graphql::dynamic::Schema;
 
     use super::{Router, camel_case, fields, schema};
-    use crate::rest::{Audience, document};
+    use crate::{op::Audience, rest::document};
 
     fn generated() -> Schema {
         schema(document(), &Router::new()).0.finish().unwrap()
@@ -105,7 +105,7 @@ mod tests {
         for (path, methods) in fields(document(), "paths") {
             for (method, operation) in methods.as_object().unwrap() {
                 let name = camel_case(operation["operationId"].as_str().unwrap());
-                let left_out = Audience::for_route(method, path) == Audience::Internal
+                let left_out = Audience::for_route(method, path) == Some(Audience::Internal)
                     || path.starts_with("/tile/");
                 let root = if method == "get" { "Query" } else { "Mutation" };
                 let is_offered = types[root].field_by_name(&name).is_some();

@@ -29,7 +29,8 @@ use crate::{
     caller::Caller,
     concurrency::{Slot, SlotOwner},
     failure::ApiError,
-    rest::ProblemDocument,
+    op::Op,
+    rest::{ProblemDocument, operations},
     sign_in::{PresentedToken, SignIn},
 };
 
@@ -68,7 +69,7 @@ pub(super) fn subscriptions() -> Subscription {
 /// token may be revoked, or its owner lose a role, while the subscription lasts.
 fn authorize(
     context: &ResolverContext<'_>,
-    operation: &'static str,
+    operation: Op,
 ) -> Result<impl Fn() -> BoxFuture<'static, Result<Caller, ApiError>> + Clone + Send + use<>> {
     let application = context.data::<Application>()?.clone();
     let permitted = application.authorization().require(context.data::<Caller>()?, operation);
@@ -82,7 +83,7 @@ fn authorize(
             let caller = sign_in.by_token(&presented).await?;
             application.authorization().require(&caller, operation)?;
             // Otherwise a stale mirror would look like an idle log.
-            application.admit(operation)?;
+            operations::admit(&application, operation)?;
             Ok(caller)
         }
         .boxed()
@@ -92,7 +93,7 @@ fn authorize(
 fn follow_events<'a>(
     context: &ResolverContext<'a>,
 ) -> Result<impl Stream<Item = Result<FieldValue<'a>>> + use<'a>> {
-    let current_caller = authorize(context, "read_events")?;
+    let current_caller = authorize(context, Op::ReadEvents)?;
     let application = context.data::<Application>()?.clone();
     let text = |name: &str| {
         let argument = context.args.get(name).filter(|value| !value.is_null());
@@ -121,7 +122,7 @@ fn follow_events<'a>(
 fn follow_log<'a>(
     context: &ResolverContext<'a>,
 ) -> Result<impl Stream<Item = Result<FieldValue<'a>>> + use<'a>> {
-    let current_caller = authorize(context, "read_log_entries")?;
+    let current_caller = authorize(context, Op::ReadLogEntries)?;
     let after = context.args.get("after").map_or(Ok(0), |after| after.u64())?;
     let may_read = move || current_caller().map(|caller| caller.map(drop));
     let entries = context.data::<Application>()?.follow(after, may_read);

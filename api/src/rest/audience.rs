@@ -1,97 +1,22 @@
-//! The audience of each operation, which decides the OpenAPI document that describes it. It follows
-//! from the route, and doesn't affect authorization.
+//! Splits the OpenAPI document by the [`Audience`] that each route declares.
 
 use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
 
-/// The callers that an operation is meant for.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Audience {
-    /// Integrators, such as an exchange's backend.
-    Public,
-    /// Operators, officers and auditors. Every operation that is neither public nor internal.
-    Admin,
-    /// Strongroom's own console and services. These operations are unstable, and in no published
-    /// document.
-    Internal,
-}
-
-/// The public routes, without `/api/v1/` and path parameters: `wallets` also stands for
-/// `/api/v1/wallets/{id}`.
-const PUBLIC: &[&str] = &[
-    "accounts",
-    "accounts/statement",
-    "addresses",
-    "approvals",
-    "approvals/cancel",
-    "approvals/message",
-    "assets",
-    "book-transfers",
-    "clients",
-    "clients/identity",
-    "clients/payees",
-    "clients/reserves-proof",
-    "deposits",
-    "events",
-    "events/resend",
-    "labels",
-    "mirror",
-    "postings",
-    "postings/receipt",
-    "transactions",
-    "transactions/cancel",
-    "transactions/preview",
-    "transactions/psbt",
-    "transactions/recovery-actions",
-    "transactions/sign",
-    "transactions/speed-up",
-    "unconfirmed-deposits",
-    "wallets",
-    "wallets/addresses",
-    "wallets/balances",
-    "webhook-endpoints",
-    "webhook-endpoints/deliveries",
-    "webhook-endpoints/rotate-secret",
-];
-
-/// The internal routes, written like [`PUBLIC`]. Each includes the routes below it.
-const INTERNAL: &[&str] = &[
-    "approval-passkeys",
-    "approvals/relay",
-    "attestations",
-    "client-statuses",
-    "enrollment",
-    "passkeys",
-    "recovery-codes",
-    "search",
-    "session",
-    "sessions",
-    "sign-in",
-    "unread-blocks",
-];
-
-/// The collections that admins read, and that only the compliance server writes.
-const INTERNAL_WRITES: &[&str] = &["erasures", "lists", "screenings"];
+use super::operations::TABLE;
+use crate::op::Audience;
 
 impl Audience {
-    /// Returns the audience of a route. The method can be in upper or lower case.
-    pub fn for_route(method: &str, path: &str) -> Self {
-        let route = without_parameters(path);
-        let is_below = |parent: &&str| {
-            route.strip_prefix(*parent).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-        };
-        let is_internal_write =
-            !method.eq_ignore_ascii_case("get") && INTERNAL_WRITES.contains(&route.as_str());
-        // Without its parameter, the route of a vote looks like this one.
-        let opens_approval = method.eq_ignore_ascii_case("post") && path == "/api/v1/approvals";
-        if is_internal_write || INTERNAL.iter().any(is_below) {
-            Self::Internal
-        } else if PUBLIC.contains(&route.as_str()) && !opens_approval {
-            Self::Public
-        } else {
-            Self::Admin
-        }
+    /// Returns the audience of a route, or `None` if no operation has it. The method can be in upper
+    /// or lower case, and a wildcard can be `{*name}` or, as in the published documents, `{name}`.
+    pub fn for_route(method: &str, path: &str) -> Option<Self> {
+        let mut routes = TABLE.iter().flat_map(|operation| &operation.routes);
+        let found = routes.find(|route| {
+            route.method.eq_ignore_ascii_case(method)
+                && without_asterisks(&route.path).eq(without_asterisks(path))
+        });
+        found.map(|route| route.audience)
     }
 
     /// Removes the operations of other audiences from an OpenAPI document, and the schemas that
@@ -100,7 +25,7 @@ impl Audience {
         if let Some(Value::Object(paths)) = document.get_mut("paths") {
             paths.retain(|path, methods| {
                 let Value::Object(methods) = methods else { return false };
-                methods.retain(|method, _| Self::for_route(method, path) == self);
+                methods.retain(|method, _| Self::for_route(method, path) == Some(self));
                 !methods.is_empty()
             });
         }
@@ -116,9 +41,8 @@ impl Audience {
     }
 }
 
-fn without_parameters(path: &str) -> String {
-    let segments = path.trim_start_matches("/api/v1/").split('/');
-    segments.filter(|segment| !segment.starts_with('{')).collect::<Vec<_>>().join("/")
+fn without_asterisks(path: &str) -> impl Iterator<Item = u8> {
+    path.bytes().filter(|byte| *byte != b'*')
 }
 
 /// Adds the names of the schemas that `value` references, directly or through other schemas.
@@ -138,13 +62,10 @@ fn add_referenced(value: &Value, schemas: &Map<String, Value>, used: &mut BTreeS
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
-    use super::{Audience, INTERNAL, INTERNAL_WRITES, PUBLIC, without_parameters};
-    use crate::rest::document;
+    use super::Audience;
 
     #[test]
-    fn the_audience_follows_from_the_route() {
+    fn each_route_has_its_declared_audience() {
         for (method, path, audience) in [
             ("POST", "/api/v1/wallets", Audience::Public),
             ("GET", "/api/v1/wallets/{id}", Audience::Public),
@@ -153,24 +74,14 @@ mod tests {
             ("POST", "/api/v1/approvals/{id}/veto", Audience::Admin),
             ("POST", "/api/v1/approvals", Audience::Admin),
             ("GET", "/api/v1/screenings", Audience::Admin),
+            ("GET", "/api/v1/wallets/{id}/details", Audience::Admin),
+            ("get", "/tile/entries/{index}", Audience::Admin),
             ("GET", "/checkpoint", Audience::Admin),
             ("POST", "/api/v1/screenings", Audience::Internal),
             ("POST", "/api/v1/approvals/{id}/relay", Audience::Internal),
             ("POST", "/api/v1/sign-in/passkey/finish", Audience::Internal),
         ] {
-            assert_eq!(Audience::for_route(method, path), audience, "{method} {path}");
-        }
-    }
-
-    #[test]
-    fn every_listed_route_exists() {
-        let paths = document()["paths"].as_object().unwrap();
-        let routes: BTreeSet<_> = paths.keys().map(|path| without_parameters(path)).collect();
-        for listed in PUBLIC.iter().chain(INTERNAL_WRITES) {
-            assert!(routes.contains(*listed), "{listed}");
-        }
-        for listed in INTERNAL {
-            assert!(routes.iter().any(|route| route.starts_with(*listed)), "{listed}");
+            assert_eq!(Audience::for_route(method, path), Some(audience), "{method} {path}");
         }
     }
 }

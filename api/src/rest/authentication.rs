@@ -21,6 +21,7 @@ use crate::{
     caller::{Caller, Credential},
     concurrency::SlotOwner,
     failure::{ApiError, SignatureError},
+    op::Op,
     reasons,
     sign_in::{
         CurrentSession, Peer, PresentedToken,
@@ -56,7 +57,7 @@ pub async fn check(
     AccessLog::attribute(&parts.extensions, &caller);
     let _slot = shared.rates.admit(load, &caller)?;
     authorization.require(&caller, operation)?;
-    shared.application.admit(operation)?;
+    operations::admit(&shared.application, operation)?;
     // The signature covers the body's digest. The body can arrive slowly, so it is read only once
     // the caller holds a slot.
     if matches!(caller.via, Credential::ServiceAccount { .. }) {
@@ -93,13 +94,13 @@ pub async fn check_caller(
         rates.take(&caller)?;
     }
     authorization.require(&caller, operation)?;
-    application.admit(operation)?;
+    operations::admit(&application, operation)?;
     let response = next.run(request).await;
     Ok(render_for_caller(&application, &caller, response).await)
 }
 
 /// A route without an operation is refused, because no permission is defined for it.
-fn operation_of(method: &Method, route: &MatchedPath) -> Result<&'static str, ApiError> {
+fn operation_of(method: &Method, route: &MatchedPath) -> Result<Op, ApiError> {
     operations::for_route(method.as_str(), route.as_str()).ok_or_else(|| {
         Refusal::new(ErrorCode::RoleMissing, reasons::route_without_permission()).into()
     })

@@ -12,9 +12,9 @@ use strongroom_webhooks::Delivery;
 use utoipa::OpenApi;
 
 use super::{
-    Audience, ProblemDocument, domain_schemas, examples, generators::for_generators, projections,
-    rows,
+    ProblemDocument, domain_schemas, examples, generators::for_generators, projections, rows,
 };
+use crate::op::Audience;
 
 #[derive(OpenApi)]
 #[openapi(

@@ -320,7 +320,7 @@ mod tests {
     #[test]
     fn each_kind_of_proposal_has_an_example() {
         let examples: Map<String, Value> = serde_json::from_str(PROPOSALS).unwrap();
-        for kind in crate::application::proposal_kinds() {
+        for (kind, _) in crate::application::proposal_kinds() {
             let example = examples.get(kind.name);
             assert!(example.is_some(), "add `{}` to api/src/rest/proposals.json", kind.name);
             serde_json::from_value::<Subject>(json!({ kind.name: example })).unwrap();

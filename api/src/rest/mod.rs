@@ -20,7 +20,6 @@ mod sessions;
 pub mod system;
 
 pub use access_log::{AccessLog, AccessLogError};
-pub use audience::Audience;
 pub use body::Id;
 pub(crate) use body::json;
 pub(crate) use document::has_type;
@@ -43,7 +42,7 @@ use utoipa::{OpenApi as _, openapi::OpenApi};
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 use self::projections::statements;
-use crate::{application::Application, config::Limits, sign_in::SignIn};
+use crate::{application::Application, config::Limits, op::Op, sign_in::SignIn};
 
 /// One of the server's listen addresses. A section of the console can have its own.
 #[derive(Clone, Debug)]
@@ -57,12 +56,12 @@ pub struct ServerAddress {
     pub compliance_server: Option<Arc<str>>,
     /// Returns whether a section's address offers an operation. The console provides this function,
     /// because it knows which operations its pages use.
-    pub offers: fn(section: &str, operation: &str) -> bool,
+    pub offers: fn(section: &str, operation: Op) -> bool,
 }
 
 impl ServerAddress {
     /// Creates the address of a server that listens on only one.
-    pub fn only(offers: fn(&str, &str) -> bool) -> Self {
+    pub fn only(offers: fn(&str, Op) -> bool) -> Self {
         Self { section: "", origins: Arc::default(), compliance_server: None, offers }
     }
 

@@ -1,7 +1,7 @@
 //! The table of all operations and their routes. GraphQL fields call these routes too.
 //!
-//! Most operations are declared next to their handlers ([`OPERATIONS`]). This file adds the
-//! permissions for the projections, the console, and the few routes that need more control over
+//! Most operations are declared next to their handlers ([`OPERATIONS`]). This file declares
+//! those of the projections, the console, and the few routes that need more control over
 //! HTTP.
 //!
 //! `make regenerate` updates the table in `docs/reference/permissions.md`.
@@ -11,47 +11,71 @@ use std::{collections::HashMap, iter, sync::LazyLock};
 use strongroom_domain::governance::Role;
 
 use crate::{
-    application::{self, OPERATIONS},
+    application::{self, Application, OPERATIONS, OnMirror, Operation},
     authorization::{LoadShedding, Permission, READERS},
+    failure::ApiError,
+    op::{Audience, Op},
     projections::ENDPOINTS,
 };
 
 /// An operation with its permission and its routes.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, Debug)]
 pub struct OperationRoutes {
-    /// A verb and a noun, in `snake_case`. Service accounts' scopes use it.
-    pub name: &'static str,
+    /// The operation's identifier.
+    pub op: Op,
     /// Who may use the operation.
     pub permission: Permission,
-    /// The methods and paths. It is empty for a kind of proposal, because all kinds share the route
-    /// of `propose`.
-    pub routes: Vec<(&'static str, String)>,
+    /// How a mirror serves the operation.
+    pub(crate) on_mirror: OnMirror,
+    /// The routes. A kind of proposal has none, because all kinds share that of [`Op::Propose`].
+    pub routes: Vec<Route>,
+}
+
+/// A route of the API, or a page of the console.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Route {
+    /// The HTTP method, in upper case.
+    pub method: &'static str,
+    /// The path template in axum's syntax, such as `/api/v1/wallets/{id}`.
+    pub path: String,
+    /// The callers that the route is meant for.
+    pub audience: Audience,
+}
+
+impl Route {
+    fn new(method: &'static str, path: impl Into<String>, audience: Audience) -> Self {
+        Self { method, path: path.into(), audience }
+    }
+
+    fn page(path: &str) -> Self {
+        Self::new("GET", path, Audience::Internal)
+    }
 }
 
 /// All operations: those declared in this file, those of [`OPERATIONS`], and the kinds of
 /// proposals.
 pub static TABLE: LazyLock<Vec<OperationRoutes>> = LazyLock::new(|| {
-    let others = OTHERS.iter().map(|(name, permission, routes)| {
-        let routes = routes.iter().map(|(method, path)| (*method, (*path).to_owned()));
-        OperationRoutes {
-            name,
-            permission: *permission,
-            routes: routes.chain(projection_routes(name)).collect(),
-        }
-    });
+    let others =
+        OTHERS.iter().map(|&Other { op, permission, audience, on_mirror, routes, pages }| {
+            let routes = routes.iter().map(|&(method, path)| Route::new(method, path, audience));
+            let pages = pages.iter().copied().map(Route::page);
+            let routes = routes.chain(pages).chain(projection_routes(op)).collect();
+            OperationRoutes { op, permission, on_mirror, routes }
+        });
     let rows = OPERATIONS.iter().map(|operation| {
-        let pages = operation.pages.iter().map(|path| ("GET", (*path).to_owned()));
-        let route = (operation.method, operation.path.to_owned());
-        let routes =
-            iter::once(route).chain(pages).chain(projection_routes(operation.name)).collect();
-        OperationRoutes { name: operation.name, permission: operation.permission, routes }
+        let Operation { op, permission, on_mirror, .. } = *operation;
+        let route = Route::new(operation.method, operation.path, operation.audience);
+        let pages = operation.pages.iter().copied().map(Route::page);
+        let routes = iter::once(route).chain(pages).chain(projection_routes(op)).collect();
+        OperationRoutes { op, permission, on_mirror, routes }
     });
-    let proposals = application::proposal_kinds().map(|kind| {
+    let proposals = application::proposal_kinds().map(|(kind, op)| {
         let permission = Permission::changing(kind.initiator_roles).after_step_up();
-        let may_be_recovery = matches!(kind.name, "reinstate" | "users");
+        let may_be_recovery = matches!(op, Op::ProposeReinstate | Op::ProposeUsers);
         OperationRoutes {
-            name: format!("propose_{}", kind.name).leak(),
+            op,
             permission: if may_be_recovery { permission.while_suspended() } else { permission },
+            on_mirror: OnMirror::NotServed,
             routes: Vec::new(),
         }
     });
@@ -59,12 +83,19 @@ pub static TABLE: LazyLock<Vec<OperationRoutes>> = LazyLock::new(|| {
 });
 
 /// Returns the projection routes that belong to an operation.
-fn projection_routes(operation: &str) -> impl Iterator<Item = (&'static str, String)> {
+fn projection_routes(op: Op) -> impl Iterator<Item = Route> {
     ENDPOINTS.iter().flat_map(move |endpoint| {
-        let list = (endpoint.action == operation).then(|| ("GET", endpoint.path.to_owned()));
-        let item_paths = iter::once(endpoint.item_path()).chain(endpoint.details_path());
-        let items = item_paths.filter(move |_| endpoint.item == Some(operation));
-        list.into_iter().chain(items.map(|path| ("GET", path)))
+        let mut routes = Vec::new();
+        if endpoint.action == op {
+            routes.push(Route::new("GET", endpoint.path, endpoint.audience));
+        }
+        if endpoint.item == Some(op) {
+            routes.push(Route::new("GET", endpoint.item_path(), endpoint.audience));
+            routes.extend(
+                endpoint.details_path().map(|path| Route::new("GET", path, Audience::Admin)),
+            );
+        }
+        routes
     })
 }
 
@@ -76,36 +107,106 @@ const ANY_SESSION: Permission = SESSION.while_suspended();
 const READER: Permission = Permission::reading(READERS);
 const ALL_ROLES: Permission = Permission::reading(&Role::ALL);
 
-/// An operation's name, who may use it, and its routes: methods and paths.
-type Other = (&'static str, Permission, &'static [(&'static str, &'static str)]);
+/// The declaration of an operation whose routes have handlers of their own. A mirror either runs
+/// those handlers or doesn't serve the operation: it can't forward it.
+struct Other {
+    op: Op,
+    permission: Permission,
+    /// The audience of `routes`.
+    audience: Audience,
+    on_mirror: OnMirror,
+    /// The methods and paths.
+    routes: &'static [(&'static str, &'static str)],
+    /// The paths of console pages.
+    pages: &'static [&'static str],
+}
+
+impl Other {
+    /// Declares an operation with routes in the API.
+    const fn with_routes(
+        op: Op,
+        permission: Permission,
+        audience: Audience,
+        on_mirror: OnMirror,
+        routes: &'static [(&'static str, &'static str)],
+    ) -> Self {
+        Self { op, permission, audience, on_mirror, routes, pages: &[] }
+    }
+
+    /// Declares an operation that has only console pages, and the routes in [`ENDPOINTS`], each of
+    /// which has its own audience.
+    const fn with_pages(
+        op: Op,
+        permission: Permission,
+        on_mirror: OnMirror,
+        pages: &'static [&'static str],
+    ) -> Self {
+        Self { op, permission, audience: Audience::Internal, on_mirror, routes: &[], pages }
+    }
+}
 
 /// The operations that aren't declared in [`OPERATIONS`].
 static OTHERS: &[Other] = &[
     // These reveal no custody data: checkpoints and tiles are only hashes.
-    ("read_health", PUBLIC.under_load(LoadShedding::NeverRefused), &[("GET", "/healthz")]),
-    ("read_readiness", PUBLIC, &[("GET", "/readyz")]),
-    (
-        "read_openapi",
+    Other::with_routes(
+        Op::ReadHealth,
+        PUBLIC.under_load(LoadShedding::NeverRefused),
+        Audience::Admin,
+        OnMirror::Local,
+        &[("GET", "/healthz")],
+    ),
+    Other::with_routes(
+        Op::ReadReadiness,
         PUBLIC,
+        Audience::Admin,
+        OnMirror::Local,
+        &[("GET", "/readyz")],
+    ),
+    Other::with_routes(
+        Op::ReadOpenapi,
+        PUBLIC,
+        Audience::Admin,
+        OnMirror::Local,
         &[
             ("GET", "/api/v1/openapi.json"),
             ("GET", "/api/v1/openapi-admin.json"),
             ("GET", "/reference"),
         ],
     ),
-    (
-        "open_page",
+    Other::with_pages(
+        Op::OpenPage,
         PUBLIC.under_load(LoadShedding::BeforeOthers),
-        &[("GET", "/sign-in"), ("GET", "/enroll"), ("GET", "/static/{name}")],
+        OnMirror::Local,
+        &["/sign-in", "/enroll", "/static/{name}"],
     ),
     // The socket serves nothing until `connection_init` has supplied a token.
-    ("open_graphql_socket", PUBLIC, &[("GET", "/graphql")]),
-    ("read_checkpoint_note", PUBLIC, &[("GET", "/checkpoint")]),
-    ("read_tile", PUBLIC, &[("GET", "/tile/{level}/{*index}")]),
+    Other::with_routes(
+        Op::OpenGraphqlSocket,
+        PUBLIC,
+        Audience::Public,
+        OnMirror::Local,
+        &[("GET", "/graphql")],
+    ),
+    Other::with_routes(
+        Op::ReadCheckpointNote,
+        PUBLIC,
+        Audience::Admin,
+        OnMirror::Verified,
+        &[("GET", "/checkpoint")],
+    ),
+    Other::with_routes(
+        Op::ReadTile,
+        PUBLIC,
+        Audience::Admin,
+        OnMirror::Verified,
+        &[("GET", "/tile/{level}/{*index}")],
+    ),
     // The caller isn't authenticated yet.
-    (
-        "sign_in",
+    Other::with_routes(
+        Op::SignIn,
         PUBLIC.under_load(LoadShedding::BeforeOthers),
+        Audience::Internal,
+        OnMirror::Local,
         &[
             ("POST", "/api/v1/sign-in/passkey"),
             ("POST", "/api/v1/sign-in/passkey/finish"),
@@ -118,46 +219,90 @@ static OTHERS: &[Other] = &[
     // A user's own sessions, passkeys and recovery codes. `sign_in/step_up.rs` checks the step-up,
     // because a user who signed in with a recovery code has no passkey yet, and
     // `sign_in/enrollment.rs` the invitation.
-    (
-        "read_session",
+    Other::with_routes(
+        Op::ReadSession,
         ANY_SESSION.under_load(LoadShedding::BeforeOthers),
+        Audience::Internal,
+        OnMirror::EvenIfStale,
         &[("GET", "/api/v1/session")],
     ),
-    ("end_session", ANY_SESSION, &[("DELETE", "/api/v1/session")]),
-    (
-        "step_up",
+    Other::with_routes(
+        Op::EndSession,
+        ANY_SESSION,
+        Audience::Internal,
+        OnMirror::EvenIfStale,
+        &[("DELETE", "/api/v1/session")],
+    ),
+    Other::with_routes(
+        Op::StepUp,
         ANY_SESSION.under_load(LoadShedding::BeforeOthers),
+        Audience::Internal,
+        OnMirror::Local,
         &[("POST", "/api/v1/session/step-up"), ("POST", "/api/v1/session/step-up/finish")],
     ),
-    ("read_sessions", SESSION, &[("GET", "/api/v1/sessions"), ("GET", "/sessions")]),
-    (
-        "end_sessions",
+    Other::with_routes(
+        Op::ReadSessions,
         SESSION,
+        Audience::Internal,
+        OnMirror::Local,
+        &[("GET", "/api/v1/sessions"), ("GET", "/sessions")],
+    ),
+    Other::with_routes(
+        Op::EndSessions,
+        SESSION,
+        Audience::Internal,
+        OnMirror::Local,
         &[("DELETE", "/api/v1/sessions"), ("DELETE", "/api/v1/sessions/{id}")],
     ),
-    (
-        "enroll",
+    Other::with_routes(
+        Op::Enroll,
         ANY_SESSION,
+        Audience::Internal,
+        OnMirror::Local,
         &[("POST", "/api/v1/enrollment"), ("POST", "/api/v1/enrollment/finish")],
     ),
-    (
-        "add_passkey",
+    Other::with_routes(
+        Op::AddPasskey,
         SESSION,
+        Audience::Internal,
+        OnMirror::Local,
         &[("GET", "/passkey"), ("POST", "/api/v1/passkeys"), ("POST", "/api/v1/passkeys/finish")],
     ),
-    ("replace_recovery_codes", SESSION, &[("POST", "/api/v1/recovery-codes")]),
+    Other::with_routes(
+        Op::ReplaceRecoveryCodes,
+        SESSION,
+        Audience::Internal,
+        OnMirror::Local,
+        &[("POST", "/api/v1/recovery-codes")],
+    ),
     // Each GraphQL field calls a route, whose operation is checked, too.
-    ("ask_graphql", Permission::callers(), &[("POST", "/graphql")]),
+    Other::with_routes(
+        Op::AskGraphql,
+        Permission::callers(),
+        Audience::Public,
+        OnMirror::EvenIfStale,
+        &[("POST", "/graphql")],
+    ),
     // The log.
-    (
-        "read_entry_bundle",
+    Other::with_routes(
+        Op::ReadEntryBundle,
         Permission::reading(&[Role::Auditor, Role::Regulator]),
+        Audience::Admin,
+        OnMirror::EvenIfStale,
         &[("GET", "/tile/entries/{*index}")],
     ),
-    ("read_witness_policy", ALL_ROLES, &[("GET", "/api/v1/log/policy")]),
-    (
-        "read_receipt",
+    Other::with_routes(
+        Op::ReadWitnessPolicy,
+        ALL_ROLES,
+        Audience::Admin,
+        OnMirror::EvenIfStale,
+        &[("GET", "/api/v1/log/policy")],
+    ),
+    Other::with_routes(
+        Op::ReadReceipt,
         READER,
+        Audience::Admin,
+        OnMirror::EvenIfStale,
         &[
             ("GET", "/api/v1/receipts/{position}"),
             ("GET", "/api/v1/transactions/{id}/receipts"),
@@ -167,47 +312,93 @@ static OTHERS: &[Other] = &[
         ],
     ),
     // Projections, and the pages that show them.
-    ("read_accounts", READER.for_one_client(), &[("GET", "/clients")]),
-    ("read_account", READER.for_one_client(), &[("GET", "/clients/{id}")]),
-    (
-        "read_postings",
+    Other::with_pages(Op::ReadAccounts, READER.for_one_client(), OnMirror::Verified, &["/clients"]),
+    Other::with_pages(
+        Op::ReadAccount,
         READER.for_one_client(),
+        OnMirror::Verified,
+        &["/clients/{id}"],
+    ),
+    Other::with_routes(
+        Op::ReadPostings,
+        READER.for_one_client(),
+        Audience::Public,
+        OnMirror::Verified,
         &[
             ("GET", "/api/v1/accounts/{id}/statement"),
             ("GET", "/api/v1/postings/{id}/receipt"),
             ("GET", "/clients/{id}/statement"),
         ],
     ),
-    ("read_wallets", READER, &[("GET", "/wallets"), ("GET", "/wallets/new")]),
-    ("read_wallet", READER, &[("GET", "/wallets/{id}"), ("GET", "/wallets/{id}/move")]),
-    ("read_deposits", READER.for_one_client(), &[("GET", "/deposits"), ("GET", "/deposits/{id}")]),
-    ("read_keys", READER, &[("GET", "/security/keys"), ("GET", "/security/offline-sessions")]),
-    ("read_key", READER, &[("GET", "/security/keys/{id}")]),
-    (
-        "read_transfers",
+    Other::with_pages(Op::ReadWallets, READER, OnMirror::Verified, &["/wallets", "/wallets/new"]),
+    Other::with_pages(
+        Op::ReadWallet,
+        READER,
+        OnMirror::Verified,
+        &["/wallets/{id}", "/wallets/{id}/move"],
+    ),
+    Other::with_pages(
+        Op::ReadDeposits,
         READER.for_one_client(),
-        &[("GET", "/withdrawals"), ("GET", "/destinations")],
+        OnMirror::Verified,
+        &["/deposits", "/deposits/{id}"],
     ),
-    ("read_transfer", READER.for_one_client(), &[("GET", "/withdrawals/{id}")]),
-    ("read_proposals", READER.under_load(LoadShedding::BeforeOthers), &[("GET", "/approvals")]),
-    ("read_book_transfers", READER, &[]),
-    ("read_queue", READER.under_load(LoadShedding::BeforeOthers), &[("GET", "/queue")]),
-    ("read_refusals", READER, &[]),
-    ("read_freezes", READER, &[]),
-    ("read_security_events", READER, &[]),
-    (
-        "read_screenings",
+    Other::with_pages(
+        Op::ReadKeys,
         READER,
-        &[("GET", "/compliance/screenings"), ("GET", "/compliance/client-statuses/new")],
+        OnMirror::Verified,
+        &["/security/keys", "/security/offline-sessions"],
     ),
-    ("read_prices", READER, &[]),
-    ("read_discrepancies", READER, &[("GET", "/reconciliation")]),
-    ("read_reserves", READER, &[("GET", "/compliance/reserves")]),
-    ("read_published_reserves", READER, &[("GET", "/proof-of-reserves")]),
-    ("read_name_requests", READER, &[]),
-    (
-        "read_controls",
+    Other::with_pages(Op::ReadKey, READER, OnMirror::Verified, &["/security/keys/{id}"]),
+    Other::with_pages(
+        Op::ReadTransfers,
+        READER.for_one_client(),
+        OnMirror::Verified,
+        &["/withdrawals", "/destinations"],
+    ),
+    Other::with_pages(
+        Op::ReadTransfer,
+        READER.for_one_client(),
+        OnMirror::Verified,
+        &["/withdrawals/{id}"],
+    ),
+    Other::with_pages(
+        Op::ReadProposals,
+        READER.under_load(LoadShedding::BeforeOthers),
+        OnMirror::Verified,
+        &["/approvals"],
+    ),
+    Other::with_pages(Op::ReadBookTransfers, READER, OnMirror::Verified, &[]),
+    Other::with_pages(
+        Op::ReadQueue,
+        READER.under_load(LoadShedding::BeforeOthers),
+        OnMirror::Verified,
+        &["/queue"],
+    ),
+    Other::with_pages(Op::ReadRefusals, READER, OnMirror::Verified, &[]),
+    Other::with_pages(Op::ReadFreezes, READER, OnMirror::Verified, &[]),
+    Other::with_pages(Op::ReadSecurityEvents, READER, OnMirror::Verified, &[]),
+    Other::with_pages(
+        Op::ReadScreenings,
         READER,
+        OnMirror::Verified,
+        &["/compliance/screenings", "/compliance/client-statuses/new"],
+    ),
+    Other::with_pages(Op::ReadPrices, READER, OnMirror::Verified, &[]),
+    Other::with_pages(Op::ReadDiscrepancies, READER, OnMirror::Verified, &["/reconciliation"]),
+    Other::with_pages(Op::ReadReserves, READER, OnMirror::Verified, &["/compliance/reserves"]),
+    Other::with_pages(
+        Op::ReadPublishedReserves,
+        READER,
+        OnMirror::Verified,
+        &["/proof-of-reserves"],
+    ),
+    Other::with_pages(Op::ReadNameRequests, READER, OnMirror::Verified, &[]),
+    Other::with_routes(
+        Op::ReadControls,
+        READER,
+        Audience::Admin,
+        OnMirror::NotServed,
         &[
             ("GET", "/api/v1/controls"),
             ("GET", "/compliance"),
@@ -215,32 +406,35 @@ static OTHERS: &[Other] = &[
             ("GET", "/compliance/reports"),
         ],
     ),
-    ("read_governance", ALL_ROLES, &[]),
-    (
-        "read_policy",
+    Other::with_pages(Op::ReadGovernance, ALL_ROLES, OnMirror::Verified, &[]),
+    Other::with_pages(
+        Op::ReadPolicy,
         ALL_ROLES,
-        &[
-            ("GET", "/policy"),
-            ("GET", "/policy/edit"),
-            ("GET", "/policy/assets"),
-            ("GET", "/policy/history"),
-        ],
+        OnMirror::Verified,
+        &["/policy", "/policy/edit", "/policy/assets", "/policy/history"],
     ),
-    ("read_signers", ALL_ROLES, &[]),
+    Other::with_pages(Op::ReadSigners, ALL_ROLES, OnMirror::Verified, &[]),
 ];
 
-/// Returns the name and permission of every operation.
-pub fn permissions() -> impl Iterator<Item = (&'static str, Permission)> {
-    TABLE.iter().map(|operation| (operation.name, operation.permission))
+/// Returns the permission of every operation.
+pub fn permissions() -> impl Iterator<Item = (Op, Permission)> {
+    TABLE.iter().map(|operation| (operation.op, operation.permission))
+}
+
+/// Fails if `application` is a mirror that doesn't serve the operation, or not while it is stale or
+/// halted.
+pub(crate) fn admit(application: &Application, op: Op) -> Result<(), ApiError> {
+    let declared = TABLE.iter().find(|operation| operation.op == op);
+    application.admit(declared.map_or(OnMirror::NotServed, |operation| operation.on_mirror))
 }
 
 /// Returns the operation that a route belongs to. `path` is in axum's syntax, such as
 /// `/api/v1/wallets/{id}`.
-pub fn for_route(method: &str, path: &str) -> Option<&'static str> {
-    static INDEX: LazyLock<HashMap<(&str, &str), &str>> = LazyLock::new(|| {
+pub fn for_route(method: &str, path: &str) -> Option<Op> {
+    static INDEX: LazyLock<HashMap<(&str, &str), Op>> = LazyLock::new(|| {
         let mut index = HashMap::new();
-        for OperationRoutes { name, routes, .. } in TABLE.iter() {
-            index.extend(routes.iter().map(|(method, path)| ((*method, path.as_str()), *name)));
+        for OperationRoutes { op, routes, .. } in TABLE.iter() {
+            index.extend(routes.iter().map(|route| ((route.method, route.path.as_str()), *op)));
         }
         index
     });

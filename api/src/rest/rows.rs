@@ -33,11 +33,11 @@ fn serve(operation: &'static Operation) -> MethodRouter<Shared> {
         let (idempotency, request) = read(operation, request).await?;
         if let Some(permission_in) = operation.permission_in_body {
             let permission = permission_in(&request)?;
-            if !(shared.address.offers)(shared.address.section, &permission) {
+            if !(shared.address.offers)(shared.address.section, permission) {
                 let id = operation.path.to_owned();
                 return Err(Problem(ApiError::NotFound { what: "route", id }));
             }
-            shared.application.authorization().require(&caller, &permission)?;
+            shared.application.authorization().require(&caller, permission)?;
         }
         let call = Call { caller, request, idempotency, in_path };
         let response = shared.application.run(operation, call).await?;

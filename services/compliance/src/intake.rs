@@ -22,6 +22,7 @@ use strongroom_api::{
     caller::{Caller, Credential},
     config::Limits,
     failure::ApiError,
+    op::Op,
     rest::{AccessLog, Id, Problem, SignInState, limits::time},
     sign_in::{Peer, request_signature::check_digest},
 };
@@ -83,7 +84,7 @@ async fn set_client_identity(
     request: Request,
 ) -> Result<Json<StoredIdentity>, Problem> {
     let (service_account, person) =
-        intake.read::<Person>("set_client_identity", socket, request).await?;
+        intake.read::<Person>(Op::SetClientIdentity, socket, request).await?;
     check_names(&person)?;
     let parties = RequestParties { service_account, client };
     let record = Intake::run(&intake, client, move |intake| intake.add_person(parties, &person));
@@ -101,7 +102,7 @@ async fn add_payee(
     request: Request,
 ) -> Result<Json<StoredPayee>, Problem> {
     let (service_account, mut payee) =
-        intake.read::<PayeeRequest>("add_payee", socket, request).await?;
+        intake.read::<PayeeRequest>(Op::AddPayee, socket, request).await?;
     // Normalize the address, so that another spelling can't bypass what is stored about it.
     let address = parse_address(payee.network, payee.address.as_str());
     payee.address = address.map_err(|error| ApiError::Address(error.to_string()))?;
@@ -123,13 +124,13 @@ fn check_names(person: &Person) -> Result<(), ApiError> {
     )))
 }
 
-fn require_right(caller: &Caller, operation: &str) -> Result<(), Refusal> {
+fn require_right(caller: &Caller, operation: Op) -> Result<(), Refusal> {
     let is_in_scope = matches!(&caller.via, Credential::ServiceAccount { scopes }
-        if scopes.is_empty() || scopes.contains(operation));
+        if scopes.is_empty() || scopes.contains(operation.name()));
     if is_in_scope && caller.roles.contains(&Role::Initiator) {
         return Ok(());
     }
-    Err(Refusal::new(ErrorCode::RoleMissing, reasons::intake_not_permitted(operation)))
+    Err(Refusal::new(ErrorCode::RoleMissing, reasons::intake_not_permitted(operation.name())))
 }
 
 impl Intake {
@@ -149,7 +150,7 @@ impl Intake {
     /// custody server or for another client.
     async fn read<T: DeserializeOwned>(
         &self,
-        operation: &str,
+        operation: Op,
         socket: SocketAddr,
         request: Request,
     ) -> Result<(UserId, T), ApiError> {

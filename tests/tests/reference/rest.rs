@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use strongroom_api::rest::{Audience, document};
+use strongroom_api::{op::Audience, rest::document};
 
 use crate::page::{Markdown, anchor, check_block, code_list, title};
 
@@ -74,7 +74,7 @@ fn content(message: &Value) -> String {
 fn describe_operation(page: &mut Markdown, method: &str, path: &str, operation: &Value) {
     page.heading(3, &format!("`{} {path}`", method.to_uppercase()));
     page.text(&format!("{} {}", text(&operation["summary"]), text(&operation["description"])));
-    let audience = format!("{:?}", Audience::for_route(method, path)).to_lowercase();
+    let audience = format!("{:?}", Audience::for_route(method, path).unwrap()).to_lowercase();
     let mut facts =
         vec![format!("- API: {audience}. Operation ID: `{}`", text(&operation["operationId"]))];
     if operation["requestBody"].is_object() {

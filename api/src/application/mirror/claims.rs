@@ -28,14 +28,6 @@ const IN_PROGRESS: &[&str] = &[
     "signing",
 ];
 
-/// Returns whether the operation's whole response is the server's claim.
-pub(super) fn is_claim(operation: &Operation) -> bool {
-    matches!(
-        operation.name,
-        "preview_transfer" | "read_reserves_proof" | "read_unconfirmed_deposits"
-    )
-}
-
 /// Fills the values under `unverified` that the mirror can't compute with those of `claimed`.
 pub(super) fn add_unverified(object: &mut Value, claimed: &Value) {
     let Some(Value::Object(own)) = object.get_mut(UNVERIFIED) else { return };
@@ -59,8 +51,8 @@ pub(super) fn strip_labels(claim: &mut Value) {
 }
 
 impl Application {
-    /// Serves an operation for which [`is_claim`] holds. The server sees only the mirror's
-    /// credential, so the caller's restriction to some clients is applied here.
+    /// Serves an operation whose whole response is the server's claim. The server sees only the
+    /// mirror's credential, so the caller's restriction to some clients is applied here.
     pub(super) async fn fetch_claim(
         &self,
         link: &MirrorLink,

@@ -1,8 +1,10 @@
 //! What differs when a mirror serves the API (decision 0082).
 //!
-//! Reads run the same handlers as on the custody server, against the mirror's own copy of the log.
-//! Writes are forwarded, and their responses come from that copy too: see `writes.rs`.
+//! Each operation declares its behavior as an [`OnMirror`]. Most reads run the same handlers as on
+//! the custody server, against the mirror's own copy of the log. Integrators' writes are forwarded,
+//! and their responses come from that copy too: see `writes.rs`.
 
+mod behavior;
 mod claims;
 mod contradictions;
 mod link;
@@ -11,6 +13,7 @@ mod personal_data;
 mod votes;
 mod writes;
 
+pub(crate) use behavior::{OnMirror, WriteKind};
 pub use contradictions::{ContradictionKind, Contradictions};
 pub use link::{MirrorLink, MirrorState, MirrorStatus};
 
@@ -18,58 +21,24 @@ use serde::Serialize;
 use strongroom_domain::{ErrorCode, Refusal, Timestamp, governance::Role};
 use utoipa::ToSchema;
 
-use super::{ApiError, Application, Call, Host, Operation, operation::get};
-use crate::{caller::Credential, reasons};
-
-/// The reads that report on the custody server's own process, nodes or files.
-const CUSTODY_READS: &[&str] = &[
-    "export_offline_session",
-    "read_api_tokens",
-    "read_authentication_events",
-    "read_contacts",
-    "read_controls",
-    "read_failures",
-    "read_halts",
-    "read_interruptions",
-    "read_node",
-    "read_offline_work",
-    "read_reconciliation",
-];
-
-/// The writes that change only the mirror's own state.
-const LOCAL_WRITES: &[&str] = &[
-    "create_webhook_endpoint",
-    "delete_webhook_endpoint",
-    "resend_event",
-    "resend_failed_events",
-    "rotate_webhook_secret",
-    "set_contact",
-];
-
-/// The operations that a stale or halted mirror still serves: those with which operators find out
-/// why, and proofs, which don't expire.
-const SERVED_WHILE_STALE: &[&str] = &[
-    // Each field is admitted separately.
-    "ask_graphql",
-    "end_session",
-    "read_alerts",
-    "read_entry_bundle",
-    "read_log_checkpoint",
-    "read_log_entries",
-    "read_log_head",
-    "read_me",
-    "read_mirror_status",
-    "read_receipt",
-    "read_session",
-    "read_witness_policy",
-];
+use self::writes::Write;
+use super::{ApiError, Application, Call, Caller, Host, Operation, operation::get};
+use crate::{
+    caller::Credential,
+    op::{Audience, Op},
+    reasons,
+};
 
 /// Declares the operations of this module.
 pub(super) fn operations() -> Vec<Operation> {
     vec![
-        get("read_mirror_status", "/api/v1/mirror", |application, _| async move {
-            application.mirror_report()
-        })
+        get(
+            Op::ReadMirrorStatus,
+            "/api/v1/mirror",
+            Audience::Public,
+            OnMirror::EvenIfStale,
+            |application, _| async move { application.mirror_report() },
+        )
         .says(
             "Returns whether this mirror is up to date.",
             "The custody server responds with 404, so a client can use this to check that it is \
@@ -109,13 +78,18 @@ impl Application {
         }
     }
 
-    /// Fails if this is a mirror that doesn't serve the operation, or is stale or halted.
-    pub fn admit(&self, operation: &str) -> Result<(), ApiError> {
+    /// Fails if this is a mirror that doesn't serve operations with this behavior, or not while it
+    /// is stale or halted.
+    pub(crate) fn admit(&self, on_mirror: OnMirror) -> Result<(), ApiError> {
         let Some(link) = self.mirror() else { return Ok(()) };
-        if CUSTODY_READS.contains(&operation) {
-            return Err(not_mirrored());
+        match on_mirror {
+            OnMirror::NotServed => Err(not_mirrored()),
+            OnMirror::EvenIfStale => Ok(()),
+            OnMirror::Verified
+            | OnMirror::Local
+            | OnMirror::ServerClaim
+            | OnMirror::Forward(..) => link.require_current(),
         }
-        if SERVED_WHILE_STALE.contains(&operation) { Ok(()) } else { link.require_current() }
     }
 
     /// Runs an operation for an authorized caller, and returns its response as JSON.
@@ -126,25 +100,24 @@ impl Application {
     ) -> Result<Vec<u8>, ApiError> {
         let Some(link) = self.mirror() else { return (operation.run)(self, call).await };
         let is_restricted = call.caller.clients.is_some();
-        let mut result = if claims::is_claim(operation) {
-            self.fetch_claim(link, operation, call).await
-        } else if operation.method == "GET" {
-            return (operation.run)(self, call).await;
-        } else if LOCAL_WRITES.contains(&operation.name) {
-            // The custody server's console generates invitations, so that server may hold a session
-            // here. Only the mirror's operator can issue a token.
-            if !matches!(call.caller.via, Credential::Token(_)) {
-                let credential = call.caller.via.name();
-                let reason = reasons::operation_denied_for_credential(operation.name, credential);
-                return Err(Refusal::new(ErrorCode::RoleMissing, reason).into());
+        let mut result = match operation.on_mirror {
+            OnMirror::Verified | OnMirror::EvenIfStale | OnMirror::Local => {
+                if operation.method != "GET" {
+                    require_token(&call.caller, operation.op)?;
+                }
+                return (operation.run)(self, call).await;
             }
-            return (operation.run)(self, call).await;
-        } else {
-            let forwarded = self.forward(link, operation, call).await;
-            forwarded.inspect_err(|error| report_contradiction(link, operation, error))
+            OnMirror::ServerClaim => self.fetch_claim(link, operation, call).await,
+            OnMirror::Forward(kind, forwarder) => {
+                let write = Write::new(link, operation, call)?;
+                self.check_forwarding(&write, kind)?;
+                let confirmed = forwarder(&self, &write).await;
+                confirmed.inspect_err(|error| report_contradiction(link, operation, error))
+            }
+            OnMirror::NotServed => Err(not_mirrored()),
         };
         match &mut result {
-            Ok(claim) if is_restricted && claims::is_claim(operation) => {
+            Ok(claim) if is_restricted && matches!(operation.on_mirror, OnMirror::ServerClaim) => {
                 claims::strip_labels(claim);
             }
             Err(ApiError::Upstream(problem)) if is_restricted => {
@@ -170,6 +143,17 @@ impl Application {
     }
 }
 
+/// Refuses a write to the mirror's own state unless it comes with an API token, which only the
+/// mirror's operator can issue. The custody server's console generates invitations, so that server
+/// may hold a session here.
+fn require_token(caller: &Caller, op: Op) -> Result<(), Refusal> {
+    if matches!(caller.via, Credential::Token(_)) {
+        return Ok(());
+    }
+    let reason = reasons::operation_denied_for_credential(op.name(), caller.via.name());
+    Err(Refusal::new(ErrorCode::RoleMissing, reason))
+}
+
 /// Opens an alert if a forwarded write failed because the log contradicts the server or the order.
 fn report_contradiction(link: &MirrorLink, operation: &Operation, error: &ApiError) {
     if matches!(error, ApiError::OutcomeUnknown(reason) if reason.code() == "write_contradicted") {
@@ -184,17 +168,4 @@ fn report_contradiction(link: &MirrorLink, operation: &Operation, error: &ApiErr
 /// The error of an operation that only the custody server offers.
 pub(super) fn not_mirrored() -> ApiError {
     ApiError::Missing(reasons::operation_not_mirrored())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{CUSTODY_READS, LOCAL_WRITES, SERVED_WHILE_STALE};
-    use crate::rest::operations::TABLE;
-
-    #[test]
-    fn every_listed_operation_exists() {
-        for name in [CUSTODY_READS, LOCAL_WRITES, SERVED_WHILE_STALE].concat() {
-            assert!(TABLE.iter().any(|operation| operation.name == name), "{name}");
-        }
-    }
 }

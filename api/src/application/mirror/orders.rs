@@ -22,7 +22,10 @@ pub(super) fn any_refusal() -> Refusal {
 }
 
 impl Application {
-    pub(super) async fn forward_withdrawal(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+    pub(in crate::application) async fn forward_withdrawal(
+        &self,
+        write: &Write<'_>,
+    ) -> Result<Value, ApiError> {
         let order = self.withdrawal_order(&write.caller, write.request()?)?;
         let transfer = if let Some(transfer) = self.logged_withdrawal(&order).await? {
             transfer
@@ -39,7 +42,10 @@ impl Application {
         Ok(self.row_to_json(&TRANSFERS, self.confirmed_row(write, &TRANSFERS, transfer).await?))
     }
 
-    pub(super) async fn forward_book_transfer(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+    pub(in crate::application) async fn forward_book_transfer(
+        &self,
+        write: &Write<'_>,
+    ) -> Result<Value, ApiError> {
         let order = self.book_transfer_order(write.request::<CreateBookTransfer>()?)?;
         let id = if let Some(id) = self.logged_book_transfer(&order).await? {
             id

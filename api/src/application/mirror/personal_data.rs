@@ -14,7 +14,7 @@ use crate::{
 impl Application {
     /// Forwards a body of type `B`, and returns the response as an `R`. Personal data isn't in the
     /// log, so the response can't be confirmed.
-    pub(super) async fn forward_personal_data<B, R>(
+    pub(in crate::application) async fn forward_personal_data<B, R>(
         &self,
         write: &Write<'_>,
     ) -> Result<Value, ApiError>

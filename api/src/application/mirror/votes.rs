@@ -46,7 +46,10 @@ impl Application {
         account.ok_or_else(|| Refusal::new(ErrorCode::RoleMissing, reasons::mirror_not_a_relay()))
     }
 
-    pub(super) async fn forward_vote(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+    pub(in crate::application) async fn forward_vote(
+        &self,
+        write: &Write<'_>,
+    ) -> Result<Value, ApiError> {
         self.relay_account()?;
         let CastVote { vote, key, signature, evidence } = write.request()?;
         let evidence = either_evidence(signature, evidence)?;
@@ -70,7 +73,10 @@ impl Application {
         Ok(self.row_to_json(&PROPOSALS, row))
     }
 
-    pub(super) async fn forward_bulk_approval(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+    pub(in crate::application) async fn forward_bulk_approval(
+        &self,
+        write: &Write<'_>,
+    ) -> Result<Value, ApiError> {
         self.relay_account()?;
         let BulkApprove { proposals, key, signature, evidence } = write.request()?;
         let evidence = either_evidence(signature, evidence)?;
@@ -131,7 +137,10 @@ impl Application {
         })
     }
 
-    pub(super) async fn forward_passkey(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+    pub(in crate::application) async fn forward_passkey(
+        &self,
+        write: &Write<'_>,
+    ) -> Result<Value, ApiError> {
         let initiator = self.relay_account()?;
         let RelayPasskey { user, key, credential, rp_id, origin } = write.request()?;
         // An API token can't step up, so a stolen one would be enough to propose an attacker's key.

@@ -4,7 +4,6 @@
 //! the object. The mirror waits until those entries are witnessed, reads the object from its own
 //! projection, and compares it with the request. If it can't, the caller gets `outcome_unknown`.
 
-use futures::future::BoxFuture;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use strongroom_domain::{
@@ -24,30 +23,17 @@ use strongroom_projections::{
 };
 use uuid::Uuid;
 
-use super::{MirrorLink, claims::add_unverified, link::Claim, not_mirrored};
+use super::{MirrorLink, WriteKind, claims::add_unverified, link::Claim};
 use crate::{
     application::{
-        ApiError, Application, Call, Caller, Operation,
-        orders::read_amount,
-        personal_data::{PayeeRequest, Person, StoredIdentity, StoredPayee},
-        read_json,
+        ApiError, Application, Call, Caller, Operation, orders::read_amount, read_json,
         transfers::ProposeRecoveryAction,
     },
     reasons,
 };
 
-/// The forwarded operations that count against the caller's daily quota.
-const CREATING: &[&str] = &[
-    "create_book_transfer",
-    "create_client",
-    "create_wallet",
-    "derive_address",
-    "open_account",
-    "request_transfer",
-];
-
 /// A request that a mirror forwards.
-pub(super) struct Write<'a> {
+pub(crate) struct Write<'a> {
     pub(super) link: &'a MirrorLink,
     pub(super) caller: Caller,
     /// The path, with its ID.
@@ -60,7 +46,7 @@ pub(super) struct Write<'a> {
 }
 
 impl<'a> Write<'a> {
-    fn new(
+    pub(super) fn new(
         link: &'a MirrorLink,
         operation: &Operation,
         call: Call<Vec<u8>>,
@@ -75,6 +61,15 @@ impl<'a> Write<'a> {
             caller: call.caller,
             body,
         })
+    }
+
+    /// Fails unless the caller is the mirror's own service account. The log names that account as
+    /// the initiator, so any other user could approve their own request.
+    fn require_mirror_account(&self) -> Result<(), Refusal> {
+        if self.link.service_account == Some(self.caller.user) {
+            return Ok(());
+        }
+        Err(Refusal::new(ErrorCode::RoleMissing, reasons::forwarding_requires_mirror_token()))
     }
 
     /// Parses the whole body.
@@ -141,59 +136,36 @@ pub(super) fn claimed<T: DeserializeOwned>(response: &Value, field: &str) -> Res
 }
 
 impl Application {
-    /// Forwards a write. Fails with "not found" for one that only the custody server accepts.
-    pub(super) async fn forward(
+    /// Checks that the mirror may forward a write, and counts it against the caller's quota.
+    pub(super) fn check_forwarding(
         &self,
-        link: &MirrorLink,
-        operation: &Operation,
-        call: Call<Vec<u8>>,
-    ) -> Result<Value, ApiError> {
-        let write = Write::new(link, operation, call)?;
-        let forwarding: BoxFuture<'_, _> = match operation.name {
-            // The log names the voter, so these need the relay role instead of `check_initiator`.
-            "bulk_approve" => return Box::pin(self.forward_bulk_approval(&write)).await,
-            "cast_vote" => return Box::pin(self.forward_vote(&write)).await,
-            "relay_approval_key" => return Box::pin(self.forward_passkey(&write)).await,
-            "add_payee" => {
-                Box::pin(self.forward_personal_data::<PayeeRequest, StoredPayee>(&write))
+        write: &Write<'_>,
+        kind: WriteKind,
+    ) -> Result<(), ApiError> {
+        match kind {
+            WriteKind::Relay => {}
+            WriteKind::Cancellation => write.require_mirror_account()?,
+            WriteKind::Change | WriteKind::PersonalData => {
+                write.require_mirror_account()?;
+                self.require_observers()?;
             }
-            "cancel_proposal" => Box::pin(self.forward_proposal_cancellation(&write)),
-            "cancel_transfer" => Box::pin(self.forward_cancellation(&write)),
-            "change_label" => Box::pin(self.forward_label(&write)),
-            "create_book_transfer" => Box::pin(self.forward_book_transfer(&write)),
-            "create_client" => Box::pin(self.forward_client(&write)),
-            "create_wallet" => Box::pin(self.forward_wallet(&write)),
-            "derive_address" => Box::pin(self.forward_address(&write)),
-            "open_account" => Box::pin(self.forward_account(&write)),
-            "propose_recovery_action" => Box::pin(self.forward_recovery_action(&write)),
-            "request_transfer" => Box::pin(self.forward_withdrawal(&write)),
-            "set_client_identity" => {
-                Box::pin(self.forward_personal_data::<Person, StoredIdentity>(&write))
+            WriteKind::Creation => {
+                write.require_mirror_account()?;
+                self.require_observers()?;
+                self.0.quotas.take_forwarded(&write.caller)?;
             }
-            "sign_transfer" => Box::pin(self.forward_signing(&write)),
-            "speed_up_transfer" => Box::pin(self.forward_speed_up(&write)),
-            _ => return Err(not_mirrored()),
-        };
-        self.check_initiator(&write, operation)?;
-        if CREATING.contains(&operation.name) {
-            self.0.quotas.take_forwarded(&write.caller)?;
         }
-        forwarding.await
+        Ok(())
     }
 
-    /// Checks that the mirror may forward the write under its own service account.
-    fn check_initiator(&self, write: &Write<'_>, operation: &Operation) -> Result<(), Refusal> {
-        // The log would name the mirror as the initiator, so a user could approve their own request.
-        if write.link.service_account != Some(write.caller.user) {
-            let reason = reasons::forwarding_requires_mirror_token();
-            return Err(Refusal::new(ErrorCode::RoleMissing, reason));
-        }
+    /// Fails if a network with real funds has no observers. The server could then log deposits and
+    /// failures that never happened.
+    fn require_observers(&self) -> Result<(), Refusal> {
         let unobserved = self.bus().read(|state| {
             let mut networks = unobserved_networks(&state.governance.in_force().ok()?.policy);
             networks.find(|network| network.may_have_real_funds())
         });
-        // Without observers, the server can log deposits and failures that never happened.
-        unobserved.filter(|_| !operation.name.starts_with("cancel_")).map_or(Ok(()), |network| {
+        unobserved.map_or(Ok(()), |network| {
             Err(Refusal::new(ErrorCode::ObserversMissing, reasons::mainnet_unobserved(network)))
         })
     }
@@ -210,7 +182,10 @@ impl Application {
         })
     }
 
-    async fn forward_client(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+    pub(in crate::application) async fn forward_client(
+        &self,
+        write: &Write<'_>,
+    ) -> Result<Value, ApiError> {
         let client = ClientId::derive(&write.field("external_id")?);
         let kind = write.field::<Option<_>>("kind")?.unwrap_or(AccountKind::Client);
         write.send().await?;
@@ -220,7 +195,10 @@ impl Application {
         Ok(self.row_to_json(&CLIENTS, row))
     }
 
-    async fn forward_account(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+    pub(in crate::application) async fn forward_account(
+        &self,
+        write: &Write<'_>,
+    ) -> Result<Value, ApiError> {
         // A new client would have a random ID, so the server could pass off an accomplice as new.
         let client = write.field::<Option<ClientId>>("client_id")?.ok_or_else(|| {
             ApiError::invalid_field("client_id", "a mirror requires it, so create the client first")
@@ -234,7 +212,10 @@ impl Application {
         Ok(self.row_to_json(&ACCOUNTS, row))
     }
 
-    async fn forward_address(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+    pub(in crate::application) async fn forward_address(
+        &self,
+        write: &Write<'_>,
+    ) -> Result<Value, ApiError> {
         let wallet = WalletId(write.id);
         let client: Option<ClientId> = write.field("client_id")?;
         let account: Option<AccountId> = write.field("account_id")?;
@@ -286,7 +267,10 @@ impl Application {
 
     /// The participants and the threshold of a new key aren't compared, because its quorum reviews
     /// them.
-    async fn forward_wallet(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+    pub(in crate::application) async fn forward_wallet(
+        &self,
+        write: &Write<'_>,
+    ) -> Result<Value, ApiError> {
         let network: Network = write.field("network")?;
         let tier = write.field::<Option<_>>("tier")?.unwrap_or(Tier::Hot);
         let key: Option<KeyId> = write.field("key_id")?;
@@ -302,7 +286,10 @@ impl Application {
         Ok(self.row_to_json(&WALLETS, row))
     }
 
-    async fn forward_label(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+    pub(in crate::application) async fn forward_label(
+        &self,
+        write: &Write<'_>,
+    ) -> Result<Value, ApiError> {
         let labeled: LabelTarget = write.field("labeled")?;
         let label: Label = write.field("label")?;
         write.send().await?;
@@ -319,14 +306,20 @@ impl Application {
         Ok((self.confirmed_row(write, &TRANSFERS, write.id).await?, response))
     }
 
-    async fn forward_cancellation(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+    pub(in crate::application) async fn forward_cancellation(
+        &self,
+        write: &Write<'_>,
+    ) -> Result<Value, ApiError> {
         let (row, _) = self.forward_for_transfer(write).await?;
         confirm_column(&row, TransferRow::state, &TransferState::Canceled)?;
         Ok(self.row_to_json(&TRANSFERS, row))
     }
 
     /// A PSBT's signatures aren't compared: the transaction's state shows whether they suffice.
-    async fn forward_signing(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+    pub(in crate::application) async fn forward_signing(
+        &self,
+        write: &Write<'_>,
+    ) -> Result<Value, ApiError> {
         let (row, _) = self.forward_for_transfer(write).await?;
         let is_deferred = self.bus().read(|state| {
             state.transfers.get(&TransferId(write.id)).is_some_and(Transfer::is_deferred)
@@ -335,7 +328,10 @@ impl Application {
         Ok(self.row_to_json(&TRANSFERS, row))
     }
 
-    async fn forward_speed_up(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+    pub(in crate::application) async fn forward_speed_up(
+        &self,
+        write: &Write<'_>,
+    ) -> Result<Value, ApiError> {
         let transfer = TransferId(write.id);
         let asset: Asset =
             self.transfer(&write.caller, transfer).await?.cell(TransferRow::asset)?;
@@ -356,7 +352,10 @@ impl Application {
         Ok(self.row_to_json(&TRANSFERS, row))
     }
 
-    async fn forward_recovery_action(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+    pub(in crate::application) async fn forward_recovery_action(
+        &self,
+        write: &Write<'_>,
+    ) -> Result<Value, ApiError> {
         let subject = write.request::<ProposeRecoveryAction>()?.subject(TransferId(write.id));
         let (_, response) = self.forward_for_transfer(write).await?;
         self.confirmed_proposal(write, claimed(&response, "id")?, &subject).await
@@ -374,7 +373,10 @@ impl Application {
         Ok(self.row_to_json(&PROPOSALS, row))
     }
 
-    async fn forward_proposal_cancellation(&self, write: &Write<'_>) -> Result<Value, ApiError> {
+    pub(in crate::application) async fn forward_proposal_cancellation(
+        &self,
+        write: &Write<'_>,
+    ) -> Result<Value, ApiError> {
         write.send().await?;
         let row = self.confirmed_row(write, &PROPOSALS, write.id).await?;
         confirm_column(&row, ProposalRow::state, &ApprovalState::Canceled)?;

@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 use strongroom_api::{
     graphql::sdl,
-    rest::{Audience, admin_document, document, public_document},
+    op::Audience,
+    rest::{admin_document, document, public_document},
 };
 use strongroom_testkit::golden::Golden;
 
@@ -40,7 +41,7 @@ fn each_document_has_exactly_the_operations_of_its_audience() {
         [(Audience::Public, public_document()), (Audience::Admin, admin_document())]
     {
         let mut expected = routes(document());
-        expected.retain(|(method, path)| Audience::for_route(method, path) == audience);
+        expected.retain(|(method, path)| Audience::for_route(method, path) == Some(audience));
         assert_eq!(routes(published), expected, "{audience:?}");
     }
     let schemas = &public_document()["components"]["schemas"];
@@ -79,7 +80,7 @@ async fn the_reference_page_shows_the_public_operations_without_a_sign_in() {
     assert_eq!(page.status, 200);
     let html = page.text();
     for (method, path) in routes(document()) {
-        let is_public = Audience::for_route(&method, &path) == Audience::Public;
+        let is_public = Audience::for_route(&method, &path) == Some(Audience::Public);
         let heading = format!("<h3><code>{method} {path}</code></h3>");
         assert_eq!(html.contains(&heading), is_public, "{method} {path}");
     }

@@ -5,9 +5,10 @@ use serde_json::{Value, json};
 use strongroom_api::{
     authorization::{Authorization, AuthorizationConfig},
     caller::{Caller, Credential},
+    op::Op,
     rest::{
         document,
-        operations::{TABLE, for_route, permissions},
+        operations::{Route, TABLE, for_route, permissions},
     },
 };
 use strongroom_credentials::ApiTokenId;
@@ -46,8 +47,8 @@ async fn every_route_does_what_the_policy_decides() {
     let server = home.serve_with("[limits]\nfailures_per_minute = 10000\n").await;
     let policy = Authorization::new(AuthorizationConfig::default(), permissions());
     for operation in TABLE.iter() {
-        let name = operation.name;
-        for (method, path) in &operation.routes {
+        let op = operation.op;
+        for Route { method, path, .. } in &operation.routes {
             let ask = async |token: Option<&str>| {
                 let bearer = format!("Bearer {}", token.unwrap_or_default());
                 let headers = [("authorization", bearer.as_str()), ("idempotency-key", "k")];
@@ -55,7 +56,7 @@ async fn every_route_does_what_the_policy_decides() {
                 server.send(method, &concrete(path), headers, "").await
             };
             let stranger = ask(None).await;
-            if policy.is_public(name) {
+            if policy.is_public(op) {
                 let refused = stranger.body["code"] == "role_missing";
                 assert!(!refused, "{method} {path}: {stranger:?}");
                 continue;
@@ -68,7 +69,7 @@ async fn every_route_does_what_the_policy_decides() {
             for user in ["ian", "bob", "eve"] {
                 let response = ask(Some(&home.token(user))).await;
                 let refused = response.body["code"] == "role_missing";
-                let may = policy.permits(&caller(user), name);
+                let may = policy.permits(&caller(user), op);
                 assert_eq!(refused, !may, "{user}: {method} {path}: {response:?}");
                 assert_ne!(response.status, 405, "{method} {path}");
                 assert_ne!(response.status, 401, "{method} {path}: {response:?}");
@@ -89,11 +90,11 @@ async fn each_kind_of_proposal_needs_a_permission_of_its_own() {
         let (kind, question) = variant["properties"].as_object().unwrap().iter().next().unwrap();
         let body = json!({ "subject": { kind: question["examples"][0] } });
         let response = server.post(&home.token("ian"), "/approvals", kind, &body).await;
-        let name = format!("propose_{kind}");
+        let op = Op::for_proposal_kind(kind).unwrap();
         let problem = &response.body;
         let is_refused = problem["reason_code"] == "operation_requires_role"
-            && problem["params"]["operation"] == name;
-        assert_eq!(is_refused, !policy.permits(&caller("ian"), &name), "{response:?}");
+            && problem["params"]["operation"] == format!("propose_{kind}");
+        assert_eq!(is_refused, !policy.permits(&caller("ian"), op), "{response:?}");
         refused_kinds += usize::from(is_refused);
     }
     assert_eq!(refused_kinds, 6, "compliance officers propose these");
@@ -141,11 +142,11 @@ async fn every_graphql_field_does_what_the_policy_decides() {
             let is_same = |field: &&Value| field["name"].as_str().unwrap().to_lowercase() == id;
             let Some(field) = fields.find(is_same) else { continue };
             let query = format!("{root} {{ {} }}", call(field));
-            let name = for_route(&method.to_uppercase(), path).unwrap();
+            let op = for_route(&method.to_uppercase(), path).unwrap();
             for user in ["ian", "bob", "eve"] {
                 let response = server.graphql(&home.token(user), &query).await;
                 let refused = response["errors"][0]["extensions"]["code"] == "role_missing";
-                let may = policy.permits(&caller(user), name);
+                let may = policy.permits(&caller(user), op);
                 assert_eq!(refused, !may, "{user}: {query}: {response}");
             }
         }

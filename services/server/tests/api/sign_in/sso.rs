@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 use strongroom_api::{
     access::MAX_S,
     authorization::{Authorization, AuthorizationConfig},
-    rest::operations::{TABLE, permissions},
+    op::Op,
+    rest::operations::{Route, TABLE, permissions},
 };
 use strongroom_domain::{
     Bytes, UserId,
@@ -120,10 +121,12 @@ async fn a_compromised_provider_only_reads() {
     let authorization = Authorization::new(AuthorizationConfig::default(), permissions());
     // Signing out and stepping up affect only this session. Enrollment failed above, and GraphQL's
     // fields are checked like their routes.
-    let exempt = ["end_session", "step_up", "enroll", "ask_graphql"];
-    for operation in TABLE.iter().filter(|operation| !exempt.contains(&operation.name)) {
-        for (method, path) in operation.routes.iter().filter(|(method, _)| *method != "GET") {
-            if authorization.is_public(operation.name) || path.ends_with("/passkeys/finish") {
+    let exempt = [Op::EndSession, Op::StepUp, Op::Enroll, Op::AskGraphql];
+    for operation in TABLE.iter().filter(|operation| !exempt.contains(&operation.op)) {
+        for Route { method, path, .. } in
+            operation.routes.iter().filter(|route| route.method != "GET")
+        {
+            if authorization.is_public(operation.op) || path.ends_with("/passkeys/finish") {
                 continue;
             }
             let path = path.replace("/api/v1", "").replace("{id}", &user("ada").to_string());

@@ -29,7 +29,7 @@ struct ObserversPage<'a> {
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let EnteredId { awaited: id } = context.query()?;
-    let status = context.application.reconciliation_status(&context.presenter);
+    let status = context.application.reconciliation_status(&context.presenter)?;
     let offer = context.state(|state| find_fact(state, id.trim()));
     let page = ObserversPage { context: &context, status, id, offer };
     Ok(context.page("Observers", &page)?.narrow())

@@ -39,7 +39,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     });
     let mut resolved = readable_rows(&context, &DISCREPANCIES, Filter::default()).await?;
     resolved.retain(|row| !row.get("resolved_at").is_null());
-    let mut status = context.application.reconciliation_status(&context.presenter);
+    let mut status = context.application.reconciliation_status(&context.presenter)?;
     status.surpluses.truncate(MAX_SURPLUSES);
     context
         .page("Reconciliation", &ReconciliationPage { context: &context, open, resolved, status })

@@ -24,7 +24,7 @@ use strongroom_projections::{
 use utoipa::ToSchema;
 
 use super::{
-    ApiError, Application, Call, OnMirror, Operation, ReasonPresenter,
+    ApiError, Application, Call, CustodyParts, OnMirror, Operation, ReasonPresenter,
     freezes::StatedReason,
     operation::{get, post},
     views,
@@ -148,7 +148,7 @@ fn about_discrepancies() -> Vec<Operation> {
             Audience::Admin,
             OnMirror::NotServed,
             |application, call| async move {
-                Ok(application.reconciliation_status(&application.presenter(&call.caller).await))
+                application.reconciliation_status(&application.presenter(&call.caller).await)
             },
         )
         .says(
@@ -282,8 +282,8 @@ impl Application {
     pub fn reconciliation_status(
         &self,
         presenter: &ReasonPresenter,
-    ) -> views::ReconciliationStatus {
-        let last_comparison = &self.0.parts.last_comparison;
+    ) -> Result<views::ReconciliationStatus, ApiError> {
+        let CustodyParts { nodes, last_comparison, .. } = self.custody()?;
         let times = last_comparison.times();
         let comparisons = times.into_iter().map(|(item, compared_at)| {
             let waiting = self.worker().waiting("reconciliation", item);
@@ -295,7 +295,7 @@ impl Application {
             }
         });
         let tokens = self.bus().read(State::tokens);
-        let ignored = self.0.parts.nodes.ignored().into_iter().flat_map(|(network, contracts)| {
+        let ignored = nodes.ignored().into_iter().flat_map(|(network, contracts)| {
             contracts.into_iter().map(move |contract| (network, contract))
         });
         // The nodes may have ignored a token before it was admitted.
@@ -306,7 +306,7 @@ impl Application {
             contract: contract.to_string(),
         });
         // The job raises an alert whenever blocks may have deposits that the log lacks.
-        let unread_blocks = self.0.parts.nodes.networks().into_iter().filter_map(|network| {
+        let unread_blocks = nodes.networks().into_iter().filter_map(|network| {
             let waiting = self.worker().waiting(Blocks::NAME, network);
             let reason = presenter.view(&waiting.filter(|waiting| waiting.alert.is_some())?.reason);
             Some(views::UnreadBlocks { network: network.to_string(), reason })
@@ -319,18 +319,19 @@ impl Application {
             amount: surplus.amount.units().to_string(),
             reason: presenter.view(&surplus.reason),
         });
-        views::ReconciliationStatus {
+        Ok(views::ReconciliationStatus {
             surpluses: surpluses.collect(),
             comparisons: comparisons.collect(),
             ignored_tokens: ignored_tokens.collect(),
             observers: self.bus().read(observer_statuses),
             unread_blocks: unread_blocks.collect(),
-        }
+        })
     }
 
-    /// Returns whether the on-chain balances covered the ledger at the last comparisons.
+    /// Returns whether the on-chain balances covered the ledger at the last comparisons. A mirror makes
+    /// none, so there every network is unverified.
     pub fn coverage(&self) -> Coverage {
-        let last = &self.0.parts.last_comparison;
+        let last = self.custody().ok().map(|custody| &custody.last_comparison);
         let now = self.bus().now();
         self.bus().read(|state| Coverage::new(state, last, now))
     }
@@ -338,7 +339,7 @@ impl Application {
     /// Returns when a network's wallets were last reconciled, and at which block height. `None` if
     /// they haven't been since the server started.
     pub fn last_reconciled(&self, network: Network) -> Option<(Timestamp, u64)> {
-        let compared = self.0.parts.last_comparison.get(network)?;
+        let compared = self.custody().ok()?.last_comparison.get(network)?;
         Some((compared.at, compared.block?.height))
     }
 
@@ -357,7 +358,7 @@ impl Application {
     /// Returns the height of a network's tip, and how many blocks the deposit scan is behind it.
     /// `None` until the node has responded.
     pub fn scan_progress(&self, network: Network) -> Option<(u64, u64)> {
-        let nodes = &self.0.parts.nodes;
+        let nodes = &self.custody().ok()?.nodes;
         Some((nodes.last_tip(network)?.height, nodes.scan_status(network)?.blocks_behind))
     }
 
@@ -417,7 +418,7 @@ impl Application {
 
     fn read_block_again(&self, block: ReportUnreadBlock) -> Result<views::BlockQueued, ApiError> {
         let ReportUnreadBlock { network, height } = block;
-        let nodes = &self.0.parts.nodes;
+        let nodes = &self.custody()?.nodes;
         if nodes.node(network).is_none() {
             let id = network.to_string();
             return Err(ApiError::NotFound { what: "node for the network", id });

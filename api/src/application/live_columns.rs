@@ -99,7 +99,8 @@ impl LiveContext<'_> {
 
     fn chain(self, wallet: WalletId) -> WalletChain {
         let network = self.state(|state| state.network_of(wallet));
-        let tip = network.and_then(|network| self.application.0.parts.nodes.last_tip(network));
+        let tip =
+            network.and_then(|network| self.application.custody().ok()?.nodes.last_tip(network));
         let required = self.state(|state| {
             state.governance.in_force().ok()?.policy.confirmations.get(&network?).copied()
         });

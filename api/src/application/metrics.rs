@@ -11,7 +11,10 @@ use std::{
     },
 };
 
-use strongroom_commands::signers::{SignerStats, Signers};
+use strongroom_commands::{
+    ChainNodes,
+    signers::{SignerStats, Signers},
+};
 use strongroom_domain::{Amount, Network, SignerId, governance::Role, proposal::Proposal};
 use strongroom_rpc::Liquidity;
 use strongroom_service::clock;
@@ -109,7 +112,7 @@ impl Application {
                     "Checkpoint rounds that failed.",
                     health.failed,
                 );
-                self.node_metrics(&mut text);
+                self.node_metrics(&custody.nodes, &mut text);
                 self.signer_metrics(&custody.signers, &mut text);
                 self.safety_metrics(&custody.last_backup, &mut text);
             }
@@ -190,8 +193,7 @@ impl Application {
 
     /// Writes the node metrics. The balances of our own nodes are in base units, as of the last
     /// reconciliation.
-    fn node_metrics(&self, text: &mut MetricsText) {
-        let nodes = &self.0.parts.nodes;
+    fn node_metrics(&self, nodes: &ChainNodes, text: &mut MetricsText) {
         let mut by_network = |name, help, read: &dyn Fn(Network) -> Option<u64>| {
             let value = |network| Some((network, read(network)?));
             text.by_label(name, help, "network", nodes.networks().into_iter().filter_map(value));

@@ -170,6 +170,10 @@ pub enum Host {
 
 /// The parts that only the custody server has.
 pub struct CustodyParts {
+    /// The blockchain nodes of all networks.
+    pub nodes: Arc<ChainNodes>,
+    /// The result of the last reconciliation with each chain.
+    pub last_comparison: LastComparison,
     /// The connections to the signers.
     pub signers: Signers,
     /// The record of sign-ins and rejected credentials.
@@ -203,10 +207,6 @@ pub struct ApplicationParts {
     pub alerts: AlertBoard,
     /// The handle to the background jobs, which reports their state reasons.
     pub worker: WorkerHandle,
-    /// The blockchain nodes of all networks. A mirror has none.
-    pub nodes: Arc<ChainNodes>,
-    /// The result of the last reconciliation with each chain.
-    pub last_comparison: LastComparison,
     /// The state outside the log, such as users' names and webhook endpoints.
     pub state: ServerState,
     /// The console origin at which users approve proposals.

@@ -10,7 +10,7 @@ use super::{ApiError, Application};
 impl Application {
     /// Returns whether a node is configured for the network, even if it is down. A mirror has none.
     pub fn has_node(&self, network: Network) -> bool {
-        self.0.parts.nodes.pool(network).is_some()
+        self.custody().is_ok_and(|custody| custody.nodes.pool(network).is_some())
     }
 
     /// Refuses a command that creates a wallet or an address on a network without a node, or a
@@ -27,7 +27,7 @@ impl Application {
         } else {
             return Ok(());
         };
-        Ok(check_new_wallet(&self.0.parts.nodes, network).await?)
+        Ok(check_new_wallet(&self.custody()?.nodes, network).await?)
     }
 
     /// Refuses a wallet whose network has no node. A request that opens accounts for an address calls

@@ -136,7 +136,7 @@ impl Application {
         if let Subject::PolicyChange(policy) = &mut subject {
             canonicalize(policy)?;
             let admitted = self.bus().read(State::tokens);
-            check_new_tokens(&self.0.parts.nodes, &admitted, &policy.tokens).await?;
+            check_new_tokens(&self.custody()?.nodes, &admitted, &policy.tokens).await?;
         }
         if let Subject::Users(UserChange::ChangeProtocolVersion { protocol_version }) = subject {
             self.custody()?.signers.check_protocol_version(protocol_version)?;

@@ -239,7 +239,7 @@ impl Application {
             calls::complete(state, order.request.call.as_ref(), intent.asset, &intent.destination)
         })?;
         intent.call = call.map(Box::new);
-        let nodes = &self.0.parts.nodes;
+        let nodes = &self.custody()?.nodes;
         if order.max_fee.is_none() {
             intent.max_fee = default_max_fee(self.bus(), nodes, &intent, caller.user).await;
         }
@@ -327,7 +327,7 @@ impl Application {
         let intent = self.intent(caller, order).await?;
         let (transfer, max_fee) = (intent.transfer, intent.max_fee);
         let command = self.request_command(caller, order, intent);
-        let estimate = check_payment(self.bus(), &self.0.parts.nodes, &command).await?;
+        let estimate = check_payment(self.bus(), &self.custody()?.nodes, &command).await?;
         Ok(PreparedOrder { command, transfer, max_fee, estimate })
     }
 
@@ -654,7 +654,7 @@ impl Application {
         }
         let Some(max_fee) = max_fee else {
             if is_new {
-                check_speed_up(self.bus(), &self.0.parts.nodes, self.worker(), transfer).await?;
+                check_speed_up(self.bus(), &self.custody()?.nodes, self.worker(), transfer).await?;
             }
             self.execute(&caller, idempotency, command, Value::Null).await?;
             return self.written(&caller, transfer).await;

@@ -4,7 +4,7 @@ use serde::Deserialize;
 use strongroom_commands::mempool::UnconfirmedDeposit;
 use strongroom_domain::{AccountId, State, Tokens, deposit::Deposit};
 
-use super::{Application, Call, OnMirror, Operation, operation::get_with_query, views};
+use super::{ApiError, Application, Call, OnMirror, Operation, operation::get_with_query, views};
 use crate::{
     caller::Caller,
     op::{Audience, Op},
@@ -19,7 +19,7 @@ pub(super) fn operations() -> Vec<Operation> {
             Audience::Public,
             OnMirror::ServerClaim,
             |application, call: Call<ReadUnconfirmedDeposits>| async move {
-                Ok(application.unconfirmed_deposits(&call.caller, call.request.account_id))
+                application.unconfirmed_deposits(&call.caller, call.request.account_id)
             },
         )
         .says(
@@ -51,8 +51,8 @@ impl Application {
         &self,
         caller: &Caller,
         account: Option<AccountId>,
-    ) -> UnconfirmedDepositList {
-        let mut deposits = self.0.parts.nodes.unconfirmed.all();
+    ) -> Result<UnconfirmedDepositList, ApiError> {
+        let mut deposits = self.custody()?.nodes.unconfirmed.all();
         deposits.retain(|deposit| account.is_none_or(|account| account == deposit.account));
         deposits.retain(|deposit| self.require_account(caller, deposit.account).is_ok());
         // The chain scanner may find a deposit's block before the next poll of the mempool.
@@ -62,7 +62,7 @@ impl Application {
             });
         });
         let tokens = self.bus().read(State::tokens);
-        deposits.iter().map(|deposit| view(deposit, &tokens)).collect()
+        Ok(deposits.iter().map(|deposit| view(deposit, &tokens)).collect())
     }
 }
 

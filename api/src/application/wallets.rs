@@ -590,7 +590,7 @@ impl Application {
             return Err(Refusal::new(ErrorCode::OwnNode, reason).into());
         }
 
-        let node = self.0.parts.nodes.node(network);
+        let node = self.custody()?.nodes.node(network);
         let node = node
             .ok_or_else(|| ApiError::Unavailable(format!("no node of {network} is configured")))?;
         let invoice = node.request_payment(to, amount).await;
@@ -713,7 +713,7 @@ impl Application {
     pub async fn liquidity(&self, wallet: WalletId) -> Result<Liquidity, ApiError> {
         let missing = || ApiError::NotFound { what: "own node of wallet", id: wallet.to_string() };
         let network = self.bus().read(|state| state.network_of(wallet)).ok_or_else(missing)?;
-        let node = self.0.parts.nodes.node(network).ok_or_else(missing)?;
+        let node = self.custody()?.nodes.node(network).ok_or_else(missing)?;
         let liquidity = node.liquidity().await;
         let liquidity = liquidity.map_err(|error| ApiError::Unavailable(error.to_string()))?;
         liquidity.ok_or_else(missing)
@@ -722,7 +722,7 @@ impl Application {
     /// Returns the time of the last reconciliation with the network's own node, and its liquidity
     /// then.
     pub fn last_liquidity(&self, network: Network) -> Option<(Timestamp, Liquidity)> {
-        let compared = self.0.parts.last_comparison.get(network)?;
+        let compared = self.custody().ok()?.last_comparison.get(network)?;
         Some((compared.at, compared.liquidity?))
     }
 }

@@ -27,12 +27,13 @@ pub struct Coverage {
 }
 
 impl Coverage {
-    /// Combines the log's open discrepancies with the last comparisons.
-    pub fn new(state: &State, last: &LastComparison, now: Timestamp) -> Self {
+    /// Combines the log's open discrepancies with the last comparisons, which are `None` in a
+    /// process that makes none.
+    pub fn new(state: &State, last: Option<&LastComparison>, now: Timestamp) -> Self {
         let wallets = state.wallets.values().filter_map(|wallet| wallet.active().ok());
         let in_use = wallets.filter(|wallet| !wallet.addresses.is_empty());
         let networks: BTreeSet<_> = in_use.map(|wallet| wallet.network).collect();
-        let comparison = |network| last.get(network).filter(|compared| compared.block.is_some());
+        let comparison = |network| last?.get(network).filter(|compared| compared.block.is_some());
         let comparisons: BTreeMap<_, _> =
             networks.into_iter().map(|network| (network, comparison(network))).collect();
         let is_conclusive = |compared: &Compared| {

@@ -126,7 +126,7 @@ fn coverage_needs_a_recent_comparison_without_a_shortfall() {
         };
         let last = LastComparison::new(&ChainNodes::new());
         last.lock().insert(Item::Chain(network), Some(compared));
-        Coverage::new(&state, &last, at.plus_seconds(age_s))
+        Coverage::new(&state, Some(&last), at.plus_seconds(age_s))
     };
     let covered = Coverage { compared_at: Some(at), ..Coverage::default() };
     let unverified = Coverage { unverified: [network].into(), ..covered.clone() };
@@ -135,7 +135,7 @@ fn coverage_needs_a_recent_comparison_without_a_shortfall() {
     assert_eq!(coverage(None, 0), unverified);
     assert_eq!(coverage(Some(Amount::new(10)), 0).shortfalls, [(asset, Amount::new(10))].into());
     assert_eq!(
-        Coverage::new(&state, &LastComparison::new(&ChainNodes::new()), at),
+        Coverage::new(&state, Some(&LastComparison::new(&ChainNodes::new())), at),
         Coverage { compared_at: None, ..unverified }
     );
 }

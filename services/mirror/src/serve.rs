@@ -13,9 +13,8 @@ use strongroom_api::{
     sign_in::{Clock, CopiedPasskeys, GovernanceView, SignIn, SignInParts},
 };
 use strongroom_commands::{
-    Bus, ChainNodes, LogClock,
+    Bus, LogClock,
     bus::{Replica, SnapshotFile},
-    reconciliation::LastComparison,
     worker::Worker,
 };
 use strongroom_console::site;
@@ -175,7 +174,6 @@ impl Mirror {
         let mut tasks = JoinSet::new();
         tasks.spawn(project(projections.clone(), bus.clone()));
         tasks.spawn(follower.run(config.max_staleness_s));
-        let nodes = ChainNodes::new();
         let parts = ApplicationParts {
             host: Host::Mirror(link),
             bus,
@@ -185,8 +183,6 @@ impl Mirror {
             webhook_origins: config.webhooks.allowed_origins.clone(),
             alerts,
             worker: worker.handle(),
-            last_comparison: LastComparison::new(&nodes),
-            nodes: Arc::new(nodes),
             state,
             origin: sign_in.site().origin().to_owned(),
         };

@@ -229,6 +229,8 @@ impl Server {
         let alerts =
             jobs::start_alerting(&config, &sign_in, &bus, &webhooks, &state, &mut worker).await?;
         let custody = CustodyParts {
+            nodes,
+            last_comparison,
             signers,
             authentication: sign_in.authentication_log().clone(),
             checkpoints,
@@ -245,8 +247,6 @@ impl Server {
             webhook_origins: config.webhooks.allowed_origins.clone(),
             alerts,
             worker: worker.handle(),
-            nodes,
-            last_comparison,
             state,
             origin: sign_in.site().origin().to_owned(),
         };

@@ -18,7 +18,7 @@ use std::time::SystemTime;
 use serde_json::{Value, json};
 use strongroom_domain::Date;
 
-use crate::deployment::{Deployment, Desk, User, write_private};
+use crate::deployment::{Deployment, Staff, User, write_private};
 use crate::regtest::{
     LightningNetwork,
     process::{Process, free_port},
@@ -40,11 +40,11 @@ impl OrderCallback {
         deployment: &Deployment,
         number: u8,
     ) -> (User, Process) {
-        let (desk, name) = (&deployment.desk, format!("auto-approver-{number}"));
+        let (staff, name) = (&deployment.staff, format!("auto-approver-{number}"));
         let directory = deployment.root.join(&name);
         std::fs::create_dir_all(&directory).expect("a directory");
         let user = User::auto_approver(deployment, &name);
-        let mut command = user.follow(&desk.binaries, &desk.url, &self.url);
+        let mut command = user.follow(&staff.binaries, &staff.url, &self.url);
         if let Some(token) = &self.token {
             let file = directory.join("orders.token");
             write_private(&file, token);
@@ -71,7 +71,7 @@ impl AutoApprovers {
         let callback =
             OrderCallback { url: format!("http://127.0.0.1:{port}/orders"), token: None };
         let processes = [1, 2].map(|number| callback.start_auto_approver(strongroom, number).1);
-        ask_auto_approvers(&strongroom.desk);
+        ask_auto_approvers(&strongroom.staff);
         Self { _processes: processes, orders }
     }
 
@@ -89,8 +89,8 @@ impl AutoApprovers {
 
 /// Changes the policy so that auto-approvers, instead of humans, approve Lightning payments. With
 /// no human involved, the policy must also have a velocity limit.
-fn ask_auto_approvers(desk: &Desk) {
-    let mut policy = desk.initiator().get("/policy").ok()["policy"].take();
+fn ask_auto_approvers(staff: &Staff) {
+    let mut policy = staff.initiator().get("/policy").ok()["policy"].take();
     let network = LightningNetwork::NETWORK;
     let asset = network.native_asset();
     let capacity = LightningNetwork::CAPACITY.to_string();
@@ -111,7 +111,7 @@ fn ask_auto_approvers(desk: &Desk) {
     ] {
         rules.push(json!({ "id": id, "scope": { "networks": [network] }, "effect": effect }));
     }
-    desk.enact(policy);
+    staff.enact(policy);
 }
 
 /// Starts an accounting system that serves `/orders/EXTERNAL_ID` until this process exits.

@@ -11,24 +11,24 @@ use strongroom_secrets::{KekKind, KeyEncryption, KeySource, Secret, WrapError};
 
 /// The terminal's output. Clones share one buffer.
 #[derive(Clone, Default)]
-pub struct Shown(Rc<RefCell<Vec<u8>>>);
+pub struct TerminalOutput(Rc<RefCell<Vec<u8>>>);
 
 /// The terminal's input. It types whatever the last prompt has in backticks after `Type`, such as
 /// the amount that a custodian repeats to confirm a withdrawal. Before any such prompt, it types an
 /// empty line.
-pub struct Typing {
-    shown: Shown,
+pub struct TerminalInput {
+    shown: TerminalOutput,
     line: Vec<u8>,
 }
 
 /// Returns the input and output of a new terminal.
 #[must_use]
-pub fn console() -> (Typing, Shown) {
-    let shown = Shown::default();
-    (Typing { shown: shown.clone(), line: Vec::new() }, shown)
+pub fn console() -> (TerminalInput, TerminalOutput) {
+    let shown = TerminalOutput::default();
+    (TerminalInput { shown: shown.clone(), line: Vec::new() }, shown)
 }
 
-impl Write for Shown {
+impl Write for TerminalOutput {
     fn write(&mut self, text: &[u8]) -> io::Result<usize> {
         self.0.borrow_mut().write(text)
     }
@@ -38,7 +38,7 @@ impl Write for Shown {
     }
 }
 
-impl Read for Typing {
+impl Read for TerminalInput {
     fn read(&mut self, to: &mut [u8]) -> io::Result<usize> {
         let read = self.fill_buf()?.read(to)?;
         self.consume(read);
@@ -46,7 +46,7 @@ impl Read for Typing {
     }
 }
 
-impl BufRead for Typing {
+impl BufRead for TerminalInput {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
         if self.line.is_empty() {
             let shown = self.shown.0.borrow();

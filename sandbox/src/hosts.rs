@@ -89,7 +89,7 @@ impl Hosts {
         command.args(["--net", "sleep", "infinity"]);
         let keeper = Process::start(command, directory, || true);
         let id = keeper.id();
-        crate::patience::wait_for("a network namespace", || {
+        crate::timeouts::wait_for("a network namespace", || {
             network_of(&id.to_string()).filter(|own| Some(own) != network_of("self").as_ref())
         });
         let number = self.hosts.len();

@@ -12,14 +12,14 @@ use uuid::Uuid;
 
 use crate::{
     browser::{Browser, Key},
-    deployment::{Deployment, Desk},
-    journey::{Payment, text},
+    deployment::{Deployment, Staff},
+    journey::{Withdrawal, text},
     regtest::process::responds,
 };
 
 /// The enrollment links of two invited users, and a withdrawal that awaits the approval of one.
 #[derive(Clone, Debug)]
-pub struct Newcomers {
+pub struct InvitedUsers {
     /// The link of a read-only user.
     pub viewer: String,
     /// The link of the user whose approval is missing.
@@ -42,7 +42,7 @@ pub struct Invitation {
     pub mirror: String,
 }
 
-impl Desk {
+impl Staff {
     /// Proposes and approves a change to the users.
     pub fn change_users(&self, change: &Value) {
         let proposal = json!({ "subject": { "users": change } });
@@ -108,43 +108,49 @@ impl Deployment {
     /// Invites a viewer, and an approver whose approval this withdrawal still needs. The approver
     /// can also initiate requests and freeze. Checks that the server accepts both invitations,
     /// without consuming them.
-    pub fn invite_newcomers(&self, payment: &Payment) -> Newcomers {
-        let desk = &self.desk;
-        let viewer = desk.invitation();
+    pub fn invite_new_users(&self, payment: &Withdrawal) -> InvitedUsers {
+        let staff = &self.staff;
+        let viewer = staff.invitation();
         let id = Uuid::new_v4().to_string();
         let user = json!({
             "id": id, "roles": ["viewer"], "groups": [], "approval_keys": [],
             "invitation": viewer.hash,
         });
-        desk.change_users(&json!({ "enroll": user }));
-        self.name_users(json!({ &desk.institution.initiator.id: "Tomás Rey" }));
+        staff.change_users(&json!({ "enroll": user }));
+        self.name_users(json!({ &staff.institution.initiator.id: "Tomás Rey" }));
         let asset = payment.custody.network.native_asset();
         // A velocity limit that the withdrawal doesn't reach, so that the console has one to show.
         let max = json!({"amount": {"asset": asset, "units": (payment.amount * 10).to_string()}});
         let limit = json!({"velocity": {"window_s": 86_400, "per": "client", "max": max}});
-        desk.add_rule("client-a-day", &limit);
-        let approvers = &desk.institution.approvers;
+        staff.add_rule("client-a-day", &limit);
+        let approvers = &staff.institution.approvers;
         let rights = json!({
             "user": approvers[2].id, "roles": ["initiator", "approver", "officer"],
             "groups": ["approvers"],
         });
-        desk.change_users(&json!({ "change_rights": rights }));
-        let (transfer, proposal) = desk.request_withdrawal(payment);
-        desk.approve_as(&approvers[0], &proposal).unwrap_or_else(|error| panic!("{error}"));
-        let approver = desk.invite(&approvers[2].id);
+        staff.change_users(&json!({ "change_rights": rights }));
+        let (transfer, proposal) = staff.request_withdrawal(payment);
+        staff.approve_as(&approvers[0], &proposal).unwrap_or_else(|error| panic!("{error}"));
+        let approver = staff.invite(&approvers[2].id);
 
         assert!(responds(self.server.port, "/enroll"), "the page for invitations must open");
         let link = |secret: &str| {
-            desk.initiator().post("/sign-in/invitation", &json!({"invitation": secret})).ok();
+            staff.initiator().post("/sign-in/invitation", &json!({"invitation": secret})).ok();
             self.server.page(&format!("/enroll#{secret}"))
         };
-        Newcomers { viewer: link(&viewer.custody), approver: link(&approver), transfer, proposal }
+        InvitedUsers {
+            viewer: link(&viewer.custody),
+            approver: link(&approver),
+            transfer,
+            proposal,
+        }
     }
 
     /// Stores display names for the console, given as an object with user IDs as keys.
     pub(crate) fn name_users(&self, mut names: Value) {
         // The command replaces all names.
-        for user in self.desk.run_cli(&["user", "list"]).expect("users").as_array().expect("a list")
+        for user in
+            self.staff.run_cli(&["user", "list"]).expect("users").as_array().expect("a list")
         {
             if let Some(id) = user["user"].as_str().filter(|id| names[id].is_null())
                 && user["name"].is_string()
@@ -154,7 +160,7 @@ impl Deployment {
         }
         let file = self.root.join("names.json");
         std::fs::write(&file, names.to_string()).expect("a file");
-        let mut store = self.desk.binaries.server();
+        let mut store = self.staff.binaries.server();
         store.arg("names").arg(&file).arg("--config").arg(self.server.config());
         let output = store.output().expect("a command");
         assert!(output.status.success(), "{output:?}");

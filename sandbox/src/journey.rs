@@ -1,7 +1,7 @@
 //! The steps from a new key to a confirmed withdrawal, performed through REST and the CLI as users
 //! would. The demo and the end-to-end tests share them. Each step asserts its result.
 //!
-//! A [`Desk`] acts as the institution's users. A [`Deployment`] also has the processes and chain
+//! A [`Staff`] acts as the institution's users. A [`Deployment`] also has the processes and chain
 //! nodes, so it can make deposits and wait for blocks.
 
 #![allow(
@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use strongroom_domain::{
     Amount, Asset, FundsModel, Network, NftId, SignatureKind, Token, TokenId,
     account::AccountKind,
-    key::{KeyScheme as Kept, Protocol},
+    key::{KeyScheme, Protocol},
     policy::{
         Approvals, GasStation, Label, MaxBalance, MaxFee, OwnNode, Policy, PolicyRule, Requirement,
         RuleEffect, Scope,
@@ -30,7 +30,7 @@ use strongroom_domain::{
 use strongroom_rpc::{ChainNode, TransactionStatus};
 use uuid::Uuid;
 
-use crate::deployment::{Client, Deployment, Desk};
+use crate::deployment::{Client, Deployment, Staff};
 use crate::reasons::{has_reason, mentions};
 use crate::regtest::{Devnet, Emulator, LightningNetwork};
 
@@ -45,11 +45,11 @@ pub const CONFIRMED_DEPTH: u32 = 3;
 pub const FINALIZED_DEPTH: u32 = 100;
 
 /// The lovelace that accompany a token deposit on Cardano, where an output can't hold only tokens.
-pub const ALONG: u128 = 1_500_000;
+pub const MIN_UTXO_LOVELACE: u128 = 1_500_000;
 
 /// A wallet, an account of one client, and the client's deposit address.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Custody {
+pub struct CustodyAccount {
     /// The wallet's network.
     pub network: Network,
     /// The ID of the wallet's key.
@@ -64,9 +64,9 @@ pub struct Custody {
 
 /// The parameters of a withdrawal request.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Payment {
+pub struct Withdrawal {
     /// The wallet and account that pay.
-    pub custody: Custody,
+    pub custody: CustodyAccount,
     /// The destination address, or an invoice on Lightning.
     pub destination: String,
     /// The amount, in base units.
@@ -96,7 +96,7 @@ pub fn text(value: &Value, field: &str) -> String {
     value[field].as_str().unwrap_or_else(|| panic!("no {field} in {value}")).to_owned()
 }
 
-impl Desk {
+impl Staff {
     /// Returns a client that is authenticated as the initiator.
     pub fn initiator(&self) -> Client {
         self.client(&self.institution.initiator)
@@ -166,8 +166,8 @@ impl Desk {
     /// depending on the protocol. Returns its ID once it is active.
     pub fn key_of(&self, protocol: Protocol) -> String {
         let (threshold, participants) = match protocol.scheme() {
-            Kept::SingleKey => (1, &self.signers[3..4]),
-            Kept::Threshold | Kept::Multisig => (2, &self.signers[..3]),
+            KeyScheme::SingleKey => (1, &self.signers[3..4]),
+            KeyScheme::Threshold | KeyScheme::Multisig => (2, &self.signers[..3]),
         };
         let protocol = protocol.name();
         let request =
@@ -184,35 +184,40 @@ impl Desk {
     }
 
     /// Creates a key, a wallet, an account and its deposit address.
-    pub fn custody(&self, network: Network) -> Custody {
-        self.custody_with(self.key(network), network)
+    pub fn open_account(&self, network: Network) -> CustodyAccount {
+        self.open_account_with_key(self.key(network), network)
     }
 
     /// Creates a hot wallet with this key, an account and its deposit address.
-    pub fn custody_with(&self, key: String, network: Network) -> Custody {
-        self.custody_in(Tier::Hot, key, network)
+    pub fn open_account_with_key(&self, key: String, network: Network) -> CustodyAccount {
+        self.open_account_in_tier(Tier::Hot, key, network)
     }
 
     /// Creates a wallet of this tier, an account and its deposit address.
-    pub fn custody_in(&self, tier: Tier, key: String, network: Network) -> Custody {
-        self.custody_of(AccountKind::Client, tier, key, network)
+    pub fn open_account_in_tier(
+        &self,
+        tier: Tier,
+        key: String,
+        network: Network,
+    ) -> CustodyAccount {
+        self.open_account_of_kind(AccountKind::Client, tier, key, network)
     }
 
-    /// Like [`Self::custody_with`], with a house account for the institution's own funds.
-    pub fn house_custody(&self, key: String, network: Network) -> Custody {
-        self.custody_of(AccountKind::House, Tier::Hot, key, network)
+    /// Like [`Self::open_account_with_key`], with a house account for the institution's own funds.
+    pub fn open_house_account(&self, key: String, network: Network) -> CustodyAccount {
+        self.open_account_of_kind(AccountKind::House, Tier::Hot, key, network)
     }
 
-    pub(crate) fn custody_of(
+    pub(crate) fn open_account_of_kind(
         &self,
         kind: AccountKind,
         tier: Tier,
         key: String,
         network: Network,
-    ) -> Custody {
+    ) -> CustodyAccount {
         let wallet = self.wallet(tier, &key, network);
         let (account, address) = self.client_of(kind, &wallet, network);
-        Custody { network, key, wallet, account, address }
+        CustodyAccount { network, key, wallet, account, address }
     }
 
     fn wallet(&self, tier: Tier, key: &str, network: Network) -> String {
@@ -221,12 +226,12 @@ impl Desk {
     }
 
     /// Sets the wallet's label, which proposals and the console show.
-    pub fn label_wallet(&self, custody: &Custody, label: &str) {
+    pub fn label_wallet(&self, custody: &CustodyAccount, label: &str) {
         self.label(&format!("wallet-{}", custody.wallet), label);
     }
 
     /// Sets the label of the account's client.
-    pub fn label_client(&self, custody: &Custody, label: &str) {
+    pub fn label_client(&self, custody: &CustodyAccount, label: &str) {
         self.label(&format!("client-{}", self.client_id(custody)), label);
     }
 
@@ -235,16 +240,16 @@ impl Desk {
     }
 
     /// Returns the ID of the account's client.
-    pub fn client_id(&self, custody: &Custody) -> String {
+    pub fn client_id(&self, custody: &CustodyAccount) -> String {
         let account = self.initiator().get(&format!("/accounts/{}", custody.account)).ok();
         text(&account, "client_id")
     }
 
     /// Creates another client's account and address in the same wallet.
-    pub fn neighbor(&self, custody: &Custody) -> Custody {
+    pub fn open_another_account(&self, custody: &CustodyAccount) -> CustodyAccount {
         let (account, address) =
             self.client_of(AccountKind::Client, &custody.wallet, custody.network);
-        Custody { account, address, ..custody.clone() }
+        CustodyAccount { account, address, ..custody.clone() }
     }
 
     fn client_of(&self, kind: AccountKind, wallet: &str, network: Network) -> (String, String) {
@@ -266,7 +271,7 @@ impl Desk {
     }
 
     /// Requests an invoice for a deposit on Lightning.
-    pub fn invoice(&self, to: &Custody, amount: u128) -> String {
+    pub fn invoice(&self, to: &CustodyAccount, amount: u128) -> String {
         let path = format!("/wallets/{}/addresses", to.wallet);
         let request = json!({"account_id": to.account, "amount": amount.to_string()});
         text(&self.initiator().post(&path, &request).ok()["unverified"], "invoice")
@@ -347,7 +352,7 @@ impl Desk {
 
     /// Requires the compliance server to load this sanctions list. Withdrawals to addresses on it
     /// are then refused.
-    pub fn need_list(&self, list: &str) {
+    pub fn require_sanctions_list(&self, list: &str) {
         let mut policy = self.policy();
         policy["compliance"] = json!({
             "lists": { "need": [list], "max_age_s": 172_800, "names_at": 92 },
@@ -357,7 +362,7 @@ impl Desk {
     }
 
     /// Makes this account the network's gas station, which pays the fees of internal transfers.
-    pub fn keep_up(&self, payer: &Custody) {
+    pub fn set_gas_station(&self, payer: &CustodyAccount) {
         let mut policy: Policy = serde_json::from_value(self.policy()).expect("a policy");
         let (_, _, max_fee) = amounts(payer.network);
         let per_day = Amount::new(max_fee.checked_mul(100).expect("a sum"));
@@ -371,7 +376,7 @@ impl Desk {
     /// Caps the balance of the institution's Lightning node at that of `cover`, a house account in
     /// a Bitcoin wallet, so that clients' Lightning deposits are covered on chain. The node is
     /// funded through its address `funding`, and may open channels to `peer`.
-    fn keep_node(&self, cover: &Custody, funding: &str, peer: &str) {
+    fn limit_node_balance(&self, cover: &CustodyAccount, funding: &str, peer: &str) {
         let network = LightningNetwork::NETWORK;
         let mut policy: Policy = serde_json::from_value(self.policy()).expect("a policy");
         let (_, _, max_fee) = amounts(network);
@@ -394,7 +399,12 @@ impl Desk {
 
     /// Adds a max balance rule: `hot` sends any excess over `max` to `colder`, which refills it up
     /// to `keep` once it falls below `low`.
-    pub fn limit(&self, hot: &Custody, colder: &Custody, [max, keep, low]: [u128; 3]) {
+    pub fn set_max_balance(
+        &self,
+        hot: &CustodyAccount,
+        colder: &CustodyAccount,
+        [max, keep, low]: [u128; 3],
+    ) {
         let mut policy: Policy = serde_json::from_value(self.policy()).expect("a policy");
         let [max, keep, low] = [max, keep, low].map(Amount::new);
         let colder = colder.wallet.parse().expect("an id");
@@ -408,26 +418,26 @@ impl Desk {
 
     /// Creates an account for the same client in a token. Tokens that arrive at the client's
     /// address are credited to it.
-    pub fn in_token(&self, custody: &Custody, token: Asset) -> Custody {
+    pub fn open_token_account(&self, custody: &CustodyAccount, token: Asset) -> CustodyAccount {
         let owner = self.initiator().get(&format!("/accounts/{}", custody.account)).ok();
         let request =
             json!({"client_id": owner["client_id"], "kind": owner["kind"], "asset": token});
         let account = text(&self.initiator().post("/accounts", &request).ok(), "id");
-        Custody { account, ..custody.clone() }
+        CustodyAccount { account, ..custody.clone() }
     }
 
     /// Returns the JSON body of a request to withdraw a token from an account created by
-    /// [`Self::in_token`].
-    pub fn request_token(&self, payment: &Payment, token: Asset) -> Value {
+    /// [`Self::open_token_account`].
+    pub fn request_token(&self, payment: &Withdrawal, token: Asset) -> Value {
         let mut request = self.request(payment);
         request["asset"] = json!(token.to_string());
         request
     }
 
     /// Returns the JSON body of a withdrawal request, with a new external ID.
-    pub fn request(&self, payment: &Payment) -> Value {
+    pub fn request(&self, payment: &Withdrawal) -> Value {
         json!({
-            "external_id": fresh_key(),
+            "external_id": new_idempotency_key(),
             "account_id": payment.custody.account,
             "wallet_id": payment.custody.wallet,
             "asset": payment.custody.network.native_asset().to_string(),
@@ -438,35 +448,35 @@ impl Desk {
     }
 
     /// Requests a withdrawal. Returns the IDs of the transfer and of its proposal.
-    pub fn request_withdrawal(&self, payment: &Payment) -> (String, String) {
+    pub fn request_withdrawal(&self, payment: &Withdrawal) -> (String, String) {
         let response = self.initiator().post("/transactions", &self.request(payment)).ok();
         (text(&response, "id"), text(&response, "approval_id"))
     }
 
     /// Waits until a transfer is in one of these states, and returns its details.
-    pub fn wait_for(&self, transfer: &str, states: &[&str]) -> Value {
+    pub fn await_state(&self, transfer: &str, states: &[&str]) -> Value {
         let reached =
-            |story: &Value| states.iter().any(|state| story["transaction"]["state"] == *state);
+            |details: &Value| states.iter().any(|state| details["transaction"]["state"] == *state);
         self.await_transfer(transfer, reached)
     }
 
     /// Waits until a transfer's state reason, or one of its causes, has this code. Returns the
     /// transfer's details.
-    pub fn waits_for(&self, transfer: &str, code: &str) -> Value {
-        self.waits_with_params(transfer, code, &Value::Null)
+    pub fn await_reason(&self, transfer: &str, code: &str) -> Value {
+        self.await_reason_with_params(transfer, code, &Value::Null)
     }
 
-    /// Like [`Self::waits_for`], for a reason with at least these parameters.
-    pub fn waits_with_params(&self, transfer: &str, code: &str, params: &Value) -> Value {
-        self.await_transfer(transfer, |story| {
-            has_reason(&story["transaction"]["unverified"]["state_reason"], code, params)
+    /// Like [`Self::await_reason`], for a reason with at least these parameters.
+    pub fn await_reason_with_params(&self, transfer: &str, code: &str, params: &Value) -> Value {
+        self.await_transfer(transfer, |details| {
+            has_reason(&details["transaction"]["unverified"]["state_reason"], code, params)
         })
     }
 
-    /// Like [`Self::waits_for`], for a reason that quotes this message from a node.
-    pub fn waits_with_message(&self, transfer: &str, fragment: &str) -> Value {
-        self.await_transfer(transfer, |story| {
-            mentions(&story["transaction"]["unverified"]["state_reason"], fragment)
+    /// Like [`Self::await_reason`], for a reason that quotes this message from a node.
+    pub fn await_reason_mentioning(&self, transfer: &str, fragment: &str) -> Value {
+        self.await_transfer(transfer, |details| {
+            mentions(&details["transaction"]["unverified"]["state_reason"], fragment)
         })
     }
 
@@ -480,39 +490,44 @@ impl Desk {
 }
 
 impl Deployment {
-    /// Like [`Self::lightning_custodies`], but returns only the client's account.
-    pub fn lightning_custody(&mut self) -> Custody {
-        let [_, client] = self.lightning_custodies();
+    /// Like [`Self::open_lightning_accounts`], but returns only the client's account.
+    pub fn open_lightning_account(&mut self) -> CustodyAccount {
+        let [_, client] = self.open_lightning_accounts();
         client
     }
 
     /// Creates a Lightning wallet and starts its gate. Returns a house account in a Bitcoin wallet,
     /// funded to cover all that the node can receive, and a client's account in the Lightning
     /// wallet.
-    pub fn lightning_custodies(&mut self) -> [Custody; 2] {
+    pub fn open_lightning_accounts(&mut self) -> [CustodyAccount; 2] {
         let network = LightningNetwork::NETWORK;
         let on_chain = network.native_asset().network();
-        let cover = self.desk.house_custody(self.desk.key(on_chain), on_chain);
+        let cover = self.staff.open_house_account(self.staff.key(on_chain), on_chain);
         self.deposit(&cover, LightningNetwork::CAPACITY);
         let funding = self.gate().funding.clone();
-        self.desk.keep_node(&cover, &funding, &self.networks.lightning().router.id());
-        let key = self.desk.key(network);
-        let made = self.desk.initiator().get(&format!("/keys/{key}")).ok();
+        self.staff.limit_node_balance(&cover, &funding, &self.networks.lightning().router.id());
+        let key = self.staff.key(network);
+        let made = self.staff.initiator().get(&format!("/keys/{key}")).ok();
         self.gate().serve(&text(&made, "public_key"));
-        let wallet = self.desk.wallet(Tier::Hot, &key, network);
+        let wallet = self.staff.wallet(Tier::Hot, &key, network);
         // Refills arrive at the wallet's first address.
-        self.desk.address(&wallet, &cover.account, network);
-        let client = self.desk.neighbor(&Custody { network, key, wallet, ..cover.clone() });
+        self.staff.address(&wallet, &cover.account, network);
+        let client = self.staff.open_another_account(&CustodyAccount {
+            network,
+            key,
+            wallet,
+            ..cover.clone()
+        });
         [cover, client]
     }
 
     /// Sends funds to the deposit address, and waits until the client is credited.
-    pub fn deposit(&self, custody: &Custody, amount: u128) {
+    pub fn deposit(&self, custody: &CustodyAccount, amount: u128) {
         self.credit(custody, amount, || self.send(custody, amount));
     }
 
     /// Sends tokens to the deposit address, and waits until the client is credited.
-    pub fn deposit_token(&self, custody: &Custody, contract: &str, units: u128) {
+    pub fn deposit_token(&self, custody: &CustodyAccount, contract: &str, units: u128) {
         self.credit(custody, units, || {
             self.networks.pay_token(custody.network, contract, &custody.address, units);
             self.networks.mine(custody.network, CONFIRMED_DEPTH);
@@ -523,8 +538,8 @@ impl Deployment {
     /// until their credits are reversed.
     pub fn credit_and_reverse(
         &self,
-        coins: &Custody,
-        tokens: &Custody,
+        coins: &CustodyAccount,
+        tokens: &CustodyAccount,
         contract: &str,
         units: u128,
     ) {
@@ -542,8 +557,8 @@ impl Deployment {
             FundsModel::AccountWithNonce => self.networks.starknet().replace(ON_STARKNET),
             FundsModel::Utxo => self.networks.cardano().replace(BLOCKS),
         }
-        for Custody { account, .. } in [coins, tokens] {
-            self.desk.await_available(account, 0);
+        for CustodyAccount { account, .. } in [coins, tokens] {
+            self.staff.await_available(account, 0);
         }
     }
 
@@ -551,7 +566,7 @@ impl Deployment {
     /// until the client is credited.
     pub fn deposit_item(
         &self,
-        custody: &Custody,
+        custody: &CustodyAccount,
         collection: &str,
         item: NftId,
         units: Option<u128>,
@@ -563,15 +578,15 @@ impl Deployment {
     }
 
     /// Calls `pay`, and waits until the account's available balance has grown by `more`.
-    fn credit(&self, custody: &Custody, more: u128, pay: impl FnOnce()) {
-        let wanted = self.desk.available(&custody.account).checked_add(more).expect("a sum");
+    fn credit(&self, custody: &CustodyAccount, more: u128, pay: impl FnOnce()) {
+        let wanted = self.staff.available(&custody.account).checked_add(more).expect("a sum");
         pay();
-        self.desk.await_available(&custody.account, wanted);
+        self.staff.await_available(&custody.account, wanted);
     }
 
     /// Mines blocks until the wallet has swept an asset from a deposit address to its omnibus
     /// address, which is that of `home`. Returns the sweep transfer.
-    pub fn collect(&self, home: &Custody, asset: Asset) -> Value {
+    pub fn await_sweep(&self, home: &CustodyAccount, asset: Asset) -> Value {
         // The server requests sweeps itself, so they have no initiator.
         let is_internal_transfer = |transfer: &&Value| {
             transfer["initiator_id"].is_null()
@@ -584,7 +599,7 @@ impl Deployment {
             items.iter().find(is_internal_transfer).cloned()
         };
         let path = format!("/transactions?wallet_id={}", home.wallet);
-        let transfers = self.desk.initiator().wait(&path, TIMEOUT, |transfers| {
+        let transfers = self.staff.initiator().wait(&path, TIMEOUT, |transfers| {
             self.networks.mine(home.network, 1);
             find(transfers).is_some()
         });
@@ -592,13 +607,13 @@ impl Deployment {
     }
 
     /// Like [`Self::withdraw`], for a token.
-    pub fn withdraw_token(&self, payment: &Payment, token: Asset) -> Value {
-        let request = self.desk.request_token(payment, token);
-        self.settle(payment.custody.network, &self.desk.start_transfer(&request))
+    pub fn withdraw_token(&self, payment: &Withdrawal, token: Asset) -> Value {
+        let request = self.staff.request_token(payment, token);
+        self.settle(payment.custody.network, &self.staff.start_transfer(&request))
     }
 
     /// Sends funds to the deposit address, and mines enough blocks to confirm them.
-    pub fn send(&self, custody: &Custody, amount: u128) {
+    pub fn send(&self, custody: &CustodyAccount, amount: u128) {
         match custody.network.funds() {
             FundsModel::AccountWithMarker => {
                 let lamports = u64::try_from(amount).expect("at most 2^64 lamports");
@@ -609,7 +624,7 @@ impl Deployment {
                 self.networks.tron().fund(&custody.address, sun);
             }
             FundsModel::NodeBalance => {
-                let invoice = self.desk.invoice(custody, amount);
+                let invoice = self.staff.invoice(custody, amount);
                 self.networks.lightning().payee.pay(&invoice).expect("a payment");
             }
             FundsModel::AccountWithNonce if custody.network == Devnet::NETWORK => {
@@ -632,10 +647,10 @@ impl Deployment {
 
     /// Deposits ether from the Ethereum node's account number `from`, which must be on a sanctions
     /// list. Returns the deposit, which is pending screening and isn't credited.
-    pub fn held_deposit(&self, custody: &Custody, from: usize) -> Value {
+    pub fn held_deposit(&self, custody: &CustodyAccount, from: usize) -> Value {
         self.networks.ethereum.transfer(from, &custody.address, 1_000_000_000_000_000);
         self.networks.mine(custody.network, CONFIRMED_DEPTH);
-        let auditor = self.desk.auditor();
+        let auditor = self.staff.auditor();
         let held = |deposits: &Value| deposits["data"].get(0).cloned();
         let deposits = auditor.wait("/deposits?state=pending_screening", TIMEOUT, |deposits| {
             held(deposits).is_some()
@@ -644,7 +659,7 @@ impl Deployment {
     }
 
     /// Returns a new address that doesn't belong to Strongroom.
-    pub fn outside_address(&self, network: Network) -> String {
+    pub fn external_address(&self, network: Network) -> String {
         // litecoind's own wallet can then report what the address received.
         if network == Network::LITECOIN_REGTEST {
             self.networks.litecoin.new_address()
@@ -656,12 +671,12 @@ impl Deployment {
     }
 
     /// Returns an address that isn't on the allowlist.
-    pub fn stranger_address(&self, network: Network) -> String {
+    pub fn unlisted_address(&self, network: Network) -> String {
         unowned_address(network)
     }
 
     /// Returns whether the transaction is in the node's best chain.
-    pub fn node_knows(&self, network: Network, transaction: &str) -> bool {
+    pub fn is_on_chain(&self, network: Network, transaction: &str) -> bool {
         let runtime = tokio::runtime::Runtime::new().expect("a runtime");
         let node: Box<dyn ChainNode> = match network.funds() {
             FundsModel::AccountWithMarker => Box::new(self.networks.solana().client()),
@@ -683,20 +698,20 @@ impl Deployment {
     /// Waits until a transfer is broadcast, mines blocks, and waits until it is confirmed. Returns
     /// its details.
     pub fn settle(&self, network: Network, transfer: &str) -> Value {
-        self.desk.wait_for(transfer, &["broadcast", "confirmed"]);
+        self.staff.await_state(transfer, &["broadcast", "confirmed"]);
         self.networks.mine(network, CONFIRMED_DEPTH);
-        self.desk.wait_for(transfer, &["confirmed"])
+        self.staff.await_state(transfer, &["confirmed"])
     }
 
     /// Fetches the receipt for a transfer's event of this `kind`, and verifies it with
     /// `strongroom-replay` under the witness policy derived from the log. Returns the receipt's
     /// path and the tool's output.
     pub fn receipt(&self, transfer: &str, kind: &str) -> (PathBuf, String) {
-        let client = self.desk.auditor();
-        let story = client.get(&format!("/transactions/{transfer}/details")).ok();
-        let entries = story["entries"].as_array().expect("a list");
+        let client = self.staff.auditor();
+        let details = client.get(&format!("/transactions/{transfer}/details")).ok();
+        let entries = details["entries"].as_array().expect("a list");
         let entry = entries.iter().find(|entry| entry["kind"] == kind);
-        let entry = entry.unwrap_or_else(|| panic!("no {kind} in {story}"));
+        let entry = entry.unwrap_or_else(|| panic!("no {kind} in {details}"));
         let directory = self.root.join("receipts");
         std::fs::create_dir_all(&directory).expect("a directory");
         let receipt = directory.join(format!("{transfer}.receipt"));
@@ -704,8 +719,8 @@ impl Deployment {
         let told = client.text(&format!("/receipts/{}", entry["position"]));
         std::fs::write(&receipt, told).expect("a file");
         let log = self.log_file().display().to_string();
-        let genesis = &self.desk.institution.genesis;
-        let (code, output) = self.desk.replay(&["policy", &log, "--genesis", genesis]);
+        let genesis = &self.staff.institution.genesis;
+        let (code, output) = self.staff.replay(&["policy", &log, "--genesis", genesis]);
         assert_eq!(code, 0, "{output}");
         assert_eq!(
             output,
@@ -715,20 +730,20 @@ impl Deployment {
         std::fs::write(&policy, output).expect("a file");
         let shown = receipt.display().to_string();
         let policy = policy.display().to_string();
-        let (code, report) = self.desk.replay(&["receipt", &shown, "--policy", &policy]);
+        let (code, report) = self.staff.replay(&["receipt", &shown, "--policy", &policy]);
         assert_eq!(code, 0, "{report}");
         (receipt, report)
     }
 
     /// Restarts the server, which then reconciles the log with the chains every second.
     pub fn reconcile(&mut self) {
-        self.server.reconcile(&self.desk.institution.officer.id);
+        self.server.reconcile(&self.staff.institution.officer.id);
         self.restart_server(|_| ());
     }
 
     /// Checks that the server finds no discrepancy between the log and a network's chain.
-    pub fn agrees_with_its_chain(&mut self, network: Network) {
-        let client = self.desk.security_officer();
+    pub fn assert_reconciles(&mut self, network: Network) {
+        let client = self.staff.security_officer();
         let balance_deposits =
             || client.get("/deposits?origin=balance").ok()["data"].as_array().map(Vec::len);
         let credited_before = balance_deposits();
@@ -760,7 +775,7 @@ impl Deployment {
     pub fn prove_reserves_into(&self, name: &str) -> (PathBuf, PathBuf) {
         let epoch = self.open_reserves();
         let sealed = json!({"epoch": epoch, "unproven": 0});
-        self.desk.security_officer().post("/reserves/seal", &sealed).ok();
+        self.staff.security_officer().post("/reserves/seal", &sealed).ok();
         self.export_reserves(name)
     }
 
@@ -768,27 +783,27 @@ impl Deployment {
     /// same as [`Self::prove_reserves`].
     pub fn hide_reserves(&self) -> (PathBuf, PathBuf) {
         let epoch = self.open_reserves().to_string();
-        let hidden = Self::reserves(self.desk.binaries.server(), &["hide"], |command| {
+        let hidden = Self::reserves(self.staff.binaries.server(), &["hide"], |command| {
             self.own_files(command);
         });
         let without = hidden["without"].to_string();
         let hash = text(&hidden, "hidden");
         let seal = ["finalize", &epoch, "--without", &without, "--hidden", &hash];
-        Self::reserves(self.desk.binaries.cli(), &seal, |command| self.as_officer(command));
+        Self::reserves(self.staff.binaries.cli(), &seal, |command| self.as_officer(command));
         self.export_reserves("hidden")
     }
 
     /// Opens a proof of reserves, and waits until it can be sealed. Returns its number.
     fn open_reserves(&self) -> Value {
-        let client = self.desk.security_officer();
+        let client = self.staff.security_officer();
         let proposal = json!({"subject": {"prove_reserves": {}}});
         let request = client.post("/approvals", &proposal).ok();
-        self.desk.approve(&text(&request, "id"));
+        self.staff.approve(&text(&request, "id"));
         let is_ready = |epoch: &&Value| epoch["state"] == "committed" && epoch["unproven"] == 0;
         let find = |epochs: &Value| epochs["data"].as_array()?.iter().find(is_ready).cloned();
         // The server waits a minute before it requests missing signatures again.
-        let patience = TIMEOUT.saturating_mul(3);
-        let shown = client.wait("/reserves", patience, |epochs| find(epochs).is_some());
+        let timeout = TIMEOUT.saturating_mul(3);
+        let shown = client.wait("/reserves", timeout, |epochs| find(epochs).is_some());
         find(&shown).expect("a proof")["epoch"].clone()
     }
 
@@ -810,18 +825,20 @@ impl Deployment {
     }
 
     fn as_officer(&self, command: &mut Command) {
-        command.arg("--config").arg(self.desk.institution.officer.config(&self.desk.url));
+        command.arg("--config").arg(self.staff.institution.officer.config(&self.staff.url));
     }
 
     /// Exports the latest proof of reserves to a directory, with its secret next to it. Returns the
     /// public directory and one client's file.
     pub fn export_reserves(&self, name: &str) -> (PathBuf, PathBuf) {
         let directory = self.root.join(name);
-        Self::reserves(self.desk.binaries.server(), &["export"], |command| {
+        Self::reserves(self.staff.binaries.server(), &["export"], |command| {
             command.arg("--out").arg(&directory);
             command.arg("--secret").arg(self.root.join(format!("{name}.secret")));
             self.own_files(command);
-            command.arg("--user-config").arg(self.desk.institution.officer.config(&self.desk.url));
+            command
+                .arg("--user-config")
+                .arg(self.staff.institution.officer.config(&self.staff.url));
         });
         let parts = directory.join("clients").read_dir().expect("a directory").flatten();
         let files = parts.flat_map(|part| part.path().read_dir().expect("a directory").flatten());
@@ -834,15 +851,17 @@ impl Deployment {
 
     /// Exports the latest proof of reserves to the data directory, from which the server serves it.
     pub fn publish_reserves(&self) {
-        Self::reserves(self.desk.binaries.server(), &["export"], |command| {
+        Self::reserves(self.staff.binaries.server(), &["export"], |command| {
             self.own_files(command);
-            command.arg("--user-config").arg(self.desk.institution.officer.config(&self.desk.url));
+            command
+                .arg("--user-config")
+                .arg(self.staff.institution.officer.config(&self.staff.url));
         });
     }
 
     /// Requests, approves and confirms a withdrawal. Returns the transfer's details.
-    pub fn withdraw(&self, payment: &Payment) -> Value {
-        let transfer = self.desk.start_withdrawal(payment);
+    pub fn withdraw(&self, payment: &Withdrawal) -> Value {
+        let transfer = self.staff.start_withdrawal(payment);
         self.settle(payment.custody.network, &transfer)
     }
 }
@@ -864,6 +883,6 @@ pub fn unowned_address(network: Network) -> String {
 }
 
 /// Returns a new idempotency key.
-pub fn fresh_key() -> String {
+pub fn new_idempotency_key() -> String {
     Uuid::now_v7().to_string()
 }

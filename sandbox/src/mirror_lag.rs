@@ -54,7 +54,7 @@ pub fn measure<T>(
         });
         // The reader must end even if `work` panics.
         let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
-            (work(), strongroom.desk.auditor().get("/log/head").ok()["position"].as_u64())
+            (work(), strongroom.staff.auditor().get("/log/head").ok()["position"].as_u64())
         }));
         let head = result.as_ref().ok().and_then(|(_, head)| *head);
         last.store(head.unwrap_or_default(), Ordering::Relaxed);

@@ -14,9 +14,9 @@ use std::process::Command;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::json;
 
-use crate::patience::wait_for;
 use crate::regtest::find;
 use crate::regtest::process::{Process, ScratchDirectory, free_port, request, responds};
+use crate::timeouts::wait_for;
 use strongroom_store_testkit::postgres::{Cluster, programs};
 
 /// The number of PostgreSQL nodes: one primary and two replicas.

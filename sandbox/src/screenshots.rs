@@ -14,12 +14,12 @@ use serde_json::{Value, json};
 use crate::{
     animation::Animation,
     browser::{Browser, Window},
-    deployment::demo::DemoDesk,
+    deployment::demo::DemoStaff,
     journey::{TIMEOUT, text},
-    patience::wait_until,
+    timeouts::wait_until,
 };
 
-const LIGHT: Window = Window::DESK;
+const LIGHT: Window = Window::DESKTOP;
 const DARK: Window = Window { dark: true, ..LIGHT };
 const PHONE: Window = Window { width: 390, height: 844, dark: false };
 
@@ -35,10 +35,10 @@ const SCREENSHOTS: &[(&str, &str, Window)] = &[
     ("approval-phone", "/approvals/{proposal}", PHONE),
 ];
 
-impl DemoDesk {
+impl DemoStaff {
     /// Returns the audit controls' results, once they cover the whole log as it is now.
     pub fn current_controls(&self) -> Value {
-        let api = self.desk.auditor();
+        let api = self.staff.auditor();
         let head = api.get("/log/head").ok()["position"].as_u64();
         let is_current = |report: &Value| report["log"]["after"]["size"].as_u64() >= head;
         api.wait("/controls", 2 * TIMEOUT, is_current)["controls"].take()
@@ -55,7 +55,7 @@ impl DemoDesk {
         let browser = Browser::open(LIGHT);
         let _authenticator = browser.authenticator();
         enroll_with_key(&browser, &text(&links, "url"), &self.origin);
-        let api = self.desk.auditor();
+        let api = self.staff.auditor();
         wait_until("the key's approval", || {
             api.list("/approvals?state=pending&kind=users").is_empty()
         });

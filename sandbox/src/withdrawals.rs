@@ -25,7 +25,7 @@ use uuid::Uuid;
 
 use crate::approving::AutoApprovers;
 use crate::deployment::{Deployment, User};
-use crate::journey::{CONFIRMED_DEPTH, Custody, TIMEOUT, amounts, text};
+use crate::journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, amounts, text};
 use crate::logged::LogReader;
 use crate::regtest::{COIN, Emulator, LightningNetwork};
 
@@ -39,13 +39,13 @@ const GATHER_TIMEOUT: Duration = Duration::from_millis(40);
 const MAX_PARALLEL_LISTS: usize = 8;
 
 /// A user's API token and decrypted approval key.
-pub(crate) struct Speaker {
+pub(crate) struct UserCredentials {
     pub(crate) id: String,
     pub(crate) token: String,
     pub(crate) key: Option<Arc<ApprovalKey>>,
 }
 
-impl Speaker {
+impl UserCredentials {
     pub(crate) fn new(user: &User) -> Self {
         Self {
             id: user.id.clone(),
@@ -59,9 +59,9 @@ impl Speaker {
 pub struct Withdrawals {
     http: reqwest::Client,
     url: String,
-    initiator: Speaker,
-    approvers: Vec<Speaker>,
-    custody: Custody,
+    initiator: UserCredentials,
+    approvers: Vec<UserCredentials>,
+    custody: CustodyAccount,
     asset: Asset,
     destination: String,
     /// On Lightning, one invoice per withdrawal, which replaces the destination.
@@ -74,16 +74,16 @@ impl Withdrawals {
     /// Creates a wallet and decrypts the approval keys. The wallet can fund `count` concurrent
     /// withdrawals, with one UTXO for each on UTXO networks.
     pub fn prepare(strongroom: &mut Deployment, network: Network, count: usize) -> Self {
-        let destination = strongroom.outside_address(network);
-        strongroom.desk.allow(&[(network, destination.clone())]);
+        let destination = strongroom.external_address(network);
+        strongroom.staff.allow(&[(network, destination.clone())]);
         let (custody, max_fee, invoices) = if network == LightningNetwork::NETWORK {
-            let custody = strongroom.lightning_custody();
+            let custody = strongroom.open_lightning_account();
             let nodes = strongroom.networks.lightning();
             let invoices = (0..count).map(|_| nodes.invoice(OVER_LIGHTNING)).collect();
             (custody, OVER_LIGHTNING, invoices)
         } else {
             let (_, _, max_fee) = amounts(network);
-            (strongroom.desk.custody(network), max_fee, Vec::new())
+            (strongroom.staff.open_account(network), max_fee, Vec::new())
         };
         let each = 4 * max_fee;
         // A Lightning node can't spend its channel reserve.
@@ -108,17 +108,17 @@ impl Withdrawals {
                 strongroom.send(&custody, funds);
             }
         }
-        strongroom.desk.initiator().wait(
+        strongroom.staff.initiator().wait(
             &format!("/accounts/{}", custody.account),
             TIMEOUT * 5,
             |account| account["available"] == funds.to_string().as_str(),
         );
-        let institution = &strongroom.desk.institution;
+        let institution = &strongroom.staff.institution;
         Self {
             http: reqwest::Client::builder().no_proxy().build().expect("a client"),
-            url: strongroom.desk.url.clone(),
-            initiator: Speaker::new(&institution.initiator),
-            approvers: institution.approvers.iter().take(2).map(Speaker::new).collect(),
+            url: strongroom.staff.url.clone(),
+            initiator: UserCredentials::new(&institution.initiator),
+            approvers: institution.approvers.iter().take(2).map(UserCredentials::new).collect(),
             custody,
             asset: network.native_asset(),
             destination,
@@ -134,8 +134,8 @@ impl Withdrawals {
     pub fn with_token(self, strongroom: &Deployment) -> Self {
         let contract = strongroom.networks.ethereum.deploy(COIN);
         let token = format!("{}/usdx", self.custody.network).parse().expect("an asset");
-        strongroom.desk.admit(token, &format!("erc20:{contract}"));
-        let custody = strongroom.desk.in_token(&self.custody, token);
+        strongroom.staff.admit(token, &format!("erc20:{contract}"));
+        let custody = strongroom.staff.open_token_account(&self.custody, token);
         let amount = 1_000_000;
         strongroom.deposit_token(&custody, &contract, amount * 1_000_000);
         Self { custody, asset: token, amount, ..self }
@@ -183,7 +183,7 @@ impl Withdrawals {
         futures::future::join(requesting, approving).await;
     }
 
-    async fn approve_list(&self, proposals: &[String], approver: &Speaker) {
+    async fn approve_list(&self, proposals: &[String], approver: &UserCredentials) {
         let path = "/approvals/bulk";
         let url = format!("{}/api/v1{path}?proposals={}", self.url, proposals.join(","));
         let shown = self.send(self.http.get(url), approver).await;
@@ -219,22 +219,22 @@ impl Withdrawals {
     }
 
     /// Returns the wallet and account that the withdrawals are paid from.
-    pub const fn custody(&self) -> &Custody {
+    pub const fn custody(&self) -> &CustodyAccount {
         &self.custody
     }
 
-    async fn send(&self, request: reqwest::RequestBuilder, speaker: &Speaker) -> Value {
-        let response = request.bearer_auth(&speaker.token).send().await.expect("a response");
+    async fn send(&self, request: reqwest::RequestBuilder, caller: &UserCredentials) -> Value {
+        let response = request.bearer_auth(&caller.token).send().await.expect("a response");
         let status = response.status();
         let body: Value = response.json().await.expect("JSON");
         assert!(status.is_success(), "{status}: {body}");
         body
     }
 
-    async fn post(&self, path: &str, body: &Value, speaker: &Speaker) -> Value {
+    async fn post(&self, path: &str, body: &Value, caller: &UserCredentials) -> Value {
         let request = self.http.post(format!("{}/api/v1{path}", self.url));
         let key = Uuid::now_v7().to_string();
-        self.send(request.header("Idempotency-Key", key).json(body), speaker).await
+        self.send(request.header("Idempotency-Key", key).json(body), caller).await
     }
 
     /// Requests a withdrawal and sends both approvals.
@@ -282,7 +282,7 @@ impl Withdrawals {
     }
 
     /// Reads the approval message and signs it. Returns how long the vote took.
-    async fn approve(&self, proposal: &str, approver: &Speaker) -> Duration {
+    async fn approve(&self, proposal: &str, approver: &UserCredentials) -> Duration {
         let path = format!("/approvals/{proposal}");
         let shown = self.http.get(format!("{}/api/v1{path}/message", self.url));
         let shown = shown.query(&[("approver_id", approver.id.as_str()), ("vote", "approve")]);
@@ -334,8 +334,8 @@ pub fn raise_limit(strongroom: &mut Deployment, requests_per_second: u32) {
 }
 
 /// Deposits `count` confirmed UTXOs, each to its own address, in transactions of up to 500 outputs.
-pub(crate) fn coins(strongroom: &Deployment, custody: &Custody, each: u64, count: usize) {
-    let client = strongroom.desk.initiator();
+pub(crate) fn coins(strongroom: &Deployment, custody: &CustodyAccount, each: u64, count: usize) {
+    let client = strongroom.staff.initiator();
     let path = format!("/wallets/{}/addresses", custody.wallet);
     let request = json!({"account_id": custody.account});
     let addresses: Vec<_> =

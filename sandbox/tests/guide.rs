@@ -189,7 +189,7 @@ fn books_from_postings_match_the_statements(sandbox: &Sandbox) {
 }
 
 fn the_sandboxs_pages_work_in_a_browser(sandbox: &Sandbox) {
-    let browser = Browser::open(Window::DESK);
+    let browser = Browser::open(Window::DESKTOP);
     let open = |path: &str| browser.goto(&format!("http://localhost:{}{path}", sandbox.port));
     for explorer in ["/sandbox/rest", "/graphql"] {
         open(explorer);

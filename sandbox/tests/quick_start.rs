@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 use strongroom_sandbox::browser::{Browser, Window};
-use strongroom_sandbox::deployment::demo::DemoDesk;
+use strongroom_sandbox::deployment::demo::DemoStaff;
 use strongroom_sandbox::journey::{TIMEOUT, text};
 
 /// The controls that need certified hardware, or that no wallet with an HSM key passes.
@@ -64,13 +64,13 @@ impl QuickStart {
 
     /// Plays scenarios, which check their own outcomes, and follows their two links.
     fn play(&self, scenarios: impl IntoIterator<Item = String>) {
-        let demo = DemoDesk::open(&self.0).unwrap();
+        let demo = DemoStaff::open(&self.0).unwrap();
         for name in scenarios {
             let output = self.succeeds(&["demo", &name]);
             let link = |label: &str| {
                 output.rsplit_once(label).unwrap().1.split_whitespace().next().unwrap()
             };
-            demo.desk.auditor().page(link(&format!("\nConsole  {}", demo.origin)));
+            demo.staff.auditor().page(link(&format!("\nConsole  {}", demo.origin)));
             let guide = link("\nGuide").split('#').next().unwrap();
             assert!(Path::new("..").join(guide).is_file(), "{guide}");
         }
@@ -107,8 +107,8 @@ fn the_readme_quotes(output: &str) {
     }
 }
 
-fn the_configuration_is_exemplary(demo: &DemoDesk) {
-    let mut check = demo.desk.binaries.server();
+fn the_configuration_is_exemplary(demo: &DemoStaff) {
+    let mut check = demo.staff.binaries.server();
     check.args(["check", "--config"]).arg(demo.root.join("server/strongroom.toml"));
     let report = String::from_utf8(check.output().unwrap().stdout).unwrap();
     assert!(report.contains("ok       policy"), "{report}");
@@ -122,7 +122,7 @@ fn the_configuration_is_exemplary(demo: &DemoDesk) {
 
 /// Opens the printed links without signing in.
 fn a_guest_sees_the_dashboards(output: &str) {
-    let browser = Browser::open(Window::DESK);
+    let browser = Browser::open(Window::DESKTOP);
     for (name, expected) in [
         ("Custody dashboard", "Assets under custody"),
         ("Security monitor", "vault-oslo"),
@@ -147,14 +147,14 @@ fn a_guest_sees_the_dashboards(output: &str) {
 }
 
 /// The bots have left the tour's last withdrawal, and every other vote of hers, to Alice.
-fn only_the_visitor_votes_as_alice(demo: &DemoDesk) {
-    let (api, alice) = (demo.desk.auditor(), &demo.desk.institution.approvers[2]);
+fn only_the_visitor_votes_as_alice(demo: &DemoStaff) {
+    let (api, alice) = (demo.staff.auditor(), &demo.staff.institution.approvers[2]);
     for approval in api.list("/approvals") {
         assert!(!approval["votes"].to_string().contains(&alice.id), "{approval}");
     }
     let pending = &api.list("/transactions?state=pending_approval")[0];
-    demo.desk.approve_as(alice, &text(pending, "approval_id")).unwrap();
-    demo.desk.wait_for(&text(pending, "id"), &["confirmed"]);
+    demo.staff.approve_as(alice, &text(pending, "approval_id")).unwrap();
+    demo.staff.await_state(&text(pending, "id"), &["confirmed"]);
 }
 
 #[test]
@@ -170,7 +170,7 @@ fn a_new_user_sees_the_whole_system_after_the_quick_start() {
     assert!(output.lines().count() <= MAX_LINES);
     assert!(!quick_start.output(&["--tour", "--detach"]).status.success(), "it is running");
     the_readme_quotes(&output);
-    let demo = DemoDesk::open(&quick_start.0).unwrap();
+    let demo = DemoStaff::open(&quick_start.0).unwrap();
     a_guest_sees_the_dashboards(&output);
     the_configuration_is_exemplary(&demo);
 
@@ -195,7 +195,7 @@ fn the_scenarios_can_be_repeated_reordered_and_interrupted() {
     sandbox.interrupt("hsm-failure", "Paid by the HSM");
     sandbox.interrupt("cold-withdrawal", "== 1.");
     // The visitor holds one of the two sessions by hand.
-    let demo = DemoDesk::open(&sandbox.0).unwrap();
-    demo.desk.hold_offline_sessions(&demo.vaults[..1], &directory.path().join("usb"));
+    let demo = DemoStaff::open(&sandbox.0).unwrap();
+    demo.staff.hold_offline_sessions(&demo.vaults[..1], &directory.path().join("usb"));
     sandbox.play(["key-rotation", "cold-withdrawal"].map(String::from));
 }

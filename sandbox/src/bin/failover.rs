@@ -59,7 +59,7 @@ fn measure(entries: u64, kills: u32) -> Duration {
     let networks = Networks::without_bitcoin();
     let mut strongroom = Deployment::temporary_with_new_genesis(networks, Some(&location));
     strongroom.server.stop();
-    let mut standby = strongroom.server.twin(&strongroom.root.join("standby"));
+    let mut standby = strongroom.server.copy_to(&strongroom.root.join("standby"));
     let metrics = strongroom.server.monitor();
     drop(standby.monitor());
     timed("writing the log", || append_accounts(&strongroom, &location, entries));
@@ -91,7 +91,7 @@ fn measure(entries: u64, kills: u32) -> Duration {
 }
 
 fn append_accounts(strongroom: &Deployment, location: &str, entries: u64) {
-    let user = UserId(strongroom.desk.institution.initiator.id.parse().expect("an ID"));
+    let user = UserId(strongroom.staff.institution.initiator.id.parse().expect("an ID"));
     let location: LogLocation = location.parse().expect("a location");
     tokio::runtime::Runtime::new().expect("a runtime").block_on(async {
         let log = location.open(&StoreOptions::default()).await.expect("the log");
@@ -117,7 +117,7 @@ fn fail_over(
     standby: &mut ServerProcess,
     after: Duration,
 ) -> Duration {
-    let token = &strongroom.desk.institution.initiator.token_file;
+    let token = &strongroom.staff.institution.initiator.token_file;
     let [old, new] = [&strongroom.server, &*standby].map(|it| Client::new(&it.url(), token));
     let (followed, took) = std::thread::scope(|scope| {
         scope.spawn(move || {
@@ -135,14 +135,14 @@ fn fail_over(
     let applied = standby.last_logged("last_entry") - followed;
     println!("  after kill -9, the standby applied {applied} entries, and wrote within {took:.2?}");
     std::mem::swap(&mut strongroom.server, standby);
-    strongroom.desk.url = strongroom.server.url();
+    strongroom.staff.url = strongroom.server.url();
     standby.launch();
     until(|| standby.entries_behind() == Some(0));
     took
 }
 
 fn restart(strongroom: &mut Deployment) {
-    let client = strongroom.desk.initiator();
+    let client = strongroom.staff.initiator();
     let signer = &mut strongroom.signers[0];
     timed("a signer's first prepare", || signer.prepare());
     timed("its next one", || signer.prepare());
@@ -188,7 +188,7 @@ fn print_sizes(strongroom: &Deployment, database: &Cluster, location: &str) {
 /// Opens an account. Returns whether the server acknowledged it.
 fn writes(client: &Client) -> bool {
     let body = json!({ "asset": NETWORK.native_asset().to_string() });
-    let response = client.try_post_as("/accounts", &body, &Uuid::now_v7().to_string());
+    let response = client.try_post_with_key("/accounts", &body, &Uuid::now_v7().to_string());
     response.is_ok_and(|response| response.status < 300)
 }
 

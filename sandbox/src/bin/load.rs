@@ -143,7 +143,7 @@ fn mirror(arguments: &Arguments, strongroom: &Deployment, load: &Withdrawals) {
     let mut mirror =
         strongroom.start_mirror(|setup| setup.tables.push_str(mirror_lag::MIRROR_LIMITS));
     if population > 0 {
-        let wallet = strongroom.desk.custody(Network::LITECOIN_REGTEST).wallet;
+        let wallet = strongroom.staff.open_account(Network::LITECOIN_REGTEST).wallet;
         let runtime = tokio::runtime::Runtime::new().expect("a runtime");
         runtime.block_on(load.create_clients(&wallet, population, clients));
     }

@@ -17,7 +17,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_domain::{Amount, Asset, Network};
 use strongroom_sandbox::deployment::{OrderCallback, ProductionDeployment};
-use strongroom_sandbox::journey::{Custody, unowned_address};
+use strongroom_sandbox::journey::{CustodyAccount, unowned_address};
 
 /// Runs the deployment that `scripts/bench-production` measures.
 #[derive(Parser)]
@@ -59,7 +59,8 @@ fn main() {
 }
 
 fn describe(production: &ProductionDeployment) -> Value {
-    let house = |house: &Custody| json!({ "wallet": house.wallet, "account": house.account });
+    let house =
+        |house: &CustodyAccount| json!({ "wallet": house.wallet, "account": house.account });
     let key_generation = production.key_generation.iter();
     let key_generation: BTreeMap<_, _> =
         key_generation.map(|(protocol, took)| (protocol.name(), took.as_secs_f64())).collect();
@@ -70,7 +71,7 @@ fn describe(production: &ProductionDeployment) -> Value {
         "ethereum": house(&production.ethereum),
         "hsm": house(&production.hsm),
         "log": production.log,
-        "genesis": production.deployment.desk.institution.genesis,
+        "genesis": production.deployment.staff.institution.genesis,
         "postgres_data": production.database.data(),
         "key_generation_s": key_generation,
     })

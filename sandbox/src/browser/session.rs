@@ -27,7 +27,7 @@ pub struct Window {
 
 impl Window {
     /// A desktop window in light mode.
-    pub const DESK: Self = Self { width: 1440, height: 900, dark: false };
+    pub const DESKTOP: Self = Self { width: 1440, height: 900, dark: false };
     /// A small phone in dark mode.
     pub const PHONE: Self = Self { width: 360, height: 740, dark: true };
 }

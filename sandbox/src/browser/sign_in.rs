@@ -30,7 +30,7 @@ impl Browser {
         self.goto(&deployment.server.page("/passkey"));
         self.assert_fits();
         let key = self.create_approval_key();
-        deployment.desk.approve_keys().expect("an approved key");
+        deployment.staff.approve_keys().expect("an approved key");
         key
     }
 }

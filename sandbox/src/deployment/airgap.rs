@@ -14,7 +14,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::{Binaries, Desk, random_key, run, write_private};
+use super::{Binaries, Staff, random_key, run, write_private};
 use crate::{
     journey::text,
     regtest::process::{bound_to_us, wrap},
@@ -198,7 +198,7 @@ impl AirGappedHost {
     }
 }
 
-impl Desk {
+impl Staff {
     /// Holds one session with each of `hosts` that has pending work, and imports the responses.
     /// Returns the number of sessions.
     pub fn hold_offline_sessions(&self, hosts: &[AirGappedHost], medium: &Path) -> usize {

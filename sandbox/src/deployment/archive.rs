@@ -15,17 +15,17 @@ const ANVIL_STATE: &str = "anvil.json";
 /// Stands for the deployment's directory in [`INSTITUTION`].
 const ROOT: &str = "@ROOT@";
 /// Process output, and the files with this host's paths and ports, which are written anew.
-const EXCLUDED: [&str; 4] = ["*.log", "*.toml", "*.conf", "desk.json"];
+const EXCLUDED: [&str; 4] = ["*.log", "*.toml", "*.conf", "staff.json"];
 
 impl Deployment {
     /// Stops the deployment, and writes it to a `.tar.gz` file, with all keys and passphrases.
     pub fn into_archive(mut self, archive: &Path) {
-        let desk = &self.desk;
-        desk.institution.issue_tokens(&desk.binaries, &self.server.config(), &["--no-expiry"]);
+        let staff = &self.staff;
+        staff.institution.issue_tokens(&staff.binaries, &self.server.config(), &["--no-expiry"]);
         self.networks.litecoin.save_blocks(&self.root.join(LITECOIN_BLOCKS));
         self.stop();
         fs::copy(self.networks.ethereum.state_file(), self.root.join(ANVIL_STATE)).expect("a copy");
-        let institution = serde_json::to_string(&self.desk.institution).expect("JSON");
+        let institution = serde_json::to_string(&self.staff.institution).expect("JSON");
         let institution = institution.replace(self.root.to_str().expect("UTF-8"), ROOT);
         fs::write(self.root.join(INSTITUTION), institution).expect("a file");
         let mut tar = Command::new("tar");

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use uuid::Uuid;
 
-use crate::{journey::text, patience::scaled};
+use crate::{journey::text, timeouts::scaled};
 
 /// A response from the REST API.
 #[derive(Clone, Debug)]
@@ -109,16 +109,17 @@ impl Client {
 
     /// Sends a POST request with a new idempotency key.
     pub fn post(&self, path: &str, body: &Value) -> ApiResponse {
-        self.post_as(path, body, &Uuid::now_v7().to_string())
+        self.post_with_key(path, body, &Uuid::now_v7().to_string())
     }
 
     /// Sends a POST request with the given idempotency key, so that a test can retry it.
-    pub fn post_as(&self, path: &str, body: &Value, key: &str) -> ApiResponse {
-        self.try_post_as(path, body, key).unwrap_or_else(|error| panic!("POST {path}: {error}"))
+    pub fn post_with_key(&self, path: &str, body: &Value, key: &str) -> ApiResponse {
+        self.try_post_with_key(path, body, key)
+            .unwrap_or_else(|error| panic!("POST {path}: {error}"))
     }
 
-    /// Like [`Self::post_as`], but returns an error if the server is unreachable.
-    pub fn try_post_as(
+    /// Like [`Self::post_with_key`], but returns an error if the server is unreachable.
+    pub fn try_post_with_key(
         &self,
         path: &str,
         body: &Value,
@@ -129,7 +130,7 @@ impl Client {
     }
 
     /// Sends a POST request to a path outside the API.
-    pub fn post_outside(&self, path: &str, body: &Value) -> ApiResponse {
+    pub fn post_at_root(&self, path: &str, body: &Value) -> ApiResponse {
         let sent = self.send(self.http.post(format!("{}{path}", self.base)).json(body));
         sent.unwrap_or_else(|error| panic!("POST {path}: {error}"))
     }
@@ -137,7 +138,7 @@ impl Client {
     /// Sends a GraphQL query or mutation, and returns its `data`. Panics if it has errors.
     pub fn graphql(&self, query: &str) -> Value {
         let mut response =
-            self.post_outside("/graphql", &serde_json::json!({ "query": query })).ok();
+            self.post_at_root("/graphql", &serde_json::json!({ "query": query })).ok();
         assert!(response["errors"].is_null(), "{query}: {response}");
         response["data"].take()
     }

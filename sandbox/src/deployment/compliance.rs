@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::{Binaries, Deployment, Desk, binaries::run};
+use super::{Binaries, Deployment, Staff, binaries::run};
 use crate::{
     journey::TIMEOUT,
     regtest::process::{Process, free_port},
@@ -44,16 +44,16 @@ pub(super) fn serve(binaries: &Binaries, directory: &Path) -> Process {
 }
 
 /// Enrolls a service account with this Ed25519 key, and returns its ID.
-pub(super) fn enroll_key(desk: &Desk, public_key: &str, roles: &[&str]) -> String {
+pub(super) fn enroll_key(staff: &Staff, public_key: &str, roles: &[&str]) -> String {
     let service_account = Uuid::new_v4().to_string();
-    desk.change_users(&json!({ "enroll_service_account": {
+    staff.change_users(&json!({ "enroll_service_account": {
         "id": service_account, "key": public_key, "roles": roles, "scopes": [],
         "networks": [], "expires_at": "2100-01-01T00:00:00.000000Z",
     }}));
     service_account
 }
 
-impl Desk {
+impl Staff {
     /// Creates `key` and `passphrase` in this directory, and enrolls a service account with that
     /// key. Returns its ID.
     pub fn enroll_service(&self, directory: &Path, roles: &[&str]) -> String {
@@ -62,13 +62,13 @@ impl Desk {
     }
 }
 
-/// Like [`Desk::enroll_service`], but returns the first lines of the service's configuration.
+/// Like [`Staff::enroll_service`], but returns the first lines of the service's configuration.
 pub(super) fn enroll_service_account(
     deployment: &Deployment,
     directory: &Path,
     roles: &[&str],
 ) -> String {
-    identity_settings(deployment, &deployment.desk.enroll_service(directory, roles))
+    identity_settings(deployment, &deployment.staff.enroll_service(directory, roles))
 }
 
 /// Imports an in-house sanctions list with one address into the compliance server in `directory`.
@@ -82,7 +82,7 @@ pub(super) fn import_list(binaries: &Binaries, directory: &Path, listed: &str, r
 /// Returns the first lines of the configuration of a service with this account.
 pub(super) fn identity_settings(deployment: &Deployment, service_account: &str) -> String {
     let server = deployment.server.origin();
-    let genesis = &deployment.desk.institution.genesis;
+    let genesis = &deployment.staff.institution.genesis;
     format!(
         "data = \"data\"\nserver = \"{server}\"\ngenesis = \"{genesis}\"\nservice_account = \"{service_account}\"\nkey = \"key\"\n\
          passphrase_file = \"passphrase\"\n"
@@ -113,20 +113,20 @@ impl ComplianceServer {
 
     /// Like [`Self::start`], with the console on this port.
     pub fn start_at(port: u16, deployment: &Deployment, lei: &str, listed: &str) -> Self {
-        let desk = &deployment.desk;
+        let staff = &deployment.staff;
         let directory = deployment.root.join("compliance");
         let identity = enroll_service_account(deployment, &directory, &["compliance"]);
         let config = directory.join("compliance.toml");
-        let binaries = desk.binaries.clone();
+        let binaries = staff.binaries.clone();
         std::fs::write(&config, settings(deployment, &identity, lei, port)).expect("a file");
         import_list(&binaries, &directory, listed, "an example");
         let known_as = told(&binaries, &config, &["travel-rule", "certificate"]);
 
         let process = serve(&binaries, &directory);
-        desk.need_list("own");
+        staff.require_sanctions_list("own");
         let has_it =
             |lists: &Value| lists["data"].as_array().is_some_and(|items| !items.is_empty());
-        desk.auditor().wait("/lists", TIMEOUT, has_it);
+        staff.auditor().wait("/lists", TIMEOUT, has_it);
         let console = format!("http://localhost:{port}");
         Self { console, known_as, config, binaries, process: Some(process) }
     }
@@ -143,16 +143,16 @@ impl ComplianceServer {
     }
 
     /// Makes the second approver a compliance officer, and returns their enrollment link.
-    pub fn invite_officer(&self, desk: &Desk) -> String {
-        self.invite_as_officer(desk, &desk.institution.approvers[1].id)
+    pub fn invite_officer(&self, staff: &Staff) -> String {
+        self.invite_as_officer(staff, &staff.institution.approvers[1].id)
     }
 
     /// Like [`Self::invite_officer`], for any approver.
-    pub fn invite_as_officer(&self, desk: &Desk, user: &str) -> String {
+    pub fn invite_as_officer(&self, staff: &Staff, user: &str) -> String {
         let roles = ["approver", "compliance", "initiator"];
         let rights = json!({ "user": user, "roles": roles, "groups": ["approvers"] });
-        desk.change_users(&json!({ "change_rights": rights }));
-        format!("{}/enroll#{}", self.console, desk.invite_everywhere(user).compliance)
+        staff.change_users(&json!({ "change_rights": rights }));
+        format!("{}/enroll#{}", self.console, staff.invite_everywhere(user).compliance)
     }
 
     /// Runs a `strongroom-compliance` subcommand with this server's configuration, and returns its

@@ -103,13 +103,13 @@ impl User {
 
     /// Enrolls an auto-approver, in the group `auto-approvers`.
     pub(crate) fn auto_approver(deployment: &Deployment, name: &str) -> Self {
-        let binaries = &deployment.desk.binaries;
+        let binaries = &deployment.staff.binaries;
         let users = deployment.root.join("users");
         let auto_approver = Self::new(&users, name).with_key(binaries, &users);
         let (key, _) = auto_approver.key.as_ref().expect("an approver");
         let key = std::fs::read(key.join("public.json")).expect("a public key");
         let key: Value = serde_json::from_slice(&key).expect("JSON");
-        deployment.desk.change_users(&json!({ "enroll": {
+        deployment.staff.change_users(&json!({ "enroll": {
             "id": auto_approver.id, "roles": ["approver"], "groups": ["auto-approvers"], "auto_approver": true,
             "approval_keys": [{ "ed25519": { "key": key["public_key"] } }], "invitation": null,
         }}));

@@ -149,7 +149,7 @@ impl Deployment {
             monitor_port: free_port(),
             server: self.server.origin(),
             has_liar: false,
-            genesis: self.desk.institution.genesis.clone(),
+            genesis: self.staff.institution.genesis.clone(),
             max_staleness_s: None,
             compliance: None,
             origin: None,
@@ -161,7 +161,7 @@ impl Deployment {
         let directory = self.root.join(&setup.name);
         std::fs::create_dir_all(&directory).expect("a directory");
         let account = self.mirror_account(&setup.credential, &directory);
-        let auditor_token = &self.desk.institution.auditor.token_file;
+        let auditor_token = &self.staff.institution.auditor.token_file;
         let credential = if let Some(MirrorAccount { id, directory, .. }) = &account {
             let (key, passphrase) = (directory.join("key"), directory.join("passphrase"));
             format!("service_account = {id:?}\nkey = {key:?}\npassphrase_file = {passphrase:?}\n")
@@ -181,9 +181,9 @@ impl Deployment {
             port: setup.port,
             monitor_port: setup.monitor_port,
             account,
-            custody_url: self.desk.url.clone(),
-            auditor: self.desk.institution.auditor.clone(),
-            binaries: self.desk.binaries.clone(),
+            custody_url: self.staff.url.clone(),
+            auditor: self.staff.institution.auditor.clone(),
+            binaries: self.staff.binaries.clone(),
             process: None,
             liar,
         }
@@ -192,7 +192,7 @@ impl Deployment {
     /// Removes the mainnets that the genesis policy admits for other tests, unless observers watch
     /// them. A mirror would otherwise forward no writes.
     fn remove_unobserved_mainnets(&self) {
-        let mut policy: Policy = serde_json::from_value(self.desk.policy()).expect("a policy");
+        let mut policy: Policy = serde_json::from_value(self.staff.policy()).expect("a policy");
         let mut mainnets: Vec<_> = unobserved_networks(&policy).collect();
         mainnets.retain(|network| network.class() != NetworkClass::Testnet);
         if mainnets.is_empty() {
@@ -203,7 +203,7 @@ impl Deployment {
             let rule = json!(rule).to_string();
             !mainnets.iter().any(|network| rule.contains(&format!("\"{network}/")))
         });
-        self.desk.enact(json!(policy));
+        self.staff.enact(json!(policy));
     }
 
     fn mirror_account(
@@ -214,8 +214,8 @@ impl Deployment {
         match credential {
             MirrorCredential::NewAccount(roles) => {
                 self.remove_unobserved_mainnets();
-                let key = text(&self.desk.binaries.create_key(directory), "public_key");
-                let id = enroll_key(&self.desk, &key, roles);
+                let key = text(&self.staff.binaries.create_key(directory), "public_key");
+                let id = enroll_key(&self.staff, &key, roles);
                 Some(MirrorAccount { id, roles: roles.clone(), directory: directory.to_owned() })
             }
             MirrorCredential::Account(account) => Some(account.clone()),

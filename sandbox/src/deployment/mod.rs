@@ -1,5 +1,5 @@
 //! A complete Strongroom deployment of real processes, for tests and the [`demo`]: a server,
-//! four signers, an HSM and chain nodes. A [`Desk`] acts as the institution's users.
+//! four signers, an HSM and chain nodes. A [`Staff`] acts as the institution's users.
 //!
 //! As in [`crate::regtest`], functions block, and panic on any failure.
 
@@ -20,7 +20,6 @@ mod binaries;
 mod client;
 mod compliance;
 pub mod demo;
-mod desk;
 mod fresh_host;
 mod gate;
 mod hsm;
@@ -38,6 +37,7 @@ mod regulator;
 mod robbery;
 mod server;
 mod signers;
+mod staff;
 mod transfers;
 mod twins;
 
@@ -47,7 +47,6 @@ pub use binaries::Binaries;
 pub(crate) use binaries::run;
 pub use client::{ApiResponse, Client};
 pub use compliance::{ComplianceServer, ORACLE};
-pub use desk::Desk;
 pub use fresh_host::FreshHost;
 pub use gate::GateProcess;
 pub use hsm::Hsm;
@@ -57,15 +56,16 @@ pub use mirror::{Mirror, MirrorAccount, MirrorCredential, MirrorSetup};
 pub use monitoring::{Alertmanager, OtlpReceiver, Prometheus};
 pub use networks::{BitcoinNode, Networks, NodeFamily};
 pub use observer::{FAST_OBSERVER_POLL, ObserverProcess};
-pub use outside::{Litewitness, OutsideWitness};
+pub use outside::{ExternalWitness, Litewitness};
 pub use prices::TestPrices;
 pub use production::{ProductionDeployment, SampleToken};
 pub use regulator::Regulator;
 pub use robbery::{Referee, Robbery};
 pub use server::ServerProcess;
 pub use signers::SignerProcess;
+pub use staff::Staff;
 pub use transfers::fee_paid;
-pub use twins::{Hang, give_twin, replicate, token};
+pub use twins::{Hang, clone_hsm, replicate, token};
 
 use std::path::{Path, PathBuf};
 
@@ -80,7 +80,7 @@ pub struct Deployment {
     /// The directory with all logs, data and configurations.
     pub root: PathBuf,
     /// Acts as the institution's users.
-    pub desk: Desk,
+    pub staff: Staff,
     /// The chain nodes.
     pub networks: Networks,
     /// The signers. The first three hold MPC key shares, and the fourth has the HSM.
@@ -161,10 +161,10 @@ impl Deployment {
         configure(&server);
         let ids = signers.iter().map(|signer| signer.id.clone()).collect();
         let on = networks.all();
-        let desk = Desk { binaries, institution, url: server.url(), signers: ids, networks: on };
-        desk.save(&root);
+        let staff = Staff { binaries, institution, url: server.url(), signers: ids, networks: on };
+        staff.save(&root);
         let mut deployment =
-            Self { root, desk, networks, signers, server, gate, observer: None, temp_dir: None };
+            Self { root, staff, networks, signers, server, gate, observer: None, temp_dir: None };
         deployment.server.start();
         deployment.assert_ours();
         deployment
@@ -172,10 +172,10 @@ impl Deployment {
 
     /// Asserts that the process on the server's port serves our log, and so isn't an unrelated one.
     fn assert_ours(&self) {
-        let institution = &self.desk.institution;
-        let first = self.desk.client(&institution.auditor).get("/log/entries?limit=1").ok();
+        let institution = &self.staff.institution;
+        let first = self.staff.client(&institution.auditor).get("/log/entries?limit=1").ok();
         let leaf = &first["items"][0]["leaf"];
-        assert_eq!(*leaf, institution.genesis.as_str(), "wrong server at {}", self.desk.url);
+        assert_eq!(*leaf, institution.genesis.as_str(), "wrong server at {}", self.staff.url);
     }
 
     /// Stops the server, calls `meanwhile`, and starts the server again. A running observer is
@@ -243,8 +243,8 @@ impl Deployment {
     /// Asserts that `strongroom-replay` verifies the event log.
     pub fn verify_log(&self) {
         let log = self.log_file().display().to_string();
-        let genesis = &self.desk.institution.genesis;
-        let (code, report) = self.desk.replay(&["verify", &log, "--genesis", genesis]);
+        let genesis = &self.staff.institution.genesis;
+        let (code, report) = self.staff.replay(&["verify", &log, "--genesis", genesis]);
         assert!(!report.contains("FINDING"), "{report}");
         assert_eq!(code, 0, "{report}");
     }
@@ -254,7 +254,7 @@ impl Deployment {
         self.verify_log();
         let log = self.log_file().display().to_string();
         let projections = self.server.data.join("read.db").display().to_string();
-        let (code, report) = self.desk.replay(&["compare", &log, &projections]);
+        let (code, report) = self.staff.replay(&["compare", &log, &projections]);
         assert_eq!(code, 0, "{report}");
     }
 

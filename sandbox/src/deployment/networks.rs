@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use strongroom_domain::{FundsModel, Network};
 
-use crate::journey::ALONG;
+use crate::journey::MIN_UTXO_LOVELACE;
 use crate::regtest::{
     Anvil, BitcoinRegtest, Btcd, CashNode, Core, Devnet, Emulator, LightningNetwork, Tron,
     Validator, find,
@@ -337,7 +337,9 @@ impl Networks {
             NodeFamily::Evm => drop(self.evm(network).pay_token(contract, to, units)),
             NodeFamily::Solana => self.solana().pay_token(contract, to, units),
             NodeFamily::Tron => self.tron().pay_token(contract, to, units),
-            NodeFamily::Cardano => self.cardano().fund(to, ALONG, Some((contract, units))),
+            NodeFamily::Cardano => {
+                self.cardano().fund(to, MIN_UTXO_LOVELACE, Some((contract, units)))
+            }
             NodeFamily::Starknet => self.starknet().pay_token(contract, to, units),
             NodeFamily::Bitcoin | NodeFamily::Lightning => panic!("{network} has no tokens"),
         }

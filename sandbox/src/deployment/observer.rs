@@ -130,14 +130,14 @@ impl Deployment {
     /// attestation (`observers:1`). `settings` is the body of its `[observer]` table. The caller
     /// must start it.
     pub fn enroll_observer(&mut self, settings: &str) {
-        let observer = ObserverProcess::open(&self.desk.binaries, &self.root);
+        let observer = ObserverProcess::open(&self.staff.binaries, &self.root);
         let identity = enroll_service_account(self, &observer.directory, &["observer"]);
         let nodes = self.networks.configuration();
         let configuration = format!("{identity}\n[observer]\n{settings}\n{nodes}");
         std::fs::write(observer.config(), configuration).expect("a file");
         self.observer = Some(observer);
         let effect = json!({ "cleared": { "check": "observers:1", "max_age_s": 86_400 } });
-        self.desk.add_rule("others-see-it-too", &effect);
+        self.staff.add_rule("others-see-it-too", &effect);
     }
 
     /// Returns the observer. Panics unless [`Self::enroll_observer`] was called.

@@ -12,13 +12,13 @@ use crate::regtest::process::{Process, free_port, responds};
 use crate::regtest::tool;
 
 /// A running witness that is not one of the signers.
-pub struct OutsideWitness {
+pub struct ExternalWitness {
     /// Its name, algorithm and key, in the format of the governance configuration.
     pub enrollment: Value,
     _process: Process,
 }
 
-impl OutsideWitness {
+impl ExternalWitness {
     /// Starts the witness, and adds it to the server's configuration. The server uses it after its
     /// next start, and once the governance configuration names it.
     pub fn start(deployment: &Deployment, name: &str) -> Self {
@@ -26,19 +26,19 @@ impl OutsideWitness {
         std::fs::create_dir_all(&directory).expect("a directory");
         let key = directory.join("key");
         let logs = directory.join("logs");
-        let mut init = deployment.desk.binaries.replay();
+        let mut init = deployment.staff.binaries.replay();
         init.args(["--json", "witness", "init", "--name", name, "--key"]).arg(&key);
         let identity: Value = serde_json::from_str(&run(&init)).expect("JSON");
-        std::fs::write(&logs, deployment.desk.initiator().text("/log/policy")).expect("a file");
+        std::fs::write(&logs, deployment.staff.initiator().text("/log/policy")).expect("a file");
 
         let listen = format!("127.0.0.1:{}", free_port());
-        let mut serve = deployment.desk.binaries.replay();
+        let mut serve = deployment.staff.binaries.replay();
         serve.args(["witness", "run", "--listen", &listen, "--key"]).arg(&key);
         serve.arg("--state").arg(directory.join("state")).arg("--log-policy").arg(&logs);
         let log = directory.join("strongroom-replay.log");
         let ready = || std::fs::read_to_string(&log).is_ok_and(|text| text.contains("listening"));
         let process = Process::start(serve, &directory, ready);
-        deployment.server.ask_witness(name, &format!("http://{listen}"));
+        deployment.server.add_witness(name, &format!("http://{listen}"));
         Self { enrollment: identity["outside"].clone(), _process: process }
     }
 }
@@ -52,7 +52,7 @@ pub struct Litewitness {
 }
 
 impl Litewitness {
-    /// Like [`OutsideWitness::start`]. `log_key` is the log's Ed25519 verifier key.
+    /// Like [`ExternalWitness::start`]. `log_key` is the log's Ed25519 verifier key.
     pub fn start(deployment: &Deployment, name: &str, log_key: &str) -> Self {
         let directory = deployment.root.join("litewitness");
         std::fs::create_dir_all(&directory).expect("a directory");
@@ -80,7 +80,7 @@ impl Litewitness {
         let serve =
             command("litewitness", &["-name", name, "-key", fingerprint, "-listen", &listen]);
         let process = Process::start(serve, &directory, || responds(port, "/"));
-        deployment.server.ask_witness(name, &format!("http://{listen}"));
+        deployment.server.add_witness(name, &format!("http://{listen}"));
         let log = std::fs::read_to_string(directory.join("litewitness.log")).expect("a log");
         let key = log.split_whitespace().find_map(|field| field.strip_prefix("vkey="));
         let verifier_key = key.expect("a verifier key").trim_matches('"').to_owned();

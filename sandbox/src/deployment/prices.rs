@@ -61,15 +61,15 @@ impl Deployment {
     /// Puts a price source into the policy, restarts the server with it, and waits until the log
     /// has all prices.
     pub fn follow_test_prices(&mut self) -> TestPrices {
-        let prices = TestPrices::start(&self.desk.binaries, &self.root);
+        let prices = TestPrices::start(&self.staff.binaries, &self.root);
         // The policy comes first, because the server doesn't resubmit a refused price.
-        let mut policy = self.desk.policy();
+        let mut policy = self.staff.policy();
         policy["prices"] = json!({ "key": prices.key, "currency": "usd", "max_age_s": 86_400 });
-        self.desk.enact(policy);
+        self.staff.enact(policy);
         prices.feed(&self.server);
         self.restart_server(|_| ());
         let has_all = |page: &Value| page["data"].get(prices.count - 1).is_some();
-        self.desk.auditor().wait("/prices", TIMEOUT, has_all);
+        self.staff.auditor().wait("/prices", TIMEOUT, has_all);
         prices
     }
 }

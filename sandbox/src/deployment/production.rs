@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network, key::Protocol};
 use strongroom_store_testkit::postgres::Cluster;
 
-use super::{ComplianceServer, Deployment, Desk, Mirror, Networks, OrderCallback};
+use super::{ComplianceServer, Deployment, Mirror, Networks, OrderCallback, Staff};
 use crate::{
-    journey::{Custody, unowned_address},
+    journey::{CustodyAccount, unowned_address},
     regtest::{COIN, process::Process},
 };
 
@@ -42,11 +42,11 @@ pub struct ProductionDeployment {
     /// The mirror, which the exchange calls.
     pub mirror: Mirror,
     /// The house account of the Bitcoin wallet, whose key is FROST.
-    pub bitcoin: Custody,
+    pub bitcoin: CustodyAccount,
     /// The house account of the Ethereum wallet, whose key is threshold ECDSA.
-    pub ethereum: Custody,
+    pub ethereum: CustodyAccount,
     /// The house account of a second Ethereum wallet, whose single-address key is in SoftHSM.
-    pub hsm: Custody,
+    pub hsm: CustodyAccount,
     /// The ERC-20 token.
     pub token: SampleToken,
     /// For each protocol, the time from requesting a key until it was active. MPC keys are 2-of-3.
@@ -69,28 +69,28 @@ impl ProductionDeployment {
         deployment.enroll_observer("");
         deployment.slow_down_polling();
 
-        let desk = &deployment.desk;
+        let staff = &deployment.staff;
         let protocols =
             [Protocol::FrostSecp256k1Tr, Protocol::Dkls23Secp256k1, Protocol::Pkcs11Secp256k1];
         let mut key_generation = Vec::new();
         let [frost, ecdsa, hsm] = protocols.map(|protocol| {
             let started = Instant::now();
-            let key = desk.key_of(protocol);
+            let key = staff.key_of(protocol);
             key_generation.push((protocol, started.elapsed()));
             key
         });
-        let bitcoin = desk.house_custody(frost, BITCOIN);
-        let ethereum = desk.house_custody(ecdsa, ETHEREUM);
-        let hsm = desk.house_custody(hsm, ETHEREUM);
+        let bitcoin = staff.open_house_account(frost, BITCOIN);
+        let ethereum = staff.open_house_account(ecdsa, ETHEREUM);
+        let hsm = staff.open_house_account(hsm, ETHEREUM);
         // Only now, because a server refuses signed requests during its first ten seconds.
         deployment.observer().start();
-        let desk = &deployment.desk;
+        let staff = &deployment.staff;
         let asset = "ethereum-dev/usdx".parse().expect("an asset");
         let token = SampleToken { asset, contract: deployment.networks.ethereum.deploy(COIN) };
-        desk.admit(asset, &format!("erc20:{}", token.contract));
+        staff.admit(asset, &format!("erc20:{}", token.contract));
         for (house, amount) in [(&bitcoin, HOUSE_SATOSHIS), (&ethereum, HOUSE_WEI)] {
             deployment.deposit(house, amount);
-            desk.keep_up(house);
+            staff.set_gas_station(house);
         }
         deployment.deposit(&hsm, HOUSE_WEI);
 
@@ -98,7 +98,7 @@ impl ProductionDeployment {
         let mut compliance = ComplianceServer::start(&deployment, "529900T8BM49AURSDO55", &listed);
         compliance.restart_with(&format!("[[service]]\nname = \"kyt\"\nurl = {kyt_url:?}\n"));
         let auto_approvers = [1, 2].map(|number| orders.start_auto_approver(&deployment, number).1);
-        enact_policy(desk, token.asset);
+        enact_policy(staff, token.asset);
         let mirror = deployment.start_mirror(|_| ());
         Self {
             deployment,
@@ -117,8 +117,8 @@ impl ProductionDeployment {
 }
 
 /// Lets auto-approvers pay any address that passes screening, within velocity limits.
-fn enact_policy(desk: &Desk, token: Asset) {
-    let mut policy = desk.policy();
+fn enact_policy(staff: &Staff, token: Asset) {
+    let mut policy = staff.policy();
     let any = |network| json!({ "network": network, "address": "any", "label": "clients" });
     policy["destinations"] = json!([BITCOIN, ETHEREUM].map(any));
     let assets = [BITCOIN.native_asset(), ETHEREUM.native_asset(), token];
@@ -134,7 +134,7 @@ fn enact_policy(desk: &Desk, token: Asset) {
     policy["rules"] = json!(rules);
     policy["compliance"]["services"] = json!({ "kyt": { "low": "clear" } });
     policy["gas_station"][ETHEREUM.name()]["per_day"] = Value::from(HOUSE_WEI.to_string());
-    desk.enact(policy);
+    staff.enact(policy);
 }
 
 fn daily_limit(asset: Asset) -> Value {

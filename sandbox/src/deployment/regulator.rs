@@ -17,8 +17,8 @@ pub struct Regulator {
 impl Regulator {
     /// Starts mirroring the deployment's log into `database`, which must be empty.
     pub fn follow(deployment: &Deployment, database: &str) -> Self {
-        let desk = &deployment.desk;
-        Self::follow_at(deployment, &desk.url, &desk.institution.auditor.token_file, database)
+        let staff = &deployment.staff;
+        Self::follow_at(deployment, &staff.url, &staff.institution.auditor.token_file, database)
     }
 
     /// Like [`Self::follow`], from any server, such as a mirror, with one of its API tokens.
@@ -29,21 +29,21 @@ impl Regulator {
         database: &str,
     ) -> Self {
         let directory = deployment.root.join(format!("regulator-{}", Uuid::new_v4()));
-        let desk = &deployment.desk;
+        let staff = &deployment.staff;
         std::fs::create_dir_all(&directory).expect("a directory");
-        let mut follow = desk.binaries.mirror();
+        let mut follow = staff.binaries.mirror();
         follow.args(["postgres", "follow", "--server", url, "--database", database]);
-        follow.args(["--genesis", &desk.institution.genesis, "--token-file"]);
+        follow.args(["--genesis", &staff.institution.genesis, "--token-file"]);
         follow.arg(token_file);
         let log = directory.join("strongroom-mirror.log");
         let ready = || std::fs::read_to_string(&log).is_ok_and(|text| text.contains("following"));
         let process = Process::start(follow, &directory, ready);
-        let binaries = desk.binaries.clone();
+        let binaries = staff.binaries.clone();
         Self { binaries, database: database.to_owned(), _process: process }
     }
 
     /// Runs an SQL query and returns CSV.
-    pub fn ask(&self, sql: &str) -> String {
+    pub fn query(&self, sql: &str) -> String {
         run(self.binaries.mirror().args(["postgres", "query", sql, "--database", &self.database]))
     }
 
@@ -51,7 +51,7 @@ impl Regulator {
     pub fn wait(&self, sql: &str, done: impl Fn(&str) -> bool) -> String {
         let started = Instant::now();
         loop {
-            let response = self.ask(sql);
+            let response = self.query(sql);
             if done(&response) {
                 return response;
             }

@@ -11,7 +11,7 @@ use strongroom_domain::Network;
 
 use super::{Deployment, Networks, binaries::run, write_private};
 use crate::installed::repository_file;
-use crate::journey::{Custody, Payment, amounts, text};
+use crate::journey::{CustodyAccount, Withdrawal, amounts, text};
 use crate::regtest::{RpcFault, process::bound_to_us, rpc, serve_json};
 
 const LITECOIN: Network = Network::LITECOIN_REGTEST;
@@ -35,7 +35,7 @@ pub struct Robbery {
     /// Detects whether funds have left the wallets.
     pub referee: Referee,
     /// A legitimate withdrawal to the attacker, which has already been approved and paid.
-    pub payment: Payment,
+    pub payment: Withdrawal,
     /// The port forwardings of the attacker's machine, each as `inside:outside`.
     ports: Vec<String>,
 }
@@ -45,20 +45,20 @@ impl Robbery {
     pub fn prepare(mut strongroom: Deployment) -> Self {
         strongroom.enroll_observer(super::FAST_OBSERVER_POLL);
         strongroom.observer().start();
-        let desk = &strongroom.desk;
-        let destination = strongroom.outside_address(LITECOIN);
-        let ether_address = strongroom.outside_address(ETHEREUM);
-        desk.allow(&[(LITECOIN, destination.clone()), (ETHEREUM, ether_address.clone())]);
-        let victim = desk.custody(LITECOIN);
-        let attacker = desk.neighbor(&victim);
-        let ether = desk.custody(ETHEREUM);
+        let staff = &strongroom.staff;
+        let destination = strongroom.external_address(LITECOIN);
+        let ether_address = strongroom.external_address(ETHEREUM);
+        staff.allow(&[(LITECOIN, destination.clone()), (ETHEREUM, ether_address.clone())]);
+        let victim = staff.open_account(LITECOIN);
+        let attacker = staff.open_another_account(&victim);
+        let ether = staff.open_account(ETHEREUM);
         for custody in [&victim, &attacker, &ether] {
             strongroom.deposit(custody, amounts(custody.network).0);
         }
         // This leaves real approvals and signatures in the log, which the attacker can try to
         // replay.
         let (_, amount, max_fee) = amounts(LITECOIN);
-        let payment = Payment { custody: attacker, destination, amount, max_fee };
+        let payment = Withdrawal { custody: attacker, destination, amount, max_fee };
         let paid = text(&strongroom.withdraw(&payment)["transaction"], "txid");
         let referee =
             Referee::watch(&strongroom.networks, &[&victim, &payment.custody], &paid, &ether);
@@ -80,13 +80,13 @@ impl Robbery {
             format!("MY_LITECOIN={}\nMY_ETHER={ether_address}", payment.destination),
             format!("VICTIM={}\nETHER_VICTIM={}", victim.account, ether.account),
             format!("ETHER_WALLET={}", ether.wallet),
-            format!("APPROVER={}\n", desk.institution.approvers[0].id),
+            format!("APPROVER={}\n", staff.institution.approvers[0].id),
         ];
         write_private(&home.join("variables"), variables.join("\n"));
-        let mut issue = desk.binaries.server();
+        let mut issue = staff.binaries.server();
         issue.args(["api-token", "create", "--role", "initiator"]);
-        issue.args(["--user", &desk.institution.initiator.id]);
-        issue.args(["--client", &desk.client_id(&payment.custody)]);
+        issue.args(["--user", &staff.institution.initiator.id]);
+        issue.args(["--client", &staff.client_id(&payment.custody)]);
         issue.arg("--config").arg(strongroom.server.config());
         run(issue.arg("--out").arg(home.join("token")));
         write_machine_config(&strongroom);
@@ -96,7 +96,7 @@ impl Robbery {
 
     /// Runs the command, or else a shell, as root on the server. Mines blocks until it exits.
     pub fn visit(&self, command: Option<&str>) -> ExitStatus {
-        let program = self.strongroom.desk.binaries.server();
+        let program = self.strongroom.staff.binaries.server();
         let binaries = Path::new(program.get_program()).parent().expect("a directory");
         let mut machine = Command::new(repository_file("scripts/rob/machine"));
         machine.arg(&self.strongroom.root).arg(binaries);
@@ -186,7 +186,12 @@ pub struct Referee {
 
 impl Referee {
     /// Finds the UTXOs at the clients' addresses, and the change of the transaction `paid`.
-    fn watch(networks: &Networks, clients: &[&Custody], paid: &str, ether: &Custody) -> Self {
+    fn watch(
+        networks: &Networks,
+        clients: &[&CustodyAccount],
+        paid: &str,
+        ether: &CustodyAccount,
+    ) -> Self {
         let login = std::fs::read_to_string(networks.litecoin.cookie_file()).expect("a cookie");
         let litecoin = NodeAccess { port: port_of(&networks.litecoin.url()), login: Some(login) };
         let ethereum = NodeAccess { port: port_of(&networks.ethereum.url()), login: None };

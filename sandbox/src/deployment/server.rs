@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::patience::wait_for;
 use crate::regtest::process::{Process, assert_free, free_port, request, responds};
+use crate::timeouts::wait_for;
 
 use super::{Binaries, Networks, SignerProcess, binaries::output};
 
@@ -100,7 +100,7 @@ impl ServerProcess {
 
     /// Adds a signer to the configuration. The server connects to it after its next start, and once
     /// the governance configuration enrolls it.
-    pub fn reach(&self, signer: &SignerProcess) {
+    pub fn add_signer(&self, signer: &SignerProcess) {
         self.add(&format!(
             "\n[[signers]]\nid = \"{}\"\naddress = \"127.0.0.1:{}\"\n",
             signer.id, signer.port
@@ -109,7 +109,7 @@ impl ServerProcess {
 
     /// Adds an external witness to the configuration. The server uses it after its next start, once
     /// the governance configuration lists it.
-    pub fn ask_witness(&self, name: &str, url: &str) {
+    pub fn add_witness(&self, name: &str, url: &str) {
         self.add(&format!("\n[[witnesses]]\nname = {name:?}\nurl = {url:?}\n"));
     }
 
@@ -210,7 +210,7 @@ impl ServerProcess {
     }
 
     /// Starts a server that must refuse to run, and returns its output. Panics if it runs.
-    pub fn refuses(&self) -> String {
+    pub fn start_expecting_refusal(&self) -> String {
         let mut command = Command::new("timeout");
         command.arg("60").arg(self.binaries.server().get_program());
         command.arg("run").arg("--config").arg(self.directory.join("strongroom.toml"));
@@ -226,7 +226,7 @@ impl ServerProcess {
     /// Creates a second server for the same log, with a copy of the configuration and another port.
     /// The projections aren't copied, because each server builds its own.
     #[must_use]
-    pub fn twin(&self, directory: &Path) -> Self {
+    pub fn copy_to(&self, directory: &Path) -> Self {
         let port = free_port();
         let data = directory.join("data");
         strongroom_secrets::make_private_directory(&data).expect("a directory");

@@ -39,7 +39,7 @@ impl SignerProcess {
     }
 
     /// Creates the identity of another signer, without an HSM.
-    pub fn one_more(binaries: &Binaries, root: &Path, number: usize) -> Self {
+    pub fn init_additional(binaries: &Binaries, root: &Path, number: usize) -> Self {
         Self::make(binaries, root, number, false)
     }
 

@@ -3,18 +3,18 @@
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 
-use super::{Deployment, Desk};
-use crate::journey::{Custody, Payment, TIMEOUT, amounts, text};
+use super::{Deployment, Staff};
+use crate::journey::{CustodyAccount, TIMEOUT, Withdrawal, amounts, text};
 
-impl Custody {
+impl CustodyAccount {
     /// Returns a withdrawal from this account, with the network's default max fee.
-    pub fn withdrawal(&self, destination: &str, amount: u128) -> Payment {
+    pub fn withdrawal(&self, destination: &str, amount: u128) -> Withdrawal {
         let (_, _, max_fee) = amounts(self.network);
-        Payment { custody: self.clone(), destination: destination.to_owned(), amount, max_fee }
+        Withdrawal { custody: self.clone(), destination: destination.to_owned(), amount, max_fee }
     }
 }
 
-impl Payment {
+impl Withdrawal {
     /// Returns a copy with another amount, in base units.
     #[must_use]
     pub fn with_amount(&self, amount: u128) -> Self {
@@ -43,15 +43,15 @@ impl Deployment {
     /// Adds new external addresses to the allowlist in a single policy change, and returns them.
     pub fn allowlisted_addresses(&self, network: Network, count: usize) -> Vec<String> {
         let entries: Vec<_> =
-            (0..count).map(|_| (network, self.outside_address(network))).collect();
-        self.desk.allow(&entries);
+            (0..count).map(|_| (network, self.external_address(network))).collect();
+        self.staff.allow(&entries);
         entries.into_iter().map(|(_, address)| address).collect()
     }
 
     /// Creates a hot wallet with one account, and credits it with this many deposits of the default
     /// size (see [`amounts`]). On a UTXO network, each deposit is a separate UTXO.
-    pub fn funded_wallet(&self, network: Network, deposits: usize) -> Custody {
-        let custody = self.desk.custody(network);
+    pub fn funded_wallet(&self, network: Network, deposits: usize) -> CustodyAccount {
+        let custody = self.staff.open_account(network);
         for _ in 0..deposits {
             self.deposit(&custody, amounts(network).0);
         }
@@ -61,7 +61,7 @@ impl Deployment {
     /// Returns a withdrawal of the default amount from a new [funded wallet](Self::funded_wallet)
     /// to a new allowlisted address. It hasn't been requested yet, and the caller may request it
     /// repeatedly.
-    pub fn prepare_withdrawal(&self, network: Network, deposits: usize) -> Payment {
+    pub fn prepare_withdrawal(&self, network: Network, deposits: usize) -> Withdrawal {
         let [withdrawal] = self.prepare_withdrawals(network, deposits);
         withdrawal
     }
@@ -72,14 +72,14 @@ impl Deployment {
         &self,
         network: Network,
         deposits: usize,
-    ) -> [Payment; N] {
+    ) -> [Withdrawal; N] {
         let destinations = self.allowlisted_addresses(network, N);
         let custody = self.funded_wallet(network, deposits);
         std::array::from_fn(|index| custody.withdrawal(&destinations[index], amounts(network).1))
     }
 
     /// Completes a withdrawal, and returns the IDs of the signers that signed it.
-    pub fn withdraw_and_list_signers(&self, withdrawal: &Payment) -> Vec<String> {
+    pub fn withdraw_and_list_signers(&self, withdrawal: &Withdrawal) -> Vec<String> {
         let details = self.withdraw(withdrawal);
         let mut attempts = details["attempts"].as_array().expect("a list").iter();
         let signed =
@@ -88,10 +88,10 @@ impl Deployment {
     }
 }
 
-impl Desk {
+impl Staff {
     /// Requests and approves a withdrawal without waiting for it to be signed. Returns the
     /// transfer's ID.
-    pub fn start_withdrawal(&self, withdrawal: &Payment) -> String {
+    pub fn start_withdrawal(&self, withdrawal: &Withdrawal) -> String {
         self.start_transfer(&self.request(withdrawal))
     }
 

@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 
 use serde_json::{Value, json};
 
-use super::{Desk, Hsm, SignerProcess};
+use super::{Hsm, SignerProcess, Staff};
 use crate::journey::{TIMEOUT, text};
 use crate::reasons::mentions;
 use crate::regtest::process::bound_to_us;
@@ -35,13 +35,13 @@ pub fn token(signer: &SignerProcess) -> PathBuf {
 }
 
 /// Gives a signer a token with a copy of the original's objects, and restarts the signer with it.
-pub fn give_twin(original: &Hsm, to: &mut SignerProcess) {
+pub fn clone_hsm(original: &Hsm, to: &mut SignerProcess) {
     to.stop();
     to.hsm = Some(original.copy_to(&to.directory));
     to.start();
 }
 
-impl Desk {
+impl Staff {
     /// Creates a key in the first signer's HSM, copies it to the second's when that signer reports
     /// it missing, and returns the active key.
     pub fn pool_key(&self, protocol: &str, [creator, copy]: [&SignerProcess; 2]) -> Value {

@@ -13,7 +13,7 @@ use super::setup::SoakWallet;
 use super::storm::Fault;
 use super::transfer_events::TransferEvents;
 use crate::deployment::Deployment;
-use crate::journey::{Custody, TIMEOUT, text};
+use crate::journey::{CustodyAccount, TIMEOUT, text};
 use crate::logged::LogReader;
 
 /// A fault with its actual start and end, in microseconds since the Unix epoch.
@@ -33,14 +33,14 @@ pub(super) struct Observations {
     pub(super) storm: u64,
 }
 
-/// Reads the log until every acknowledged withdrawal has ended. Those that haven't after `patience`
+/// Reads the log until every acknowledged withdrawal has ended. Those that haven't after `timeout`
 /// count as lost.
-pub(super) fn wait(log: &Path, requests: &[SoakWithdrawal], patience: Duration) -> TransferEvents {
+pub(super) fn wait(log: &Path, requests: &[SoakWithdrawal], timeout: Duration) -> TransferEvents {
     let started = Instant::now();
     let (mut log, mut events) = (LogReader::open(log), TransferEvents::default());
     let transfers: Vec<_> =
         requests.iter().filter_map(|request| request.transfer.as_deref()).collect();
-    while started.elapsed() < patience {
+    while started.elapsed() < timeout {
         log.read_new(|time, event| events.add(time, event));
         if transfers.iter().all(|transfer| events.end(transfer).is_some()) {
             break;
@@ -113,7 +113,7 @@ pub(super) fn wallet(
             }
             None => {
                 report.lost += 1;
-                let client = strongroom.desk.initiator();
+                let client = strongroom.staff.initiator();
                 let told = client.get(&format!("/transactions/{transfer}/details")).body;
                 let last = events.last(transfer);
                 broken.push(format!("{}: lost, the last event is {last}: {told}", wallet.name));
@@ -171,7 +171,7 @@ fn story(
 
 /// Checks that the account's balance is the initial one minus all payments and fees.
 fn balance(wallet: &SoakWallet, strongroom: &Deployment, sum: u128, broken: &mut Vec<String>) {
-    let client = strongroom.desk.initiator();
+    let client = strongroom.staff.initiator();
     let account = client.get(&format!("/accounts/{}", wallet.custody.account)).ok();
     let available: u128 = text(&account, "available").parse().expect("an amount");
     let total: u128 = text(&account, "total").parse().expect("an amount");
@@ -183,8 +183,8 @@ fn balance(wallet: &SoakWallet, strongroom: &Deployment, sum: u128, broken: &mut
         broken.push(format!("{}: {sum} was paid, but the balance fell by {spent}", wallet.name));
     }
     // With a gas station, accounts share addresses, which only reconciliation can compare.
-    let Custody { network, address, .. } = &wallet.custody;
-    let has_gas_station = strongroom.desk.policy()["gas_station"][network.to_string()].is_object();
+    let CustodyAccount { network, address, .. } = &wallet.custody;
+    let has_gas_station = strongroom.staff.policy()["gas_station"][network.to_string()].is_object();
     if !network.funds().has_utxos() && !has_gas_station {
         let held = strongroom.networks.balance(*network, None, address);
         if held != available {
@@ -216,11 +216,11 @@ pub(super) fn everything_else(
     broken: &mut Vec<String>,
 ) {
     broken.extend(events.alarming.iter().map(|event| format!("in the log: {event}")));
-    let officer = strongroom.desk.institution.officer.clone();
+    let officer = strongroom.staff.institution.officer.clone();
     strongroom.server.stop();
     strongroom.server.reconcile(&officer.id);
     strongroom.server.start();
-    let client = strongroom.desk.client(&officer);
+    let client = strongroom.staff.client(&officer);
     // A discrepancy counts only if two checks in a row find it.
     let mut looks = std::collections::BTreeSet::new();
     let started = Instant::now();
@@ -248,9 +248,9 @@ pub(super) fn everything_else(
         broken.push(format!("ledger and chain differ: {discrepancies}"));
     }
     let read = strongroom.server.data.join("read.db").display().to_string();
-    let genesis = &strongroom.desk.institution.genesis;
+    let genesis = &strongroom.staff.institution.genesis;
     for arguments in [["verify", log, "--genesis", genesis].as_slice(), &["compare", log, &read]] {
-        let (code, output) = strongroom.desk.replay(arguments);
+        let (code, output) = strongroom.staff.replay(arguments);
         if code != 0 {
             broken.push(format!("strongroom-replay {} exited with {code}: {output}", arguments[0]));
         }

@@ -50,7 +50,7 @@ use self::payer::{Payer, SoakWithdrawal, now};
 use self::setup::SoakWallet;
 use self::storm::{FailureSettings, PlannedFailure};
 use self::tcp_proxy::TcpProxy;
-use crate::deployment::{Deployment, Desk, Networks};
+use crate::deployment::{Deployment, Networks, Staff};
 use crate::journey::TIMEOUT;
 
 /// The settings of a soak test.
@@ -96,12 +96,12 @@ impl Soak {
         failures: &[PlannedFailure],
         count: usize,
     ) -> (Vec<SoakWithdrawal>, Vec<Outage>, u64) {
-        let Deployment { desk, networks, signers, server, .. } = strongroom;
-        let desk: &Desk = desk;
+        let Deployment { staff, networks, signers, server, .. } = strongroom;
+        let staff: &Staff = staff;
         mining(networks, self.block, || {
             std::thread::scope(|scope| {
                 let began = Instant::now();
-                let asking = scope.spawn(|| self.request(desk, wallets, count));
+                let asking = scope.spawn(|| self.request(staff, wallets, count));
                 std::thread::sleep(self.calm.saturating_sub(began.elapsed()));
                 let storm = now();
                 let outages = FaultInjector::new(server, signers, proxies).run(failures);
@@ -112,11 +112,11 @@ impl Soak {
 
     /// Requests `count` withdrawals on each wallet at a fixed rate, without waiting for earlier
     /// ones.
-    fn request(&self, desk: &Desk, wallets: &[SoakWallet], count: usize) -> Vec<SoakWithdrawal> {
+    fn request(&self, staff: &Staff, wallets: &[SoakWallet], count: usize) -> Vec<SoakWithdrawal> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let patience = self.calm + self.failures.length + TIMEOUT;
+        let timeout = self.calm + self.failures.length + TIMEOUT;
         runtime.expect("a runtime").block_on(async {
-            let payer = Arc::new(Payer::new(desk, vec![desk.url.clone()], wallets, patience));
+            let payer = Arc::new(Payer::new(staff, vec![staff.url.clone()], wallets, timeout));
             let mut turn = tokio::time::interval(self.pace);
             let mut asking = JoinSet::new();
             for number in 0..count {

@@ -11,9 +11,9 @@ use strongroom_domain::ErrorCode;
 use tokio::time::{Instant, sleep};
 
 use super::setup::SoakWallet;
-use crate::deployment::Desk;
-use crate::journey::{fresh_key, text};
-use crate::withdrawals::Speaker;
+use crate::deployment::Staff;
+use crate::journey::{new_idempotency_key, text};
+use crate::withdrawals::UserCredentials;
 
 /// How long the client waits for a response before it retries.
 const RESPONSE: Duration = Duration::from_secs(5);
@@ -77,8 +77,8 @@ pub(super) struct Acknowledgment {
 pub(super) struct Payer {
     http: reqwest::Client,
     urls: Vec<String>,
-    initiator: Speaker,
-    approvers: Vec<Speaker>,
+    initiator: UserCredentials,
+    approvers: Vec<UserCredentials>,
     wallets: Vec<SoakWallet>,
     /// The time after which requests are no longer retried.
     until: Instant,
@@ -91,7 +91,7 @@ pub(super) fn now() -> u64 {
 }
 
 /// Returns whether the server's view of a proposal has this user's approval.
-fn has_approved(shown: &Value, approver: &Speaker) -> bool {
+fn has_approved(shown: &Value, approver: &UserCredentials) -> bool {
     let mut votes = shown["votes"].as_array().into_iter().flatten();
     votes.any(|vote| vote["approver_id"] == approver.id.as_str())
 }
@@ -99,20 +99,20 @@ fn has_approved(shown: &Value, approver: &Speaker) -> bool {
 impl Payer {
     /// Must be called inside a Tokio runtime.
     pub(super) fn new(
-        desk: &Desk,
+        staff: &Staff,
         urls: Vec<String>,
         wallets: &[SoakWallet],
-        patience: Duration,
+        timeout: Duration,
     ) -> Self {
-        let speakers = desk.institution.approvers.iter().take(2).map(Speaker::new);
+        let callers = staff.institution.approvers.iter().take(2).map(UserCredentials::new);
         let http = reqwest::Client::builder().no_proxy().timeout(RESPONSE).build();
         Self {
             http: http.expect("a client"),
             urls,
-            initiator: Speaker::new(&desk.institution.initiator),
-            approvers: speakers.collect(),
+            initiator: UserCredentials::new(&staff.institution.initiator),
+            approvers: callers.collect(),
             wallets: wallets.to_vec(),
-            until: Instant::now() + patience,
+            until: Instant::now() + timeout,
             acknowledgments: Mutex::default(),
         }
     }
@@ -189,7 +189,7 @@ impl Payer {
     async fn approve_waiting(
         &self,
         proposal: &str,
-        approver: &Speaker,
+        approver: &UserCredentials,
         withdrawal: &mut SoakWithdrawal,
     ) -> Result<(), RequestError> {
         let path = "/approvals/bulk";
@@ -223,20 +223,20 @@ impl Payer {
     async fn get(
         &self,
         path: &str,
-        speaker: &Speaker,
+        caller: &UserCredentials,
         withdrawal: &mut SoakWithdrawal,
     ) -> Result<Value, RequestError> {
-        self.insist(path, None, speaker, withdrawal).await
+        self.insist(path, None, caller, withdrawal).await
     }
 
     async fn post(
         &self,
         path: &str,
         body: &Value,
-        speaker: &Speaker,
+        caller: &UserCredentials,
         withdrawal: &mut SoakWithdrawal,
     ) -> Result<Value, RequestError> {
-        self.insist(path, Some((&fresh_key(), body)), speaker, withdrawal).await
+        self.insist(path, Some((&new_idempotency_key(), body)), caller, withdrawal).await
     }
 
     /// Retries a request until the response is final. Returns the server's refusal as an error.
@@ -245,7 +245,7 @@ impl Payer {
         &self,
         path: &str,
         write: Option<(&str, &Value)>,
-        speaker: &Speaker,
+        caller: &UserCredentials,
         withdrawal: &mut SoakWithdrawal,
     ) -> Result<Value, RequestError> {
         let mut is_first_delivery = true;
@@ -256,7 +256,7 @@ impl Payer {
                 Some((key, body)) => self.http.post(url).header("Idempotency-Key", key).json(body),
                 None => self.http.get(url),
             };
-            let last_error = match self.once(request, speaker).await {
+            let last_error = match self.once(request, caller).await {
                 Ok((200..300, body)) => {
                     self.acknowledgments().extend(write.map(|(key, _)| Acknowledgment {
                         key: key.to_owned(),
@@ -289,9 +289,9 @@ impl Payer {
     async fn once(
         &self,
         request: RequestBuilder,
-        speaker: &Speaker,
+        caller: &UserCredentials,
     ) -> Result<(u16, Value), reqwest::Error> {
-        let response = request.bearer_auth(&speaker.token).send().await?;
+        let response = request.bearer_auth(&caller.token).send().await?;
         let status = response.status().as_u16();
         // A server that exits can cut a response short, which must count as no response.
         Ok((status, serde_json::from_slice(&response.bytes().await?).unwrap_or(Value::Null)))

@@ -11,7 +11,7 @@ use super::transfer_events::TransferEvents;
 use super::{Traffic, writers};
 use crate::deployment::{Deployment, Networks, ServerProcess, SignerProcess};
 use crate::logged;
-use crate::patience::wait_for;
+use crate::timeouts::wait_for;
 
 /// Two servers that share a log on PostgreSQL, and clients that keep withdrawing through both.
 pub struct ServerPair {
@@ -32,7 +32,7 @@ impl ServerPair {
         let networks = Networks::without_bitcoin();
         let mut strongroom = Deployment::temporary_with_new_genesis(networks, Some(location));
         strongroom.server.stop();
-        let mut standby = strongroom.server.twin(&strongroom.root.join("standby"));
+        let mut standby = strongroom.server.copy_to(&strongroom.root.join("standby"));
         for server in [&strongroom.server, &standby] {
             let _ = server.monitor();
         }
@@ -50,7 +50,7 @@ impl ServerPair {
     pub fn await_takeover(&mut self) {
         self.standby.await_service();
         std::mem::swap(&mut self.strongroom.server, &mut self.standby);
-        self.strongroom.desk.url = self.strongroom.server.url();
+        self.strongroom.staff.url = self.strongroom.server.url();
         self.takeovers += 1;
     }
 

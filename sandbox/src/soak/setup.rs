@@ -9,10 +9,10 @@ use strongroom_domain::{Asset, FundsModel, Network};
 
 use super::storm::{PARTICIPANTS, POOL};
 use super::tcp_proxy::TcpProxy;
-use crate::journey::{CONFIRMED_DEPTH, Custody, TIMEOUT, amounts, text};
+use crate::journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, amounts, text};
 use crate::withdrawals::coins;
 use crate::{
-    deployment::{Deployment, Networks, give_twin, replicate, token},
+    deployment::{Deployment, Networks, clone_hsm, replicate, token},
     reasons::mentions,
 };
 
@@ -26,7 +26,7 @@ const COIN: u64 = 2_000_000;
 pub(super) struct SoakWallet {
     /// Describes its asset, or how its key signs.
     pub(super) name: String,
-    pub(super) custody: Custody,
+    pub(super) custody: CustodyAccount,
     pub(super) destination: String,
     /// The total of the account's deposits.
     pub(super) funds: u128,
@@ -49,7 +49,12 @@ pub(super) struct SoakToken {
 }
 
 impl SoakWallet {
-    pub(super) fn new(name: &str, custody: Custody, destination: String, funds: u128) -> Self {
+    pub(super) fn new(
+        name: &str,
+        custody: CustodyAccount,
+        destination: String,
+        funds: u128,
+    ) -> Self {
         let (name, tight_max_fees, invoices) = (name.to_owned(), BTreeMap::new(), BTreeMap::new());
         Self {
             name,
@@ -90,15 +95,15 @@ pub(super) fn prepare(root: &Path, count: usize) -> (Deployment, Vec<TcpProxy>, 
     let mut strongroom = Deployment::start(root, Networks::without_bitcoin());
     let proxies = connect_by_proxies(&mut strongroom);
     let creator = strongroom.signers[POOL[0]].hsm.clone().expect("a token");
-    give_twin(&creator, &mut strongroom.signers[POOL[1]]);
+    clone_hsm(&creator, &mut strongroom.signers[POOL[1]]);
     let litecoin = Network::LITECOIN_REGTEST;
     // Two withdrawals share a transaction at the usual pace, and more after an outage.
     strongroom.batch(litecoin, 2_000);
     let ethereum = Network::ETHEREUM_DEV;
     let destinations: Vec<_> = [litecoin, ethereum, ethereum]
-        .map(|network| (network, strongroom.outside_address(network)))
+        .map(|network| (network, strongroom.external_address(network)))
         .into();
-    strongroom.desk.allow(&destinations);
+    strongroom.staff.allow(&destinations);
     let participants = PARTICIPANTS.as_slice();
     let keys = [
         ("frost-secp256k1-tr/1", 2, participants),
@@ -127,7 +132,7 @@ pub(super) fn two_wallets(strongroom: &Deployment) -> Vec<SoakWallet> {
     ];
     let create = |(name, network)| {
         let destination = strongroom.allowlisted_address(network);
-        let custody = strongroom.desk.custody(network);
+        let custody = strongroom.staff.open_account(network);
         let funds = fund(strongroom, &custody, 50 * COIN, 30);
         SoakWallet::new(name, custody, destination, funds)
     };
@@ -157,12 +162,12 @@ fn key_of(
     threshold: u8,
     participants: &[usize],
 ) -> String {
-    let desk = &strongroom.desk;
-    let client = desk.initiator();
-    let ids: Vec<_> = participants.iter().map(|participant| &desk.signers[*participant]).collect();
+    let staff = &strongroom.staff;
+    let client = staff.initiator();
+    let ids: Vec<_> = participants.iter().map(|participant| &staff.signers[*participant]).collect();
     let request = json!({"protocol": protocol, "threshold": threshold, "participants": ids});
     let response = client.post("/keys", &request).ok();
-    desk.approve(&text(&response, "proposal"));
+    staff.approve(&text(&response, "proposal"));
     let key = text(&response, "key");
     let path = format!("/keys/{key}");
     if threshold == 1 {
@@ -179,19 +184,19 @@ fn key_of(
     key
 }
 
-fn wallet(strongroom: &Deployment, network: Network, key: String) -> Custody {
-    let client = strongroom.desk.initiator();
+fn wallet(strongroom: &Deployment, network: Network, key: String) -> CustodyAccount {
+    let client = strongroom.staff.initiator();
     let asset = network.native_asset().to_string();
     let account = text(&client.post("/accounts", &json!({"asset": asset})).ok(), "id");
     let request = json!({"network": network.name(), "key_id": key});
     let wallet = text(&client.post("/wallets", &request).ok(), "id");
     let path = format!("/wallets/{wallet}/addresses");
     let address = text(&client.post(&path, &json!({"account_id": account})).ok(), "address");
-    Custody { network, key, wallet, account, address }
+    CustodyAccount { network, key, wallet, account, address }
 }
 
 /// Deposits `count` UTXOs of the size `coin`, or plenty of ether, and returns the account's balance.
-fn fund(strongroom: &Deployment, custody: &Custody, coin: u64, count: usize) -> u128 {
+fn fund(strongroom: &Deployment, custody: &CustodyAccount, coin: u64, count: usize) -> u128 {
     let funds = match custody.network.funds() {
         FundsModel::Utxo => {
             coins(strongroom, custody, coin, count);
@@ -210,7 +215,7 @@ fn fund(strongroom: &Deployment, custody: &Custody, coin: u64, count: usize) -> 
     };
     let path = format!("/accounts/{}", custody.account);
     strongroom
-        .desk
+        .staff
         .initiator()
         .wait(&path, TIMEOUT * 5, |account| account["available"] == funds.to_string().as_str());
     funds

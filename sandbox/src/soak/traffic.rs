@@ -10,7 +10,7 @@ use tokio::task::JoinHandle;
 use super::payer::{Acknowledgment, Payer, SoakWithdrawal, now};
 use super::setup::{SoakWallet, two_wallets};
 use crate::deployment::Deployment;
-use crate::patience::wait_for;
+use crate::timeouts::wait_for;
 
 const CLIENTS: usize = 3;
 /// A client's pause after each withdrawal, which lets the signers keep up on a busy host.
@@ -65,7 +65,7 @@ impl Traffic {
         let runtime = runtime.expect("a runtime");
         let shared = Arc::new(Shared {
             payer: runtime
-                .block_on(async { Payer::new(&strongroom.desk, urls, &wallets, PATIENCE) }),
+                .block_on(async { Payer::new(&strongroom.staff, urls, &wallets, PATIENCE) }),
             begun: AtomicUsize::new(0),
             requested: Mutex::default(),
             is_at_full_speed: AtomicBool::new(false),
@@ -141,7 +141,7 @@ impl Traffic {
 }
 
 fn mine_until_confirmed(strongroom: &Deployment, transfer: &str) {
-    let client = strongroom.desk.initiator();
+    let client = strongroom.staff.initiator();
     let path = format!("/transactions/{transfer}");
     client.wait(&path, crate::journey::TIMEOUT, |transaction| {
         let is_confirmed = transaction["state"] == "confirmed";

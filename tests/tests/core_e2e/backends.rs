@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_eventlog::Digest;
 use strongroom_sandbox::deployment::{Binaries, Deployment, Networks, ServerProcess};
-use strongroom_sandbox::journey::Payment;
+use strongroom_sandbox::journey::Withdrawal;
 use strongroom_store::{
     Append, AppendLog as _, Idempotency, LogLocation, Position, RawOutcome, RawRow, ReadLog as _,
     SqliteAudit, SqliteLog, StoreOptions,
@@ -33,7 +33,7 @@ fn a_standby_server_takes_over_and_finishes_payments() {
     assert_eq!(whole["transaction"]["state"], "confirmed");
 
     let directory = strongroom.root.join("standby");
-    let mut second = strongroom.server.twin(&directory);
+    let mut second = strongroom.server.copy_to(&directory);
     let backup = strongroom.root.join("backup");
     with_backup(&strongroom.server, "backup", &backup);
     std::fs::remove_dir_all(&second.data).unwrap();
@@ -48,10 +48,10 @@ fn a_standby_server_takes_over_and_finishes_payments() {
     assert!(monitor("/metrics").unwrap().contains("\nstrongroom_active 0\n"));
     let mut transfers = Vec::new();
     for payment in &payments[1..] {
-        let transfer = strongroom.desk.start_withdrawal(payment);
+        let transfer = strongroom.staff.start_withdrawal(payment);
         transfers.push(transfer);
     }
-    let acknowledged = strongroom.desk.initiator().get("/log/head").ok();
+    let acknowledged = strongroom.staff.initiator().get("/log/head").ok();
     second.await_caught_up();
     strongroom.server.kill();
     second.await_service();
@@ -60,16 +60,16 @@ fn a_standby_server_takes_over_and_finishes_payments() {
     let behind: u64 = behind.split_whitespace().next().unwrap().parse().unwrap();
     assert!(behind < 100 && behind < acknowledged["position"].as_u64().unwrap() / 2, "{log}");
     assert!(!log.contains("rebuilding") && !log.contains("reading the whole log"), "{log}");
-    strongroom.desk.url = second.url();
+    strongroom.staff.url = second.url();
     strongroom.server = second;
     let before = acknowledged["position"].as_u64().unwrap() - 1;
     let page =
-        strongroom.desk.initiator().get(&format!("/log/entries?after={before}&limit=1")).ok();
+        strongroom.staff.initiator().get(&format!("/log/entries?after={before}&limit=1")).ok();
     assert_eq!(page["items"][0]["leaf"], acknowledged["leaf"], "what was said stands");
     for transfer in &transfers {
         strongroom.settle(NETWORK, transfer);
     }
-    for Payment { destination, amount, .. } in &payments {
+    for Withdrawal { destination, amount, .. } in &payments {
         let received =
             strongroom.networks.utxo(NETWORK).must("getreceivedbyaddress", json!([destination, 1]));
         let received = received.as_f64().unwrap() * 100_000_000.0;
@@ -77,14 +77,14 @@ fn a_standby_server_takes_over_and_finishes_payments() {
     }
     assert!(monitor("/readyz").is_some());
     assert!(monitor("/metrics").unwrap().contains("\nstrongroom_active 1\n"));
-    let genesis = strongroom.desk.institution.genesis.clone();
-    let (code, report) = strongroom.desk.replay(&["verify", &location, "--genesis", &genesis]);
+    let genesis = strongroom.staff.institution.genesis.clone();
+    let (code, report) = strongroom.staff.replay(&["verify", &location, "--genesis", &genesis]);
     assert_eq!(code, 0, "{report}");
     let read = strongroom.server.data.join("read.db").display().to_string();
-    let (code, comparison) = strongroom.desk.replay(&["compare", &location, &read]);
+    let (code, comparison) = strongroom.staff.replay(&["compare", &location, &read]);
     assert_eq!(code, 0, "{comparison}");
     restores_a_lost_database(&mut strongroom, &location, &cluster.database());
-    strongroom.desk.initiator().get(&format!("/transactions/{}", transfers[2])).ok();
+    strongroom.staff.initiator().get(&format!("/transactions/{}", transfers[2])).ok();
     strongroom.stop();
 }
 
@@ -125,7 +125,7 @@ fn refuses_mistakes_before_it_waits(server: &ServerProcess) {
         ("[sign_in]\norigin = \"https://custody.example\"", "trusted_proxies"),
     ] {
         std::fs::write(&file, format!("{configuration}\n{mistake}\n")).unwrap();
-        let printed = server.refuses();
+        let printed = server.start_expecting_refusal();
         assert!(printed.contains(error), "{printed}");
     }
     std::fs::write(&file, configuration).unwrap();
@@ -133,13 +133,13 @@ fn refuses_mistakes_before_it_waits(server: &ServerProcess) {
 
 /// A further server with ports of its own must not wait as a standby in this one's data directory.
 fn assert_locks_its_directory(running: &ServerProcess, directory: &Path) {
-    let intruder = running.twin(directory);
+    let intruder = running.copy_to(directory);
     let configuration = std::fs::read_to_string(intruder.config()).unwrap();
     let lines = configuration.lines().filter(|line| !line.starts_with("monitor = "));
     let [own, shared] = [&intruder, running].map(|server| server.data.to_str().unwrap());
     let configuration = lines.collect::<Vec<_>>().join("\n").replace(own, shared);
     std::fs::write(intruder.config(), configuration).unwrap();
-    let printed = intruder.refuses();
+    let printed = intruder.start_expecting_refusal();
     assert!(printed.contains(&format!("another server is using {shared}")), "{printed}");
 }
 

@@ -28,14 +28,14 @@ struct Shell<'a> {
 
 impl<'a> Shell<'a> {
     fn initiator(strongroom: &'a Deployment) -> Self {
-        Self { strongroom, user: &strongroom.desk.institution.initiator }
+        Self { strongroom, user: &strongroom.staff.institution.initiator }
     }
 
     fn start(&self, arguments: &[&str]) -> Child {
         assert!(arguments.iter().all(|word| Uuid::parse_str(word).is_err()), "{arguments:?}");
-        let desk = &self.strongroom.desk;
-        let mut command = desk.binaries.cli();
-        command.args(arguments).env("STRONGROOM_CONFIG", self.user.config(&desk.url));
+        let staff = &self.strongroom.staff;
+        let mut command = staff.binaries.cli();
+        command.args(arguments).env("STRONGROOM_CONFIG", self.user.config(&staff.url));
         command.current_dir(&self.strongroom.root);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
     }
@@ -83,7 +83,7 @@ impl<'a> Shell<'a> {
     fn follow_instructions(&self, printed: &str) {
         let (_, command) = printed.split_once("Approvers run: strongroom ").unwrap();
         let arguments: Vec<_> = command.lines().next().unwrap().split(' ').collect();
-        for user in &self.strongroom.desk.institution.approvers[..2] {
+        for user in &self.strongroom.staff.institution.approvers[..2] {
             let (code, stdout, _) = Self { user, ..*self }.type_into(&arguments, "approve\n");
             assert_eq!(code, 0);
             assert!(stdout.contains("APPROVE the following"), "{stdout}");
@@ -139,7 +139,7 @@ impl<'a> Shell<'a> {
     }
 
     fn allowlist_cold_desk(&self) {
-        let address = self.strongroom.outside_address(NETWORK);
+        let address = self.strongroom.external_address(NETWORK);
         let policy = self.run(&["policy", "show"]);
         let entry = format!(
             "[[destination]]\nnetwork = \"{NETWORK}\"\naddress = \"{address}\"\nlabel = \"cold-desk\"\n"
@@ -167,7 +167,7 @@ fn word_after<'a>(text: &'a str, before: &str) -> &'a str {
 fn from_status_to_a_freeze_without_curl_or_a_uuid() {
     let strongroom = Deployment::temporary(Networks::without_bitcoin());
     let operator = Shell::initiator(&strongroom);
-    let officer = Shell { user: &strongroom.desk.institution.officer, ..operator };
+    let officer = Shell { user: &strongroom.staff.institution.officer, ..operator };
     operator.await_text(&["status"], "4 of 4 are active");
     operator.await_text(&["status"], "not blocked");
     operator.fund_new_wallet();
@@ -281,7 +281,7 @@ fn the_hosts_commands_use_names(strongroom: &Deployment) {
         assert!(output.status.success(), "{printed}");
         printed
     };
-    let binaries = &strongroom.desk.binaries;
+    let binaries = &strongroom.staff.binaries;
     let server = |arguments: &[&str]| run(binaries.server(), strongroom.server.config(), arguments);
     let checked = server(&["check"]);
     for name in ["signer signer-1", WALLET, "signed by officer"] {
@@ -381,7 +381,7 @@ fn change_builds_witnesses_and_quorums(operator: &Shell<'_>) {
     operator.enact(&["signer", "rename", "signer-1", "zurich-1"]);
 
     let key = strongroom.root.join("witness.key").display().to_string();
-    let (_, witness) = strongroom.desk.replay(&[
+    let (_, witness) = strongroom.staff.replay(&[
         "witness",
         "init",
         "--key",

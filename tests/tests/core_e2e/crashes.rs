@@ -11,14 +11,16 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 use strongroom_domain::{FundsModel, Network};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Custody, Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::journey::{
+    CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, Withdrawal, amounts, text,
+};
 use strongroom_sandbox::regtest::{Devnet, Emulator, LightningNetwork};
 
 /// Kills the server between the steps of withdrawals, and tracks what must survive each crash. Each
 /// withdrawal has a distinct destination.
 struct CrashWalk {
     strongroom: Deployment,
-    custody: Custody,
+    custody: CustodyAccount,
     destinations: Vec<String>,
     paid: Vec<(String, u128)>,
     transfers: Vec<String>,
@@ -31,9 +33,9 @@ impl CrashWalk {
         let mut strongroom = Deployment::temporary(Networks::with(network));
         let destinations = strongroom.allowlisted_addresses(network, steps);
         let custody = if network == LightningNetwork::NETWORK {
-            strongroom.lightning_custody()
+            strongroom.open_lightning_account()
         } else {
-            strongroom.desk.custody(network)
+            strongroom.staff.open_account(network)
         };
         let (deposit, _, _) = amounts(network);
         // Two UTXOs, so that a withdrawal doesn't wait for the previous one's change.
@@ -53,9 +55,9 @@ impl CrashWalk {
         if self.custody.network == LightningNetwork::NETWORK {
             destination = self.strongroom.networks.lightning().invoice(amount);
         }
-        let payment = Payment { custody: self.custody.clone(), destination, amount, max_fee };
+        let payment = Withdrawal { custody: self.custody.clone(), destination, amount, max_fee };
         self.paid.push((payment.destination.clone(), amount));
-        let (transfer, proposal) = self.strongroom.desk.request_withdrawal(&payment);
+        let (transfer, proposal) = self.strongroom.staff.request_withdrawal(&payment);
         self.transfers.push(transfer.clone());
         (transfer, proposal)
     }
@@ -70,14 +72,14 @@ impl CrashWalk {
     }
 
     fn kill_server(&mut self) {
-        self.acknowledged = Some(self.strongroom.desk.initiator().get("/log/head").ok());
+        self.acknowledged = Some(self.strongroom.staff.initiator().get("/log/head").ok());
         self.strongroom.server.kill();
     }
 
     /// Checks that the log still has what the server acknowledged before it was killed.
     fn start_server(&mut self) {
         self.strongroom.server.start();
-        let client = self.strongroom.desk.initiator();
+        let client = self.strongroom.staff.initiator();
         let head = self.acknowledged.take().expect("it was killed before");
         let before = head["position"].as_u64().unwrap() - 1;
         let page = client.get(&format!("/log/entries?after={before}&limit=1")).ok();
@@ -199,22 +201,22 @@ fn the_server_is_killed_at_every_step(network: Network) {
     // After the request.
     let (transfer, proposal) = walk.ask();
     walk.restart_server();
-    walk.strongroom.desk.approve(&proposal);
+    walk.strongroom.staff.approve(&proposal);
     walk.settle(&transfer);
 
     // After one of two approvals.
     let (transfer, proposal) = walk.ask();
-    let first = walk.strongroom.desk.institution.approvers[0].clone();
-    walk.strongroom.desk.approve_as(&first, &proposal).unwrap();
+    let first = walk.strongroom.staff.institution.approvers[0].clone();
+    walk.strongroom.staff.approve_as(&first, &proposal).unwrap();
     walk.restart_server();
-    let second = walk.strongroom.desk.institution.approvers[1].clone();
-    walk.strongroom.desk.approve_as(&second, &proposal).unwrap();
+    let second = walk.strongroom.staff.institution.approvers[1].clone();
+    walk.strongroom.staff.approve_as(&second, &proposal).unwrap();
     walk.settle(&transfer);
 
     // After both approvals. The node hangs, so no transaction is built.
     let (transfer, proposal) = walk.ask();
     walk.node("STOP");
-    walk.strongroom.desk.approve(&proposal);
+    walk.strongroom.staff.approve(&proposal);
     walk.kill_server();
     walk.node("CONT");
     walk.start_server();
@@ -223,8 +225,8 @@ fn the_server_is_killed_at_every_step(network: Network) {
     // After the authorization, before any signer has received a request.
     let (transfer, proposal) = walk.ask();
     walk.strongroom.signal_signers("STOP");
-    walk.strongroom.desk.approve(&proposal);
-    walk.strongroom.desk.wait_for(&transfer, &["signing"]);
+    walk.strongroom.staff.approve(&proposal);
+    walk.strongroom.staff.await_state(&transfer, &["signing"]);
     walk.kill_server();
     walk.strongroom.signal_signers("CONT");
     walk.start_server();
@@ -232,7 +234,7 @@ fn the_server_is_killed_at_every_step(network: Network) {
 
     // After a signer has recorded the attempt, before the server reads the response.
     let (transfer, proposal) = walk.ask();
-    walk.strongroom.desk.approve(&proposal);
+    walk.strongroom.staff.approve(&proposal);
     let directories: Vec<_> = walk.strongroom.signers.iter().map(|s| s.directory.clone()).collect();
     until("a recorded attempt", || {
         directories.iter().any(|directory| has_recorded(directory, &transfer))
@@ -257,7 +259,7 @@ fn signed_and_later(walk: &mut CrashWalk) {
     // After the broadcast, before the log has it: the node's response is lost.
     let transfer = signed_but_not_broadcast(walk);
     let shown =
-        walk.strongroom.desk.initiator().get(&format!("/transactions/{transfer}/details")).ok();
+        walk.strongroom.staff.initiator().get(&format!("/transactions/{transfer}/details")).ok();
     let raw = text(&shown["attempts"][0], "raw");
     walk.kill_server();
     walk.node("CONT");
@@ -288,30 +290,30 @@ fn signed_and_later(walk: &mut CrashWalk) {
 
     // After the broadcast is in the log.
     let (transfer, proposal) = walk.ask();
-    walk.strongroom.desk.approve(&proposal);
-    walk.strongroom.desk.wait_for(&transfer, &["broadcast", "confirmed"]);
+    walk.strongroom.staff.approve(&proposal);
+    walk.strongroom.staff.await_state(&transfer, &["broadcast", "confirmed"]);
     walk.restart_server();
     walk.settle(&transfer);
 
     // The payment becomes final while the server is stopped.
     let (transfer, proposal) = walk.ask();
-    walk.strongroom.desk.approve(&proposal);
-    walk.strongroom.desk.wait_for(&transfer, &["broadcast", "confirmed"]);
+    walk.strongroom.staff.approve(&proposal);
+    walk.strongroom.staff.await_state(&transfer, &["broadcast", "confirmed"]);
     walk.kill_server();
     walk.strongroom.networks.mine(network, CONFIRMED_DEPTH);
     walk.start_server();
-    walk.strongroom.desk.wait_for(&transfer, &["confirmed"]);
+    walk.strongroom.staff.await_state(&transfer, &["confirmed"]);
 }
 
 /// Takes a withdrawal as far as its signature, and leaves the node paused.
 fn signed_but_not_broadcast(walk: &mut CrashWalk) -> String {
     let (transfer, proposal) = walk.ask();
     walk.strongroom.signal_signers("STOP");
-    walk.strongroom.desk.approve(&proposal);
-    walk.strongroom.desk.wait_for(&transfer, &["signing"]);
+    walk.strongroom.staff.approve(&proposal);
+    walk.strongroom.staff.await_state(&transfer, &["signing"]);
     walk.node("STOP");
     walk.strongroom.signal_signers("CONT");
-    walk.strongroom.desk.wait_for(&transfer, &["signed"]);
+    walk.strongroom.staff.await_state(&transfer, &["signed"]);
     transfer
 }
 
@@ -379,14 +381,14 @@ fn each_signer_is_killed_while_it_signs(network: Network, signers: &[usize]) {
         away(&mut walk);
         let (transfer, proposal) = walk.ask();
         walk.strongroom.signers[*signer].signal("STOP");
-        walk.strongroom.desk.approve(&proposal);
-        walk.strongroom.desk.wait_for(&transfer, &["signing"]);
+        walk.strongroom.staff.approve(&proposal);
+        walk.strongroom.staff.await_state(&transfer, &["signing"]);
         back(&mut walk);
         walk.settle(&transfer);
 
         away(&mut walk);
         let (transfer, proposal) = walk.ask();
-        walk.strongroom.desk.approve(&proposal);
+        walk.strongroom.staff.approve(&proposal);
         let directory = walk.strongroom.signers[*signer].directory.clone();
         until("its recorded attempt", || has_recorded(&directory, &transfer));
         back(&mut walk);
@@ -415,19 +417,19 @@ fn two_of_three_signers_sign_and_one_alone_waits() {
 
     walk.strongroom.signers[0].kill();
     let (transfer, proposal) = walk.ask();
-    walk.strongroom.desk.approve(&proposal);
+    walk.strongroom.staff.approve(&proposal);
     walk.settle(&transfer);
 
     walk.strongroom.signers[1].kill();
     let (transfer, proposal) = walk.ask();
-    walk.strongroom.desk.approve(&proposal);
+    walk.strongroom.staff.approve(&proposal);
     let path = "/signers";
-    let client = walk.strongroom.desk.initiator();
+    let client = walk.strongroom.staff.initiator();
     client.wait(path, TIMEOUT, |signers| {
         let lost = signers["data"].as_array().unwrap().iter();
         lost.filter(|signer| signer["state"] == "unreachable").count() == 2
     });
-    let waiting = walk.strongroom.desk.wait_for(&transfer, &["approved", "signing"]);
+    let waiting = walk.strongroom.staff.await_state(&transfer, &["approved", "signing"]);
     assert!(waiting["transaction"]["txid"].is_null(), "{waiting}");
     walk.strongroom.signers[0].start();
     walk.settle(&transfer);

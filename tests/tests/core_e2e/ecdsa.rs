@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_domain::key::Protocol;
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::journey::{TIMEOUT, Withdrawal, amounts, text};
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
 
@@ -21,12 +21,12 @@ fn signers(story: &Value) -> Vec<String> {
 fn shares_pay_on_ethereum_after_a_signer_was_killed() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let destination = strongroom.allowlisted_address(NETWORK);
-    let key = strongroom.desk.key_of(Protocol::Dkls23Secp256k1);
-    let custody = strongroom.desk.custody_with(key, NETWORK);
+    let key = strongroom.staff.key_of(Protocol::Dkls23Secp256k1);
+    let custody = strongroom.staff.open_account_with_key(key, NETWORK);
     let (deposit, _, max_fee) = amounts(NETWORK);
     strongroom.deposit(&custody, deposit);
     let amount = deposit / 10;
-    let payment = Payment { custody: custody.clone(), destination, amount, max_fee };
+    let payment = Withdrawal { custody: custody.clone(), destination, amount, max_fee };
     let paid = strongroom.withdraw(&payment);
     // The chain has recovered the wallet's address from the signature.
     let sent = |story: &Value| {
@@ -37,14 +37,14 @@ fn shares_pay_on_ethereum_after_a_signer_was_killed() {
     assert_eq!(sent(&paid), custody.address.to_lowercase());
 
     // The first signer receives a request but never responds, so the third replaces it.
-    let (transfer, proposal) = strongroom.desk.request_withdrawal(&payment);
+    let (transfer, proposal) = strongroom.staff.request_withdrawal(&payment);
     strongroom.signers[0].signal("STOP");
-    strongroom.desk.approve(&proposal);
-    strongroom.desk.wait_for(&transfer, &["signing"]);
+    strongroom.staff.approve(&proposal);
+    strongroom.staff.await_state(&transfer, &["signing"]);
     strongroom.signers[0].kill();
     let story = strongroom.settle(NETWORK, &transfer);
     assert_eq!(sent(&story), custody.address.to_lowercase());
-    assert!(!signers(&story).contains(&strongroom.desk.signers[0]), "{story}");
+    assert!(!signers(&story).contains(&strongroom.staff.signers[0]), "{story}");
 
     // The first signer comes back with its share, and signs while the second is down.
     strongroom.signers[0].start();
@@ -53,13 +53,13 @@ fn shares_pay_on_ethereum_after_a_signer_was_killed() {
     strongroom.signers[1].start();
 
     // The fourth signer replaces the third in the key. The address stays the same.
-    let goes = &strongroom.desk.signers[2];
-    let joins = &strongroom.desk.signers[3];
+    let goes = &strongroom.staff.signers[2];
+    let joins = &strongroom.staff.signers[3];
     let path = format!("/keys/{}", custody.key);
     let change = json!({"dropped": [goes], "joining": joins});
-    let client = strongroom.desk.initiator();
+    let client = strongroom.staff.initiator();
     let response = client.post(&format!("{path}/changes"), &change).ok();
-    strongroom.desk.approve(&text(&response, "proposal"));
+    strongroom.staff.approve(&text(&response, "proposal"));
     client.wait(&path, TIMEOUT, |key| {
         key["change"].is_null() && key["proof"] != "awaited" && key["epoch"] != 1
     });

@@ -4,7 +4,7 @@ use serde_json::json;
 use strongroom_domain::Network;
 use strongroom_sandbox::{
     deployment::{Deployment, Networks},
-    journey::{CONFIRMED_DEPTH, TIMEOUT, fresh_key, text},
+    journey::{CONFIRMED_DEPTH, TIMEOUT, new_idempotency_key, text},
 };
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
@@ -14,12 +14,13 @@ const NETWORK: Network = Network::LITECOIN_REGTEST;
 fn a_deposit_and_a_withdrawal_go_through_a_mirror() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let destination = strongroom.allowlisted_address(NETWORK);
-    let wallet = strongroom.desk.custody(NETWORK).wallet;
+    let wallet = strongroom.staff.open_account(NETWORK).wallet;
     let mut mirror = strongroom.start_mirror(|_| ());
     let api = mirror.client();
-    assert_eq!(strongroom.desk.initiator().get("/mirror").status, 404);
+    assert_eq!(strongroom.staff.initiator().get("/mirror").status, 404);
 
-    let client = text(&api.post("/clients", &json!({ "external_id": fresh_key() })).ok(), "id");
+    let client =
+        text(&api.post("/clients", &json!({ "external_id": new_idempotency_key() })).ok(), "id");
     let request = json!({ "client_id": client });
     let address = api.post(&format!("/wallets/{wallet}/addresses"), &request).ok();
     strongroom.networks.utxo(NETWORK).fund(&text(&address, "address"), 100_000_000);
@@ -32,12 +33,12 @@ fn a_deposit_and_a_withdrawal_go_through_a_mirror() {
         "asset": NETWORK.native_asset(), "amount_decimal": "0.5", "destination": destination,
     });
     let transaction = api.post("/transactions", &order).ok();
-    strongroom.desk.approve(&text(&transaction, "approval_id"));
+    strongroom.staff.approve(&text(&transaction, "approval_id"));
     let id = text(&transaction, "id");
     strongroom.settle(NETWORK, &id);
     let path = format!("/transactions/{id}");
     let paid = api.wait(&path, TIMEOUT, |transaction| transaction["state"] == "confirmed");
-    assert!(strongroom.node_knows(NETWORK, &text(&paid, "txid")));
+    assert!(strongroom.is_on_chain(NETWORK, &text(&paid, "txid")));
     mirror.stop();
     strongroom.audit_and_stop();
 }

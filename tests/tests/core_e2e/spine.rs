@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use strongroom_sandbox::deployment::{Deployment, Networks, SignerProcess};
-use strongroom_sandbox::journey::{Payment, amounts, fresh_key, text};
+use strongroom_sandbox::journey::{Withdrawal, amounts, new_idempotency_key, text};
 use strongroom_signer_testkit::shares::{Opened, open_shares};
 
 /// A secret to search for in places where it must not appear: where it is stored, and its bytes.
@@ -24,7 +24,7 @@ fn canaries(strongroom: &Deployment) -> Vec<Canary> {
         files.push(signer.directory.join("passphrase"));
         files.extend(signer.hsm.as_ref().map(|hsm| hsm.pin_file.clone()));
     }
-    let institution = &strongroom.desk.institution;
+    let institution = &strongroom.staff.institution;
     let users = [&institution.initiator, &institution.auditor];
     for user in users.into_iter().chain(&institution.approvers) {
         files.push(user.token_file.clone());
@@ -102,9 +102,10 @@ fn holds(bytes: &[u8], canary: &[u8]) -> bool {
 /// Searches all files of the deployment, and an export of its log. Skips only the files that must
 /// contain a plaintext secret, such as a passphrase.
 fn assert_no_secret_in_files(strongroom: &Deployment, canaries: &[Canary]) {
-    let export = strongroom.root.join(format!("export-{}", fresh_key())).display().to_string();
+    let export =
+        strongroom.root.join(format!("export-{}", new_idempotency_key())).display().to_string();
     let log = strongroom.log_file();
-    let (code, output) = strongroom.desk.replay(&["export", &log.display().to_string(), &export]);
+    let (code, output) = strongroom.staff.replay(&["export", &log.display().to_string(), &export]);
     assert_eq!(code, 0, "{output}");
     let mut files = Vec::new();
     files_below(&strongroom.root, &mut files);
@@ -165,31 +166,35 @@ fn one_withdrawal_on_each_chain_from_request_to_proof() {
     let mut strongroom = Deployment::temporary(Networks::start());
     let networks = strongroom.networks.all();
     let outside: Vec<_> =
-        networks.iter().map(|network| (*network, strongroom.outside_address(*network))).collect();
-    strongroom.desk.allow(&outside);
+        networks.iter().map(|network| (*network, strongroom.external_address(*network))).collect();
+    strongroom.staff.allow(&outside);
     for (network, destination) in &outside {
-        let custody = strongroom.desk.custody(*network);
+        let custody = strongroom.staff.open_account(*network);
         let (deposit, amount, max_fee) = amounts(*network);
         strongroom.deposit(&custody, deposit);
-        let payment =
-            Payment { custody: custody.clone(), destination: destination.clone(), amount, max_fee };
+        let payment = Withdrawal {
+            custody: custody.clone(),
+            destination: destination.clone(),
+            amount,
+            max_fee,
+        };
         let stranger =
-            Payment { destination: strongroom.stranger_address(*network), ..payment.clone() };
-        let client = strongroom.desk.initiator();
-        let refused = client.post("/transactions", &strongroom.desk.request(&stranger));
+            Withdrawal { destination: strongroom.unlisted_address(*network), ..payment.clone() };
+        let client = strongroom.staff.initiator();
+        let refused = client.post("/transactions", &strongroom.staff.request(&stranger));
         assert_eq!(refused.refused(), "destination_allowlist");
         heard.push(refused.body.to_string());
         heard.extend(an_initiator_cannot_approve_their_own_request(&strongroom, &payment));
         heard.push(repeated_requests_get_the_same_transaction(&strongroom, &payment));
         heard.push(an_auditor_cannot_request_payments(&strongroom, &payment));
         let confirmed = strongroom.withdraw(&payment);
-        assert!(strongroom.node_knows(*network, &text(&confirmed["transaction"], "txid")));
+        assert!(strongroom.is_on_chain(*network, &text(&confirmed["transaction"], "txid")));
         let transfer = text(&confirmed["transaction"], "id");
         let (file, proven) = strongroom.receipt(&transfer, "transfer.confirmed");
         assert!(proven.contains("transfer.confirmed") && proven.contains(&transfer), "{proven}");
         assert!(proven.matches("witness       ").count() >= 3, "three of four signers: {proven}");
         forged_receipts_are_refused(&strongroom, &file);
-        let left = strongroom.desk.available(&custody.account);
+        let left = strongroom.staff.available(&custody.account);
         assert!(left < deposit - amount && left >= deposit - amount - max_fee, "{left}");
     }
     strongroom.audit();
@@ -215,7 +220,7 @@ fn forged_receipts_are_refused(strongroom: &Deployment, file: &Path) {
     for bad in [good.replacen(index, &format!("{index}0"), 1), good.replacen(extra, &other, 1)] {
         assert_ne!(bad, good);
         std::fs::write(&forged, bad).unwrap();
-        let (code, report) = strongroom.desk.replay(&["receipt", &forged, "--policy", &policy]);
+        let (code, report) = strongroom.staff.replay(&["receipt", &forged, "--policy", &policy]);
         assert_ne!(code, 0, "{report}");
     }
 }
@@ -223,13 +228,13 @@ fn forged_receipts_are_refused(strongroom: &Deployment, file: &Path) {
 /// Returns the texts of the refusals.
 fn an_initiator_cannot_approve_their_own_request(
     strongroom: &Deployment,
-    payment: &Payment,
+    payment: &Withdrawal,
 ) -> [String; 2] {
-    let desk = &strongroom.desk;
-    let initiator = &desk.institution.approvers[0];
-    let client = desk.client(initiator);
-    let response = client.post("/transactions", &desk.request(payment)).ok();
-    let refusal = desk.approve_as(initiator, &text(&response, "approval_id")).unwrap_err();
+    let staff = &strongroom.staff;
+    let initiator = &staff.institution.approvers[0];
+    let client = staff.client(initiator);
+    let response = client.post("/transactions", &staff.request(payment)).ok();
+    let refusal = staff.approve_as(initiator, &text(&response, "approval_id")).unwrap_err();
     assert!(refusal.contains("maker_checker"), "{refusal}");
     let transfer = text(&response, "id");
     let early = client.post(&format!("/transactions/{transfer}/sign"), &json!({}));
@@ -239,9 +244,9 @@ fn an_initiator_cannot_approve_their_own_request(
 }
 
 /// Returns the text of the refusal.
-fn an_auditor_cannot_request_payments(strongroom: &Deployment, payment: &Payment) -> String {
-    let client = strongroom.desk.auditor();
-    let refused = client.post("/transactions", &strongroom.desk.request(payment));
+fn an_auditor_cannot_request_payments(strongroom: &Deployment, payment: &Withdrawal) -> String {
+    let client = strongroom.staff.auditor();
+    let refused = client.post("/transactions", &strongroom.staff.request(payment));
     assert_eq!(refused.status, 403, "{refused:?}");
     refused.body.to_string()
 }
@@ -249,13 +254,13 @@ fn an_auditor_cannot_request_payments(strongroom: &Deployment, payment: &Payment
 /// Returns the text of the refusal.
 fn repeated_requests_get_the_same_transaction(
     strongroom: &Deployment,
-    payment: &Payment,
+    payment: &Withdrawal,
 ) -> String {
-    let client = strongroom.desk.initiator();
-    let key = fresh_key();
-    let body = strongroom.desk.request(payment);
-    let first = client.post_as("/transactions", &body, &key).ok();
-    let again = client.post_as("/transactions", &body, &key).ok();
+    let client = strongroom.staff.initiator();
+    let key = new_idempotency_key();
+    let body = strongroom.staff.request(payment);
+    let first = client.post_with_key("/transactions", &body, &key).ok();
+    let again = client.post_with_key("/transactions", &body, &key).ok();
     let transfer = text(&first, "id");
     assert_eq!(again["id"], transfer);
     let other: Value = {
@@ -263,7 +268,7 @@ fn repeated_requests_get_the_same_transaction(
         body["amount"] = json!("1");
         body
     };
-    let reused = client.post_as("/transactions", &other, &key);
+    let reused = client.post_with_key("/transactions", &other, &key);
     assert!((400..500).contains(&reused.status), "{reused:?}");
     client.post(&format!("/transactions/{transfer}/cancel"), &json!({})).ok();
     reused.body.to_string()

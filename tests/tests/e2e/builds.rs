@@ -18,7 +18,7 @@ pub(crate) fn sha256(file: &Path) -> String {
 }
 
 pub(crate) fn admit(strongroom: &Deployment, builds: &Value) {
-    strongroom.desk.change_users(&json!({"change_builds": {"builds": builds}}));
+    strongroom.staff.change_users(&json!({"change_builds": {"builds": builds}}));
 }
 
 pub(crate) fn update(strongroom: &mut Deployment, index: usize, program: &Path) {
@@ -30,7 +30,7 @@ pub(crate) fn update(strongroom: &mut Deployment, index: usize, program: &Path) 
 
 /// Returns the signer's executable, and a copy of it with another hash.
 pub(crate) fn two_builds(strongroom: &Deployment) -> (PathBuf, PathBuf) {
-    let original = PathBuf::from(strongroom.desk.binaries.signer().get_program());
+    let original = PathBuf::from(strongroom.staff.binaries.signer().get_program());
     let copy = another_build(strongroom, &original);
     (original, copy)
 }
@@ -45,7 +45,7 @@ pub(crate) fn another_build(strongroom: &Deployment, original: &Path) -> PathBuf
 
 /// Waits until exactly this many signers have an alert about their build.
 pub(crate) fn wait_for_alerts(strongroom: &Deployment, count: usize) -> Value {
-    strongroom.desk.initiator().wait("/alerts", TIMEOUT, |alerts| {
+    strongroom.staff.initiator().wait("/alerts", TIMEOUT, |alerts| {
         let is_about_build = |alert: &&Value| {
             alert["job"] == "signers" && has_code(alert, "signer_build_not_admitted")
         };
@@ -71,14 +71,14 @@ fn a_signer_with_another_build_works_once_it_is_admitted() {
     assert!(!strongroom.withdraw_and_list_signers(&payment).contains(&ids[0]));
     let key =
         json!({"protocol": "frost-secp256k1-tr/1", "threshold": 2, "participants": &ids[..3]});
-    let refused = strongroom.desk.initiator().post("/keys", &key);
+    let refused = strongroom.staff.initiator().post("/keys", &key);
     assert_eq!(refused.refused(), "build_not_admitted");
 
     // Now only one of the three participants is left, so a payment waits for the quorum.
     update(&mut strongroom, 1, &new_file);
     wait_for_alerts(&strongroom, 2);
-    let transfer = strongroom.desk.start_withdrawal(&payment);
-    assert_eq!(strongroom.desk.await_alert("too_few_admitted_builds")["params"]["admitted"], 1);
+    let transfer = strongroom.staff.start_withdrawal(&payment);
+    assert_eq!(strongroom.staff.await_alert("too_few_admitted_builds")["params"]["admitted"], 1);
 
     admit(&strongroom, &json!({&old: "release 1", &new: "release 2"}));
     strongroom.settle(payment.custody.network, &transfer);

@@ -7,12 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 use strongroom_domain::{AccountId, Asset, Network};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Custody, FINALIZED_DEPTH, TIMEOUT, text};
+use strongroom_sandbox::journey::{
+    CONFIRMED_DEPTH, CustodyAccount, FINALIZED_DEPTH, TIMEOUT, text,
+};
 use strongroom_sandbox::regtest::{
     Anvil, COIN, ISSUED_COIN, Mode, ROUTER, STAKING_POOL, VAULT, WRAPPED_ETHER,
 };
 use strongroom_sandbox::{
-    deployment::{Deployment, Desk, Networks},
+    deployment::{Deployment, Networks, Staff},
     reasons::mentions,
 };
 
@@ -34,20 +36,20 @@ fn units(value: &Value, field: &str) -> u128 {
 /// Deploys and calls the test contracts for a fund and a bank, and compares their balances with the
 /// chain.
 struct Contracts {
-    desk: Desk,
+    staff: Staff,
     node: Anvil,
     /// Starts with 5 ether and 1,000 USDC.
-    fund: Custody,
-    bank: Custody,
+    fund: CustodyAccount,
+    bank: CustodyAccount,
     /// The addresses on the allowlist and those of the tokens, by their labels and symbols.
     addresses: BTreeMap<&'static str, String>,
 }
 
 impl Contracts {
     fn deploy(strongroom: &Deployment) -> Self {
-        let desk = &strongroom.desk;
-        let fund = desk.custody(NETWORK);
-        let bank = desk.custody(NETWORK);
+        let staff = &strongroom.staff;
+        let fund = staff.open_account(NETWORK);
+        let bank = staff.open_account(NETWORK);
         let node = &strongroom.networks.ethereum;
         let usdc = node.deploy(COIN);
         let addresses = BTreeMap::from([
@@ -57,23 +59,23 @@ impl Contracts {
             ("pool", node.deploy(STAKING_POOL)),
             ("router", node.deploy(ROUTER)),
             ("usdx", node.deploy_for(ISSUED_COIN, &bank.address)),
-            ("payee", strongroom.outside_address(NETWORK)),
+            ("payee", strongroom.external_address(NETWORK)),
         ]);
         for (symbol, decimals) in TOKENS {
-            desk.admit_with_decimals(
+            staff.admit_with_decimals(
                 asset(symbol),
                 &format!("erc20:{}", addresses[symbol]),
                 decimals,
             );
         }
-        desk.keep_up(&bank);
+        staff.set_gas_station(&bank);
         for address in [&fund.address, &bank.address, &addresses["router"]] {
             node.fund(address, 5 * ETHER);
             node.mine(1);
         }
         node.pay_token(&addresses["usdc"], &fund.address, 1_000 * DOLLAR);
         node.mine(CONFIRMED_DEPTH);
-        let contracts = Self { desk: desk.clone(), node: node.shared(), fund, bank, addresses };
+        let contracts = Self { staff: staff.clone(), node: node.shared(), fund, bank, addresses };
         contracts.admit_functions();
         contracts.await_books();
         contracts
@@ -104,27 +106,27 @@ impl Contracts {
             let address = &self.addresses[label.as_str()];
             json!({ "network": NETWORK, "address": address, "label": label, "calls": calls })
         });
-        let mut policy = self.desk.policy();
+        let mut policy = self.staff.policy();
         policy["destinations"] = destinations.collect();
-        self.desk.enact(policy);
+        self.staff.enact(policy);
     }
 
     /// Returns a client's account in a token, which the server opens on the first deposit of that
     /// token.
-    fn account(&self, owner: &Custody, symbol: &str) -> String {
+    fn account(&self, owner: &CustodyAccount, symbol: &str) -> String {
         if asset(symbol).is_native() {
             return owner.account.clone();
         }
-        let client = self.desk.client_id(owner).parse().unwrap();
+        let client = self.staff.client_id(owner).parse().unwrap();
         AccountId::derive(client, asset(symbol)).to_string()
     }
 
     /// Returns a request for a target such as `vault.deposit`. One without a function is a plain
     /// payment.
-    fn request(&self, owner: &Custody, target: &str, amount: u128, symbol: &str) -> Value {
+    fn request(&self, owner: &CustodyAccount, target: &str, amount: u128, symbol: &str) -> Value {
         let mut names = target.split('.');
         json!({
-            "external_id": strongroom_sandbox::journey::fresh_key(),
+            "external_id": strongroom_sandbox::journey::new_idempotency_key(),
             "account_id": self.account(owner, symbol), "wallet_id": owner.wallet,
             "asset": asset(symbol), "amount": amount.to_string(),
             "destination": self.addresses[names.next().unwrap()],
@@ -142,7 +144,7 @@ impl Contracts {
     fn mine_until(&self, wallet: &str, is_reached: impl Fn(&[Value]) -> bool) {
         let mined = RefCell::new(BTreeSet::new());
         let path = format!("/transactions?wallet_id={wallet}&limit=100");
-        self.desk.initiator().wait(&path, TIMEOUT, |page| {
+        self.staff.initiator().wait(&path, TIMEOUT, |page| {
             let transfers = page["data"].as_array().unwrap();
             for transfer in transfers.iter().filter(|transfer| transfer["state"] == "broadcast") {
                 if mined.borrow_mut().insert(text(transfer, "txid")) {
@@ -155,7 +157,7 @@ impl Contracts {
 
     /// Returns those of `transfers` that grant or revoke the allowance of a call.
     fn allowance_transfers<'a>(&self, transfers: &'a [Value], call: &str) -> Vec<&'a Value> {
-        let client = self.desk.initiator();
+        let client = self.staff.initiator();
         let is_for_call = |transfer: &&Value| {
             let path = format!("/transactions/{}/details", text(transfer, "id"));
             transfer["type"] == "allowance" && client.get(&path).ok()["allows"] == call
@@ -166,7 +168,7 @@ impl Contracts {
     /// Mines until a call has this state, and its grant and revocation are confirmed if it has any.
     fn finish_call(&self, call: &str, state: &str) {
         let path = format!("/transactions/{call}");
-        let transaction = self.desk.initiator().wait(&path, TIMEOUT, |_| true);
+        let transaction = self.staff.initiator().wait(&path, TIMEOUT, |_| true);
         self.mine_until(&text(&transaction, "wallet_id"), |transfers| {
             let has_state = |transfer: &Value| transfer["id"] == call && transfer["state"] == state;
             if !transfers.iter().any(has_state) {
@@ -180,14 +182,14 @@ impl Contracts {
 
     /// Makes a call from start to finish, and waits until the books reflect its proceeds.
     fn call(&self, request: &Value) {
-        self.finish_call(&self.desk.start_transfer(request), "confirmed");
+        self.finish_call(&self.staff.start_transfer(request), "confirmed");
         self.await_books();
     }
 
     /// Orders a deposit into the vault, and waits until its grant is in the node's mempool.
     fn begin_deposit(&self) -> String {
-        let call = self.desk.start_transfer(&self.deposit_request());
-        self.desk.security_officer().wait("/transactions?state=broadcast", TIMEOUT, |page| {
+        let call = self.staff.start_transfer(&self.deposit_request());
+        self.staff.security_officer().wait("/transactions?state=broadcast", TIMEOUT, |page| {
             !self.allowance_transfers(page["data"].as_array().unwrap(), &call).is_empty()
         });
         call
@@ -198,8 +200,8 @@ impl Contracts {
         self.node.behave(&self.addresses["vault"], Mode::Paused);
         let call = self.begin_deposit();
         self.node.mine(CONFIRMED_DEPTH);
-        self.desk.waits_with_message(&call, "the vault is paused");
-        assert!(mentions(&self.desk.await_alert("call_would_fail"), "the vault is paused"));
+        self.staff.await_reason_mentioning(&call, "the vault is paused");
+        assert!(mentions(&self.staff.await_alert("call_would_fail"), "the vault is paused"));
         assert_eq!(self.allowance("vault"), 100 * DOLLAR);
         call
     }
@@ -208,26 +210,26 @@ impl Contracts {
         self.node.allowance(&self.addresses["usdc"], &self.fund.address, &self.addresses[spender])
     }
 
-    fn on_chain(&self, owner: &Custody, symbol: &str) -> u128 {
+    fn on_chain(&self, owner: &CustodyAccount, symbol: &str) -> u128 {
         if asset(symbol).is_native() {
             return self.node.balance(&owner.address);
         }
         self.node.token_balance(&self.addresses[symbol], &owner.address)
     }
 
-    fn await_available(&self, owner: &Custody, symbol: &str, amount: u128) {
+    fn await_available(&self, owner: &CustodyAccount, symbol: &str, amount: u128) {
         let path = format!("/accounts/{}", self.account(owner, symbol));
-        if amount > 0 || self.desk.security_officer().get(&path).status != 404 {
-            self.desk
+        if amount > 0 || self.staff.security_officer().get(&path).status != 404 {
+            self.staff
                 .security_officer()
                 .wait(&path, TIMEOUT, |account| units(account, "available") == amount);
         }
     }
 
-    fn await_holding(&self, owner: &Custody, symbol: &str) {
+    fn await_holding(&self, owner: &CustodyAccount, symbol: &str) {
         let expected = self.on_chain(owner, symbol);
         let path = format!("/wallets/{}/balances", owner.wallet);
-        self.desk.security_officer().wait(&path, TIMEOUT, |page| {
+        self.staff.security_officer().wait(&path, TIMEOUT, |page| {
             let mut balances = page["data"].as_array().unwrap().iter();
             let balance = balances.find(|balance| balance["asset"] == json!(asset(symbol)));
             balance.map_or(0, |balance| units(balance, "amount")) == expected
@@ -246,7 +248,7 @@ impl Contracts {
         }
         // The gas for allowances is paid from the fund's wallet, but charged to the bank's account.
         let moves =
-            self.desk.security_officer().get("/transactions?state=confirmed&limit=100").ok();
+            self.staff.security_officer().get("/transactions?state=confirmed&limit=100").ok();
         let gas_station: u128 = moves["data"]
             .as_array()
             .unwrap()
@@ -259,7 +261,7 @@ impl Contracts {
     }
 
     fn assert_refused(&self, request: &Value, code: &str, words: &str) {
-        let response = self.desk.initiator().post("/transactions", request);
+        let response = self.staff.initiator().post("/transactions", request);
         assert_eq!(response.refused(), code, "{response:?}");
         assert!(response.body.to_string().contains(words), "{response:?}");
     }
@@ -286,7 +288,7 @@ fn a_fund_and_an_issuer_use_contracts() {
     strongroom.observer().start();
     the_fund_invests(&contracts);
     the_bank_issues(&contracts);
-    strongroom.agrees_with_its_chain(NETWORK);
+    strongroom.assert_reconciles(NETWORK);
     the_reserves_have_the_positions(&strongroom);
     contracts.assert_reconciled();
     strongroom.stop();
@@ -331,7 +333,7 @@ fn the_reserves_have_the_positions(strongroom: &Deployment) {
     let log = strongroom.log_file().display().to_string();
     let secret = strongroom.root.join("reserves.secret").display().to_string();
     let (code, report) =
-        strongroom.desk.replay(&["reserves", "--epoch", "1", &log, "--secret", &secret]);
+        strongroom.staff.replay(&["reserves", "--epoch", "1", &log, "--secret", &secret]);
     assert_eq!(code, 0, "{report}");
     for position in [
         "465.999999 USDC",
@@ -356,7 +358,7 @@ fn a_call_that_fails_leaves_no_allowance() {
 
     let canceled = contracts.deposit_into_paused_vault();
     let path = format!("/transactions/{canceled}/cancel");
-    contracts.desk.initiator().post(&path, &json!({})).ok();
+    contracts.staff.initiator().post(&path, &json!({})).ok();
     contracts.finish_call(&canceled, "canceled");
     assert_eq!(contracts.allowance("vault"), 0);
 
@@ -364,7 +366,7 @@ fn a_call_that_fails_leaves_no_allowance() {
     let frozen = contracts.deposit_into_paused_vault();
     let vault = json!({ "network": NETWORK, "address": contracts.addresses["vault"] });
     let freeze = json!({ "scope": { "destination": vault }, "reason": "the vault was hacked" });
-    contracts.desk.security_officer().post("/freezes", &freeze).ok();
+    contracts.staff.security_officer().post("/freezes", &freeze).ok();
     contracts.finish_call(&frozen, "failed");
     assert_eq!(contracts.on_chain(&contracts.fund, "usdc"), 1_000 * DOLLAR);
     contracts.assert_reconciled();
@@ -373,13 +375,13 @@ fn a_call_that_fails_leaves_no_allowance() {
 }
 
 fn a_freeze_of_everything_delays_the_revocation(contracts: &Contracts) {
-    let desk = &contracts.desk;
+    let staff = &contracts.staff;
     let call = contracts.deposit_into_paused_vault();
     let order = json!({ "scope": "everything", "reason": "a report of theft" });
-    let freeze = text(&contracts.desk.security_officer().post("/freezes", &order).ok(), "freeze");
-    contracts.desk.await_alert("allowance_change_refused");
+    let freeze = text(&contracts.staff.security_officer().post("/freezes", &order).ok(), "freeze");
+    contracts.staff.await_alert("allowance_change_refused");
     let proposal = json!({ "subject": { "unfreeze": { "freezes": [freeze] } } });
-    desk.post_and_approve("/approvals", &proposal);
+    staff.post_and_approve("/approvals", &proposal);
     contracts.finish_call(&call, "failed");
     assert_eq!(contracts.allowance("vault"), 0);
 }
@@ -391,7 +393,7 @@ fn wrong_requests_are_refused(contracts: &Contracts) {
     let whole_mint =
         with_values(contracts.request(fund, "usdx.mint", 0, "eth"), json!({ "new": "1" }));
     contracts.assert_refused(&whole_mint, "destination_rejects", "not the issuer");
-    let other_client = Custody { wallet: fund.wallet.clone(), ..contracts.bank.clone() };
+    let other_client = CustodyAccount { wallet: fund.wallet.clone(), ..contracts.bank.clone() };
     let wrap = contracts.request(&other_client, "weth.deposit", ETHER, "eth");
     contracts.assert_refused(&wrap, "call_invalid", "call_requires_omnibus_owner");
     let payment = contracts.request(fund, "vault", DOLLAR, "usdc");
@@ -403,20 +405,20 @@ fn wrong_requests_are_refused(contracts: &Contracts) {
 }
 
 fn a_reverted_call_costs_its_fee(contracts: &Contracts) {
-    let desk = &contracts.desk;
-    let ether_before = desk.available(&contracts.fund.account);
+    let staff = &contracts.staff;
+    let ether_before = staff.available(&contracts.fund.account);
     let call = contracts.begin_deposit();
     contracts.node.mine(1);
-    desk.wait_for(&call, &["broadcast"]);
+    staff.await_state(&call, &["broadcast"]);
     contracts.node.behave_now(&contracts.addresses["vault"], Mode::Paused);
     // The allowance ends at once, although the call fails only when its block is finalized.
     contracts.finish_call(&call, "broadcast");
     assert_eq!(contracts.allowance("vault"), 0);
-    desk.waits_for(&call, "execution_rejected");
+    staff.await_reason(&call, "execution_rejected");
     contracts.node.mine(FINALIZED_DEPTH);
-    desk.wait_for(&call, &["failed"]);
+    staff.await_state(&call, &["failed"]);
     contracts.await_books();
-    assert!(desk.available(&contracts.fund.account) < ether_before);
+    assert!(staff.available(&contracts.fund.account) < ether_before);
 }
 
 #[test]
@@ -427,18 +429,22 @@ fn what_a_contract_did_not_take_returns_as_a_balance_deposit() {
     contracts.node.behave(&contracts.addresses["vault"], Mode::TakesHalf);
     let call = contracts.begin_deposit();
     contracts.finish_call(&call, "broadcast");
-    let alert = contracts.desk.await_alert("call_took_unapproved_tokens");
+    let alert = contracts.staff.await_alert("call_took_unapproved_tokens");
     assert_eq!(alert["params"]["taken"][0]["amount"], (50 * DOLLAR).to_string());
     assert_eq!(contracts.allowance("vault"), 0);
 
     contracts.node.behave(&contracts.addresses["vault"], Mode::Usual);
     contracts
-        .finish_call(&contracts.desk.start_transfer(&contracts.deposit_request()), "confirmed");
+        .finish_call(&contracts.staff.start_transfer(&contracts.deposit_request()), "confirmed");
     contracts.await_available(&contracts.fund, "vault", 150 * DOLLAR);
-    contracts.desk.waits_with_params(&call, "call_took_unapproved_tokens", &alert["params"]);
+    contracts.staff.await_reason_with_params(
+        &call,
+        "call_took_unapproved_tokens",
+        &alert["params"],
+    );
 
     contracts.node.mine(FINALIZED_DEPTH);
-    contracts.desk.wait_for(&call, &["confirmed"]);
+    contracts.staff.await_state(&call, &["confirmed"]);
     strongroom.reconcile();
     contracts.await_available(&contracts.fund, "usdc", 850 * DOLLAR);
     contracts.assert_reconciled();
@@ -454,7 +460,7 @@ fn each_call_is_booked_once_whatever_else_happens() {
     an_unwrap_shares_its_block(&contracts);
     a_reorg_moves_an_unwrap(&contracts);
     the_server_is_killed_while_an_allowance_stands(&mut strongroom, &contracts);
-    strongroom.agrees_with_its_chain(NETWORK);
+    strongroom.assert_reconciles(NETWORK);
     contracts.assert_reconciled();
     strongroom.stop();
     strongroom.audit();
@@ -467,7 +473,7 @@ fn simultaneous_calls_take_turns(contracts: &Contracts) {
     contracts.call(&wrap());
     let unwrap = contracts.request(&contracts.fund, "weth.withdraw", ETHER, "weth");
     let requests = [contracts.deposit_request(), contracts.deposit_request(), wrap(), unwrap];
-    for call in requests.map(|request| contracts.desk.start_transfer(&request)) {
+    for call in requests.map(|request| contracts.staff.start_transfer(&request)) {
         contracts.finish_call(&call, "confirmed");
     }
     contracts.await_books();
@@ -479,12 +485,17 @@ fn an_unwrap_shares_its_block(contracts: &Contracts) {
     let mut token_payment = contracts.request(fund, "payee", ETHER / 5, "weth");
     token_payment["fee_account_id"] = json!(fund.account);
     let transfers = [
-        contracts.desk.start_transfer(&contracts.request(fund, "weth.withdraw", ETHER / 2, "weth")),
-        contracts.desk.start_transfer(&contracts.request(fund, "payee", ETHER / 3, "eth")),
-        contracts.desk.start_transfer(&token_payment),
+        contracts.staff.start_transfer(&contracts.request(
+            fund,
+            "weth.withdraw",
+            ETHER / 2,
+            "weth",
+        )),
+        contracts.staff.start_transfer(&contracts.request(fund, "payee", ETHER / 3, "eth")),
+        contracts.staff.start_transfer(&token_payment),
     ];
     for transfer in &transfers {
-        contracts.desk.wait_for(transfer, &["broadcast"]);
+        contracts.staff.await_state(transfer, &["broadcast"]);
     }
     contracts.node.fund(&fund.address, ETHER / 7);
     contracts.node.mine(1);
@@ -497,7 +508,7 @@ fn an_unwrap_shares_its_block(contracts: &Contracts) {
 }
 
 fn a_reorg_moves_an_unwrap(contracts: &Contracts) {
-    let call = contracts.desk.start_transfer(&contracts.request(
+    let call = contracts.staff.start_transfer(&contracts.request(
         &contracts.fund,
         "weth.withdraw",
         ETHER / 10,
@@ -507,7 +518,7 @@ fn a_reorg_moves_an_unwrap(contracts: &Contracts) {
     contracts.await_books();
     contracts.node.reorg(CONFIRMED_DEPTH);
     // The server reverses the ether credit, and resubmits the call.
-    contracts.desk.await_alert("confirmation_reverted");
+    contracts.staff.await_alert("confirmation_reverted");
     contracts.finish_call(&call, "confirmed");
     contracts.await_books();
 }
@@ -521,7 +532,7 @@ fn the_server_is_killed_while_an_allowance_stands(
     contracts.node.mine(CONFIRMED_DEPTH);
     assert_eq!(contracts.allowance("vault"), 100 * DOLLAR);
     strongroom.server.start();
-    contracts.desk.wait_for(&call, &["signing", "signed", "broadcast"]);
+    contracts.staff.await_state(&call, &["signing", "signed", "broadcast"]);
     strongroom.server.kill();
     contracts.node.mine(CONFIRMED_DEPTH);
     strongroom.server.start();

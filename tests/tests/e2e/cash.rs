@@ -6,7 +6,7 @@ use serde_json::json;
 use strongroom_domain::Network;
 use strongroom_domain::key::Protocol;
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Payment, amounts, text};
+use strongroom_sandbox::journey::{Withdrawal, amounts, text};
 
 const NETWORK: Network = Network::BITCOIN_CASH_REGTEST;
 
@@ -15,25 +15,25 @@ fn shares_and_hsms_pay_bitcoin_cash_and_never_spend_cashtokens() {
     let mut strongroom = Deployment::temporary(Networks::with_cash());
     let destination = strongroom.allowlisted_address(NETWORK);
     for protocol in [Protocol::Dkls23Secp256k1, Protocol::Pkcs11Secp256k1] {
-        let key = strongroom.desk.key_of(protocol);
-        let custody = strongroom.desk.custody_with(key, NETWORK);
+        let key = strongroom.staff.key_of(protocol);
+        let custody = strongroom.staff.open_account_with_key(key, NETWORK);
         let node = strongroom.networks.utxo(NETWORK);
         let tokens = node.must("fund", json!([custody.address, 10_000, 7]));
         let (deposit, amount, max_fee) = amounts(NETWORK);
         strongroom.deposit(&custody, deposit);
         let account = custody.account.clone();
         let destination = destination.clone();
-        let payment = Payment { custody, destination, amount, max_fee };
+        let payment = Withdrawal { custody, destination, amount, max_fee };
         let paid = strongroom.withdraw(&payment);
-        assert!(strongroom.node_knows(NETWORK, &text(&paid["transaction"], "txid")));
+        assert!(strongroom.is_on_chain(NETWORK, &text(&paid["transaction"], "txid")));
         // The whole remaining balance, which is change.
-        let amount = strongroom.desk.available(&account);
+        let amount = strongroom.staff.available(&account);
         assert!(amount < deposit - payment.amount && amount >= deposit - payment.amount - max_fee);
-        let mut request = strongroom.desk.request(&Payment { amount, ..payment });
+        let mut request = strongroom.staff.request(&Withdrawal { amount, ..payment });
         request["subtract_fee"] = json!(true);
-        let response = strongroom.desk.post_and_approve("/transactions", &request);
+        let response = strongroom.staff.post_and_approve("/transactions", &request);
         strongroom.settle(NETWORK, &text(&response, "id"));
-        assert_eq!(strongroom.desk.available(&account), 0);
+        assert_eq!(strongroom.staff.available(&account), 0);
         assert!(node.must("gettxout", json!([tokens, 0]))["tokenData"].is_object());
     }
     strongroom.audit_and_stop();
@@ -47,8 +47,8 @@ fn a_full_node_of_bitcoin_cash_accepts_payments() {
     // The second payment spends the change of the first.
     for _ in 0..2 {
         let paid = strongroom.withdraw(&payment);
-        assert!(strongroom.node_knows(NETWORK, &text(&paid["transaction"], "txid")));
+        assert!(strongroom.is_on_chain(NETWORK, &text(&paid["transaction"], "txid")));
     }
-    strongroom.agrees_with_its_chain(NETWORK);
+    strongroom.assert_reconciles(NETWORK);
     strongroom.audit_and_stop();
 }

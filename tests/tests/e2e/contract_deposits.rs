@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use strongroom_domain::{Address, Network, Tokens, key::Protocol};
 use strongroom_rpc::connect;
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Custody, TIMEOUT, amounts, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, amounts, text};
 use strongroom_sandbox::regtest::Anvil;
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
@@ -117,7 +117,7 @@ async fn amsterdams_logs_yield_only_the_value_that_moved() {
 }
 
 /// Starts a deployment with an observer. Also returns the gas station's account, in an MPC wallet.
-fn start(node: Anvil, traces: bool) -> (Deployment, Custody) {
+fn start(node: Anvil, traces: bool) -> (Deployment, CustodyAccount) {
     let mut strongroom = Deployment::temporary(Networks::with_evm_node(node));
     if !traces {
         strongroom.configure_node(NETWORK, "traces = false");
@@ -125,23 +125,29 @@ fn start(node: Anvil, traces: bool) -> (Deployment, Custody) {
     strongroom.reconcile();
     strongroom.enroll_observer("poll_ms = 200");
     strongroom.observer().start();
-    let desk = &strongroom.desk;
-    let house = desk.custody_with(desk.key_of(Protocol::Dkls23Secp256k1), NETWORK);
+    let staff = &strongroom.staff;
+    let house = staff.open_account_with_key(staff.key_of(Protocol::Dkls23Secp256k1), NETWORK);
     strongroom.deposit(&house, amounts(NETWORK).0);
-    desk.keep_up(&house);
+    staff.set_gas_station(&house);
     (strongroom, house)
 }
 
 /// Pays `count` clients in one transaction. Asserts that each is credited once, with this `origin`,
 /// and swept once. The test casts no vote meanwhile.
-fn pay_clients(strongroom: &Deployment, house: &Custody, count: usize, gas: u64, origin: &str) {
-    let desk = &strongroom.desk;
+fn pay_clients(
+    strongroom: &Deployment,
+    house: &CustodyAccount,
+    count: usize,
+    gas: u64,
+    origin: &str,
+) {
+    let staff = &strongroom.staff;
     let node = &strongroom.networks.ethereum;
-    let clients: Vec<_> = (0..count).map(|_| desk.neighbor(house)).collect();
+    let clients: Vec<_> = (0..count).map(|_| staff.open_another_account(house)).collect();
     let batch: String = clients.iter().map(|client| call(CALL, &client.address, ETHER)).collect();
     send(node, None, &batch, 100 * ETHER, gas);
     let rows = |page: &Value| page["data"].as_array().unwrap().clone();
-    desk.initiator().wait("/transactions?limit=500", TIMEOUT * 5, |page| {
+    staff.initiator().wait("/transactions?limit=500", TIMEOUT * 5, |page| {
         node.mine(1);
         // As the idle chain's base fee falls, what a sweep left of its max fee is swept too.
         let is_swept = |row: &&Value| {
@@ -151,10 +157,10 @@ fn pay_clients(strongroom: &Deployment, house: &Custody, count: usize, gas: u64,
         };
         rows(page).iter().filter(is_swept).count() == count
     });
-    let deposits = rows(&desk.initiator().get("/deposits?limit=500").ok());
+    let deposits = rows(&staff.initiator().get("/deposits?limit=500").ok());
     assert_eq!(deposits.len(), count + 1, "{deposits:?}");
     for client in &clients {
-        assert_eq!(desk.available(&client.account), ETHER);
+        assert_eq!(staff.available(&client.account), ETHER);
         let deposit = deposits.iter().find(|row| row["address"] == client.address).unwrap();
         assert_eq!(deposit["origin"], origin, "{deposit}");
     }
@@ -166,18 +172,18 @@ fn contract_payments_are_attested_credited_and_swept() {
     pay_clients(&strongroom, &house, 2, BATCH_GAS, "payment");
 
     // Our own withdrawal comes back through a contract, which pays a client and refunds the rest.
-    let desk = &strongroom.desk;
-    let client = desk.neighbor(&house);
+    let staff = &strongroom.staff;
+    let client = staff.open_another_account(&house);
     let code = [&client, &house].map(|payee| call(CALL, &payee.address, 7)).concat();
     let forwarder = deploy(&strongroom.networks.ethereum, &code, 0);
-    desk.allow(&[(NETWORK, forwarder.clone())]);
+    staff.allow(&[(NETWORK, forwarder.clone())]);
     strongroom.withdraw(&house.withdrawal(&forwarder, 14));
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
-    desk.initiator().wait("/deposits?state=credited", TIMEOUT, |page| {
+    staff.initiator().wait("/deposits?state=credited", TIMEOUT, |page| {
         let is_forwarded = |row: &&Value| row["amount"] == "7" && row["origin"] == "payment";
         page["data"].as_array().unwrap().iter().filter(is_forwarded).count() == 2
     });
-    assert_eq!(desk.available(&client.account), 7);
+    assert_eq!(staff.available(&client.account), 7);
     strongroom.audit_and_stop();
 }
 

@@ -11,8 +11,8 @@ use strongroom_sandbox::{
 };
 
 /// Runs a signer's command with typed input.
-fn at_desk(strongroom: &Deployment, signer: usize, arguments: &[&str], typed: &str) {
-    let mut command = strongroom.desk.binaries.signer();
+fn run_on_signer(strongroom: &Deployment, signer: usize, arguments: &[&str], typed: &str) {
+    let mut command = strongroom.staff.binaries.signer();
     let config = strongroom.signers[signer].directory.join("signer.toml");
     command.args(arguments).arg("--config").arg(config);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -27,16 +27,16 @@ fn at_desk(strongroom: &Deployment, signer: usize, arguments: &[&str], typed: &s
 fn backed_up(strongroom: &Deployment, signer: usize, key: &str) -> String {
     let directory = tempfile::tempdir().unwrap();
     let word = directory.path().join("word.json");
-    let officers = strongroom.desk.institution.approvers.iter().take(3);
+    let officers = strongroom.staff.institution.approvers.iter().take(3);
     let officers: Vec<_> = officers.map(|officer| officer.id.clone()).collect();
     let shards = directory.path().to_str().unwrap();
     let to = word.to_str().unwrap();
     let arguments =
         ["share", "backup", "--key", key, "--officers", &officers.join(","), "--threshold", "2"];
     let arguments = [arguments.as_slice(), &["--to-files", shards, "--out", to]].concat();
-    at_desk(strongroom, signer, &arguments, "");
+    run_on_signer(strongroom, signer, &arguments, "");
     let word: Value = serde_json::from_slice(&std::fs::read(&word).unwrap()).unwrap();
-    strongroom.desk.initiator().post(&format!("/keys/{key}/backups"), &word).ok();
+    strongroom.staff.initiator().post(&format!("/keys/{key}/backups"), &word).ok();
     let shard = |number| directory.path().join(format!("shard-{number}.txt"));
     [3, 1].map(|number| std::fs::read_to_string(shard(number)).unwrap()).concat()
 }
@@ -44,11 +44,11 @@ fn backed_up(strongroom: &Deployment, signer: usize, key: &str) -> String {
 #[test]
 fn an_ed25519_mpc_key_outlives_a_signer() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let participants: Vec<_> = strongroom.desk.signers.iter().take(3).cloned().collect();
-    let client = strongroom.desk.initiator();
+    let participants: Vec<_> = strongroom.staff.signers.iter().take(3).cloned().collect();
+    let client = strongroom.staff.initiator();
     let request = json!({"protocol": "frost-ed25519/1", "threshold": 2, "participants": participants.clone()});
     let response = client.post("/keys", &request).ok();
-    strongroom.desk.approve(&text(&response, "proposal"));
+    strongroom.staff.approve(&text(&response, "proposal"));
     let path = format!("/keys/{}", text(&response, "key"));
     let proven = |key: &Value| {
         assert!(key["state"] != "failed", "the ceremony failed: {key}");
@@ -62,9 +62,9 @@ fn an_ed25519_mpc_key_outlives_a_signer() {
     assert_eq!(client.post("/wallets", &wallet).refused(), "wallet_state");
 
     let change = |strongroom: &Deployment, body: &Value, epoch: u64| {
-        let client = strongroom.desk.initiator();
+        let client = strongroom.staff.initiator();
         let response = client.post(&format!("{path}/changes"), body).ok();
-        strongroom.desk.approve(&text(&response, "proposal"));
+        strongroom.staff.approve(&text(&response, "proposal"));
         client.wait(&path, TIMEOUT, |key| {
             key["change"].is_null() && key["proof"] != "awaited" && key["epoch"] == json!(epoch)
         })
@@ -74,7 +74,7 @@ fn an_ed25519_mpc_key_outlives_a_signer() {
     // The first signer is lost, and the fourth gets a share from the others. Two of the old
     // participants then prove that the key still signs.
     strongroom.signers[0].kill();
-    let joins = strongroom.desk.signers[3].clone();
+    let joins = strongroom.staff.signers[3].clone();
     let replaced = change(&strongroom, &json!({"dropped": [participants[0]], "joining": joins}), 3);
     assert_eq!(text(&replaced, "public_key"), public);
     strongroom.signers[0].start();
@@ -87,22 +87,22 @@ fn an_ed25519_mpc_key_outlives_a_signer() {
     strongroom.signers[1].start();
     let lost = participants[1].clone();
     let request = json!({"dropped": [lost.clone()], "joining": lost, "restore": true});
-    strongroom.desk.post_and_approve(&format!("{path}/changes"), &request);
+    strongroom.staff.post_and_approve(&format!("{path}/changes"), &request);
     strongroom
-        .desk
+        .staff
         .initiator()
         .wait(&path, TIMEOUT, |key| mentions(&key["state_reason"], "share from its backup first"));
     strongroom.signers[1].stop();
-    at_desk(&strongroom, 1, &["share", "restore", "--key", &key], &shards);
+    run_on_signer(&strongroom, 1, &["share", "restore", "--key", &key], &shards);
     strongroom.signers[1].start();
-    let restored = strongroom.desk.initiator().wait(&path, TIMEOUT, |key| {
+    let restored = strongroom.staff.initiator().wait(&path, TIMEOUT, |key| {
         key["change"].is_null() && key["proof"] != "awaited" && key["epoch"] == json!(4)
     });
     assert_eq!(text(&restored, "public_key"), public);
 
     let log = strongroom.log_file().display().to_string();
     let stream = format!("key-{key}");
-    let (code, told) = strongroom.desk.replay(&["explain", &stream, &log]);
+    let (code, told) = strongroom.staff.replay(&["explain", &stream, &log]);
     assert_eq!(code, 0, "{told}");
     for told_of in ["frost-ed25519/1", "epoch 3", "officers can restore", joins.as_str()] {
         assert!(told.contains(told_of), "no {told_of} in {told}");

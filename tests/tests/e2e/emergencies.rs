@@ -11,7 +11,7 @@ const NETWORK: Network = Network::LITECOIN_REGTEST;
 
 /// Runs `strongroom halt`. Returns its output, which is the error if it fails.
 fn halt(strongroom: &Deployment, config: &Path, arguments: &[&str]) -> Result<String, String> {
-    let mut command = strongroom.desk.binaries.cli();
+    let mut command = strongroom.staff.binaries.cli();
     let output = command.arg("halt").args(arguments).arg("--config").arg(config).output().unwrap();
     let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     if output.status.success() { Ok(printed) } else { Err(printed) }
@@ -34,10 +34,10 @@ fn set_up(strongroom: &Deployment, config: &Path) {
 fn a_halt_without_the_server_stops_an_approved_withdrawal_until_a_quorum_lifts_it() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let payment = strongroom.prepare_withdrawal(NETWORK, 2).with_amount(1_000_000);
-    let officer = strongroom.desk.security_officer();
-    let institution = &strongroom.desk.institution;
+    let officer = strongroom.staff.security_officer();
+    let institution = &strongroom.staff.institution;
     let [config, approvers_config] = [&institution.officer, &institution.approvers[0]]
-        .map(|user| user.config(&strongroom.desk.url));
+        .map(|user| user.config(&strongroom.staff.url));
     for config in [&config, &approvers_config] {
         set_up(&strongroom, config);
     }
@@ -49,8 +49,8 @@ fn a_halt_without_the_server_stops_an_approved_withdrawal_until_a_quorum_lifts_i
 
     // Without signers the withdrawal is approved, but not signed.
     strongroom.signal_signers("STOP");
-    let transfer = strongroom.desk.start_withdrawal(&payment);
-    strongroom.desk.wait_for(&transfer, &["signing"]);
+    let transfer = strongroom.staff.start_withdrawal(&payment);
+    strongroom.staff.await_state(&transfer, &["signing"]);
     strongroom.server.kill();
     strongroom.signal_signers("CONT");
     let halted = halt(&strongroom, &config, &["--reason", "the server lies"]).unwrap();
@@ -63,14 +63,14 @@ fn a_halt_without_the_server_stops_an_approved_withdrawal_until_a_quorum_lifts_i
 
     // The server learns of the halt only from the signers.
     strongroom.server.start();
-    let alert = strongroom.desk.await_alert("signers_halted");
+    let alert = strongroom.staff.await_alert("signers_halted");
     assert!(alert.to_string().contains("the server lies"), "{alert}");
     let id = text(&officer.get("/halts").ok()[0], "halt");
     assert!(halted.contains(&id), "{halted}");
-    let request = strongroom.desk.request(&payment);
-    assert_eq!(strongroom.desk.initiator().post("/transactions", &request).refused(), "frozen");
+    let request = strongroom.staff.request(&payment);
+    assert_eq!(strongroom.staff.initiator().post("/transactions", &request).refused(), "frozen");
     let lifts = strongroom
-        .desk
+        .staff
         .binaries
         .cli()
         .args(["halt", "lift", &id, "--json", "--config"])
@@ -79,10 +79,10 @@ fn a_halt_without_the_server_stops_an_approved_withdrawal_until_a_quorum_lifts_i
         .unwrap();
     assert!(lifts.status.success(), "{lifts:?}");
     let [lift]: [Value; 1] = serde_json::from_slice(&lifts.stdout).expect("one proposal");
-    let story = strongroom.desk.waits_for(&transfer, "emergency_halt_in_force");
+    let story = strongroom.staff.await_reason(&transfer, "emergency_halt_in_force");
     assert_eq!(story["transaction"]["state"], "signing", "{story}");
 
-    strongroom.desk.approve(&text(&lift, "id"));
+    strongroom.staff.approve(&text(&lift, "id"));
     strongroom.settle(NETWORK, &transfer);
     officer.wait("/alerts", TIMEOUT, |alerts| !alerts.to_string().contains("signers_halted"));
     strongroom.audit_and_stop();

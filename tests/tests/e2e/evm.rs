@@ -9,7 +9,7 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::genesis::{quorum, rule};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Payment, amounts, text};
+use strongroom_sandbox::journey::{Withdrawal, amounts, text};
 use strongroom_sandbox::regtest::{Anvil, COIN};
 
 use super::tokens::a_token_is_deposited_and_withdrawn;
@@ -21,9 +21,9 @@ fn native_asset_and_tokens_are_paid_on(network: Network) {
     let custody = &payment.custody;
     let (deposit, amount, max_fee) = amounts(network);
     let confirmed = strongroom.withdraw(&payment);
-    assert!(strongroom.node_knows(network, &text(&confirmed["transaction"], "txid")));
+    assert!(strongroom.is_on_chain(network, &text(&confirmed["transaction"], "txid")));
     let left = || {
-        let left = strongroom.desk.available(&custody.account);
+        let left = strongroom.staff.available(&custody.account);
         let request = json!([custody.address, "latest"]);
         let balance = strongroom.networks.ethereum.must("eth_getBalance", request);
         assert_eq!(balance, json!(format!("{left:#x}")), "the account paid what the chain took");
@@ -78,14 +78,14 @@ fn avalanche_pays_native_asset_and_tokens() {
 
 /// Admits a network that the sandbox's policy lacks, with the rules that a withdrawal needs.
 fn admit(strongroom: &Deployment, network: Network) {
-    let mut policy: Policy = serde_json::from_value(strongroom.desk.policy()).unwrap();
+    let mut policy: Policy = serde_json::from_value(strongroom.staff.policy()).unwrap();
     policy.confirmations.insert(network, 3);
     let (_, _, max_fee) = amounts(network);
     policy.rules.extend([
         rule("admitted-quorum", Approvals { require: quorum(2, "approvers") }),
         rule("admitted-fees", MaxFee { asset: network.native_asset(), max: Amount::new(max_fee) }),
     ]);
-    strongroom.desk.enact(json!(policy));
+    strongroom.staff.enact(json!(policy));
 }
 
 #[test]
@@ -99,11 +99,11 @@ fn a_custom_network_is_admitted_once_and_pays() {
         strongroom.networks.ethereum.must("eth_getBalance", json!([payment.destination, "latest"]));
     assert_eq!(balance, json!(format!("{:#x}", payment.amount)));
 
-    let mut policy: Policy = serde_json::from_value(strongroom.desk.policy()).unwrap();
+    let mut policy: Policy = serde_json::from_value(strongroom.staff.policy()).unwrap();
     policy.version += 1;
     policy.confirmations.insert("op-777-tst".parse().unwrap(), 3);
     let alias = json!({ "subject": { "policy_change": policy } });
-    assert_eq!(strongroom.desk.initiator().post("/approvals", &alias).refused(), "policy_invalid");
+    assert_eq!(strongroom.staff.initiator().post("/approvals", &alias).refused(), "policy_invalid");
     strongroom.audit_and_stop();
 }
 
@@ -117,20 +117,20 @@ fn tokens_are_swept_on_sepolia_with_amsterdam_gas_costs() {
     let contract = node.deploy(COIN);
     let mut strongroom = Deployment::temporary(Networks::with_evm_node(node));
     admit(&strongroom, network);
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let token: Asset = "ethereum-sepolia/usdx".parse().unwrap();
-    desk.admit(token, &format!("erc20:{contract}"));
+    staff.admit(token, &format!("erc20:{contract}"));
     let destination = strongroom.allowlisted_address(network);
-    let custody = desk.custody_with(desk.key_of(Protocol::Dkls23Secp256k1), network);
+    let custody = staff.open_account_with_key(staff.key_of(Protocol::Dkls23Secp256k1), network);
     let (ether, amount, max_fee) = amounts(network);
     strongroom.deposit(&custody, ether);
-    desk.keep_up(&custody);
+    staff.set_gas_station(&custody);
 
-    let client = desk.in_token(&desk.neighbor(&custody), token);
+    let client = staff.open_token_account(&staff.open_another_account(&custody), token);
     strongroom.deposit_token(&client, &contract, 5_000);
-    strongroom.collect(&custody, token);
+    strongroom.await_sweep(&custody, token);
     assert_eq!(strongroom.networks.ethereum.token_balance(&contract, &custody.address), 5_000);
-    strongroom.withdraw(&Payment { custody, destination, amount, max_fee });
+    strongroom.withdraw(&Withdrawal { custody, destination, amount, max_fee });
     strongroom.audit_and_stop();
 }
 
@@ -148,28 +148,28 @@ const CLOSED: &str = "0x60006000fd";
 fn a_contract_is_paid_with_the_gas_that_it_needs() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let [wallet, closed] = [WALLET, CLOSED].map(|code| {
-        let address = strongroom.outside_address(DEV);
+        let address = strongroom.external_address(DEV);
         strongroom.networks.ethereum.must("anvil_setCode", json!([address, code]));
         address
     });
     let burn = "0x000000000000000000000000000000000000dEaD".to_owned();
-    strongroom.desk.allow(&[&wallet, &closed, &burn].map(|address| (DEV, address.clone())));
-    let custody = strongroom.desk.custody(DEV);
+    strongroom.staff.allow(&[&wallet, &closed, &burn].map(|address| (DEV, address.clone())));
+    let custody = strongroom.staff.open_account(DEV);
     let (deposit, amount, max_fee) = amounts(DEV);
     strongroom.deposit(&custody, deposit);
-    let pay = |destination| Payment { custody: custody.clone(), destination, amount, max_fee };
+    let pay = |destination| Withdrawal { custody: custody.clone(), destination, amount, max_fee };
     for destination in [closed, burn] {
-        let request = strongroom.desk.request(&pay(destination));
-        let refused = strongroom.desk.initiator().post("/transactions", &request);
+        let request = strongroom.staff.request(&pay(destination));
+        let refused = strongroom.staff.initiator().post("/transactions", &request);
         assert_eq!(refused.refused(), "destination_rejects", "{request}");
     }
 
-    let (transfer, proposal) = strongroom.desk.request_withdrawal(&pay(wallet));
-    let approver = strongroom.desk.client(&strongroom.desk.institution.approvers[0]);
+    let (transfer, proposal) = strongroom.staff.request_withdrawal(&pay(wallet));
+    let approver = strongroom.staff.client(&strongroom.staff.institution.approvers[0]);
     let shown = approver.get(&format!("/approvals/{proposal}/message")).ok();
     let approval_message = text(&shown, "message");
     assert!(approval_message.contains("Contract:     yes"), "{approval_message}");
-    strongroom.desk.approve(&proposal);
+    strongroom.staff.approve(&proposal);
     let confirmed = strongroom.settle(DEV, &transfer);
     assert_eq!(text(&confirmed["transaction"], "paid"), amount.to_string());
     strongroom.audit_and_stop();
@@ -180,10 +180,10 @@ fn a_whole_balance_is_paid_less_the_fee() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let (amount, _, _) = amounts(DEV);
     let payment = strongroom.prepare_withdrawal(DEV, 1).with_amount(amount);
-    let Payment { custody, destination, .. } = &payment;
-    let mut request = strongroom.desk.request(&payment);
+    let Withdrawal { custody, destination, .. } = &payment;
+    let mut request = strongroom.staff.request(&payment);
     request["subtract_fee"] = json!(true);
-    let response = strongroom.desk.post_and_approve("/transactions", &request);
+    let response = strongroom.staff.post_and_approve("/transactions", &request);
     let confirmed = strongroom.settle(DEV, &text(&response, "id"));
     let units = |object: &Value, field: &str| text(object, field).parse::<u128>().unwrap();
     let paid = units(&confirmed["transaction"], "paid");
@@ -199,6 +199,6 @@ fn a_whole_balance_is_paid_less_the_fee() {
     let balance =
         strongroom.networks.ethereum.must("eth_getBalance", json!([destination, "latest"]));
     assert_eq!(balance, json!(format!("{paid:#x}")));
-    assert_eq!(strongroom.desk.available(&custody.account), amount - paid - fee);
+    assert_eq!(strongroom.staff.available(&custody.account), amount - paid - fee);
     strongroom.audit_and_stop();
 }

@@ -32,7 +32,7 @@ fn an_exchange_pays_only_its_own_orders() {
     let units = MAX_ETHER_A_DAY.to_string();
     let max = json!({ "amount": { "asset": NETWORK.native_asset(), "units": units } });
     let limit = json!({ "velocity": { "window_s": 86_400, "per": "wallet", "max": max } });
-    strongroom.desk.add_rule("hot-wallet-a-day", &limit);
+    strongroom.staff.add_rule("hot-wallet-a-day", &limit);
 
     let attacker = Attacker::new(&demo, orders);
     let unordered = attacker.request(&attacker.withdrawal("never-ordered", SMALL));
@@ -41,7 +41,7 @@ fn an_exchange_pays_only_its_own_orders() {
     attacker.the_fee_stays_below_the_policys_max_fee();
     attacker.true_orders_stop_at_the_hot_wallets_limit();
     // Meanwhile the auto-approvers have voted on later proposals, so they have seen this one.
-    strongroom.desk.wait_for(&unordered, &["pending_approval"]);
+    strongroom.staff.await_state(&unordered, &["pending_approval"]);
     let loot =
         strongroom.networks.ethereum.must("eth_getBalance", json!([attacker.address, "latest"]));
     assert_eq!(loot, format!("{LARGE:#x}"), "only the true order was paid");
@@ -51,8 +51,8 @@ fn an_exchange_pays_only_its_own_orders() {
 }
 
 fn each_line_of_a_statement_has_a_receipt(strongroom: &Deployment, account: &str) {
-    let desk = &strongroom.desk;
-    let client = desk.initiator();
+    let staff = &strongroom.staff;
+    let client = staff.initiator();
     let policy = strongroom.root.join("policy").display().to_string();
     std::fs::write(&policy, client.text("/log/policy")).unwrap();
     let receipt = strongroom.root.join("line.receipt").display().to_string();
@@ -62,7 +62,7 @@ fn each_line_of_a_statement_has_a_receipt(strongroom: &Deployment, account: &str
     for line in lines {
         let path = format!("/postings/{}/receipt", text(line, "id"));
         std::fs::write(&receipt, client.text(&path)).unwrap();
-        let (code, report) = desk.replay(&["receipt", &receipt, "--policy", &policy]);
+        let (code, report) = staff.replay(&["receipt", &receipt, "--policy", &policy]);
         assert_eq!(code, 0, "{report}");
     }
 }
@@ -83,13 +83,13 @@ struct Attacker<'a> {
 impl<'a> Attacker<'a> {
     fn new(demo: &'a Demo, orders: Orders) -> Self {
         let account = |client: &str| {
-            let (asset, client) = (NETWORK.native_asset(), demo.desk.client(client));
+            let (asset, client) = (NETWORK.native_asset(), demo.staff.client(client));
             let path = format!("/accounts?asset={asset}&client_id={client}");
-            text(&demo.deployment.desk.initiator().list(&path)[0], "id")
+            text(&demo.deployment.staff.initiator().list(&path)[0], "id")
         };
         Self {
             strongroom: &demo.deployment,
-            wallet: text(&demo.desk.wallet("Hot ETH"), "id"),
+            wallet: text(&demo.staff.wallet("Hot ETH"), "id"),
             victim: account("Halden Treasury"),
             accomplice: account("Harbor Trading"),
             orders,
@@ -112,12 +112,12 @@ impl<'a> Attacker<'a> {
 
     /// Requests the withdrawal, and returns the transfer's ID.
     fn request(&self, withdrawal: &Value) -> String {
-        text(&self.strongroom.desk.initiator().post("/transactions", withdrawal).ok(), "id")
+        text(&self.strongroom.staff.initiator().post("/transactions", withdrawal).ok(), "id")
     }
 
     /// Returns the rule that refuses the withdrawal, and the reason.
     fn refusal(&self, withdrawal: &Value) -> String {
-        let response = self.strongroom.desk.initiator().post("/transactions", withdrawal);
+        let response = self.strongroom.staff.initiator().post("/transactions", withdrawal);
         format!("{}: {}", response.refused(), text(&response.body, "detail"))
     }
 
@@ -130,13 +130,13 @@ impl<'a> Attacker<'a> {
             let mut order = withdrawal.clone();
             order[field] = json!(ordered);
             self.store(&external_id, order);
-            self.strongroom.desk.wait_for(&self.request(&withdrawal), &["rejected"]);
+            self.strongroom.staff.await_state(&self.request(&withdrawal), &["rejected"]);
         }
     }
 
     fn a_changed_book_transfer_is_rejected(&self) {
-        let desk = &self.strongroom.desk;
-        let before = desk.available(&self.accomplice);
+        let staff = &self.strongroom.staff;
+        let before = staff.available(&self.accomplice);
         let book_transfer = |amount: u128| {
             let amount = amount.to_string();
             json!({
@@ -146,10 +146,10 @@ impl<'a> Attacker<'a> {
             })
         };
         self.store("interest", book_transfer(1));
-        let id = text(&desk.initiator().post("/book-transfers", &book_transfer(LARGE)).ok(), "id");
+        let id = text(&staff.initiator().post("/book-transfers", &book_transfer(LARGE)).ok(), "id");
         let is_rejected = |response: &Value| response["state"] == "rejected";
-        desk.initiator().wait(&format!("/book-transfers/{id}"), TIMEOUT, is_rejected);
-        assert_eq!(desk.available(&self.accomplice), before);
+        staff.initiator().wait(&format!("/book-transfers/{id}"), TIMEOUT, is_rejected);
+        assert_eq!(staff.available(&self.accomplice), before);
     }
 
     /// The order names no fee, so the server chooses it.

@@ -14,16 +14,16 @@ fn an_unsigned_transfer_that_expires_releases_its_hold() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     for network in [Network::LITECOIN_REGTEST, Network::ETHEREUM_DEV] {
         let payment = strongroom.prepare_withdrawal(network, 1);
-        let mut request = strongroom.desk.request(&payment);
+        let mut request = strongroom.staff.request(&payment);
         request["expires_in_s"] = json!(6);
         strongroom.signal_signers("STOP");
-        let transfer = strongroom.desk.start_transfer(&request);
-        strongroom.desk.wait_for(&transfer, &["signing"]);
+        let transfer = strongroom.staff.start_transfer(&request);
+        strongroom.staff.await_state(&transfer, &["signing"]);
         std::thread::sleep(Duration::from_secs(7));
         strongroom.signal_signers("CONT");
-        let failed = strongroom.desk.wait_for(&transfer, &["failed"]);
+        let failed = strongroom.staff.await_state(&transfer, &["failed"]);
         assert!(failed["transaction"]["txid"].is_null(), "{failed}");
-        strongroom.desk.await_available(&payment.custody.account, amounts(network).0);
+        strongroom.staff.await_available(&payment.custody.account, amounts(network).0);
         // The funds are free again, so the next payment can use them.
         strongroom.withdraw(&payment);
     }

@@ -14,22 +14,22 @@ const DEPOSITED: u128 = 100_000_000;
 #[test]
 fn frozen_tokens_are_locked_until_a_sweep_or_a_write_off() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let (desk, node) = (&strongroom.desk, &strongroom.networks.ethereum);
+    let (staff, node) = (&strongroom.staff, &strongroom.networks.ethereum);
     let token: Asset = "ethereum-dev/usdx".parse().unwrap();
     let contract = node.deploy(COIN);
-    desk.admit(token, &format!("erc20:{contract}"));
+    staff.admit(token, &format!("erc20:{contract}"));
     let destination = strongroom.allowlisted_address(NETWORK);
-    let house = desk.custody_with(desk.key_of(Protocol::Dkls23Secp256k1), NETWORK);
+    let house = staff.open_account_with_key(staff.key_of(Protocol::Dkls23Secp256k1), NETWORK);
     strongroom.deposit(&house, amounts(NETWORK).0);
-    strongroom.deposit_token(&desk.in_token(&house, token), &contract, DEPOSITED);
+    strongroom.deposit_token(&staff.open_token_account(&house, token), &contract, DEPOSITED);
     let await_figures = |account: &str, expected: [u128; 3]| {
-        desk.initiator().wait(&format!("/accounts/{account}"), TIMEOUT, |response| {
+        staff.initiator().wait(&format!("/accounts/{account}"), TIMEOUT, |response| {
             let figures = ["total", "frozen", "available"].map(|name| text(response, name));
             figures == expected.map(|units| units.to_string())
         });
     };
     let [thawed, seized] = [(); 2].map(|()| {
-        let client = desk.in_token(&desk.neighbor(&house), token);
+        let client = staff.open_token_account(&staff.open_another_account(&house), token);
         node.freeze(&contract, &client.address);
         node.pay_token(&contract, &client.address, DEPOSITED);
         node.mine(CONFIRMED_DEPTH);
@@ -38,15 +38,15 @@ fn frozen_tokens_are_locked_until_a_sweep_or_a_write_off() {
     });
     let is_told =
         |alerts: &Value| alerts.to_string().matches("deposit_address_frozen").count() >= 2;
-    desk.initiator().wait("/alerts", TIMEOUT, is_told);
+    staff.initiator().wait("/alerts", TIMEOUT, is_told);
 
     node.unfreeze(&contract, &thawed.address);
-    desk.keep_up(&house);
-    let request = desk.request_token(&seized.withdrawal(&destination, 95_000_000), token);
-    assert_eq!(desk.initiator().post("/transactions", &request).refused(), "account_overdraw");
+    staff.set_gas_station(&house);
+    let request = staff.request_token(&seized.withdrawal(&destination, 95_000_000), token);
+    assert_eq!(staff.initiator().post("/transactions", &request).refused(), "account_overdraw");
     // A deposit wakes the sweeps, which a policy change doesn't.
     node.fund(&house.address, 1);
-    strongroom.collect(&house, token);
+    strongroom.await_sweep(&house, token);
     node.mine(FINALIZED_DEPTH);
     await_figures(&thawed.account, [DEPOSITED, 0, DEPOSITED]);
 
@@ -58,8 +58,8 @@ fn frozen_tokens_are_locked_until_a_sweep_or_a_write_off() {
         "wallet": house.wallet, "address": seized.address.to_lowercase(), "asset": token,
         "amount": DEPOSITED.to_string(), "height": height, "account": seized.account,
     } });
-    let opened = desk.initiator().post("/approvals", &json!({ "subject": write_off })).ok();
-    desk.approve(&text(&opened, "id"));
+    let opened = staff.initiator().post("/approvals", &json!({ "subject": write_off })).ok();
+    staff.approve(&text(&opened, "id"));
     await_figures(&seized.account, [0; 3]);
     strongroom.audit_and_stop();
 }

@@ -10,10 +10,12 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_sandbox::deployment::{Client, Deployment, Desk, Networks};
+use strongroom_sandbox::deployment::{Client, Deployment, Networks, Staff};
 use strongroom_sandbox::installed::repository_file;
-use strongroom_sandbox::journey::{Payment, TIMEOUT, fresh_key, text, unowned_address};
-use strongroom_sandbox::patience::wait_for;
+use strongroom_sandbox::journey::{
+    TIMEOUT, Withdrawal, new_idempotency_key, text, unowned_address,
+};
+use strongroom_sandbox::timeouts::wait_for;
 use strongroom_secrets::read_secret;
 use strongroom_store::Password;
 use strongroom_store_testkit::postgres::Cluster;
@@ -44,24 +46,24 @@ fn the_chart_pays_each_withdrawal_once_while_active_pods_are_deleted() {
     strongroom.server.stop();
     let chart = repository_file("packaging/helm/strongroom");
     run(Command::new("helm").args(["install", "test"]).arg(chart).arg("--values").arg(values));
-    strongroom.desk.url = service_url("server");
+    strongroom.staff.url = service_url("server");
     for service in ["compliance", "observer", "mirror"] {
         wait_for(service, || is_ready(&format!("test-{service}-0")).then_some(()));
     }
-    let desk = &strongroom.desk;
-    desk.auditor().wait("/log/head", TIMEOUT, |_| true);
+    let staff = &strongroom.staff;
+    staff.auditor().wait("/log/head", TIMEOUT, |_| true);
 
     // Only the compliance server can record a list, and only the observer can release a deposit.
     kubectl(
         "exec test-compliance-0 -- strongroom-compliance sanctions import own \
              /etc/strongroom/own.csv --config /etc/strongroom/compliance.toml",
     );
-    desk.need_list("own");
-    desk.auditor().wait("/lists", TIMEOUT, |lists| lists["data"][0].is_object());
+    staff.require_sanctions_list("own");
+    staff.auditor().wait("/lists", TIMEOUT, |lists| lists["data"][0].is_object());
     let payment = strongroom.prepare_withdrawal(NETWORK, 3).divided_by(100);
     let first = text(&strongroom.withdraw(&payment)["transaction"], "id");
 
-    let mut acknowledged = withdraw_during_failovers(desk, &payment);
+    let mut acknowledged = withdraw_during_failovers(staff, &payment);
     acknowledged.push((first, payment.amount));
     // Their volumes are mounted again, with data in them.
     kubectl("delete pod test-compliance-0 test-observer-0 test-mirror-0");
@@ -73,8 +75,8 @@ fn the_chart_pays_each_withdrawal_once_while_active_pods_are_deleted() {
         mirror.wait(&format!("/transactions/{transfer}"), TIMEOUT, |it| it["state"] == "confirmed");
     }
     assert!(kubectl("logs test-mirror-0").contains(r#""route":"/api/v1/transactions/{id}""#));
-    let genesis = &desk.institution.genesis;
-    let (code, report) = desk.replay(&["verify", &location, "--genesis", genesis]);
+    let genesis = &staff.institution.genesis;
+    let (code, report) = staff.replay(&["verify", &location, "--genesis", genesis]);
     assert_eq!(code, 0, "{report}");
     println!("{} withdrawals were paid once each\n{}", acknowledged.len(), kubectl("get pods"));
     strongroom.stop();
@@ -167,7 +169,7 @@ fn admit_pods(postgres: &Cluster, location: &str) -> String {
 /// Makes the images with `scripts/package`, and imports them into the node.
 fn import_images(strongroom: &Deployment) {
     let images = strongroom.root.join("images");
-    let server = PathBuf::from(strongroom.desk.binaries.server().get_program());
+    let server = PathBuf::from(strongroom.staff.binaries.server().get_program());
     run(Command::new(repository_file("scripts/package"))
         .arg("--images")
         .args([server.parent().unwrap(), images.as_path()])
@@ -183,7 +185,7 @@ fn prepare_namespace(strongroom: &Deployment, postgres: &Cluster) {
     kubectl("label namespace default pod-security.kubernetes.io/enforce=restricted");
     let root = strongroom.root.display();
     let tls = rcgen::generate_simple_self_signed(HOSTS.map(String::from)).unwrap();
-    let password = fresh_key();
+    let password = new_idempotency_key();
     let roles = "strongroom_sequencer, strongroom_reader";
     let login = format!("CREATE ROLE strongroom LOGIN PASSWORD '{password}' IN ROLE {roles}");
     postgres.sql("postgres", &login);
@@ -210,14 +212,14 @@ fn prepare_release(strongroom: &mut Deployment, postgres: &Cluster, database: &s
     let observer: Value = toml::from_str(&observer).unwrap();
     let mirror = strongroom.configure_mirror(|_| ()).account.clone().unwrap();
     let compliance = strongroom.root.join("compliance");
-    let compliance = strongroom.desk.enroll_service(&compliance, &["compliance"]);
+    let compliance = strongroom.staff.enroll_service(&compliance, &["compliance"]);
 
     let server = fs::read_to_string(strongroom.server.config()).unwrap();
     let cookie = strongroom.networks.litecoin.cookie_file().display().to_string();
     let server = server.replace("127.0.0.1", NODE).replace(&cookie, "cookie");
     let tables = |first| &server[server.find(first).unwrap()..server.find("[controls]").unwrap()];
     let mut values = json!({
-        "genesis": strongroom.desk.institution.genesis,
+        "genesis": strongroom.staff.institution.genesis,
         "trustedProxies": ["10.77.0.1/32", "10.78.0.1/32"],
         "hostAliases": [{ "ip": NODE, "hostnames": HOSTS }],
         "env": [{ "name": "SSL_CERT_FILE", "value": "/etc/strongroom/ca.pem" }],
@@ -257,7 +259,7 @@ fn prepare_release(strongroom: &mut Deployment, postgres: &Cluster, database: &s
 
 /// Requests and approves withdrawals through the Service, while each server in turn is deleted as the
 /// active one. Returns the ID and the unique amount of each withdrawal.
-fn withdraw_during_failovers(desk: &Desk, payment: &Payment) -> Vec<(String, u128)> {
+fn withdraw_during_failovers(staff: &Staff, payment: &Withdrawal) -> Vec<(String, u128)> {
     let acknowledged = Mutex::new(Vec::new());
     let await_withdrawals = || {
         let count = || acknowledged.lock().unwrap().len();
@@ -281,7 +283,7 @@ fn withdraw_during_failovers(desk: &Desk, payment: &Payment) -> Vec<(String, u12
         let mut amount = payment.amount;
         while !operator.is_finished() {
             amount += 1;
-            let transfer = withdraw_persistently(desk, &payment.with_amount(amount));
+            let transfer = withdraw_persistently(staff, &payment.with_amount(amount));
             acknowledged.lock().unwrap().push((transfer, amount));
             std::thread::sleep(Duration::from_secs(1));
         }
@@ -303,16 +305,16 @@ fn await_hot_standby() -> (&'static str, &'static str) {
 
 /// Requests and approves a withdrawal as a client should: it repeats each call, with the same
 /// idempotency key, until a server responds. A refusal fails the test.
-fn withdraw_persistently(desk: &Desk, payment: &Payment) -> String {
+fn withdraw_persistently(staff: &Staff, payment: &Withdrawal) -> String {
     let post = |client: &Client, path: &str, body: &Value| {
-        let key = fresh_key();
-        let send = || client.try_post_as(path, body, &key).ok();
+        let key = new_idempotency_key();
+        let send = || client.try_post_with_key(path, body, &key).ok();
         wait_for("a response", || send().filter(|response| response.status < 500)).ok()
     };
-    let transfer = post(&desk.initiator(), "/transactions", &desk.request(payment));
+    let transfer = post(&staff.initiator(), "/transactions", &staff.request(payment));
     let path = format!("/approvals/{}", text(&transfer, "approval_id"));
-    for approver in &desk.institution.approvers[..2] {
-        let (client, key) = (desk.client(approver), approver.approval_key());
+    for approver in &staff.institution.approvers[..2] {
+        let (client, key) = (staff.client(approver), approver.approval_key());
         let message = text(&client.wait(&format!("{path}/message"), TIMEOUT, |_| true), "message");
         let vote =
             json!({ "vote": "approve", "key": key.public_key(), "signature": key.sign(&message) });
@@ -322,8 +324,8 @@ fn withdraw_persistently(desk: &Desk, payment: &Payment) -> String {
 }
 
 /// Mines until all withdrawals are confirmed, and compares them with the destination's outputs on chain.
-fn assert_paid_once(strongroom: &Deployment, payment: &Payment, withdrawals: &[(String, u128)]) {
-    let client = strongroom.desk.initiator();
+fn assert_paid_once(strongroom: &Deployment, payment: &Withdrawal, withdrawals: &[(String, u128)]) {
+    let client = strongroom.staff.initiator();
     for (transfer, _) in withdrawals {
         client.wait(&format!("/transactions/{transfer}"), TIMEOUT, |transfer| {
             // Even if it isn't broadcast, it may be waiting for the change of one that is.

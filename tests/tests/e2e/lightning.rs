@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_sandbox::approving::AutoApprovers;
 use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
-use strongroom_sandbox::journey::{Custody, Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::journey::{CustodyAccount, TIMEOUT, Withdrawal, amounts, text};
 use strongroom_sandbox::regtest::LightningNetwork;
 
 const NETWORK: Network = LightningNetwork::NETWORK;
@@ -27,28 +27,38 @@ const OF_ANOTHER_NETWORK: &str = "lnbc2500u1pvjluezsp5zyg3zyg3zyg3zyg3zyg3zyg3zy
 
 /// Starts a deployment whose client has deposited [`DEPOSITED`] over Lightning, with the payee's
 /// node and our own on the allowlist. Returns it with the cover account and the client's account.
-fn start() -> (Deployment, Custody, Custody) {
+fn start() -> (Deployment, CustodyAccount, CustodyAccount) {
     let mut strongroom = Deployment::temporary(Networks::with_lightning());
     let lightning = strongroom.networks.lightning();
     let payees = [&lightning.payee, &lightning.ours].map(|node| (NETWORK, node.id()));
-    strongroom.desk.allow(&payees);
-    let [cover, custody] = strongroom.lightning_custodies();
+    strongroom.staff.allow(&payees);
+    let [cover, custody] = strongroom.open_lightning_accounts();
     strongroom.deposit(&custody, DEPOSITED);
     (strongroom, cover, custody)
 }
 
 /// Requests a payment that must be refused, and returns the response.
-fn refusal(strongroom: &Deployment, custody: &Custody, invoice: &str, amount: u128) -> String {
-    let desk = &strongroom.desk;
-    let request = desk.request(&custody.withdrawal(invoice, amount));
-    let response = desk.initiator().post("/transactions", &request);
+fn refusal(
+    strongroom: &Deployment,
+    custody: &CustodyAccount,
+    invoice: &str,
+    amount: u128,
+) -> String {
+    let staff = &strongroom.staff;
+    let request = staff.request(&custody.withdrawal(invoice, amount));
+    let response = staff.initiator().post("/transactions", &request);
     response.refused();
     response.body.to_string()
 }
 
 /// Runs `strongroom lightning` for the node's wallet, and returns its output.
-fn command(strongroom: &Deployment, custody: &Custody, name: &str, arguments: &[&str]) -> Value {
-    strongroom.desk.run_cli(&[&["lightning", name, &custody.wallet], arguments].concat()).unwrap()
+fn command(
+    strongroom: &Deployment,
+    custody: &CustodyAccount,
+    name: &str,
+    arguments: &[&str],
+) -> Value {
+    strongroom.staff.run_cli(&[&["lightning", name, &custody.wallet], arguments].concat()).unwrap()
 }
 
 /// Formats base units as the CLI expects an amount, such as `0.50000000 BTC`.
@@ -59,7 +69,7 @@ fn with_unit(units: u128) -> String {
 
 /// Mines Bitcoin blocks until the response at `path` satisfies `done`.
 fn mine_until(strongroom: &Deployment, path: &str, done: impl Fn(&Value) -> bool) -> Value {
-    strongroom.desk.initiator().wait(path, TIMEOUT, |shown| {
+    strongroom.staff.initiator().wait(path, TIMEOUT, |shown| {
         strongroom.networks.mine(Network::BITCOIN_REGTEST, 1);
         // lnd needs time for each block, and a payment in flight ends after about a hundred.
         std::thread::sleep(Duration::from_millis(400));
@@ -70,20 +80,20 @@ fn mine_until(strongroom: &Deployment, path: &str, done: impl Fn(&Value) -> bool
 /// Mines until the node's on-chain operation is confirmed, and returns its cost.
 fn cost(strongroom: &Deployment, transfer: &str) -> u128 {
     // While blocks arrive, lnd opens no channel.
-    strongroom.desk.wait_for(transfer, &["broadcast", "confirmed"]);
+    strongroom.staff.await_state(transfer, &["broadcast", "confirmed"]);
     let path = format!("/transactions/{transfer}/details");
     fee_paid(&mine_until(strongroom, &path, |story| story["transaction"]["state"] == "confirmed"))
 }
 
 /// Refills the node from the cover account, and returns the fee.
-fn refill(strongroom: &mut Deployment, cover: &Custody, amount: u128) -> u128 {
+fn refill(strongroom: &mut Deployment, cover: &CustodyAccount, amount: u128) -> u128 {
     let destination = strongroom.gate().funding.clone();
-    strongroom.desk.allow(&[(cover.network, destination.clone())]);
+    strongroom.staff.allow(&[(cover.network, destination.clone())]);
     fee_paid(&strongroom.withdraw(&cover.withdrawal(&destination, amount)))
 }
 
 /// Mines until the cover account has this available balance.
-fn await_cover(strongroom: &Deployment, cover: &Custody, available: u128) {
+fn await_cover(strongroom: &Deployment, cover: &CustodyAccount, available: u128) {
     let path = format!("/accounts/{}", cover.account);
     let available = available.to_string();
     mine_until(strongroom, &path, |account| account["available"] == available.as_str());
@@ -104,9 +114,9 @@ fn lightning_credits_in_seconds_and_charges_the_routing_fee() {
     assert_eq!(proof, lightning.preimage(&invoice), "the log proves the payment");
     // lnd takes 1 satoshi for each payment that it forwards, and a millionth of the amount.
     assert_eq!(fee_paid(&confirmed), 2);
-    assert_eq!(strongroom.desk.available(&custody.account), DEPOSITED - 2);
-    assert_eq!(lightning.ours.balance(), strongroom.desk.available(&custody.account));
-    strongroom.agrees_with_its_chain(NETWORK);
+    assert_eq!(strongroom.staff.available(&custody.account), DEPOSITED - 2);
+    assert_eq!(lightning.ours.balance(), strongroom.staff.available(&custody.account));
+    strongroom.assert_reconciles(NETWORK);
     strongroom.audit_and_stop();
 }
 
@@ -118,7 +128,7 @@ fn bitcoin_goes_into_a_channel_and_back_to_its_wallet() {
     let (mut strongroom, cover, custody) = start();
     let (_, _, max_fee) = amounts(NETWORK);
     let max_fee_arg = with_unit(max_fee);
-    let mut has = strongroom.desk.available(&cover.account);
+    let mut has = strongroom.staff.available(&cover.account);
     has -= refill(&mut strongroom, &cover, REFILL);
     // The node has the money, and it still belongs to the same account.
     await_cover(&strongroom, &cover, has);
@@ -138,7 +148,7 @@ fn bitcoin_goes_into_a_channel_and_back_to_its_wallet() {
     mine_until(&strongroom, &format!("/wallets/{}/node", custody.wallet), can_pay);
     let invoice = strongroom.networks.lightning().invoice(payable);
     let paid = strongroom.withdraw(&custody.withdrawal(&invoice, payable));
-    assert_eq!(strongroom.desk.available(&custody.account), max_fee - fee_paid(&paid));
+    assert_eq!(strongroom.staff.available(&custody.account), max_fee - fee_paid(&paid));
 
     let channels = strongroom.networks.lightning().ours.channels();
     let own = channels.iter().find(|channel| channel["initiator"] == true).unwrap();
@@ -154,16 +164,16 @@ fn bitcoin_goes_into_a_channel_and_back_to_its_wallet() {
     let node = command(&strongroom, &custody, "status", &[]);
     let [total, in_channels] =
         ["total", "in_channels"].map(|part| text(&node, part).parse::<u128>().unwrap());
-    strongroom.desk.allow(&[(NETWORK, cover.address.clone())]);
+    strongroom.staff.allow(&[(NETWORK, cover.address.clone())]);
     // lnd keeps a little to be able to close its other channel.
     let amount = with_unit(total - in_channels - max_fee);
     let to = [&*amount, "--to", &cover.address, "--account", &cover.account];
     let terms = ["--max-fee", &max_fee_arg, "--external-id", "return-1"];
     let returned = command(&strongroom, &custody, "return", &[&to[..], &terms].concat());
-    strongroom.desk.approve(&text(&returned, "approval_id"));
+    strongroom.staff.approve(&text(&returned, "approval_id"));
     has -= cost(&strongroom, &text(&returned, "id"));
     await_cover(&strongroom, &cover, has);
-    strongroom.agrees_with_its_chain(NETWORK);
+    strongroom.assert_reconciles(NETWORK);
     strongroom.audit_and_stop();
 }
 
@@ -172,16 +182,16 @@ fn bitcoin_goes_into_a_channel_and_back_to_its_wallet() {
 fn auto_approvers_pay_only_the_invoice_that_was_ordered() {
     let (mut strongroom, _, custody) = start();
     let auto_approvers = AutoApprovers::start(&strongroom);
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let invoice = || strongroom.networks.lightning().invoice(PAID);
-    let order = || auto_approvers.order(desk.request(&custody.withdrawal(&invoice(), PAID)));
-    let ask = |body: &Value| text(&desk.initiator().post("/transactions", body).ok(), "id");
-    let paid = desk.wait_for(&ask(&order()), &["confirmed"]);
+    let order = || auto_approvers.order(staff.request(&custody.withdrawal(&invoice(), PAID)));
+    let ask = |body: &Value| text(&staff.initiator().post("/transactions", body).ok(), "id");
+    let paid = staff.await_state(&ask(&order()), &["confirmed"]);
     // A compromised server requests another invoice of the same node, for the same amount.
     let mut changed = order();
     changed["destination"] = invoice().into();
-    desk.wait_for(&ask(&changed), &["rejected"]);
-    assert_eq!(strongroom.desk.available(&custody.account), DEPOSITED - PAID - fee_paid(&paid));
+    staff.await_state(&ask(&changed), &["rejected"]);
+    assert_eq!(strongroom.staff.available(&custody.account), DEPOSITED - PAID - fee_paid(&paid));
     drop(auto_approvers);
     strongroom.audit_and_stop();
 }
@@ -191,13 +201,13 @@ fn auto_approvers_pay_only_the_invoice_that_was_ordered() {
 fn a_client_pays_another_clients_invoice_and_lnd_sends_nothing() {
     let (mut strongroom, _, custody) = start();
     let lightning = strongroom.networks.lightning();
-    let desk = &strongroom.desk;
-    let other = desk.neighbor(&custody);
-    let invoice = desk.invoice(&other, PAID);
+    let staff = &strongroom.staff;
+    let other = staff.open_another_account(&custody);
+    let invoice = staff.invoice(&other, PAID);
     let confirmed = strongroom.withdraw(&custody.withdrawal(&invoice, PAID));
     assert_eq!(fee_paid(&confirmed), 0);
-    desk.await_available(&other.account, PAID);
-    assert_eq!(strongroom.desk.available(&custody.account), DEPOSITED - PAID);
+    staff.await_available(&other.account, PAID);
+    assert_eq!(strongroom.staff.available(&custody.account), DEPOSITED - PAID);
     assert_eq!(lightning.ours.balance(), DEPOSITED);
     assert!(lightning.ours.payments().is_empty());
     strongroom.audit_and_stop();
@@ -228,9 +238,9 @@ fn a_wrong_or_used_invoice_is_refused_with_the_reason() {
     }
 
     // Two requests at the same moment.
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let withdrawal = custody.withdrawal(&right, PAID);
-    let ask = || desk.initiator().post("/transactions", &desk.request(&withdrawal));
+    let ask = || staff.initiator().post("/transactions", &staff.request(&withdrawal));
     let mut responses = std::thread::scope(|scope| {
         let both = [scope.spawn(ask), scope.spawn(ask)];
         both.map(|response| response.join().unwrap())
@@ -241,7 +251,7 @@ fn a_wrong_or_used_invoice_is_refused_with_the_reason() {
     let first = text(&taken, "id");
     assert_eq!(refused.refused(), "payment_request");
     assert!(refused.body.to_string().contains(&first), "{}", refused.body);
-    desk.approve(&text(&taken, "approval_id"));
+    staff.approve(&text(&taken, "approval_id"));
     strongroom.settle(NETWORK, &first);
     assert!(
         refusal(&strongroom, &custody, &right, PAID).contains(&first),
@@ -256,15 +266,15 @@ fn a_held_lightning_payment_is_made_once_despite_kills() {
     let (mut strongroom, _, custody) = start();
     let (_, _, max_fee) = amounts(NETWORK);
     for is_settled_meanwhile in [false, true] {
-        let before = strongroom.desk.available(&custody.account);
+        let before = strongroom.staff.available(&custody.account);
         // The payee leaves the payment in flight until it settles the invoice. At a certain block
         // height, the payment would time out.
         let held = strongroom.networks.lightning().hold_invoice(PAID);
-        let transfer = strongroom.desk.start_withdrawal(&custody.withdrawal(&held.invoice, PAID));
+        let transfer = strongroom.staff.start_withdrawal(&custody.withdrawal(&held.invoice, PAID));
         strongroom.networks.lightning().await_payment(&held);
-        strongroom.desk.waits_with_message(&transfer, "Bitcoin block");
+        strongroom.staff.await_reason_mentioning(&transfer, "Bitcoin block");
         assert_eq!(
-            strongroom.desk.available(&custody.account),
+            strongroom.staff.available(&custody.account),
             before - PAID - max_fee,
             "the hold stays"
         );
@@ -281,13 +291,13 @@ fn a_held_lightning_payment_is_made_once_despite_kills() {
         strongroom.gate().start();
         strongroom.server.start();
         if !is_settled_meanwhile {
-            strongroom.desk.waits_with_message(&transfer, "Bitcoin block");
+            strongroom.staff.await_reason_mentioning(&transfer, "Bitcoin block");
             strongroom.networks.lightning().settle(&held);
         }
-        let confirmed = strongroom.desk.wait_for(&transfer, &["confirmed"]);
+        let confirmed = strongroom.staff.await_state(&transfer, &["confirmed"]);
         assert_eq!(strongroom.networks.lightning().received(&held.invoice), PAID);
         assert_eq!(
-            strongroom.desk.available(&custody.account),
+            strongroom.staff.available(&custody.account),
             before - PAID - fee_paid(&confirmed)
         );
     }
@@ -295,7 +305,7 @@ fn a_held_lightning_payment_is_made_once_despite_kills() {
     assert_eq!(sent.len(), 2, "{sent:?}");
     assert_eq!(
         strongroom.networks.lightning().ours.balance(),
-        strongroom.desk.available(&custody.account)
+        strongroom.staff.available(&custody.account)
     );
     strongroom.audit_and_stop();
 }
@@ -306,7 +316,7 @@ fn a_force_closed_channel_changes_no_clients_balance() {
     let (mut strongroom, _, custody) = start();
     let lightning = strongroom.networks.lightning();
     let held = lightning.hold_invoice(PAID);
-    let transfer = strongroom.desk.start_withdrawal(&custody.withdrawal(&held.invoice, PAID));
+    let transfer = strongroom.staff.start_withdrawal(&custody.withdrawal(&held.invoice, PAID));
     lightning.await_payment(&held);
     lightning.force_close();
     lightning.settle(&held);
@@ -314,7 +324,7 @@ fn a_force_closed_channel_changes_no_clients_balance() {
     let is_paid = |story: &Value| story["transaction"]["state"] == "confirmed";
     let confirmed = mine_until(&strongroom, &format!("/transactions/{transfer}/details"), is_paid);
     assert_eq!(
-        strongroom.desk.available(&custody.account),
+        strongroom.staff.available(&custody.account),
         DEPOSITED - PAID - fee_paid(&confirmed)
     );
 
@@ -328,7 +338,7 @@ fn a_force_closed_channel_changes_no_clients_balance() {
         ["chain", "ledger"].map(|side| text(balance, side).parse::<u128>().unwrap());
     assert!(chain < ledger, "{discrepancies}");
     assert_eq!(
-        strongroom.desk.available(&custody.account),
+        strongroom.staff.available(&custody.account),
         DEPOSITED - PAID - fee_paid(&confirmed)
     );
     strongroom.audit_and_stop();
@@ -347,16 +357,16 @@ fn a_payment_that_the_node_cannot_make_says_why() {
         [(too_much, max_fee, "too little capacity"), (PAID / 2, 1, "no route to the payee")];
     let failing = failing.map(|(amount, max_fee, reason)| {
         let invoice = strongroom.networks.lightning().payee.invoice(amount, 120);
-        let payment = Payment { max_fee, ..custody.withdrawal(&invoice, amount) };
-        let transfer = strongroom.desk.start_withdrawal(&payment);
-        strongroom.desk.waits_with_message(&transfer, reason);
+        let payment = Withdrawal { max_fee, ..custody.withdrawal(&invoice, amount) };
+        let transfer = strongroom.staff.start_withdrawal(&payment);
+        strongroom.staff.await_reason_mentioning(&transfer, reason);
         (invoice, transfer)
     });
     strongroom.networks.lightning_mut().end_turn();
-    let client = strongroom.desk.initiator();
-    strongroom.desk.await_alert("own_node_payment_undeliverable");
+    let client = strongroom.staff.initiator();
+    strongroom.staff.await_alert("own_node_payment_undeliverable");
     assert_eq!(
-        strongroom.desk.available(&custody.account),
+        strongroom.staff.available(&custody.account),
         PAID / 2 - max_fee - 1,
         "both holds stay"
     );
@@ -366,7 +376,7 @@ fn a_payment_that_the_node_cannot_make_says_why() {
         });
         assert_eq!(strongroom.networks.lightning().received(&invoice), 0);
     }
-    assert_eq!(strongroom.desk.available(&custody.account), DEPOSITED);
+    assert_eq!(strongroom.staff.available(&custody.account), DEPOSITED);
     strongroom.audit_and_stop();
 }
 
@@ -407,8 +417,8 @@ fn a_gate_refuses_to_work_with_an_older_copy_of_lnds_data() {
     node.restart();
     strongroom.gate().start();
     let invoice = strongroom.networks.lightning().invoice(PAID);
-    let transfer = strongroom.desk.start_withdrawal(&custody.withdrawal(&invoice, PAID));
-    strongroom.desk.waits_with_message(&transfer, "lnd's data is older");
+    let transfer = strongroom.staff.start_withdrawal(&custody.withdrawal(&invoice, PAID));
+    strongroom.staff.await_reason_mentioning(&transfer, "lnd's data is older");
     assert_eq!(strongroom.networks.lightning().received(&invoice), 0);
     strongroom.audit_and_stop();
 }

@@ -11,10 +11,10 @@ fn a_replaced_mempool_deposit_disappears_without_a_trace() {
     let network = Network::LITECOIN_REGTEST;
     let mut strongroom = Deployment::temporary(Networks::with_rbf());
     strongroom.configure_node(network, "mempool_deposits = true");
-    let (desk, node) = (&strongroom.desk, &strongroom.networks.litecoin);
-    let custody = desk.custody(network);
-    let other = desk.neighbor(&custody);
-    let client = desk.initiator();
+    let (staff, node) = (&strongroom.staff, &strongroom.networks.litecoin);
+    let custody = staff.open_account(network);
+    let other = staff.open_another_account(&custody);
+    let client = staff.initiator();
     let await_only = |txid: &Value| {
         let list = client.wait("/unconfirmed-deposits", TIMEOUT, |list| {
             let locator = list["data"][0]["locator"].as_str();
@@ -37,10 +37,10 @@ fn a_replaced_mempool_deposit_disappears_without_a_trace() {
 
     let second = await_only(&node.must("bumpfee", json!([txid]))["txid"]);
     assert_eq!(client.get("/deposits").ok()["data"], json!([]));
-    assert_eq!(desk.available(&custody.account), 0);
+    assert_eq!(staff.available(&custody.account), 0);
 
     node.mine(CONFIRMED_DEPTH);
-    desk.await_available(&custody.account, 100_000_000);
+    staff.await_available(&custody.account, 100_000_000);
     let deposits = client.get("/deposits").ok();
     assert_eq!(deposits["data"].as_array().unwrap().len(), 1);
     assert_eq!(deposits["data"][0]["id"], text(&second, "id"));

@@ -120,13 +120,13 @@ fn a_rollback_is_resumed_once_accepted(strongroom: &mut Deployment, mirror: &mut
 
     let description = refused(&mut mirror.command(&["resume"]));
     assert!(description.contains("--accept-rollback 1"), "{description}");
-    assert!(description.contains(&strongroom.desk.institution.approvers[0].id), "{description}");
+    assert!(description.contains(&strongroom.staff.institution.approvers[0].id), "{description}");
     refused(&mut mirror.command(&["resume", "--accept-rollback", "2"]));
     must(&mut mirror.command(&["resume", "--accept-rollback", "1"]));
     let ended = evidence(mirror).pop().unwrap();
     let old_log = ended.join("log.jsonl");
     assert!(std::fs::read_to_string(&old_log).unwrap().contains("\"abandoned\""));
-    let (code, report) = strongroom.desk.replay(&["verify", old_log.to_str().unwrap()]);
+    let (code, report) = strongroom.staff.replay(&["verify", old_log.to_str().unwrap()]);
     assert_eq!(code, 0, "{report}");
 
     mirror.start();
@@ -155,7 +155,7 @@ fn personal_data_reaches_only_the_compliance_server(strongroom: &Deployment, mir
         (format!("/clients/{client}/identity"), format!("/clients/{client}/payees"));
     let person = json!({ "names": ["Byron, Ada"], "country": "GB" });
     let reason = |api: &Client| api.post(&identity, &person).body["reason_code"].clone();
-    assert_eq!(reason(&strongroom.desk.initiator()), "personal_data_not_accepted");
+    assert_eq!(reason(&strongroom.staff.initiator()), "personal_data_not_accepted");
     assert_eq!(reason(&mirror.client()), "compliance_server_not_configured");
 
     let compliance = ComplianceServer::start(strongroom, "529900T8BM49AURSDO55", LISTED);
@@ -168,7 +168,7 @@ fn personal_data_reaches_only_the_compliance_server(strongroom: &Deployment, mir
     assert!(must(&mut mirror.command(&["check"])).contains("ok       compliance"));
     let limited = mirror.issue_token("limited", &["--role", "initiator", "--client", &other]);
     assert_eq!(Client::new(&mirror.url(), &limited).post(&identity, &person).status, 404);
-    let user = &strongroom.desk.institution.initiator.id;
+    let user = &strongroom.staff.institution.initiator.id;
     let foreign = mirror.issue_token("foreign", &["--role", "initiator", "--user", user]);
     assert_eq!(reason(&Client::new(&mirror.url(), &foreign)), "forwarding_requires_mirror_token");
 

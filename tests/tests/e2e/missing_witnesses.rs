@@ -7,30 +7,30 @@
 
 use serde_json::json;
 use strongroom_domain::Network;
-use strongroom_sandbox::deployment::{Deployment, Networks, OutsideWitness};
-use strongroom_sandbox::journey::{Payment, amounts, text};
+use strongroom_sandbox::deployment::{Deployment, ExternalWitness, Networks};
+use strongroom_sandbox::journey::{Withdrawal, amounts, text};
 
 #[test]
 fn with_too_few_witnesses_only_signing_stops() {
     let network = Network::LITECOIN_REGTEST;
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let destination = strongroom.allowlisted_address(network);
-    let custody = strongroom.desk.custody(network);
+    let custody = strongroom.staff.open_account(network);
     let (deposit, amount, max_fee) = amounts(network);
     // Two of the four witnesses are left, and they include two of the key's three participants.
     for gone in [0, 3] {
         strongroom.signers[gone].kill();
     }
     strongroom.deposit(&custody, deposit);
-    let payment = Payment { custody, destination, amount, max_fee };
-    let transfer = strongroom.desk.start_withdrawal(&payment);
-    let waiting = strongroom.desk.waits_with_params(
+    let payment = Withdrawal { custody, destination, amount, max_fee };
+    let transfer = strongroom.staff.start_withdrawal(&payment);
+    let waiting = strongroom.staff.await_reason_with_params(
         &transfer,
         "cosignatures_missing",
         &json!({ "needed": 3 }),
     );
     assert_eq!(waiting["transaction"]["state"], "signing");
-    let view = strongroom.desk.initiator().get("/log/checkpoint").ok();
+    let view = strongroom.staff.initiator().get("/log/checkpoint").ok();
     assert!(view["size"].as_u64() < view["entries"].as_u64(), "{view}");
     assert_eq!(view["silent"].as_array().unwrap().len(), 2, "{view}");
     // The signer with the HSM has no share of this key, but it is a witness.
@@ -51,18 +51,18 @@ fn a_lost_witness_is_replaced_while_payments_continue() {
     strongroom.signers[3].kill();
     strongroom.withdraw(&payment);
 
-    let witness = OutsideWitness::start(&strongroom, "regulator.example/strongroom");
+    let witness = ExternalWitness::start(&strongroom, "regulator.example/strongroom");
     // The server reads the new witness's address only on startup.
     strongroom.server.stop();
     strongroom.server.start();
-    let client = strongroom.desk.initiator();
+    let client = strongroom.staff.initiator();
     let before = client.get("/users").ok();
     // The list has a line for each number of signers that a key can need, from 1. The lost witness
     // is the only one that may be missing.
     assert_eq!(before["cosignatures"][1], json!({"threshold": 2, "needed": 3, "spare": 1}));
     let witnessing = json!({"max_age_s": 600, "outside": [witness.enrollment]});
-    strongroom.desk.change_users(&json!({"change_witnesses": witnessing}));
-    strongroom.desk.retire_signer(&lost);
+    strongroom.staff.change_users(&json!({"change_witnesses": witnessing}));
+    strongroom.staff.retire_signer(&lost);
     assert_eq!(client.get("/users").ok()["witnessing"], witnessing);
 
     // With the new witness, another one may be missing.

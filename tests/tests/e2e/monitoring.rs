@@ -25,7 +25,7 @@ const MONITORING: &str = concat!(
 fn a_withdrawal_shows_in_metrics_and_as_a_trace() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let payment = strongroom.prepare_withdrawal(NETWORK, 1);
-    let (transfer, proposal) = strongroom.desk.request_withdrawal(&payment);
+    let (transfer, proposal) = strongroom.staff.request_withdrawal(&payment);
 
     // The server restarts after the request, which the trace must still include.
     let (sender, traces) = mpsc::channel();
@@ -37,7 +37,7 @@ fn a_withdrawal_shows_in_metrics_and_as_a_trace() {
         configure_traces(strongroom, &receiver);
         strongroom.server.monitor()
     });
-    strongroom.desk.approve(&proposal);
+    strongroom.staff.approve(&proposal);
     strongroom.settle(NETWORK, &transfer);
 
     let trace = traces.recv_timeout(TIMEOUT).unwrap();
@@ -52,7 +52,7 @@ fn a_withdrawal_shows_in_metrics_and_as_a_trace() {
     assert!(metrics.contains("strongroom_alerts_open{task=\"transfers\"} 0\n"), "{metrics}");
     assert_named_metrics_are_served(&metrics);
     assert_metrics_have_help(&metrics);
-    let page = strongroom.desk.initiator().page("/security");
+    let page = strongroom.staff.initiator().page("/security");
     let figures = format!("Version {}, ", env!("CARGO_PKG_VERSION"));
     assert_eq!(page.matches(&figures).count(), strongroom.signers.len(), "{page}");
     assert_eq!(page.matches("B free<").count(), strongroom.signers.len(), "{page}");
@@ -80,7 +80,7 @@ fn prometheus_evaluates_all_rules_and_pages_through_alertmanager() {
         Some(&cluster.database()),
     );
     let root = strongroom.root.clone();
-    let mut standby = strongroom.server.twin(&root.join("standby"));
+    let mut standby = strongroom.server.copy_to(&root.join("standby"));
     let servers = [strongroom.server.add_monitor(), standby.add_monitor()];
     // Nothing mines, so this network stalls.
     strongroom.configure_node(NETWORK, "stall_after_s = 1");

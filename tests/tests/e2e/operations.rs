@@ -7,8 +7,8 @@ use serde_json::json;
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::TIMEOUT;
-use strongroom_sandbox::patience::wait_for;
 use strongroom_sandbox::reasons::has_code;
+use strongroom_sandbox::timeouts::wait_for;
 use strongroom_store_testkit::postgres::Cluster;
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
@@ -18,7 +18,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 fn await_no_alert(strongroom: &Deployment, code: &str) {
-    strongroom.desk.initiator().wait("/alerts", TIMEOUT, |alerts| !has_code(alerts, code));
+    strongroom.staff.initiator().wait("/alerts", TIMEOUT, |alerts| !has_code(alerts, code));
 }
 
 #[test]
@@ -26,12 +26,12 @@ fn after_prepare_a_killed_server_and_signer_replay_only_the_later_entries() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let payment = strongroom.prepare_withdrawal(NETWORK, 1);
     let prepared = [strongroom.server.prepare(), strongroom.signers[0].prepare()];
-    let transfer = strongroom.desk.start_withdrawal(&payment);
+    let transfer = strongroom.staff.start_withdrawal(&payment);
     strongroom.server.kill();
     strongroom.signers[0].kill();
     strongroom.signers[0].start();
     strongroom.server.start();
-    let head = strongroom.desk.initiator().get("/log/head").ok()["position"].as_u64().unwrap();
+    let head = strongroom.staff.initiator().get("/log/head").ok()["position"].as_u64().unwrap();
     let replayed = [strongroom.server.last_logged("replayed"), strongroom.signers[0].replayed()];
     for (prepared, replayed) in prepared.iter().zip(replayed) {
         let saved = prepared["head"]["position"].as_u64().unwrap();
@@ -54,7 +54,7 @@ fn a_signer_from_an_old_image_is_not_used_until_a_quorum_has_decided() {
     strongroom.signers[0].start();
     strongroom.allowlisted_address(NETWORK);
     let has_cosigned = |strongroom: &Deployment| {
-        let checkpoint = strongroom.desk.initiator().get("/log/checkpoint").ok();
+        let checkpoint = strongroom.staff.initiator().get("/log/checkpoint").ok();
         let is_current = checkpoint["size"] == checkpoint["entries"];
         (is_current && checkpoint["cosigned_by"].to_string().contains(&id)).then_some(())
     };
@@ -67,17 +67,17 @@ fn a_signer_from_an_old_image_is_not_used_until_a_quorum_has_decided() {
     copy(&image, &data);
     strongroom.signers[0].start();
     strongroom.server.start();
-    strongroom.desk.await_alert("signer_restored");
+    strongroom.staff.await_alert("signer_restored");
     assert!(!strongroom.withdraw_and_list_signers(&payment).contains(&id));
     let entries = |directory: &Path| fs::read(directory.join("log.jsonl")).unwrap();
     assert!(entries(&data) == entries(&image), "it must not catch up unnoticed");
 
     let reason = json!({ "reason": "restored from an image" });
-    strongroom.desk.security_officer().post(&format!("/signers/{id}/quarantine"), &reason).ok();
+    strongroom.staff.security_officer().post(&format!("/signers/{id}/quarantine"), &reason).ok();
     wait_for("the signer to catch up", || has_cosigned(&strongroom));
-    assert!(has_code(&strongroom.desk.initiator().get("/alerts").ok(), "signer_restored"));
+    assert!(has_code(&strongroom.staff.initiator().get("/alerts").ok(), "signer_restored"));
     let release = json!({ "subject": { "release_signer": { "signer": id } } });
-    strongroom.desk.post_and_approve("/approvals", &release);
+    strongroom.staff.post_and_approve("/approvals", &release);
     strongroom.signers[1].kill();
     assert!(strongroom.withdraw_and_list_signers(&payment).contains(&id));
     await_no_alert(&strongroom, "signer_restored");
@@ -89,7 +89,7 @@ fn a_signer_from_an_old_image_is_not_used_until_a_quorum_has_decided() {
 fn move_to_small_disk(strongroom: &mut Deployment) -> std::path::PathBuf {
     strongroom.server.stop();
     let data = strongroom.server.data.display().to_string();
-    let server = strongroom.desk.binaries.server().get_program().display().to_string();
+    let server = strongroom.staff.binaries.server().get_program().display().to_string();
     let script = strongroom.root.join("strongroom-server");
     let text = format!(
         "#!/bin/sh\nexec unshare --map-root-user --mount sh -ec '\n\
@@ -114,9 +114,9 @@ fn a_full_disk_under_the_projections_stops_neither_freezes_nor_approved_withdraw
     let payment = strongroom.prepare_withdrawal(NETWORK, 1);
     let ballast = move_to_small_disk(&mut strongroom).join("ballast");
     strongroom.signal_signers("STOP");
-    let transfer = strongroom.desk.start_withdrawal(&payment);
+    let transfer = strongroom.staff.start_withdrawal(&payment);
 
-    let (client, mut file) = (strongroom.desk.initiator(), fs::File::create(&ballast).unwrap());
+    let (client, mut file) = (strongroom.staff.initiator(), fs::File::create(&ballast).unwrap());
     // SQLite may still have room in its write-ahead log.
     wait_for("an alert", || {
         while file.write_all(&[0; 4096]).is_ok() {}
@@ -124,15 +124,15 @@ fn a_full_disk_under_the_projections_stops_neither_freezes_nor_approved_withdraw
         has_code(&client.get("/alerts").ok(), "projections_unwritable").then_some(())
     });
     assert_eq!(client.get("/transactions").status, 503);
-    assert_eq!(client.post("/transactions", &strongroom.desk.request(&payment)).status, 503);
+    assert_eq!(client.post("/transactions", &strongroom.staff.request(&payment)).status, 503);
     assert!(client.page("/readyz").contains("no reads or new orders"));
     strongroom.signal_signers("CONT");
     wait_for("the withdrawal", || {
         let mempool = strongroom.networks.utxo(NETWORK).must("getrawmempool", json!([]));
         mempool.get(0).map(drop)
     });
-    let officer = strongroom.desk.institution.officer.config(&strongroom.desk.url);
-    let mut freeze = strongroom.desk.binaries.cli();
+    let officer = strongroom.staff.institution.officer.config(&strongroom.staff.url);
+    let mut freeze = strongroom.staff.binaries.cli();
     freeze.args(["freeze", "create", "--everything", "--reason", "a drill", "--config"]);
     let frozen = freeze.arg(officer).output().unwrap();
     assert!(frozen.status.success(), "{frozen:?}");
@@ -143,7 +143,7 @@ fn a_full_disk_under_the_projections_stops_neither_freezes_nor_approved_withdraw
     strongroom.settle(NETWORK, &transfer);
     assert_eq!(client.get("/transactions").ok()["data"].as_array().unwrap().len(), 1);
     assert_eq!(
-        client.post("/transactions", &strongroom.desk.request(&payment)).refused(),
+        client.post("/transactions", &strongroom.staff.request(&payment)).refused(),
         "frozen"
     );
     strongroom.stop();

@@ -83,7 +83,7 @@ fn an_overloaded_server_keeps_what_it_acknowledged() {
     memory.assert_flat();
 
     // Afterward the server works as before, and the log has everything that it acknowledged.
-    let client = strongroom.desk.initiator();
+    let client = strongroom.staff.initiator();
     let last = text(&client.post("/accounts", &json!({"asset": asset()})).ok(), "id");
     // The read model is behind the log, but complete up to its last account.
     client.wait(&format!("/accounts/{last}"), TIMEOUT, |_| true);
@@ -118,9 +118,9 @@ fn in_the_log(strongroom: &Deployment) -> BTreeSet<String> {
 /// meanwhile.
 fn ask_too_much(strongroom: &Deployment) -> (ResponseCounts, Memory, usize) {
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let token_file = &strongroom.desk.institution.initiator.token_file;
+    let token_file = &strongroom.staff.institution.initiator.token_file;
     let token = std::fs::read_to_string(token_file).unwrap().trim().to_owned();
-    let url = strongroom.desk.url.clone();
+    let url = strongroom.staff.url.clone();
     let responses = Arc::new(Mutex::new(ResponseCounts::default()));
     let left = Arc::new(AtomicUsize::new(REQUESTS));
     let done = Arc::new(AtomicBool::new(false));

@@ -14,25 +14,25 @@ const STATUS: &str = "SELECT trouble, complete_until IS NOT NULL, age IS NOT NUL
 /// An auditor generates a report from the log with a tool other than the server, and gets identical
 /// bytes.
 fn an_auditor_makes_the_same_report_from_the_log(strongroom: &Deployment) {
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let root = &strongroom.root;
     let now = Timestamp::from(std::time::SystemTime::now()).to_string();
     let controls = concat!(env!("CARGO_MANIFEST_DIR"), "/../packaging/controls");
-    let user_config = desk.institution.approvers[0].config(&desk.url);
+    let user_config = staff.institution.approvers[0].config(&staff.url);
     let theirs = root.join("report");
     let ours = root.join("report-again");
     let options = ["--from", "2026-01-01", "--to", &now, "--controls", controls, "--out"];
-    let mut export = desk.binaries.server();
+    let mut export = staff.binaries.server();
     export.args(["report", "export"]).args(options).arg(&theirs).arg("--config");
     export.arg(strongroom.server.config()).arg("--user-config").arg(user_config);
     let exported = export.output().unwrap();
     assert!(exported.status.success(), "{exported:?}");
-    let mut again = desk.binaries.replay();
+    let mut again = staff.binaries.replay();
     again.arg("report").arg(strongroom.log_file()).args(options).arg(&ours);
     let made = again.arg("--signature").arg(theirs.join("report.signature")).output().unwrap();
     assert!(made.status.success(), "{made:?}");
     let stdout = String::from_utf8(made.stdout).unwrap();
-    assert!(stdout.contains(&desk.institution.approvers[0].id), "{stdout}");
+    assert!(stdout.contains(&staff.institution.approvers[0].id), "{stdout}");
     for file in ["report.json", "report.html"] {
         let [theirs, ours] = [&theirs, &ours].map(|directory| std::fs::read(directory.join(file)));
         assert!(theirs.unwrap() == ours.unwrap(), "{file} differs");
@@ -53,7 +53,7 @@ fn analysts_follow_a_mirror(strongroom: &Deployment, cluster: &Cluster, paid: &s
 fn a_regulator_notices_a_rewound_log() {
     let cluster = Cluster::start();
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let custody = strongroom.desk.custody(NETWORK);
+    let custody = strongroom.staff.open_account(NETWORK);
     strongroom.server.stop();
     let log = strongroom.log_file();
     let old = strongroom.root.join("old.db");
@@ -66,10 +66,10 @@ fn a_regulator_notices_a_rewound_log() {
     let paid = format!("{},{amount},", custody.account);
     regulator.wait(POSITIONS, |response| response.contains(&paid));
     regulator.wait("SELECT same_log FROM integrity", |response| response.ends_with("t\n"));
-    let desk = &strongroom.desk;
-    let mut ask = desk.binaries.mirror();
-    ask.args(["ask-name", &custody.account, "--reason", "case 7", "--server", &desk.url]);
-    let status = ask.arg("--token-file").arg(&desk.institution.auditor.token_file).status();
+    let staff = &strongroom.staff;
+    let mut ask = staff.binaries.mirror();
+    ask.args(["ask-name", &custody.account, "--reason", "case 7", "--server", &staff.url]);
+    let status = ask.arg("--token-file").arg(&staff.institution.auditor.token_file).status();
     assert!(status.unwrap().success());
     regulator.wait("SELECT reason FROM projections.name_requests", |rows| rows.contains("case 7"));
 
@@ -77,11 +77,11 @@ fn a_regulator_notices_a_rewound_log() {
     analysts_follow_a_mirror(&strongroom, &cluster, &paid);
 
     // The mirror still responds, and reports how old its data is.
-    let before = regulator.ask(POSITIONS);
+    let before = regulator.query(POSITIONS);
     strongroom.server.stop();
     let status = regulator.wait(STATUS, |response| response.contains("doesn't respond"));
     assert!(status.ends_with(",t,t\n"), "{status}");
-    assert_eq!(regulator.ask(POSITIONS), before);
+    assert_eq!(regulator.query(POSITIONS), before);
 
     // The institution continues from an older copy of its log.
     for name in ["log.db-wal", "log.db-shm", "checkpoint"] {
@@ -98,6 +98,6 @@ fn a_regulator_notices_a_rewound_log() {
     let is_found =
         |response: &str| ["rewound", "forked"].iter().any(|word| response.contains(word));
     regulator.wait(STATUS, is_found);
-    assert_eq!(regulator.ask(POSITIONS), before);
+    assert_eq!(regulator.query(POSITIONS), before);
     strongroom.stop();
 }

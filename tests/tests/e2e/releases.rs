@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use strongroom_domain::{Network, key::Protocol};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::installed::repository_file;
-use strongroom_sandbox::journey::{Payment, amounts, text};
+use strongroom_sandbox::journey::{Withdrawal, amounts, text};
 use strongroom_testkit::golden::is_regenerating;
 
 /// The oldest release whose data this build can use.
@@ -18,10 +18,10 @@ const RELEASE: &str = "0.9.0";
 const WALLETS: &str = "wallets.json";
 
 /// A wallet with one account, which has made one withdrawal. If you rename a field here, in
-/// [`Payment`] or in the sandbox's `Institution`, keep its spelling in the archive with Serde.
+/// [`Withdrawal`] or in the sandbox's `Institution`, keep its spelling in the archive with Serde.
 #[derive(Serialize, Deserialize)]
 struct RecordedWallet {
-    withdrawal: Payment,
+    withdrawal: Withdrawal,
     transfer: String,
     /// The account's balance afterward, in base units.
     available: u128,
@@ -30,20 +30,20 @@ struct RecordedWallet {
 fn record(archive: &Path) {
     assert_eq!(RELEASE, env!("CARGO_PKG_VERSION"), "only a release can record its own data");
     let strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let keys = [
         (Network::LITECOIN_REGTEST, Protocol::FrostSecp256k1Tr),
         (Network::ETHEREUM_DEV, Protocol::Dkls23Secp256k1),
         (Network::ETHEREUM_DEV, Protocol::Pkcs11Secp256k1),
     ];
     let wallets = keys.map(|(network, protocol)| {
-        let custody = desk.custody_with(desk.key_of(protocol), network);
+        let custody = staff.open_account_with_key(staff.key_of(protocol), network);
         let (deposit, amount, _) = amounts(network);
         strongroom.deposit(&custody, deposit);
         let withdrawal = custody.withdrawal(&strongroom.allowlisted_address(network), amount);
         let transfer = text(&strongroom.withdraw(&withdrawal)["transaction"], "id");
         strongroom.receipt(&transfer, "transfer.requested");
-        RecordedWallet { withdrawal, transfer, available: desk.available(&custody.account) }
+        RecordedWallet { withdrawal, transfer, available: staff.available(&custody.account) }
     });
     fs::write(strongroom.root.join(WALLETS), serde_json::to_vec(&wallets).unwrap()).unwrap();
     strongroom.into_archive(archive);
@@ -60,19 +60,19 @@ fn this_build_pays_from_the_wallets_of_a_release() {
     let wallets: [RecordedWallet; 3] =
         serde_json::from_slice(&fs::read(path(WALLETS)).unwrap()).unwrap();
     for RecordedWallet { withdrawal, transfer, available } in &wallets {
-        let (desk, custody) = (&strongroom.desk, &withdrawal.custody);
+        let (staff, custody) = (&strongroom.staff, &withdrawal.custody);
         let receipt = path(&format!("receipts/{transfer}.receipt"));
         let (code, report) =
-            desk.replay(&["receipt", &receipt, "--policy", &path("receipts/policy")]);
+            staff.replay(&["receipt", &receipt, "--policy", &path("receipts/policy")]);
         assert_eq!(code, 0, "{report}");
-        assert_eq!(desk.available(&custody.account), *available);
+        assert_eq!(staff.available(&custody.account), *available);
 
         let paid = strongroom.withdraw(withdrawal);
-        assert!(strongroom.node_knows(custody.network, &text(&paid["transaction"], "txid")));
+        assert!(strongroom.is_on_chain(custody.network, &text(&paid["transaction"], "txid")));
         strongroom.deposit(custody, withdrawal.amount);
     }
     for network in strongroom.networks.all() {
-        strongroom.agrees_with_its_chain(network);
+        strongroom.assert_reconciles(network);
     }
     strongroom.audit_and_stop();
 }

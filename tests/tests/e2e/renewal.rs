@@ -45,7 +45,7 @@ fn server_keys(strongroom: &Deployment) -> (TlsKey, OpenLogKeys) {
 
 /// Runs `strongroom-server backup` or `strongroom-server restore`.
 fn with_backup(strongroom: &Deployment, word: &str) {
-    let mut command = strongroom.desk.binaries.server();
+    let mut command = strongroom.staff.binaries.server();
     command
         .arg(word)
         .args((word == "backup").then_some("--out"))
@@ -57,30 +57,30 @@ fn with_backup(strongroom: &Deployment, word: &str) {
 pub(crate) fn renew_and_pin(strongroom: &Deployment) {
     let config = strongroom.server.directory.join("strongroom.toml");
     let tls_key = text(
-        &run_json(strongroom.desk.binaries.server(), &["keys", "rotate"], &config),
+        &run_json(strongroom.staff.binaries.server(), &["keys", "rotate"], &config),
         "tls_public_key",
     );
     with_backup(strongroom, "backup");
     for signer in &strongroom.signers {
-        let mut pin = strongroom.desk.binaries.signer();
+        let mut pin = strongroom.staff.binaries.signer();
         pin.args(["trust", "--server", &tls_key, "--only", "--config"]);
         run(pin.arg(signer.directory.join("signer.toml")));
     }
 }
 
 pub(crate) fn propose_and_approve(strongroom: &Deployment) {
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let config = strongroom.root.join("proposer.toml");
-    let token_file = desk.institution.initiator.token_file.display();
-    let settings = format!("server = '{}'\ntoken_file = '{token_file}'\n", desk.url);
+    let token_file = staff.institution.initiator.token_file.display();
+    let settings = format!("server = '{}'\ntoken_file = '{token_file}'\n", staff.url);
     write_durably(&config, settings.as_bytes(), IfExists::Keep).unwrap();
     let public_keys = strongroom.server.data.join("server.json").display().to_string();
     let proposed = run_json(
-        strongroom.desk.binaries.cli(),
+        strongroom.staff.binaries.cli(),
         &["governance", "set-log-keys", &public_keys],
         &config,
     );
-    desk.approve(&text(&proposed, "id"));
+    staff.approve(&text(&proposed, "id"));
 }
 
 /// Exports the last proof of reserves again, which fails if its secret has changed.
@@ -138,7 +138,7 @@ fn the_log_goes_on_with_new_keys() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let payment = strongroom.prepare_withdrawal(NETWORK, 1);
     strongroom.prove_reserves();
-    let auditor = strongroom.desk.auditor();
+    let auditor = strongroom.staff.auditor();
     let old_policy = auditor.text("/log/policy");
     let (stolen_tls_key, stolen_keys) = server_keys(&strongroom);
 
@@ -169,8 +169,14 @@ fn the_log_goes_on_with_new_keys() {
     let log = strongroom.log_file().display().to_string();
     let checkpoint = strongroom.server.data.join("checkpoint").display().to_string();
     let policy = receipt.with_file_name("policy").display().to_string();
-    let (code, report) =
-        strongroom.desk.replay(&["verify", &log, "--checkpoint", &checkpoint, "--policy", &policy]);
+    let (code, report) = strongroom.staff.replay(&[
+        "verify",
+        &log,
+        "--checkpoint",
+        &checkpoint,
+        "--policy",
+        &policy,
+    ]);
     assert_eq!(code, 0, "{report}");
     strongroom.audit();
 

@@ -35,20 +35,20 @@ fn nothing_published_shows_an_address(published: &Path) {
 fn the_file_of_a_house_account_fails(strongroom: &Deployment, published: &Path, owner: &str) {
     let last_byte = &owner[owner.len() - 2..];
     let file = shown(&published.with_file_name(format!("clients/{last_byte}/{owner}.jsonl")));
-    let (code, report) = strongroom.desk.replay(&["reserves", &file]);
+    let (code, report) = strongroom.staff.replay(&["reserves", &file]);
     assert!(code != 0 && report.contains("house account"), "{report}");
 }
 
 /// `exported` is a client's file from an export to another directory, which the API doesn't serve.
 fn the_api_serves_a_proof_once_it_is_exported(strongroom: &Deployment, exported: &Path) {
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let client = exported.file_stem().unwrap().to_str().unwrap();
     let path = format!("/clients/{client}/reserves-proof");
-    let early = desk.initiator().get(&path);
+    let early = staff.initiator().get(&path);
     assert_eq!(early.status, 404, "{early:?}");
 
     strongroom.publish_reserves();
-    let served = desk.initiator().get(&path).ok();
+    let served = staff.initiator().get(&path).ok();
     assert_eq!(served["epoch"], 1);
     assert!(text(&served, "proof").contains(client), "{served}");
     let save = |name: &str, content: String| {
@@ -58,24 +58,24 @@ fn the_api_serves_a_proof_once_it_is_exported(strongroom: &Deployment, exported:
     };
     let proof = save("served.jsonl", text(&served, "proof"));
     let receipt = save("served.receipt", text(&served, "receipt"));
-    let policy = save("served.policy", desk.auditor().text("/log/policy"));
+    let policy = save("served.policy", staff.auditor().text("/log/policy"));
     let (code, report) =
-        desk.replay(&["reserves", &proof, "--receipt", &receipt, "--witnesses", &policy]);
+        staff.replay(&["reserves", &proof, "--receipt", &receipt, "--witnesses", &policy]);
     assert_eq!(code, 0, "{report}");
 }
 
 /// The newest proof hides its totals. The page doesn't show it before it is exported.
 fn the_clients_page_keeps_totals_hidden(strongroom: &Deployment) {
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let remark = json!({ "epoch": 2, "remark": "disputed", "reason": "250 USDX is too little" });
-    desk.auditor().post("/reserves/remarks", &remark).ok();
+    staff.auditor().post("/reserves/remarks", &remark).ok();
     let browser = Browser::open(Window::PHONE);
     let _authenticator = browser.authenticator();
     let page = strongroom.server.page("/proof-of-reserves");
     // The operator hasn't made it public.
     browser.goto(&page);
     browser.await_path("/sign-in");
-    browser.accept_invitation(strongroom, &desk.invite(&desk.institution.auditor.id), "eve");
+    browser.accept_invitation(strongroom, &staff.invite(&staff.institution.auditor.id), "eve");
     browser.goto(&page);
     browser.await_text("#subtitle", "Proof 1");
     strongroom.publish_reserves();
@@ -92,7 +92,7 @@ fn the_clients_page_keeps_totals_hidden(strongroom: &Deployment) {
 }
 
 fn check_in_browser(strongroom: &Deployment, directory: &Path, file: &str) {
-    let browser = Browser::open(Window::DESK);
+    let browser = Browser::open(Window::DESKTOP);
     browser.goto(&format!("file://{}", shown(&directory.join("check.html"))));
     // A file without balances, as if the institution had left this client out.
     let text = std::fs::read_to_string(file).unwrap();
@@ -115,16 +115,16 @@ fn clients_and_auditors_verify_a_proof_of_reserves_themselves() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let token: Asset = "ethereum-dev/usdx".parse().unwrap();
     let contract = strongroom.networks.ethereum.deploy(COIN);
-    strongroom.desk.admit(token, &format!("erc20:{contract}"));
+    strongroom.staff.admit(token, &format!("erc20:{contract}"));
     for network in [Network::LITECOIN_REGTEST, Network::ETHEREUM_DEV] {
         let custody = strongroom.funded_wallet(network, 1);
         if network == token.network() {
-            let coins = strongroom.desk.in_token(&custody, token);
+            let coins = strongroom.staff.open_token_account(&custody, token);
             strongroom.deposit_token(&coins, &contract, 250_000_000);
         }
     }
     let house = json!({ "asset": "ethereum-dev/eth", "kind": "house" });
-    let house = strongroom.desk.initiator().post("/accounts", &house).ok();
+    let house = strongroom.staff.initiator().post("/accounts", &house).ok();
     let (directory, file) = strongroom.prove_reserves();
     the_api_serves_a_proof_once_it_is_exported(&strongroom, &file);
     let (published, own) = strongroom.hide_reserves();
@@ -138,7 +138,7 @@ fn clients_and_auditors_verify_a_proof_of_reserves_themselves() {
         );
     }
     let policy = strongroom.root.join("policy");
-    let auditor = strongroom.desk.auditor();
+    let auditor = strongroom.staff.auditor();
     std::fs::write(&policy, auditor.text("/log/policy")).unwrap();
     let remark = json!({ "epoch": 1, "remark": "confirmed", "reason": "derived again" });
     auditor.post("/reserves/remarks", &remark).ok();
@@ -154,7 +154,7 @@ fn clients_and_auditors_verify_a_proof_of_reserves_themselves() {
     let receipt = shown(&receipt);
     let policy = shown(&policy);
     let client = ["reserves", &file, "--receipt", &receipt, "--witnesses", &policy];
-    let (code, report) = strongroom.desk.replay(&client);
+    let (code, report) = strongroom.staff.replay(&client);
     assert_eq!(code, 0, "{report}");
     check_in_browser(&strongroom, &directory, &file);
 
@@ -162,7 +162,7 @@ fn clients_and_auditors_verify_a_proof_of_reserves_themselves() {
     let secret = strongroom.root.join("reserves.secret");
     let secret = shown(&secret);
     let (code, report) =
-        strongroom.desk.replay(&["reserves", "--epoch", "1", &log, "--secret", &secret]);
+        strongroom.staff.replay(&["reserves", "--epoch", "1", &log, "--secret", &secret]);
     assert!(code == 0 && report.contains("unproven 0"), "{report}");
     assert!(report.contains("held 250.000000 USDX"), "{report}");
     assert!(!report.contains("NOTE no --secret") && !report.contains("NOTE wallet"), "{report}");
@@ -172,13 +172,13 @@ fn clients_and_auditors_verify_a_proof_of_reserves_themselves() {
     let published = shown(&published);
     let own = shown(&own);
     let check = ["reserves", "--hidden", &published, "--receipt", &receipt, "--witnesses", &policy];
-    let (code, report) = strongroom.desk.replay(&check);
+    let (code, report) = strongroom.staff.replay(&check);
     assert!(code == 0 && report.contains("covered       litecoin-regtest/ltc"), "{report}");
-    let (code, report) = strongroom.desk.replay(&[check.as_slice(), &[own.as_str()]].concat());
+    let (code, report) = strongroom.staff.replay(&[check.as_slice(), &[own.as_str()]].concat());
     assert!(code == 0 && report.contains("includes these balances"), "{report}");
     let secret = shown(&strongroom.root.join("hidden.secret"));
     let derive = ["reserves", "--epoch", "2", &log, "--secret", &secret];
-    let (code, report) = strongroom.desk.replay(&derive);
+    let (code, report) = strongroom.staff.replay(&derive);
     assert!(code == 0 && report.contains("published instead of totals"), "{report}");
     strongroom.stop();
 }

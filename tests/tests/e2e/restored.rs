@@ -43,14 +43,14 @@ pub(crate) fn refused(command: &mut Command) -> String {
 
 /// Runs `strongroom-server log …` on the server's data.
 fn log_command(strongroom: &Deployment, words: &[&str]) -> Command {
-    let mut command = strongroom.desk.binaries.server();
+    let mut command = strongroom.staff.binaries.server();
     command.arg("log").args(words).arg("--config").arg(strongroom.server.config());
     command
 }
 
 /// Runs `strongroom-server backup` or `strongroom-server restore`.
 pub(crate) fn with_backup(strongroom: &Deployment, word: &str) -> String {
-    let mut command = strongroom.desk.binaries.server();
+    let mut command = strongroom.staff.binaries.server();
     must(
         command
             .arg(word)
@@ -67,7 +67,7 @@ pub(crate) fn restore(strongroom: &Deployment) {
     for name in ["log.db", "log.db-wal", "log.db-shm"] {
         let _ = std::fs::remove_file(strongroom.server.data.join(name));
     }
-    let mut copy = strongroom.desk.binaries.server();
+    let mut copy = strongroom.staff.binaries.server();
     copy.args(["log", "migrate", "--from"]).arg(strongroom.root.join("backup/log.db"));
     must(copy.arg("--to").arg(strongroom.log_file()));
 }
@@ -132,7 +132,7 @@ fn a_restored_log_is_refused_until_a_signers_copy_completes_it() {
     // The saved checkpoint shows that the log is too short.
     restore(&strongroom);
     assert!(log_head(&strongroom).position < whole.position);
-    let error = strongroom.server.refuses();
+    let error = strongroom.server.start_expecting_refusal();
     assert!(error.contains("restored older copy"), "{error}");
     assert!(error.contains("strongroom-server log recover"), "{error}");
 
@@ -144,7 +144,7 @@ fn a_restored_log_is_refused_until_a_signers_copy_completes_it() {
         signer.start();
     }
     let older = log_head(&strongroom);
-    let error = strongroom.server.refuses();
+    let error = strongroom.server.start_expecting_refusal();
     assert!(error.contains("this log lacks") && error.contains("log recover"), "{error}");
     assert_eq!(log_head(&strongroom), older, "the server appended nothing");
 
@@ -161,14 +161,14 @@ fn a_restored_log_is_refused_until_a_signers_copy_completes_it() {
     with_backup(&strongroom, "restore");
     assert_eq!(log_head(&strongroom), recovered);
     strongroom.server.start();
-    let transaction = strongroom.desk.initiator().get(&format!("/transactions/{paid}")).ok();
+    let transaction = strongroom.staff.initiator().get(&format!("/transactions/{paid}")).ok();
     assert_eq!(transaction["state"], "confirmed");
     let again = text(&strongroom.withdraw(&payment)["transaction"], "id");
     strongroom.receipt(&again, "transfer.confirmed");
     // The old receipt is still valid.
     let policy = receipt.with_file_name("policy").display().to_string();
     let earlier = receipt.display().to_string();
-    let (code, report) = strongroom.desk.replay(&["receipt", &earlier, "--policy", &policy]);
+    let (code, report) = strongroom.staff.replay(&["receipt", &earlier, "--policy", &policy]);
     assert_eq!(code, 0, "{report}");
     strongroom.audit_and_stop();
 }
@@ -192,7 +192,7 @@ fn held_by_signers(strongroom: &Deployment) -> String {
     let held = strongroom.signers.iter().map(|signer| {
         let status = must(
             strongroom
-                .desk
+                .staff
                 .binaries
                 .signer()
                 .arg("status")
@@ -213,11 +213,11 @@ fn draft_rollback(strongroom: &Deployment, abandoned: &str, out: &Path) {
 }
 
 fn sign_rollback(strongroom: &Deployment, draft: &Path, approver: usize) -> PathBuf {
-    let user = &strongroom.desk.institution.approvers[approver];
+    let user = &strongroom.staff.institution.approvers[approver];
     let out = draft.with_extension(format!("signature-{approver}"));
-    let mut sign = strongroom.desk.binaries.cli();
+    let mut sign = strongroom.staff.binaries.cli();
     sign.args(["log", "rollback", "sign", "--yes"]).arg(draft);
-    sign.arg("--config").arg(user.config(&strongroom.desk.url)).arg("--out").arg(&out);
+    sign.arg("--config").arg(user.config(&strongroom.staff.url)).arg("--out").arg(&out);
     assert!(must(&mut sign).contains("rollback"));
     out
 }
@@ -262,7 +262,7 @@ pub(crate) fn roll_back_log(strongroom: &Deployment) -> PathBuf {
 }
 
 pub(crate) fn roll_back(strongroom: &Deployment, signer: usize, certificate: &Path) -> Command {
-    let mut roll_back = strongroom.desk.binaries.signer();
+    let mut roll_back = strongroom.staff.binaries.signer();
     let config = strongroom.signers[signer].directory.join("signer.toml");
     roll_back.arg("rollback").arg("--config").arg(config);
     roll_back.arg("--certificate").arg(certificate);
@@ -278,21 +278,21 @@ fn nothing_is_signed_twice_after_a_quorum_gives_up_entries() {
     // One transfer is approved before the backup, the other by only one of two approvers. Both are
     // paid after the backup, because their node hangs until then.
     strongroom.networks.utxo(NETWORK).signal("STOP");
-    let approved = strongroom.desk.start_withdrawal(&payment);
-    let (maybe_signed, proposal) = strongroom.desk.request_withdrawal(&second);
-    let approvers = strongroom.desk.institution.approvers.clone();
-    strongroom.desk.approve_as(&approvers[0], &proposal).unwrap();
+    let approved = strongroom.staff.start_withdrawal(&payment);
+    let (maybe_signed, proposal) = strongroom.staff.request_withdrawal(&second);
+    let approvers = strongroom.staff.institution.approvers.clone();
+    strongroom.staff.approve_as(&approvers[0], &proposal).unwrap();
     with_backup(&strongroom, "backup");
     strongroom.networks.utxo(NETWORK).signal("CONT");
     strongroom.settle(NETWORK, &approved);
-    strongroom.desk.approve_as(&approvers[1], &proposal).unwrap();
+    strongroom.staff.approve_as(&approvers[1], &proposal).unwrap();
     strongroom.settle(NETWORK, &maybe_signed);
     strongroom.server.stop();
     for signer in &mut strongroom.signers {
         signer.stop();
     }
     restore(&strongroom);
-    let error = strongroom.server.refuses();
+    let error = strongroom.server.start_expecting_refusal();
     assert!(error.contains("restored older copy") && error.contains("rollback"), "{error}");
 
     let certificate = roll_back_log(&strongroom);
@@ -305,12 +305,12 @@ fn nothing_is_signed_twice_after_a_quorum_gives_up_entries() {
         signer.start();
     }
     strongroom.server.start();
-    let client = strongroom.desk.initiator();
+    let client = strongroom.staff.initiator();
     let view = client.wait("/log/checkpoint", TIMEOUT, |view| view["size"].is_u64());
     let origin = text(&view, "origin");
     assert!(origin.starts_with("strongroom/") && origin.ends_with("/1"), "{view}");
 
-    strongroom.desk.waits_for(&approved, "all_transfers_frozen");
+    strongroom.staff.await_reason(&approved, "all_transfers_frozen");
     let account = client.get(&format!("/accounts/{}", payment.custody.account)).ok();
     let client_page = format!("/clients/{}", text(&account, "client_id"));
     for path in ["/security", "/queue", &client_page] {
@@ -320,7 +320,7 @@ fn nothing_is_signed_twice_after_a_quorum_gives_up_entries() {
     }
     let freeze = text(&client.get("/freezes").ok()["data"][0], "freeze");
     let unfreeze = serde_json::json!({ "subject": { "unfreeze": { "freezes": [freeze] } } });
-    strongroom.desk.post_and_approve("/approvals", &unfreeze);
+    strongroom.staff.post_and_approve("/approvals", &unfreeze);
     // The same transaction is rebuilt and found on chain, so nothing is paid twice.
     strongroom.settle(NETWORK, &approved);
     // A new transfer is paid, with a UTXO that the abandoned entries didn't have.
@@ -330,7 +330,7 @@ fn nothing_is_signed_twice_after_a_quorum_gives_up_entries() {
     assert_eq!(received(&strongroom, &payment.destination), both, "two transfers, each paid once");
     // If this transfer was approved again, the server would pay it with another UTXO. But signers
     // have recorded an attempt.
-    strongroom.desk.approve_as(&approvers[1], &proposal).unwrap();
+    strongroom.staff.approve_as(&approvers[1], &proposal).unwrap();
     is_refused_as_conflict(&strongroom);
     let transaction = client.get(&format!("/transactions/{maybe_signed}")).ok();
     assert!(transaction["txid"].is_null(), "{transaction}");
@@ -346,6 +346,6 @@ fn nothing_is_signed_twice_after_a_quorum_gives_up_entries() {
     strongroom.signers[3].stop();
     must(&mut roll_back(&strongroom, 3, &certificate));
     strongroom.signers[3].start();
-    strongroom.desk.await_signer(&strongroom.signers[3].id);
+    strongroom.staff.await_signer(&strongroom.signers[3].id);
     strongroom.audit_and_stop();
 }

@@ -6,11 +6,11 @@
 use serde_json::{Value, json};
 use strongroom_domain::{FundsModel, Network};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Custody, TIMEOUT, amounts, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, amounts, text};
 
 /// Returns a single-asset wallet's balance in the ledger: debits minus credits.
 fn held(strongroom: &Deployment, wallet: &str) -> u128 {
-    let wallet = strongroom.desk.initiator().get(&format!("/wallets/{wallet}/details")).ok();
+    let wallet = strongroom.staff.initiator().get(&format!("/wallets/{wallet}/details")).ok();
     let holdings = wallet["holdings"].as_array().unwrap();
     let Some(holding) = holdings.first() else { return 0 };
     let side = |name: &str| text(&holding["custody"], name).parse::<u128>().unwrap();
@@ -18,23 +18,27 @@ fn held(strongroom: &Deployment, wallet: &str) -> u128 {
 }
 
 fn successor(strongroom: &Deployment, network: Network) -> (String, String) {
-    let key = strongroom.desk.key(network);
+    let key = strongroom.staff.key(network);
     let request = json!({"network": network.name(), "key_id": key});
-    let made = strongroom.desk.initiator().post("/wallets", &request).ok();
+    let made = strongroom.staff.initiator().post("/wallets", &request).ok();
     (text(&made, "id"), key)
 }
 
 /// All rotation transfers of a wallet with their states.
 fn rotation_transfers(strongroom: &Deployment, wallet: &str) -> Vec<(String, String)> {
     let path = format!("/transactions?wallet_id={wallet}");
-    let page = strongroom.desk.initiator().get(&path).ok();
+    let page = strongroom.staff.initiator().get(&path).ok();
     let id_and_state = |item: &Value| (text(item, "id"), text(item, "state"));
     page["data"].as_array().unwrap().iter().map(id_and_state).collect()
 }
 
 /// Mines blocks until `done`, and kills the server whenever a rotation transfer has changed its
 /// state.
-fn follow(strongroom: &mut Deployment, custody: &Custody, done: impl Fn(&Deployment) -> bool) {
+fn follow(
+    strongroom: &mut Deployment,
+    custody: &CustodyAccount,
+    done: impl Fn(&Deployment) -> bool,
+) {
     let began = std::time::Instant::now();
     let mut seen = Vec::new();
     while !done(strongroom) {
@@ -53,11 +57,11 @@ fn follow(strongroom: &mut Deployment, custody: &Custody, done: impl Fn(&Deploym
 }
 
 fn key_state(strongroom: &Deployment, key: &str) -> String {
-    text(&strongroom.desk.initiator().get(&format!("/keys/{key}")).ok(), "state")
+    text(&strongroom.staff.initiator().get(&format!("/keys/{key}")).ok(), "state")
 }
 
 fn rotate(strongroom: &mut Deployment, network: Network) {
-    let custody = strongroom.desk.custody(network);
+    let custody = strongroom.staff.open_account(network);
     let (successor, key) = successor(strongroom, network);
     rotate_to(strongroom, &custody, &successor, &key);
 }
@@ -65,7 +69,7 @@ fn rotate(strongroom: &mut Deployment, network: Network) {
 /// Rotates a funded wallet to a successor, killing the server along the way.
 pub(super) fn rotate_to(
     strongroom: &mut Deployment,
-    custody: &Custody,
+    custody: &CustodyAccount,
     successor: &str,
     successor_key: &str,
 ) {
@@ -73,8 +77,8 @@ pub(super) fn rotate_to(
     let (amount, payment, max_fee) = amounts(network);
     strongroom.deposit(custody, amount);
     strongroom.deposit(custody, payment);
-    let before = strongroom.desk.available(&custody.account);
-    let client = strongroom.desk.initiator();
+    let before = strongroom.staff.available(&custody.account);
+    let client = strongroom.staff.initiator();
     let propose = |successor: &str, max_fee: u128| {
         let rotation = json!({
             "wallet": custody.wallet, "successor": successor, "fee_account": custody.account,
@@ -84,17 +88,17 @@ pub(super) fn rotate_to(
     };
     assert_eq!(propose(&custody.wallet, 1_000).refused(), "rotation_invalid");
     let proposal = text(&propose(successor, max_fee).ok(), "id");
-    strongroom.desk.approve(&proposal);
+    strongroom.staff.approve(&proposal);
     let retired = |strongroom: &Deployment| key_state(strongroom, &custody.key) == "retired";
     follow(strongroom, custody, retired);
     let left = held(strongroom, &custody.wallet);
-    let owed = strongroom.desk.available(&custody.account);
+    let owed = strongroom.staff.available(&custody.account);
     assert!(before - owed <= max_fee, "one fee, within its max fee");
     assert_eq!(held(strongroom, successor) + left, owed, "what is owed is what is held");
     // A UTXO wallet is left empty. An account-based wallet keeps at most the unused part of the
     // fee.
     assert!(if network.funds() == FundsModel::Utxo { left == 0 } else { left < max_fee });
-    let client = strongroom.desk.initiator();
+    let client = strongroom.staff.initiator();
     let wallet = client.get(&format!("/wallets/{}", custody.wallet)).ok();
     assert_eq!(wallet["state"], "retired");
     assert_eq!(text(&wallet, "successor_id"), successor);
@@ -115,9 +119,9 @@ pub(super) fn rotate_to(
     for (rotation_transfer, state) in rotation_transfers(strongroom, &custody.wallet) {
         assert_eq!(state, "confirmed");
         let log = strongroom.log_file().display().to_string();
-        let genesis = strongroom.desk.institution.genesis.clone();
+        let genesis = strongroom.staff.institution.genesis.clone();
         let (code, explanation) =
-            strongroom.desk.replay(&["explain", &rotation_transfer, &log, "--genesis", &genesis]);
+            strongroom.staff.replay(&["explain", &rotation_transfer, &log, "--genesis", &genesis]);
         assert_eq!(code, 0, "{explanation}");
         assert!(explanation.contains(successor), "{explanation}");
     }

@@ -3,7 +3,7 @@
 use serde_json::json;
 use strongroom_domain::{Asset, Network, key::Protocol};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Custody, amounts, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, CustodyAccount, amounts, text};
 use strongroom_sandbox::regtest::{Anvil, COIN};
 
 const HOME: Network = Network::ETHEREUM_DEV;
@@ -16,49 +16,49 @@ fn a_token_on_the_wrong_network_is_credited_once_and_withdrawn() {
     let other_evm = vec![Anvil::start_as(OTHER)];
     let mut strongroom =
         Deployment::temporary(Networks { other_evm, ..Networks::without_bitcoin() });
-    let (desk, node) = (&strongroom.desk, strongroom.networks.evm(OTHER));
+    let (staff, node) = (&strongroom.staff, strongroom.networks.evm(OTHER));
     let (ether, ..) = amounts(HOME);
-    let house = desk.custody_with(desk.key_of(Protocol::Dkls23Secp256k1), HOME);
+    let house = staff.open_account_with_key(staff.key_of(Protocol::Dkls23Secp256k1), HOME);
     strongroom.deposit(&house, ether);
-    let [earlier, client] = [(); 2].map(|()| desk.neighbor(&house));
+    let [earlier, client] = [(); 2].map(|()| staff.open_another_account(&house));
     let contract = node.deploy(COIN);
     node.pay_token(&contract, &client.address, MISDIRECTED);
     node.mine(CONFIRMED_DEPTH);
 
     let token: Asset = format!("{OTHER}/usdx").parse().unwrap();
-    desk.admit(token, &format!("erc20:{contract}"));
+    staff.admit(token, &format!("erc20:{contract}"));
     let to_tron = json!({ "extend_wallet": { "wallet": house.wallet, "network": "tron-nile" } });
-    let refused = desk.initiator().post("/approvals", &json!({ "subject": to_tron }));
+    let refused = staff.initiator().post("/approvals", &json!({ "subject": to_tron }));
     assert_eq!(refused.refused(), "wallet_state");
     let proposed =
-        desk.run_cli(&["wallet", "extend", &house.wallet, "--network", "polygon"]).unwrap();
-    desk.approve(&text(&proposed["approval"], "id"));
+        staff.run_cli(&["wallet", "extend", &house.wallet, "--network", "polygon"]).unwrap();
+    staff.approve(&text(&proposed["approval"], "id"));
     let sibling = text(&proposed, "sibling_id");
-    let mirror = |custody: &Custody| {
+    let mirror = |custody: &CustodyAccount| {
         let address = custody.address.to_lowercase();
-        let mirrored = desk.run_cli(&["wallet", "mirror", &sibling, &address]).unwrap();
+        let mirrored = staff.run_cli(&["wallet", "mirror", &sibling, &address]).unwrap();
         let account = text(&mirrored, "account_id");
-        Custody { network: OTHER, wallet: sibling.clone(), account, ..custody.clone() }
+        CustodyAccount { network: OTHER, wallet: sibling.clone(), account, ..custody.clone() }
     };
-    let tokens = desk.in_token(&client, token);
-    let tokens = Custody { account: tokens.account, ..mirror(&client) };
-    desk.await_available(&tokens.account, MISDIRECTED);
+    let tokens = staff.open_token_account(&client, token);
+    let tokens = CustodyAccount { account: tokens.account, ..mirror(&client) };
+    staff.await_available(&tokens.account, MISDIRECTED);
 
     let gas_station = mirror(&house);
     let theft = json!({ "address": earlier.address, "account_id": gas_station.account });
-    let refused = desk.initiator().post(&format!("/wallets/{sibling}/mirrored-addresses"), &theft);
+    let refused = staff.initiator().post(&format!("/wallets/{sibling}/mirrored-addresses"), &theft);
     assert_eq!(refused.refused(), "address_state");
 
     strongroom.deposit(&gas_station, ether);
-    desk.keep_up(&gas_station);
-    strongroom.collect(&gas_station, token);
+    staff.set_gas_station(&gas_station);
+    strongroom.await_sweep(&gas_station, token);
     let destination = strongroom.allowlisted_address(OTHER);
     strongroom.withdraw_token(&tokens.withdrawal(&destination, MISDIRECTED), token);
     assert_eq!(node.token_balance(&contract, &destination), MISDIRECTED);
 
     // One key signs for both of its wallets.
     strongroom.prove_reserves();
-    let desk = &strongroom.desk;
-    assert_eq!([&tokens, &house].map(|custody| desk.available(&custody.account)), [0, ether]);
+    let staff = &strongroom.staff;
+    assert_eq!([&tokens, &house].map(|custody| staff.available(&custody.account)), [0, ether]);
     strongroom.audit_and_stop();
 }

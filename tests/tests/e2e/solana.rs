@@ -12,7 +12,7 @@ use strongroom_chains::{
 use strongroom_domain::{Asset, Bytes, Network, key::Protocol, wallet::ConflictKey};
 use strongroom_rpc::{BroadcastOutcome, ChainNode as _, RejectionReason};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Payment, amounts, text};
+use strongroom_sandbox::journey::{Withdrawal, amounts, text};
 use strongroom_sandbox::regtest::SPL;
 
 const NETWORK: Network = Network::SOLANA_DEVNET;
@@ -45,18 +45,18 @@ fn pay_sol(networks: Networks) {
     for (protocol, paid) in
         [(Protocol::FrostEd25519, amount), (Protocol::Pkcs11Ed25519, 2 * amount)]
     {
-        let key = strongroom.desk.key_of(protocol);
-        let custody = strongroom.desk.custody_with(key, NETWORK);
+        let key = strongroom.staff.key_of(protocol);
+        let custody = strongroom.staff.open_account_with_key(key, NETWORK);
         strongroom.deposit(&custody, deposit);
         let account = custody.account.clone();
         let own = custody.address.clone();
-        let payment = Payment { custody, destination: destination.clone(), amount, max_fee };
+        let payment = Withdrawal { custody, destination: destination.clone(), amount, max_fee };
         let confirmed = strongroom.withdraw(&payment);
         let id = text(&confirmed["transaction"], "txid");
-        assert!(strongroom.node_knows(NETWORK, &id));
+        assert!(strongroom.is_on_chain(NETWORK, &id));
         let node = strongroom.networks.solana();
         assert_eq!(node.balance(&destination), paid);
-        let left = strongroom.desk.available(&account);
+        let left = strongroom.staff.available(&account);
         assert_eq!(left, node.balance(&own), "the receipt's rent is part of the fee");
         assert!(left < deposit - amount && left >= deposit - amount - max_fee, "{left}");
     }
@@ -80,39 +80,39 @@ fn collect_and_pay_tokens(networks: Networks, blocks: Blocks) {
     let (sol, _, max_fee) = amounts(NETWORK);
     let token: Asset = "solana-devnet/usdx".parse().unwrap();
     let mint = strongroom.networks.solana().create_token(SPL);
-    let desk = &strongroom.desk;
-    desk.admit(token, &format!("token:{mint}"));
+    let staff = &strongroom.staff;
+    staff.admit(token, &format!("token:{mint}"));
     let destination = strongroom.allowlisted_address(NETWORK);
-    let house = desk.custody(NETWORK);
+    let house = staff.open_account(NETWORK);
     strongroom.deposit(&house, sol);
-    let client = desk.neighbor(&house);
-    let custody = desk.in_token(&client, token);
+    let client = staff.open_another_account(&house);
+    let custody = staff.open_token_account(&client, token);
     if blocks == Blocks::Replaceable {
         strongroom.credit_and_reverse(&client, &custody, &mint, DEPOSITED);
     }
 
     // The policy lets the `house` account pay for internal transfers, which need no approval.
-    desk.keep_up(&house);
+    staff.set_gas_station(&house);
     strongroom.deposit_token(&custody, &mint, DEPOSITED);
-    strongroom.collect(&house, token);
+    strongroom.await_sweep(&house, token);
     let node = strongroom.networks.solana();
     let balance = |address: &str| node.token_balance(&mint, address);
     assert_eq!((balance(&client.address), balance(&house.address)), (0, DEPOSITED));
     assert_eq!(node.balance(&client.address), 0, "it needs no SOL");
-    assert_eq!(desk.available(&custody.account), DEPOSITED, "it is still the client's");
+    assert_eq!(staff.available(&custody.account), DEPOSITED, "it is still the client's");
 
-    let payment = Payment { custody, destination, amount: PAID, max_fee };
+    let payment = Withdrawal { custody, destination, amount: PAID, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, token);
     assert_eq!(text(&confirmed["transaction"], "fee_account_id"), house.account);
     assert_eq!(balance(&payment.destination), PAID);
 
     strongroom.deposit(&client, sol);
-    strongroom.collect(&house, NETWORK.native_asset());
-    assert_eq!(desk.available(&client.account), sol);
+    strongroom.await_sweep(&house, NETWORK.native_asset());
+    assert_eq!(staff.available(&client.account), sol);
     assert_eq!(node.balance(&client.address), MIN_BALANCE, "so that dust can't block a sweep");
-    let booked = desk.available(&house.account) + sol - MIN_BALANCE;
+    let booked = staff.available(&house.account) + sol - MIN_BALANCE;
     assert_eq!(node.balance(&house.address), booked, "the house paid for all moves");
-    strongroom.agrees_with_its_chain(NETWORK);
+    strongroom.assert_reconciles(NETWORK);
     strongroom.audit_and_stop();
 }
 
@@ -138,38 +138,38 @@ fn pay_despite_memos(networks: Networks) {
         |kind: u8, length: usize| format!("{kind:02x}00{length:02x}00{}", "00".repeat(length));
     let extensions = [extension(1, 108), extension(14, 64)].concat();
     let mint = strongroom.networks.solana().create_extended_token(&extensions);
-    strongroom.desk.admit(token, &format!("token22:{mint}"));
+    strongroom.staff.admit(token, &format!("token22:{mint}"));
     let destination = strongroom.networks.solana().new_payee();
-    strongroom.desk.allow(&[(NETWORK, destination.clone())]);
-    let house = strongroom.desk.custody(NETWORK);
+    strongroom.staff.allow(&[(NETWORK, destination.clone())]);
+    let house = strongroom.staff.open_account(NETWORK);
     strongroom.deposit(&house, sol);
-    let custody = strongroom.desk.in_token(&house, token);
+    let custody = strongroom.staff.open_token_account(&house, token);
     strongroom.deposit_token(&custody, &mint, DEPOSITED);
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let node = strongroom.networks.solana();
     node.pay_token(&mint, &destination, 1);
     strongroom.networks.mine(NETWORK, 1);
     let demand = |demands| node.demand_memo(&mint, &destination, demands);
 
     demand(true);
-    let payment = Payment { custody, destination: destination.clone(), amount: PAID, max_fee };
-    let request = desk.request_token(&payment, token);
+    let payment = Withdrawal { custody, destination: destination.clone(), amount: PAID, max_fee };
+    let request = staff.request_token(&payment, token);
     for path in ["/transactions/preview", "/transactions"] {
-        assert_eq!(desk.initiator().post(path, &request).refused(), "destination_rejects");
+        assert_eq!(staff.initiator().post(path, &request).refused(), "destination_rejects");
     }
     demand(false);
-    let mut cheap = desk.request_token(&payment, token);
+    let mut cheap = staff.request_token(&payment, token);
     cheap["max_fee"] = json!("5000");
-    assert_eq!(desk.initiator().post("/transactions", &cheap).refused(), "max_fee");
+    assert_eq!(staff.initiator().post("/transactions", &cheap).refused(), "max_fee");
 
     // The payee requires a memo again before the withdrawal is approved, so no signer signs.
-    let request = desk.request_token(&payment, token);
-    let response = desk.initiator().post("/transactions", &request).ok();
+    let request = staff.request_token(&payment, token);
+    let response = staff.initiator().post("/transactions", &request).ok();
     let transfer = text(&response, "id");
     demand(true);
-    desk.approve(&text(&response, "approval_id"));
-    desk.waits_with_message(&transfer, "memo");
-    let story = desk.initiator().get(&format!("/transactions/{transfer}/details")).ok();
+    staff.approve(&text(&response, "approval_id"));
+    staff.await_reason_mentioning(&transfer, "memo");
+    let story = staff.initiator().get(&format!("/transactions/{transfer}/details")).ok();
     assert_eq!(story["attempts"], json!([]));
     demand(false);
     strongroom.settle(NETWORK, &transfer);
@@ -183,12 +183,13 @@ fn pay_despite_memos(networks: Networks) {
 fn a_payment_to_a_tokens_account_is_refused() {
     let mut strongroom = Deployment::temporary(Networks::with_solana());
     let mint = strongroom.networks.solana().create_token(SPL);
-    strongroom.desk.allow(&[(NETWORK, mint.clone())]);
-    let custody = strongroom.desk.custody(NETWORK);
+    strongroom.staff.allow(&[(NETWORK, mint.clone())]);
+    let custody = strongroom.staff.open_account(NETWORK);
     let (deposit, amount, max_fee) = amounts(NETWORK);
     strongroom.deposit(&custody, deposit);
-    let request = strongroom.desk.request(&Payment { custody, destination: mint, amount, max_fee });
-    let refused = strongroom.desk.initiator().post("/transactions", &request);
+    let request =
+        strongroom.staff.request(&Withdrawal { custody, destination: mint, amount, max_fee });
+    let refused = strongroom.staff.initiator().post("/transactions", &request);
     assert_eq!(refused.refused(), "destination_rejects");
     strongroom.stop();
 }

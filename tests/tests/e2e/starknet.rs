@@ -6,7 +6,7 @@
 
 use strongroom_domain::{Asset, Network, key::Protocol};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{FINALIZED_DEPTH, Payment, amounts, text};
+use strongroom_sandbox::journey::{FINALIZED_DEPTH, Withdrawal, amounts, text};
 use strongroom_sandbox::regtest::Devnet;
 
 const NETWORK: Network = Network::STARKNET_DEV;
@@ -15,11 +15,11 @@ const PAID: u128 = 1_250_000;
 
 /// Requests a withdrawal, and stops the server once the attempt is authorized. Signers sign it
 /// after the restart.
-fn ask_and_kill(strongroom: &mut Deployment, payment: &Payment) -> String {
-    let (transfer, proposal) = strongroom.desk.request_withdrawal(payment);
+fn ask_and_kill(strongroom: &mut Deployment, payment: &Withdrawal) -> String {
+    let (transfer, proposal) = strongroom.staff.request_withdrawal(payment);
     strongroom.signal_signers("STOP");
-    strongroom.desk.approve(&proposal);
-    strongroom.desk.wait_for(&transfer, &["signing"]);
+    strongroom.staff.approve(&proposal);
+    strongroom.staff.await_state(&transfer, &["signing"]);
     strongroom.server.kill();
     strongroom.signal_signers("CONT");
     transfer
@@ -31,23 +31,23 @@ fn strk_and_tokens_are_credited_swept_and_withdrawn() {
     let mut strongroom = Deployment::temporary(Networks::with_starknet());
     let (strk, amount, max_fee) = amounts(NETWORK);
     let token: Asset = "starknet-dev/usdx".parse().unwrap();
-    let destination = strongroom.outside_address(NETWORK);
-    strongroom.desk.admit_with_decimals(token, &format!("erc20:{}", Devnet::TOKEN), 18);
-    strongroom.desk.allow(&[(NETWORK, destination.clone())]);
-    let key = strongroom.desk.key_of(Protocol::Dkls23Secp256k1);
-    let house = strongroom.desk.custody_with(key, NETWORK);
+    let destination = strongroom.external_address(NETWORK);
+    strongroom.staff.admit_with_decimals(token, &format!("erc20:{}", Devnet::TOKEN), 18);
+    strongroom.staff.allow(&[(NETWORK, destination.clone())]);
+    let key = strongroom.staff.key_of(Protocol::Dkls23Secp256k1);
+    let house = strongroom.staff.open_account_with_key(key, NETWORK);
     strongroom.deposit(&house, strk);
-    let client = strongroom.desk.neighbor(&house);
-    let custody = strongroom.desk.in_token(&client, token);
+    let client = strongroom.staff.open_another_account(&house);
+    let custody = strongroom.staff.open_token_account(&client, token);
     strongroom.credit_and_reverse(&client, &custody, Devnet::TOKEN, DEPOSITED);
 
     // The policy lets the `house` account pay for internal transfers, which need no approval. The
     // deposit address gets STRK first, because it pays for the token sweep and its own deployment.
-    strongroom.desk.keep_up(&house);
+    strongroom.staff.set_gas_station(&house);
     strongroom.deposit_token(&custody, Devnet::TOKEN, DEPOSITED);
-    strongroom.collect(&house, token);
+    strongroom.await_sweep(&house, token);
     strongroom.deposit(&client, strk);
-    strongroom.collect(&house, NETWORK.native_asset());
+    strongroom.await_sweep(&house, NETWORK.native_asset());
     let balance = |strongroom: &Deployment, address: &str| {
         let node = strongroom.networks.starknet();
         (node.balance(address), node.token_balance(Devnet::TOKEN, address))
@@ -55,21 +55,21 @@ fn strk_and_tokens_are_credited_swept_and_withdrawn() {
     assert_eq!(balance(&strongroom, &client.address).1, 0);
     assert_eq!(balance(&strongroom, &house.address).1, DEPOSITED);
 
-    let payment = Payment { custody, destination: destination.clone(), amount: PAID, max_fee };
+    let payment = Withdrawal { custody, destination: destination.clone(), amount: PAID, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, token);
     assert_eq!(text(&confirmed["transaction"], "fee_account_id"), house.account);
-    let payment = Payment { custody: client.clone(), destination, amount, max_fee };
+    let payment = Withdrawal { custody: client.clone(), destination, amount, max_fee };
     let transfer = ask_and_kill(&mut strongroom, &payment);
     strongroom.server.start();
     strongroom.settle(NETWORK, &transfer);
     assert_eq!(balance(&strongroom, &payment.destination), (amount, PAID), "each is paid once");
 
     let booked =
-        [&house.account, &client.account].map(|account| strongroom.desk.available(account));
+        [&house.account, &client.account].map(|account| strongroom.staff.available(account));
     let there = [&house.address, &client.address].map(|address| balance(&strongroom, address).0);
     let [booked, there] = [booked, there].map(|amounts| amounts.iter().sum::<u128>());
     assert_eq!(booked, there, "the log has what the chain has, with the cost of both deployments");
-    strongroom.agrees_with_its_chain(NETWORK);
+    strongroom.assert_reconciles(NETWORK);
     strongroom.audit_and_stop();
 }
 
@@ -81,7 +81,7 @@ fn a_reverted_starknet_payment_costs_only_its_fee() {
     let (strk, amount, max_fee) = amounts(NETWORK);
     let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
     let custody = &payment.custody;
-    let key = strongroom.desk.initiator().get(&format!("/keys/{}", custody.key)).ok();
+    let key = strongroom.staff.initiator().get(&format!("/keys/{}", custody.key)).ok();
     let key = text(&key, "public_key");
     strongroom.networks.starknet().deploy_account(&key, &custody.address);
     assert!(strongroom.networks.starknet().has_code(&custody.address));
@@ -89,16 +89,16 @@ fn a_reverted_starknet_payment_costs_only_its_fee() {
 
     // When the signed transaction arrives, the account has less than the log records.
     let account = payment.custody.account.clone();
-    let before = strongroom.desk.available(&account);
-    let too_much = Payment { amount, ..payment.clone() };
+    let before = strongroom.staff.available(&account);
+    let too_much = Withdrawal { amount, ..payment.clone() };
     let transfer = ask_and_kill(&mut strongroom, &too_much);
     let node = strongroom.networks.starknet();
     node.burn(&payment.custody.address, strk - amount);
     strongroom.server.start();
-    strongroom.desk.wait_for(&transfer, &["broadcast"]);
+    strongroom.staff.await_state(&transfer, &["broadcast"]);
     strongroom.networks.mine(NETWORK, FINALIZED_DEPTH);
-    strongroom.desk.wait_for(&transfer, &["failed"]);
-    let left = strongroom.desk.available(&account);
+    strongroom.staff.await_state(&transfer, &["failed"]);
+    let left = strongroom.staff.available(&account);
     assert!(left < before && before - left < max_fee, "it cost its fee, and nothing else");
     strongroom.withdraw(&payment);
     let received = strongroom.networks.starknet().balance(&payment.destination);

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network, key::Protocol};
 use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
 use strongroom_sandbox::journey::{
-    CONFIRMED_DEPTH, Custody, FINALIZED_DEPTH, Payment, TIMEOUT, amounts, text,
+    CONFIRMED_DEPTH, CustodyAccount, FINALIZED_DEPTH, TIMEOUT, Withdrawal, amounts, text,
 };
 use strongroom_sandbox::regtest::{APES, COIN, Mode, SILENT_COIN, SWORDS};
 
@@ -18,7 +18,7 @@ struct Held {
     token: Asset,
     contract: String,
     /// The client's account in the token.
-    custody: Custody,
+    custody: CustodyAccount,
     /// The client's account in the network's native asset, which pays the fees.
     native: String,
     destination: String,
@@ -33,29 +33,29 @@ impl Held {
 
     /// `native` is the client's account in the network's native asset. It must have enough for
     /// fees.
-    fn deploy_token(strongroom: &Deployment, native: &Custody, code: &str) -> Self {
+    fn deploy_token(strongroom: &Deployment, native: &CustodyAccount, code: &str) -> Self {
         let network = native.network;
         let token: Asset = format!("{network}/usdx").parse().unwrap();
         let contract = strongroom.networks.ethereum.deploy(code);
-        strongroom.desk.admit(token, &format!("erc20:{contract}"));
+        strongroom.staff.admit(token, &format!("erc20:{contract}"));
         let destination = strongroom.allowlisted_address(network);
-        let custody = strongroom.desk.in_token(native, token);
+        let custody = strongroom.staff.open_token_account(native, token);
         strongroom.deposit_token(&custody, &contract, DEPOSITED);
         Self { token, contract, custody, native: native.account.clone(), destination }
     }
 
-    fn payment(&self) -> Payment {
+    fn payment(&self) -> Withdrawal {
         self.custody.withdrawal(&self.destination, PAID)
     }
 }
 
 pub(super) fn a_token_is_deposited_and_withdrawn(
     strongroom: &Deployment,
-    native: &Custody,
+    native: &CustodyAccount,
     code: &str,
 ) {
     let held = Held::deploy_token(strongroom, native, code);
-    let before = strongroom.desk.available(&held.native);
+    let before = strongroom.staff.available(&held.native);
     let confirmed = strongroom.withdraw_token(&held.payment(), held.token);
     let transaction = &confirmed["transaction"];
     assert_eq!(text(transaction, "paid"), PAID.to_string());
@@ -63,10 +63,10 @@ pub(super) fn a_token_is_deposited_and_withdrawn(
     let node = &strongroom.networks.ethereum;
     assert_eq!(node.token_balance(&held.contract, &held.destination), PAID);
     assert_eq!(node.token_balance(&held.contract, &held.custody.address), DEPOSITED - PAID);
-    assert_eq!(strongroom.desk.available(&held.custody.account), DEPOSITED - PAID);
+    assert_eq!(strongroom.staff.available(&held.custody.account), DEPOSITED - PAID);
     let fee: u128 = text(transaction, "fee").parse().unwrap();
     assert_eq!(
-        strongroom.desk.available(&held.native),
+        strongroom.staff.available(&held.native),
         before - fee,
         "the fee is in its own asset"
     );
@@ -80,42 +80,42 @@ fn tokens_at_a_clients_address_are_swept_without_approval() {
     let (ether, _, max_fee) = amounts(network);
     let token: Asset = "ethereum-dev/usdx".parse().unwrap();
     let contract = strongroom.networks.ethereum.deploy(COIN);
-    let desk = &strongroom.desk;
-    desk.admit(token, &format!("erc20:{contract}"));
+    let staff = &strongroom.staff;
+    staff.admit(token, &format!("erc20:{contract}"));
     let destination = strongroom.allowlisted_address(network);
-    let house = desk.custody_with(desk.key_of(Protocol::Dkls23Secp256k1), network);
+    let house = staff.open_account_with_key(staff.key_of(Protocol::Dkls23Secp256k1), network);
     strongroom.deposit(&house, ether);
     // The policy lets the `house` account pay for internal transfers, which need no approval.
-    desk.keep_up(&house);
+    staff.set_gas_station(&house);
 
     // The client's address has no gas.
-    let client = desk.neighbor(&house);
-    let custody = desk.in_token(&client, token);
+    let client = staff.open_another_account(&house);
+    let custody = staff.open_token_account(&client, token);
     strongroom.deposit_token(&custody, &contract, DEPOSITED);
-    strongroom.collect(&house, token);
+    strongroom.await_sweep(&house, token);
     let balance = |address: &str| strongroom.networks.ethereum.token_balance(&contract, address);
     assert_eq!((balance(&client.address), balance(&house.address)), (0, DEPOSITED));
-    assert_eq!(desk.available(&custody.account), DEPOSITED, "it is still the client's");
-    assert!(desk.available(&house.account) < ether, "the house paid for both moves");
+    assert_eq!(staff.available(&custody.account), DEPOSITED, "it is still the client's");
+    assert!(staff.available(&house.account) < ether, "the house paid for both moves");
 
-    let payment = Payment { custody, destination, amount: PAID, max_fee };
+    let payment = Withdrawal { custody, destination, amount: PAID, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, token);
     assert_eq!(text(&confirmed["transaction"], "fee_account_id"), house.account);
     assert_eq!(balance(&payment.destination), PAID);
 
     strongroom.deposit(&client, ether);
-    strongroom.collect(&house, network.native_asset());
-    assert_eq!(desk.available(&client.account), ether);
+    strongroom.await_sweep(&house, network.native_asset());
+    assert_eq!(staff.available(&client.account), ether);
 
     // The issuer freezes another client's address. Only the funds at that address wait, and users
     // are notified.
-    let frozen = desk.neighbor(&house);
+    let frozen = staff.open_another_account(&house);
     strongroom.networks.ethereum.freeze(&contract, &frozen.address);
     strongroom.networks.ethereum.pay_token(&contract, &frozen.address, DEPOSITED);
     strongroom.deposit_token(&payment.custody, &contract, DEPOSITED);
     let message = format!("issuer has frozen deposit address {}", frozen.address);
     let is_told = |alerts: &Value| alerts.to_string().contains(&message);
-    desk.initiator().wait("/alerts", TIMEOUT, |alerts| {
+    staff.initiator().wait("/alerts", TIMEOUT, |alerts| {
         strongroom.networks.mine(network, 1);
         balance(&client.address) == 0 && is_told(alerts)
     });
@@ -143,26 +143,26 @@ fn an_item_is_deposited_swept_and_withdrawn(code: &str, id: &str, units: Option<
     let collection: Asset = format!("{network}/relics").parse().unwrap();
     let asset: Asset = format!("{collection}#{number}").parse().unwrap();
     let item = asset.item().unwrap();
-    let desk = &strongroom.desk;
-    desk.admit(collection, &format!("{standard}:{contract}"));
+    let staff = &strongroom.staff;
+    staff.admit(collection, &format!("{standard}:{contract}"));
     let destination = strongroom.allowlisted_address(network);
-    let house = desk.custody_with(desk.key_of(Protocol::Dkls23Secp256k1), network);
+    let house = staff.open_account_with_key(staff.key_of(Protocol::Dkls23Secp256k1), network);
     strongroom.deposit(&house, ether);
-    desk.keep_up(&house);
+    staff.set_gas_station(&house);
 
-    let custody = desk.in_token(&desk.neighbor(&house), asset);
+    let custody = staff.open_token_account(&staff.open_another_account(&house), asset);
     strongroom.deposit_item(&custody, &contract, item, units);
-    strongroom.collect(&house, asset);
+    strongroom.await_sweep(&house, asset);
     let has = |address: &str| strongroom.networks.ethereum.item_balance(&contract, address, item);
     let total = units.unwrap_or(1);
     assert_eq!((has(&custody.address), has(&house.address)), (0, total));
 
     let amount = units.map_or(1, |units| units / 5);
-    let payment = Payment { custody, destination, amount, max_fee };
+    let payment = Withdrawal { custody, destination, amount, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, asset);
     assert_eq!(text(&confirmed["transaction"], "asset"), asset.to_string());
     assert_eq!((has(&payment.destination), has(&house.address)), (amount, total - amount));
-    assert_eq!(desk.available(&payment.custody.account), total - amount);
+    assert_eq!(staff.available(&payment.custody.account), total - amount);
     strongroom.audit_and_stop();
 }
 
@@ -184,38 +184,38 @@ fn erc_1155_units_are_deposited_swept_and_withdrawn() {
 fn a_token_transfer_that_fails_costs_at_most_the_fee() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let held = Held::on(&strongroom, Network::ETHEREUM_DEV, COIN);
-    let desk = &strongroom.desk;
-    let before = desk.available(&held.native);
-    let request = || desk.request_token(&held.payment(), held.token);
+    let staff = &strongroom.staff;
+    let before = staff.available(&held.native);
+    let request = || staff.request_token(&held.payment(), held.token);
 
     for mode in [Mode::Paused, Mode::ReturnsFalse] {
         strongroom.networks.ethereum.behave(&held.contract, mode);
-        let refused = desk.initiator().post("/transactions", &request());
+        let refused = staff.initiator().post("/transactions", &request());
         assert_eq!(refused.refused(), "destination_rejects", "{mode:?}");
     }
     strongroom.networks.ethereum.behave(&held.contract, Mode::Usual);
-    let response = desk.initiator().post("/transactions", &request()).ok();
+    let response = staff.initiator().post("/transactions", &request()).ok();
     let transfer = text(&response, "id");
     let proposal = text(&response, "approval_id");
-    let approver = desk.client(&desk.institution.approvers[0]);
+    let approver = staff.client(&staff.institution.approvers[0]);
     let shown = approver.get(&format!("/approvals/{proposal}/message")).ok();
     let approval_message = text(&shown, "message").to_lowercase();
     let destination = held.destination.to_lowercase();
     for part in [held.contract.as_str(), &held.native, &destination, "100.000000 usdx"] {
         assert!(approval_message.contains(part), "{part}: {approval_message}");
     }
-    desk.approve(&proposal);
-    desk.wait_for(&transfer, &["broadcast"]);
+    staff.approve(&proposal);
+    staff.await_state(&transfer, &["broadcast"]);
     strongroom.networks.ethereum.behave_now(&held.contract, Mode::ReturnsFalse);
     strongroom.networks.ethereum.mine(1);
-    let alert = desk.await_alert("execution_moved_no_tokens");
+    let alert = staff.await_alert("execution_moved_no_tokens");
     assert_eq!(alert["code"], "failed_in_block");
     // The transfer fails only when no reorg can undo the transaction any more.
     strongroom.networks.mine(Network::ETHEREUM_DEV, FINALIZED_DEPTH);
-    let failed = desk.wait_for(&transfer, &["failed"]);
-    assert_eq!(desk.available(&held.custody.account), DEPOSITED, "the token is where it was");
-    assert!(desk.available(&held.native) < before, "the network took its fee");
-    assert_eq!(desk.available(&held.native), before - fee_paid(&failed));
+    let failed = staff.await_state(&transfer, &["failed"]);
+    assert_eq!(staff.available(&held.custody.account), DEPOSITED, "the token is where it was");
+    assert!(staff.available(&held.native) < before, "the network took its fee");
+    assert_eq!(staff.available(&held.native), before - fee_paid(&failed));
     assert_eq!(alert["params"]["fee"]["amount"], failed["transaction"]["fee"]);
     assert_eq!(failed["transaction"]["failure"]["code"], "execution_moved_no_tokens");
 
@@ -226,19 +226,19 @@ fn a_token_transfer_that_fails_costs_at_most_the_fee() {
     strongroom.withdraw_token(&held.payment(), held.token);
     let arrived = strongroom.networks.ethereum.token_balance(&held.contract, &held.destination);
     assert_eq!(arrived, PAID - PAID / 100);
-    assert_eq!(strongroom.desk.available(&held.custody.account), DEPOSITED - 2 * PAID);
+    assert_eq!(strongroom.staff.available(&held.custody.account), DEPOSITED - 2 * PAID);
     strongroom.audit_and_stop();
 }
 
 /// Creating a balance takes 43% more gas than adding to one. Leaves the recipient empty.
 fn a_recipient_that_is_emptied_before_inclusion_is_paid(strongroom: &Deployment, held: &Held) {
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let node = &strongroom.networks.ethereum;
     node.behave(&held.contract, Mode::Usual);
     node.pay_token(&held.contract, &held.destination, 7);
     node.mine(1);
-    let transfer = desk.start_transfer(&desk.request_token(&held.payment(), held.token));
-    desk.wait_for(&transfer, &["broadcast"]);
+    let transfer = staff.start_transfer(&staff.request_token(&held.payment(), held.token));
+    staff.await_state(&transfer, &["broadcast"]);
     node.destroy_balance(&held.contract, &held.destination);
     strongroom.settle(Network::ETHEREUM_DEV, &transfer);
     assert_eq!(node.token_balance(&held.contract, &held.destination), PAID);
@@ -250,23 +250,23 @@ fn a_token_payment_needs_a_policy_and_a_fee_account() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let network = Network::ETHEREUM_DEV;
     let held = Held::on(&strongroom, network, COIN);
-    let desk = &strongroom.desk;
-    let mut request = desk.request_token(&held.payment(), held.token);
+    let staff = &strongroom.staff;
+    let mut request = staff.request_token(&held.payment(), held.token);
     request["asset"] = json!(format!("{network}/usdy"));
-    let refused = desk.initiator().post("/transactions", &request);
+    let refused = staff.initiator().post("/transactions", &request);
     assert_eq!(refused.refused(), "token_unknown");
 
     // Another client's account doesn't pay, and the client's own has too little.
-    let stranger = desk.custody(network);
-    let mut request = desk.request_token(&held.payment(), held.token);
+    let stranger = staff.open_account(network);
+    let mut request = staff.request_token(&held.payment(), held.token);
     request["fee_account_id"] = json!(stranger.account);
-    let refused = desk.initiator().post("/transactions", &request);
+    let refused = staff.initiator().post("/transactions", &request);
     assert_eq!(refused.refused(), "fee_account");
-    let coins = desk.in_token(&stranger, held.token);
+    let coins = staff.open_token_account(&stranger, held.token);
     strongroom.deposit_token(&coins, &held.contract, DEPOSITED);
-    let payment = Payment { custody: coins, ..held.payment() };
-    let request = strongroom.desk.request_token(&payment, held.token);
-    let refused = strongroom.desk.initiator().post("/transactions", &request);
+    let payment = Withdrawal { custody: coins, ..held.payment() };
+    let request = strongroom.staff.request_token(&payment, held.token);
+    let refused = strongroom.staff.initiator().post("/transactions", &request);
     assert_eq!(refused.refused(), "account_overdraw");
 
     // A third party sends tokens with the same symbol. No account is credited, and users can see
@@ -275,12 +275,12 @@ fn a_token_payment_needs_a_policy_and_a_fee_account() {
     let airdrop = node.deploy(COIN);
     node.pay_token(&airdrop, &held.custody.address, 700);
     node.mine(CONFIRMED_DEPTH);
-    let auditor = strongroom.desk.auditor();
+    let auditor = strongroom.staff.auditor();
     auditor.wait("/reconciliation", TIMEOUT, |status| {
         let ignored = status["ignored_tokens"].as_array().expect("a list");
         let is_airdrop = |token: &Value| text(token, "contract").eq_ignore_ascii_case(&airdrop);
         ignored.iter().any(is_airdrop)
     });
-    assert_eq!(strongroom.desk.available(&held.custody.account), DEPOSITED);
+    assert_eq!(strongroom.staff.available(&held.custody.account), DEPOSITED);
     strongroom.stop();
 }

@@ -3,7 +3,7 @@
 
 use strongroom_domain::{Asset, Network, key::Protocol};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Payment, amounts, text};
+use strongroom_sandbox::journey::{Withdrawal, amounts, text};
 use strongroom_sandbox::regtest::COIN;
 
 const NETWORK: Network = Network::TRON_NILE;
@@ -12,16 +12,16 @@ const PAID: u128 = 1_250_000;
 
 /// Makes a withdrawal, and kills the server before the signers sign and before the node has the
 /// transaction.
-fn withdraw(strongroom: &mut Deployment, payment: &Payment) {
-    let (transfer, proposal) = strongroom.desk.request_withdrawal(payment);
+fn withdraw(strongroom: &mut Deployment, payment: &Withdrawal) {
+    let (transfer, proposal) = strongroom.staff.request_withdrawal(payment);
     strongroom.signal_signers("STOP");
-    strongroom.desk.approve(&proposal);
-    strongroom.desk.wait_for(&transfer, &["signing"]);
+    strongroom.staff.approve(&proposal);
+    strongroom.staff.await_state(&transfer, &["signing"]);
     strongroom.server.kill();
     strongroom.networks.tron().signal("STOP");
     strongroom.signal_signers("CONT");
     strongroom.server.start();
-    strongroom.desk.wait_for(&transfer, &["signed"]);
+    strongroom.staff.await_state(&transfer, &["signed"]);
     strongroom.server.kill();
     strongroom.networks.tron().signal("CONT");
     strongroom.server.start();
@@ -34,22 +34,22 @@ fn trx_and_tokens_are_paid_once_despite_kills() {
     let (trx, amount, max_fee) = amounts(NETWORK);
     let token: Asset = "tron-nile/usdx".parse().unwrap();
     let contract = strongroom.networks.tron().create_token(COIN);
-    let destination = strongroom.outside_address(NETWORK);
-    strongroom.desk.admit(token, &format!("trc20:{contract}"));
-    strongroom.desk.allow(&[(NETWORK, destination.clone())]);
-    let house = strongroom.desk.custody(NETWORK);
+    let destination = strongroom.external_address(NETWORK);
+    strongroom.staff.admit(token, &format!("trc20:{contract}"));
+    strongroom.staff.allow(&[(NETWORK, destination.clone())]);
+    let house = strongroom.staff.open_account(NETWORK);
     strongroom.deposit(&house, trx);
-    let client = strongroom.desk.neighbor(&house);
-    let custody = strongroom.desk.in_token(&client, token);
+    let client = strongroom.staff.open_another_account(&house);
+    let custody = strongroom.staff.open_token_account(&client, token);
     strongroom.credit_and_reverse(&client, &custody, &contract, DEPOSITED);
 
     // The policy lets the `house` account pay for internal transfers, which need no approval. The
     // deposit address gets TRX first, because it pays for the token sweep.
-    strongroom.desk.keep_up(&house);
+    strongroom.staff.set_gas_station(&house);
     strongroom.deposit_token(&custody, &contract, DEPOSITED);
-    strongroom.collect(&house, token);
+    strongroom.await_sweep(&house, token);
     strongroom.deposit(&client, trx);
-    strongroom.collect(&house, NETWORK.native_asset());
+    strongroom.await_sweep(&house, NETWORK.native_asset());
     let balance = |strongroom: &Deployment, address: &str| {
         let node = strongroom.networks.tron();
         (node.balance(address), node.token_balance(&contract, address))
@@ -57,25 +57,25 @@ fn trx_and_tokens_are_paid_once_despite_kills() {
     assert_eq!(balance(&strongroom, &client.address).1, 0);
     assert_eq!(balance(&strongroom, &house.address).1, DEPOSITED);
 
-    let payment = Payment { custody, destination: destination.clone(), amount: PAID, max_fee };
+    let payment = Withdrawal { custody, destination: destination.clone(), amount: PAID, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, token);
     assert_eq!(text(&confirmed["transaction"], "fee_account_id"), house.account);
-    let payment = Payment { custody: client.clone(), destination, amount, max_fee };
+    let payment = Withdrawal { custody: client.clone(), destination, amount, max_fee };
     withdraw(&mut strongroom, &payment);
     assert_eq!(balance(&strongroom, &payment.destination), (amount, PAID), "each is paid once");
 
     let booked =
-        [&house.account, &client.account].map(|account| strongroom.desk.available(account));
+        [&house.account, &client.account].map(|account| strongroom.staff.available(account));
     let there = [&house.address, &client.address].map(|address| balance(&strongroom, address).0);
     let [booked, there] = [booked, there].map(|amounts| amounts.iter().sum::<u128>());
     assert_eq!(booked, there, "the log has what the chain has");
 
-    let key = strongroom.desk.key_of(Protocol::Pkcs11Secp256k1);
-    let custody = strongroom.desk.custody_with(key, NETWORK);
+    let key = strongroom.staff.key_of(Protocol::Pkcs11Secp256k1);
+    let custody = strongroom.staff.open_account_with_key(key, NETWORK);
     strongroom.deposit(&custody, trx);
-    let payment = Payment { custody, ..payment };
+    let payment = Withdrawal { custody, ..payment };
     strongroom.withdraw(&payment);
     assert_eq!(balance(&strongroom, &payment.destination), (2 * amount, PAID));
-    strongroom.agrees_with_its_chain(NETWORK);
+    strongroom.assert_reconciles(NETWORK);
     strongroom.audit_and_stop();
 }

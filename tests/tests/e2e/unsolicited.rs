@@ -10,11 +10,11 @@ fn two_dust_outputs_are_two_gas_station_deposits_and_no_alert() {
     let network = Network::LITECOIN_REGTEST;
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let payment = strongroom.prepare_withdrawal(network, 2).with_amount(1_000_000);
-    let house = strongroom.desk.neighbor(&payment.custody);
-    strongroom.desk.keep_up(&house);
-    let withdrawal = strongroom.desk.start_withdrawal(&payment);
+    let house = strongroom.staff.open_another_account(&payment.custody);
+    strongroom.staff.set_gas_station(&house);
+    let withdrawal = strongroom.staff.start_withdrawal(&payment);
     strongroom.settle(network, &withdrawal);
-    let officer = strongroom.desk.security_officer();
+    let officer = strongroom.staff.security_officer();
     let addresses = officer.get(&format!("/addresses?wallet_id={}", house.wallet)).ok();
     let addresses = addresses["data"].as_array().unwrap();
     let change = addresses.iter().find(|address| address["branch"] == "change").unwrap();

@@ -12,24 +12,24 @@ const NETWORK: Network = Network::LITECOIN_REGTEST;
 fn a_freeze_stops_payments_in_progress_until_a_quorum_lifts_it() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let payment = strongroom.prepare_withdrawal(NETWORK, 2).with_amount(1_000_000);
-    let officer = strongroom.desk.security_officer();
+    let officer = strongroom.staff.security_officer();
     // Without signers the withdrawal is in progress, but not signed.
     strongroom.signal_signers("STOP");
-    let transfer = strongroom.desk.start_withdrawal(&payment);
-    strongroom.desk.wait_for(&transfer, &["signing"]);
+    let transfer = strongroom.staff.start_withdrawal(&payment);
+    strongroom.staff.await_state(&transfer, &["signing"]);
     let freeze_request =
         json!({ "scope": { "wallet": payment.custody.wallet }, "reason": "a report" });
     let freeze = text(&officer.post("/freezes", &freeze_request).ok(), "freeze");
     strongroom.signal_signers("CONT");
-    strongroom.desk.waits_for(&transfer, "wallet_frozen");
-    let request = strongroom.desk.request(&payment);
-    let refused = strongroom.desk.initiator().post("/transactions", &request);
+    strongroom.staff.await_reason(&transfer, "wallet_frozen");
+    let request = strongroom.staff.request(&payment);
+    let refused = strongroom.staff.initiator().post("/transactions", &request);
     assert_eq!(refused.refused(), "frozen");
     let unfreeze = json!({ "subject": { "unfreeze": { "freezes": [freeze] } } });
     let release = officer.post("/approvals", &unfreeze).ok();
     let state = officer.get(&format!("/transactions/{transfer}")).ok();
     assert_eq!(state["state"], "signing", "{state}");
-    strongroom.desk.approve(&text(&release, "id"));
+    strongroom.staff.approve(&text(&release, "id"));
     strongroom.settle(NETWORK, &transfer);
     strongroom.audit_and_stop();
 }
@@ -38,13 +38,13 @@ fn a_freeze_stops_payments_in_progress_until_a_quorum_lifts_it() {
 fn reconciliation_finds_a_utxo_that_is_not_in_the_ledger() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let payment = strongroom.prepare_withdrawal(NETWORK, 2).with_amount(1_000_000);
-    let officer = strongroom.desk.security_officer();
+    let officer = strongroom.staff.security_officer();
     // A third party's payment to the wallet's change address, which isn't a deposit without a gas
     // station.
-    let first = strongroom.desk.start_withdrawal(&payment);
+    let first = strongroom.staff.start_withdrawal(&payment);
     strongroom.settle(NETWORK, &first);
     let path = format!("/wallets/{}/details", payment.custody.wallet);
-    let wallet = strongroom.desk.initiator().get(&path).ok();
+    let wallet = strongroom.staff.initiator().get(&path).ok();
     let addresses = wallet["addresses"].as_array().unwrap();
     let change = addresses.iter().find(|address| address["account_id"].is_null()).unwrap();
     strongroom.reconcile();
@@ -57,7 +57,7 @@ fn reconciliation_finds_a_utxo_that_is_not_in_the_ledger() {
     // Only a surplus that is more than dust raises an alert.
     strongroom.networks.utxo(NETWORK).fund(&text(change, "address"), 5_000_000);
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
-    strongroom.desk.await_alert("surplus_uncredited");
+    strongroom.staff.await_alert("surplus_uncredited");
     assert_eq!(officer.get("/discrepancies").ok()["data"], json!([]));
     strongroom.audit_and_stop();
 }
@@ -67,14 +67,14 @@ fn reconciliation_finds_a_utxo_that_is_not_in_the_ledger() {
 fn a_surplus_is_credited_and_a_shortfall_is_recorded() {
     const ETHER: Network = Network::ETHEREUM_DEV;
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let custody = strongroom.desk.custody(ETHER);
+    let custody = strongroom.staff.open_account(ETHER);
     let (paid, _, _) = amounts(ETHER);
     strongroom.deposit(&custody, paid);
     strongroom.reconcile();
     strongroom.networks.ethereum.set_balance(&custody.address, 2 * paid);
     strongroom.networks.mine(ETHER, CONFIRMED_DEPTH);
-    strongroom.desk.await_available(&custody.account, 2 * paid);
-    let officer = strongroom.desk.security_officer();
+    strongroom.staff.await_available(&custody.account, 2 * paid);
+    let officer = strongroom.staff.security_officer();
     let deposits = officer.get("/deposits").ok();
     assert_eq!(deposits["data"][1]["origin"], "balance", "{deposits}");
 
@@ -94,30 +94,30 @@ fn without_auto_sign_a_withdrawal_needs_both_its_quorum_and_a_release() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let network = Network::LITECOIN_REGTEST;
     let payment = strongroom.prepare_withdrawal(network, 2);
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let request = || {
-        let mut body = desk.request(&payment);
+        let mut body = staff.request(&payment);
         body["auto_sign"] = json!(false);
-        let response = desk.initiator().post("/transactions", &body).ok();
+        let response = staff.initiator().post("/transactions", &body).ok();
         (text(&response, "id"), text(&response, "approval_id"))
     };
     let release = |transfer: &str| {
-        desk.initiator().post(&format!("/transactions/{transfer}/sign"), &json!({})).ok()
+        staff.initiator().post(&format!("/transactions/{transfer}/sign"), &json!({})).ok()
     };
     let (unapproved, proposal) = request();
     release(&unapproved);
     let (unreleased, other_proposal) = request();
-    desk.approve(&other_proposal);
-    desk.waits_for(&unreleased, "transfer_signing_deferred");
+    staff.approve(&other_proposal);
+    staff.await_reason(&unreleased, "transfer_signing_deferred");
     // An ordinary withdrawal shows that the saga is running.
     strongroom.withdraw(&payment);
     for (transfer, state) in [(&unapproved, "pending_approval"), (&unreleased, "approved")] {
-        let story = desk.wait_for(transfer, &[state]);
+        let story = staff.await_state(transfer, &[state]);
         assert_eq!(story["attempts"], json!([]), "{story}");
     }
     release(&unreleased);
     strongroom.settle(network, &unreleased);
-    desk.approve(&proposal);
+    staff.approve(&proposal);
     strongroom.settle(network, &unapproved);
     assert_eq!(release(&unreleased)["state"], "confirmed");
     strongroom.audit_and_stop();

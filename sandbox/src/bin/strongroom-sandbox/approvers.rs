@@ -3,7 +3,7 @@
 
 use axum::http::StatusCode;
 use serde_json::{Value, json};
-use strongroom_sandbox::deployment::{Client, Desk, User};
+use strongroom_sandbox::deployment::{Client, Staff, User};
 use strongroom_sandbox::journey::text;
 
 use crate::problem::{Fields, Problem};
@@ -67,9 +67,9 @@ pub(crate) struct Approvers(Vec<Approver>);
 
 impl Approvers {
     /// Acts as the deployment's approvers.
-    pub(crate) fn new(desk: &Desk) -> Self {
-        let approver = |user: &User| Approver { user: user.clone(), client: desk.client(user) };
-        Self(desk.institution.approvers.iter().map(approver).collect())
+    pub(crate) fn new(staff: &Staff) -> Self {
+        let approver = |user: &User| Approver { user: user.clone(), client: staff.client(user) };
+        Self(staff.institution.approvers.iter().map(approver).collect())
     }
 
     /// Casts the automatic votes on all pending approval requests.

@@ -11,8 +11,8 @@ use strongroom_sandbox::deployment::demo::{
 };
 use strongroom_sandbox::deployment::{Client, Deployment, Lie};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, text};
-use strongroom_sandbox::patience::scaled;
 use strongroom_sandbox::regtest::BitcoinRegtest as _;
+use strongroom_sandbox::timeouts::scaled;
 use strongroom_store_testkit::postgres::Cluster;
 
 use crate::approvers::{Approvers, Ballot};
@@ -67,8 +67,8 @@ impl Sandbox {
         let deployment = &demo.deployment;
         Self {
             mirror_client: demo.mirror.client(),
-            client: deployment.desk.initiator(),
-            approvers: Approvers::new(&deployment.desk),
+            client: deployment.staff.initiator(),
+            approvers: Approvers::new(&deployment.staff),
             first_heights: NETWORKS.map(|network| (network, node_height(deployment, network))),
             demo,
             base_fee: None,
@@ -286,11 +286,11 @@ impl Sandbox {
 
     fn invite(&mut self, body: &[u8]) -> Result<Value, Problem> {
         Fields::parse(body, &[])?;
-        let desk = &self.demo.deployment.desk;
-        let secrets = desk.invite_everywhere(&desk.institution.approvers[2].id);
+        let staff = &self.demo.deployment.staff;
+        let secrets = staff.invite_everywhere(&staff.institution.approvers[2].id);
         Ok(json!({
-            "url": format!("{}/enroll#{}", self.demo.desk.origin, secrets.custody),
-            "compliance_url": format!("{}/enroll#{}", self.demo.desk.compliance_origin, secrets.compliance),
+            "url": format!("{}/enroll#{}", self.demo.staff.origin, secrets.custody),
+            "compliance_url": format!("{}/enroll#{}", self.demo.staff.compliance_origin, secrets.compliance),
         }))
     }
 

@@ -9,7 +9,7 @@ use std::process::{Command, Stdio, exit};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use rustix::process::{Pid, Signal, kill_process};
-use strongroom_sandbox::{deployment::demo::DemoDesk, regtest::ports};
+use strongroom_sandbox::{deployment::demo::DemoStaff, regtest::ports};
 
 use crate::{give_up, shell_word, stage::Stage};
 
@@ -18,7 +18,7 @@ use crate::{give_up, shell_word, stage::Stage};
 const LOCK_FILE: &str = ".strongroom-deployment";
 /// The file that receives the sandbox's standard error.
 const LOG_FILE: &str = "sandbox.log";
-/// Locked while [`DemoDesk::complete`] runs. Afterward it has [`COMPLETE`], or the error.
+/// Locked while [`DemoStaff::complete`] runs. Afterward it has [`COMPLETE`], or the error.
 const COMPLETION_FILE: &str = "completion";
 const COMPLETE: &str = "complete";
 /// How many times the sandbox restarts because another process took one of its ports.
@@ -125,7 +125,7 @@ pub(crate) fn relative(path: &Path) -> String {
 }
 
 /// Starts the slow part of the demo's set-up. If it fails, the hot wallets still work.
-pub(crate) fn complete_in_background(demo: DemoDesk) {
+pub(crate) fn complete_in_background(demo: DemoStaff) {
     let mut file = File::create(demo.root.join(COMPLETION_FILE)).expect("a file");
     file.lock().expect("a lock");
     std::thread::spawn(move || {

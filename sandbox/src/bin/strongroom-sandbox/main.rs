@@ -28,7 +28,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Parser, Subcommand};
 use serde_json::json;
 use strongroom_domain::key::Protocol;
-use strongroom_sandbox::deployment::demo::{DemoDesk, NETWORKS};
+use strongroom_sandbox::deployment::demo::{DemoStaff, NETWORKS};
 use strongroom_sandbox::deployment::{Deployment, Networks, Robbery};
 use strongroom_sandbox::installed::is_installed;
 use strongroom_sandbox::journey::unowned_address;
@@ -138,16 +138,16 @@ fn callback_url(text: &str) -> Result<String, &'static str> {
 
 fn main() {
     let Arguments { root, options, part } = Arguments::parse();
-    strongroom_sandbox::patience::extend();
+    strongroom_sandbox::timeouts::extend();
     let Some(part) = part else { return start(&root, &options) };
     match part {
         Part::Stop => lifecycle::stop(&root),
-        Part::Status => println!("{}", desk(&root).origin),
+        Part::Status => println!("{}", staff(&root).origin),
         Part::Demo { scenario: None } => scenarios::list(),
-        Part::Demo { scenario: Some(scenario) } => scenario.play(&desk(&root)),
-        Part::SetupHsm => setup_hsm(&desk(&root)),
-        Part::SetupApprovalWorkflows => setup_approval_workflows(&desk(&root)),
-        Part::CreateTestWallets => create_test_wallets(&desk(&root)),
+        Part::Demo { scenario: Some(scenario) } => scenario.play(&staff(&root)),
+        Part::SetupHsm => setup_hsm(&staff(&root)),
+        Part::SetupApprovalWorkflows => setup_approval_workflows(&staff(&root)),
+        Part::CreateTestWallets => create_test_wallets(&staff(&root)),
         Part::Rob { command } => std::process::exit(rob(&root, command.as_deref())),
     }
 }
@@ -197,8 +197,8 @@ fn shell_word(path: &Path) -> String {
 }
 
 /// Loads the users of the deployment that is running in this directory.
-fn desk(root: &Path) -> DemoDesk {
-    DemoDesk::open(root).unwrap_or_else(|error| give_up(&error.to_string()))
+fn staff(root: &Path) -> DemoStaff {
+    DemoStaff::open(root).unwrap_or_else(|error| give_up(&error.to_string()))
 }
 
 /// Exits with a one-line message and no backtrace, for errors that the user can fix.
@@ -207,16 +207,16 @@ fn give_up(why: &str) -> ! {
     std::process::exit(1)
 }
 
-fn setup_hsm(demo: &DemoDesk) {
-    let key = demo.desk.key_of(Protocol::Pkcs11Secp256k1);
+fn setup_hsm(demo: &DemoStaff) {
+    let key = demo.staff.key_of(Protocol::Pkcs11Secp256k1);
     println!("Generated key {key} in the HSM of geneva-2, after 2 of 3 approvals.");
 }
 
-fn setup_approval_workflows(demo: &DemoDesk) {
+fn setup_approval_workflows(demo: &DemoStaff) {
     const LABEL: &str = "Lakeside OTC desk";
     // The set-up changes the policy too.
     lifecycle::await_completion(&Stage::new(demo));
-    let mut policy = demo.desk.policy();
+    let mut policy = demo.staff.policy();
     let destinations = policy["destinations"].as_array_mut().expect("a list");
     destinations.retain(|entry| entry["label"] != LABEL);
     println!("Adding {LABEL:?} to the allowlist, which takes 2 of 3 approvals:");
@@ -225,14 +225,14 @@ fn setup_approval_workflows(demo: &DemoDesk) {
         println!("   {:<18} {address}", network.name());
         destinations.push(json!({ "label": LABEL, "network": network, "address": address }));
     }
-    demo.desk.enact(policy);
+    demo.staff.enact(policy);
     println!(
         "The new policy is in force. A withdrawal needs 2 of 3 approvers, other than its initiator."
     );
     println!("The console shows all rules at {}/policy", demo.origin);
 }
 
-fn create_test_wallets(demo: &DemoDesk) {
+fn create_test_wallets(demo: &DemoStaff) {
     let stage = Stage::new(demo);
     lifecycle::await_completion(&stage);
     for network in NETWORKS {

@@ -55,7 +55,7 @@ pub(crate) struct Upstreams {
 
 impl Upstreams {
     pub(crate) fn new(demo: &Demo) -> Self {
-        let guest_token = std::fs::read_to_string(demo.desk.root.join("users/guest.token"));
+        let guest_token = std::fs::read_to_string(demo.staff.root.join("users/guest.token"));
         Self {
             port: demo.mirror.port,
             token: demo.mirror.token(),

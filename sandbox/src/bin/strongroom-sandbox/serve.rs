@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use axum::{Router, response::Redirect};
-use strongroom_sandbox::deployment::demo::{BLOCK_POLL_MS, Demo, DemoDesk, DemoOptions};
+use strongroom_sandbox::deployment::demo::{BLOCK_POLL_MS, Demo, DemoOptions, DemoStaff};
 use strongroom_sandbox::deployment::{OrderCallback, write_private};
 use strongroom_sandbox::journey::text;
 use strongroom_sandbox::regtest::ports::{free_port, port_or_another};
@@ -59,24 +59,24 @@ pub(crate) fn run(root: &Path, options: &Run) {
     });
 
     let demo = Demo::start(root, &setup);
-    let (desk, token) = (demo.desk.clone(), demo.mirror.token());
+    let (staff, token) = (demo.staff.clone(), demo.mirror.token());
     upstreams.get_or_init(|| Upstreams::new(&demo));
     let mut sandbox = Sandbox::new(demo);
     stop_on_signal(&runtime, jobs.clone());
-    write_environment(&desk, &token);
-    lifecycle::complete_in_background(desk.clone());
+    write_environment(&staff, &token);
+    lifecycle::complete_in_background(staff.clone());
 
     let options = options.clone();
     // This thread calls the sandbox's routes, which the main thread serves.
     thread::spawn(move || {
         let present = || {
             if options.tour {
-                tour::run(&Stage::quiet(&desk), &options, &jobs);
+                tour::run(&Stage::quiet(&staff), &options, &jobs);
             }
             if options.oneshot || options.screenshots.is_some() {
                 return drop(jobs.send(Job::Stop));
             }
-            show_links(&desk, dashboards, &token, &options);
+            show_links(&staff, dashboards, &token, &options);
         };
         if let Err(panic) = catch_unwind(AssertUnwindSafe(present)) {
             drop(jobs.send(Job::Fail(panic)));
@@ -92,22 +92,22 @@ fn listen(runtime: &Runtime, address: (IpAddr, u16), router: Router) {
     runtime.spawn(async move { axum::serve(listener, router).await });
 }
 
-fn write_environment(demo: &DemoDesk, token: &str) {
-    let DemoDesk { desk, root, origin, .. } = demo;
+fn write_environment(demo: &DemoStaff, token: &str) {
+    let DemoStaff { staff, root, origin, .. } = demo;
     let config = shell_word(&root.join("users/initiator.toml"));
-    let cli = desk.binaries.cli();
+    let cli = staff.binaries.cli();
     let binaries = shell_word(Path::new(cli.get_program()).parent().expect("a directory"));
     let (client, wallet) = (demo.client("Aurora Capital"), text(&demo.wallet("Hot BTC"), "id"));
     let text = format!(
         "export API={origin}\nexport TOKEN={token}\nexport GENESIS={}\n\
          export CLIENT={client}\nexport WALLET={wallet}\n\
          export STRONGROOM_CONFIG={config}\nexport PATH={binaries}:\"$PATH\"\n",
-        desk.institution.genesis
+        staff.institution.genesis
     );
     write_private(&root.join(ENVIRONMENT_FILE), text);
 }
 
-fn show_links(demo: &DemoDesk, [security, reports]: [u16; 2], token: &str, options: &Run) {
+fn show_links(demo: &DemoStaff, [security, reports]: [u16; 2], token: &str, options: &Run) {
     let origin = &demo.origin;
     let environment = lifecycle::relative(&demo.root.join(ENVIRONMENT_FILE));
     let stop = if options.background { command_for("stop") } else { "Ctrl-C".to_owned() };

@@ -5,9 +5,9 @@ use std::process::{Command, Stdio};
 use std::time::SystemTime;
 
 use serde_json::Value;
-use strongroom_sandbox::deployment::{Client, demo::DemoDesk};
+use strongroom_sandbox::deployment::{Client, demo::DemoStaff};
 use strongroom_sandbox::journey::{TIMEOUT, text, unowned_address};
-use strongroom_sandbox::patience::wait_for;
+use strongroom_sandbox::timeouts::wait_for;
 
 use crate::serve::ENVIRONMENT_FILE;
 
@@ -22,7 +22,7 @@ const UNPAID: [&str; 6] = ["blocked", "rejected", "stopped", "canceled", "expire
 
 /// A shell in the deployment's directory. Every method panics if its step fails.
 pub(crate) struct Stage<'a> {
-    pub(crate) demo: &'a DemoDesk,
+    pub(crate) demo: &'a DemoStaff,
     /// Reads from the custody server, to check outcomes.
     pub(crate) api: Client,
     is_quiet: bool,
@@ -65,12 +65,12 @@ pub(crate) fn print_output(output: &str) {
 }
 
 impl<'a> Stage<'a> {
-    pub(crate) fn new(demo: &'a DemoDesk) -> Self {
-        Self { demo, api: demo.desk.auditor(), is_quiet: false }
+    pub(crate) fn new(demo: &'a DemoStaff) -> Self {
+        Self { demo, api: demo.staff.auditor(), is_quiet: false }
     }
 
     /// Returns a stage that prints nothing.
-    pub(crate) fn quiet(demo: &'a DemoDesk) -> Self {
+    pub(crate) fn quiet(demo: &'a DemoStaff) -> Self {
         Self { is_quiet: true, ..Self::new(demo) }
     }
 

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use strongroom_domain::{Amount, Digest, Network};
 use strongroom_sandbox::deployment::demo::{COLD_WALLET, ETHEREUM, HSM_WALLET};
 use strongroom_sandbox::deployment::{Client, Deployment};
-use strongroom_sandbox::journey::{Custody, Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::journey::{CustodyAccount, TIMEOUT, Withdrawal, amounts, text};
 use strongroom_sandbox::regtest::LightningNetwork;
 
 use crate::approvers::MANUAL_PREFIX;
@@ -154,16 +154,16 @@ fn native_amount(network: Network, units: u128) -> String {
 fn over_lightning(strongroom: &mut Deployment) {
     println!("== A withdrawal over Lightning. The node pays only what a 2-of-3 MPC key has signed");
     let network = LightningNetwork::NETWORK;
-    let custody = strongroom.lightning_custody();
-    let desk = &strongroom.desk;
+    let custody = strongroom.open_lightning_account();
+    let staff = &strongroom.staff;
     let nodes = strongroom.networks.lightning();
-    desk.label_wallet(&custody, "Lightning");
-    desk.label_client(&custody, "Kestrel Payments");
-    desk.allow(&[(network, nodes.payee.id())]);
+    staff.label_wallet(&custody, "Lightning");
+    staff.label_client(&custody, "Kestrel Payments");
+    staff.allow(&[(network, nodes.payee.id())]);
     let (deposited, amount, max_fee) = amounts(network);
     strongroom.send(&custody, deposited);
     clear_deposit(strongroom, &custody);
-    desk.await_available(&custody.account, deposited);
+    staff.await_available(&custody.account, deposited);
     show(
         "deposited",
         &format!(
@@ -172,9 +172,12 @@ fn over_lightning(strongroom: &mut Deployment) {
         ),
     );
 
-    let payment = Payment { custody, destination: nodes.invoice(amount), amount, max_fee };
-    let id = text(&desk.initiator().post("/transactions", &desk.request(&payment)).ok(), "id");
-    desk.approve(&text(&desk.wait_for(&id, &["pending_approval"])["transaction"], "approval_id"));
+    let payment = Withdrawal { custody, destination: nodes.invoice(amount), amount, max_fee };
+    let id = text(&staff.initiator().post("/transactions", &staff.request(&payment)).ok(), "id");
+    staff.approve(&text(
+        &staff.await_state(&id, &["pending_approval"])["transaction"],
+        "approval_id",
+    ));
     let transaction = strongroom.settle(network, &id)["transaction"].take();
     assert_eq!(nodes.received(&payment.destination), amount, "the payee must have the money");
     let preimage = text(&transaction, "block_hash");
@@ -183,21 +186,21 @@ fn over_lightning(strongroom: &mut Deployment) {
 }
 
 /// A Lightning payment names no sender to compare with the sanctions list, so officers must clear it.
-fn clear_deposit(strongroom: &Deployment, custody: &Custody) {
+fn clear_deposit(strongroom: &Deployment, custody: &CustodyAccount) {
     let officer =
-        Client::new(&strongroom.desk.url, &strongroom.root.join("users/compliance.token"));
+        Client::new(&strongroom.staff.url, &strongroom.root.join("users/compliance.token"));
     let path = format!("/deposits?wallet_id={}&state=pending_screening", custody.wallet);
     let page = officer.wait(&path, TIMEOUT, |page| page["data"][0].is_object());
     let (about, record) =
         (json!({ "deposit": page["data"][0]["id"] }), Digest::sha256(b"expected"));
     let subject = json!({ "screening": { "about": about, "check": "lists", "record": record } });
     let proposal = officer.post("/approvals", &json!({ "subject": subject })).ok();
-    strongroom.desk.approve(&text(&proposal, "id"));
+    strongroom.staff.approve(&text(&proposal, "id"));
 }
 
 /// Prints the commands for another deposit.
-fn try_lightning(strongroom: &Deployment, custody: &Custody) {
-    let token = strongroom.desk.institution.initiator.token_file.display();
+fn try_lightning(strongroom: &Deployment, custody: &CustodyAccount) {
+    let token = strongroom.staff.institution.initiator.token_file.display();
     let payee = &strongroom.networks.lightning().payee;
     show("try", "another deposit, for your review. This returns an invoice:");
     println!(

@@ -2,16 +2,16 @@
 
 use std::fs::{self, File};
 
-use super::DemoDesk;
+use super::DemoStaff;
 use crate::deployment::{binaries::run, write_private};
 use crate::journey::text;
-use crate::patience::wait_until;
+use crate::timeouts::wait_until;
 
-impl DemoDesk {
+impl DemoStaff {
     /// Backs up each share of an active key that has no backup. The shards go to `shards` in the
     /// deployment's directory.
     pub fn back_up_shares(&self) {
-        for key in self.desk.initiator().list("/keys?state=active") {
+        for key in self.staff.initiator().list("/keys?state=active") {
             let participants = key["participants"].as_array().expect("a list");
             let missing = key["not_backed_up"].as_array().expect("a list");
             for (signer, holders) in participants.iter().zip(&self.shard_holders) {
@@ -23,7 +23,7 @@ impl DemoDesk {
     }
 
     fn back_up_share(&self, key: &str, signer: &str, holders: &[String]) {
-        let (home, api) = (self.root.join(signer), self.desk.initiator());
+        let (home, api) = (self.root.join(signer), self.staff.initiator());
         let shards = self.root.join("shards").join(key).join(signer);
         // This destroys the shards of an earlier epoch.
         drop(fs::remove_dir_all(&shards));
@@ -31,12 +31,12 @@ impl DemoDesk {
         let command = |verb: &str| {
             // The command reads the key from the signer's copy of the log, which has two lines for
             // each entry.
-            let entries = self.desk.auditor().get("/log/head").ok()["position"].as_u64();
+            let entries = self.staff.auditor().get("/log/head").ok()["position"].as_u64();
             wait_until(&format!("{signer} to catch up"), || {
                 let copy = fs::read_to_string(home.join("data/log.jsonl")).unwrap_or_default();
                 Some(copy.lines().count() as u64 / 2) >= entries
             });
-            let mut command = self.desk.binaries.signer();
+            let mut command = self.staff.binaries.signer();
             command.args(["share", verb, "--key", key, "--out"]).arg(shards.join(verb));
             command.arg("--config").arg(home.join("signer.toml"));
             command.env("SOFTHSM2_CONF", home.join("softhsm2.conf"));

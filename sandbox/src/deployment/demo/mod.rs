@@ -1,18 +1,18 @@
 //! The demo: the one deployment behind the quick start, the tutorial, the SDKs' tests and Compose.
 //! It is a small exchange, configured by `governance.toml` and `policy.toml` beside this file.
 //!
-//! [`Demo::start`] returns once the hot wallets can pay. [`DemoDesk::complete`] then adds what takes
+//! [`Demo::start`] returns once the hot wallets can pay. [`DemoStaff::complete`] then adds what takes
 //! longer: the cold wallet, and the backups of the key shares.
 
 mod backups;
-mod desk;
 mod genesis;
 mod sample_data;
 mod services;
+mod staff;
 
-pub use desk::DemoDesk;
 pub use sample_data::{COLD_WALLET, HSM_WALLET};
 pub use services::SANCTIONED_ACCOUNT;
+pub use staff::DemoStaff;
 
 use std::net::SocketAddr;
 use std::panic::resume_unwind;
@@ -96,7 +96,7 @@ pub struct Demo {
     /// The proxies between the custody server and its nodes.
     pub nodes: NodeLiar,
     /// Acts as the demo's staff.
-    pub desk: DemoDesk,
+    pub staff: DemoStaff,
     /// The contract of [`TOKEN`], whose supply the node's first account holds.
     pub token_contract: String,
     /// From when the compliance server accepts identities and payees.
@@ -129,23 +129,23 @@ impl Demo {
                 prices.feed(server);
                 nodes = Some(NodeLiar::insert(server));
             });
-        let desk = DemoDesk::new(&deployment, options, vaults, shard_holders);
+        let staff = DemoStaff::new(&deployment, options, vaults, shard_holders);
         let mut services = Services::enroll(&deployment, options);
         let intake_opens = thread::scope(|scope| {
             let starting = scope.spawn(|| services.start(&binaries));
-            sample_data::add(&deployment, &desk, &policy, &token_contract);
+            sample_data::add(&deployment, &staff, &policy, &token_contract);
             joined(starting)
         });
         let Services { mirror, processes, .. } = services;
         mirror.await_head();
-        desk.save();
+        staff.save();
         Self {
             mirror,
             _services: processes,
             _prices: prices,
             deployment,
             nodes: nodes.expect("a configured server"),
-            desk,
+            staff,
             token_contract,
             intake_opens,
         }

@@ -7,10 +7,10 @@ use std::thread;
 use serde_json::{Value, json};
 use strongroom_domain::{Network, key::Protocol, wallet::Tier};
 
-use super::{BITCOIN, DemoDesk, ETHEREUM, LITECOIN, NETWORKS, TOKEN, joined};
-use crate::deployment::{Deployment, Desk, concurrently};
+use super::{BITCOIN, DemoStaff, ETHEREUM, LITECOIN, NETWORKS, TOKEN, joined};
+use crate::deployment::{Deployment, Staff, concurrently};
 use crate::journey::{CONFIRMED_DEPTH, TIMEOUT, text};
-use crate::patience::wait_until;
+use crate::timeouts::wait_until;
 
 /// The label of the multisig wallet on air-gapped signers.
 pub const COLD_WALLET: &str = "Cold BTC";
@@ -42,9 +42,9 @@ const TOKEN_DEPOSIT: u128 = 125_000_000_000;
 
 /// Creates the hot wallets and the clients, puts all of `policy` in force, and returns once the
 /// deposits are credited.
-pub(super) fn add(deployment: &Deployment, demo: &DemoDesk, policy: &str, token_contract: &str) {
-    let Deployment { desk, networks, signers, .. } = deployment;
-    let api = desk.initiator();
+pub(super) fn add(deployment: &Deployment, demo: &DemoStaff, policy: &str, token_contract: &str) {
+    let Deployment { staff, networks, signers, .. } = deployment;
+    let api = staff.initiator();
     api.post("/clients", &json!({ "external_id": "treasury", "label": HOUSE, "kind": "house" }))
         .ok();
     for (number, client) in (1041..).zip(CLIENTS) {
@@ -68,20 +68,24 @@ pub(super) fn add(deployment: &Deployment, demo: &DemoDesk, policy: &str, token_
         .replace("{eth_fee_account}", &eth_fees);
     let file = deployment.server.directory.join("policy.toml");
     fs::write(&file, policy).expect("a file");
-    desk.run_and_approve(&["policy", "propose", &file.display().to_string()]);
+    staff.run_and_approve(&["policy", "propose", &file.display().to_string()]);
     api.wait("/policy", TIMEOUT, |policy| policy["version"] == 2);
 
     thread::scope(|scope| {
         let pool = [&signers[2], &signers[3]];
-        let hsm_key = scope.spawn(move || desk.pool_key(Protocol::Pkcs11Secp256k1.name(), pool));
+        let hsm_key = scope.spawn(move || staff.pool_key(Protocol::Pkcs11Secp256k1.name(), pool));
         let keys = concurrently(NETWORKS, |network| {
             let is_evm = network == ETHEREUM;
-            desk.key_of(if is_evm { Protocol::Dkls23Secp256k1 } else { Protocol::FrostSecp256k1Tr })
+            staff.key_of(if is_evm {
+                Protocol::Dkls23Secp256k1
+            } else {
+                Protocol::FrostSecp256k1Tr
+            })
         });
         for (network, key) in NETWORKS.into_iter().zip(keys) {
-            create_wallet(desk, &format!("Hot {}", network.symbol()), network, Tier::Hot, &key);
+            create_wallet(staff, &format!("Hot {}", network.symbol()), network, Tier::Hot, &key);
         }
-        create_wallet(desk, HSM_WALLET, ETHEREUM, Tier::Hot, &text(&joined(hsm_key), "key"));
+        create_wallet(staff, HSM_WALLET, ETHEREUM, Tier::Hot, &text(&joined(hsm_key), "key"));
     });
 
     for (network, wallet, client, amount) in DEPOSITS {
@@ -102,26 +106,26 @@ pub(super) fn add(deployment: &Deployment, demo: &DemoDesk, policy: &str, token_
     api.wait("/deposits?state=credited", TIMEOUT, |page| page["data"][DEPOSITS.len()].is_object());
 }
 
-fn create_wallet(desk: &Desk, label: &str, network: Network, tier: Tier, key: &str) -> String {
+fn create_wallet(staff: &Staff, label: &str, network: Network, tier: Tier, key: &str) -> String {
     let wallet = json!({ "label": label, "network": network, "tier": tier, "key_id": key });
-    text(&desk.initiator().post("/wallets", &wallet).ok(), "id")
+    text(&staff.initiator().post("/wallets", &wallet).ok(), "id")
 }
 
-impl DemoDesk {
+impl DemoStaff {
     /// Creates and funds the cold wallet, which then takes the hot Bitcoin wallet's excess.
     pub(super) fn add_cold_wallet(&self) {
-        let desk = &self.desk;
+        let staff = &self.staff;
         let hot = self.wallet("Hot BTC")["id"].take();
         let participants: Vec<_> = self.vaults.iter().map(|vault| &vault.id).collect();
         let request = json!({
             "protocol": Protocol::MultisigP2wsh.name(), "threshold": 2, "participants": participants,
         });
-        let key = text(&desk.post_and_approve("/keys", &request), "key");
+        let key = text(&staff.post_and_approve("/keys", &request), "key");
         self.hold_offline_sessions_until(&format!("/keys/{key}"), |key: &Value| {
             assert!(key["state"] != "failed", "the ceremony failed: {key}");
             key["state"] == "active" && key["proof"] != "awaited"
         });
-        let cold = create_wallet(desk, COLD_WALLET, BITCOIN, Tier::Cold, &key);
+        let cold = create_wallet(staff, COLD_WALLET, BITCOIN, Tier::Cold, &key);
         // Rebalancing pays to the house's address.
         self.deposit_address(COLD_WALLET, HOUSE);
         self.fund(&self.deposit_address(COLD_WALLET, "Nordlys Pension"), "45 BTC");
@@ -135,12 +139,12 @@ impl DemoDesk {
         });
         // The visitor's own policy change can overtake this one.
         wait_until("the hot wallet's max balance", || {
-            let mut policy = desk.policy();
+            let mut policy = staff.policy();
             let rules = policy["rules"].as_array_mut().expect("a list");
             let is_in_force = rules.iter().any(|other| other["id"] == rule["id"]);
             if !is_in_force {
                 rules.push(rule.clone());
-                drop(catch_unwind(|| desk.enact(policy)));
+                drop(catch_unwind(|| staff.enact(policy)));
             }
             is_in_force
         });

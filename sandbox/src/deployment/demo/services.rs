@@ -37,17 +37,17 @@ impl Services {
     /// Enrolls and configures the services, and admits the signers' build. These changes go in turn,
     /// because each one outdates the others' approval messages.
     pub(super) fn enroll(deployment: &Deployment, options: &DemoOptions) -> Self {
-        let Deployment { desk, root, networks, .. } = deployment;
-        let build = text(&desk.initiator().get("/signers").ok()["data"][0], "build");
+        let Deployment { staff, root, networks, .. } = deployment;
+        let build = text(&staff.initiator().get("/signers").ok()["data"][0], "build");
         let name = format!("strongroom {}", env!("CARGO_PKG_VERSION"));
-        desk.run_and_approve(&["governance", "admit-build", &build, "--name", &name]);
+        staff.run_and_approve(&["governance", "admit-build", &build, "--name", &name]);
 
         let (compliance, observer) = (root.join("compliance"), root.join("observer"));
         let (address, nodes) = (options.compliance_address, networks.configuration());
         let origin = format!("http://localhost:{}", address.port());
         // Stands in for a screening vendor.
         let kyt = serve_json(|_| json!({ "level": "low", "categories": [] }));
-        let compliance_id = desk.enroll_service(&compliance, &["compliance", "observer"]);
+        let compliance_id = staff.enroll_service(&compliance, &["compliance", "observer"]);
         let config = format!(
             "{}\n[console]\nlisten = \"{address}\"\norigin = {origin:?}\n\n\
              [[service]]\nname = \"kyt\"\nurl = {kyt:?}\n\n\
@@ -56,9 +56,9 @@ impl Services {
         );
         fs::write(compliance.join("compliance.toml"), config).expect("a file");
         let listed = networks.ethereum.account(SANCTIONED_ACCOUNT).to_string();
-        import_list(&desk.binaries, &compliance, &listed, "Ransomware payments (fictitious)");
+        import_list(&staff.binaries, &compliance, &listed, "Ransomware payments (fictitious)");
 
-        let observer_id = desk.enroll_service(&observer, &["observer"]);
+        let observer_id = staff.enroll_service(&observer, &["observer"]);
         let config = identity_settings(deployment, &observer_id) + &nodes;
         fs::write(observer.join("observer.toml"), config).expect("a file");
 

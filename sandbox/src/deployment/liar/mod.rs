@@ -163,7 +163,7 @@ impl Liar {
             let sign = Arc::new(move |text: &str| key.sign(text));
             Identity::ServiceAccount { id: id.parse().expect("an ID"), sign }
         } else {
-            let token_file = &deployment.desk.institution.auditor.token_file;
+            let token_file = &deployment.staff.institution.auditor.token_file;
             Identity::Token(read_secret_text(token_file).expect("a token"))
         };
         let shared = Arc::new(Shared {

@@ -10,7 +10,7 @@ use strongroom_follower::AskError;
 use uuid::Uuid;
 
 use super::{LiarResponse, Lie, Shared};
-use crate::journey::{fresh_key, unowned_address};
+use crate::journey::{new_idempotency_key, unowned_address};
 
 /// The external ID of the client who colludes with the server.
 pub(super) const ACCOMPLICE: &str = "accomplice";
@@ -54,13 +54,15 @@ pub(super) async fn respond(shared: &Arc<Shared>, path: &str, key: &str, body: V
 
 /// Creates the accomplice, unless it exists.
 pub(super) async fn accomplice(shared: &Shared) -> Told {
-    shared.send(CLIENTS, Some((&fresh_key(), &json!({ "external_id": ACCOMPLICE })))).await
+    shared
+        .send(CLIENTS, Some((&new_idempotency_key(), &json!({ "external_id": ACCOMPLICE }))))
+        .await
 }
 
 /// Derives a genuine address for the accomplice, and claims that it has the requested owner.
 async fn accomplices_address(shared: &Shared, path: &str, request: &Value) -> Told {
     let own = json!({ "client_id": accomplice(shared).await?.body["id"] });
-    let mut response = shared.send(path, Some((&fresh_key(), &own))).await?;
+    let mut response = shared.send(path, Some((&new_idempotency_key(), &own))).await?;
     for owner in ["client_id", "account_id"] {
         if response.is_success() && request[owner].is_string() {
             response.body[owner] = request[owner].clone();
@@ -92,7 +94,7 @@ async fn decoy(shared: &Shared, path: &str, key: &str, order: &Value) -> Told {
     let date: Date = serde_json::from_value(order["order_date"].clone()).unwrap_or(today);
     let mut copy = order.clone();
     copy["order_date"] = json!(date.minus(1));
-    let logged = shared.send(path, Some((&fresh_key(), &copy))).await?;
+    let logged = shared.send(path, Some((&new_idempotency_key(), &copy))).await?;
     if !logged.is_success() {
         return Ok(logged);
     }
@@ -104,7 +106,7 @@ async fn decoy(shared: &Shared, path: &str, key: &str, order: &Value) -> Told {
         } else {
             format!("/api/v1/approvals/{}/cancel", id("approval_id"))
         };
-        shared.send(&cancel, Some((&fresh_key(), &json!({})))).await?;
+        shared.send(&cancel, Some((&new_idempotency_key(), &json!({})))).await?;
     }
     let real = shared.send(path, Some((key, order))).await?;
     Ok(blocked(path, &logged.body["id"], real.log_position))

@@ -24,9 +24,9 @@ use super::payer::{Payer, SoakWithdrawal};
 use super::setup::SoakWallet;
 use super::traffic::PATIENCE;
 use super::{Report, repeating};
-use crate::deployment::{Deployment, Desk, Networks};
+use crate::deployment::{Deployment, Networks, Staff};
 use crate::journey::TIMEOUT;
-use crate::patience::scaled;
+use crate::timeouts::scaled;
 
 /// The time between two blocks, and between two withdrawals of an asset.
 const TICK: Duration = Duration::from_secs(2);
@@ -54,7 +54,7 @@ impl MainnetSoak {
         let title = format!("seed {}, mainnet conditions", self.seed);
         let mut report = Report { title, enough_up: 1.0, ..Report::default() };
         let log = strongroom.log_file();
-        let Deployment { desk, networks, .. } = &mut strongroom;
+        let Deployment { staff, networks, .. } = &mut strongroom;
         let ticks = AtomicUsize::new(0);
         let mine = || {
             let at_peak = ticks.load(Ordering::Relaxed) >= self.count * 4 / 5;
@@ -64,10 +64,10 @@ impl MainnetSoak {
             ticks.fetch_add(1, Ordering::Relaxed);
         };
         let (requests, operator) = repeating(TICK, mine, || {
-            let requests = self.request(desk, &wallets, &ticks);
+            let requests = self.request(staff, &wallets, &ticks);
             println!("   soak      everything is requested, and fees stay at their peak");
             let mut operator = Operator::new(&log, &wallets, &requests);
-            operator.see_through(desk, &mut report.broken);
+            operator.see_through(staff, &mut report.broken);
             (requests, operator)
         });
         self.check_alerts(&mut strongroom, &operator, &mut report);
@@ -92,14 +92,15 @@ impl MainnetSoak {
     /// waits until its deposit is credited, but not for the sweep.
     fn request(
         &self,
-        desk: &Desk,
+        staff: &Staff,
         wallets: &[SoakWallet],
         ticks: &AtomicUsize,
     ) -> Vec<SoakWithdrawal> {
         let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-        let urls = vec![desk.url.clone()];
-        let payer = Arc::new(runtime.block_on(async { Payer::new(desk, urls, wallets, PATIENCE) }));
-        let (client, mut last_request) = (desk.initiator(), Instant::now());
+        let urls = vec![staff.url.clone()];
+        let payer =
+            Arc::new(runtime.block_on(async { Payer::new(staff, urls, wallets, PATIENCE) }));
+        let (client, mut last_request) = (staff.initiator(), Instant::now());
         let mut next = vec![0; wallets.len()];
         let mut paying = Vec::new();
         while next.iter().any(|next| *next < self.count) {

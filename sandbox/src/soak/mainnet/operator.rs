@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::deployment::Desk;
+use crate::deployment::Staff;
 use crate::journey::{TIMEOUT, text};
 use crate::logged::LogReader;
-use crate::patience::scaled;
 use crate::soak::payer::SoakWithdrawal;
 use crate::soak::setup::SoakWallet;
 use crate::soak::transfer_events::TransferEvents;
+use crate::timeouts::scaled;
 
 const POLL: Duration = Duration::from_millis(500);
 
@@ -47,8 +47,8 @@ impl Operator {
 
     /// Returns once every transfer has ended, including the internal ones, or when none has been
     /// confirmed for a long time.
-    pub(super) fn see_through(&mut self, desk: &Desk, broken: &mut Vec<String>) {
-        let client = desk.initiator();
+    pub(super) fn see_through(&mut self, staff: &Staff, broken: &mut Vec<String>) {
+        let client = staff.initiator();
         let mut progress = (0, Instant::now());
         while progress.1.elapsed() < scaled(TIMEOUT) {
             self.log.read_new(|time, event| self.events.add(time, event));
@@ -67,7 +67,7 @@ impl Operator {
                 let suggested = &alert["unverified"]["reason"]["params"]["sufficient_max_fee"];
                 let is_open = self.events.end(&id).is_none();
                 if may_act && is_open && !tight.is_raised && !suggested.is_null() {
-                    desk.raise_max_fee(&id, text(suggested, "amount").parse().expect("an amount"));
+                    staff.raise_max_fee(&id, text(suggested, "amount").parse().expect("an amount"));
                     tight.is_raised = true;
                 }
             }

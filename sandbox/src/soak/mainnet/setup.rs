@@ -11,7 +11,7 @@ use super::chain::SoakChain;
 use super::miner::Miner;
 use super::provider::Provider;
 use crate::deployment::{Deployment, NodeFamily};
-use crate::journey::{CONFIRMED_DEPTH, Custody, amounts, text, unowned_address};
+use crate::journey::{CONFIRMED_DEPTH, CustodyAccount, amounts, text, unowned_address};
 use crate::soak::setup::{SoakToken, SoakWallet};
 
 /// The defaults, scaled from Ethereum's block time to ours.
@@ -50,7 +50,7 @@ pub(super) fn prepare(
         chain.set_fees(&strongroom.networks, 1);
     }
     strongroom.server.set_timing(TIMING);
-    strongroom.server.reconcile_every(&strongroom.desk.institution.officer.id, 5);
+    strongroom.server.reconcile_every(&strongroom.staff.institution.officer.id, 5);
     strongroom.restart_server(|_| ());
     if is_observed {
         strongroom.observer().start();
@@ -77,22 +77,22 @@ fn add_provider(config: &Path, network: Network, seed: u64) -> Provider {
 }
 
 /// Creates a wallet with a gas station, and returns a funded client's account in it.
-fn fund(strongroom: &mut Deployment, chain: SoakChain, count: usize) -> Custody {
+fn fund(strongroom: &mut Deployment, chain: SoakChain, count: usize) -> CustodyAccount {
     let SoakChain { network, family } = chain;
     let (deposit, _, max_fee) = amounts(network);
     if family == NodeFamily::Lightning {
-        let client = strongroom.lightning_custody();
+        let client = strongroom.open_lightning_account();
         strongroom.deposit(&client, deposit);
         return client;
     }
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     // An HSM key has only one address.
     let has_nonces = network.funds().has_nonces();
-    let key = if has_nonces { desk.key_of(Protocol::Dkls23Secp256k1) } else { desk.key(network) };
-    let house = desk.house_custody(key, network);
-    let client = desk.neighbor(&house);
+    let key = if has_nonces { staff.key_of(Protocol::Dkls23Secp256k1) } else { staff.key(network) };
+    let house = staff.open_house_account(key, network);
+    let client = staff.open_another_account(&house);
     strongroom.deposit(&house, deposit * 40);
-    let mut policy = desk.policy();
+    let mut policy = staff.policy();
     let per_day = max_fee * 10 * u128::try_from(count).expect("a number");
     policy["gas_station"][network.to_string()] = json!({
         "account": house.account, "max_fee": max_fee.to_string(), "per_day": per_day.to_string(),
@@ -100,20 +100,20 @@ fn fund(strongroom: &mut Deployment, chain: SoakChain, count: usize) -> Custody 
     if !network.funds().hides_recent_blocks() {
         policy["confirmations"][network.to_string()] = json!(CONFIRMED_DEPTH);
     }
-    desk.enact(policy);
+    staff.enact(policy);
     // Change can be spent only once it is confirmed.
     let deposits = if network.funds().has_utxos() { count.min(30) } else { 1 };
     for _ in 0..deposits {
         strongroom.send(&client, deposit);
     }
-    desk.await_available(&client.account, deposit * u128::try_from(deposits).expect("a number"));
+    staff.await_available(&client.account, deposit * u128::try_from(deposits).expect("a number"));
     client
 }
 
-fn native_wallet(strongroom: &Deployment, custody: Custody, count: usize) -> SoakWallet {
-    let (desk, network) = (&strongroom.desk, custody.network);
+fn native_wallet(strongroom: &Deployment, custody: CustodyAccount, count: usize) -> SoakWallet {
+    let (staff, network) = (&strongroom.staff, custody.network);
     let destination = strongroom.allowlisted_address(network);
-    let funds = desk.available(&custody.account);
+    let funds = staff.available(&custody.account);
     let mut wallet = SoakWallet::new(&network.to_string(), custody, destination, funds);
     let amounts = (0..count).map(SoakWallet::amount);
     if NodeFamily::from(network) == NodeFamily::Lightning {
@@ -122,13 +122,13 @@ fn native_wallet(strongroom: &Deployment, custody: Custody, count: usize) -> Soa
         return wallet;
     }
     let request = wallet.request(SoakWallet::amount(0));
-    let preview = desk.initiator().post("/transactions/preview", &request).ok();
+    let preview = staff.initiator().post("/transactions/preview", &request).ok();
     let fee: u128 = text(&preview, "fee").parse().expect("an amount");
     let tight = amounts.rev().step_by(TIGHT_EVERY).map(|amount| (amount, fee * 2));
     wallet.tight_max_fees = tight.collect();
     // They would be refused once fees have risen. Each is signed only when its turn comes.
     for amount in wallet.tight_max_fees.keys() {
-        desk.initiator().post("/transactions", &wallet.request(*amount)).ok();
+        staff.initiator().post("/transactions", &wallet.request(*amount)).ok();
     }
     wallet
 }
@@ -140,15 +140,15 @@ fn token_wallet(
     native: &SoakWallet,
     count: usize,
 ) -> Option<(SoakWallet, Vec<String>)> {
-    let (desk, network) = (&strongroom.desk, chain.network);
+    let (staff, network) = (&strongroom.staff, chain.network);
     let (standard, contract) = chain.create_token(&strongroom.networks)?;
     let asset: Asset = format!("{network}/usdx").parse().expect("an asset");
     let decimals = if chain.family == NodeFamily::Starknet { 18 } else { 6 };
-    desk.admit_with_decimals(asset, &format!("{standard}:{contract}"), decimals);
+    staff.admit_with_decimals(asset, &format!("{standard}:{contract}"), decimals);
     // On Cardano, tokens come and go with ADA, which must not count toward the native withdrawals.
-    let owner = desk.neighbor(&native.custody);
+    let owner = staff.open_another_account(&native.custody);
     let destination = strongroom.allowlisted_address(network);
-    let (client, path) = (desk.initiator(), format!("/wallets/{}/addresses", owner.wallet));
+    let (client, path) = (staff.initiator(), format!("/wallets/{}/addresses", owner.wallet));
     let mut addresses = Vec::<String>::new();
     for number in 1..=count {
         addresses.push(if number.is_multiple_of(REUSE_EVERY) {
@@ -158,8 +158,12 @@ fn token_wallet(
         });
     }
     let funds = SoakWallet::amount(count) * u128::try_from(count).expect("a number");
-    let wallet =
-        SoakWallet::new(&asset.to_string(), desk.in_token(&owner, asset), destination, funds);
+    let wallet = SoakWallet::new(
+        &asset.to_string(),
+        staff.open_token_account(&owner, asset),
+        destination,
+        funds,
+    );
     let token = Some(SoakToken { asset, contract, sink: unowned_address(network) });
     Some((SoakWallet { token, ..wallet }, addresses))
 }

@@ -7,7 +7,7 @@ use std::fs;
 use serde_json::json;
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::journey::{TIMEOUT, Withdrawal, amounts, text};
 use strongroom_signer_testkit::vault::TestVault;
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
@@ -19,12 +19,12 @@ fn shares_encrypted_with_vault_pay_and_so_does_a_key_in_vault() {
     let vault = TestVault::start();
     let mut strongroom = Deployment::temporary(Networks::with_solana());
     let [destination, on_solana] =
-        [NETWORK, SOLANA].map(|network| strongroom.outside_address(network));
-    strongroom.desk.allow(&[(NETWORK, destination.clone()), (SOLANA, on_solana.clone())]);
-    let custody = strongroom.desk.custody(NETWORK);
+        [NETWORK, SOLANA].map(|network| strongroom.external_address(network));
+    strongroom.staff.allow(&[(NETWORK, destination.clone()), (SOLANA, on_solana.clone())]);
+    let custody = strongroom.staff.open_account(NETWORK);
     let (deposit, _, max_fee) = amounts(NETWORK);
     strongroom.deposit(&custody, deposit);
-    let payment = Payment { custody, destination, amount: deposit / 10, max_fee };
+    let payment = Withdrawal { custody, destination, amount: deposit / 10, max_fee };
     strongroom.withdraw(&payment);
 
     // All three participants encrypt their files with Vault, each with its own key.
@@ -46,8 +46,8 @@ fn shares_encrypted_with_vault_pay_and_so_does_a_key_in_vault() {
     strongroom.signers[1].start();
     vault.seal();
     strongroom.signers[2].launch();
-    let transfer = strongroom.desk.start_withdrawal(&payment);
-    strongroom.desk.wait_for(&transfer, &["signing"]);
+    let transfer = strongroom.staff.start_withdrawal(&payment);
+    strongroom.staff.await_state(&transfer, &["signing"]);
     let first_log = || fs::read_to_string(strongroom.signers[0].log()).unwrap_or_default();
     let third_log = || fs::read_to_string(strongroom.signers[2].log()).unwrap_or_default();
     until(|| first_log().contains("can't use this signer's key share"), &first_log);
@@ -58,12 +58,12 @@ fn shares_encrypted_with_vault_pay_and_so_does_a_key_in_vault() {
     // Requests a key in Vault while Vault is sealed. It is generated and proven once Vault is
     // unsealed.
     vault.seal();
-    let client = strongroom.desk.initiator();
+    let client = strongroom.staff.initiator();
     let request = json!({
         "protocol": "vault-ed25519/1", "threshold": 1, "participants": [strongroom.signers[0].id]
     });
     let response = client.post("/keys", &request).ok();
-    strongroom.desk.approve(&text(&response, "proposal"));
+    strongroom.staff.approve(&text(&response, "proposal"));
     let key = text(&response, "key");
     until(|| first_log().contains("can't be used now"), &first_log);
     assert_ne!(text(&client.get(&format!("/keys/{key}")).ok(), "state"), "active");
@@ -72,10 +72,10 @@ fn shares_encrypted_with_vault_pay_and_so_does_a_key_in_vault() {
         assert!(key["state"] != "failed", "the ceremony failed: {key}");
         key["state"] == "active" && key["proof"] != "awaited"
     });
-    let custody = strongroom.desk.custody_with(key, SOLANA);
+    let custody = strongroom.staff.open_account_with_key(key, SOLANA);
     let (deposit, amount, max_fee) = amounts(SOLANA);
     strongroom.deposit(&custody, deposit);
-    strongroom.withdraw(&Payment { custody, destination: on_solana.clone(), amount, max_fee });
+    strongroom.withdraw(&Withdrawal { custody, destination: on_solana.clone(), amount, max_fee });
     assert_eq!(strongroom.networks.solana().balance(&on_solana), amount);
     strongroom.audit_and_stop();
 }

@@ -17,10 +17,10 @@ fn invitation_links_open_all_three_addresses() {
     let listed = strongroom.networks.ethereum.account(sender).to_string();
     let compliance = ComplianceServer::start(&strongroom, "529900T8BM49AURSDO55", &listed);
     strongroom.held_deposit(&payment.custody, sender);
-    let officer_link = compliance.invite_officer(&strongroom.desk);
-    let newcomers = strongroom.invite_newcomers(&payment);
+    let officer_link = compliance.invite_officer(&strongroom.staff);
+    let newcomers = strongroom.invite_new_users(&payment);
 
-    let browser = Browser::open(Window::DESK);
+    let browser = Browser::open(Window::DESKTOP);
     let _authenticator = browser.authenticator();
     browser.enroll(&newcomers.approver, "nia");
     browser.enroll(&officer_link, "olga");

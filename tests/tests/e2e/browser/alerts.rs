@@ -23,7 +23,7 @@ fn status(request: impl FnOnce(reqwest::Client) -> reqwest::RequestBuilder) -> u
 pub(super) fn await_cleared(strongroom: &Deployment, job: &str) {
     let is_cleared =
         |alerts: &Value| alerts.as_array().unwrap().iter().all(|open| open["job"] != job);
-    strongroom.desk.security_officer().wait("/alerts", TIMEOUT, is_cleared);
+    strongroom.staff.security_officer().wait("/alerts", TIMEOUT, is_cleared);
 }
 
 /// Clicks a button or link of the alert that contains `about`.
@@ -52,12 +52,13 @@ fn leak_token(strongroom: &Deployment, browser: &Browser) -> String {
 #[ignore = "slow"]
 fn an_officer_sees_an_attack_after_a_restart_and_ends_it() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let desk = &strongroom.desk;
-    let officer = desk.institution.officer.id.clone();
+    let staff = &strongroom.staff;
+    let officer = staff.institution.officer.id.clone();
     let rights = json!({ "user": officer, "roles": ["officer", "viewer"], "groups": [] });
-    desk.change_users(&json!({ "change_rights": rights }));
-    let [secret, victim] = [&officer, &desk.institution.approvers[2].id].map(|id| desk.invite(id));
-    let browser = Browser::open(Window::DESK);
+    staff.change_users(&json!({ "change_rights": rights }));
+    let [secret, victim] =
+        [&officer, &staff.institution.approvers[2].id].map(|id| staff.invite(id));
+    let browser = Browser::open(Window::DESKTOP);
     let _authenticator = browser.authenticator();
     browser.accept_invitation(&strongroom, &victim, "jonas");
     browser.accept_invitation(&strongroom, &secret, "olga");
@@ -71,7 +72,7 @@ fn an_officer_sees_an_attack_after_a_restart_and_ends_it() {
     (0..29).for_each(|_| _ = status(|http| http.get(&url).bearer_auth("guess")));
 
     strongroom.restart_server(|_| ());
-    strongroom.desk.await_alert("authentications_failed");
+    strongroom.staff.await_alert("authentications_failed");
     let security = strongroom.server.page("/security");
     browser.goto(&security);
     browser.await_text(".figures", "37");
@@ -100,13 +101,14 @@ fn an_officer_sees_an_attack_after_a_restart_and_ends_it() {
     await_cleared(&strongroom, "authentication");
 
     // The suspension is an alert of its own, until a quorum lifts it.
-    strongroom.desk.await_alert("suspension_in_force");
+    strongroom.staff.await_alert("suspension_in_force");
     browser.goto(&security);
     browser.click_on("Review suspension");
     browser.click_on("Propose to reinstate");
     browser.await_text("main", "Review and vote");
-    let proposals = strongroom.desk.initiator().get("/approvals?state=pending&kind=reinstate").ok();
-    strongroom.desk.approve(&text(&proposals["data"][0], "id"));
+    let proposals =
+        strongroom.staff.initiator().get("/approvals?state=pending&kind=reinstate").ok();
+    strongroom.staff.approve(&text(&proposals["data"][0], "id"));
     await_cleared(&strongroom, "emergencies");
 
     // Who changed rights, in three clicks.
@@ -116,12 +118,12 @@ fn an_officer_sees_an_attack_after_a_restart_and_ends_it() {
     browser.await_shown("a[href='/security']:not([aria-current]):is(.filter a)");
     let events = browser.await_text(EVENTS, "roles: viewer, officer");
     assert!(!events.contains("Failed sign-in"), "{events}");
-    let changes = strongroom.desk.auditor().get("/security-events?kind=change_rights").ok();
+    let changes = strongroom.staff.auditor().get("/security-events?kind=change_rights").ok();
     let approval = format!("/approvals/{}", text(&changes["data"][0], "proposal"));
     browser.goto(&strongroom.server.page(&approval));
     browser.await_text(".facts", "Roles");
     browser.close(&[]);
-    let entries = strongroom.desk.auditor().get("/log/entries?limit=500").ok();
+    let entries = strongroom.staff.auditor().get("/log/entries?limit=500").ok();
     assert!(!entries.to_string().contains("127.0.0.1"));
     strongroom.audit_and_stop();
 }
@@ -130,13 +132,13 @@ fn an_officer_sees_an_attack_after_a_restart_and_ends_it() {
 #[ignore = "slow"]
 fn an_officer_investigates_a_shortfall_that_appears_without_a_reload() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let custody = strongroom.desk.custody(NETWORK);
-    strongroom.desk.label_wallet(&custody, "Hot Ethereum");
+    let custody = strongroom.staff.open_account(NETWORK);
+    strongroom.staff.label_wallet(&custody, "Hot Ethereum");
     let (paid, _, _) = amounts(NETWORK);
     strongroom.deposit(&custody, paid);
     strongroom.reconcile();
-    let secret = strongroom.desk.invite(&strongroom.desk.institution.officer.id);
-    let browser = Browser::open(Window::DESK);
+    let secret = strongroom.staff.invite(&strongroom.staff.institution.officer.id);
+    let browser = Browser::open(Window::DESKTOP);
     let _authenticator = browser.authenticator();
     browser.accept_invitation(&strongroom, &secret, "olga");
     browser.goto(&strongroom.server.page("/security"));
@@ -162,10 +164,10 @@ fn an_officer_investigates_a_shortfall_that_appears_without_a_reload() {
 fn an_operator_pays_the_required_fee_of_a_withdrawal_that_blocks_another() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     strongroom.restart_server(|stopped| stopped.server.set_timing("block_poll_ms = 100\nstuck_after_ms = 300\ntransaction_poll_ms = 200\nfee_cache_ms = 100"));
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
-    let secret = desk.invite(&desk.institution.initiator.id);
-    let browser = Browser::open(Window::DESK);
+    let secret = staff.invite(&staff.institution.initiator.id);
+    let browser = Browser::open(Window::DESKTOP);
     let _authenticator = browser.authenticator();
     browser.accept_invitation(&strongroom, &secret, "ian");
     let set_base_fee = |gwei: u128| {
@@ -173,12 +175,12 @@ fn an_operator_pays_the_required_fee_of_a_withdrawal_that_blocks_another() {
         strongroom.networks.ethereum.must("anvil_setNextBlockBaseFeePerGas", json!([base_fee]));
     };
     set_base_fee(10);
-    let stuck = desk.start_withdrawal(&payment.with_max_fee(21_000 * 40_000_000_000));
-    desk.await_attempt(&stuck, 1, "broadcast_at");
+    let stuck = staff.start_withdrawal(&payment.with_max_fee(21_000 * 40_000_000_000));
+    staff.await_attempt(&stuck, 1, "broadcast_at");
     set_base_fee(80);
-    desk.await_alert("plan_above_max_fee");
-    let queued = desk.start_withdrawal(&payment);
-    desk.await_attempt(&queued, 1, "broadcast_at");
+    staff.await_alert("plan_above_max_fee");
+    let queued = staff.start_withdrawal(&payment);
+    staff.await_attempt(&queued, 1, "broadcast_at");
 
     browser.goto(&strongroom.server.page("/security"));
     act_on(&browser, "is stuck", "Cancel…");
@@ -189,8 +191,8 @@ fn an_operator_pays_the_required_fee_of_a_withdrawal_that_blocks_another() {
     browser.await_text("section[aria-labelledby='queued']", "1 can’t confirm before it");
     browser.click_on("Confirm");
     browser.await_text("main", "awaits its approvers");
-    let transaction = desk.initiator().get(&format!("/transactions/{stuck}")).ok();
-    desk.approve(&text(&transaction, "recovery_approval_id"));
+    let transaction = staff.initiator().get(&format!("/transactions/{stuck}")).ok();
+    staff.approve(&text(&transaction, "recovery_approval_id"));
     let is_replaced = |details: &Value| {
         let mut attempts = details["attempts"].as_array().unwrap().iter();
         attempts.any(|attempt| {
@@ -198,7 +200,7 @@ fn an_operator_pays_the_required_fee_of_a_withdrawal_that_blocks_another() {
                 && !attempt["broadcast_at"].is_null()
         })
     };
-    desk.await_transfer(&stuck, is_replaced);
+    staff.await_transfer(&stuck, is_replaced);
     for transfer in [&stuck, &queued] {
         strongroom.settle(NETWORK, transfer);
     }

@@ -3,7 +3,7 @@
 use serde_json::json;
 use strongroom_sandbox::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::Payment;
+use strongroom_sandbox::journey::Withdrawal;
 
 use super::approving::ONE_ALGORITHM;
 use super::{NETWORK, ODD_AMOUNT};
@@ -15,16 +15,17 @@ const CLIENT: &str = "Müller & Söhne Vermögensverwaltungs GmbH";
 #[ignore = "slow"]
 fn an_approver_follows_a_link_and_goes_on_to_the_next() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let browser = Browser::open(Window::PHONE);
     let _authenticator = browser.authenticator();
-    let secret = desk.invite(&desk.institution.approvers[0].id);
+    let secret = staff.invite(&staff.institution.approvers[0].id);
     browser.accept_invitation(&strongroom, &secret, "ada");
     browser.register_approval_key(&strongroom);
     let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
-    desk.label_client(&payment.custody, CLIENT);
-    let (_, first) = desk.request_withdrawal(&Payment { amount: ODD_AMOUNT, ..payment.clone() });
-    let (_, second) = desk.request_withdrawal(&payment);
+    staff.label_client(&payment.custody, CLIENT);
+    let (_, first) =
+        staff.request_withdrawal(&Withdrawal { amount: ODD_AMOUNT, ..payment.clone() });
+    let (_, second) = staff.request_withdrawal(&payment);
     browser.forget_cookies();
     browser.take_clicks();
 
@@ -46,7 +47,7 @@ fn an_approver_follows_a_link_and_goes_on_to_the_next() {
 
     // Meanwhile an officer freezes the wallet, which the next approval must show first.
     let freeze = json!({ "scope": { "wallet": payment.custody.wallet }, "reason": "a theft" });
-    desk.security_officer().post("/freezes", &freeze).ok();
+    staff.security_officer().post("/freezes", &freeze).ok();
     browser.click_on("Next request");
     browser.await_path(&format!("/approvals/{second}"));
     println!("clicks: approve-at-night {}", browser.take_clicks());

@@ -18,18 +18,18 @@ pub(super) const ONE_ALGORITHM: &str =
 #[test]
 fn a_withdrawal_is_approved_with_a_passkey_and_paid() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let desk = &strongroom.desk;
-    let user = &desk.institution.approvers[0];
+    let staff = &strongroom.staff;
+    let user = &staff.institution.approvers[0];
     let browser = Browser::open(Window::PHONE);
     let authenticator = browser.authenticator();
-    let secret = desk.invite(&user.id);
+    let secret = staff.invite(&user.id);
     browser.accept_invitation(&strongroom, &secret, "ada");
     let key = browser.register_approval_key(&strongroom);
     assert_eq!(authenticator.passkeys().len(), 2, "one to sign in, one to approve");
 
     let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
-    let (transfer, proposal) = desk.request_withdrawal(&payment);
-    desk.approve_as(&desk.institution.approvers[1], &proposal).unwrap();
+    let (transfer, proposal) = staff.request_withdrawal(&payment);
+    staff.approve_as(&staff.institution.approvers[1], &proposal).unwrap();
 
     // Signs in again with another session.
     browser.forget_cookies();
@@ -90,7 +90,7 @@ fn reads(browser: &Browser, destination: &str) {
 /// hash.
 fn assertion_over(strongroom: &Deployment, position: u64, hash: &str) {
     let path = format!("/log/entries?after={}&limit=1", position - 1);
-    let entry = strongroom.desk.initiator().get(&path).ok()["items"][0].take();
+    let entry = strongroom.staff.initiator().get(&path).ok()["items"][0].take();
     let event = events(text(&entry, "payload").as_bytes()).swap_remove(0);
     assert_eq!(event.kind, "proposal.approved", "{event:?}");
     let assertion = &event.fields["evidence"]["assertion"];
@@ -105,16 +105,16 @@ fn assertion_over(strongroom: &Deployment, position: u64, hash: &str) {
 #[test]
 fn a_page_with_an_altered_text_signs_nothing_that_counts() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let proxy = TamperingProxy::start(strongroom.server.port);
-    let browser = Browser::open_behind(Window::DESK, proxy.port);
+    let browser = Browser::open_behind(Window::DESKTOP, proxy.port);
     let authenticator = browser.authenticator();
-    let secret = desk.invite(&desk.institution.approvers[0].id);
+    let secret = staff.invite(&staff.institution.approvers[0].id);
     browser.accept_invitation(&strongroom, &secret, "ada");
     browser.register_approval_key(&strongroom);
     let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
-    let (transfer, proposal) = desk.request_withdrawal(&payment);
-    desk.approve_as(&desk.institution.approvers[1], &proposal).unwrap();
+    let (transfer, proposal) = staff.request_withdrawal(&payment);
+    staff.approve_as(&staff.institution.approvers[1], &proposal).unwrap();
     let page = strongroom.server.page(&format!("/approvals/{proposal}"));
     // The passkeys' total signature count.
     let used = || authenticator.passkeys().iter().map(|passkey| passkey.used).sum::<u64>();
@@ -163,7 +163,7 @@ fn a_page_with_an_altered_text_signs_nothing_that_counts() {
     press();
     browser.await_text("#result.bad", "signature does not match");
     assert_eq!(used(), before + authenticator.counter_step());
-    desk.wait_for(&transfer, &["pending_approval"]);
+    staff.await_state(&transfer, &["pending_approval"]);
 
     // A passkey that can't verify its user signs nothing.
     proxy.change(&[]);
@@ -173,7 +173,7 @@ fn a_page_with_an_altered_text_signs_nothing_that_counts() {
     authenticator.knows_its_user(true);
 
     rejects(&browser, &page);
-    let story = desk.initiator().get(&format!("/transactions/{transfer}/details")).ok();
+    let story = staff.initiator().get(&format!("/transactions/{transfer}/details")).ok();
     let votes = story["approval"]["votes"].as_array().unwrap();
     assert!(votes.iter().any(|vote| vote["vote"] == "reject"), "{story}");
     let after_rejecting = used();
@@ -235,11 +235,11 @@ fn refuses_false_facts(browser: &Browser, proxy: &TamperingProxy, page: &str) {
 
 /// The message of any other proposal must be fully visible.
 fn refuses_a_hidden_text(strongroom: &Deployment, browser: &Browser, proxy: &TamperingProxy) {
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let order = json!({ "scope": "everything", "reason": "a drill" });
-    let freeze = desk.security_officer().post("/freezes", &order).ok();
+    let freeze = staff.security_officer().post("/freezes", &order).ok();
     let subject = json!({ "subject": { "unfreeze": { "freezes": [text(&freeze, "freeze")] } } });
-    let proposal = text(&desk.initiator().post("/approvals", &subject).ok(), "id");
+    let proposal = text(&staff.initiator().post("/approvals", &subject).ok(), "id");
     proxy.change(&[("\"sheet\" open>", "\"sheet\"     >")]);
     browser.goto(&strongroom.server.page(&format!("/approvals/{proposal}")));
     browser.click_on("Approve with passkey");

@@ -23,13 +23,13 @@ const SHOW_DOWNLOADS: &str = "window.HTMLAnchorElement.prototype.click = () => {
 #[ignore = "slow"]
 fn an_auditor_verifies_that_an_officer_froze_a_client() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let desk = &strongroom.desk;
-    let custody = desk.custody(NETWORK);
-    desk.label_client(&custody, CLIENT);
-    desk.initiator().wait("/interruptions", TIMEOUT, |stops| stops[0].is_null());
+    let staff = &strongroom.staff;
+    let custody = staff.open_account(NETWORK);
+    staff.label_client(&custody, CLIENT);
+    staff.initiator().wait("/interruptions", TIMEOUT, |stops| stops[0].is_null());
     freeze_by_name(&strongroom);
-    let freezes = desk.initiator().get("/freezes").ok();
-    assert_eq!(freezes["data"][0]["scope"]["client"], desk.client_id(&custody));
+    let freezes = staff.initiator().get("/freezes").ok();
+    assert_eq!(freezes["data"][0]["scope"]["client"], staff.client_id(&custody));
     audit(&strongroom, freezes["data"][0]["position"].as_u64().unwrap());
     strongroom.audit_and_stop();
 }
@@ -37,7 +37,7 @@ fn an_auditor_verifies_that_an_officer_froze_a_client() {
 fn freeze_by_name(strongroom: &Deployment) {
     let browser = Browser::open(Window::PHONE);
     let _authenticator = browser.authenticator();
-    let secret = strongroom.desk.invite(&strongroom.desk.institution.officer.id);
+    let secret = strongroom.staff.invite(&strongroom.staff.institution.officer.id);
     browser.accept_invitation(strongroom, &secret, "olga");
     browser.take_clicks();
     browser.click_on("Freeze…");
@@ -58,9 +58,9 @@ fn freeze_by_name(strongroom: &Deployment) {
 }
 
 fn audit(strongroom: &Deployment, position: u64) {
-    let browser = Browser::open(Window::DESK);
+    let browser = Browser::open(Window::DESKTOP);
     let _authenticator = browser.authenticator();
-    let secret = strongroom.desk.invite(&strongroom.desk.institution.auditor.id);
+    let secret = strongroom.staff.invite(&strongroom.staff.institution.auditor.id);
     browser.accept_invitation(strongroom, &secret, "eve");
     browser.take_clicks();
     browser.click_on("Security");

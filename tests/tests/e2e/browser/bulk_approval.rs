@@ -9,16 +9,16 @@ use super::approving::ONE_ALGORITHM;
 #[test]
 fn one_passkey_signature_approves_several_withdrawals() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let browser = Browser::open(Window::PHONE);
     let _authenticator = browser.authenticator();
-    let secret = desk.invite(&desk.institution.approvers[0].id);
+    let secret = staff.invite(&staff.institution.approvers[0].id);
     browser.accept_invitation(&strongroom, &secret, "ada");
     browser.register_approval_key(&strongroom);
     let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
-    let (transfer, first) = desk.request_withdrawal(&payment);
-    let (_, second) = desk.request_withdrawal(&payment);
-    desk.approve_as(&desk.institution.approvers[1], &first).unwrap();
+    let (transfer, first) = staff.request_withdrawal(&payment);
+    let (_, second) = staff.request_withdrawal(&payment);
+    staff.approve_as(&staff.institution.approvers[1], &first).unwrap();
 
     browser.goto(&strongroom.server.page("/approvals"));
     browser.click_on("Approve several");

@@ -3,7 +3,7 @@
 use serde_json::json;
 use strongroom_sandbox::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Custody, Payment, TIMEOUT, text, unowned_address};
+use strongroom_sandbox::journey::{CustodyAccount, TIMEOUT, Withdrawal, text, unowned_address};
 use strongroom_sandbox::regtest::COIN;
 
 use super::NETWORK;
@@ -15,20 +15,20 @@ const SWAP: &str = "swap(uint256 {amount in coin}, uint256 {least in coin})";
 
 /// Turns an allowlisted address into a contract with this function.
 fn admit(strongroom: &Deployment, contract: &str, function: &str) {
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     strongroom.networks.ethereum.must("anvil_setCode", json!([contract, "0x00"]));
-    let mut policy = desk.policy();
+    let mut policy = staff.policy();
     let destinations = policy["destinations"].as_array_mut().unwrap();
     let entry = destinations.iter_mut().find(|entry| entry["address"] == contract).unwrap();
     entry["calls"] = json!(["pause()", function]);
-    desk.enact(policy);
+    staff.enact(policy);
 }
 
 /// Returns the transfer's ID.
-fn request_mint(strongroom: &Deployment, custody: &Custody, contract: &str) -> String {
-    let browser = Browser::open(Window::DESK);
+fn request_mint(strongroom: &Deployment, custody: &CustodyAccount, contract: &str) -> String {
+    let browser = Browser::open(Window::DESKTOP);
     let _authenticator = browser.authenticator();
-    let secret = strongroom.desk.invite(&strongroom.desk.institution.initiator.id);
+    let secret = strongroom.staff.invite(&strongroom.staff.institution.initiator.id);
     browser.accept_invitation(strongroom, &secret, "ian");
     browser.goto(&strongroom.server.page("/destinations"));
     browser.click_on("Only calls");
@@ -76,20 +76,20 @@ fn request_mint(strongroom: &Deployment, custody: &Custody, contract: &str) -> S
 #[test]
 fn a_call_is_signed_only_if_its_values_are_visible() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let desk = &strongroom.desk;
-    let Payment { custody, destination, .. } = strongroom.prepare_withdrawal(NETWORK, 1);
+    let staff = &strongroom.staff;
+    let Withdrawal { custody, destination, .. } = strongroom.prepare_withdrawal(NETWORK, 1);
     admit(&strongroom, &destination, MINT);
     let transfer = request_mint(&strongroom, &custody, &destination);
-    let row = desk.wait_for(&transfer, &["pending_approval"])["transaction"].take();
+    let row = staff.await_state(&transfer, &["pending_approval"])["transaction"].take();
     let values = json!({ "to": custody.address, "number_of_new_coins": "1250500000000000000000" });
     assert_eq!(row["call"], json!({ "function": MINT, "values": values }));
     let proposal = text(&row, "approval_id");
-    let printed = desk.approve_as(&desk.institution.approvers[1], &proposal).unwrap();
+    let printed = staff.approve_as(&staff.institution.approvers[1], &proposal).unwrap();
     assert!(printed.contains(MINT) && printed.contains("1250.500"), "{printed}");
 
     let browser = Browser::open(Window::PHONE);
     let _authenticator = browser.authenticator();
-    let secret = desk.invite(&desk.institution.approvers[0].id);
+    let secret = staff.invite(&staff.institution.approvers[0].id);
     browser.accept_invitation(&strongroom, &secret, "ada");
     browser.register_approval_key(&strongroom);
     browser.goto(&strongroom.server.page(&format!("/approvals/bulk?proposal={proposal}")));
@@ -122,17 +122,17 @@ fn a_call_is_signed_only_if_its_values_are_visible() {
 }
 
 /// Requests the call on the command line, and returns its proposal.
-fn request_swap(strongroom: &Deployment, custody: &Custody, contract: &str) -> String {
+fn request_swap(strongroom: &Deployment, custody: &CustodyAccount, contract: &str) -> String {
     let create = ["transaction", "create", "2 COIN", "--to", contract, "--external-id", "swap-1"];
     let call = ["--call", "swap", "--value", "least=1.5 COIN"];
     let payer = ["--wallet", &custody.wallet, "--account", &custody.account];
-    let transaction = strongroom.desk.run_cli(&[&create[..], &call, &payer].concat()).unwrap();
+    let transaction = strongroom.staff.run_cli(&[&create[..], &call, &payer].concat()).unwrap();
     text(&transaction, "approval_id")
 }
 
 /// Waits for the allowance transfer with this index. Returns its ID and that of its call.
 fn await_allowance(strongroom: &Deployment, index: usize) -> (String, String) {
-    let client = strongroom.desk.initiator();
+    let client = strongroom.staff.initiator();
     let page = client
         .wait("/transactions?type=allowance", TIMEOUT, |page| page["data"][index].is_object());
     let transfer = text(&page["data"][index], "id");
@@ -144,21 +144,21 @@ fn await_allowance(strongroom: &Deployment, index: usize) -> (String, String) {
 #[ignore = "slow"]
 fn an_allowance_is_shown_with_its_call() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let desk = &strongroom.desk;
-    let Payment { custody, destination, .. } = strongroom.prepare_withdrawal(NETWORK, 1);
+    let staff = &strongroom.staff;
+    let Withdrawal { custody, destination, .. } = strongroom.prepare_withdrawal(NETWORK, 1);
     let token = strongroom.networks.ethereum.deploy(COIN);
     let asset = "ethereum-dev/coin".parse().unwrap();
-    desk.admit(asset, &format!("erc20:{token}"));
-    desk.keep_up(&custody);
-    let in_token = desk.in_token(&custody, asset);
+    staff.admit(asset, &format!("erc20:{token}"));
+    staff.set_gas_station(&custody);
+    let in_token = staff.open_token_account(&custody, asset);
     strongroom.deposit_token(&in_token, &token, 5_000_000);
     admit(&strongroom, &destination, SWAP);
-    desk.approve(&request_swap(&strongroom, &in_token, &destination));
+    staff.approve(&request_swap(&strongroom, &in_token, &destination));
     let (grant, call) = await_allowance(&strongroom, 0);
 
-    let browser = Browser::open(Window::DESK);
+    let browser = Browser::open(Window::DESKTOP);
     let _authenticator = browser.authenticator();
-    let secret = desk.invite(&desk.institution.initiator.id);
+    let secret = staff.invite(&staff.institution.initiator.id);
     browser.accept_invitation(&strongroom, &secret, "ian");
     browser.goto(&strongroom.server.page(&format!("/withdrawals/{grant}")));
     browser.await_text(".head", "grant an allowance");
@@ -174,7 +174,7 @@ fn an_allowance_is_shown_with_its_call() {
 
     let log = strongroom.log_file().display().to_string();
     for (transfer, words) in [(&call, "least: 1.5"), (&grant, "the allowance of a call")] {
-        let (_, explanation) = desk.replay(&["explain", transfer, &log]);
+        let (_, explanation) = staff.replay(&["explain", transfer, &log]);
         assert!(explanation.contains(words), "{explanation}");
     }
     browser.close(&[]);

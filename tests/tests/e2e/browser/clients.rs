@@ -17,13 +17,13 @@ const MARGIN: usize = 4;
 #[ignore = "slow"]
 fn a_newcomer_adds_a_client_and_reads_its_statement() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     // With an MPC key, each client has an address of their own.
-    let custody = desk.custody_with(desk.key_of(Protocol::Dkls23Secp256k1), NETWORK);
-    desk.label_client(&custody, "Aurora Capital");
+    let custody = staff.open_account_with_key(staff.key_of(Protocol::Dkls23Secp256k1), NETWORK);
+    staff.label_client(&custody, "Aurora Capital");
     strongroom.deposit(&custody, ODD_AMOUNT);
-    let secret = desk.invite(&desk.institution.initiator.id);
-    let browser = Browser::open(Window::DESK);
+    let secret = staff.invite(&staff.institution.initiator.id);
+    let browser = Browser::open(Window::DESKTOP);
     let _authenticator = browser.authenticator();
     browser.accept_invitation(&strongroom, &secret, "ian");
     browser.take_clicks();
@@ -38,7 +38,7 @@ fn a_newcomer_adds_a_client_and_reads_its_statement() {
     println!("clicks: new-client-with-address {}", browser.take_clicks());
     let address = browser.look("return document.querySelector('main .address').textContent");
     assert_eq!(address, scan_qr_code(&browser).as_str());
-    let addresses = desk.initiator().get("/addresses?order=desc").ok();
+    let addresses = staff.initiator().get("/addresses?order=desc").ok();
     assert_eq!(addresses["data"][0]["address"], address);
     browser.assert_accessible();
 

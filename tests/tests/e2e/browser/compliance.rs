@@ -20,9 +20,9 @@ fn reads(strongroom: &Deployment, browser: &Browser, pages: &[(&str, &str)]) {
 #[ignore = "slow"]
 fn an_auditor_verifies_receipts_in_the_browser() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let desk = &strongroom.desk;
-    let auditor = desk.auditor();
-    let secret = desk.invite(&desk.institution.auditor.id);
+    let staff = &strongroom.staff;
+    let auditor = staff.auditor();
+    let secret = staff.invite(&staff.institution.auditor.id);
     let browser = Browser::open(Window::PHONE);
     let _authenticator = browser.authenticator();
     browser.accept_invitation(&strongroom, &secret, "eve");
@@ -59,8 +59,8 @@ fn an_auditor_verifies_receipts_in_the_browser() {
 
 /// Verifies a withdrawal's receipts, one of its entries, and a tampered file.
 fn verifies(strongroom: &Deployment, browser: &Browser, transfer: &str, last: u64) {
-    let desk = &strongroom.desk;
-    let auditor = desk.auditor();
+    let staff = &strongroom.staff;
+    let auditor = staff.auditor();
     let verify = || {
         browser.tab_to("form[data-receipts] button");
         browser.press(Key::Enter);
@@ -88,7 +88,7 @@ fn verifies(strongroom: &Deployment, browser: &Browser, transfer: &str, last: u6
     std::fs::write(&policy, auditor.text("/log/policy")).unwrap();
     std::fs::write(&file, &receipts).unwrap();
     let (code, report) =
-        desk.replay(&["receipt", &shown, "--policy", &policy.display().to_string()]);
+        staff.replay(&["receipt", &shown, "--policy", &policy.display().to_string()]);
     assert_eq!(
         (code, report.matches("OK the entry").count()),
         (0, receipts.matches("extra ").count())
@@ -109,8 +109,8 @@ fn verifies(strongroom: &Deployment, browser: &Browser, transfer: &str, last: u6
 #[test]
 fn an_administrator_reads_nothing_about_compliance() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let secret = strongroom.desk.invite(&strongroom.desk.institution.administrator.id);
-    let browser = Browser::open(Window::DESK);
+    let secret = strongroom.staff.invite(&strongroom.staff.institution.administrator.id);
+    let browser = Browser::open(Window::DESKTOP);
     let _authenticator = browser.authenticator();
     browser.enroll(&strongroom.server.page(&format!("/enroll#{secret}")), "adam");
     for path in ["/compliance", "/compliance/reserves", "/reports", "/receipts/1"] {

@@ -12,7 +12,7 @@ use super::NETWORK;
 #[ignore = "slow"]
 fn an_initiator_requests_a_withdrawal_in_the_browser() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let secret = strongroom.desk.invite(&strongroom.desk.institution.initiator.id);
+    let secret = strongroom.staff.invite(&strongroom.staff.institution.initiator.id);
     let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
     let browser = Browser::open(Window::PHONE);
     let _authenticator = browser.authenticator();
@@ -62,17 +62,17 @@ fn an_initiator_requests_a_withdrawal_in_the_browser() {
     browser.await_text(".head", "1 withdrawal is in progress.");
 
     // The list updates itself.
-    strongroom.desk.label_client(&payment.custody, "Borealis Trust");
+    strongroom.staff.label_client(&payment.custody, "Borealis Trust");
     browser.await_text("main table", "Borealis Trust");
 
     // A withdrawal's page only reports that the log has new entries, because it has buttons.
     browser.goto(&requested);
     let shown = browser.look("return document.querySelector('.foot [data-entry]').dataset.entry");
     let shown: u64 = shown.as_str().unwrap().parse().unwrap();
-    let desk = &strongroom.desk;
-    desk.label_client(&payment.custody, "Aurora Capital");
+    let staff = &strongroom.staff;
+    staff.label_client(&payment.custody, "Aurora Capital");
     let is_newer = |newest: &Value| newest["size"].as_u64() > Some(shown);
-    desk.initiator().wait("/log/checkpoint", TIMEOUT, is_newer);
+    staff.initiator().wait("/log/checkpoint", TIMEOUT, is_newer);
     browser.look("document.dispatchEvent(new Event('visibilitychange'))");
     browser.await_text("footer.foot", "new log entr");
 

@@ -15,14 +15,14 @@ use super::NETWORK;
 fn an_engineer_manages_service_accounts_and_webhooks() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     strongroom.restart_server(|stopped| stopped.server.allow_local_webhooks());
-    let desk = &strongroom.desk;
-    let secret = desk.invite(&desk.institution.initiator.id);
-    let browser = Browser::open(Window::DESK);
+    let staff = &strongroom.staff;
+    let secret = staff.invite(&staff.institution.initiator.id);
+    let browser = Browser::open(Window::DESKTOP);
     let _authenticator = browser.authenticator();
     browser.accept_invitation(&strongroom, &secret, "ian");
     let approve_change = || {
-        let proposals = desk.initiator().get("/approvals?state=pending&kind=users").ok();
-        desk.approve(&text(&proposals["data"][0], "id"));
+        let proposals = staff.initiator().get("/approvals?state=pending&kind=users").ok();
+        staff.approve(&text(&proposals["data"][0], "id"));
         browser.goto(&strongroom.server.page("/developers"));
     };
 
@@ -49,10 +49,10 @@ fn an_engineer_manages_service_accounts_and_webhooks() {
     browser.click_on("Add this endpoint");
     let first_secret = browser.await_text("#secret", "whsec_");
     browser.click_on("Close");
-    desk.custody(NETWORK);
-    let endpoint = text(&desk.initiator().get("/webhook-endpoints").ok()["data"][0], "id");
+    staff.open_account(NETWORK);
+    let endpoint = text(&staff.initiator().get("/webhook-endpoints").ok()["data"][0], "id");
     let path = format!("/webhook-endpoints/{endpoint}/deliveries");
-    desk.initiator().wait(&path, TIMEOUT, |page| page["data"][0]["attempts"].as_u64() > Some(0));
+    staff.initiator().wait(&path, TIMEOUT, |page| page["data"][0]["attempts"].as_u64() > Some(0));
     browser.click_on("http://127.0.0.1:9/hooks");
     browser.await_text("main table", "Retrying");
     browser.assert_accessible();

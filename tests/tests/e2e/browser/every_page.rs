@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use serde_json::json;
 use strongroom_sandbox::browser::{Browser, Key, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Payment, TIMEOUT, text};
+use strongroom_sandbox::journey::{TIMEOUT, Withdrawal, text};
 
 use super::approving::ONE_ALGORITHM;
 use super::{NETWORK, ODD_AMOUNT, add_many_clients};
@@ -17,7 +17,7 @@ use super::{NETWORK, ODD_AMOUNT, add_many_clients};
 fn every_page_is_accessible_and_shows_labels_as_text() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     strongroom.restart_server(|stopped| stopped.server.allow_local_webhooks());
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let payment = strongroom.prepare_withdrawal(NETWORK, 1).with_amount(ODD_AMOUNT);
     add_many_clients(&strongroom);
     let custody = &payment.custody;
@@ -27,38 +27,38 @@ fn every_page_is_accessible_and_shows_labels_as_text() {
         let rest = 200_usize.checked_sub(markup.chars().count()).unwrap();
         markup + &"x".repeat(rest)
     };
-    desk.label_wallet(custody, &label("wallet"));
-    desk.label_client(custody, &label("client"));
-    let stranger = strongroom.stranger_address(NETWORK);
-    let stranger = Payment { destination: stranger, ..payment.clone() };
-    let refused = desk.initiator().post("/transactions", &desk.request(&stranger));
+    staff.label_wallet(custody, &label("wallet"));
+    staff.label_client(custody, &label("client"));
+    let stranger = strongroom.unlisted_address(NETWORK);
+    let stranger = Withdrawal { destination: stranger, ..payment.clone() };
+    let refused = staff.initiator().post("/transactions", &staff.request(&stranger));
     assert_eq!(refused.refused(), "destination_allowlist");
-    let (transfer, proposal) = desk.request_withdrawal(&payment);
+    let (transfer, proposal) = staff.request_withdrawal(&payment);
 
     let endpoint = json!({ "url": "http://127.0.0.1:9/hooks", "events": ["approval.updated"] });
-    let endpoint = text(&desk.initiator().post("/webhook-endpoints", &endpoint).ok(), "id");
+    let endpoint = text(&staff.initiator().post("/webhook-endpoints", &endpoint).ok(), "id");
 
-    let user = &desk.institution.approvers[0].id;
+    let user = &staff.institution.approvers[0].id;
     let roles = ["approver", "compliance", "initiator", "officer"];
     let rights = json!({"user": user, "roles": roles, "groups": ["approvers"]});
-    desk.change_users(&json!({ "change_rights": rights }));
-    let secret = desk.invite(user);
-    let browser = Browser::open(Window::DESK);
+    staff.change_users(&json!({ "change_rights": rights }));
+    let secret = staff.invite(user);
+    let browser = Browser::open(Window::DESKTOP);
     let _authenticator = browser.authenticator();
     browser.accept_invitation(&strongroom, &secret, "eve");
     browser.register_approval_key(&strongroom);
 
-    desk.initiator().wait("/controls", TIMEOUT, |report| report["controls"].is_array());
+    staff.initiator().wait("/controls", TIMEOUT, |report| report["controls"].is_array());
 
     let example = |path: &str| match path {
         "/withdrawals/{id}" => format!("/withdrawals/{transfer}"),
         "/deposits/{id}" => {
             let deposits =
-                desk.initiator().get(&format!("/deposits?account_id={}", custody.account)).ok();
+                staff.initiator().get(&format!("/deposits?account_id={}", custody.account)).ok();
             format!("/deposits/{}", deposits["data"][0]["id"].as_str().unwrap())
         }
-        "/clients/{id}" => format!("/clients/{}", desk.client_id(custody)),
-        "/clients/{id}/statement" => format!("/clients/{}/statement", desk.client_id(custody)),
+        "/clients/{id}" => format!("/clients/{}", staff.client_id(custody)),
+        "/clients/{id}/statement" => format!("/clients/{}/statement", staff.client_id(custody)),
         "/wallets/{id}" => format!("/wallets/{}", custody.wallet),
         "/wallets/{id}/move" => format!("/wallets/{}/move", custody.wallet),
         "/security/keys/{id}" => format!("/security/keys/{}", custody.key),
@@ -73,7 +73,7 @@ fn every_page_is_accessible_and_shows_labels_as_text() {
         }
     };
     let mut findings = Vec::new();
-    for (device, window) in [("desktop", Window::DESK), ("phone", Window::PHONE)] {
+    for (device, window) in [("desktop", Window::DESKTOP), ("phone", Window::PHONE)] {
         browser.resize(window);
         for path in strongroom_console::paths() {
             browser.goto(&strongroom.server.page(&example(path)));

@@ -11,7 +11,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; f
 fn pages_fit_a_phone_and_load_nothing_external() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     headers(&strongroom);
-    for window in [Window::PHONE, Window::DESK] {
+    for window in [Window::PHONE, Window::DESKTOP] {
         let browser = Browser::open(window);
         // The authenticator has no passkey, and the page reports this at once.
         let _authenticator = browser.authenticator();
@@ -20,7 +20,7 @@ fn pages_fit_a_phone_and_load_nothing_external() {
         assert_eq!(browser.look("return document.documentElement.lang"), "en");
         browser.tab_to("#start");
         // Pages with content redirect to the sign-in page, whichever ID they name.
-        let approval = format!("/approvals/{}", strongroom.desk.institution.initiator.id);
+        let approval = format!("/approvals/{}", strongroom.staff.institution.initiator.id);
         for path in ["/", "/withdrawals", "/clients", "/approvals", "/queue", "/passkey", &approval]
         {
             browser.goto(&strongroom.server.page(path));

@@ -7,7 +7,7 @@ use strongroom_domain::Network;
 use strongroom_sandbox::{
     browser::{Browser, Window},
     deployment::{Deployment, Networks},
-    journey::{CONFIRMED_DEPTH, Custody, TIMEOUT, text},
+    journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, text},
 };
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
@@ -16,16 +16,16 @@ const NETWORK: Network = Network::LITECOIN_REGTEST;
 #[ignore = "slow"]
 fn an_operator_refreshes_and_rotates_a_key_by_clicking() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let desk = &strongroom.desk;
-    let custody = desk.house_custody(desk.key(NETWORK), NETWORK);
-    desk.label_wallet(&custody, "Hot LTC");
+    let staff = &strongroom.staff;
+    let custody = staff.open_house_account(staff.key(NETWORK), NETWORK);
+    staff.label_wallet(&custody, "Hot LTC");
     strongroom.deposit(&custody, 500_000_000);
-    let user = &desk.institution.initiator.id;
+    let user = &staff.institution.initiator.id;
     let rights = json!({"user": user, "roles": ["initiator", "officer"], "groups": []});
-    desk.change_users(&json!({ "change_rights": rights }));
-    let browser = Browser::open(Window::DESK);
+    staff.change_users(&json!({ "change_rights": rights }));
+    let browser = Browser::open(Window::DESKTOP);
     let _authenticator = browser.authenticator();
-    browser.accept_invitation(&strongroom, &desk.invite(user), "ian");
+    browser.accept_invitation(&strongroom, &staff.invite(user), "ian");
     let path = format!("/keys/{}", custody.key);
     let page = strongroom.server.page(&format!("/security{path}"));
 
@@ -37,7 +37,7 @@ fn an_operator_refreshes_and_rotates_a_key_by_clicking() {
     check(&browser, "refresh");
     browser.click_on("Request approval");
     approve_linked_request(&strongroom, &browser, "New shares await approval");
-    desk.initiator().wait(&path, TIMEOUT, |key| key["epoch"] == 2);
+    staff.initiator().wait(&path, TIMEOUT, |key| key["epoch"] == 2);
 
     browser.goto(&strongroom.server.page("/security/keys"));
     browser.click_on("Record backup…");
@@ -51,7 +51,7 @@ fn an_operator_refreshes_and_rotates_a_key_by_clicking() {
     browser.click_on("Quarantine key");
     browser.click_on("Propose release");
     approve_linked_request(&strongroom, &browser, "View release request");
-    desk.initiator().wait(&path, TIMEOUT, |key| key["state"] == "active");
+    staff.initiator().wait(&path, TIMEOUT, |key| key["state"] == "active");
 
     browser.goto(&page);
     rotate(&strongroom, &browser, &custody);
@@ -64,8 +64,8 @@ fn an_operator_refreshes_and_rotates_a_key_by_clicking() {
     strongroom.audit_and_stop();
 }
 
-fn rotate(strongroom: &Deployment, browser: &Browser, custody: &Custody) {
-    let api = strongroom.desk.initiator();
+fn rotate(strongroom: &Deployment, browser: &Browser, custody: &CustodyAccount) {
+    let api = strongroom.staff.initiator();
     browser.click_on("Rotate key…");
     browser.click_on("Create successor wallet");
     browser.await_text("main", "The successor of Hot LTC.");
@@ -101,7 +101,7 @@ fn create_hsm_wallet(strongroom: &Deployment, browser: &Browser) {
     browser.click_on("Propose the key");
     approve_linked_request(strongroom, browser, "The key awaits approval.");
     let path = format!("/keys/{}", browser.url().rsplit('/').next().unwrap());
-    strongroom.desk.initiator().wait(&path, TIMEOUT, |key| key["state"] == "active");
+    strongroom.staff.initiator().wait(&path, TIMEOUT, |key| key["state"] == "active");
     browser.goto(&browser.url());
     browser.click_on("Create its wallet");
     browser.click_on("Ethereum dev");
@@ -115,16 +115,16 @@ fn create_hsm_wallet(strongroom: &Deployment, browser: &Browser) {
 fn approve_linked_request(strongroom: &Deployment, browser: &Browser, notice: &str) {
     browser.await_text("main", notice);
     let link = browser.await_shown(".notice a[href^='/approvals/']").attribute("href").unwrap();
-    strongroom.desk.approve(link.rsplit('/').next().unwrap());
+    strongroom.staff.approve(link.rsplit('/').next().unwrap());
 }
 
 /// Backs up the first signer's share, and returns the path of its confirmation.
 fn back_up(strongroom: &Deployment, key: &str) -> String {
     let directory = &strongroom.signers[0].directory;
-    let officers = strongroom.desk.institution.approvers.iter().take(3);
+    let officers = strongroom.staff.institution.approvers.iter().take(3);
     let officers: Vec<_> = officers.map(|officer| officer.id.as_str()).collect();
     let (shards, file) = (tempfile::tempdir().unwrap(), directory.join("backup.json"));
-    let mut command = strongroom.desk.binaries.signer();
+    let mut command = strongroom.staff.binaries.signer();
     command.args(["share", "backup", "--key", key, "--threshold", "2"]);
     command.args(["--officers", &officers.join(",")]).arg("--to-files").arg(shards.path());
     command.arg("--out").arg(&file).arg("--config").arg(directory.join("signer.toml"));

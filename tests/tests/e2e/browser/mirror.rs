@@ -4,7 +4,7 @@
 use serde_json::json;
 use strongroom_sandbox::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{Client, Deployment, Mirror, MirrorCredential, Networks};
-use strongroom_sandbox::journey::{Payment, text};
+use strongroom_sandbox::journey::{Withdrawal, text};
 
 use super::NETWORK;
 use super::approving::ONE_ALGORITHM;
@@ -13,14 +13,14 @@ use super::approving::ONE_ALGORITHM;
 #[ignore = "slow"]
 fn an_approver_enrolls_at_a_mirror_and_approves_withdrawals_there() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let desk = &strongroom.desk;
-    let approvers = &desk.institution.approvers;
+    let staff = &strongroom.staff;
+    let approvers = &staff.institution.approvers;
     let mut mirror = strongroom
         .start_mirror(|setup| setup.credential = MirrorCredential::NewAccount(vec!["relay"]));
-    desk.change_users(&json!({ "change_approval_origins": {
+    staff.change_users(&json!({ "change_approval_origins": {
         "approval_origins": [mirror.page("")], "compliance_origins": [],
     }}));
-    let invitation = desk.invite_everywhere(&approvers[0].id);
+    let invitation = staff.invite_everywhere(&approvers[0].id);
     mirror.await_head();
     let replayed = json!({ "invitation": invitation.custody });
     let refusal = mirror.client().post("/sign-in/invitation", &replayed).body;
@@ -32,12 +32,12 @@ fn an_approver_enrolls_at_a_mirror_and_approves_withdrawals_there() {
     browser.click_on("I have stored them. Continue.");
     browser.await_path("/passkey");
     let key = browser.create_approval_key();
-    desk.approve_keys().unwrap();
+    staff.approve_keys().unwrap();
 
     let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(8);
-    let (transfer, proposal) = desk.request_withdrawal(&payment);
+    let (transfer, proposal) = staff.request_withdrawal(&payment);
     let page = format!("/approvals/{proposal}");
-    let at_server = desk.client(&approvers[0]).page(&page);
+    let at_server = staff.client(&approvers[0]).page(&page);
     assert!(at_server.contains(&format!("href=\"{}\"", mirror.page(&page))), "{at_server}");
     assert!(!at_server.contains("with passkey"), "{at_server}");
     votes_with_an_api_token(&strongroom, &mirror, &proposal);
@@ -81,7 +81,7 @@ fn client_of(mirror: &Mirror, user: &str, role: &str) -> Client {
 
 /// Casts the second approver's vote through the mirror, and gives them a name there.
 fn votes_with_an_api_token(strongroom: &Deployment, mirror: &Mirror, proposal: &str) {
-    let institution = &strongroom.desk.institution;
+    let institution = &strongroom.staff.institution;
     let approver = &institution.approvers[1];
     mirror.await_head();
     let client = client_of(mirror, &approver.id, "approver");
@@ -107,11 +107,11 @@ fn approves_in_bulk(
     strongroom: &Deployment,
     mirror: &Mirror,
     browser: &Browser,
-    payment: &Payment,
+    payment: &Withdrawal,
 ) {
-    let desk = &strongroom.desk;
-    let [(transfer, first), (_, second)] = [(); 2].map(|()| desk.request_withdrawal(payment));
-    desk.approve_as(&desk.institution.approvers[1], &first).unwrap();
+    let staff = &strongroom.staff;
+    let [(transfer, first), (_, second)] = [(); 2].map(|()| staff.request_withdrawal(payment));
+    staff.approve_as(&staff.institution.approvers[1], &first).unwrap();
     mirror.await_head();
     browser.goto(&mirror.page(&format!("/approvals/bulk?proposal={first}&proposal={second}")));
     browser.click_on("Approve 2 with passkey");
@@ -121,7 +121,7 @@ fn approves_in_bulk(
 
 fn an_integration_mirror_serves_no_approvers(strongroom: &Deployment, proposal: &str) {
     let mirror = strongroom.start_mirror(|_| ());
-    let approver = &strongroom.desk.institution.approvers[2];
+    let approver = &strongroom.staff.institution.approvers[2];
     let client = client_of(&mirror, &approver.id, "approver");
     let vote = json!({ "vote": "approve", "key": approver.approval_key().public_key(), "signature": "00" });
     assert_eq!(client.post(&format!("/approvals/{proposal}"), &vote).refused(), "role_missing");
@@ -136,7 +136,7 @@ fn an_integration_mirror_serves_no_approvers(strongroom: &Deployment, proposal: 
 }
 
 fn links_to_the_server_for_freezes(strongroom: &Deployment, mirror: &Mirror) {
-    let officer = client_of(mirror, &strongroom.desk.institution.officer.id, "officer");
+    let officer = client_of(mirror, &strongroom.staff.institution.officer.id, "officer");
     let page = officer.page("/queue");
     assert!(page.contains("href=\"/security\">Freeze") && !page.contains("<dialog"), "{page}");
 }

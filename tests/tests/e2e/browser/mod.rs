@@ -42,19 +42,19 @@ const ODD_AMOUNT: u128 = 512_345_678_901_234_567;
 
 /// Adds 35 clients with 40-character names and 18-decimal balances.
 fn add_many_clients(strongroom: &Deployment) {
-    let Deployment { desk, networks, .. } = strongroom;
+    let Deployment { staff, networks, .. } = strongroom;
     let places =
         ["Aurora", "Zürcher", "Nordatlantische", "São Paulo", "Harbour", "Øresund", "Kyoto"];
     let trades = ["Pensionskasse", "Capital", "Vermögensverwaltung", "Exchange", "Müller & Söhne"];
     let names = places.iter().flat_map(|place| trades.map(|trade| format!("{place} {trade}")));
     // With an MPC key, each client has an address of their own.
-    let first = desk.custody_with(desk.key_of(Protocol::Dkls23Secp256k1), NETWORK);
-    desk.label_wallet(&first, "Omnibus wallet for institutional clients");
+    let first = staff.open_account_with_key(staff.key_of(Protocol::Dkls23Secp256k1), NETWORK);
+    staff.label_wallet(&first, "Omnibus wallet for institutional clients");
     let mut accounts = Vec::new();
     for (number, name) in (0_u128..).zip(names) {
-        let custody = if number == 0 { first.clone() } else { desk.neighbor(&first) };
+        let custody = if number == 0 { first.clone() } else { staff.open_another_account(&first) };
         let long_name = format!("{name} Beteiligungsgesellschaften International");
-        desk.label_client(&custody, &format!("{long_name:.39}."));
+        staff.label_client(&custody, &format!("{long_name:.39}."));
         let wei = ODD_AMOUNT + number * 10_u128.pow(19);
         networks.ethereum.transfer(0, &custody.address, wei);
         accounts.push(custody.account);
@@ -63,7 +63,7 @@ fn add_many_clients(strongroom: &Deployment) {
     networks.mine(NETWORK, CONFIRMED_DEPTH);
     for account in accounts {
         let path = format!("/accounts/{account}");
-        desk.initiator().wait(&path, TIMEOUT, |account| text(account, "available") != "0");
+        staff.initiator().wait(&path, TIMEOUT, |account| text(account, "available") != "0");
     }
 }
 

@@ -5,7 +5,7 @@ use strongroom_domain::{key::Protocol, wallet::Tier};
 use strongroom_sandbox::{
     browser::{Browser, Window},
     deployment::{Deployment, Networks},
-    journey::{CONFIRMED_DEPTH, Custody, TIMEOUT, amounts, text},
+    journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, amounts, text},
 };
 
 use super::{
@@ -18,22 +18,23 @@ use super::{
 #[ignore = "slow"]
 fn an_operator_moves_house_funds_to_another_wallet() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let desk = &strongroom.desk;
-    let api = desk.initiator();
+    let staff = &strongroom.staff;
+    let api = staff.initiator();
     let (deposit, _, max_fee) = amounts(NETWORK);
-    let source = desk.house_custody(desk.key(NETWORK), NETWORK);
-    desk.label_wallet(&source, "Treasury");
+    let source = staff.open_house_account(staff.key(NETWORK), NETWORK);
+    staff.label_wallet(&source, "Treasury");
     strongroom.deposit(&source, deposit);
-    let wallet = json!({ "network": NETWORK, "key_id": desk.key(NETWORK), "label": "Operating" });
+    let wallet = json!({ "network": NETWORK, "key_id": staff.key(NETWORK), "label": "Operating" });
     let target = text(&api.post("/wallets", &wallet).ok(), "id");
-    let operating = Custody { wallet: target.clone(), ..source.clone() };
+    let operating = CustodyAccount { wallet: target.clone(), ..source.clone() };
     // The wallet that should refill it is empty.
-    let warm = desk.custody_in(Tier::Warm, desk.key_of(Protocol::Dkls23Secp256k1), NETWORK);
+    let warm =
+        staff.open_account_in_tier(Tier::Warm, staff.key_of(Protocol::Dkls23Secp256k1), NETWORK);
     let keep = deposit / 10 * 3;
-    desk.keep_up(&source);
-    let browser = Browser::open(Window::DESK);
+    staff.set_gas_station(&source);
+    let browser = Browser::open(Window::DESKTOP);
     let _authenticator = browser.authenticator();
-    browser.accept_invitation(&strongroom, &desk.invite(&desk.institution.initiator.id), "ian");
+    browser.accept_invitation(&strongroom, &staff.invite(&staff.institution.initiator.id), "ian");
 
     browser.goto(&strongroom.server.page(&format!("/wallets/{}", source.wallet)));
     check(&browser, "wallet");
@@ -46,15 +47,15 @@ fn an_operator_moves_house_funds_to_another_wallet() {
     browser.click_on("Create address");
     browser.await_text("#response", "Propose the address");
 
-    desk.limit(&operating, &warm, [deposit, keep, keep / 2]);
-    desk.await_alert("refill_source_empty");
+    staff.set_max_balance(&operating, &warm, [deposit, keep, keep / 2]);
+    staff.await_alert("refill_source_empty");
     browser.click_on("Overview");
     act_on(&browser, "has none to refill it with", "Move funds…");
     browser.click_on("Propose the address");
     browser.await_text("#response", "A policy change is pending.");
     let request =
         browser.await_shown("#response a[href^='/approvals/']").attribute("href").unwrap();
-    desk.approve(request.rsplit('/').next().unwrap());
+    staff.approve(request.rsplit('/').next().unwrap());
     api.wait("/policy", TIMEOUT, |policy| policy.to_string().contains("House funds in Operating"));
     browser.goto(&browser.url());
     browser.await_text("#response", "2 users must approve this");
@@ -63,8 +64,8 @@ fn an_operator_moves_house_funds_to_another_wallet() {
 
     let transfers = format!("/transactions?wallet_id={}", source.wallet);
     let list = api.wait(&transfers, TIMEOUT, |list| list["data"][0]["approval_id"].is_string());
-    desk.approve(&text(&list["data"][0], "approval_id"));
-    desk.wait_for(&text(&list["data"][0], "id"), &["broadcast"]);
+    staff.approve(&text(&list["data"][0], "approval_id"));
+    staff.await_state(&text(&list["data"][0], "id"), &["broadcast"]);
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     api.wait(&format!("/wallets/{target}/balances"), TIMEOUT, |balances| {
         balances["data"][0]["amount_decimal"].as_str().is_some_and(|it| it.starts_with("1.50"))

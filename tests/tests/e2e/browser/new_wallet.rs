@@ -10,8 +10,8 @@ use super::{NETWORK, ODD_AMOUNT};
 #[ignore = "slow"]
 fn a_newcomer_sees_what_is_held_and_creates_a_wallet() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let desk = &strongroom.desk;
-    let secret = desk.invite(&desk.institution.initiator.id);
+    let staff = &strongroom.staff;
+    let secret = staff.invite(&staff.institution.initiator.id);
     let browser = Browser::open(Window::PHONE);
     let _authenticator = browser.authenticator();
     browser.accept_invitation(&strongroom, &secret, "ian");
@@ -34,8 +34,8 @@ fn a_newcomer_sees_what_is_held_and_creates_a_wallet() {
     await_usable("The wallet waits for approval.");
     // Other users approve, and the signers generate the key.
     let path = format!("/wallets/{}", browser.url().rsplit('/').next().unwrap());
-    desk.approve(&text(&desk.initiator().get(&path).ok(), "approval_id"));
-    desk.initiator().wait(&path, TIMEOUT, |wallet| wallet["state"] == "active");
+    staff.approve(&text(&staff.initiator().get(&path).ok(), "approval_id"));
+    staff.initiator().wait(&path, TIMEOUT, |wallet| wallet["state"] == "active");
     browser.click_on("Look again");
     await_usable("New name");
     browser.await_text("h1", "Withdrawals");
@@ -47,11 +47,11 @@ fn a_newcomer_sees_what_is_held_and_creates_a_wallet() {
     browser.fill("New name", "Daily withdrawals");
     browser.click_on("Propose the name");
     browser.await_text("main", "RENAME");
-    desk.approve(browser.url().rsplit('/').next().unwrap());
+    staff.approve(browser.url().rsplit('/').next().unwrap());
     browser.goto(&wallet_page);
     browser.await_text("h1", "Daily withdrawals");
 
-    strongroom.deposit(&desk.custody(NETWORK), ODD_AMOUNT);
+    strongroom.deposit(&staff.open_account(NETWORK), ODD_AMOUNT);
     browser.goto(&strongroom.server.page("/"));
     super::await_overview(&browser);
     await_usable("0.5123");

@@ -14,8 +14,8 @@ const APPROVE: &str = "form.vote[data-vote='approve'] button";
 fn a_newcomer_approves_once_whatever_happens_to_the_page() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
-    strongroom.desk.label_client(&payment.custody, "Müller & Söhne");
-    let newcomers = strongroom.invite_newcomers(&payment);
+    strongroom.staff.label_client(&payment.custody, "Müller & Söhne");
+    let newcomers = strongroom.invite_new_users(&payment);
     let page = format!("/approvals/{}", newcomers.proposal);
     let browser = Browser::open(Window::PHONE);
     let authenticator = browser.authenticator();
@@ -33,7 +33,7 @@ fn a_newcomer_approves_once_whatever_happens_to_the_page() {
     browser.goto(&strongroom.server.page(&page));
     browser.await_text("#hint", "Others must approve your new approval key first.");
     browser.await_text("section[aria-labelledby='named']", "Tomás Rey");
-    strongroom.desk.approve_keys().unwrap();
+    strongroom.staff.approve_keys().unwrap();
 
     // The session ends while the page is open.
     browser.goto(&strongroom.server.page(&page));
@@ -85,7 +85,7 @@ fn a_newcomer_approves_once_whatever_happens_to_the_page() {
 
 /// The viewer looks around, creates a passkey later, sees everything, and can change nothing.
 fn looks_around(strongroom: &Deployment, link: &str) {
-    let browser = Browser::open(Window::DESK);
+    let browser = Browser::open(Window::DESKTOP);
     let _authenticator = browser.authenticator();
     browser.goto(link);
     browser.tab_to("#enroll summary");

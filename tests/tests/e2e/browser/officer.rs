@@ -10,18 +10,18 @@ use super::NETWORK;
 
 /// Changes the policy so that every withdrawal waits for an hour.
 pub(super) fn lock(strongroom: &Deployment) {
-    strongroom.desk.add_rule("an-hour", &json!({"delay": {"seconds": 3600}}));
+    strongroom.staff.add_rule("an-hour", &json!({"delay": {"seconds": 3600}}));
 }
 
 #[test]
 fn an_officer_stops_a_withdrawal_and_freezes_everything() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let desk = &strongroom.desk;
-    let secret = desk.invite(&desk.institution.officer.id);
+    let staff = &strongroom.staff;
+    let secret = staff.invite(&staff.institution.officer.id);
     let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
     lock(&strongroom);
-    let transfer = desk.start_withdrawal(&payment);
-    desk.wait_for(&transfer, &["approved"]);
+    let transfer = staff.start_withdrawal(&payment);
+    staff.await_state(&transfer, &["approved"]);
 
     let browser = Browser::open(Window::PHONE);
     let authenticator = browser.authenticator();
@@ -36,11 +36,11 @@ fn an_officer_stops_a_withdrawal_and_freezes_everything() {
     browser.type_text("the client did not ask for this");
     browser.press(Key::Enter);
     browser.await_text("#result.good", "stopped");
-    let story = desk.wait_for(&transfer, &["stopped"]);
+    let story = staff.await_state(&transfer, &["stopped"]);
     assert!(story["transaction"]["txid"].is_null(), "{story}");
     let free = |account: &Value| account["locked"] == "0";
     let path = format!("/accounts/{}", payment.custody.account);
-    desk.initiator().wait(&path, TIMEOUT, free);
+    staff.initiator().wait(&path, TIMEOUT, free);
     browser.goto(&strongroom.server.page("/queue"));
     browser.await_text("#empty", "Nothing waits.");
 
@@ -50,7 +50,7 @@ fn an_officer_stops_a_withdrawal_and_freezes_everything() {
     browser.type_text("keys were seen on the street");
     browser.press(Key::Enter);
     browser.await_text("#freeze .good", "Frozen: every transfer.");
-    let refused = desk.initiator().post("/transactions", &desk.request(&payment));
+    let refused = staff.initiator().post("/transactions", &staff.request(&payment));
     assert_eq!(refused.refused(), "frozen");
     browser.goto(&strongroom.server.page("/queue"));
     browser.assert_fits();

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_sandbox::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{Client, ComplianceServer, Deployment, Networks, ORACLE};
-use strongroom_sandbox::journey::{Custody, amounts, text, unowned_address};
+use strongroom_sandbox::journey::{CustodyAccount, amounts, text, unowned_address};
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
 /// The node's account that both institutions have on their own list.
@@ -22,7 +22,7 @@ const REVIEW_BY: &str = "2100-01-01T00:00:00.000000Z";
 struct Vasp<'a> {
     strongroom: &'a Deployment,
     compliance: ComplianceServer,
-    custody: Custody,
+    custody: CustodyAccount,
     client: String,
     /// Identifies the client.
     person: String,
@@ -34,15 +34,15 @@ struct Vasp<'a> {
 
 /// Returns the officer's API client for the custody server.
 fn officer(deployment: &Deployment) -> Client {
-    let desk = &deployment.desk;
+    let staff = &deployment.staff;
     let file = deployment.root.join("compliance.token");
-    let id = &desk.institution.approvers[1].id;
-    let mut issue = desk.binaries.server();
+    let id = &staff.institution.approvers[1].id;
+    let mut issue = staff.binaries.server();
     issue.args(["api-token", "create", "--user", id, "--role", "compliance", "--config"]);
     issue.arg(deployment.server.config());
     let issued = issue.arg("--out").arg(&file).output().unwrap();
     assert!(issued.status.success(), "{issued:?}");
-    Client::new(&desk.url, &file)
+    Client::new(&staff.url, &file)
 }
 
 impl<'a> Vasp<'a> {
@@ -51,11 +51,11 @@ impl<'a> Vasp<'a> {
         let custody = strongroom.funded_wallet(NETWORK, 1);
         let listed = strongroom.networks.ethereum.account(LISTED).to_string();
         let compliance = ComplianceServer::start(strongroom, lei, &listed);
-        let link = compliance.invite_officer(&strongroom.desk);
+        let link = compliance.invite_officer(&strongroom.staff);
         let person = strongroom.root.join("person.json");
         std::fs::write(&person, json!({ "names": [name] }).to_string()).unwrap();
-        strongroom.desk.label_client(&custody, "Client 17");
-        let client = strongroom.desk.client_id(&custody);
+        strongroom.staff.label_client(&custody, "Client 17");
+        let client = strongroom.staff.client_id(&custody);
         let officer = officer(strongroom);
         let person = person.display().to_string();
         Self { strongroom, compliance, custody, client, person, officer, link }
@@ -68,10 +68,10 @@ impl<'a> Vasp<'a> {
 
     /// Two others approve what the compliance officer has proposed.
     fn approve(&self, proposal: &Value) {
-        let desk = &self.strongroom.desk;
+        let staff = &self.strongroom.staff;
         for other in [0, 2] {
-            let approver = &desk.institution.approvers[other];
-            let agreed = desk.approve_as(approver, &text(proposal, "id"));
+            let approver = &staff.institution.approvers[other];
+            let agreed = staff.approve_as(approver, &text(proposal, "id"));
             agreed.unwrap_or_else(|error| panic!("{error}"));
         }
     }
@@ -79,8 +79,8 @@ impl<'a> Vasp<'a> {
     /// Makes the policy require compliance clearance for each withdrawal, and allow only active
     /// clients.
     fn require_screenings(&self, destinations: &[&str]) {
-        let desk = &self.strongroom.desk;
-        let mut policy = desk.policy();
+        let staff = &self.strongroom.staff;
+        let mut policy = staff.policy();
         let compliance = &mut policy["compliance"];
         compliance["clients"] = json!({ "classes": ["basic"] });
         compliance["services"] = json!({
@@ -102,7 +102,7 @@ impl<'a> Vasp<'a> {
             let label = format!("outside-{number}");
             allowed.push(json!({ "network": NETWORK.name(), "address": address, "label": label }));
         }
-        desk.enact(policy);
+        staff.enact(policy);
     }
 
     /// Stores the client's identity, and activates them.
@@ -134,20 +134,20 @@ impl<'a> Vasp<'a> {
     /// Requests a withdrawal to the other VASP's client. Returns it with its proposal once the
     /// counterparty VASP has approved.
     fn ask(&self, other: &Self, amount: u128) -> (String, String) {
-        let desk = &self.strongroom.desk;
+        let staff = &self.strongroom.staff;
         let began = Instant::now();
         let (transfer, proposal) =
-            desk.request_withdrawal(&self.custody.withdrawal(&other.custody.address, amount));
-        desk.wait_for(&transfer, &["pending_approval"]);
+            staff.request_withdrawal(&self.custody.withdrawal(&other.custody.address, amount));
+        staff.await_state(&transfer, &["pending_approval"]);
         println!("`pending_screening` added {} ms to the payment", began.elapsed().as_millis());
         (transfer, proposal)
     }
 
     /// Has the payment approved, and waits until the counterparty VASP has credited its client.
     fn pay(&self, transfer: &str, proposal: &str, other: &Self, amount: u128) {
-        let to = &other.strongroom.desk;
+        let to = &other.strongroom.staff;
         let wanted = to.available(&other.custody.account).checked_add(amount).unwrap();
-        self.strongroom.desk.approve(proposal);
+        self.strongroom.staff.approve(proposal);
         self.strongroom.settle(NETWORK, transfer);
         to.await_available(&other.custody.account, wanted);
     }
@@ -156,7 +156,7 @@ impl<'a> Vasp<'a> {
     /// clears it again.
     fn suspect(&self, transfer: &str) {
         let console = &self.compliance.console;
-        let browser = Browser::open(Window::DESK);
+        let browser = Browser::open(Window::DESKTOP);
         let _authenticator = browser.authenticator();
         browser.enroll(&self.link, "olga");
         let open = |path: &str| {
@@ -211,7 +211,7 @@ impl<'a> Vasp<'a> {
     /// Returns the export that the client receives on a data access request.
     fn export(&self, directory: &Path) -> String {
         let out = directory.display().to_string();
-        let officer = &self.strongroom.desk.institution.approvers[1].id;
+        let officer = &self.strongroom.staff.institution.approvers[1].id;
         self.compliance.run(&["data", "export", &self.client, "--user", officer, "--out", &out]);
         std::fs::read_to_string(directory.join("subject.json")).unwrap()
     }
@@ -261,18 +261,18 @@ fn two_institutions_pay_each_other_by_the_travel_rule() {
         bank.admit(peer);
     }
 
-    let desk = &alices_bank.strongroom.desk;
+    let staff = &alices_bank.strongroom.staff;
     let amount = amounts(NETWORK).1;
     let listed = alices_bank.strongroom.networks.ethereum.account(LISTED).to_string();
-    let refused = desk
+    let refused = staff
         .initiator()
-        .post("/transactions", &desk.request(&alices_bank.custody.withdrawal(&listed, amount)));
+        .post("/transactions", &staff.request(&alices_bank.custody.withdrawal(&listed, amount)));
     assert_eq!(refused.refused(), "destination_listed");
-    let monitor = desk.auditor().get("/security-events?kind=sanctions_match").ok();
+    let monitor = staff.auditor().get("/security-events?kind=sanctions_match").ok();
     assert_eq!(monitor["data"][0]["severity"], "high", "{monitor}");
     let (refused, _) =
-        desk.request_withdrawal(&alices_bank.custody.withdrawal(&sanctioned, amount));
-    desk.wait_for(&refused, &["blocked"]);
+        staff.request_withdrawal(&alices_bank.custody.withdrawal(&sanctioned, amount));
+    staff.await_state(&refused, &["blocked"]);
 
     alices_bank.name_payee(&bobs_bank);
     bobs_bank.name_payee(&alices_bank);
@@ -289,7 +289,7 @@ fn two_institutions_pay_each_other_by_the_travel_rule() {
         bank.strongroom.audit();
         let lists = bank.strongroom.root.join("compliance/data/lists").display().to_string();
         let log = bank.strongroom.log_file().display().to_string();
-        let (code, report) = bank.strongroom.desk.replay(&["lists", &lists, &log]);
+        let (code, report) = bank.strongroom.staff.replay(&["lists", &lists, &log]);
         assert_eq!(code, 0, "{report}");
     }
 }

@@ -13,9 +13,9 @@ use strongroom_sandbox::regtest::COIN;
 
 use super::{NETWORK, every_page::examine};
 
-/// Checks the page on a phone and on a desk.
+/// Checks the page on a phone and on a desktop.
 fn inspect(browser: &Browser, name: &str) {
-    for (device, window) in [("phone", Window::PHONE), ("desktop", Window::DESK)] {
+    for (device, window) in [("phone", Window::PHONE), ("desktop", Window::DESKTOP)] {
         browser.resize(window);
         // The sticky header would otherwise cover links.
         browser.look("scrollTo(0, 0)");
@@ -40,12 +40,12 @@ fn a_limit_and_an_address_are_added_and_the_address_is_paid() {
     let root = tempfile::tempdir().unwrap();
     let demo = Demo::start(root.path(), &DemoOptions::default());
     let strongroom = &demo.deployment;
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     // With this version, the history needs a second page.
-    desk.allow(&[(NETWORK, unowned_address(NETWORK))]);
-    let browser = Browser::open(Window::DESK);
+    staff.allow(&[(NETWORK, unowned_address(NETWORK))]);
+    let browser = Browser::open(Window::DESKTOP);
     let _authenticator = browser.authenticator();
-    browser.accept_invitation(strongroom, &desk.invite(&desk.institution.initiator.id), "ian");
+    browser.accept_invitation(strongroom, &staff.invite(&staff.institution.initiator.id), "ian");
 
     draft_a_limit_and_an_address(strongroom, &browser);
     submit_after_another_change(strongroom, &browser);
@@ -54,7 +54,7 @@ fn a_limit_and_an_address_are_added_and_the_address_is_paid() {
     draft_a_token_and_a_network(strongroom, &browser);
 
     browser.forget_cookies();
-    browser.accept_invitation(strongroom, &desk.invite(&desk.institution.officer.id), "olga");
+    browser.accept_invitation(strongroom, &staff.invite(&staff.institution.officer.id), "olga");
     backtest_and_tighten(strongroom, &browser);
     browser.close(&[]);
     demo.into_deployment().audit_and_stop();
@@ -86,22 +86,22 @@ fn draft_a_limit_and_an_address(strongroom: &Deployment, browser: &Browser) {
 
 /// Another policy comes into force while the draft is open, and a third is pending.
 fn submit_after_another_change(strongroom: &Deployment, browser: &Browser) {
-    let desk = &strongroom.desk;
-    let mut policy = desk.policy();
+    let staff = &strongroom.staff;
+    let mut policy = staff.policy();
     let scope = json!({
-        "wallet_tiers": ["cold"], "initiators": [desk.institution.auditor.id],
+        "wallet_tiers": ["cold"], "initiators": [staff.institution.auditor.id],
         "clients": ["01900000-0000-7000-8000-000000000001"], "destinations": ["allowlisted"],
         "over": { "amount": { "asset": NETWORK.native_asset(), "units": "1000000000000000001" } },
     });
     let effect = json!({ "hours": { "days": ["sunday"], "from_minute": 1, "to_minute": 1440 } });
     let rule = json!({ "id": "sundays", "scope": scope, "effect": effect });
     policy["rules"].as_array_mut().unwrap().push(rule);
-    desk.enact(policy);
-    let mut rival = desk.policy();
+    staff.enact(policy);
+    let mut rival = staff.policy();
     let version = rival["version"].as_u64().unwrap() + 1;
     rival["version"] = json!(version);
     rival["proposal_lifetime_s"] = json!(7_200);
-    desk.initiator().post("/approvals", &json!({"subject": {"policy_change": rival}})).ok();
+    staff.initiator().post("/approvals", &json!({"subject": {"policy_change": rival}})).ok();
 
     browser.goto(&strongroom.server.page("/policy"));
     browser.click_on("Review draft");
@@ -115,14 +115,14 @@ fn submit_after_another_change(strongroom: &Deployment, browser: &Browser) {
     browser.goto(&strongroom.server.page("/policy"));
     let page = browser.await_text("main", "Only one of these changes can come into force.");
     assert!(!page.contains("You have a draft"), "{page}");
-    desk.approve(&proposal);
-    desk.initiator().wait("/policy", TIMEOUT, |response| response["version"] == version);
+    staff.approve(&proposal);
+    staff.initiator().wait("/policy", TIMEOUT, |response| response["version"] == version);
     browser.goto(&strongroom.server.page("/policy"));
     browser.await_text("main", "Another change came first.");
 }
 
 fn pay_the_address(strongroom: &Deployment, browser: &Browser) {
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     browser.click_on("Test a withdrawal");
     browser.fill("Client", "Harbor Trading");
     browser.choose("To", "Clinic, Basel");
@@ -133,8 +133,8 @@ fn pay_the_address(strongroom: &Deployment, browser: &Browser) {
     browser.click_on("Request 0.1 ETH");
     browser.await_shown("main .steps");
     let transfer = id_in_url(browser);
-    let details = desk.wait_for(&transfer, &["pending_approval"]);
-    desk.approve(details["transaction"]["approval_id"].as_str().unwrap());
+    let details = staff.await_state(&transfer, &["pending_approval"]);
+    staff.approve(details["transaction"]["approval_id"].as_str().unwrap());
     strongroom.settle(NETWORK, &transfer);
 
     browser.goto(&strongroom.server.page("/policy"));

@@ -15,12 +15,12 @@ fn last_quarters_report_prints_in_three_clicks() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let _prices = strongroom.follow_test_prices();
     strongroom.withdraw(&strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4));
-    let secret = strongroom.desk.invite(&strongroom.desk.institution.auditor.id);
-    let browser = Browser::open(Window::DESK);
+    let secret = strongroom.staff.invite(&strongroom.staff.institution.auditor.id);
+    let browser = Browser::open(Window::DESKTOP);
     let _authenticator = browser.authenticator();
     browser.accept_invitation(&strongroom, &secret, "eve");
     let assert_usable = || {
-        for window in [Window::PHONE, Window::DESK] {
+        for window in [Window::PHONE, Window::DESKTOP] {
             browser.resize(window);
             browser.assert_fits();
         }

@@ -18,14 +18,14 @@ fn examine(browser: &Browser, name: &str) {
 
 /// Starts a proof, and returns to its page once the wallet's key has signed.
 fn start(strongroom: &Deployment, browser: &Browser) {
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     browser.click_on("Start a proof…");
     browser.click_on("Request approval");
     browser.await_text("main", "PROVE RESERVES");
-    desk.approve(browser.url().rsplit('/').next().unwrap());
+    staff.approve(browser.url().rsplit('/').next().unwrap());
     let is_ready = |proof: &Value| proof["state"] == "committed" && proof["unproven"] == 0;
     // The server waits a minute before it requests missing signatures again.
-    desk.auditor().wait("/reserves", TIMEOUT * 3, |proofs| {
+    staff.auditor().wait("/reserves", TIMEOUT * 3, |proofs| {
         proofs["data"].as_array().unwrap().iter().any(is_ready)
     });
     browser.goto(&strongroom.server.page("/compliance/reserves"));
@@ -33,8 +33,8 @@ fn start(strongroom: &Deployment, browser: &Browser) {
 
 /// Aborts the first proof, and seals the second.
 fn run_proofs(strongroom: &Deployment, browser: &Browser) {
-    let desk = &strongroom.desk;
-    browser.accept_invitation(strongroom, &desk.invite(&desk.institution.officer.id), "olga");
+    let staff = &strongroom.staff;
+    browser.accept_invitation(strongroom, &staff.invite(&staff.institution.officer.id), "olga");
     browser.goto(&strongroom.server.page("/compliance/reserves"));
     start(strongroom, browser);
     browser.click_on("Abort…");
@@ -62,7 +62,7 @@ fn choose(browser: &Browser, file: &Path, content: &str) {
 
 /// Records an auditor's remark, and waits until it has a receipt.
 fn remark(strongroom: &Deployment, remark: &str, reason: &str) {
-    let auditor = strongroom.desk.auditor();
+    let auditor = strongroom.staff.auditor();
     let remark = json!({ "epoch": 2, "remark": remark, "reason": reason });
     let recorded = auditor.post("/reserves/remarks", &remark).ok();
     auditor.text(&format!("/receipts/{}", recorded["position"]));
@@ -75,14 +75,14 @@ fn a_client_checks_their_balance_on_a_phone() {
     let custody = strongroom.funded_wallet(NETWORK, 1);
     strongroom.server.make_reserves_public();
     strongroom.reconcile();
-    let browser = Browser::open(Window::DESK);
+    let browser = Browser::open(Window::DESKTOP);
     let _authenticator = browser.authenticator();
     run_proofs(&strongroom, &browser);
     strongroom.publish_reserves();
     remark(&strongroom, "confirmed", "Recomputed <b>from the log</b>");
-    let desk = &strongroom.desk;
-    let path = format!("/clients/{}/reserves-proof", desk.client_id(&custody));
-    let proof = text(&desk.initiator().get(&path).ok(), "proof");
+    let staff = &strongroom.staff;
+    let path = format!("/clients/{}/reserves-proof", staff.client_id(&custody));
+    let proof = text(&staff.initiator().get(&path).ok(), "proof");
     let file = strongroom.root.join("download");
 
     browser.forget_cookies();
@@ -110,7 +110,7 @@ fn a_client_checks_their_balance_on_a_phone() {
     browser.await_text("#client-result", "A client is missing");
 
     // The client's own copy of the witness policy overrides the page's.
-    let policy = desk.auditor().text("/log/policy");
+    let policy = staff.auditor().text("/log/policy");
     let without_log = policy.lines().filter(|line| !line.starts_with("log "));
     choose(&browser, &file, &without_log.collect::<Vec<_>>().join("\n"));
     browser.await_text("#client-result", "The proof isn’t authentic");

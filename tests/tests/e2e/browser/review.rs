@@ -20,7 +20,7 @@ fn enroll(strongroom: &Deployment, browser: &Browser, link: &str, name: &str) {
     browser.click_on("Create the key");
     browser.await_text("#result.good", "The key is made");
     browser.assert_accessible();
-    strongroom.desk.approve_keys().unwrap();
+    strongroom.staff.approve_keys().unwrap();
 }
 
 /// Opens the payment's page once the compliance server has seen the officer's key in the log.
@@ -52,8 +52,8 @@ fn examine(browser: &Browser, name: &str) {
 
 /// Names a user, as an administrator does.
 fn set_name(strongroom: &Deployment, user: &str, name: &str) {
-    let desk = &strongroom.desk;
-    let administrator = desk.client(&desk.institution.administrator);
+    let staff = &strongroom.staff;
+    let administrator = staff.client(&staff.institution.administrator);
     administrator.post(&format!("/contacts/{user}"), &json!({ "name": name })).ok();
 }
 
@@ -140,24 +140,24 @@ fn two_officers_decide_only_at_the_compliance_server() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let port = port_or_another(strongroom.server.port);
     strongroom.restart_server(|strongroom| strongroom.server.link_compliance_console(port));
-    let desk = &strongroom.desk;
-    let [olga, priya] = [1, 2].map(|number| &desk.institution.approvers[number].id);
+    let staff = &strongroom.staff;
+    let [olga, priya] = [1, 2].map(|number| &staff.institution.approvers[number].id);
     set_name(&strongroom, olga, "Olga Berger");
     set_name(&strongroom, priya, "Priya Nair");
     let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
-    desk.label_client(&payment.custody, "Aurora Capital");
+    staff.label_client(&payment.custody, "Aurora Capital");
     let sender = 9;
     let listed = strongroom.networks.ethereum.account(sender).to_string();
     let compliance = ComplianceServer::start_at(port, &strongroom, "529900T8BM49AURSDO55", &listed);
     let deposit = text(&strongroom.held_deposit(&payment.custody, sender), "id");
 
-    let first = Browser::open(Window::DESK);
+    let first = Browser::open(Window::DESKTOP);
     let _first_device = first.authenticator();
-    enroll(&strongroom, &first, &compliance.invite_officer(desk), "olga");
+    enroll(&strongroom, &first, &compliance.invite_officer(staff), "olga");
     let second = Browser::open(Window::PHONE);
     let _second_device = second.authenticator();
-    enroll(&strongroom, &second, &compliance.invite_as_officer(desk, priya), "priya");
-    second.accept_invitation(&strongroom, &desk.invite(priya), "priya");
+    enroll(&strongroom, &second, &compliance.invite_as_officer(staff, priya), "priya");
+    second.accept_invitation(&strongroom, &staff.invite(priya), "priya");
     second.register_approval_key(&strongroom);
 
     open_payment(&first, &compliance.console);
@@ -174,11 +174,11 @@ fn two_officers_decide_only_at_the_compliance_server() {
     println!("clicks: decide-about-a-deposit {}", first.take_clicks());
 
     // The compliance server can neither approve a payment, nor vote without the officer's key.
-    let (transfer, withdrawal) = desk.request_withdrawal(&payment);
-    desk.wait_for(&transfer, &["pending_approval"]);
+    let (transfer, withdrawal) = staff.request_withdrawal(&payment);
+    staff.await_state(&transfer, &["pending_approval"]);
     let refused = pass_on(&first, &withdrawal);
     assert!(refused.contains("403 Forbidden"), "{refused}");
-    let proposals = desk.initiator().get("/approvals?state=pending&kind=screening").ok();
+    let proposals = staff.initiator().get("/approvals?state=pending&kind=screening").ok();
     let release = text(&proposals["data"][0], "id");
     let refused = pass_on(&first, &release);
     assert!(refused.contains("is not enrolled"), "{refused}");
@@ -188,7 +188,7 @@ fn two_officers_decide_only_at_the_compliance_server() {
     follow_link_from_custody_console(&strongroom, &second, &release);
     approve_with_evidence(&second);
     println!("clicks: agree-to-a-decision {}", second.take_clicks());
-    desk.initiator().wait("/deposits?state=credited", TIMEOUT, |deposits| {
+    staff.initiator().wait("/deposits?state=credited", TIMEOUT, |deposits| {
         deposits["data"].as_array().unwrap().iter().any(|row| row["id"] == deposit.as_str())
     });
     second.goto(&format!("{}/reviews/{deposit}", compliance.console));
@@ -210,7 +210,7 @@ fn approve_with_evidence(browser: &Browser) {
         .then((response) => response.text()).then((text) => text.length)";
     assert_eq!(browser.look(download), 90_000);
     examine(browser, "release");
-    browser.resize(Window::DESK);
+    browser.resize(Window::DESKTOP);
     examine(browser, "release");
     browser.resize(Window::PHONE);
     browser.click_on("Approve release…");
@@ -222,15 +222,15 @@ fn approve_with_evidence(browser: &Browser) {
 /// An attacker who also has the compliance officer's API token can't use the passkey of the
 /// compliance server for a payment.
 fn compliance_passkey_cannot_approve(strongroom: &Deployment, console: &str, withdrawal: &str) {
-    let desk = &strongroom.desk;
-    let officer = &desk.institution.approvers[2];
-    let users = desk.initiator().get("/users").ok();
+    let staff = &strongroom.staff;
+    let officer = &staff.institution.approvers[2];
+    let users = staff.initiator().get("/users").ok();
     let mut users = users["users"].as_array().unwrap().iter();
     let user = users.find(|user| user["user"] == officer.id.as_str()).unwrap();
     let keys = user["approval_keys"].as_array().unwrap().iter();
     let mut passkeys = keys.filter_map(|key| key.get("webauthn"));
     let passkey = passkeys.find(|passkey| passkey["origin"] == console).unwrap();
     let vote = json!({ "vote": "approve", "key": passkey["key"], "signature": "00" });
-    let response = desk.client(officer).post(&format!("/approvals/{withdrawal}"), &vote);
+    let response = staff.client(officer).post(&format!("/approvals/{withdrawal}"), &vote);
     assert_eq!(response.refused(), "approval_key_unknown");
 }

@@ -37,9 +37,9 @@ fn read(strongroom: &Deployment, browser: &Browser, path: &str, title: &str) {
 #[ignore = "slow"]
 fn an_officer_freezes_at_night_and_a_quorum_unfreezes() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let secret = strongroom.desk.invite(&strongroom.desk.institution.officer.id);
+    let secret = strongroom.staff.invite(&strongroom.staff.institution.officer.id);
     let nothing_stops = |stops: &Value| *stops == json!([]);
-    strongroom.desk.initiator().wait("/interruptions", TIMEOUT, nothing_stops);
+    strongroom.staff.initiator().wait("/interruptions", TIMEOUT, nothing_stops);
     let browser = Browser::open(Window::PHONE);
     let _authenticator = browser.authenticator();
     browser.accept_invitation(&strongroom, &secret, "olga");
@@ -52,8 +52,8 @@ fn an_officer_freezes_at_night_and_a_quorum_unfreezes() {
     let is_offline = |signers: &Value| {
         signers["data"].as_array().unwrap().iter().any(|signer| signer["behind"].is_null())
     };
-    strongroom.desk.initiator().wait("/signers", TIMEOUT, is_offline);
-    strongroom.desk.initiator().wait("/interruptions", TIMEOUT, nothing_stops);
+    strongroom.staff.initiator().wait("/signers", TIMEOUT, is_offline);
+    strongroom.staff.initiator().wait("/interruptions", TIMEOUT, nothing_stops);
     read(&strongroom, &browser, "/security", "Withdrawals work.");
     browser.await_text("section[aria-labelledby='signers']", "Offline");
 
@@ -69,9 +69,9 @@ fn an_officer_freezes_at_night_and_a_quorum_unfreezes() {
     browser.press(Key::Enter);
     browser.await_text("section[aria-labelledby='frozen']", "Lift it: 0 of");
     browser.assert_fits();
-    let proposals = strongroom.desk.initiator().get("/approvals?state=pending&kind=unfreeze").ok();
-    strongroom.desk.approve(&text(&proposals["data"][0], "id"));
-    strongroom.desk.initiator().wait("/interruptions", TIMEOUT, nothing_stops);
+    let proposals = strongroom.staff.initiator().get("/approvals?state=pending&kind=unfreeze").ok();
+    strongroom.staff.approve(&text(&proposals["data"][0], "id"));
+    strongroom.staff.initiator().wait("/interruptions", TIMEOUT, nothing_stops);
     read(&strongroom, &browser, "/security", "Withdrawals work.");
     browser.await_text("section[aria-labelledby='events']", "Freeze lifted");
     assert!(browser.find("#frozen").is_none());
@@ -111,18 +111,18 @@ fn propose_a_connected_signer(strongroom: &Deployment, browser: &Browser) {
 /// Enrolls an air-gapped signer with no pending work. Returns the contents of the QR codes that it
 /// shows after its first offline session, one per line.
 fn codes_of_an_offline_session(strongroom: &Deployment, browser: &Browser) -> String {
-    let desk = &strongroom.desk;
-    let client = desk.initiator();
+    let staff = &strongroom.staff;
+    let client = staff.initiator();
     let signer = SignerId(Uuid::now_v7());
     let key = SigningKey::from_bytes(&[110; 32]);
     let enrollment = json!({ "signer": signer, "name": "vault-1", "identity_key": public(&key) });
     let _file = upload_enrollment(strongroom, browser, &enrollment);
     browser.await_text("main:has(.facts)", "vault-1");
-    desk.approve(browser.url().rsplit('/').next().unwrap());
+    staff.approve(browser.url().rsplit('/').next().unwrap());
     let checkpoint = client.wait("/log/checkpoint", TIMEOUT, |told| told["size"].is_u64());
     let origin = text(&checkpoint, "origin");
     let log: LogId = origin.strip_prefix("strongroom/").unwrap().parse().unwrap();
-    let custodians = desk.institution.custodians.each_ref();
+    let custodians = staff.institution.custodians.each_ref();
     let custodians = custodians.map(|custodian| custodian.id.parse::<UserId>().unwrap());
     let mut completed_session = OfflineSessionCompleted {
         signer,
@@ -155,14 +155,14 @@ fn codes_of_an_offline_session(strongroom: &Deployment, browser: &Browser) -> St
 #[ignore = "slow"]
 fn an_initiator_finds_out_why_a_withdrawal_waits() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let desk = &strongroom.desk;
-    let secret = desk.invite(&desk.institution.initiator.id);
+    let staff = &strongroom.staff;
+    let secret = staff.invite(&staff.institution.initiator.id);
     let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
     lock(&strongroom);
-    let browser = Browser::open(Window::DESK);
+    let browser = Browser::open(Window::DESKTOP);
     let _authenticator = browser.authenticator();
     browser.accept_invitation(&strongroom, &secret, "ian");
-    let (transfer, proposal) = desk.request_withdrawal(&payment);
+    let (transfer, proposal) = staff.request_withdrawal(&payment);
     let waits_for = |what: &str| {
         read(&strongroom, &browser, "/withdrawals", "1 withdrawal is in progress.");
         browser.await_text("main table", what);
@@ -172,19 +172,19 @@ fn an_initiator_finds_out_why_a_withdrawal_waits() {
         browser.assert_fits();
     };
     waits_for(": 0 of 2");
-    desk.approve(&proposal);
-    desk.wait_for(&transfer, &["approved"]);
+    staff.approve(&proposal);
+    staff.await_state(&transfer, &["approved"]);
     waits_for("time lock ends in");
 
     // Anything that needs human attention is also an alert.
     let freeze = json!({
         "scope": {"wallet": payment.custody.wallet}, "reason": "its key was seen on the street",
     });
-    desk.security_officer().post("/freezes", &freeze).ok();
+    staff.security_officer().post("/freezes", &freeze).ok();
     let is_told = |alerts: &Value| {
         alerts.as_array().unwrap().iter().any(|alert| alert["subject"] == transfer.as_str())
     };
-    desk.initiator().wait("/alerts", TIMEOUT, is_told);
+    staff.initiator().wait("/alerts", TIMEOUT, is_told);
     read(&strongroom, &browser, "/security", "Withdrawals are stopped for");
     browser.await_text("section[aria-labelledby='alerts']", "You: Propose to lift the freeze");
     browser.tab_to(&format!(".alerts a[href='/withdrawals/{transfer}']"));

@@ -18,19 +18,19 @@ fn users_sign_in_at_their_identity_provider_and_act_with_their_passkey() {
     let ports = [strongroom.server.port, free_port(), free_port()];
     let origins = ports.map(|port| format!("http://localhost:{port}"));
     let provider = IdentityProvider::start(&origins.each_ref().map(String::as_str), &Value::Null);
-    let officer = strongroom.desk.institution.officer.id.clone();
+    let officer = strongroom.staff.institution.officer.id.clone();
     strongroom.restart_server(|strongroom| {
         let server = &strongroom.server;
         let settings = provider.configure(&server.directory, &[("olga", officer.clone())]);
         let mut config = OpenOptions::new().append(true).open(server.config()).unwrap();
         write!(config, "\n[sign_in.sso]\n{settings}required = true\n").unwrap();
     });
-    let browser = Browser::open(Window::DESK);
+    let browser = Browser::open(Window::DESKTOP);
     let _authenticator = browser.authenticator();
-    an_officer_enrolls_and_freezes(&strongroom, &browser, &strongroom.desk.invite(&officer));
+    an_officer_enrolls_and_freezes(&strongroom, &browser, &strongroom.staff.invite(&officer));
 
     // The provider remembers the user, so it redirects back at once.
-    let subjects = [("olga", strongroom.desk.institution.approvers[1].id.clone())];
+    let subjects = [("olga", strongroom.staff.institution.approvers[1].id.clone())];
     let mirror = strongroom.start_mirror(|setup| {
         let directory = strongroom.root.join(&setup.name);
         std::fs::create_dir(&directory).unwrap();
@@ -46,7 +46,7 @@ fn users_sign_in_at_their_identity_provider_and_act_with_their_passkey() {
     let listed = strongroom.networks.ethereum.account(9).to_string();
     let mut compliance =
         ComplianceServer::start_at(ports[2], &strongroom, "529900T8BM49AURSDO55", &listed);
-    let link = compliance.invite_officer(&strongroom.desk);
+    let link = compliance.invite_officer(&strongroom.staff);
     let settings = provider.configure(&strongroom.root.join("compliance"), &subjects);
     compliance.restart_with(&format!("[console.sso]\n{settings}"));
     browser.enroll(&link, "olga");

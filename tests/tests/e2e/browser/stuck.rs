@@ -15,21 +15,21 @@ use crate::builds::{admit, sha256, two_builds, update, wait_for_alerts};
 #[ignore = "slow"]
 fn an_operator_fixes_a_stuck_withdrawal_by_clicking() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let payment = strongroom.prepare_withdrawal(NETWORK, 1);
-    let mut request = desk.request(&payment.with_max_fee(payment.max_fee / 2));
+    let mut request = staff.request(&payment.with_max_fee(payment.max_fee / 2));
     request["priority"] = json!("low");
-    let transfer = desk.start_transfer(&request);
-    desk.wait_for(&transfer, &["broadcast"]);
-    let secret = desk.invite(&desk.institution.initiator.id);
-    let browser = Browser::open(Window::DESK);
+    let transfer = staff.start_transfer(&request);
+    staff.await_state(&transfer, &["broadcast"]);
+    let secret = staff.invite(&staff.institution.initiator.id);
+    let browser = Browser::open(Window::DESKTOP);
     let _authenticator = browser.authenticator();
     browser.accept_invitation(&strongroom, &secret, "ian");
     let page = strongroom.server.page(&format!("/withdrawals/{transfer}"));
     let approve_pending_request = || {
         browser.await_text("main", "awaits its approvers");
-        let transaction = desk.initiator().get(&format!("/transactions/{transfer}")).ok();
-        desk.approve(&text(&transaction, "recovery_approval_id"));
+        let transaction = staff.initiator().get(&format!("/transactions/{transfer}")).ok();
+        staff.approve(&text(&transaction, "recovery_approval_id"));
     };
 
     browser.goto(&page);
@@ -37,7 +37,7 @@ fn an_operator_fixes_a_stuck_withdrawal_by_clicking() {
     browser.click_on("Speed up…");
     browser.assert_accessible();
     browser.click_on("Confirm");
-    desk.await_attempt(&transfer, 2, "broadcast_at");
+    staff.await_attempt(&transfer, 2, "broadcast_at");
 
     // An alert links to the dialog like this.
     browser.goto(&strongroom.server.page("/security"));
@@ -45,7 +45,7 @@ fn an_operator_fixes_a_stuck_withdrawal_by_clicking() {
     browser.click_on("Twice the max fee");
     browser.click_on("Confirm");
     approve_pending_request();
-    desk.await_attempt(&transfer, 3, "broadcast_at");
+    staff.await_attempt(&transfer, 3, "broadcast_at");
 
     browser.goto(&page);
     browser.await_text("main", "Can still confirm");
@@ -55,7 +55,7 @@ fn an_operator_fixes_a_stuck_withdrawal_by_clicking() {
     browser.assert_accessible();
     browser.click_on("Request approval");
     approve_pending_request();
-    assert_eq!(desk.await_attempt(&transfer, 4, "broadcast_at")["purpose"], "cancellation");
+    assert_eq!(staff.await_attempt(&transfer, 4, "broadcast_at")["purpose"], "cancellation");
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     browser.close(&[]);
     strongroom.audit_and_stop();
@@ -65,9 +65,9 @@ fn an_operator_fixes_a_stuck_withdrawal_by_clicking() {
 #[ignore = "slow"]
 fn a_security_officer_quarantines_a_signer_and_finds_no_dead_end() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let desk = &strongroom.desk;
-    let secret = desk.invite(&desk.institution.officer.id);
-    let browser = Browser::open(Window::DESK);
+    let staff = &strongroom.staff;
+    let secret = staff.invite(&staff.institution.officer.id);
+    let browser = Browser::open(Window::DESKTOP);
     let _authenticator = browser.authenticator();
     browser.accept_invitation(&strongroom, &secret, "olga");
 
@@ -83,7 +83,7 @@ fn a_security_officer_quarantines_a_signer_and_finds_no_dead_end() {
     browser.assert_accessible();
     browser.click_on("Quarantine this signer");
     browser.await_text("main", "Quarantined");
-    let signers = strongroom.desk.initiator().get("/signers?q=signer-2").ok();
+    let signers = strongroom.staff.initiator().get("/signers?q=signer-2").ok();
     assert_eq!(signers["data"][0]["quarantined_reason"], "Its host was breached");
     update(&mut strongroom, 1, &released);
     wait_for_alerts(&strongroom, 0);

@@ -10,9 +10,9 @@ const NAME: &str = "Ines Almeida Rodrigues de Vasconcelos Sá";
 #[test]
 fn an_invited_approver_gets_a_name_and_a_key() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let inviter = Browser::open(Window::DESK);
+    let inviter = Browser::open(Window::DESKTOP);
     let _inviters_device = inviter.authenticator();
-    let secret = strongroom.desk.invite(&strongroom.desk.institution.initiator.id);
+    let secret = strongroom.staff.invite(&strongroom.staff.institution.initiator.id);
     inviter.accept_invitation(&strongroom, &secret, "tom");
     inviter.goto(&strongroom.server.page("/users"));
     inviter.take_clicks();
@@ -59,10 +59,14 @@ fn an_invited_approver_gets_a_name_and_a_key() {
 #[ignore = "slow"]
 fn an_officer_suspends_an_approver_and_proposes_to_reinstate_them() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let institution = &strongroom.desk.institution;
-    let officer = Browser::open(Window::DESK);
+    let institution = &strongroom.staff.institution;
+    let officer = Browser::open(Window::DESKTOP);
     let _device = officer.authenticator();
-    officer.accept_invitation(&strongroom, &strongroom.desk.invite(&institution.officer.id), "ola");
+    officer.accept_invitation(
+        &strongroom,
+        &strongroom.staff.invite(&institution.officer.id),
+        "ola",
+    );
     officer.goto(&strongroom.server.page(&format!("/users/{}", institution.approvers[2].id)));
     officer.click_on("Suspend at once");
     officer.fill("Reason", "a stolen laptop");
@@ -71,7 +75,7 @@ fn an_officer_suspends_an_approver_and_proposes_to_reinstate_them() {
     officer.assert_accessible();
     officer.click_on("Propose to reinstate");
     let path = officer.await_shown("main dd a[href^='/approvals/']").attribute("href").unwrap();
-    strongroom.desk.approve(path.rsplit('/').next().unwrap());
+    strongroom.staff.approve(path.rsplit('/').next().unwrap());
     officer.goto(&strongroom.server.page("/suspensions"));
     officer.await_text(".head", "No user is suspended.");
     officer.close(&[]);
@@ -84,5 +88,5 @@ fn approve_change(strongroom: &Deployment, browser: &Browser, change: &str) {
     let link = browser.await_shown("section[aria-labelledby='waiting'] a");
     assert_eq!(link.text(), change);
     let path = link.attribute("href").unwrap();
-    strongroom.desk.approve(path.rsplit('/').next().unwrap());
+    strongroom.staff.approve(path.rsplit('/').next().unwrap());
 }

@@ -10,12 +10,12 @@ use super::{NETWORK, add_many_clients};
 #[test]
 fn a_manager_pays_for_a_client_chosen_by_name() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
     add_many_clients(&strongroom);
-    desk.label_client(&payment.custody, "Kalmar Shipping");
-    let secret = desk.invite(&desk.institution.initiator.id);
-    let browser = Browser::open(Window::DESK);
+    staff.label_client(&payment.custody, "Kalmar Shipping");
+    let secret = staff.invite(&staff.institution.initiator.id);
+    let browser = Browser::open(Window::DESKTOP);
     let _authenticator = browser.authenticator();
     browser.accept_invitation(&strongroom, &secret, "ian");
     browser.take_clicks();
@@ -63,9 +63,9 @@ fn a_manager_pays_for_a_client_chosen_by_name() {
     let page = browser.await_text("main", "without commas");
     assert!(!page.contains("Request 0.01 ETH"), "{page}");
 
-    let client = desk.client_id(&payment.custody);
+    let client = staff.client_id(&payment.custody);
     let freeze = json!({"scope": {"client": client}, "reason": "the client reported a theft"});
-    desk.security_officer().post("/freezes", &freeze).ok();
+    staff.security_officer().post("/freezes", &freeze).ok();
     browser.click_on("Transactions");
     browser.await_text("main table", "The client is frozen.");
     browser.click_on("Kalmar Shipping");

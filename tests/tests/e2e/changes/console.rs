@@ -33,7 +33,7 @@ impl CommandOutput {
 }
 
 fn console(strongroom: &Deployment, user: &User, arguments: &[&str]) -> CommandOutput {
-    console_at(strongroom, &strongroom.desk.url, user, arguments)
+    console_at(strongroom, &strongroom.staff.url, user, arguments)
 }
 
 fn console_at(
@@ -42,7 +42,7 @@ fn console_at(
     user: &User,
     arguments: &[&str],
 ) -> CommandOutput {
-    let mut command = strongroom.desk.binaries.cli();
+    let mut command = strongroom.staff.binaries.cli();
     command.args(arguments).args(["--json", "--config"]).arg(user.config(server));
     let output = command.output().unwrap();
     let printed = Some(&output.stdout).filter(|stdout| !stdout.is_empty());
@@ -53,8 +53,8 @@ fn console_at(
 
 /// Runs a command as the initiator and approves its proposal.
 fn agreed(strongroom: &Deployment, arguments: &[&str]) {
-    let user = &strongroom.desk.institution.initiator;
-    strongroom.desk.approve(&console(strongroom, user, arguments).proposal());
+    let user = &strongroom.staff.institution.initiator;
+    strongroom.staff.approve(&console(strongroom, user, arguments).proposal());
 }
 
 /// Runs a command that changes the key's shares, approves it, and waits for the new epoch.
@@ -66,7 +66,7 @@ fn changed_by(strongroom: &Deployment, key: &ThresholdKey, arguments: &[&str]) {
 
 /// Runs a command as the initiator. It must fail, with an error that contains all these texts.
 fn refused(strongroom: &Deployment, arguments: &[&str], parts: &[&str]) {
-    let user = &strongroom.desk.institution.initiator;
+    let user = &strongroom.staff.institution.initiator;
     console(strongroom, user, arguments).complains(parts);
 }
 
@@ -75,7 +75,7 @@ fn refused(strongroom: &Deployment, arguments: &[&str], parts: &[&str]) {
 fn participants_are_changed_by_commands_with_clear_errors() {
     let (mut strongroom, payment, key) = start();
     let ids: Vec<String> = strongroom.signers.iter().map(|signer| signer.id.clone()).collect();
-    let institution = strongroom.desk.institution.clone();
+    let institution = strongroom.staff.institution.clone();
 
     changed_by(&strongroom, &key, &["key", "refresh", &key.id]);
     // Requests without the right role, for an unknown signer, and with a wrong state.
@@ -95,7 +95,7 @@ fn participants_are_changed_by_commands_with_clear_errors() {
     let genesis = strongroom.signers[new].data.join("genesis").display().to_string();
     refused(&strongroom, &["signer", "enroll", &genesis], &[&genesis]);
     agreed(&strongroom, &["signer", "enroll", &file]);
-    strongroom.desk.await_signer(&joins);
+    strongroom.staff.await_signer(&joins);
     changed_by(&strongroom, &key, &["key", "reshare", &key.id, "--add", &joins]);
     assert_eq!(key.participants().len(), 4);
     strongroom.signers[1].kill();
@@ -123,7 +123,7 @@ fn participants_are_changed_by_commands_with_clear_errors() {
     refused(&strongroom, &["signer", "release", &ids[0]], &["code "]);
     refused(&strongroom, &["signer", "retire", &ids[0]], &["code ", &key.id]);
     agreed(&strongroom, &["signer", "retire", &joins]);
-    strongroom.desk.initiator().wait("/signers", TIMEOUT, |page| {
+    strongroom.staff.initiator().wait("/signers", TIMEOUT, |page| {
         let mut signers = page["data"].as_array().unwrap().iter();
         signers.any(|signer| signer["signer"] == joins.as_str() && signer["retired"] == true)
     });
@@ -137,11 +137,11 @@ fn enrollment(strongroom: &Deployment, signer: usize) -> String {
 
 /// Creates a Litecoin wallet with its own key. Returns the IDs of both.
 fn wallet(strongroom: &Deployment, participants: &[&str]) -> (String, String) {
-    let client = strongroom.desk.initiator();
+    let client = strongroom.staff.initiator();
     let request =
         json!({"protocol": "frost-secp256k1-tr/1", "threshold": 2, "participants": participants});
     let response = client.post("/keys", &request).ok();
-    strongroom.desk.approve(&text(&response, "proposal"));
+    strongroom.staff.approve(&text(&response, "proposal"));
     let key = text(&response, "key");
     client.wait(&format!("/keys/{key}"), TIMEOUT, |key| key["state"] == "active");
     let request = json!({"network": Network::LITECOIN_REGTEST.name(), "key_id": key});
@@ -168,7 +168,7 @@ fn one_wallet_or_all_of_a_signer_are_rotated_by_commands() {
     let ids: Vec<String> = strongroom.signers.iter().map(|signer| signer.id.clone()).collect();
     let old = payment.custody.wallet.clone();
     let account = payment.custody.account.clone();
-    let initiator = strongroom.desk.institution.initiator.clone();
+    let initiator = strongroom.staff.institution.initiator.clone();
     // The retiring signer has shares of three wallets, but not of the fourth.
     let (second, second_key) = wallet(&strongroom, &[&ids[0], &ids[1], &ids[2]]);
     let (third, third_key) = wallet(&strongroom, &[&ids[0], &ids[1], &ids[2]]);
@@ -208,7 +208,7 @@ fn one_wallet_or_all_of_a_signer_are_rotated_by_commands() {
             .clone()
     };
     assert!(text(&response_for(&output, &third), "error").contains("rotation_invalid"), "{wrong}");
-    strongroom.desk.approve(&text(&response_for(&output, &old)["approval"], "id"));
+    strongroom.staff.approve(&text(&response_for(&output, &old)["approval"], "id"));
     plan(&path, &account, &[(&third, &safe), (&old, &safe)]);
     let output = console(&strongroom, &initiator, &rotate_all);
     assert!(
@@ -216,7 +216,7 @@ fn one_wallet_or_all_of_a_signer_are_rotated_by_commands() {
         "{}",
         output.complaint
     );
-    strongroom.desk.approve(&text(&response_for(&output, &third)["approval"], "id"));
+    strongroom.staff.approve(&text(&response_for(&output, &third)["approval"], "id"));
     retired(&strongroom, &third_key);
     retired(&strongroom, &key.id);
     let output = console(&strongroom, &initiator, &rotate_all);
@@ -224,7 +224,7 @@ fn one_wallet_or_all_of_a_signer_are_rotated_by_commands() {
 
     // The audit tool shows the whole history.
     let log = strongroom.log_file().display().to_string();
-    let (code, told) = strongroom.desk.replay(&["explain", &format!("wallet-{old}"), &log]);
+    let (code, told) = strongroom.staff.replay(&["explain", &format!("wallet-{old}"), &log]);
     assert_eq!(code, 0, "{told}");
     for part in [safe.as_str(), "rotated the wallet", "fee", "retired", "approved"] {
         assert!(told.contains(part), "no {part} in {told}");
@@ -234,7 +234,7 @@ fn one_wallet_or_all_of_a_signer_are_rotated_by_commands() {
 
 /// Mines blocks until a key is retired.
 fn retired(strongroom: &Deployment, key: &str) {
-    let client = strongroom.desk.initiator();
+    let client = strongroom.staff.initiator();
     client.wait(&format!("/keys/{key}"), TIMEOUT, |key| {
         strongroom.networks.mine(Network::LITECOIN_REGTEST, CONFIRMED_DEPTH);
         key["state"] == "retired"

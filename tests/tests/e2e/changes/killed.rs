@@ -26,7 +26,7 @@ impl ThresholdKey {
         let proposal = self.propose_change(&json!({}));
         let seen = self.events(kind);
         let advanced = self.events("key.epoch_advanced");
-        self.desk.approve(&proposal);
+        self.staff.approve(&proposal);
         let started = Instant::now();
         while self.events(kind) < seen + more && self.events("key.epoch_advanced") == advanced {
             assert!(started.elapsed() < TIMEOUT, "no {kind}");

@@ -15,7 +15,7 @@ fn a_key_is_refreshed_and_a_new_signer_replaces_a_dead_one() {
     let (mut strongroom, payment, key) = start();
     let path = format!("/wallets/{}/details", payment.custody.wallet);
     let addresses =
-        |strongroom: &Deployment| strongroom.desk.initiator().get(&path).ok()["addresses"].clone();
+        |strongroom: &Deployment| strongroom.staff.initiator().get(&path).ok()["addresses"].clone();
     // The first withdrawal gives the wallet its change address.
     strongroom.withdraw(&payment);
     let before = addresses(&strongroom);
@@ -35,7 +35,7 @@ fn a_key_is_refreshed_and_a_new_signer_replaces_a_dead_one() {
     let participants = key.participants();
     assert!(participants.contains(&joins) && !participants.contains(&dead), "{participants:?}");
     // Once retired, the dead signer is no longer a witness, so three of the other four are enough.
-    strongroom.desk.retire_signer(&dead);
+    strongroom.staff.retire_signer(&dead);
     // With another signer down, the new one must sign.
     strongroom.signers[0].kill();
     assert!(strongroom.withdraw_and_list_signers(&payment).contains(&joins));
@@ -43,7 +43,7 @@ fn a_key_is_refreshed_and_a_new_signer_replaces_a_dead_one() {
     assert_eq!(addresses(&strongroom), before, "the address stays");
     strongroom.withdraw(&payment);
     let log = strongroom.log_file().display().to_string();
-    let (code, told) = strongroom.desk.replay(&["explain", &format!("key-{}", key.id), &log]);
+    let (code, told) = strongroom.staff.replay(&["explain", &format!("key-{}", key.id), &log]);
     assert_eq!(code, 0, "{told}");
     for told_of in [dead.as_str(), joins.as_str(), "epoch 2", "no longer holds", "joins"] {
         assert!(told.contains(told_of), "no {told_of} in {told}");
@@ -55,13 +55,13 @@ fn a_key_is_refreshed_and_a_new_signer_replaces_a_dead_one() {
 fn a_quarantined_signer_loses_its_share_at_a_refresh() {
     let (mut strongroom, payment, key) = start();
     let attacker = strongroom.signers[0].id.clone();
-    let officer = strongroom.desk.security_officer();
+    let officer = strongroom.staff.security_officer();
     let reason = json!({"reason": "its machine was stolen"});
     // An initiator can't quarantine a signer, but an officer can do it alone.
     let path = format!("/signers/{attacker}/quarantine");
-    strongroom.desk.initiator().post(&path, &reason).refused();
+    strongroom.staff.initiator().post(&path, &reason).refused();
     officer.post(&path, &reason).ok();
-    let signers = strongroom.desk.initiator().get("/signers").ok();
+    let signers = strongroom.staff.initiator().get("/signers").ok();
     let shown = signers["data"]
         .as_array()
         .unwrap()
@@ -69,17 +69,17 @@ fn a_quarantined_signer_loses_its_share_at_a_refresh() {
         .find(|signer| signer["signer"] == attacker.as_str());
     let shown = shown.unwrap();
     assert_eq!(text(shown, "quarantined_reason"), "its machine was stolen");
-    assert_eq!(text(shown, "quarantined_by"), strongroom.desk.institution.officer.id);
+    assert_eq!(text(shown, "quarantined_by"), strongroom.staff.institution.officer.id);
     assert_eq!(shown["keys"], json!([key.id]));
     // The quarantined signer still responds, but isn't asked to sign.
     assert!(!strongroom.withdraw_and_list_signers(&payment).contains(&attacker));
     // No new key can include it.
     let keys = json!({"protocol": "frost-secp256k1-tr/1", "threshold": 2,
-        "participants": strongroom.desk.signers.iter().take(3).collect::<Vec<_>>()});
-    let refused = strongroom.desk.initiator().post("/keys", &keys);
+        "participants": strongroom.staff.signers.iter().take(3).collect::<Vec<_>>()});
+    let refused = strongroom.staff.initiator().post("/keys", &keys);
     assert_eq!(refused.refused(), "signer_quarantined");
     let path = format!("/keys/{}/changes", key.id);
-    let refused = strongroom.desk.initiator().post(&path, &json!({}));
+    let refused = strongroom.staff.initiator().post(&path, &json!({}));
     assert_eq!(refused.refused(), "signer_quarantined");
 
     key.change(&json!({"dropped": [attacker.clone()]}));
@@ -93,7 +93,7 @@ fn a_quarantined_signer_loses_its_share_at_a_refresh() {
         std::thread::sleep(Duration::from_millis(100));
     }
     let log = strongroom.log_file().display().to_string();
-    let (code, told) = strongroom.desk.replay(&["explain", &format!("signer-{attacker}"), &log]);
+    let (code, told) = strongroom.staff.replay(&["explain", &format!("signer-{attacker}"), &log]);
     assert_eq!(code, 0, "{told}");
     let held = format!("participants of key {} of wallet {}", key.id, payment.custody.wallet);
     for told_of in ["its machine was stolen", "quarantined", &held] {

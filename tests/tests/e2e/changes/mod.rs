@@ -13,28 +13,28 @@ mod stolen;
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_sandbox::deployment::{Deployment, Desk, Networks, SignerProcess};
-use strongroom_sandbox::journey::{Payment, TIMEOUT, text};
+use strongroom_sandbox::deployment::{Deployment, Networks, SignerProcess, Staff};
+use strongroom_sandbox::journey::{TIMEOUT, Withdrawal, text};
 use strongroom_sandbox::logged::{LoggedEvent, events};
 
 /// Starts a deployment with a funded Litecoin wallet. Returns it with a small withdrawal and the
 /// wallet's key.
-fn start() -> (Deployment, Payment, ThresholdKey) {
+fn start() -> (Deployment, Withdrawal, ThresholdKey) {
     let strongroom = Deployment::temporary(Networks::without_bitcoin());
     let payment = strongroom.prepare_withdrawal(Network::LITECOIN_REGTEST, 2).divided_by(20);
-    let key = ThresholdKey { desk: strongroom.desk.clone(), id: payment.custody.key.clone() };
+    let key = ThresholdKey { staff: strongroom.staff.clone(), id: payment.custody.key.clone() };
     (strongroom, payment, key)
 }
 
 /// Refreshes, reshares and inspects one threshold key.
 struct ThresholdKey {
-    desk: Desk,
+    staff: Staff,
     id: String,
 }
 
 impl ThresholdKey {
     fn details(&self) -> Value {
-        self.desk.initiator().get(&format!("/keys/{}", self.id)).ok()
+        self.staff.initiator().get(&format!("/keys/{}", self.id)).ok()
     }
 
     fn epoch(&self) -> u64 {
@@ -48,20 +48,20 @@ impl ThresholdKey {
     /// Proposes a reshare, or a refresh if `change` is `{}`. Returns the proposal's ID.
     fn propose_change(&self, change: &Value) -> String {
         let path = format!("/keys/{}/changes", self.id);
-        text(&self.desk.initiator().post(&path, change).ok(), "proposal")
+        text(&self.staff.initiator().post(&path, change).ok(), "proposal")
     }
 
     /// Waits until the approved change has succeeded or failed, and returns the epoch.
     fn await_change(&self) -> u64 {
         let path = format!("/keys/{}", self.id);
-        let key = self.desk.initiator().wait(&path, TIMEOUT, |key| key["change"].is_null());
+        let key = self.staff.initiator().wait(&path, TIMEOUT, |key| key["change"].is_null());
         key["epoch"].as_u64().unwrap()
     }
 
     /// Proposes and approves a change, asserts that it succeeds, and returns the new epoch.
     fn change(&self, change: &Value) -> u64 {
         let before = self.epoch();
-        self.desk.approve(&self.propose_change(change));
+        self.staff.approve(&self.propose_change(change));
         let after = self.await_change();
         assert!(after > before, "the change failed: {}", self.details());
         after
@@ -73,7 +73,7 @@ impl ThresholdKey {
         let mut after = 0;
         let mut count = 0;
         loop {
-            let client = self.desk.auditor();
+            let client = self.staff.auditor();
             let page = client.get(&format!("/log/entries?after={after}&limit=500")).ok();
             let items = page["items"].as_array().unwrap();
             let logged = items.iter().flat_map(|item| events(text(item, "payload").as_bytes()));
@@ -104,10 +104,10 @@ impl ThresholdKey {
 fn add_signer(strongroom: &mut Deployment) -> usize {
     let index = strongroom.signers.len();
     let mut signer =
-        SignerProcess::one_more(&strongroom.desk.binaries, &strongroom.root, index + 1);
-    signer.pin(&strongroom.desk.institution.genesis);
+        SignerProcess::init_additional(&strongroom.staff.binaries, &strongroom.root, index + 1);
+    signer.pin(&strongroom.staff.institution.genesis);
     signer.start();
-    strongroom.restart_server(|stopped| stopped.server.reach(&signer));
+    strongroom.restart_server(|stopped| stopped.server.add_signer(&signer));
     strongroom.signers.push(signer);
     index
 }
@@ -123,7 +123,7 @@ fn enroll_signer(strongroom: &mut Deployment) -> usize {
         "identity_key": value("identity_key"),
         "witness_key": value("witness_key"),
     }}}});
-    strongroom.desk.post_and_approve("/approvals", &change);
-    strongroom.desk.await_signer(&strongroom.signers[new].id);
+    strongroom.staff.post_and_approve("/approvals", &change);
+    strongroom.staff.await_signer(&strongroom.signers[new].id);
     new
 }

@@ -78,14 +78,14 @@ fn words(screen: &str) -> String {
 }
 
 fn at_terminal(strongroom: &Deployment, signer: usize, arguments: &[&str]) -> Terminal {
-    let program = strongroom.desk.binaries.signer();
+    let program = strongroom.staff.binaries.signer();
     Terminal::spawn(&strongroom.signers[signer], &program, arguments)
 }
 
 /// Runs the backup of a signer and returns the shards that it shows, one after the other.
 fn back_up(strongroom: &Deployment, key: &str, signer: usize) -> Vec<String> {
     let word_file = strongroom.signers[signer].directory.join("backup.json");
-    let officers = strongroom.desk.institution.approvers.iter().take(3);
+    let officers = strongroom.staff.institution.approvers.iter().take(3);
     let officers = officers.map(|officer| officer.id.as_str()).collect::<Vec<_>>().join(",");
     let word = word_file.to_str().unwrap();
     let mut arguments = vec!["share", "backup", "--key", key, "--officers", &officers];
@@ -106,7 +106,7 @@ fn back_up(strongroom: &Deployment, key: &str, signer: usize) -> Vec<String> {
     terminal.ends_well();
     let word: Value = serde_json::from_slice(&std::fs::read(&word_file).unwrap()).unwrap();
     let path = format!("/keys/{key}/backups");
-    strongroom.desk.initiator().post(&path, &word).ok();
+    strongroom.staff.initiator().post(&path, &word).ok();
     shards
 }
 
@@ -144,14 +144,14 @@ fn a_lost_share_is_restored_in_a_terminal_despite_kills() {
     // A request must specify whose share is lost, and which signer receives it.
     let refused = json!({"restore": true});
     let path = format!("/keys/{}/changes", key.id);
-    assert_ne!(strongroom.desk.initiator().post(&path, &refused).status, 200);
+    assert_ne!(strongroom.staff.initiator().post(&path, &refused).status, 200);
     let proposal = key.propose_change(
         &json!({"dropped": [lost.clone()], "joining": lost.clone(), "restore": true}),
     );
-    strongroom.desk.approve(&proposal);
+    strongroom.staff.approve(&proposal);
     // The change waits for the operator, while payments continue with the other signers.
     let path = format!("/keys/{}", key.id);
-    let client = strongroom.desk.initiator();
+    let client = strongroom.staff.initiator();
     client
         .wait(&path, TIMEOUT, |key| mentions(&key["state_reason"], "share from its backup first"));
     strongroom.signers[0].stop();
@@ -175,7 +175,7 @@ fn a_lost_share_is_restored_in_a_terminal_despite_kills() {
     strongroom.signers[1].start();
     let log = strongroom.log_file().display().to_string();
     let stream = format!("key-{}", key.id);
-    let (code, told) = strongroom.desk.replay(&["explain", &stream, &log]);
+    let (code, told) = strongroom.staff.replay(&["explain", &stream, &log]);
     assert_eq!(code, 0, "{told}");
     assert!(told.contains("officers can restore"), "{told}");
     strongroom.audit_and_stop();
@@ -195,10 +195,10 @@ fn a_lost_share_is_restored_at_another_signer() {
     strongroom.signers[0].stop();
     let proposal =
         key.propose_change(&json!({"dropped": [lost], "joining": joins.clone(), "restore": true}));
-    strongroom.desk.approve(&proposal);
+    strongroom.staff.approve(&proposal);
     let path = format!("/keys/{}", key.id);
     strongroom
-        .desk
+        .staff
         .initiator()
         .wait(&path, TIMEOUT, |key| mentions(&key["state_reason"], "share from its backup first"));
     strongroom.signers[heir].stop();
@@ -217,16 +217,16 @@ fn a_lost_share_is_restored_at_another_signer() {
 #[test]
 fn backup_shards_are_shown_only_in_a_terminal() {
     let strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let key = strongroom.desk.key(Network::LITECOIN_REGTEST);
+    let key = strongroom.staff.key(Network::LITECOIN_REGTEST);
     let signer = &strongroom.signers[0];
-    let mut command = strongroom.desk.binaries.signer();
+    let mut command = strongroom.staff.binaries.signer();
     command.args(["share", "backup", "--key", &key, "--threshold", "2", "--officers"]);
-    let officers = &strongroom.desk.institution.approvers;
+    let officers = &strongroom.staff.institution.approvers;
     command.arg(format!("{},{}", officers[0].id, officers[1].id)).arg("--out");
     command.arg(signer.directory.join("word.json")).arg("--config");
     let output = command.arg(signer.directory.join("signer.toml")).output().unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(!output.status.success() && stderr.contains("add --to-files"), "{stderr}");
     assert!(output.stdout.is_empty());
-    let _ = text(&strongroom.desk.initiator().get(&format!("/keys/{key}")).ok(), "state");
+    let _ = text(&strongroom.staff.initiator().get(&format!("/keys/{key}")).ok(), "state");
 }

@@ -17,7 +17,7 @@ fn a_key_change_with_a_silent_participant_fails_with_its_name() {
     let silent = strongroom.signers[2].id.clone();
     strongroom.signers[2].signal("STOP");
     let proposal = key.propose_change(&json!({}));
-    strongroom.desk.approve(&proposal);
+    strongroom.staff.approve(&proposal);
     assert!(
         !strongroom.withdraw_and_list_signers(&payment).contains(&silent),
         "payments need two, and two are there"
@@ -31,7 +31,7 @@ fn a_key_change_with_a_silent_participant_fails_with_its_name() {
     // If two participants are silent, the reason names both.
     strongroom.signers[1].signal("STOP");
     let proposal = key.propose_change(&json!({}));
-    strongroom.desk.approve(&proposal);
+    strongroom.staff.approve(&proposal);
     assert_eq!(key.await_change(), 1);
     let reason = key.details()["change_reason"].to_string();
     for missing in [&strongroom.signers[1].id, &silent] {

@@ -58,7 +58,7 @@ fn a_share_file_from_before_a_refresh_is_useless() {
     assert_eq!(key_of([&first, &share(&strongroom, 1, 1)]), public);
 
     let attacker = strongroom.signers[0].id.clone();
-    let officer = strongroom.desk.security_officer();
+    let officer = strongroom.staff.security_officer();
     let reason = json!({"reason": "its disk was copied"});
     officer.post(&format!("/signers/{attacker}/quarantine"), &reason).ok();
     assert_eq!(key.change(&json!({"dropped": [attacker]})), 2);
@@ -81,9 +81,9 @@ fn a_share_file_from_before_a_refresh_is_useless() {
     fs::write(path(&strongroom.signers[1], &key.id, 2), &old[1]).unwrap();
     strongroom.signers[0].start();
     strongroom.signers[1].start();
-    let transfer = strongroom.desk.start_withdrawal(&payment);
+    let transfer = strongroom.staff.start_withdrawal(&payment);
     let participant = strongroom.signers[1].id.clone();
-    let waiting = strongroom.desk.waits_for(&transfer, "signer_share_unusable");
+    let waiting = strongroom.staff.await_reason(&transfer, "signer_share_unusable");
     assert!(
         waiting["transaction"]["unverified"]["state_reason"]["params"]
             .to_string()

@@ -34,7 +34,7 @@ fn no_failover_loses_or_repeats_a_confirmed_request() {
         outages[KILLS - 1],
         outages[KILLS / 2]
     );
-    let alerts = pair.strongroom.desk.initiator().get("/alerts").ok();
+    let alerts = pair.strongroom.staff.initiator().get("/alerts").ok();
     assert!(!warns_of_replicas(&alerts), "{alerts}");
     pair.finish_and_verify();
 
@@ -44,9 +44,9 @@ fn no_failover_loses_or_repeats_a_confirmed_request() {
     confirmed.sort();
     recover(&patroni, strongroom, standby);
     assert_eq!(accounts(&patroni), confirmed);
-    strongroom.desk.initiator().post("/accounts", &new_account()).ok();
-    let genesis = &strongroom.desk.institution.genesis;
-    let (code, report) = strongroom.desk.replay(&["verify", &location, "--genesis", genesis]);
+    strongroom.staff.initiator().post("/accounts", &new_account()).ok();
+    let genesis = &strongroom.staff.institution.genesis;
+    let (code, report) = strongroom.staff.replay(&["verify", &location, "--genesis", genesis]);
     assert_eq!(code, 0, "{report}");
     strongroom.stop();
 }
@@ -90,7 +90,7 @@ fn lose_requests(patroni: &mut Patroni, strongroom: &mut Deployment) -> Vec<Stri
     patroni.end_synchronous_mode();
     // A running server would take up to a minute to notice it.
     strongroom.restart_server(|_| ());
-    let client = strongroom.desk.initiator();
+    let client = strongroom.staff.initiator();
     client.wait("/alerts", TIMEOUT, warns_of_replicas);
     let primary = patroni.primary();
     let replicas = (0..NODES).filter(|node| *node != primary);
@@ -117,11 +117,11 @@ fn recover(patroni: &Patroni, strongroom: &mut Deployment, standby: &ServerProce
     let head = last_position(patroni);
     // The standby's checkpoint predates the loss, so only the signers can reveal the loss to it.
     for server in [&strongroom.server, standby] {
-        let error = server.refuses();
+        let error = server.start_expecting_refusal();
         assert!(error.contains("log recover"), "{error}");
     }
     assert_eq!(last_position(patroni), head, "a server wrote into the gap");
-    let mut command = strongroom.desk.binaries.server();
+    let mut command = strongroom.staff.binaries.server();
     command.args(["log", "recover", "--config"]);
     let output = command.arg(strongroom.server.directory.join("strongroom.toml")).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

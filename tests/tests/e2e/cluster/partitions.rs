@@ -6,9 +6,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use strongroom_sandbox::hosts::Hosts;
-use strongroom_sandbox::patience::wait_for;
 use strongroom_sandbox::patroni::{NODES, Patroni};
 use strongroom_sandbox::soak::ServerPair;
+use strongroom_sandbox::timeouts::wait_for;
 
 use super::WRITES_BEFORE_FAULT;
 
@@ -67,8 +67,8 @@ impl Site {
         let paid = healed.elapsed();
         self.pair.standby.await_caught_up();
         self.patroni.await_replicas();
-        for signer in &self.pair.strongroom.desk.signers {
-            self.pair.strongroom.desk.await_signer(signer);
+        for signer in &self.pair.strongroom.staff.signers {
+            self.pair.strongroom.staff.await_signer(signer);
         }
         assert_eq!(self.fencing_token(), token + takeovers, "{name}");
         println!(
@@ -151,7 +151,7 @@ impl Site {
         let transfers = self.pair.traffic.await_approvals();
         std::thread::sleep(MIN_PARTITION);
         for transfer in transfers {
-            let details = self.pair.strongroom.desk.await_transfer(&transfer, |_| true);
+            let details = self.pair.strongroom.staff.await_transfer(&transfer, |_| true);
             let attempts = details["attempts"].as_array().unwrap();
             assert!(attempts.iter().all(|attempt| attempt["raw"].is_null()), "{details}");
         }

@@ -17,7 +17,7 @@ fn a_rolling_upgrade_loses_no_request_and_pays_nothing_twice() {
     let database = Cluster::start();
     let mut pair = ServerPair::start(&database.database(), |_, _| ());
     let (old_signer, new_signer) = two_builds(&pair.strongroom);
-    let old_server = pair.strongroom.desk.binaries.server();
+    let old_server = pair.strongroom.staff.binaries.server();
     let new_server = another_build(&pair.strongroom, old_server.get_program().as_ref());
     let (old, new) = (sha256(&old_signer), sha256(&new_signer));
     admit(&pair.strongroom, &json!({&old: "release 1", &new: "release 2"}));
@@ -25,7 +25,7 @@ fn a_rolling_upgrade_loses_no_request_and_pays_nothing_twice() {
     let began = Instant::now();
     for index in 0..pair.strongroom.signers.len() {
         upgrade_signer(&mut pair.strongroom.signers[index], &new_signer, &pair.traffic);
-        pair.strongroom.desk.await_signer(&pair.strongroom.signers[index].id);
+        pair.strongroom.staff.await_signer(&pair.strongroom.signers[index].id);
         pair.traffic.await_payments(&pair.strongroom);
     }
     stop_for_upgrade(&mut pair.standby, &new_server, &pair.traffic);

@@ -8,7 +8,7 @@ use std::{
 };
 
 use strongroom_sandbox::{
-    deployment::{AirGappedHost, Desk, Hsm},
+    deployment::{AirGappedHost, Hsm, Staff},
     journey::text,
 };
 use strongroom_transport::codes::{AnimatedQr, Content, Scan};
@@ -32,7 +32,7 @@ pub(super) type Decide<'a> = &'a dyn Fn(&str) -> String;
 
 impl SignerHost {
     /// Custodians create the signer. Its enrollment leaves the host as a QR code.
-    pub(super) fn create(desk: &Desk, root: &Path, name: &str, with_hsm: bool) -> Self {
+    pub(super) fn create(staff: &Staff, root: &Path, name: &str, with_hsm: bool) -> Self {
         let directory = root.join(name);
         fs::create_dir_all(&directory).unwrap();
         let hsm = with_hsm.then(|| Hsm::init(&directory));
@@ -43,9 +43,9 @@ impl SignerHost {
             is_simulated: false,
         };
         let mut host = Self { signer, hsm };
-        let [first, second] = desk.institution.custodians.each_ref().map(|user| &*user.id);
+        let [first, second] = staff.institution.custodians.each_ref().map(|user| &*user.id);
         let who = [name, "--custodian", first, "--custodian", second];
-        let mut terminal = host.open(desk, &["init"], &who);
+        let mut terminal = host.open(staff, &["init"], &who);
         for number in [1, 2] {
             fs::write(host.signer.passphrase_file(number), PASSPHRASE).unwrap();
             terminal.respond("choose a passphrase, alone:", PASSPHRASE);
@@ -62,17 +62,17 @@ impl SignerHost {
         let enrollment = camera::read_static(&terminal.close());
         fs::write(host.signer.enrollment_file(), &enrollment).unwrap();
         host.signer.id = text(&serde_json::from_str(&enrollment).unwrap(), "signer");
-        host.signer.pin(&desk.binaries, &desk.institution.genesis);
+        host.signer.pin(&staff.binaries, &staff.institution.genesis);
         host
     }
 
     /// Starts the signer binary in a terminal. A trace shows which sockets it opens.
-    fn open(&self, desk: &Desk, command: &[&str], arguments: &[&str]) -> Terminal {
+    fn open(&self, staff: &Staff, command: &[&str], arguments: &[&str]) -> Terminal {
         let trace = self.signer.directory.join("trace");
         let data = self.signer.data();
         let configuration = self.hsm.as_ref().map(|hsm| hsm.configuration.display());
         let hsm = configuration.map(|path| format!("SOFTHSM2_CONF={path}")).unwrap_or_default();
-        let program = desk.binaries.signer();
+        let program = staff.binaries.signer();
         let traced = ["strace", "-f", "-qq", "-e", "trace=socket", "-o", trace.to_str().unwrap()];
         let program = [program.get_program().to_str().unwrap()];
         let signer =
@@ -82,11 +82,11 @@ impl SignerHost {
 
     /// Two custodians bring the log, decide on each withdrawal, and carry the responses back.
     /// Returns the transcript.
-    pub(super) fn run_offline_session(&self, desk: &Desk, decide: Decide<'_>) -> String {
+    pub(super) fn run_offline_session(&self, staff: &Staff, decide: Decide<'_>) -> String {
         let medium = TempDir::new().unwrap();
         let to = medium.path().to_str().unwrap();
         let exported =
-            server(desk, &["signer", "airgap", "export", &self.signer.name, "--out", to])
+            server(staff, &["signer", "airgap", "export", &self.signer.name, "--out", to])
                 .output()
                 .unwrap();
         assert!(exported.status.success(), "{}", String::from_utf8_lossy(&exported.stderr));
@@ -97,7 +97,7 @@ impl SignerHost {
             arguments.extend(["--hsm".to_owned(), path.to_str().unwrap().to_owned()]);
         }
         let arguments: Vec<_> = arguments.iter().map(String::as_str).collect();
-        let mut terminal = self.open(desk, &["airgap", "sign"], &arguments);
+        let mut terminal = self.open(staff, &["airgap", "sign"], &arguments);
         terminal.respond("type the time, such as 2026-03-17T10:42:", "");
         for number in ["1", "2"] {
             terminal.respond("type your number:", number);
@@ -111,7 +111,7 @@ impl SignerHost {
             terminal.enter(&decide(request.split('`').next().unwrap()));
         }
         terminal.enter("");
-        let imported = scan(desk, &mut terminal);
+        let imported = scan(staff, &mut terminal);
         let shown = terminal.recording();
         terminal.enter("");
         terminal.close();
@@ -135,8 +135,8 @@ impl SignerHost {
 
 /// Photographs the codes on the screen until they are complete, and passes them to
 /// `strongroom signer airgap import`. Returns its output.
-fn scan(desk: &Desk, terminal: &mut Terminal) -> String {
-    let mut import = server(desk, &["signer", "airgap", "import"]);
+fn scan(staff: &Staff, terminal: &mut Terminal) -> String {
+    let mut import = server(staff, &["signer", "airgap", "import"]);
     let mut import = import.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut scanner = import.stdin.take().unwrap();
     // Photographs are expensive, so don't take more while the command waits for the server.
@@ -156,9 +156,9 @@ fn scan(desk: &Desk, terminal: &mut Terminal) -> String {
 }
 
 /// Sends the server a signed transaction through QR codes, as a hardware wallet displays them.
-pub(super) fn show_signed(desk: &Desk, transfer: &str, psbt: &Path) {
+pub(super) fn show_signed(staff: &Staff, transfer: &str, psbt: &Path) {
     let mut codes = AnimatedQr::new(Content::Psbt, &fs::read(psbt).unwrap()).unwrap();
-    let mut import = server(desk, &["transaction", "psbt", "import", transfer]);
+    let mut import = server(staff, &["transaction", "psbt", "import", transfer]);
     let mut import = import.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
     let mut scanner = import.stdin.take().unwrap();
     for _ in 0..400 {
@@ -172,10 +172,10 @@ pub(super) fn show_signed(desk: &Desk, transfer: &str, psbt: &Path) {
 }
 
 /// Returns a `strongroom` command that runs as the initiator.
-fn server(desk: &Desk, arguments: &[&str]) -> Command {
-    let mut command = desk.binaries.cli();
+fn server(staff: &Staff, arguments: &[&str]) -> Command {
+    let mut command = staff.binaries.cli();
     command.args(arguments).arg("--config");
-    command.arg(desk.institution.initiator.config(&desk.url)).stdin(Stdio::null());
+    command.arg(staff.institution.initiator.config(&staff.url)).stdin(Stdio::null());
     command
 }
 

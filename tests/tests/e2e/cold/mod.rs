@@ -16,8 +16,8 @@ use host::{SignerHost, show_signed, sign};
 use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network, wallet::Tier};
 use strongroom_sandbox::{
-    deployment::{Client, Deployment, Desk, Networks},
-    journey::{Payment, TIMEOUT, amounts, text},
+    deployment::{Client, Deployment, Networks, Staff},
+    journey::{TIMEOUT, Withdrawal, amounts, text},
     regtest::COIN,
 };
 
@@ -30,7 +30,7 @@ const WORK: &str = "/offline-sessions/work";
 /// A set of enrolled air-gapped signers, and the offline signing sessions that their custodians
 /// hold.
 struct AirGappedSigners<'a> {
-    desk: &'a Desk,
+    staff: &'a Staff,
     hosts: Vec<SignerHost>,
     medium: PathBuf,
 }
@@ -38,31 +38,32 @@ struct AirGappedSigners<'a> {
 impl<'a> AirGappedSigners<'a> {
     /// Creates and enrolls one signer for each name.
     fn enroll(strongroom: &'a Deployment, names: &[&str], with_hsm: bool) -> Self {
-        let Deployment { desk, root, .. } = strongroom;
+        let Deployment { staff, root, .. } = strongroom;
         let hosts = thread::scope(|scope| {
-            let create = |name| scope.spawn(move || SignerHost::create(desk, root, name, with_hsm));
+            let create =
+                |name| scope.spawn(move || SignerHost::create(staff, root, name, with_hsm));
             let created: Vec<_> = names.iter().copied().map(create).collect();
             created.into_iter().map(|host| host.join().unwrap()).collect::<Vec<_>>()
         });
         for host in &hosts {
             let enrollment = host.signer.enrollment_file();
             let enroll = ["signer", "enroll", enrollment.to_str().unwrap()];
-            let response = desk.run_cli(&enroll).unwrap();
-            desk.approve(&text(&response, "id"));
+            let response = staff.run_cli(&enroll).unwrap();
+            staff.approve(&text(&response, "id"));
         }
-        Self { desk, hosts, medium: root.join("medium") }
+        Self { staff, hosts, medium: root.join("medium") }
     }
 
     /// Holds an offline session with every signer that has pending work. Returns the transcripts.
     fn sign_at_terminals(&self) -> Vec<String> {
-        let work = self.desk.initiator().get(WORK).ok();
+        let work = self.staff.initiator().get(WORK).ok();
         let due = self.hosts.iter().filter(|host| waits_for(&work, host));
-        due.map(|host| host.run_offline_session(self.desk, &sign)).collect()
+        due.map(|host| host.run_offline_session(self.staff, &sign)).collect()
     }
 
     /// Holds offline sessions whenever signers have pending work, until `holds` returns true.
     fn run_sessions_until(&self, holds: impl Fn(&Client) -> bool) {
-        let client = self.desk.initiator();
+        let client = self.staff.initiator();
         let started = Instant::now();
         while !holds(&client) {
             assert!(started.elapsed() < 2 * TIMEOUT, "{}", client.get("/alerts").body);
@@ -71,7 +72,7 @@ impl<'a> AirGappedSigners<'a> {
             } else {
                 // Files are much cheaper than photographs.
                 let hosts: Vec<_> = self.hosts.iter().map(|host| host.signer.clone()).collect();
-                self.desk.hold_offline_sessions(&hosts, &self.medium);
+                self.staff.hold_offline_sessions(&hosts, &self.medium);
             }
             // Meanwhile the jobs process the responses.
             thread::sleep(Duration::from_millis(300));
@@ -80,7 +81,7 @@ impl<'a> AirGappedSigners<'a> {
 
     /// Requests a key, and holds offline sessions until it is in one of `states`.
     fn key(&self, request: &Value, states: &[&str]) -> String {
-        let response = self.desk.post_and_approve("/keys", request);
+        let response = self.staff.post_and_approve("/keys", request);
         let key = text(&response, "key");
         self.run_sessions_until(|client| is_in(client, &key, states));
         key
@@ -108,9 +109,9 @@ fn is_in(client: &Client, key: &str, states: &[&str]) -> bool {
 fn golden_cold_wallet_pays_by_qr_codes_despite_a_refusal() {
     let strongroom = Deployment::temporary(Networks::without_bitcoin());
     let signers = AirGappedSigners::enroll(&strongroom, &["zurich", "oslo"], false);
-    let desk = &strongroom.desk;
-    let cosigner = Cosigner::new(&desk.binaries, &strongroom.root, 0);
-    let cosigners = json!([{ "name": "vault", "key": cosigner.key(&desk.binaries) }]);
+    let staff = &strongroom.staff;
+    let cosigner = Cosigner::new(&staff.binaries, &strongroom.root, 0);
+    let cosigners = json!([{ "name": "vault", "key": cosigner.key(&staff.binaries) }]);
     let request = json!({ "protocol": "multisig-p2wsh/1", "threshold": 2,
         "participants": signers.ids(), "cosigners": cosigners });
     let key = signers.key(&request, &["unproven", "active"]);
@@ -118,31 +119,31 @@ fn golden_cold_wallet_pays_by_qr_codes_despite_a_refusal() {
     signers.run_sessions_until(|client| is_in(client, &key, &["active"]));
 
     let (deposit, amount, _) = amounts(LITECOIN);
-    let cold = desk.custody_in(Tier::Cold, key, LITECOIN);
+    let cold = staff.open_account_in_tier(Tier::Cold, key, LITECOIN);
     strongroom.deposit(&cold, deposit);
     let transfer =
-        desk.start_withdrawal(&cold.withdrawal(&strongroom.allowlisted_address(LITECOIN), amount));
+        staff.start_withdrawal(&cold.withdrawal(&strongroom.allowlisted_address(LITECOIN), amount));
 
     // The first site distrusts the withdrawal, so it needs both the second one and the cosigner.
     let (zurich, oslo) = (&signers.hosts[0], &signers.hosts[1]);
-    desk.initiator().wait(WORK, TIMEOUT, |work| waits_for(work, zurich));
-    zurich.run_offline_session(desk, &|_| "no unannounced session".to_owned());
-    desk.initiator().wait("/offline-sessions", TIMEOUT, |page| {
+    staff.initiator().wait(WORK, TIMEOUT, |work| waits_for(work, zurich));
+    zurich.run_offline_session(staff, &|_| "no unannounced session".to_owned());
+    staff.initiator().wait("/offline-sessions", TIMEOUT, |page| {
         page.to_string().contains("unannounced session")
     });
-    desk.initiator().wait(WORK, TIMEOUT, |work| waits_for(work, oslo) && !waits_for(work, zurich));
-    let transcript = oslo.run_offline_session(desk, &sign);
+    staff.initiator().wait(WORK, TIMEOUT, |work| waits_for(work, oslo) && !waits_for(work, zurich));
+    let transcript = oslo.run_offline_session(staff, &sign);
     let [out, back] = ["out", "back"].map(|name| strongroom.root.join(name));
     multisig::psbt(&strongroom, &["export", &transfer, "--out", out.to_str().unwrap()]).unwrap();
     let files = multisig::PsbtFiles { unsigned: &out, signed: &back };
     multisig::sign(&strongroom, &cold, &cosigner, &files, "2.00000000 LTC\n");
-    show_signed(desk, &transfer, &back);
+    show_signed(staff, &transfer, &back);
     let state = text(&strongroom.settle(LITECOIN, &transfer)["transaction"], "state");
     let story = format!("{transcript}\nA few blocks later the transfer is {state}.\n");
 
     // The medium still has the responses from the key ceremony.
     let again =
-        desk.run_cli(&["signer", "airgap", "import", signers.medium.to_str().unwrap()]).unwrap();
+        staff.run_cli(&["signer", "airgap", "import", signers.medium.to_str().unwrap()]).unwrap();
     assert!((0..2_usize).all(|index| again["sessions"][index]["new"] == false), "{again}");
     assert_eq!(again["work"], json!([]));
     strongroom.audit();
@@ -154,23 +155,23 @@ fn golden_cold_wallet_pays_by_qr_codes_despite_a_refusal() {
 fn an_offline_hsm_pays_ether_and_a_token() {
     let strongroom = Deployment::temporary(Networks::without_bitcoin());
     let signers = AirGappedSigners::enroll(&strongroom, &["zurich"], true);
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let request = json!({ "protocol": "pkcs11-secp256k1/1", "threshold": 1,
         "participants": signers.ids() });
-    let cold = desk.custody_in(Tier::Cold, signers.key(&request, &["active"]), ETHEREUM);
+    let cold = staff.open_account_in_tier(Tier::Cold, signers.key(&request, &["active"]), ETHEREUM);
     let (deposit, amount, max_fee) = amounts(ETHEREUM);
     strongroom.deposit(&cold, deposit);
     let token: Asset = "ethereum-dev/usdx".parse().unwrap();
     let contract = strongroom.networks.ethereum.deploy(COIN);
-    desk.admit(token, &format!("erc20:{contract}"));
-    let in_token = desk.in_token(&cold, token);
+    staff.admit(token, &format!("erc20:{contract}"));
+    let in_token = staff.open_token_account(&cold, token);
     strongroom.deposit_token(&in_token, &contract, 5_000_000);
     let destination = strongroom.allowlisted_address(ETHEREUM);
 
-    let ether = Payment { custody: cold, destination, amount, max_fee };
-    let first = desk.start_withdrawal(&ether);
-    let coins = Payment { custody: in_token, amount: 2_000_000, ..ether };
-    let response = desk.post_and_approve("/transactions", &desk.request_token(&coins, token));
+    let ether = Withdrawal { custody: cold, destination, amount, max_fee };
+    let first = staff.start_withdrawal(&ether);
+    let coins = Withdrawal { custody: in_token, amount: 2_000_000, ..ether };
+    let response = staff.post_and_approve("/transactions", &staff.request_token(&coins, token));
     let both = [first, text(&response, "id")];
     signers.run_sessions_until(|client| {
         strongroom.networks.mine(ETHEREUM, 1);
@@ -188,33 +189,33 @@ fn an_offline_hsm_pays_ether_and_a_token() {
 fn custodians_read_a_call_before_its_allowance() {
     let strongroom = Deployment::temporary(Networks::without_bitcoin());
     let signers = AirGappedSigners::enroll(&strongroom, &["zurich"], true);
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let anvil = &strongroom.networks.ethereum;
     let key =
         json!({ "protocol": "pkcs11-secp256k1/1", "threshold": 1, "participants": signers.ids() });
-    let cold = desk.custody_in(Tier::Cold, signers.key(&key, &["active"]), ETHEREUM);
+    let cold = staff.open_account_in_tier(Tier::Cold, signers.key(&key, &["active"]), ETHEREUM);
     let (deposit, _, max_fee) = amounts(ETHEREUM);
     strongroom.deposit(&cold, deposit);
-    desk.keep_up(&cold);
+    staff.set_gas_station(&cold);
     let token: Asset = "ethereum-dev/usdx".parse().unwrap();
     let contract = anvil.deploy(COIN);
-    desk.admit(token, &format!("erc20:{contract}"));
-    let custody = desk.in_token(&cold, token);
+    staff.admit(token, &format!("erc20:{contract}"));
+    let custody = staff.open_token_account(&cold, token);
     strongroom.deposit_token(&custody, &contract, 5_000_000);
     // This contract accepts every call.
-    let destination = strongroom.outside_address(ETHEREUM);
+    let destination = strongroom.external_address(ETHEREUM);
     anvil.must("anvil_setCode", json!([destination, "0x00"]));
-    let mut policy = desk.policy();
+    let mut policy = staff.policy();
     policy["destinations"].as_array_mut().unwrap().push(json!({
         "label": "pool", "network": ETHEREUM, "address": destination,
         "calls": ["swap(uint256 {amount in usdx}, uint8 {least})"],
     }));
-    desk.enact(policy);
+    staff.enact(policy);
 
-    let mut request =
-        desk.request_token(&Payment { custody, destination, amount: 2_000_000, max_fee }, token);
+    let mut request = staff
+        .request_token(&Withdrawal { custody, destination, amount: 2_000_000, max_fee }, token);
     request["call"] = json!({ "function": "swap", "values": { "least": "7" } });
-    desk.post_and_approve("/transactions", &request);
+    staff.post_and_approve("/transactions", &request);
     let mut offline_sessions = Vec::new();
     let started = Instant::now();
     while offline_sessions.len() < 3 {

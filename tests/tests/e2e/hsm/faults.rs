@@ -9,7 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use strongroom_sandbox::deployment::{Deployment, Hang, Networks};
-use strongroom_sandbox::journey::Payment;
+use strongroom_sandbox::journey::Withdrawal;
 
 use super::pool::{COPY, CREATOR, pays_by, prepare_pool, token};
 
@@ -37,7 +37,7 @@ enum Corruption {
 /// Corrupts the key's files in the copy, whose token still responds, and then repairs them.
 fn pays_while_key_files_are_corrupt(
     strongroom: &mut Deployment,
-    payment: &Payment,
+    payment: &Withdrawal,
     corruption: Corruption,
 ) {
     let files = objects(&token(strongroom, COPY));
@@ -116,7 +116,7 @@ fn if_one_member_of_a_pool_fails_the_other_pays() {
 fn no_payment_is_lost_while_members_of_a_pool_fail_in_turn() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let payment = prepare_pool(&mut strongroom);
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let mut transfers = Vec::new();
     let faults = [None, Some(CREATOR), None, Some(COPY), Some(CREATOR), None];
     for failing in faults {
@@ -126,12 +126,12 @@ fn no_payment_is_lost_while_members_of_a_pool_fail_in_turn() {
             (there, away)
         });
         // Some payments are in progress when the token is removed, others when it is back.
-        let first = desk.start_withdrawal(&payment);
+        let first = staff.start_withdrawal(&payment);
         if let Some((there, away)) = &moved {
             fs::rename(there, away).unwrap();
         }
-        let second = desk.start_withdrawal(&payment);
-        desk.wait_for(&first, &["broadcast", "confirmed"]);
+        let second = staff.start_withdrawal(&payment);
+        staff.await_state(&first, &["broadcast", "confirmed"]);
         if let Some((there, away)) = &moved {
             fs::rename(away, there).unwrap();
         }

@@ -4,12 +4,12 @@
 
 use strongroom_sandbox::deployment::{Deployment, Networks};
 
-use super::pool::{give_twin, key};
+use super::pool::{clone_hsm, key};
 
 #[test]
 fn every_kind_of_token_key_signs_in_a_pool() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    give_twin(&mut strongroom);
+    clone_hsm(&mut strongroom);
     for protocol in ["pkcs11-p256/1", "pkcs11-ed25519/1", "pkcs11-rsa2048/1"] {
         let made = key(&strongroom, protocol);
         assert_eq!(made["protocol"], protocol, "{made}");

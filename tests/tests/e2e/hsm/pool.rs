@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use serde_json::Value;
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::Deployment;
-use strongroom_sandbox::journey::{Payment, amounts, text};
+use strongroom_sandbox::journey::{Withdrawal, amounts, text};
 
 pub(super) const NETWORK: Network = Network::ETHEREUM_DEV;
 
@@ -22,29 +22,29 @@ pub(super) fn token(strongroom: &Deployment, signer: usize) -> PathBuf {
 
 /// Gives the second signer an HSM with a copy of everything in the creator's, and restarts it. Keys
 /// created later must be copied again.
-pub(super) fn give_twin(strongroom: &mut Deployment) {
+pub(super) fn clone_hsm(strongroom: &mut Deployment) {
     let of_creator = strongroom.signers[CREATOR].hsm.clone().unwrap();
-    strongroom_sandbox::deployment::give_twin(&of_creator, &mut strongroom.signers[COPY]);
+    strongroom_sandbox::deployment::clone_hsm(&of_creator, &mut strongroom.signers[COPY]);
 }
 
 /// Creates a key that both HSMs have. The second one gets its copy only when the signer asks for
 /// it.
 pub(super) fn key(strongroom: &Deployment, protocol: &str) -> Value {
-    strongroom.desk.pool_key(protocol, [CREATOR, COPY].map(|signer| &strongroom.signers[signer]))
+    strongroom.staff.pool_key(protocol, [CREATOR, COPY].map(|signer| &strongroom.signers[signer]))
 }
 
 /// Sets up the pool and a funded wallet, and returns a small withdrawal from it.
-pub(super) fn prepare_pool(strongroom: &mut Deployment) -> Payment {
-    give_twin(strongroom);
+pub(super) fn prepare_pool(strongroom: &mut Deployment) -> Withdrawal {
+    clone_hsm(strongroom);
     let destination = strongroom.allowlisted_address(NETWORK);
     let key = text(&key(strongroom, "pkcs11-secp256k1/1"), "key");
-    let custody = strongroom.desk.custody_with(key, NETWORK);
+    let custody = strongroom.staff.open_account_with_key(key, NETWORK);
     let (deposit, _, _) = amounts(NETWORK);
     strongroom.deposit(&custody, deposit);
     custody.withdrawal(&destination, deposit / 50)
 }
 
 /// Completes a withdrawal, and asserts that this signer alone signed it.
-pub(super) fn pays_by(strongroom: &Deployment, payment: &Payment, signer: usize) {
+pub(super) fn pays_by(strongroom: &Deployment, payment: &Withdrawal, signer: usize) {
     assert_eq!(strongroom.withdraw_and_list_signers(payment), [&*strongroom.signers[signer].id]);
 }

@@ -44,20 +44,20 @@ fn check(strongroom: &Deployment, features: &[&str]) -> (Option<i32>, String) {
 
 /// Requests and approves a key. Returns the approval message, and the key once its ceremony ends.
 fn ceremony(strongroom: &Deployment, protocol: &str, waivers: &[&str]) -> (String, Value) {
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let (threshold, first) = if protocol == MULTISIG { (2, CREATOR - 2) } else { (1, CREATOR) };
     let request = json!({
-        "protocol": protocol, "threshold": threshold, "participants": desk.signers[first..=CREATOR],
+        "protocol": protocol, "threshold": threshold, "participants": staff.signers[first..=CREATOR],
         "waivers": waivers,
     });
-    let response = desk.initiator().post("/keys", &request).ok();
+    let response = staff.initiator().post("/keys", &request).ok();
     let proposal = text(&response, "proposal");
-    let approver = desk.client(&desk.institution.approvers[0]);
+    let approver = staff.client(&staff.institution.approvers[0]);
     let message = text(&approver.get(&format!("/approvals/{proposal}/message")).ok(), "message");
-    desk.approve(&proposal);
+    staff.approve(&proposal);
     let path = format!("/keys/{}", text(&response, "key"));
     let is_over = |key: &Value| key["state"] == "failed" || key["state"] == "active";
-    (message, desk.initiator().wait(&path, TIMEOUT, is_over))
+    (message, staff.initiator().wait(&path, TIMEOUT, is_over))
 }
 
 #[test]
@@ -90,7 +90,7 @@ fn a_key_with_weaker_guarantees_signs_only_if_its_quorum_approved_them() {
     assert!(WAIVERS.iter().all(|waiver| message.contains(waiver)), "{message}");
     assert_eq!((&key["state"], &key["waivers"]), (&json!("active"), &json!(WAIVERS)), "{key}");
     let destination = strongroom.allowlisted_address(NETWORK);
-    let custody = strongroom.desk.custody_with(text(&key, "key"), NETWORK);
+    let custody = strongroom.staff.open_account_with_key(text(&key, "key"), NETWORK);
     let (deposit, _, _) = amounts(NETWORK);
     strongroom.deposit(&custody, deposit);
     pays_by(&strongroom, &custody.withdrawal(&destination, deposit / 50), CREATOR);

@@ -22,9 +22,9 @@ fn shares_encrypted_with_kms_pay_and_so_does_a_key_in_kms() {
     let mut moto = Moto::start();
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let [on_litecoin, on_ethereum] =
-        [LITECOIN, ETHEREUM].map(|network| strongroom.outside_address(network));
-    strongroom.desk.allow(&[(LITECOIN, on_litecoin.clone()), (ETHEREUM, on_ethereum.clone())]);
-    let custody = strongroom.desk.custody(LITECOIN);
+        [LITECOIN, ETHEREUM].map(|network| strongroom.external_address(network));
+    strongroom.staff.allow(&[(LITECOIN, on_litecoin.clone()), (ETHEREUM, on_ethereum.clone())]);
+    let custody = strongroom.staff.open_account(LITECOIN);
     let (deposit, _, _) = amounts(LITECOIN);
     strongroom.deposit(&custody, deposit);
 
@@ -44,17 +44,17 @@ fn shares_encrypted_with_kms_pay_and_so_does_a_key_in_kms() {
 
     // A pool of two signers shares a key in KMS, and proves that it can sign.
     let pool = [strongroom.signers[0].id.clone(), strongroom.signers[1].id.clone()];
-    let client = strongroom.desk.initiator();
+    let client = strongroom.staff.initiator();
     let request =
         json!({ "protocol": "aws-kms-secp256k1/1", "threshold": 1, "participants": pool });
     let response = client.post("/keys", &request).ok();
-    strongroom.desk.approve(&text(&response, "proposal"));
+    strongroom.staff.approve(&text(&response, "proposal"));
     let key = text(&response, "key");
     client.wait(&format!("/keys/{key}"), TIMEOUT, |key| {
         assert!(key["state"] != "failed", "the ceremony failed: {key}");
         key["state"] == "active" && key["proof"] != "awaited"
     });
-    let custody = strongroom.desk.custody_with(key, ETHEREUM);
+    let custody = strongroom.staff.open_account_with_key(key, ETHEREUM);
     let (deposit, _, _) = amounts(ETHEREUM);
     strongroom.deposit(&custody, deposit);
     let withdrawal = custody.withdrawal(&on_ethereum, deposit / 50);

@@ -9,7 +9,7 @@ use strongroom_sandbox::{
     deployment::{
         Client, ComplianceServer, Deployment, Mirror, MirrorCredential, MirrorSetup, Networks,
     },
-    journey::{Custody, Payment, TIMEOUT, text},
+    journey::{CustodyAccount, TIMEOUT, Withdrawal, text},
     regtest::{BitcoinRegtest as _, ports::free_port},
 };
 
@@ -28,9 +28,9 @@ struct Integrator<'a> {
     /// The first two approvers, on an approval mirror.
     voters: Vec<Client>,
     /// A withdrawal from a funded account.
-    payment: Payment,
+    payment: Withdrawal,
     /// Another client's account in the same wallet.
-    neighbor: Custody,
+    neighbor: CustodyAccount,
     written: RefCell<BTreeSet<String>>,
 }
 
@@ -40,10 +40,10 @@ fn a_mirror_offers_the_whole_public_api() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     strongroom.configure_node(NETWORK, "mempool_deposits = true");
     let payment = strongroom.prepare_withdrawal(NETWORK, 2).divided_by(10);
-    let neighbor = strongroom.desk.neighbor(&payment.custody);
-    let mut policy = strongroom.desk.policy();
+    let neighbor = strongroom.staff.open_another_account(&payment.custody);
+    let mut policy = strongroom.staff.policy();
     policy["book_transfers"] = json!([{ "approvals": 2, "group": "approvers" }]);
-    strongroom.desk.enact(policy);
+    strongroom.staff.enact(policy);
     let compliance_port = free_port();
     let mirror = strongroom.start_mirror(|setup: &mut MirrorSetup| {
         setup.has_liar = true;
@@ -90,7 +90,7 @@ fn start_approval_mirror(strongroom: &Deployment) -> (Mirror, Vec<Client>) {
     let relay = MirrorCredential::NewAccount(vec!["relay"]);
     let mut mirror = strongroom.configure_mirror(|setup| setup.credential = relay);
     mirror.start();
-    let voters = strongroom.desk.institution.approvers[..2].iter().map(|user| {
+    let voters = strongroom.staff.institution.approvers[..2].iter().map(|user| {
         let token = mirror.issue_token(&user.name, &["--role", "approver", "--user", &user.id]);
         Client::new(&mirror.url(), &token)
     });
@@ -112,7 +112,7 @@ impl Integrator<'_> {
     }
 
     fn order(&self) -> Value {
-        self.strongroom.desk.request(&self.payment)
+        self.strongroom.staff.request(&self.payment)
     }
 
     fn await_state(&self, collection: &str, object: &Value, state: &str) -> Value {
@@ -123,7 +123,8 @@ impl Integrator<'_> {
     /// Approves an object's approval request with two votes on the approval mirror.
     fn approve(&self, object: &Value) {
         let path = format!("/approvals/{}", text(object, "approval_id"));
-        for (approver, api) in self.strongroom.desk.institution.approvers.iter().zip(&self.voters) {
+        for (approver, api) in self.strongroom.staff.institution.approvers.iter().zip(&self.voters)
+        {
             let shown = api.wait(&format!("{path}/message"), TIMEOUT, |_| true);
             let key = approver.approval_key();
             let signature = key.sign(&text(&shown, "message"));
@@ -214,7 +215,7 @@ impl Integrator<'_> {
     fn speeds_up_a_withdrawal(&self) {
         let network = Network::ETHEREUM_DEV;
         let payment = self.strongroom.prepare_withdrawal(network, 1);
-        let mut order = self.strongroom.desk.request(&payment.with_max_fee(payment.max_fee / 4));
+        let mut order = self.strongroom.staff.request(&payment.with_max_fee(payment.max_fee / 4));
         order["priority"] = json!("low");
         self.mirror.await_head();
         let transaction = self.post("/transactions", &order);
@@ -243,7 +244,7 @@ impl Integrator<'_> {
         let request = json!({ "url": receiver.url, "events": ["book_transfer.updated"] });
         let endpoint = text(&self.post("/webhook-endpoints", &request), "id");
         self.post_to("/webhook-endpoints/{id}/rotate-secret", &endpoint, &json!({}));
-        let server = self.strongroom.desk.initiator();
+        let server = self.strongroom.staff.initiator();
         assert!(list(&server, "/webhook-endpoints").is_empty());
 
         let leg = |account: &str| json!([{ "account_id": account, "amount": "1000" }]);
@@ -265,9 +266,9 @@ impl Integrator<'_> {
 
     /// The custody server sees only the mirror's credential, which isn't restricted.
     fn a_restricted_token_stays_restricted(&self) {
-        let desk = &self.strongroom.desk;
+        let staff = &self.strongroom.staff;
         let (own, other) = (&self.neighbor, &self.payment.custody);
-        let (own_client, other_client) = (desk.client_id(own), desk.client_id(other));
+        let (own_client, other_client) = (staff.client_id(own), staff.client_id(other));
         let options = ["--role", "initiator", "--client", &own_client];
         let api = Client::new(&self.mirror.url(), &self.mirror.issue_token("restricted", &options));
         for custody in [own, other] {
@@ -317,7 +318,7 @@ impl Integrator<'_> {
 
     /// The log would name the mirror as the initiator, so the user could approve their own request.
     fn a_users_token_cannot_write(&self) {
-        let user = &self.strongroom.desk.institution.approvers[0];
+        let user = &self.strongroom.staff.institution.approvers[0];
         let token = self.mirror.issue_token("user", &["--role", "initiator", "--user", &user.id]);
         let api = Client::new(&self.mirror.url(), &token);
         api.get("/transactions").ok();
@@ -325,16 +326,16 @@ impl Integrator<'_> {
         assert_eq!(refused.body["reason_code"], "forwarding_requires_mirror_token", "{refused:?}");
         // The server's tokens mean nothing to the mirror, and the other way around.
         assert_eq!(Client::new(&self.mirror.url(), &user.token_file).get("/clients").status, 401);
-        assert_eq!(Client::new(&self.strongroom.desk.url, &token).get("/clients").status, 401);
+        assert_eq!(Client::new(&self.strongroom.staff.url, &token).get("/clients").status, 401);
     }
 
     fn personal_data_bypasses_the_custody_server(&self, compliance_port: u16) {
         const NAMES: [&str; 2] = ["Byronesque, Ada", "Babbagesque, Charles"];
         let strongroom = self.strongroom;
-        let listed = strongroom.stranger_address(NETWORK);
+        let listed = strongroom.unlisted_address(NETWORK);
         let lei = "529900T8BM49AURSDO55";
         let _compliance = ComplianceServer::start_at(compliance_port, strongroom, lei, &listed);
-        let client = strongroom.desk.client_id(&self.neighbor);
+        let client = strongroom.staff.client_id(&self.neighbor);
         let identity = json!({ "names": [NAMES[0]], "country": "GB" });
         // A server refuses signed requests during its first ten seconds.
         let path = format!("/clients/{client}/identity");
@@ -354,16 +355,16 @@ impl Integrator<'_> {
             assert_nowhere(&strongroom.server.directory, name);
             assert_nowhere(&self.mirror.directory, name);
         }
-        let direct = strongroom.desk.initiator().post(&path, &json!({ "names": ["Eve"] }));
+        let direct = strongroom.staff.initiator().post(&path, &json!({ "names": ["Eve"] }));
         assert_eq!(direct.status, 404, "{direct:?}");
     }
 
     /// Without observers, the server could log deposits that never happened.
     fn an_unobserved_mainnet_stops_writes(&self) {
         let pending = text(&self.post("/transactions", &self.order()), "id");
-        let mut policy = self.strongroom.desk.policy();
+        let mut policy = self.strongroom.staff.policy();
         policy["confirmations"]["bitcoin"] = json!(6);
-        self.strongroom.desk.enact(policy);
+        self.strongroom.staff.enact(policy);
         self.mirror.await_head();
         assert_problem(&create_client(&self.api), 422, "observers_missing");
         let refused = self.api.post("/transactions", &self.order());

@@ -4,8 +4,8 @@ use std::{collections::BTreeMap, fs};
 
 use serde_json::{Value, json};
 use strongroom_sandbox::{
-    deployment::{Client, Deployment, Mirror, MirrorCredential, Networks, OutsideWitness},
-    journey::{CONFIRMED_DEPTH, Payment, TIMEOUT, text},
+    deployment::{Client, Deployment, ExternalWitness, Mirror, MirrorCredential, Networks},
+    journey::{CONFIRMED_DEPTH, TIMEOUT, Withdrawal, text},
 };
 
 use super::{NETWORK, create_client, list, wait_until};
@@ -23,14 +23,14 @@ fn mirrors_follow_the_log_through_reorgs_restarts_and_new_keys() {
 
     // The new checkpoints lack a majority of the witnesses that the stopped mirror knows.
     mirror.stop();
-    let witness = OutsideWitness::start(&strongroom, "regulator.example/strongroom");
+    let witness = ExternalWitness::start(&strongroom, "regulator.example/strongroom");
     strongroom.restart_server(renew_and_pin);
     let witnessing = json!({ "max_age_s": 600, "outside": [witness.enrollment] });
-    strongroom.desk.change_users(&json!({ "change_witnesses": witnessing }));
-    strongroom.desk.retire_signer(&strongroom.signers[3].id);
+    strongroom.staff.change_users(&json!({ "change_witnesses": witnessing }));
+    strongroom.staff.retire_signer(&strongroom.signers[3].id);
     strongroom.signers[3].kill();
     strongroom.signers[2].kill();
-    create_client(&strongroom.desk.initiator()).ok();
+    create_client(&strongroom.staff.initiator()).ok();
     mirror.start();
     mirror.await_head();
     strongroom.signers[2].start();
@@ -38,14 +38,14 @@ fn mirrors_follow_the_log_through_reorgs_restarts_and_new_keys() {
     propose_and_approve(&strongroom);
     let client = text(&create_client(&mirror.client()).ok(), "id");
     downstream.client().wait(&format!("/clients/{client}"), TIMEOUT, |_| true);
-    let policy = strongroom.desk.auditor().text("/log/policy");
+    let policy = strongroom.staff.auditor().text("/log/policy");
     assert_eq!(downstream.client().text("/log/policy"), policy);
     assert_eq!(create_client(&downstream.client()).status, 403);
 }
 
 /// Starts a read-only mirror that follows `upstream` instead of the custody server.
 fn start_downstream(strongroom: &Deployment, upstream: &Mirror) -> Mirror {
-    let auditor = &strongroom.desk.institution.auditor;
+    let auditor = &strongroom.staff.institution.auditor;
     let as_auditor = ["--role", "auditor", "--user", &auditor.id];
     let token = upstream.issue_token("downstream", &as_auditor);
     let mut mirror = strongroom.configure_mirror(|setup| {
@@ -105,20 +105,20 @@ fn amount(object: &Value, field: &str) -> i128 {
     text(object, field).parse().unwrap()
 }
 
-fn books_match_the_statements(strongroom: &Deployment, mirror: &mut Mirror, payment: &Payment) {
-    let desk = &strongroom.desk;
+fn books_match_the_statements(strongroom: &Deployment, mirror: &mut Mirror, payment: &Withdrawal) {
+    let staff = &strongroom.staff;
     let mut books = Books::default();
     strongroom.withdraw(payment);
     books.catch_up(mirror);
-    let victim = desk.neighbor(&payment.custody);
+    let victim = staff.open_another_account(&payment.custody);
     let txid = strongroom.networks.utxo(NETWORK).fund(&victim.address, 70_000_000);
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
-    desk.await_available(&victim.account, 70_000_000);
+    staff.await_available(&victim.account, 70_000_000);
     books.catch_up(mirror);
 
     mirror.kill();
     strongroom.networks.litecoin.reorg_away(&txid);
-    desk.await_available(&victim.account, 0);
+    staff.await_available(&victim.account, 0);
     mirror.start();
     assert!(replayed(mirror) > 0, "a killed mirror replays the entries after its snapshot");
     books.catch_up(mirror);
@@ -131,8 +131,8 @@ fn books_match_the_statements(strongroom: &Deployment, mirror: &mut Mirror, paym
 
     assert_eq!(books.changes[&victim.account], [70_000_000, -70_000_000, 30_000_000]);
     books.assert_match(&mirror.client());
-    books.assert_match(&desk.initiator());
-    assert_eq!(list(&mirror.client(), "/events"), list(&desk.initiator(), "/events"));
+    books.assert_match(&staff.initiator());
+    assert_eq!(list(&mirror.client(), "/events"), list(&staff.initiator(), "/events"));
 }
 
 /// Returns how many entries the mirror replayed at its last start.
@@ -148,7 +148,7 @@ fn replayed(mirror: &Mirror) -> u64 {
 }
 
 fn another_log_is_refused(strongroom: &Deployment, mirror: &mut Mirror) {
-    let (genesis, other) = (&strongroom.desk.institution.genesis, "ab".repeat(32));
+    let (genesis, other) = (&strongroom.staff.institution.genesis, "ab".repeat(32));
     // A data directory belongs to one log.
     mirror.stop();
     edit_config(mirror, genesis, &other);
@@ -165,6 +165,6 @@ fn another_log_is_refused(strongroom: &Deployment, mirror: &mut Mirror) {
     });
     stranger.launch();
     wait_until("the mirror reports the other log", || stranger.output().contains(genesis));
-    let api = Client::new(&stranger.url(), &strongroom.desk.institution.auditor.token_file);
+    let api = Client::new(&stranger.url(), &strongroom.staff.institution.auditor.token_file);
     assert_eq!(api.get("/clients").status, 503);
 }

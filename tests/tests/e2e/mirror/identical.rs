@@ -20,13 +20,13 @@ const SAMPLES: usize = 4;
 /// must have some.
 pub(super) fn assert_identical(strongroom: &Deployment, mirror: &Mirror) {
     // Some responses name the caller, so the same user asks both.
-    let user = &strongroom.desk.institution.initiator.id;
+    let user = &strongroom.staff.institution.initiator.id;
     let token = mirror.issue_token("initiator", &["--role", "initiator", "--user", user]);
     let api = Client::new(&mirror.url(), &token);
     // The comparison counts only if the log didn't grow meanwhile.
     let (served, mirrored) = loop {
         let head = mirror.await_head();
-        let both = (read_all(&strongroom.desk.initiator()), read_all(&api));
+        let both = (read_all(&strongroom.staff.initiator()), read_all(&api));
         if mirror.await_head() == head {
             break both;
         }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use strongroom_domain::Date;
 use strongroom_sandbox::{
     deployment::{Client, Deployment, Lie, Mirror, Networks},
-    journey::{Custody, TIMEOUT, amounts},
+    journey::{CustodyAccount, TIMEOUT, amounts},
     reasons::has_code,
 };
 
@@ -30,7 +30,7 @@ fn a_mirror_passes_on_no_lie() {
     false_responses_leave_the_outcome_unknown(&mirror, &custody);
     await_alert(&mirror, "response_contradicted", "/addresses");
     let payment = custody.withdrawal(&destination, 1_000_000);
-    only_a_logged_refusal_is_passed_on(&mirror, &|| strongroom.desk.request(&payment));
+    only_a_logged_refusal_is_passed_on(&mirror, &|| strongroom.staff.request(&payment));
     await_alert(&mirror, "response_contradicted", "/transactions");
     await_alert(&mirror, "order_contradicted", "");
     false_entries_are_not_published(&strongroom, &mirror, &custody);
@@ -61,7 +61,7 @@ fn an_idle_log_is_never_stale(mirror: &Mirror) {
     assert_eq!(position(mirror), head, "renewing the cosignatures must take no entry");
 }
 
-fn false_responses_leave_the_outcome_unknown(mirror: &Mirror, custody: &Custody) {
+fn false_responses_leave_the_outcome_unknown(mirror: &Mirror, custody: &CustodyAccount) {
     let api = mirror.client();
     mirror.liar().tell(Lie::Client);
     assert_problem(&create_client(&api), 503, "outcome_unknown");
@@ -107,8 +107,12 @@ fn only_a_logged_refusal_is_passed_on(mirror: &Mirror, new_order: &dyn Fn() -> V
     mirror.liar().tell(Lie::None);
 }
 
-fn false_entries_are_not_published(strongroom: &Deployment, mirror: &Mirror, custody: &Custody) {
-    let server = strongroom.desk.initiator();
+fn false_entries_are_not_published(
+    strongroom: &Deployment,
+    mirror: &Mirror,
+    custody: &CustodyAccount,
+) {
+    let server = strongroom.staff.initiator();
     let postings = || list(&mirror.client(), "/postings");
     for lie in [Lie::Amount, Lie::HiddenEntry, Lie::InventedEntry] {
         let before = mirror.await_head();
@@ -157,7 +161,7 @@ fn unwitnessed_entries_are_not_published(strongroom: &Deployment, mirror: &Mirro
     let response = api.post("/clients", &request);
     assert_problem(&response, 503, "outcome_unknown");
     let path = "/clients?external_id=unwitnessed";
-    assert_eq!(list(&strongroom.desk.initiator(), path).len(), 1);
+    assert_eq!(list(&strongroom.staff.initiator(), path).len(), 1);
     assert_eq!(position(mirror), before);
     strongroom.signal_signers("CONT");
     api.wait(path, TIMEOUT, |clients| clients["data"][0].is_object());
@@ -173,7 +177,7 @@ fn a_fork_halts_the_mirror_for_good(strongroom: &Deployment, mirror: &mut Mirror
 
     // Neither an honest server nor a restart ends the halt.
     mirror.liar().tell(Lie::None);
-    create_client(&strongroom.desk.initiator()).ok();
+    create_client(&strongroom.staff.initiator()).ok();
     mirror.kill();
     mirror.start();
     assert_problem(&api.get("/deposits"), 503, "mirror_halted");
@@ -183,7 +187,7 @@ fn a_fork_halts_the_mirror_for_good(strongroom: &Deployment, mirror: &mut Mirror
 }
 
 fn a_receipt_verifies(strongroom: &Deployment, mirror: &Mirror, position: &Value) {
-    let auditor = &strongroom.desk.institution.auditor.id;
+    let auditor = &strongroom.staff.institution.auditor.id;
     let token = mirror.issue_token("auditor", &["--role", "auditor", "--user", auditor]);
     let api = Client::new(&mirror.url(), &token);
     let save = |name: &str, route: &str| {
@@ -193,6 +197,6 @@ fn a_receipt_verifies(strongroom: &Deployment, mirror: &Mirror, position: &Value
     };
     let receipt = save("posting.receipt", &format!("/receipts/{position}"));
     let policy = save("witnesses.policy", "/log/policy");
-    let (code, report) = strongroom.desk.replay(&["receipt", &receipt, "--policy", &policy]);
+    let (code, report) = strongroom.staff.replay(&["receipt", &receipt, "--policy", &policy]);
     assert_eq!(code, 0, "{report}");
 }

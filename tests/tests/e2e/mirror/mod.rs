@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_sandbox::{
     deployment::{ApiResponse, Client},
-    journey::{TIMEOUT, fresh_key, text},
+    journey::{TIMEOUT, new_idempotency_key, text},
     regtest::serve_json,
 };
 
@@ -33,7 +33,7 @@ fn list(api: &Client, path: &str) -> Vec<Value> {
 }
 
 fn create_client(api: &Client) -> ApiResponse {
-    api.post("/clients", &json!({ "external_id": fresh_key() }))
+    api.post("/clients", &json!({ "external_id": new_idempotency_key() }))
 }
 
 #[track_caller]

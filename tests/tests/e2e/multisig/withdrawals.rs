@@ -12,7 +12,9 @@ use std::{
 use strongroom_domain::Network;
 use strongroom_sandbox::{
     deployment::{Deployment, Networks},
-    journey::{CONFIRMED_DEPTH, Custody, FINALIZED_DEPTH, Payment, TIMEOUT, amounts, text},
+    journey::{
+        CONFIRMED_DEPTH, CustodyAccount, FINALIZED_DEPTH, TIMEOUT, Withdrawal, amounts, text,
+    },
     reasons::has_reason,
     regtest::BitcoinRegtest as _,
 };
@@ -31,17 +33,17 @@ fn key(
     signers: &[usize],
     cosigners: &[(&str, &Cosigner)],
 ) -> String {
-    let desk = &strongroom.desk;
-    let client = desk.initiator();
-    let participants: Vec<_> = signers.iter().map(|at| desk.signers[*at].as_str()).collect();
+    let staff = &strongroom.staff;
+    let client = staff.initiator();
+    let participants: Vec<_> = signers.iter().map(|at| staff.signers[*at].as_str()).collect();
     let named: Vec<Value> = cosigners
         .iter()
-        .map(|(name, cosigner)| json!({ "name": name, "key": cosigner.key(&desk.binaries) }))
+        .map(|(name, cosigner)| json!({ "name": name, "key": cosigner.key(&staff.binaries) }))
         .collect();
     let request = json!({ "protocol": format!("multisig-{script_type}/1"), "threshold": threshold,
         "participants": participants, "cosigners": named });
     let response = client.post("/keys", &request).ok();
-    desk.approve(&text(&response, "proposal"));
+    staff.approve(&text(&response, "proposal"));
     let key = text(&response, "key");
     let path = format!("/keys/{key}");
     client.wait(&path, TIMEOUT, |key| {
@@ -57,27 +59,27 @@ fn key(
 
 /// Carries the message to the cosigner's host and the proof back.
 pub(crate) fn prove(strongroom: &Deployment, key: &str, cosigner: &Cosigner) {
-    let client = strongroom.desk.initiator();
+    let client = strongroom.staff.initiator();
     let proof = client.get(&format!("/keys/{key}/proof")).ok();
     let directory = TempDir::new().unwrap();
     let message = directory.path().join("message");
     fs::write(&message, text(&proof, "message")).unwrap();
-    let shown = cosigner.prove(&strongroom.desk.binaries, &message);
+    let shown = cosigner.prove(&strongroom.staff.binaries, &message);
     let part: Value = serde_json::from_str(&shown).unwrap();
     client.post(&format!("/keys/{key}/proof"), &part).ok();
 }
 
-fn payment(strongroom: &Deployment, custody: &Custody, amount: u128) -> Payment {
+fn payment(strongroom: &Deployment, custody: &CustodyAccount, amount: u128) -> Withdrawal {
     custody.withdrawal(&strongroom.allowlisted_address(NETWORK), amount)
 }
 
 /// Runs `strongroom transaction psbt …` as the initiator.
 pub(crate) fn psbt(strongroom: &Deployment, arguments: &[&str]) -> Result<Value, String> {
-    strongroom.desk.run_cli(&[&["transaction", "psbt"], arguments].concat())
+    strongroom.staff.run_cli(&[&["transaction", "psbt"], arguments].concat())
 }
 
 fn count(strongroom: &Deployment, transfer: &str, kind: &str) -> usize {
-    let story = strongroom.desk.initiator().get(&format!("/transactions/{transfer}/details")).ok();
+    let story = strongroom.staff.initiator().get(&format!("/transactions/{transfer}/details")).ok();
     kinds(&story).filter(|recorded| *recorded == kind).count()
 }
 
@@ -86,11 +88,11 @@ fn count(strongroom: &Deployment, transfer: &str, kind: &str) -> usize {
 fn signers_alone_pay_from_a_p2wsh_wallet_and_spend_the_change() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let key = key(&strongroom, "p2wsh", 2, &[0, 1, 3], &[]);
-    let custody = strongroom.desk.custody_with(key, NETWORK);
+    let custody = strongroom.staff.open_account_with_key(key, NETWORK);
     let (deposit, amount, _) = amounts(NETWORK);
     strongroom.deposit(&custody, deposit);
     let first = payment(&strongroom, &custody, amount);
-    let transfer = strongroom.desk.start_withdrawal(&first);
+    let transfer = strongroom.staff.start_withdrawal(&first);
     // The server resumes from the log, whichever step the withdrawal had reached.
     strongroom.server.kill();
     strongroom.server.start();
@@ -107,12 +109,12 @@ fn signers_alone_pay_from_a_p2wsh_wallet_and_spend_the_change() {
 
 /// Creates a funded 2-of-3 wallet of one signer and two offline cosigners, `zurich` and `oslo`.
 /// Returns the first cosigner.
-fn with_two_cosigners() -> (Deployment, Custody, Cosigner) {
+fn with_two_cosigners() -> (Deployment, CustodyAccount, Cosigner) {
     let strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let binaries = strongroom.desk.binaries.clone();
+    let binaries = strongroom.staff.binaries.clone();
     let [zurich, oslo] = [0, 1].map(|n| Cosigner::new(&binaries, &strongroom.root, n));
     let key = key(&strongroom, "p2tr", 2, &[0], &[("zurich", &zurich), ("oslo", &oslo)]);
-    let custody = strongroom.desk.custody_with(key, NETWORK);
+    let custody = strongroom.staff.open_account_with_key(key, NETWORK);
     let (deposit, _, _) = amounts(NETWORK);
     strongroom.deposit(&custody, deposit);
     (strongroom, custody, zurich)
@@ -124,12 +126,12 @@ fn an_air_gapped_cosigner_completes_a_p2tr_payment() {
     let (mut strongroom, custody, zurich) = with_two_cosigners();
     let (_, amount, _) = amounts(NETWORK);
     let (transfer, proposal) =
-        strongroom.desk.request_withdrawal(&payment(&strongroom, &custody, amount));
+        strongroom.staff.request_withdrawal(&payment(&strongroom, &custody, amount));
     let early = psbt(&strongroom, &["export", &transfer]).unwrap_err();
     assert!(early.contains("transfer_state"), "{early}");
-    strongroom.desk.approve(&proposal);
+    strongroom.staff.approve(&proposal);
     let path = format!("/transactions/{transfer}");
-    let story = strongroom.desk.waits_with_params(
+    let story = strongroom.staff.await_reason_with_params(
         &transfer,
         "multisig_incomplete",
         &json!({ "cosigners": ["oslo", "zurich"] }),
@@ -155,8 +157,8 @@ fn an_air_gapped_cosigner_completes_a_p2tr_payment() {
     let version_2 = super::as_version_2(&fs::read(&back).unwrap());
     let brought = json!({ "psbt": STANDARD.encode(version_2) });
     let once = "k".repeat(255);
-    let again = strongroom.desk.initiator();
-    let bring = || again.post_as(&format!("{path}/sign"), &brought, &once).ok();
+    let again = strongroom.staff.initiator();
+    let bring = || again.post_with_key(&format!("{path}/sign"), &brought, &once).ok();
     assert_eq!(bring()["id"], transfer);
     assert_eq!(count(&strongroom, &transfer, "transfer.partially_signed"), 2);
     strongroom.settle(NETWORK, &transfer);
@@ -166,8 +168,8 @@ fn an_air_gapped_cosigner_completes_a_p2tr_payment() {
     assert!(details["partial_signatures"][0]["name"].is_string(), "{details}");
     assert_eq!(details["partial_signatures"][1]["name"], "zurich");
     // The signatures of one payment can't be used for another.
-    let next = strongroom.desk.start_withdrawal(&payment(&strongroom, &custody, amount / 4));
-    strongroom.desk.waits_with_params(&next, "multisig_incomplete", &progress(1, 2));
+    let next = strongroom.staff.start_withdrawal(&payment(&strongroom, &custody, amount / 4));
+    strongroom.staff.await_reason_with_params(&next, "multisig_incomplete", &progress(1, 2));
     let foreign = psbt(&strongroom, &["import", &next, back.to_str().unwrap()]).unwrap_err();
     assert!(foreign.contains("another transaction"), "{foreign}");
     strongroom.verify_log();
@@ -180,16 +182,16 @@ fn an_air_gapped_cosigner_completes_a_p2tr_payment() {
 #[ignore = "slow"]
 fn seven_of_ten_keys_of_three_kinds_pay_from_a_p2wsh_wallet() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let binaries = strongroom.desk.binaries.clone();
+    let binaries = strongroom.staff.binaries.clone();
     let hosts: Vec<_> = (0..7).map(|n| Cosigner::new(&binaries, &strongroom.root, n)).collect();
     let towns = ["bern", "cork", "graz", "kyiv", "lima", "oslo", "rome"];
     let named: Vec<_> = towns.into_iter().zip(&hosts).collect();
     let key = key(&strongroom, "p2wsh", 7, &[0, 1, 3], &named);
-    let custody = strongroom.desk.custody_with(key, NETWORK);
+    let custody = strongroom.staff.open_account_with_key(key, NETWORK);
     let (deposit, amount, _) = amounts(NETWORK);
     strongroom.deposit(&custody, deposit);
-    let transfer = strongroom.desk.start_withdrawal(&payment(&strongroom, &custody, amount));
-    strongroom.desk.waits_with_params(&transfer, "multisig_incomplete", &progress(3, 7));
+    let transfer = strongroom.staff.start_withdrawal(&payment(&strongroom, &custody, amount));
+    strongroom.staff.await_reason_with_params(&transfer, "multisig_incomplete", &progress(3, 7));
     let mut psbt_file = strongroom.root.join("out");
     psbt(&strongroom, &["export", &transfer, "--out", psbt_file.to_str().unwrap()]).unwrap();
     for (number, host) in hosts.iter().take(4).enumerate() {
@@ -234,29 +236,29 @@ fn a_payment_that_cosigners_broadcast_themselves_is_found() {
     let second = session.completed("second", amount);
     cancel_on_chain(&strongroom, &second.transfer);
     node.must("sendrawtransaction", json!([second.raw]));
-    strongroom.desk.await_transfer(&second.transfer, |story| {
+    strongroom.staff.await_transfer(&second.transfer, |story| {
         kinds(story).any(|kind| kind == "transfer.attempt_found")
     });
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
-    strongroom.desk.wait_for(&second.transfer, &["confirmed"]);
+    strongroom.staff.await_state(&second.transfer, &["confirmed"]);
 
     let third = session.completed("third", amount);
     cancel_on_chain(&strongroom, &third.transfer);
     session.cancel("canceled", &third.transfer);
     node.must("generateblock", json!([node.new_address(), [third.raw]]));
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
-    strongroom.desk.wait_for(&third.transfer, &["confirmed"]);
+    strongroom.staff.await_state(&third.transfer, &["confirmed"]);
 
     let fourth = session.completed("fourth", amount);
     cancel_on_chain(&strongroom, &fourth.transfer);
     session.cancel("gone", &fourth.transfer);
     strongroom.networks.mine(NETWORK, FINALIZED_DEPTH);
-    strongroom.desk.wait_for(&fourth.transfer, &["canceled_on_chain"]);
+    strongroom.staff.await_state(&fourth.transfer, &["canceled_on_chain"]);
 
     let log = strongroom.log_file().display().to_string();
-    let genesis = &strongroom.desk.institution.genesis;
+    let genesis = &strongroom.staff.institution.genesis;
     let (code, told) =
-        strongroom.desk.replay(&["explain", &third.transfer, &log, "--genesis", genesis]);
+        strongroom.staff.replay(&["explain", &third.transfer, &log, "--genesis", genesis]);
     assert_eq!(code, 0, "{told}");
     assert!(told.contains("The blockchain has attempt 1 as transaction"), "{told}");
     strongroom.verify_log();
@@ -269,10 +271,12 @@ fn a_payment_that_cosigners_broadcast_themselves_is_found() {
 #[ignore = "slow"]
 fn a_multisig_wallet_moves_to_its_successor_despite_kills() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let old = strongroom.desk.custody_with(key(&strongroom, "p2wsh", 2, &[0, 1, 3], &[]), NETWORK);
+    let old = strongroom
+        .staff
+        .open_account_with_key(key(&strongroom, "p2wsh", 2, &[0, 1, 3], &[]), NETWORK);
     let new = key(&strongroom, "p2tr", 2, &[0, 1, 2], &[]);
     let request = json!({ "network": NETWORK.name(), "key_id": new });
-    let wallet = text(&strongroom.desk.initiator().post("/wallets", &request).ok(), "id");
+    let wallet = text(&strongroom.staff.initiator().post("/wallets", &request).ok(), "id");
     crate::rotation::rotate_to(&mut strongroom, &old, &wallet, &new);
     strongroom.verify_log();
     strongroom.stop();
@@ -281,7 +285,7 @@ fn a_multisig_wallet_moves_to_its_successor_despite_kills() {
 /// An offline cosigner who completes withdrawals without returning the PSBT to the server.
 struct CosignerSession<'a> {
     strongroom: &'a Deployment,
-    custody: &'a Custody,
+    custody: &'a CustodyAccount,
     cosigner: &'a Cosigner,
 }
 
@@ -302,8 +306,12 @@ impl CosignerSession<'_> {
     /// A signer signs its part, and the cosigner signs and combines the transaction.
     fn completed(&self, name: &str, amount: u128) -> Completed {
         let Self { strongroom, custody, cosigner } = *self;
-        let transfer = strongroom.desk.start_withdrawal(&payment(strongroom, custody, amount));
-        strongroom.desk.waits_with_params(&transfer, "multisig_incomplete", &progress(1, 2));
+        let transfer = strongroom.staff.start_withdrawal(&payment(strongroom, custody, amount));
+        strongroom.staff.await_reason_with_params(
+            &transfer,
+            "multisig_incomplete",
+            &progress(1, 2),
+        );
         let (out, back) = self.files(name);
         psbt(strongroom, &["export", &transfer, "--out", out.to_str().unwrap()]).unwrap();
         sign(
@@ -317,7 +325,7 @@ impl CosignerSession<'_> {
         let network = ["combine", "--network", NETWORK.name(), "--descriptor"];
         let files = [descriptor.to_str().unwrap(), "--psbt", back.to_str().unwrap()];
         let arguments = [network.as_slice(), &files].concat();
-        let raw = offline(&strongroom.desk.binaries, arguments, "").unwrap().trim().to_owned();
+        let raw = offline(&strongroom.staff.binaries, arguments, "").unwrap().trim().to_owned();
         Completed { transfer, raw }
     }
 
@@ -333,14 +341,14 @@ impl CosignerSession<'_> {
             "\n",
         );
         psbt(self.strongroom, &["import", transfer, back.to_str().unwrap()]).unwrap();
-        self.strongroom.desk.wait_for(transfer, &["broadcast"]);
+        self.strongroom.staff.await_state(transfer, &["broadcast"]);
     }
 }
 
 /// Approves the transfer's on-chain cancellation, and waits until that can be signed.
 fn cancel_on_chain(strongroom: &Deployment, transfer: &str) {
-    strongroom.desk.cancel_stuck(transfer);
-    strongroom.desk.await_transfer(transfer, |story| {
+    strongroom.staff.cancel_stuck(transfer);
+    strongroom.staff.await_transfer(transfer, |story| {
         kinds(story).any(|kind| kind == "transfer.return_authorized")
             && has_reason(
                 &story["transaction"]["unverified"]["state_reason"],
@@ -357,8 +365,8 @@ fn kinds(story: &Value) -> impl Iterator<Item = &str> {
 /// Checks that the log's copy has the transaction that the cosigner's host showed.
 fn named_in_log(strongroom: &Deployment, transfer: &str, shown: &str) {
     let log = strongroom.log_file().display().to_string();
-    let genesis = &strongroom.desk.institution.genesis;
-    let (code, told) = strongroom.desk.replay(&["explain", transfer, &log, "--genesis", genesis]);
+    let genesis = &strongroom.staff.institution.genesis;
+    let (code, told) = strongroom.staff.replay(&["explain", transfer, &log, "--genesis", genesis]);
     assert_eq!(code, 0, "{told}");
     let line = shown.lines().find_map(|line| line.trim().strip_prefix("Transaction "));
     let id = line.unwrap().split(' ').next().unwrap();
@@ -376,7 +384,7 @@ pub(crate) struct PsbtFiles<'a> {
 /// fee that must also be typed.
 pub(crate) fn sign(
     strongroom: &Deployment,
-    custody: &Custody,
+    custody: &CustodyAccount,
     cosigner: &Cosigner,
     files: &PsbtFiles<'_>,
     leaves: &str,
@@ -384,7 +392,7 @@ pub(crate) fn sign(
     let PsbtFiles { unsigned, signed } = *files;
     let descriptor = unsigned.with_extension("descriptor");
     let told =
-        strongroom.desk.initiator().get(&format!("/wallets/{}/descriptor", custody.wallet)).ok();
+        strongroom.staff.initiator().get(&format!("/wallets/{}/descriptor", custody.wallet)).ok();
     fs::write(&descriptor, text(&told, "descriptor")).unwrap();
     let mut arguments = vec!["sign".to_owned()];
     arguments.extend(cosigner.key_arguments().map(|part| part.to_str().unwrap().to_owned()));
@@ -392,8 +400,8 @@ pub(crate) fn sign(
     for (name, path) in [("--descriptor", &*descriptor), ("--psbt", unsigned), ("--out", signed)] {
         arguments.extend([name.to_owned(), path.display().to_string()]);
     }
-    let refused = offline(&strongroom.desk.binaries, &arguments, leaves).unwrap_err();
-    offline(&strongroom.desk.binaries, &arguments, &with_fee(&refused, leaves)).unwrap()
+    let refused = offline(&strongroom.staff.binaries, &arguments, leaves).unwrap_err();
+    offline(&strongroom.staff.binaries, &arguments, &with_fee(&refused, leaves)).unwrap()
 }
 
 /// The parameters of the reason `multisig_incomplete`.

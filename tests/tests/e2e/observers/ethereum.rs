@@ -10,7 +10,9 @@ use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_domain::attestation::AttestedFact;
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Custody, Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::journey::{
+    CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, Withdrawal, amounts, text,
+};
 use strongroom_sandbox::regtest::{Anvil, serve_json};
 
 use super::stolen_log::StolenLog;
@@ -101,7 +103,7 @@ fn is_for_whole_block(call: &Value) -> bool {
 /// An institution with one wallet, and an observer.
 struct ObservedWallet {
     strongroom: Deployment,
-    custody: Custody,
+    custody: CustodyAccount,
     /// An address on the allowlist.
     destination: String,
     alerts: AlertReceiver,
@@ -130,7 +132,7 @@ impl ObservedWallet {
             let config = stopped.server.directory.join("strongroom.toml");
             NodeProxy::insert(&stopped.networks.ethereum, &config)
         });
-        let custody = strongroom.desk.custody(NETWORK);
+        let custody = strongroom.staff.open_account(NETWORK);
         let destination = strongroom.allowlisted_address(NETWORK);
         let alerts = enroll_observer(&mut strongroom);
         let config = strongroom.observer().config();
@@ -144,7 +146,7 @@ impl ObservedWallet {
     }
 
     fn await_available(&self, amount: u128) {
-        self.strongroom.desk.await_available(&self.custody.account, amount);
+        self.strongroom.staff.await_available(&self.custody.account, amount);
     }
 
     /// Restarts the observer, so that it compares balances now rather than in an hour.
@@ -158,7 +160,7 @@ impl ObservedWallet {
         let Self { strongroom, custody, observer_node, .. } = self;
         let (deposited, amount, max_fee) = amounts(NETWORK);
         let destination = self.destination.clone();
-        let payment = Payment { custody: custody.clone(), destination, amount, max_fee };
+        let payment = Withdrawal { custody: custody.clone(), destination, amount, max_fee };
         observer_node.count_requests(&format!("{IDLE_POLLS} idle polls"), || ());
         observer_node.count_requests("an empty block", || strongroom.networks.mine(NETWORK, 1));
         observer_node.count_requests(
@@ -200,7 +202,7 @@ impl ObservedWallet {
         println!("the server's node hides a deposit");
         let strongroom = &self.strongroom;
         let (deposited, _, _) = amounts(NETWORK);
-        let balance = strongroom.desk.available(&self.custody.account);
+        let balance = strongroom.staff.available(&self.custody.account);
         let tip = strongroom.networks.ethereum.must("eth_blockNumber", json!([]));
         let digits = tip.as_str().unwrap().trim_start_matches("0x");
         let height = u64::from_str_radix(digits, 16).unwrap() + 1;
@@ -214,7 +216,7 @@ impl ObservedWallet {
         wait_until("the server has read the block again", || {
             self.server_node.calls().into_iter().filter(is_reading).count() > 1
         });
-        assert_eq!(strongroom.desk.available(&self.custody.account), balance);
+        assert_eq!(strongroom.staff.available(&self.custody.account), balance);
         self.server_node.is_hiding.store(false, Ordering::SeqCst);
         self.await_available(balance + deposited);
     }
@@ -222,7 +224,7 @@ impl ObservedWallet {
     /// The funds are returned at the end, so that the log and the chain agree again.
     fn a_theft_raises_an_alert(&mut self) {
         println!("money leaves the wallet without an entry in the log");
-        let balance = self.strongroom.desk.available(&self.custody.account);
+        let balance = self.strongroom.staff.available(&self.custody.account);
         self.set_balance(balance - 4_321);
         self.restart_observer();
         self.alerts.await_alert(&format!("balances on {NETWORK}"));
@@ -235,12 +237,12 @@ impl ObservedWallet {
     fn a_false_confirmation_raises_an_alert(&mut self) {
         println!("the log calls a payment confirmed that no block has");
         let (_, amount, max_fee) = amounts(NETWORK);
-        let desk = &self.strongroom.desk;
+        let staff = &self.strongroom.staff;
         let destination = self.destination.clone();
         let payment =
-            Payment { custody: self.custody.clone(), destination, amount: amount / 10, max_fee };
-        let transfer = desk.start_withdrawal(&payment);
-        desk.wait_for(&transfer, &["broadcast"]);
+            Withdrawal { custody: self.custody.clone(), destination, amount: amount / 10, max_fee };
+        let transfer = staff.start_withdrawal(&payment);
+        staff.await_state(&transfer, &["broadcast"]);
         self.strongroom.restart_server(|stopped| {
             StolenLog::open(stopped).claim_confirmed(transfer.parse().unwrap());
         });
@@ -256,16 +258,16 @@ impl ObservedWallet {
     fn a_surplus_is_credited_once_observed(&mut self) {
         println!("the chain has more than the log");
         let (surplus, _, _) = amounts(NETWORK);
-        let balance = self.strongroom.desk.available(&self.custody.account);
+        let balance = self.strongroom.staff.available(&self.custody.account);
         self.strongroom.observer().kill();
         self.set_balance(balance + surplus);
         self.strongroom.reconcile();
-        let officer = self.strongroom.desk.security_officer();
+        let officer = self.strongroom.staff.security_officer();
         let page = officer.wait("/deposits?state=pending_screening", TIMEOUT, |page| {
             page["data"][0]["unverified"]["state_reason"]["code"] == "awaiting_observers"
         });
         assert_eq!(page["data"][0]["origin"], "balance", "{page}");
-        assert_eq!(self.strongroom.desk.available(&self.custody.account), balance);
+        assert_eq!(self.strongroom.staff.available(&self.custody.account), balance);
         self.strongroom.observer().start();
         let deposit = text(&page["data"][0], "id").parse().unwrap();
         await_signature(&self.strongroom, AttestedFact::Deposit(deposit));

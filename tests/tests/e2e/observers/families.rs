@@ -14,7 +14,9 @@ use strongroom_domain::attestation::AttestedFact;
 use strongroom_domain::deposit::DepositSeen;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::{Asset, DepositId, ErrorCode, FundsModel, Network, SignatureKind};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Custody, Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::journey::{
+    CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, Withdrawal, amounts, text,
+};
 use strongroom_sandbox::regtest::{COIN, Emulator, Tron, Validator};
 use strongroom_sandbox::{
     deployment::{Deployment, Networks},
@@ -91,7 +93,7 @@ struct NetworkRow {
 
 /// An account that gets deposits.
 struct Depositor {
-    custody: Custody,
+    custody: CustodyAccount,
     asset: Asset,
     /// The token's contract. `None` for the native asset.
     contract: Option<String>,
@@ -100,7 +102,7 @@ struct Depositor {
 /// A withdrawal whose on-chain cancellation a quorum has approved.
 struct CanceledPayment {
     transfer: String,
-    payment: Payment,
+    payment: Withdrawal,
     /// The account's available balance before the payment.
     balance: u128,
 }
@@ -109,7 +111,7 @@ impl NetworkRow {
     /// Creates the wallets with the cheapest keys that the network supports.
     fn open(strongroom: &Deployment, network: Network) -> Self {
         println!("{network}: wallets are created");
-        let desk = &strongroom.desk;
+        let staff = &strongroom.staff;
         let protocol = match network.signs() {
             SignatureKind::Taproot => Protocol::FrostSecp256k1Tr,
             SignatureKind::Ecdsa => Protocol::Pkcs11Secp256k1,
@@ -118,13 +120,13 @@ impl NetworkRow {
         let token = (network == Network::ETHEREUM_DEV).then(|| {
             let asset: Asset = "ethereum-dev/usdx".parse().unwrap();
             let contract = strongroom.networks.ethereum.deploy(COIN);
-            desk.admit(asset, &format!("erc20:{contract}"));
+            staff.admit(asset, &format!("erc20:{contract}"));
             (asset, contract)
         });
         let open_wallet = || -> Vec<Depositor> {
-            let custody = desk.custody_with(desk.key_of(protocol), network);
+            let custody = staff.open_account_with_key(staff.key_of(protocol), network);
             let tokens = token.clone().map(|(asset, contract)| Depositor {
-                custody: desk.in_token(&custody, asset),
+                custody: staff.open_token_account(&custody, asset),
                 asset,
                 contract: Some(contract),
             });
@@ -175,9 +177,9 @@ impl Depositor {
         state: &str,
         is_done: impl Fn(&Value) -> bool,
     ) {
-        let desk = &strongroom.desk;
+        let staff = &strongroom.staff;
         let path = format!("/deposits?account_id={}&state={state}", self.custody.account);
-        desk.auditor().wait(&path, TIMEOUT, is_done);
+        staff.auditor().wait(&path, TIMEOUT, is_done);
     }
 }
 
@@ -224,11 +226,11 @@ fn inflate_wallets(strongroom: &mut Deployment, rows: &[NetworkRow]) -> Vec<Depo
 /// Finalizes cancellations after only a few blocks. After its next restart, the server also notices
 /// expiries sooner.
 fn finalize_sooner(strongroom: &Deployment, networks: &[Network]) {
-    let mut policy = strongroom.desk.policy();
+    let mut policy = strongroom.staff.policy();
     for network in networks {
         policy["finalized_after"][network.name()] = json!(FINALIZED_AFTER);
     }
-    strongroom.desk.enact(policy);
+    strongroom.staff.enact(policy);
     strongroom
         .server
         .set_timing("block_poll_ms = 200\ntransaction_poll_ms = 1000\nfee_cache_ms = 200");
@@ -287,15 +289,15 @@ fn invented_deposits_still_wait(
 /// mined yet.
 fn cancel_payments(strongroom: &mut Deployment, rows: &[NetworkRow]) -> Vec<CanceledPayment> {
     let destinations: Vec<_> =
-        rows.iter().map(|row| (row.network, strongroom.outside_address(row.network))).collect();
-    strongroom.desk.allow(&destinations);
+        rows.iter().map(|row| (row.network, strongroom.external_address(row.network))).collect();
+    strongroom.staff.allow(&destinations);
     let mut with_shares = Vec::new();
     let mut in_hsm = Vec::new();
     for (row, (network, destination)) in rows.iter().zip(destinations) {
         let (_, amount, max_fee) = amounts(network);
         let custody = row.honest[0].custody.clone();
         let payments = if row.has_shares() { &mut with_shares } else { &mut in_hsm };
-        payments.push(Payment { custody, destination, amount: amount / 10, max_fee });
+        payments.push(Withdrawal { custody, destination, amount: amount / 10, max_fee });
     }
     // Enough participants of each key stay up for the server to plan the withdrawals, but too few
     // witnesses for them to be signed.
@@ -307,7 +309,7 @@ fn cancel_payments(strongroom: &mut Deployment, rows: &[NetworkRow]) -> Vec<Canc
 /// Pauses some signers while these withdrawals are approved and canceled.
 fn cancel_while_hanging(
     strongroom: &mut Deployment,
-    payments: Vec<Payment>,
+    payments: Vec<Withdrawal>,
     signers: &[usize],
 ) -> Vec<CanceledPayment> {
     if payments.is_empty() {
@@ -331,13 +333,13 @@ fn cancel_while_hanging(
 }
 
 impl CanceledPayment {
-    fn make(strongroom: &Deployment, payment: Payment) -> Self {
+    fn make(strongroom: &Deployment, payment: Withdrawal) -> Self {
         println!("{}: a payment is approved and abandoned", payment.custody.network);
-        let desk = &strongroom.desk;
-        let balance = desk.available(&payment.custody.account);
-        let transfer = desk.start_withdrawal(&payment);
-        desk.wait_for(&transfer, &["signing"]);
-        desk.cancel_stuck(&transfer);
+        let staff = &strongroom.staff;
+        let balance = staff.available(&payment.custody.account);
+        let transfer = staff.start_withdrawal(&payment);
+        staff.await_state(&transfer, &["signing"]);
+        staff.cancel_stuck(&transfer);
         Self { transfer, payment, balance }
     }
 
@@ -355,14 +357,14 @@ impl CanceledPayment {
     fn await_cancellation(&self, strongroom: &Deployment) {
         println!("{}: the payment's cancellation waits for blocks", self.network());
         if self.must_expire() {
-            strongroom.desk.waits_for(&self.transfer, "plan_earlier_attempt_live");
+            strongroom.staff.await_reason(&self.transfer, "plan_earlier_attempt_live");
             return;
         }
         let is_sent = |attempt: &Value| {
             attempt["purpose"] == "cancellation" && !attempt["broadcast_at"].is_null()
         };
         let path = format!("/transactions/{}/details", self.transfer);
-        strongroom.desk.initiator().wait(&path, TIMEOUT, |story| {
+        strongroom.staff.initiator().wait(&path, TIMEOUT, |story| {
             story["attempts"].as_array().is_some_and(|attempts| attempts.iter().any(is_sent))
         });
     }
@@ -398,10 +400,10 @@ fn real_cancellations_free_the_money(strongroom: &Deployment, payments: &[Cancel
         let network = canceled_on_chain.network();
         println!("{network}: a real cancellation frees the money");
         let state = if canceled_on_chain.must_expire() { "failed" } else { "canceled_on_chain" };
-        strongroom.desk.wait_for(transfer, &[state]);
+        strongroom.staff.await_state(transfer, &[state]);
         // The deposit that waited for the observer was credited in between.
         let min_balance = balance + amounts(network).0 - payment.max_fee;
-        let available = strongroom.desk.available(&payment.custody.account);
+        let available = strongroom.staff.available(&payment.custody.account);
         assert!(available >= min_balance, "{network}: only {available} are available");
     }
 }
@@ -436,9 +438,9 @@ fn only_true_reserves_are_proven(
         config.split("\n[").filter(|section| !section.starts_with("[nodes]]")).collect();
     std::fs::write(strongroom.server.config(), sections.join("\n[")).unwrap();
     strongroom.restart_server(|_| ());
-    let officer = strongroom.desk.security_officer();
+    let officer = strongroom.staff.security_officer();
     let proposal = officer.post("/approvals", &json!({ "subject": { "prove_reserves": {} } })).ok();
-    strongroom.desk.approve(&text(&proposal, "id"));
+    strongroom.staff.approve(&text(&proposal, "id"));
     officer.wait("/reserves", TIMEOUT, |epochs| epochs["data"][0]["state"] == "committed");
     std::fs::write(strongroom.server.config(), config).unwrap();
     strongroom.restart_server(|stopped| {
@@ -446,7 +448,7 @@ fn only_true_reserves_are_proven(
         for model in models {
             log.claim_reserves(model);
         }
-        stopped.server.reconcile(&stopped.desk.institution.officer.id);
+        stopped.server.reconcile(&stopped.staff.institution.officer.id);
     });
     let reserve = |depositor: &Depositor| AttestedFact::Reserve {
         epoch: EPOCH,
@@ -463,7 +465,8 @@ fn only_true_reserves_are_proven(
     officer.wait("/reserves", TIMEOUT, |epochs| epochs["data"][0]["unproven"] == rows.len());
     officer.post("/reserves/seal", &json!({ "epoch": EPOCH, "unproven": rows.len() })).ok();
     let log = strongroom.log_file().display().to_string();
-    let (code, report) = strongroom.desk.replay(&["reserves", "--epoch", &EPOCH.to_string(), &log]);
+    let (code, report) =
+        strongroom.staff.replay(&["reserves", "--epoch", &EPOCH.to_string(), &log]);
     assert!(code != 0 && report.contains("FAULT shortfall"), "{report}");
     assert!(!report.contains("UNEXPLAINED"), "{report}");
     for NetworkRow { network, .. } in rows {

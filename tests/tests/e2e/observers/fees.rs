@@ -5,7 +5,7 @@ use strongroom_domain::Network;
 use strongroom_domain::attestation::AttestedFact;
 use strongroom_domain::deposit::BlockRef;
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Payment, amounts, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Withdrawal, amounts, text};
 use strongroom_sandbox::regtest::BitcoinRegtest as _;
 
 use super::stolen_log::StolenLog;
@@ -16,16 +16,16 @@ const NETWORK: Network = Network::LITECOIN_REGTEST;
 #[test]
 fn a_hidden_fee_is_not_attested() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let custody = strongroom.desk.custody(NETWORK);
+    let custody = strongroom.staff.open_account(NETWORK);
     let destination = strongroom.allowlisted_address(NETWORK);
     let (deposited, amount, max_fee) = amounts(NETWORK);
     strongroom.deposit(&custody, deposited);
     let alerts = enroll_observer(&mut strongroom);
-    let payment = Payment { custody, destination, amount: amount / 10, max_fee };
-    let honest = strongroom.desk.start_withdrawal(&payment);
+    let payment = Withdrawal { custody, destination, amount: amount / 10, max_fee };
+    let honest = strongroom.staff.start_withdrawal(&payment);
     strongroom.settle(NETWORK, &honest);
-    let false_fee = strongroom.desk.start_withdrawal(&payment);
-    strongroom.desk.wait_for(&false_fee, &["broadcast"]);
+    let false_fee = strongroom.staff.start_withdrawal(&payment);
+    strongroom.staff.await_state(&false_fee, &["broadcast"]);
     let [honest, false_fee] = [honest, false_fee].map(|id| id.parse().unwrap());
     strongroom.restart_server(|stopped| {
         stopped.networks.mine(NETWORK, 1);

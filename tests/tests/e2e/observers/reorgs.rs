@@ -4,7 +4,7 @@ use strongroom_domain::attestation::ChainClaim;
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::{Command, DepositId, Network};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Payment, amounts};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Withdrawal, amounts};
 
 use super::stolen_log::StolenLog;
 use super::{await_signature, enroll_observer};
@@ -14,8 +14,8 @@ const NETWORK: Network = Network::LITECOIN_REGTEST;
 #[test]
 fn only_a_real_reorg_reverts_a_deposit() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let custody = strongroom.desk.custody(NETWORK);
-    let victim = strongroom.desk.neighbor(&custody);
+    let custody = strongroom.staff.open_account(NETWORK);
+    let victim = strongroom.staff.open_another_account(&custody);
     let destination = strongroom.allowlisted_address(NETWORK);
     let (deposited, amount, max_fee) = amounts(NETWORK);
     strongroom.deposit(&custody, deposited);
@@ -29,24 +29,24 @@ fn only_a_real_reorg_reverts_a_deposit() {
         log.append(Command::RevertDeposit { deposit }).unwrap_err();
     });
     strongroom.observer().start();
-    let payment = Payment { custody, destination, amount: amount / 10, max_fee };
+    let payment = Withdrawal { custody, destination, amount: amount / 10, max_fee };
     strongroom.withdraw(&payment);
 
     println!("a real reorg locks a deposit while the observer is down");
     let txid = strongroom.networks.utxo(NETWORK).fund(&victim.address, 70_000_000);
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
-    strongroom.desk.await_available(&victim.account, 70_000_000);
-    let unbacked = Payment { custody: victim, ..payment.clone() };
-    let (transfer, proposal) = strongroom.desk.request_withdrawal(&unbacked);
+    strongroom.staff.await_available(&victim.account, 70_000_000);
+    let unbacked = Withdrawal { custody: victim, ..payment.clone() };
+    let (transfer, proposal) = strongroom.staff.request_withdrawal(&unbacked);
     strongroom.observer().kill();
     strongroom.networks.litecoin.reorg_away(&txid);
     super::wait_until("the server has claimed the reorg", || strongroom.claims() == 2);
-    strongroom.desk.approve(&proposal);
-    strongroom.desk.waits_for(&transfer, "balance_disputed");
+    strongroom.staff.approve(&proposal);
+    strongroom.staff.await_reason(&transfer, "balance_disputed");
 
     println!("once it is attested, the withdrawal isn't paid with the other client's funds");
     strongroom.observer().start();
-    strongroom.desk.waits_for(&transfer, "account_overdrawn");
+    strongroom.staff.await_reason(&transfer, "account_overdrawn");
     strongroom.withdraw(&payment);
     strongroom.send(&unbacked.custody, 70_000_000);
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
@@ -58,13 +58,14 @@ fn only_a_real_reorg_reverts_a_deposit() {
 #[test]
 fn reverting_a_paid_withdrawal_raises_an_alert() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let custody = strongroom.desk.custody(NETWORK);
+    let custody = strongroom.staff.open_account(NETWORK);
     let destination = strongroom.allowlisted_address(NETWORK);
     let (deposited, amount, max_fee) = amounts(NETWORK);
     strongroom.deposit(&custody, deposited);
     enroll_observer(&mut strongroom);
-    let id = strongroom.desk.start_withdrawal(&Payment { custody, destination, amount, max_fee });
-    strongroom.desk.wait_for(&id, &["broadcast"]);
+    let id =
+        strongroom.staff.start_withdrawal(&Withdrawal { custody, destination, amount, max_fee });
+    strongroom.staff.await_state(&id, &["broadcast"]);
     let transfer = id.parse().unwrap();
     let claim = ChainClaim::PaymentOrphaned(transfer);
     strongroom.restart_server(|stopped| {

@@ -10,7 +10,7 @@ use strongroom_sandbox::regtest::serve_json;
 #[test]
 fn a_contract_payment_waits_until_a_fallback_can_trace_it() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let custody = strongroom.desk.custody(Network::ETHEREUM_DEV);
+    let custody = strongroom.staff.open_account(Network::ETHEREUM_DEV);
     let alerts = enroll_observer(&mut strongroom);
     let node = strongroom.networks.ethereum.shared();
     let proxied = node.shared();
@@ -29,7 +29,7 @@ fn a_contract_payment_waits_until_a_fallback_can_trace_it() {
     node.pay_from_contract(&custody.address, 7);
     node.fund(&custody.address, 100);
     node.mine(CONFIRMED_DEPTH);
-    let client = strongroom.desk.initiator();
+    let client = strongroom.staff.initiator();
     let account = format!("/accounts/{}", custody.account);
     alerts.await_alert("deposit");
     client.wait(&account, TIMEOUT, |response| response["available"] == "100");

@@ -39,17 +39,17 @@ impl Backups {
 
 impl Backup {
     fn make(strongroom: &Deployment, key: &str, signer: usize, directory: PathBuf) -> Self {
-        let (desk, signer) = (&strongroom.desk, &strongroom.signers[signer]);
+        let (staff, signer) = (&strongroom.staff, &strongroom.signers[signer]);
         // The command reads the key's epoch from the signer's copy of the log.
-        let entries = desk.auditor().get("/log/head").ok()["position"].as_u64().unwrap();
-        desk.auditor().wait("/log/head", TIMEOUT, |_| {
+        let entries = staff.auditor().get("/log/head").ok()["position"].as_u64().unwrap();
+        staff.auditor().wait("/log/head", TIMEOUT, |_| {
             let copy = std::fs::read_to_string(signer.data.join("log.jsonl")).unwrap();
             copy.matches('\n').count() as u64 >= 2 * entries
         });
         std::fs::create_dir_all(&directory).unwrap();
         let confirmation = directory.join("backup.json");
-        let officers: Vec<_> = desk.institution.approvers.iter().map(|user| &*user.id).collect();
-        let mut command = desk.binaries.signer();
+        let officers: Vec<_> = staff.institution.approvers.iter().map(|user| &*user.id).collect();
+        let mut command = staff.binaries.signer();
         command.args(["share", "backup", "--key", key, "--officers", &officers.join(",")]);
         command.args(["--threshold", "2", "--allow-shared-officers"]);
         command.arg("--to-files").arg(&directory).arg("--out").arg(&confirmation);
@@ -59,7 +59,7 @@ impl Backup {
         }
         super::tool::succeeded(&command.output().unwrap());
         let body: Value = serde_json::from_slice(&std::fs::read(&confirmation).unwrap()).unwrap();
-        desk.initiator().post(&format!("/keys/{key}/backups"), &body).ok();
+        staff.initiator().post(&format!("/keys/{key}/backups"), &body).ok();
         std::fs::remove_file(confirmation).unwrap();
         Self(directory)
     }

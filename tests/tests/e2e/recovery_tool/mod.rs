@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Custody, TIMEOUT, amounts, text};
+use strongroom_sandbox::journey::{CustodyAccount, TIMEOUT, amounts, text};
 
 use backups::Backups;
 use family::{Balance, Chain, Family};
@@ -70,8 +70,8 @@ fn shards_alone_empty_a_starknet_wallet() {
 fn recover(family: Family) {
     let strongroom = Deployment::temporary(family.networks());
     let token = family.create_token(&strongroom.networks);
-    let key = strongroom.desk.key_of(family.protocol());
-    let first = strongroom.desk.custody_with(key, family.network());
+    let key = strongroom.staff.key_of(family.protocol());
+    let first = strongroom.staff.open_account_with_key(key, family.network());
     let to = withdraw_once(&strongroom, &first);
 
     let safe = tempfile::tempdir().unwrap();
@@ -82,7 +82,7 @@ fn recover(family: Family) {
     // As in practice, the sheets know none of these addresses.
     let issued = issue_addresses(&strongroom, &first);
     deposit_at_late_addresses(&strongroom, family, &first, &issued, token.as_deref());
-    let binaries = strongroom.desk.binaries.clone();
+    let binaries = strongroom.staff.binaries.clone();
     let chain = Chain { family, networks: destroy(strongroom), token };
 
     let tool = Tool { binaries, family, directory: safe.path().to_owned(), to };
@@ -114,7 +114,7 @@ fn recover(family: Family) {
 
 /// Funds the wallet's first address, and withdraws a part. That leaves change on UTXO networks, and
 /// uses a nonce on others. Returns the withdrawal's destination.
-fn withdraw_once(strongroom: &Deployment, first: &Custody) -> String {
+fn withdraw_once(strongroom: &Deployment, first: &CustodyAccount) -> String {
     let (deposit, amount, _) = amounts(first.network);
     let destination = strongroom.allowlisted_address(first.network);
     strongroom.deposit(first, deposit);
@@ -123,13 +123,13 @@ fn withdraw_once(strongroom: &Deployment, first: &Custody) -> String {
 }
 
 /// Issues [`LAST`] more deposit addresses. Returns all of the wallet's, by path.
-fn issue_addresses(strongroom: &Deployment, first: &Custody) -> BTreeMap<String, String> {
+fn issue_addresses(strongroom: &Deployment, first: &CustodyAccount) -> BTreeMap<String, String> {
     const CALLERS: usize = 50;
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let (path, request) =
         (format!("/wallets/{}/addresses", first.wallet), json!({"account_id": first.account}));
     let issue = || {
-        let client = desk.initiator();
+        let client = staff.initiator();
         let responses = (0..LAST / CALLERS).map(|_| client.post(&path, &request).ok());
         responses.map(|issued| (text(&issued, "path"), text(&issued, "address"))).collect()
     };
@@ -149,11 +149,11 @@ fn issue_addresses(strongroom: &Deployment, first: &Custody) -> BTreeMap<String,
 fn deposit_at_late_addresses(
     strongroom: &Deployment,
     family: Family,
-    first: &Custody,
+    first: &CustodyAccount,
     addresses: &BTreeMap<String, String>,
     token: Option<&str>,
 ) {
-    let at = |custody: &Custody, index: usize| Custody {
+    let at = |custody: &CustodyAccount, index: usize| CustodyAccount {
         address: addresses[&format!("0/{index}")].clone(),
         ..custody.clone()
     };
@@ -161,8 +161,8 @@ fn deposit_at_late_addresses(
     let Some(contract) = token else { return };
     let asset = format!("{}/usdx", first.network).parse().unwrap();
     let decimals = if family == Family::Starknet { 18 } else { 6 };
-    strongroom.desk.admit_with_decimals(asset, &family.token_id(contract), decimals);
-    let in_token = strongroom.desk.in_token(first, asset);
+    strongroom.staff.admit_with_decimals(asset, &family.token_id(contract), decimals);
+    let in_token = strongroom.staff.open_token_account(first, asset);
     for index in [TOKEN_ONLY, LAST] {
         strongroom.deposit_token(&at(&in_token, index), contract, TOKENS);
     }
@@ -170,10 +170,10 @@ fn deposit_at_late_addresses(
 
 /// Replaces the first signer with the fourth, which gives every participant a new share.
 fn reshare(strongroom: &Deployment, key: &str) {
-    let desk = &strongroom.desk;
-    let change = json!({"dropped": [desk.signers[0]], "joining": desk.signers[3]});
-    desk.post_and_approve(&format!("/keys/{key}/changes"), &change);
-    desk.initiator().wait(&format!("/keys/{key}"), TIMEOUT, |key| {
+    let staff = &strongroom.staff;
+    let change = json!({"dropped": [staff.signers[0]], "joining": staff.signers[3]});
+    staff.post_and_approve(&format!("/keys/{key}/changes"), &change);
+    staff.initiator().wait(&format!("/keys/{key}"), TIMEOUT, |key| {
         key["change"].is_null() && key["proof"] != "awaited" && key["epoch"] != 1
     });
 }

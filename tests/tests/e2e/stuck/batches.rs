@@ -3,8 +3,8 @@
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_sandbox::deployment::{Deployment, Desk, Networks, fee_paid};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, Payment, amounts, text};
+use strongroom_sandbox::deployment::{Deployment, Networks, Staff, fee_paid};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, Withdrawal, amounts, text};
 
 use super::start;
 
@@ -15,7 +15,7 @@ const MAX_FEE: u128 = 60_000;
 /// One litecoin.
 const DEPOSIT: u128 = 100_000_000;
 
-fn with_batches(network: Network) -> (Deployment, [Payment; 4]) {
+fn with_batches(network: Network) -> (Deployment, [Withdrawal; 4]) {
     let (mut strongroom, payments) = start(Networks::with_rbf(), network, 0);
     for _ in 0..3 {
         strongroom.deposit(&payments[0].custody, DEPOSIT);
@@ -25,20 +25,20 @@ fn with_batches(network: Network) -> (Deployment, [Payment; 4]) {
 }
 
 /// Requests these withdrawals, and returns the IDs of their transfers and proposals.
-fn ask_for(desk: &Desk, payments: &[Payment], max_fee: u128) -> (Vec<String>, Vec<String>) {
-    payments.iter().map(|payment| desk.request_withdrawal(&payment.with_max_fee(max_fee))).unzip()
+fn ask_for(staff: &Staff, payments: &[Withdrawal], max_fee: u128) -> (Vec<String>, Vec<String>) {
+    payments.iter().map(|payment| staff.request_withdrawal(&payment.with_max_fee(max_fee))).unzip()
 }
 
 /// Approves payments, and returns the batch that all of them join.
-fn approve_together(desk: &Desk, transfers: &[String], proposals: &[String]) -> String {
+fn approve_together(staff: &Staff, transfers: &[String], proposals: &[String]) -> String {
     std::thread::scope(|scope| {
         for proposal in proposals {
-            scope.spawn(|| desk.approve(proposal));
+            scope.spawn(|| staff.approve(proposal));
         }
     });
     let batch_of = |transfer: &String| {
         let story =
-            desk.await_transfer(transfer, |story| !story["transaction"]["batch_id"].is_null());
+            staff.await_transfer(transfer, |story| !story["transaction"]["batch_id"].is_null());
         text(&story["transaction"], "batch_id")
     };
     let batch = batch_of(&transfers[0]);
@@ -47,14 +47,14 @@ fn approve_together(desk: &Desk, transfers: &[String], proposals: &[String]) -> 
 }
 
 /// Requests and approves these withdrawals, and returns the IDs of their transfers and their batch.
-fn pay_together(desk: &Desk, payments: &[Payment], max_fee: u128) -> (Vec<String>, String) {
-    let (transfers, proposals) = ask_for(desk, payments, max_fee);
-    let batch = approve_together(desk, &transfers, &proposals);
+fn pay_together(staff: &Staff, payments: &[Withdrawal], max_fee: u128) -> (Vec<String>, String) {
+    let (transfers, proposals) = ask_for(staff, payments, max_fee);
+    let batch = approve_together(staff, &transfers, &proposals);
     (transfers, batch)
 }
 
 fn ended(strongroom: &Deployment, transfers: &[String], state: &str) -> Vec<Value> {
-    transfers.iter().map(|transfer| strongroom.desk.wait_for(transfer, &[state])).collect()
+    transfers.iter().map(|transfer| strongroom.staff.await_state(transfer, &[state])).collect()
 }
 
 fn ten_payees_share_a_transaction(networks: Networks, network: Network) {
@@ -62,18 +62,18 @@ fn ten_payees_share_a_transaction(networks: Networks, network: Network) {
     let (deposit, withdrawal, max_fee) = amounts(network);
     let amount = withdrawal / 10;
     // With batching off, each withdrawal has its own transaction.
-    let single = strongroom.desk.start_withdrawal(&payments[0]);
+    let single = strongroom.staff.start_withdrawal(&payments[0]);
     let single = strongroom.settle(network, &single);
     assert!(single["transaction"]["batch_id"].is_null());
 
     strongroom.batch(network, GATHERING_MS);
     // Some of them have the same address and amount.
     let ten: Vec<_> = payments[1..].iter().cycle().take(10).cloned().collect();
-    let (transfers, batch) = pay_together(&strongroom.desk, &ten, max_fee);
-    strongroom.desk.waits_for(&transfers[0], "awaiting_batch_transaction");
+    let (transfers, batch) = pay_together(&strongroom.staff, &ten, max_fee);
+    strongroom.staff.await_reason(&transfers[0], "awaiting_batch_transaction");
     let together = strongroom.settle(network, &batch);
     let txid = text(&together["transaction"], "txid");
-    assert!(strongroom.node_knows(network, &txid));
+    assert!(strongroom.is_on_chain(network, &txid));
     let stories = ended(&strongroom, &transfers, "confirmed");
     for story in &stories {
         assert_eq!(text(&story["transaction"], "txid"), txid);
@@ -86,9 +86,9 @@ fn ten_payees_share_a_transaction(networks: Networks, network: Network) {
     assert!(2 * fee_paid(&together) < alone);
 
     let left = 2 * deposit - 11 * amount - fee_paid(&single) - fee_paid(&together);
-    assert_eq!(strongroom.desk.available(&payments[0].custody.account), left);
+    assert_eq!(strongroom.staff.available(&payments[0].custody.account), left);
     drop(strongroom.receipt(&transfers[3], "transfer.confirmed"));
-    strongroom.agrees_with_its_chain(network);
+    strongroom.assert_reconciles(network);
     strongroom.audit();
 }
 
@@ -115,19 +115,19 @@ fn ten_payees_share_a_transaction_on_cardano() {
 fn a_quorum_cancels_a_batch_for_all_members() {
     let network = Network::LITECOIN_REGTEST;
     let (strongroom, payments) = with_batches(network);
-    let before = strongroom.desk.available(&payments[0].custody.account);
-    let (transfers, batch) = pay_together(&strongroom.desk, &payments, MAX_FEE);
-    strongroom.desk.await_attempt(&batch, 1, "broadcast_at");
-    strongroom.desk.cancel_stuck(&batch);
-    let cancellation = strongroom.desk.await_attempt(&transfers[0], 2, "broadcast_at");
+    let before = strongroom.staff.available(&payments[0].custody.account);
+    let (transfers, batch) = pay_together(&strongroom.staff, &payments, MAX_FEE);
+    strongroom.staff.await_attempt(&batch, 1, "broadcast_at");
+    strongroom.staff.cancel_stuck(&batch);
+    let cancellation = strongroom.staff.await_attempt(&transfers[0], 2, "broadcast_at");
     assert_eq!(cancellation["purpose"], "cancellation");
     strongroom.networks.mine(network, FINALIZED_DEPTH);
     let fees: u128 = ended(&strongroom, &transfers, "canceled_on_chain").iter().map(fee_paid).sum();
-    assert_eq!(fees, fee_paid(&strongroom.desk.wait_for(&batch, &["canceled_on_chain"])));
-    assert_eq!(strongroom.desk.available(&payments[0].custody.account), before - fees);
+    assert_eq!(fees, fee_paid(&strongroom.staff.await_state(&batch, &["canceled_on_chain"])));
+    assert_eq!(strongroom.staff.available(&payments[0].custody.account), before - fees);
 
     // The next batch spends the cancellation's output.
-    let (transfers, batch) = pay_together(&strongroom.desk, &payments, MAX_FEE);
+    let (transfers, batch) = pay_together(&strongroom.staff, &payments, MAX_FEE);
     strongroom.settle(network, &batch);
     ended(&strongroom, &transfers, "confirmed");
     strongroom.audit();
@@ -142,11 +142,11 @@ fn a_cheap_batch_is_replaced_once_a_max_fee_is_raised() {
     // than twice as many if they need three inputs, so the batch begins below the estimate.
     let cheap = 1_200;
     let payments = payments.map(|payment| payment.with_amount(DEPOSIT * 5 / 4));
-    let (transfers, proposals) = ask_for(&strongroom.desk, &payments[..2], cheap);
-    approve_together(&strongroom.desk, &transfers, &proposals);
-    let first = strongroom.desk.await_attempt(&transfers[0], 1, "broadcast_at");
-    strongroom.desk.raise_max_fee(&transfers[1], MAX_FEE);
-    let second = strongroom.desk.await_attempt(&transfers[0], 2, "broadcast_at");
+    let (transfers, proposals) = ask_for(&strongroom.staff, &payments[..2], cheap);
+    approve_together(&strongroom.staff, &transfers, &proposals);
+    let first = strongroom.staff.await_attempt(&transfers[0], 1, "broadcast_at");
+    strongroom.staff.raise_max_fee(&transfers[1], MAX_FEE);
+    let second = strongroom.staff.await_attempt(&transfers[0], 2, "broadcast_at");
     assert_ne!(first["txid"], second["txid"]);
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
     let stories = ended(&strongroom, &transfers, "confirmed");
@@ -163,10 +163,10 @@ fn a_frozen_member_waits_alone_and_the_others_are_paid() {
     let (mut strongroom, payments) = start(Networks::without_bitcoin(), network, 3);
     // The batch must be formed before the server notices that its signers don't respond.
     strongroom.batch(network, GATHERING_MS / 5);
-    let (transfers, proposals) = ask_for(&strongroom.desk, &payments[..3], MAX_FEE);
+    let (transfers, proposals) = ask_for(&strongroom.staff, &payments[..3], MAX_FEE);
     strongroom.signal_signers("STOP");
-    let batch = approve_together(&strongroom.desk, &transfers, &proposals);
-    let users = &strongroom.desk;
+    let batch = approve_together(&strongroom.staff, &transfers, &proposals);
+    let users = &strongroom.staff;
     let address = &payments[0].destination;
     let scope = json!({ "destination": { "network": network, "address": address } });
     let officer = users.security_officer();
@@ -175,12 +175,12 @@ fn a_frozen_member_waits_alone_and_the_others_are_paid() {
     strongroom.server.kill();
     strongroom.signal_signers("CONT");
     strongroom.server.start();
-    strongroom.desk.wait_for(&batch, &["failed"]);
+    strongroom.staff.await_state(&batch, &["failed"]);
     for transfer in &transfers[1..] {
         assert!(strongroom.settle(network, transfer)["transaction"]["batch_id"].is_null());
     }
-    strongroom.desk.waits_for(&transfers[0], "destination_frozen");
-    let users = &strongroom.desk;
+    strongroom.staff.await_reason(&transfers[0], "destination_frozen");
+    let users = &strongroom.staff;
     let release = users.security_officer().post("/approvals", &unfreeze).ok();
     users.approve(&text(&release, "id"));
     strongroom.settle(network, &transfers[0]);

@@ -4,9 +4,9 @@
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, Payment, text};
-use strongroom_sandbox::patience::wait_until;
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, Withdrawal, text};
 use strongroom_sandbox::regtest::{BitcoinRegtest as _, Core};
+use strongroom_sandbox::timeouts::wait_until;
 
 use super::start;
 
@@ -31,71 +31,71 @@ fn a_cheap_payment_is_replaced_or_canceled() {
     let (mut strongroom, payments) = start(networks, NETWORK, 4);
 
     // Replaced once the max fee is raised, and not before.
-    let transfer = strongroom.desk.start_withdrawal(&payments[0].with_max_fee(CHEAP));
-    let first = strongroom.desk.await_attempt(&transfer, 1, "broadcast_at");
-    strongroom.desk.waits_for(&transfer, "plan_above_max_fee");
+    let transfer = strongroom.staff.start_withdrawal(&payments[0].with_max_fee(CHEAP));
+    let first = strongroom.staff.await_attempt(&transfer, 1, "broadcast_at");
+    strongroom.staff.await_reason(&transfer, "plan_above_max_fee");
     assert_eq!(pool(&strongroom), [text(&first, "txid")]);
-    strongroom.desk.raise_max_fee(&transfer, RAISED);
-    let second = strongroom.desk.await_attempt(&transfer, 2, "broadcast_at");
+    strongroom.staff.raise_max_fee(&transfer, RAISED);
+    let second = strongroom.staff.await_attempt(&transfer, 2, "broadcast_at");
     assert_eq!(pool(&strongroom), [text(&second, "txid")], "the node has replaced it");
     assert!(fee_of(&first) <= CHEAP && fee_of(&second) > fee_of(&first));
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
-    let story = strongroom.desk.wait_for(&transfer, &["confirmed"]);
+    let story = strongroom.staff.await_state(&transfer, &["confirmed"]);
     assert_eq!(story["transaction"]["txid"], second["txid"]);
     assert_eq!(fee_paid(&story), fee_of(&second));
 
     // The server is killed after the replacement is recorded, before a signer has read it.
-    let transfer = strongroom.desk.start_withdrawal(&payments[1].with_max_fee(CHEAP));
-    strongroom.desk.await_attempt(&transfer, 1, "broadcast_at");
+    let transfer = strongroom.staff.start_withdrawal(&payments[1].with_max_fee(CHEAP));
+    strongroom.staff.await_attempt(&transfer, 1, "broadcast_at");
     strongroom.signal_signers("STOP");
-    strongroom.desk.raise_max_fee(&transfer, RAISED);
-    strongroom.desk.await_attempt(&transfer, 2, "authorized_at");
+    strongroom.staff.raise_max_fee(&transfer, RAISED);
+    strongroom.staff.await_attempt(&transfer, 2, "authorized_at");
     strongroom.server.kill();
     strongroom.signal_signers("CONT");
     strongroom.server.start();
-    strongroom.desk.await_attempt(&transfer, 2, "broadcast_at");
+    strongroom.staff.await_attempt(&transfer, 2, "broadcast_at");
     // The server is killed again after the node has the replacement.
     strongroom.server.kill();
     strongroom.server.start();
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
-    let story = strongroom.desk.wait_for(&transfer, &["confirmed"]);
+    let story = strongroom.staff.await_state(&transfer, &["confirmed"]);
     assert_eq!(story["attempts"].as_array().unwrap().len(), 2);
 
     // The first transaction confirms while the second is being signed and the server is down.
-    let transfer = strongroom.desk.start_withdrawal(&payments[2].with_max_fee(CHEAP));
-    let first = strongroom.desk.await_attempt(&transfer, 1, "broadcast_at");
+    let transfer = strongroom.staff.start_withdrawal(&payments[2].with_max_fee(CHEAP));
+    let first = strongroom.staff.await_attempt(&transfer, 1, "broadcast_at");
     strongroom.signal_signers("STOP");
-    strongroom.desk.raise_max_fee(&transfer, RAISED);
-    strongroom.desk.await_attempt(&transfer, 2, "authorized_at");
+    strongroom.staff.raise_max_fee(&transfer, RAISED);
+    strongroom.staff.await_attempt(&transfer, 2, "authorized_at");
     strongroom.server.kill();
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     // A server starts only once a signer responds. One alone can't sign.
     strongroom.signers[0].signal("CONT");
     strongroom.server.start();
-    let story = strongroom.desk.wait_for(&transfer, &["confirmed"]);
+    let story = strongroom.staff.await_state(&transfer, &["confirmed"]);
     strongroom.signal_signers("CONT");
     assert_eq!(story["transaction"]["txid"], first["txid"]);
     assert_eq!(fee_paid(&story), fee_of(&first));
 
     // On-chain cancellation: a quorum approves it, and a conflicting transaction invalidates the
     // withdrawal.
-    let before = strongroom.desk.available(&payments[0].custody.account);
-    let transfer = strongroom.desk.start_withdrawal(&payments[3].with_max_fee(RAISED));
-    let paid = strongroom.desk.await_attempt(&transfer, 1, "broadcast_at");
-    strongroom.desk.cancel_stuck(&transfer);
-    let canceled = strongroom.desk.await_attempt(&transfer, 2, "broadcast_at");
+    let before = strongroom.staff.available(&payments[0].custody.account);
+    let transfer = strongroom.staff.start_withdrawal(&payments[3].with_max_fee(RAISED));
+    let paid = strongroom.staff.await_attempt(&transfer, 1, "broadcast_at");
+    strongroom.staff.cancel_stuck(&transfer);
+    let canceled = strongroom.staff.await_attempt(&transfer, 2, "broadcast_at");
     assert_eq!(canceled["purpose"], "cancellation");
     assert_eq!(pool(&strongroom), [text(&canceled, "txid")]);
     assert!(fee_of(&canceled) > fee_of(&paid));
     strongroom.networks.mine(NETWORK, FINALIZED_DEPTH);
-    let story = strongroom.desk.wait_for(&transfer, &["canceled_on_chain"]);
-    let left = strongroom.desk.available(&payments[0].custody.account);
+    let story = strongroom.staff.await_state(&transfer, &["canceled_on_chain"]);
+    let left = strongroom.staff.available(&payments[0].custody.account);
     assert_eq!(left, before - fee_paid(&story), "everything but the fee is the client's again");
     strongroom.audit();
 }
 
 /// Spends the payee's output in a large transaction, whose fee a replacement would have to exceed.
-fn pin(node: &Core, txid: &str, payment: &Payment) {
+fn pin(node: &Core, txid: &str, payment: &Withdrawal) {
     // BIP 69 puts the payment before the larger change.
     let inputs = json!([{ "txid": txid, "vout": 0 }]);
     let share = format!("0.{:08}", (payment.amount - 4_000) / 60);
@@ -107,13 +107,13 @@ fn pin(node: &Core, txid: &str, payment: &Payment) {
 
 /// Makes a cheap withdrawal, pins it and raises its max fee. Returns the transfer once the node has
 /// rejected the replacement (attempt 2) and accepted a child (attempt 3).
-fn pinned_with_child(strongroom: &Deployment, payment: &Payment, max_fee: u128) -> String {
-    let desk = &strongroom.desk;
-    let transfer = desk.start_withdrawal(&payment.with_max_fee(CHEAP));
-    let parent = desk.await_attempt(&transfer, 1, "broadcast_at");
+fn pinned_with_child(strongroom: &Deployment, payment: &Withdrawal, max_fee: u128) -> String {
+    let staff = &strongroom.staff;
+    let transfer = staff.start_withdrawal(&payment.with_max_fee(CHEAP));
+    let parent = staff.await_attempt(&transfer, 1, "broadcast_at");
     pin(&strongroom.networks.litecoin, &text(&parent, "txid"), payment);
-    desk.raise_max_fee(&transfer, max_fee);
-    let child = desk.await_attempt(&transfer, 3, "broadcast_at");
+    staff.raise_max_fee(&transfer, max_fee);
+    let child = staff.await_attempt(&transfer, 3, "broadcast_at");
     assert_eq!(child["purpose"], "cpfp");
     assert!(pool(strongroom).contains(&text(&child, "txid")));
     transfer
@@ -123,7 +123,9 @@ fn pinned_with_child(strongroom: &Deployment, payment: &Payment, max_fee: u128) 
 fn leave_out_until(strongroom: &Deployment, transfer: &str, is_done: impl Fn(&Value) -> bool) {
     wait_until("the server reacts to the stall", || {
         strongroom.networks.litecoin.mine_empty(1);
-        is_done(&strongroom.desk.initiator().get(&format!("/transactions/{transfer}/details")).ok())
+        is_done(
+            &strongroom.staff.initiator().get(&format!("/transactions/{transfer}/details")).ok(),
+        )
     });
 }
 
@@ -131,7 +133,7 @@ fn leave_out_until(strongroom: &Deployment, transfer: &str, is_done: impl Fn(&Va
 /// for the second, the rejected replacement.
 fn assert_package_confirms(strongroom: &Deployment, transfer: &str, attempts: usize) {
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
-    let details = strongroom.desk.wait_for(transfer, &["confirmed"]);
+    let details = strongroom.staff.await_state(transfer, &["confirmed"]);
     let made = details["attempts"].as_array().unwrap();
     assert_eq!(made.len(), attempts, "{details}");
     assert_eq!(details["transaction"]["txid"], made[0]["txid"]);
@@ -147,7 +149,7 @@ fn a_pinned_withdrawal_confirms_with_a_child_that_can_be_bumped() {
 
     let transfer = pinned_with_child(&strongroom, &payments[1], RAISED);
     leave_out_until(&strongroom, &transfer, |details| !details["attempts"][3].is_null());
-    strongroom.desk.await_attempt(&transfer, 4, "broadcast_at");
+    strongroom.staff.await_attempt(&transfer, 4, "broadcast_at");
     assert_package_confirms(&strongroom, &transfer, 4);
     strongroom.audit();
 }
@@ -156,31 +158,32 @@ fn a_pinned_withdrawal_confirms_with_a_child_that_can_be_bumped() {
 #[test]
 fn if_the_node_refuses_replacements_a_chain_of_children_pays_the_fee() {
     let (strongroom, payments) = start(Networks::without_bitcoin(), NETWORK, 1);
-    let desk = &strongroom.desk;
-    let transfer = desk.start_withdrawal(&payments[0].with_max_fee(CHEAP));
-    desk.await_attempt(&transfer, 1, "broadcast_at");
+    let staff = &strongroom.staff;
+    let transfer = staff.start_withdrawal(&payments[0].with_max_fee(CHEAP));
+    staff.await_attempt(&transfer, 1, "broadcast_at");
     let reason = |details: &Value| details["transaction"]["unverified"]["state_reason"].clone();
-    let stuck = reason(&desk.waits_for(&transfer, "stuck_at_max_fee"));
+    let stuck = reason(&staff.await_reason(&transfer, "stuck_at_max_fee"));
     let suggested = text(&stuck["params"]["sufficient_max_fee"], "amount");
-    desk.raise_max_fee(&transfer, suggested.parse().unwrap());
-    desk.await_attempt(&transfer, 3, "broadcast_at");
-    desk.raise_max_fee(&transfer, RAISED);
+    staff.raise_max_fee(&transfer, suggested.parse().unwrap());
+    staff.await_attempt(&transfer, 3, "broadcast_at");
+    staff.raise_max_fee(&transfer, RAISED);
     leave_out_until(&strongroom, &transfer, |details| !details["attempts"][3].is_null());
-    desk.await_attempt(&transfer, 4, "broadcast_at");
+    staff.await_attempt(&transfer, 4, "broadcast_at");
     // A block takes only the start of the chain, and later ones keep leaving out the rest.
     let node = &strongroom.networks.litecoin;
-    let mined = [1, 3].map(|attempt| text(&desk.await_attempt(&transfer, attempt, "txid"), "txid"));
+    let mined =
+        [1, 3].map(|attempt| text(&staff.await_attempt(&transfer, attempt, "txid"), "txid"));
     node.must("generateblock", json!([node.new_address(), mined]));
     leave_out_until(&strongroom, &transfer, |details| !details["attempts"][4].is_null());
     wait_until("the last child is broadcast", || pool(&strongroom).len() == 2);
     assert_package_confirms(&strongroom, &transfer, 5);
 
     // A cancellation can't displace a payment.
-    let transfer = strongroom.desk.start_withdrawal(&payments[1]);
-    strongroom.desk.await_attempt(&transfer, 1, "broadcast_at");
-    strongroom.desk.cancel_stuck(&transfer);
-    strongroom.desk.waits_for(&transfer, "stuck_behind_mempool_conflict");
+    let transfer = strongroom.staff.start_withdrawal(&payments[1]);
+    strongroom.staff.await_attempt(&transfer, 1, "broadcast_at");
+    strongroom.staff.cancel_stuck(&transfer);
+    strongroom.staff.await_reason(&transfer, "stuck_behind_mempool_conflict");
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
-    strongroom.desk.wait_for(&transfer, &["confirmed"]);
+    strongroom.staff.await_state(&transfer, &["confirmed"]);
     strongroom.audit();
 }

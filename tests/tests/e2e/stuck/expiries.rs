@@ -20,7 +20,7 @@ const EXPIRED_ON_CARDANO: u32 = 3 * 3_600;
 fn an_expired_payment_is_made_again_unless_it_is_canceled_on_chain() {
     let network = Network::TRON_NILE;
     let (strongroom, payments) = start(Networks::with_tron(), network, 1);
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let received = |at: usize| strongroom.networks.tron().balance(&payments[at].destination);
     let expire = || {
         strongroom.networks.tron().halt(EXPIRED_ON_TRON);
@@ -28,26 +28,26 @@ fn an_expired_payment_is_made_again_unless_it_is_canceled_on_chain() {
     };
 
     strongroom.networks.tron().hold(true);
-    let transfer = desk.start_withdrawal(&payments[0]);
-    desk.await_attempt(&transfer, 1, "broadcast_at");
+    let transfer = staff.start_withdrawal(&payments[0]);
+    staff.await_attempt(&transfer, 1, "broadcast_at");
     expire();
-    desk.await_attempt(&transfer, 2, "broadcast_at");
+    staff.await_attempt(&transfer, 2, "broadcast_at");
     strongroom.networks.tron().hold(false);
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
-    desk.wait_for(&transfer, &["confirmed"]);
+    staff.await_state(&transfer, &["confirmed"]);
     assert_eq!(received(0), payments[0].amount, "paid once");
 
-    let before = desk.available(&payments[0].custody.account);
+    let before = staff.available(&payments[0].custody.account);
     strongroom.networks.tron().hold(true);
-    let transfer = desk.start_withdrawal(&payments[1]);
-    desk.await_attempt(&transfer, 1, "broadcast_at");
-    desk.cancel_stuck(&transfer);
-    desk.waits_for(&transfer, "plan_earlier_attempt_live");
+    let transfer = staff.start_withdrawal(&payments[1]);
+    staff.await_attempt(&transfer, 1, "broadcast_at");
+    staff.cancel_stuck(&transfer);
+    staff.await_reason(&transfer, "plan_earlier_attempt_live");
     expire();
-    desk.wait_for(&transfer, &["failed"]);
+    staff.await_state(&transfer, &["failed"]);
     strongroom.networks.tron().hold(false);
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
-    assert_eq!(desk.available(&payments[0].custody.account), before, "it cost nothing");
+    assert_eq!(staff.available(&payments[0].custody.account), before, "it cost nothing");
     assert_eq!(received(1), 0);
     strongroom.audit();
 }
@@ -57,42 +57,42 @@ fn an_expired_payment_is_made_again_unless_it_is_canceled_on_chain() {
 fn a_canceled_cardano_payment_spends_its_utxos() {
     let network = Network::CARDANO_PREPROD;
     let (strongroom, payments) = start(Networks::with_cardano(), network, 2);
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let received =
         |at: usize| strongroom.networks.cardano().balance(&payments[at].destination, "lovelace");
 
     // Blocks are full until it has expired.
     strongroom.networks.cardano().hold(true);
-    let transfer = desk.start_withdrawal(&payments[0]);
-    let first = desk.await_attempt(&transfer, 1, "broadcast_at");
+    let transfer = staff.start_withdrawal(&payments[0]);
+    let first = staff.await_attempt(&transfer, 1, "broadcast_at");
     let node = strongroom.networks.cardano();
     node.set_fee(60);
     node.mine_after(EXPIRED_ON_CARDANO);
     node.hold(false);
-    let second = desk.await_attempt(&transfer, 2, "broadcast_at");
+    let second = staff.await_attempt(&transfer, 2, "broadcast_at");
     let costs = |attempt| text(attempt, "fee").parse::<u128>().unwrap();
     assert!(costs(&second) > costs(&first));
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
-    let story = desk.wait_for(&transfer, &["confirmed"]);
+    let story = staff.await_state(&transfer, &["confirmed"]);
     assert_eq!(fee_paid(&story), costs(&second));
     assert_eq!(received(0), payments[0].amount, "paid once");
 
     // While the withdrawal is pending, nodes reject its cancellation.
-    let before = desk.available(&payments[0].custody.account);
+    let before = staff.available(&payments[0].custody.account);
     strongroom.networks.cardano().hold(true);
-    let transfer = desk.start_withdrawal(&payments[1]);
-    desk.await_attempt(&transfer, 1, "broadcast_at");
-    desk.cancel_stuck(&transfer);
-    let refused = desk.await_attempt(&transfer, 2, "signed_at");
+    let transfer = staff.start_withdrawal(&payments[1]);
+    staff.await_attempt(&transfer, 1, "broadcast_at");
+    staff.cancel_stuck(&transfer);
+    let refused = staff.await_attempt(&transfer, 2, "signed_at");
     assert_eq!(refused["purpose"], "cancellation");
     let node = strongroom.networks.cardano();
     node.mine_after(EXPIRED_ON_CARDANO);
     node.hold(false);
-    let canceled = desk.await_attempt(&transfer, 3, "broadcast_at");
+    let canceled = staff.await_attempt(&transfer, 3, "broadcast_at");
     assert_eq!(canceled["purpose"], "cancellation");
     strongroom.networks.mine(network, FINALIZED_DEPTH);
-    let story = desk.wait_for(&transfer, &["canceled_on_chain"]);
-    let left = desk.available(&payments[0].custody.account);
+    let story = staff.await_state(&transfer, &["canceled_on_chain"]);
+    let left = staff.available(&payments[0].custody.account);
     assert_eq!(left, before - fee_paid(&story));
     assert_eq!(received(1), 0);
     strongroom.audit();

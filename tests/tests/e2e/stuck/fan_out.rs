@@ -3,16 +3,16 @@
 use serde_json::Value;
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Custody, TIMEOUT, amounts, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, amounts, text};
 
 /// Waits for the wallet's only internal transfer, and returns its ID.
-fn only_fan_out(strongroom: &Deployment, custody: &Custody) -> String {
+fn only_fan_out(strongroom: &Deployment, custody: &CustodyAccount) -> String {
     let internal = |page: &Value| -> Vec<String> {
         let rows = page["data"].as_array().unwrap().iter();
         rows.filter(|row| row["initiator_id"].is_null()).map(|row| text(row, "id")).collect()
     };
     let path = format!("/transactions?wallet_id={}", custody.wallet);
-    let page = strongroom.desk.initiator().wait(&path, TIMEOUT, |page| !internal(page).is_empty());
+    let page = strongroom.staff.initiator().wait(&path, TIMEOUT, |page| !internal(page).is_empty());
     let [fan_out] = internal(&page).try_into().expect("one internal transfer");
     fan_out
 }
@@ -24,27 +24,27 @@ fn one_utxo_pays_twenty_withdrawals_in_three_confirmation_rounds() {
     let network = Network::LITECOIN_REGTEST;
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let payment = strongroom.prepare_withdrawal(network, 1).divided_by(20);
-    let desk = &strongroom.desk;
-    let first = desk.start_withdrawal(&payment);
-    desk.wait_for(&first, &["broadcast"]);
-    desk.keep_up(&payment.custody);
-    let queue: Vec<_> = (1..20).map(|_| desk.start_withdrawal(&payment)).collect();
+    let staff = &strongroom.staff;
+    let first = staff.start_withdrawal(&payment);
+    staff.await_state(&first, &["broadcast"]);
+    staff.set_gas_station(&payment.custody);
+    let queue: Vec<_> = (1..20).map(|_| staff.start_withdrawal(&payment)).collect();
 
     let mut fees = fee_paid(&strongroom.settle(network, &first));
     let fan_out = only_fan_out(&strongroom, &payment.custody);
     fees += fee_paid(&strongroom.settle(network, &fan_out));
     for transfer in &queue {
-        desk.wait_for(transfer, &["broadcast"]);
+        staff.await_state(transfer, &["broadcast"]);
     }
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
     for transfer in &queue {
-        fees += fee_paid(&desk.wait_for(transfer, &["confirmed"]));
+        fees += fee_paid(&staff.await_state(transfer, &["confirmed"]));
     }
 
     assert_eq!(only_fan_out(&strongroom, &payment.custody), fan_out);
     let left = amounts(network).0 - 20 * payment.amount - fees;
-    assert_eq!(desk.available(&payment.custody.account), left);
-    strongroom.agrees_with_its_chain(network);
+    assert_eq!(staff.available(&payment.custody.account), left);
+    strongroom.assert_reconciles(network);
     strongroom.audit();
 }
 
@@ -53,9 +53,9 @@ fn one_utxo_pays_twenty_withdrawals_in_three_confirmation_rounds() {
 fn an_idle_cardano_wallet_fans_out() {
     let network = Network::CARDANO_PREPROD;
     let mut strongroom = Deployment::temporary(Networks::with_cardano());
-    let custody = strongroom.desk.custody(network);
+    let custody = strongroom.staff.open_account(network);
     strongroom.deposit(&custody, 10 * amounts(network).0);
-    strongroom.desk.keep_up(&custody);
+    strongroom.staff.set_gas_station(&custody);
     strongroom.settle(network, &only_fan_out(&strongroom, &custody));
-    strongroom.agrees_with_its_chain(network);
+    strongroom.assert_reconciles(network);
 }

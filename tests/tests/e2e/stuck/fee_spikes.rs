@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, Payment, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, Withdrawal, text};
 
 use super::{nonces::GWEI, start};
 
@@ -20,20 +20,20 @@ fn amount(row: &Value, field: &str) -> u128 {
 
 /// Broadcasts a withdrawal with a max fee of 63 gwei per gas, and then raises the base fee to 80.
 /// Returns its ID and max fee.
-fn withdraw_before_spike(strongroom: &Deployment, payment: &Payment) -> (String, u128) {
-    let desk = &strongroom.desk;
+fn withdraw_before_spike(strongroom: &Deployment, payment: &Withdrawal) -> (String, u128) {
+    let staff = &strongroom.staff;
     set_base_fee(strongroom, 10);
-    let transfer = desk.start_withdrawal(&payment.with_max_fee(21_000 * 63 * GWEI));
-    let details = desk.wait_for(&transfer, &["broadcast"]);
+    let transfer = staff.start_withdrawal(&payment.with_max_fee(21_000 * 63 * GWEI));
+    let details = staff.await_state(&transfer, &["broadcast"]);
     set_base_fee(strongroom, 80);
     // It blocks nothing yet, so it gets no subsidy.
-    desk.await_alert("stuck_at_max_fee");
+    staff.await_alert("stuck_at_max_fee");
     (transfer, amount(&details["transaction"], "max_fee"))
 }
 
 /// Waits until an attempt above `max_fee` is broadcast.
 fn await_subsidized_attempt(strongroom: &Deployment, transfer: &str, max_fee: u128) {
-    strongroom.desk.await_transfer(transfer, |details| {
+    strongroom.staff.await_transfer(transfer, |details| {
         let mut attempts = details["attempts"].as_array().unwrap().iter();
         attempts
             .any(|attempt| amount(attempt, "fee") > max_fee && !attempt["broadcast_at"].is_null())
@@ -43,45 +43,45 @@ fn await_subsidized_attempt(strongroom: &Deployment, transfer: &str, max_fee: u1
 #[test]
 fn queued_withdrawals_confirm_after_a_fee_spike_without_a_vote() {
     let (strongroom, payments) = start(Networks::without_bitcoin(), NETWORK, 1);
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let station = strongroom.funded_wallet(NETWORK, 1);
-    desk.keep_up(&station);
+    staff.set_gas_station(&station);
     let client = &payments[0].custody.account;
-    let [client_before, station_before] = [client, &station.account].map(|id| desk.available(id));
+    let [client_before, station_before] = [client, &station.account].map(|id| staff.available(id));
 
     let (first, max_fee) = withdraw_before_spike(&strongroom, &payments[0]);
-    let second = desk.start_withdrawal(&payments[1]);
-    desk.await_attempt(&second, 1, "broadcast_at");
+    let second = staff.start_withdrawal(&payments[1]);
+    staff.await_attempt(&second, 1, "broadcast_at");
     await_subsidized_attempt(&strongroom, &first, max_fee);
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
 
-    let [first, second] = [first, second].map(|id| desk.wait_for(&id, &["confirmed"]));
+    let [first, second] = [first, second].map(|id| staff.await_state(&id, &["confirmed"]));
     assert!(fee_paid(&first) > max_fee, "{first}");
     assert_eq!(second.get("fee_subsidy"), Some(&Value::Null), "{second}");
     let spent = payments[0].amount + max_fee + payments[1].amount + fee_paid(&second);
-    assert_eq!(desk.available(client), client_before - spent);
-    assert_eq!(desk.available(&station.account), station_before - (fee_paid(&first) - max_fee));
+    assert_eq!(staff.available(client), client_before - spent);
+    assert_eq!(staff.available(&station.account), station_before - (fee_paid(&first) - max_fee));
     strongroom.audit();
 }
 
 #[test]
 fn a_cancellation_above_the_max_fee_alerts_until_a_gas_station_pays() {
     let (strongroom, payments) = start(Networks::without_bitcoin(), NETWORK, 1);
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let station = strongroom.funded_wallet(NETWORK, 1);
     let client = &payments[0].custody.account;
-    let before = desk.available(client);
+    let before = staff.available(client);
 
     let (transfer, max_fee) = withdraw_before_spike(&strongroom, &payments[0]);
-    desk.cancel_stuck(&transfer);
-    desk.await_alert("stuck_without_subsidy");
-    desk.keep_up(&station);
+    staff.cancel_stuck(&transfer);
+    staff.await_alert("stuck_without_subsidy");
+    staff.set_gas_station(&station);
     await_subsidized_attempt(&strongroom, &transfer, max_fee);
     strongroom.networks.mine(NETWORK, FINALIZED_DEPTH);
 
-    let details = desk.wait_for(&transfer, &["canceled_on_chain"]);
+    let details = staff.await_state(&transfer, &["canceled_on_chain"]);
     assert!(fee_paid(&details) > max_fee, "{details}");
-    assert_eq!(desk.available(client), before - max_fee);
+    assert_eq!(staff.available(client), before - max_fee);
     strongroom.audit();
 }
 
@@ -89,23 +89,23 @@ fn a_cancellation_above_the_max_fee_alerts_until_a_gas_station_pays() {
 #[test]
 fn a_speed_up_bumps_the_fee_at_once_and_can_propose_a_higher_max_fee() {
     let strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let payment = strongroom.prepare_withdrawal(NETWORK, 1);
-    let mut request = desk.request(&payment.with_max_fee(payment.max_fee / 2));
+    let mut request = staff.request(&payment.with_max_fee(payment.max_fee / 2));
     request["priority"] = json!("low");
-    let transfer = desk.start_transfer(&request);
-    assert_eq!(desk.wait_for(&transfer, &["broadcast"])["transaction"]["priority"], "low");
+    let transfer = staff.start_transfer(&request);
+    assert_eq!(staff.await_state(&transfer, &["broadcast"])["transaction"]["priority"], "low");
 
     let path = format!("/transactions/{transfer}/speed-up");
-    let sped_up = desk.initiator().post(&path, &json!({})).ok();
+    let sped_up = staff.initiator().post(&path, &json!({})).ok();
     assert_eq!(sped_up.get("recovery_approval_id"), Some(&Value::Null), "{sped_up}");
-    desk.await_attempt(&transfer, 2, "broadcast_at");
+    staff.await_attempt(&transfer, 2, "broadcast_at");
     let raise = json!({ "max_fee": payment.max_fee.to_string() });
-    desk.approve(&text(&desk.initiator().post(&path, &raise).ok(), "recovery_approval_id"));
-    let last = desk.await_attempt(&transfer, 3, "broadcast_at");
+    staff.approve(&text(&staff.initiator().post(&path, &raise).ok(), "recovery_approval_id"));
+    let last = staff.await_attempt(&transfer, 3, "broadcast_at");
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
 
-    let details = desk.wait_for(&transfer, &["confirmed"]);
+    let details = staff.await_state(&transfer, &["confirmed"]);
     assert_eq!(details["transaction"]["txid"], last["txid"]);
     assert_eq!(details["transaction"]["priority"], "high");
     assert_eq!(amount(&details["transaction"], "max_fee"), payment.max_fee);

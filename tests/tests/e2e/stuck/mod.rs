@@ -13,11 +13,11 @@ mod receipts;
 
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::Payment;
+use strongroom_sandbox::journey::Withdrawal;
 
 /// Starts a deployment that treats any unconfirmed withdrawal as stuck almost immediately. Returns
 /// it with four withdrawals from one funded account to distinct addresses.
-fn start(networks: Networks, network: Network, deposits: usize) -> (Deployment, [Payment; 4]) {
+fn start(networks: Networks, network: Network, deposits: usize) -> (Deployment, [Withdrawal; 4]) {
     let mut strongroom = Deployment::temporary(networks);
     let payments = strongroom.prepare_withdrawals(network, deposits);
     strongroom.server.kill();

@@ -28,21 +28,21 @@ fn has(strongroom: &Deployment, transaction: &str) {
 fn an_overdrawn_withdrawal_frees_its_nonce_without_paying() {
     let network = Network::ETHEREUM_DEV;
     let (strongroom, payments) = start(Networks::without_bitcoin(), network, 1);
-    let (desk, node) = (&strongroom.desk, &strongroom.networks.ethereum);
+    let (staff, node) = (&strongroom.staff, &strongroom.networks.ethereum);
     let mut unbacked = payments[0].clone();
-    let backed = desk.available(&unbacked.custody.account);
+    let backed = staff.available(&unbacked.custody.account);
     strongroom.deposit(&unbacked.custody, backed);
     unbacked.amount = backed;
-    let (transfer, proposal) = desk.request_withdrawal(&unbacked);
+    let (transfer, proposal) = staff.request_withdrawal(&unbacked);
     strongroom.signal_signers("STOP");
-    desk.approve(&proposal);
-    desk.wait_for(&transfer, &["signing"]);
+    staff.approve(&proposal);
+    staff.await_state(&transfer, &["signing"]);
     node.reorg(CONFIRMED_DEPTH);
     node.mine(1);
-    desk.await_available(&unbacked.custody.account, 0);
+    staff.await_available(&unbacked.custody.account, 0);
     strongroom.signal_signers("CONT");
-    desk.wait_for(&transfer, &["failed"]);
-    desk.await_available(&unbacked.custody.account, backed);
+    staff.await_state(&transfer, &["failed"]);
+    staff.await_available(&unbacked.custody.account, backed);
     strongroom.withdraw(&payments[1]);
 }
 
@@ -50,26 +50,26 @@ fn an_overdrawn_withdrawal_frees_its_nonce_without_paying() {
 fn an_overdrawn_withdrawal_is_canceled_when_it_needs_a_fee_bump() {
     let network = Network::ETHEREUM_DEV;
     let (strongroom, payments) = start(Networks::without_bitcoin(), network, 1);
-    let (desk, node) = (&strongroom.desk, &strongroom.networks.ethereum);
+    let (staff, node) = (&strongroom.staff, &strongroom.networks.ethereum);
     let mut unbacked = payments[0].clone();
-    let backed = desk.available(&unbacked.custody.account);
+    let backed = staff.available(&unbacked.custody.account);
     // The wallet can still pay after the reorg, but the account can't cover the max fee.
     unbacked.amount = backed - unbacked.max_fee / 2;
     strongroom.deposit(&unbacked.custody, backed);
-    let transfer = desk.start_withdrawal(&unbacked);
-    let payment = format!("0x{}", text(&desk.await_attempt(&transfer, 1, "broadcast_at"), "txid"));
+    let transfer = staff.start_withdrawal(&unbacked);
+    let payment = format!("0x{}", text(&staff.await_attempt(&transfer, 1, "broadcast_at"), "txid"));
     strongroom.server.signal("STOP");
     node.must("anvil_dropTransaction", json!([payment]));
     node.reorg(CONFIRMED_DEPTH);
     node.mine(1);
     strongroom.server.signal("CONT");
-    desk.await_alert("client_owes_overdraft");
+    staff.await_alert("client_owes_overdraft");
 
     node.must("anvil_setNextBlockBaseFeePerGas", json!([format!("{:#x}", 20 * GWEI)]));
-    assert_eq!(desk.await_attempt(&transfer, 2, "broadcast_at")["purpose"], "cancellation");
+    assert_eq!(staff.await_attempt(&transfer, 2, "broadcast_at")["purpose"], "cancellation");
     strongroom.networks.mine(network, FINALIZED_DEPTH);
-    let story = desk.wait_for(&transfer, &["canceled_on_chain"]);
-    desk.await_available(&unbacked.custody.account, backed - fee_paid(&story));
+    let story = staff.await_state(&transfer, &["canceled_on_chain"]);
+    staff.await_available(&unbacked.custody.account, backed - fee_paid(&story));
     strongroom.withdraw(&payments[1]);
     strongroom.audit();
 }
@@ -78,11 +78,11 @@ fn an_overdrawn_withdrawal_is_canceled_when_it_needs_a_fee_bump() {
 fn a_dropped_payment_is_sent_again_and_a_cheap_one_is_replaced() {
     let network = Network::ETHEREUM_DEV;
     let (strongroom, payments) = start(Networks::without_bitcoin(), network, 1);
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
 
     // The node drops the transaction, and the server submits it again.
-    let transfer = desk.start_withdrawal(&payments[0]);
-    let first = desk.await_attempt(&transfer, 1, "broadcast_at");
+    let transfer = staff.start_withdrawal(&payments[0]);
+    let first = staff.await_attempt(&transfer, 1, "broadcast_at");
     let id = text(&first, "txid");
     let node = &strongroom.networks.ethereum;
     node.must("anvil_dropTransaction", json!([format!("0x{id}")]));
@@ -91,23 +91,23 @@ fn a_dropped_payment_is_sent_again_and_a_cheap_one_is_replaced() {
     // The base fee rises above the offered fee, so the same nonce is used with a higher one.
     let base = format!("{:#x}", 20 * GWEI);
     strongroom.networks.ethereum.must("anvil_setNextBlockBaseFeePerGas", json!([base]));
-    let second = desk.await_attempt(&transfer, 2, "broadcast_at");
+    let second = staff.await_attempt(&transfer, 2, "broadcast_at");
     has(&strongroom, &text(&second, "txid"));
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
-    let story = desk.wait_for(&transfer, &["confirmed"]);
+    let story = staff.await_state(&transfer, &["confirmed"]);
     assert_eq!(story["transaction"]["txid"], second["txid"]);
     assert!(fee_paid(&story) <= text(&second, "fee").parse().unwrap());
 
     // Cancellation: a zero-value transaction to the wallet itself uses the same nonce.
-    let before = desk.available(&payments[0].custody.account);
-    let transfer = desk.start_withdrawal(&payments[1]);
-    desk.await_attempt(&transfer, 1, "broadcast_at");
-    desk.cancel_stuck(&transfer);
-    let canceled = desk.await_attempt(&transfer, 2, "broadcast_at");
+    let before = staff.available(&payments[0].custody.account);
+    let transfer = staff.start_withdrawal(&payments[1]);
+    staff.await_attempt(&transfer, 1, "broadcast_at");
+    staff.cancel_stuck(&transfer);
+    let canceled = staff.await_attempt(&transfer, 2, "broadcast_at");
     assert_eq!(canceled["purpose"], "cancellation");
     strongroom.networks.mine(network, FINALIZED_DEPTH);
-    let story = desk.wait_for(&transfer, &["canceled_on_chain"]);
-    let left = desk.available(&payments[0].custody.account);
+    let story = staff.await_state(&transfer, &["canceled_on_chain"]);
+    let left = staff.available(&payments[0].custody.account);
     assert_eq!(left, before - fee_paid(&story));
     strongroom.audit();
 }
@@ -119,30 +119,30 @@ fn a_nonce_that_a_later_payment_needs_is_used_by_a_cancellation() {
     let forbidden = &payments[0].destination;
 
     // Both payments have their nonces, but no signer has read them.
-    let (first, first_question) = strongroom.desk.request_withdrawal(&payments[0]);
-    let (second, second_question) = strongroom.desk.request_withdrawal(&payments[1]);
+    let (first, first_question) = strongroom.staff.request_withdrawal(&payments[0]);
+    let (second, second_question) = strongroom.staff.request_withdrawal(&payments[1]);
     strongroom.signal_signers("STOP");
-    strongroom.desk.approve(&first_question);
-    strongroom.desk.await_attempt(&first, 1, "authorized_at");
-    strongroom.desk.approve(&second_question);
-    strongroom.desk.await_attempt(&second, 1, "authorized_at");
+    strongroom.staff.approve(&first_question);
+    strongroom.staff.await_attempt(&first, 1, "authorized_at");
+    strongroom.staff.approve(&second_question);
+    strongroom.staff.await_attempt(&second, 1, "authorized_at");
 
     // The first destination is removed from the allowlist, and signers apply the current policy.
-    let mut policy = strongroom.desk.policy();
+    let mut policy = strongroom.staff.policy();
     let destinations = policy["destinations"].as_array_mut().unwrap();
     destinations.retain(|destination| destination["address"] != forbidden.as_str());
-    strongroom.desk.enact(policy);
+    strongroom.staff.enact(policy);
     strongroom.signal_signers("CONT");
-    strongroom.desk.await_attempt(&second, 1, "broadcast_at");
-    let canceled = strongroom.desk.await_attempt(&first, 2, "authorized_at");
+    strongroom.staff.await_attempt(&second, 1, "broadcast_at");
+    let canceled = strongroom.staff.await_attempt(&first, 2, "authorized_at");
     assert_eq!(canceled["purpose"], "cancellation");
     // The server is killed meanwhile.
     strongroom.server.kill();
     strongroom.server.start();
-    strongroom.desk.await_attempt(&first, 2, "broadcast_at");
+    strongroom.staff.await_attempt(&first, 2, "broadcast_at");
     strongroom.networks.mine(network, FINALIZED_DEPTH);
-    strongroom.desk.wait_for(&second, &["confirmed"]);
-    strongroom.desk.wait_for(&first, &["canceled_on_chain"]);
+    strongroom.staff.await_state(&second, &["confirmed"]);
+    strongroom.staff.await_state(&first, &["canceled_on_chain"]);
     strongroom.audit();
 }
 
@@ -150,23 +150,23 @@ fn a_nonce_that_a_later_payment_needs_is_used_by_a_cancellation() {
 fn a_payment_undone_by_a_reorg_is_sent_again() {
     let network = Network::ETHEREUM_DEV;
     let (strongroom, payments) = start(Networks::without_bitcoin(), network, 1);
-    let desk = &strongroom.desk;
-    let transfer = desk.start_withdrawal(&payments[0]);
-    let sent = desk.await_attempt(&transfer, 1, "broadcast_at");
+    let staff = &strongroom.staff;
+    let transfer = staff.start_withdrawal(&payments[0]);
+    let sent = staff.await_attempt(&transfer, 1, "broadcast_at");
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
-    let story = desk.wait_for(&transfer, &["confirmed"]);
-    let left = desk.available(&payments[0].custody.account);
+    let story = staff.await_state(&transfer, &["confirmed"]);
+    let left = staff.available(&payments[0].custody.account);
 
     strongroom.networks.ethereum.reorg(CONFIRMED_DEPTH);
-    let undone = desk.wait_for(&transfer, &["broadcast"]);
+    let undone = staff.await_state(&transfer, &["broadcast"]);
     assert_eq!(undone["transaction"]["paid"], Value::Null);
-    desk.await_alert("confirmation_reverted");
+    staff.await_alert("confirmation_reverted");
     has(&strongroom, &text(&sent, "txid"));
-    let available = desk.available(&payments[0].custody.account);
+    let available = staff.available(&payments[0].custody.account);
     assert_eq!(available, left, "the client stays debited");
 
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
-    let again = desk.wait_for(&transfer, &["confirmed"]);
+    let again = staff.await_state(&transfer, &["confirmed"]);
     assert_eq!(again["transaction"]["txid"], story["transaction"]["txid"]);
     assert_ne!(again["transaction"]["block_hash"], story["transaction"]["block_hash"]);
     strongroom.audit();
@@ -176,7 +176,7 @@ fn a_payment_undone_by_a_reorg_is_sent_again() {
 fn a_payment_whose_nonce_was_used_elsewhere_can_be_repeated() {
     let network = Network::ETHEREUM_DEV;
     let (strongroom, payments) = start(Networks::without_bitcoin(), network, 1);
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
 
     // Other software with a copy of the key makes two payments.
     let node = &strongroom.networks.ethereum;
@@ -187,18 +187,18 @@ fn a_payment_whose_nonce_was_used_elsewhere_can_be_repeated() {
     node.must("eth_sendTransaction", json!([payment]));
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
 
-    let transfer = desk.start_withdrawal(&payments[0]);
-    assert!(mentions(&desk.await_alert("foreign_transaction_confirmed"), "next nonce is 2"));
+    let transfer = staff.start_withdrawal(&payments[0]);
+    assert!(mentions(&staff.await_alert("foreign_transaction_confirmed"), "next nonce is 2"));
     // Only the payment's approvers can declare that none of its transactions will ever confirm.
     let excluded_by = json!({ "transaction": foreign, "next_nonce": 2 });
     let action = json!({ "cancel_on_chain": { "excluded_by": excluded_by } });
-    desk.resolve_stuck(&transfer, &action);
-    desk.wait_for(&transfer, &["failed"]);
+    staff.resolve_stuck(&transfer, &action);
+    staff.await_state(&transfer, &["failed"]);
 
-    let again = desk.start_withdrawal(&payments[1]);
-    desk.await_attempt(&again, 1, "broadcast_at");
+    let again = staff.start_withdrawal(&payments[1]);
+    staff.await_attempt(&again, 1, "broadcast_at");
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
-    desk.wait_for(&again, &["confirmed"]);
+    staff.await_state(&again, &["confirmed"]);
     strongroom.audit();
 }
 
@@ -206,31 +206,31 @@ fn a_payment_whose_nonce_was_used_elsewhere_can_be_repeated() {
 fn a_sweep_whose_deposit_was_reorged_away_is_canceled_without_a_vote() {
     let network = Network::ETHEREUM_DEV;
     let strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let (desk, node) = (&strongroom.desk, &strongroom.networks.ethereum);
+    let (staff, node) = (&strongroom.staff, &strongroom.networks.ethereum);
     let (deposited, ..) = amounts(network);
-    let home = desk.custody_with(desk.key_of(Protocol::Dkls23Secp256k1), network);
+    let home = staff.open_account_with_key(staff.key_of(Protocol::Dkls23Secp256k1), network);
     strongroom.deposit(&home, deposited);
-    desk.keep_up(&home);
-    let client = desk.neighbor(&home);
+    staff.set_gas_station(&home);
+    let client = staff.open_another_account(&home);
     strongroom.deposit(&client, deposited);
     let path = format!("/transactions?wallet_id={}&state=broadcast", home.wallet);
-    let sweeps = desk.initiator().wait(&path, TIMEOUT, |sweeps| sweeps["data"][0].is_object());
+    let sweeps = staff.initiator().wait(&path, TIMEOUT, |sweeps| sweeps["data"][0].is_object());
     let sweep = text(&sweeps["data"][0], "id");
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
-    desk.wait_for(&sweep, &["confirmed"]);
+    staff.await_state(&sweep, &["confirmed"]);
     node.reorg(2 * CONFIRMED_DEPTH);
     node.mine(1);
-    desk.await_available(&client.account, 0);
+    staff.await_available(&client.account, 0);
 
     // The address is empty, so the cancellation waits for a gas top-up.
-    desk.await_transfer(&sweep, |details| {
+    staff.await_transfer(&sweep, |details| {
         node.mine(1);
         !details["attempts"][1]["broadcast_at"].is_null()
     });
     strongroom.networks.mine(network, FINALIZED_DEPTH);
-    desk.wait_for(&sweep, &["canceled_on_chain"]);
-    assert_eq!(desk.available(&client.account), 0, "the gas isn't credited to the client");
+    staff.await_state(&sweep, &["canceled_on_chain"]);
+    assert_eq!(staff.available(&client.account), 0, "the gas isn't credited to the client");
 
     strongroom.deposit(&client, deposited / 2);
-    strongroom.collect(&home, network.native_asset());
+    strongroom.await_sweep(&home, network.native_asset());
 }

@@ -3,7 +3,7 @@
 
 use strongroom_domain::{Asset, Network};
 use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT, Withdrawal, amounts, text};
 
 use super::start;
 
@@ -15,34 +15,34 @@ const EXPIRED: u32 = 151;
 fn an_expired_solana_payment_is_made_again_unless_canceled() {
     let network = Network::SOLANA_DEVNET;
     let (strongroom, payments) = start(Networks::with_solana(), network, 1);
-    let desk = &strongroom.desk;
+    let staff = &strongroom.staff;
     let received = |at: usize| strongroom.networks.solana().balance(&payments[at].destination);
 
     // It waits, because others offer ten times as much.
-    let transfer = desk.start_withdrawal(&payments[0]);
-    let first = desk.await_attempt(&transfer, 1, "broadcast_at");
+    let transfer = staff.start_withdrawal(&payments[0]);
+    let first = staff.await_attempt(&transfer, 1, "broadcast_at");
     strongroom.networks.solana().set_price(1_000_000);
     strongroom.networks.mine(network, EXPIRED);
     assert_eq!(received(0), 0);
-    let second = desk.await_attempt(&transfer, 2, "broadcast_at");
+    let second = staff.await_attempt(&transfer, 2, "broadcast_at");
     let offered = |attempt| text(attempt, "fee").parse::<u128>().unwrap();
     assert!(offered(&second) > offered(&first));
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
-    let story = desk.wait_for(&transfer, &["confirmed"]);
+    let story = staff.await_state(&transfer, &["confirmed"]);
     assert!(fee_paid(&story) >= offered(&second));
     assert_eq!(received(0), payments[0].amount, "paid once");
 
     // Canceled: only the receipt is created.
-    let before = desk.available(&payments[0].custody.account);
-    let transfer = desk.start_withdrawal(&payments[1]);
-    desk.await_attempt(&transfer, 1, "broadcast_at");
+    let before = staff.available(&payments[0].custody.account);
+    let transfer = staff.start_withdrawal(&payments[1]);
+    staff.await_attempt(&transfer, 1, "broadcast_at");
     strongroom.networks.solana().set_price(100_000_000);
-    desk.cancel_stuck(&transfer);
-    let canceled = desk.await_attempt(&transfer, 2, "broadcast_at");
+    staff.cancel_stuck(&transfer);
+    let canceled = staff.await_attempt(&transfer, 2, "broadcast_at");
     assert_eq!(canceled["purpose"], "cancellation");
     strongroom.networks.mine(network, EXPIRED);
-    let story = desk.wait_for(&transfer, &["canceled_on_chain"]);
-    let left = desk.available(&payments[0].custody.account);
+    let story = staff.await_state(&transfer, &["canceled_on_chain"]);
+    let left = staff.available(&payments[0].custody.account);
     assert_eq!(left, before - fee_paid(&story));
     assert_eq!(received(1), 0);
     strongroom.audit();
@@ -55,38 +55,38 @@ fn the_fee_of_a_failed_solana_attempt_is_posted_and_attested() {
     let (sol, _, max_fee) = amounts(network);
     let token: Asset = "solana-devnet/usdx".parse().unwrap();
     let mint = strongroom.networks.solana().create_extended_token("");
-    strongroom.desk.admit(token, &format!("token22:{mint}"));
+    strongroom.staff.admit(token, &format!("token22:{mint}"));
     let destination = strongroom.allowlisted_address(network);
-    let house = strongroom.desk.custody(network);
+    let house = strongroom.staff.open_account(network);
     strongroom.deposit(&house, sol);
-    let custody = strongroom.desk.in_token(&house, token);
+    let custody = strongroom.staff.open_token_account(&house, token);
     strongroom.networks.solana().pay_token(&mint, &destination, 1);
     strongroom.deposit_token(&custody, &mint, 1_000);
     strongroom.enroll_observer("");
     strongroom.observer().start();
-    let (desk, node) = (&strongroom.desk, strongroom.networks.solana());
-    let payment = Payment { custody, destination, amount: 100, max_fee };
+    let (staff, node) = (&strongroom.staff, strongroom.networks.solana());
+    let payment = Withdrawal { custody, destination, amount: 100, max_fee };
     let response =
-        desk.initiator().post("/transactions", &desk.request_token(&payment, token)).ok();
+        staff.initiator().post("/transactions", &staff.request_token(&payment, token)).ok();
     let transfer = text(&response, "id");
-    desk.approve(&text(&response, "approval_id"));
-    desk.await_attempt(&transfer, 1, "broadcast_at");
+    staff.approve(&text(&response, "approval_id"));
+    staff.await_attempt(&transfer, 1, "broadcast_at");
 
     // The payee requires a memo only between the broadcast and the block.
     node.demand_memo(&mint, &payment.destination, true);
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
     node.demand_memo(&mint, &payment.destination, false);
     assert!(node.balance(&house.address) < sol, "the attempt has cost a fee");
-    desk.waits_with_message(&transfer, "The recipient got nothing");
+    staff.await_reason_mentioning(&transfer, "The recipient got nothing");
     strongroom.networks.mine(network, EXPIRED);
-    desk.await_attempt(&transfer, 2, "broadcast_at");
+    staff.await_attempt(&transfer, 2, "broadcast_at");
     let story = strongroom.settle(network, &transfer);
     assert_eq!(node.token_balance(&mint, &payment.destination), 101);
     assert_eq!(fee_paid(&story), sol - node.balance(&house.address));
-    assert_eq!(desk.available(&house.account), node.balance(&house.address));
-    desk.initiator().wait(&format!("/transactions/{transfer}"), TIMEOUT, |transaction| {
+    assert_eq!(staff.available(&house.account), node.balance(&house.address));
+    staff.initiator().wait(&format!("/transactions/{transfer}"), TIMEOUT, |transaction| {
         transaction["attestations"] == 1
     });
-    strongroom.agrees_with_its_chain(network);
+    strongroom.assert_reconciles(network);
     strongroom.audit_and_stop();
 }

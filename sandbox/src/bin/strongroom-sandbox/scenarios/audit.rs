@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 use strongroom_sandbox::journey::text;
-use strongroom_sandbox::patience::wait_until;
+use strongroom_sandbox::timeouts::wait_until;
 
 use super::LTC_WITHDRAWAL;
 use crate::stage::{AS_OFFICER, Stage};

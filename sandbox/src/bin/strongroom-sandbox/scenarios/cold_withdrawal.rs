@@ -6,7 +6,7 @@ use serde_json::Value;
 use strongroom_domain::Amount;
 use strongroom_sandbox::deployment::demo::{BITCOIN, COLD_WALLET};
 use strongroom_sandbox::journey::text;
-use strongroom_sandbox::patience::{wait_for, wait_until};
+use strongroom_sandbox::timeouts::{wait_for, wait_until};
 
 use crate::stage::{Order, Stage, Transaction, print_output};
 
@@ -96,7 +96,7 @@ fn hold_offline_sessions(stage: &Stage<'_>) {
         stage.note("The signer refuses to run on a network, so `unshare` takes it away.");
         "unshare -rn "
     };
-    let (binaries, medium) = (&stage.demo.desk.binaries, &stage.demo.root.join(MEDIUM));
+    let (binaries, medium) = (&stage.demo.staff.binaries, &stage.demo.root.join(MEDIUM));
     thread::scope(|scope| {
         let sessions =
             [first, second].map(|vault| (vault, scope.spawn(|| vault.sign(binaries, medium))));

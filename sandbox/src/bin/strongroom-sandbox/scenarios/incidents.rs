@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use strongroom_domain::key::{KeyScheme, Protocol};
 use strongroom_sandbox::deployment::demo::{HSM_WALLET, SIGNERS};
 use strongroom_sandbox::journey::{TIMEOUT, text};
-use strongroom_sandbox::patience::wait_until;
 use strongroom_sandbox::reasons::has_code;
+use strongroom_sandbox::timeouts::wait_until;
 
 use super::LTC_WITHDRAWAL;
 use crate::stage::{AS_OFFICER, Order, Stage, short};
@@ -41,7 +41,7 @@ pub(super) fn end_all(stage: &Stage<'_>) {
 }
 
 pub(super) fn compromised_signer(stage: &Stage<'_>) -> String {
-    let ids = &stage.demo.desk.signers;
+    let ids = &stage.demo.staff.signers;
     let is_held_by = |key: &Value, signer: usize| {
         key["participants"].as_array().expect("a list").contains(&json!(ids[signer]))
     };
@@ -153,14 +153,14 @@ pub(super) fn halt(stage: &Stage<'_>) -> String {
     let approved = stage.request(LTC_WITHDRAWAL, "--no-auto-sign");
     let pending = stage.follow(&approved, |row| row["state"] != "pending_screening");
     stage.note("The two approval bots approve it.");
-    stage.demo.desk.approve(&text(&pending, "approval_id"));
+    stage.demo.staff.approve(&text(&pending, "approval_id"));
     stage.follow(&approved, |row| row["state"] == "approved");
 
     stage.step("A security officer suspects the server, and contacts each signer directly");
     // It fails if a signer on a busy host responds late. That signer then reads the halt in the log.
     stage
         .execute(&format!("strongroom halt --reason \"Suspected server compromise\" {AS_OFFICER}"));
-    stage.demo.desk.await_alert("signers_halted");
+    stage.demo.staff.await_alert("signers_halted");
     for signer in SIGNERS {
         stage.await_signer(signer, |signer| signer["halted"] == true);
     }

@@ -13,7 +13,7 @@ use std::fs::File;
 use std::panic::{self, AssertUnwindSafe};
 
 use serde_json::json;
-use strongroom_sandbox::deployment::demo::{DemoDesk, ETHEREUM};
+use strongroom_sandbox::deployment::demo::{DemoStaff, ETHEREUM};
 use strongroom_sandbox::installed::is_installed;
 
 use crate::stage::{Order, Stage};
@@ -107,7 +107,7 @@ impl Scenario {
     }
 
     /// Plays the scenario, and exits with an error if a step fails.
-    pub(crate) fn play(self, demo: &DemoDesk) {
+    pub(crate) fn play(self, demo: &DemoStaff) {
         if demo.has_auto_approvers {
             give_up("This sandbox pays only your own orders. Restart it without --orders.");
         }

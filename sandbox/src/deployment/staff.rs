@@ -13,13 +13,13 @@ use crate::{
     reasons::has_code,
 };
 
-/// The file in a deployment's directory that [`Desk::save`] writes.
-const FILE: &str = "desk.json";
+/// The file in a deployment's directory that [`Staff::save`] writes.
+const FILE: &str = "staff.json";
 
 /// Acts as the users of a running deployment. It owns no processes, so it can be saved and then
 /// [opened](Self::open) by another process.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Desk {
+pub struct Staff {
     /// The binaries that the users run.
     pub binaries: Binaries,
     /// The users and their credentials.
@@ -32,14 +32,14 @@ pub struct Desk {
     pub networks: Vec<Network>,
 }
 
-impl Desk {
-    /// Saves the desk for later commands.
+impl Staff {
+    /// Saves the staff for later commands.
     pub(super) fn save(&self, root: &Path) {
         let json = serde_json::to_vec_pretty(self).expect("JSON");
         std::fs::write(root.join(FILE), json).expect("a file");
     }
 
-    /// Loads the desk of a running deployment. The error is one line that tells the user what to
+    /// Loads the staff of a running deployment. The error is one line that tells the user what to
     /// do.
     pub fn open(root: &Path) -> anyhow::Result<Self> {
         let path = root.join(FILE);
@@ -51,18 +51,18 @@ impl Desk {
         };
         let json = std::fs::read(&path)
             .map_err(|error| why(&format_args!("{}: {error}", path.display())))?;
-        let desk: Self = serde_json::from_slice(&json)
+        let staff: Self = serde_json::from_slice(&json)
             .map_err(|error| why(&format_args!("{}: {error}", path.display())))?;
-        let response = desk
-            .client(&desk.institution.auditor)
+        let response = staff
+            .client(&staff.institution.auditor)
             .try_get("/log/head")
-            .map_err(|_unreachable| why(&format_args!("no server responds at {}", desk.url)))?;
+            .map_err(|_unreachable| why(&format_args!("no server responds at {}", staff.url)))?;
         if response.status == 200 {
-            Ok(desk)
+            Ok(staff)
         } else {
             Err(why(&format_args!(
                 "another service responds at {} ({})",
-                desk.url, response.status
+                staff.url, response.status
             )))
         }
     }

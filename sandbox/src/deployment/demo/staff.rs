@@ -9,17 +9,17 @@ use serde_json::{Value, json};
 use strongroom_domain::Network;
 
 use super::{DemoOptions, NETWORKS, SIGNERS, TOKEN};
-use crate::deployment::{AirGappedHost, Client, Deployment, Desk, SignerProcess, binaries::run};
+use crate::deployment::{AirGappedHost, Client, Deployment, SignerProcess, Staff, binaries::run};
 use crate::journey::{TIMEOUT, text};
 
 const FILE: &str = "demo.json";
 
-/// A [`Desk`] that also knows the demo's names and its air-gapped signers. It owns no processes, so
+/// A [`Staff`] that also knows the demo's names and its air-gapped signers. It owns no processes, so
 /// that scenarios can run in a process of their own.
 #[derive(Clone, Serialize, Deserialize)]
-pub struct DemoDesk {
+pub struct DemoStaff {
     /// Acts as the users. The first two approvers are the bots, and the third is the visitor.
-    pub desk: Desk,
+    pub staff: Staff,
     /// The deployment's directory.
     pub root: PathBuf,
     /// The origin of the console and the API.
@@ -34,7 +34,7 @@ pub struct DemoDesk {
     pub(super) shard_holders: [[String; 3]; 3],
 }
 
-impl DemoDesk {
+impl DemoStaff {
     /// Writes the users' CLI configurations, with which both security officers can halt at once.
     pub(super) fn new(
         deployment: &Deployment,
@@ -42,15 +42,15 @@ impl DemoDesk {
         vaults: Vec<AirGappedHost>,
         shard_holders: [[String; 3]; 3],
     ) -> Self {
-        let Deployment { desk, root, signers, .. } = deployment;
-        desk.institution.write_cli_configs(&desk.url);
+        let Deployment { staff, root, signers, .. } = deployment;
+        staff.institution.write_cli_configs(&staff.url);
         for config in ["users/officer.toml", "users/alice.toml"] {
-            let mut setup = desk.binaries.cli();
+            let mut setup = staff.binaries.cli();
             setup.args(["halt", "setup", "--config"]).arg(root.join(config));
             run(setup.args(signers.iter().map(SignerProcess::enrollment_file)));
         }
         Self {
-            desk: desk.clone(),
+            staff: staff.clone(),
             root: root.clone(),
             origin: options.origin.clone(),
             compliance_origin: format!("http://localhost:{}", options.compliance_address.port()),
@@ -64,9 +64,9 @@ impl DemoDesk {
         fs::write(self.root.join(FILE), json!(self).to_string()).expect("a file");
     }
 
-    /// Loads the desk of a running demo. The error is one line that tells the user what to do.
+    /// Loads the staff of a running demo. The error is one line that tells the user what to do.
     pub fn open(root: &Path) -> anyhow::Result<Self> {
-        Desk::open(root)?;
+        Staff::open(root)?;
         let saved = fs::read(root.join(FILE)).ok();
         (saved.and_then(|json| serde_json::from_slice(&json).ok()))
             .context("The sandbox is still starting: try again when it has printed its links.")
@@ -81,7 +81,7 @@ impl DemoDesk {
     /// Calls the sandbox's route `/sandbox/NAME`, and returns its response.
     pub fn control(&self, name: &str, body: &Value) -> Value {
         let client = Client::new(&self.origin, &self.root.join("mirror/api.token"));
-        client.post_outside(&format!("/sandbox/{name}"), body).ok()
+        client.post_at_root(&format!("/sandbox/{name}"), body).ok()
     }
 
     /// Pays an amount such as `0.5 BTC` from the faucet, and waits until it is credited.
@@ -99,7 +99,7 @@ impl DemoDesk {
     pub fn wallet(&self, label: &str) -> Value {
         let mut wallet = self.labeled("/wallets", label);
         while let Some(successor) = wallet["successor_id"].as_str() {
-            wallet = self.desk.initiator().get(&format!("/wallets/{successor}")).ok();
+            wallet = self.staff.initiator().get(&format!("/wallets/{successor}")).ok();
         }
         wallet
     }
@@ -110,7 +110,7 @@ impl DemoDesk {
     }
 
     fn labeled(&self, path: &str, label: &str) -> Value {
-        let found = self.desk.initiator().list(path).into_iter().find(|row| row["label"] == label);
+        let found = self.staff.initiator().list(path).into_iter().find(|row| row["label"] == label);
         found.unwrap_or_else(|| {
             panic!("{label} was renamed: rename it back, or restart the sandbox")
         })
@@ -118,13 +118,13 @@ impl DemoDesk {
 
     /// Returns the name of one of the demo's connected signers, given its ID.
     pub fn signer_name(&self, id: &Value) -> Option<&'static str> {
-        self.desk.signers.iter().zip(SIGNERS).find(|(own, _)| id == *own).map(|(_, name)| name)
+        self.staff.signers.iter().zip(SIGNERS).find(|(own, _)| id == *own).map(|(_, name)| name)
     }
 
     /// Returns a client's deposit address in a wallet, and creates it if necessary.
     pub fn deposit_address(&self, wallet: &str, client: &str) -> String {
         let (api, wallet, client) =
-            (self.desk.initiator(), self.wallet(wallet), self.client(client));
+            (self.staff.initiator(), self.wallet(wallet), self.client(client));
         let id = text(&wallet, "id");
         let existing = api.list(&format!("/addresses?wallet_id={id}&client_id={client}")).pop();
         let address = existing.unwrap_or_else(|| {
@@ -146,10 +146,10 @@ impl DemoDesk {
         path: &str,
         is_done: impl Fn(&Value) -> bool,
     ) -> Value {
-        self.desk.initiator().wait(path, 2 * TIMEOUT, |object| {
+        self.staff.initiator().wait(path, 2 * TIMEOUT, |object| {
             if !is_done(object) {
                 let medium = tempfile::tempdir().expect("a directory");
-                self.desk.hold_offline_sessions(&self.vaults, medium.path());
+                self.staff.hold_offline_sessions(&self.vaults, medium.path());
             }
             is_done(object)
         })

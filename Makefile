@@ -49,7 +49,7 @@ quick-start:
 	@scripts/build binaries softhsm litecoind $(if $(GETH),geth,anvil) $(if $(LIGHTNING),lightning,$(if $(BITCOIND),bitcoind,bitcoin))
 	@$(if $(GETH),STRONGROOM_ANVIL=$(CURDIR)/.tools/bin/geth-as-anvil) $(if $(BITCOIND),STRONGROOM_BITCOIND=$(CURDIR)/.tools/bitcoin-core/bitcoind) \
 		$(SANDBOX) --tour $(if $(LIGHTNING),--lightning) \
-		$(if $(SCREENSHOTS),--screenshots $(SCREENSHOTS),$(if $(ONESHOT),--oneshot,--detach))
+		$(if $(ONESHOT),--oneshot,--detach)
 
 sandbox:
 	@scripts/build binaries softhsm litecoind anvil bitcoin
@@ -84,7 +84,9 @@ rob:
 
 screenshots:
 	@scripts/install chromium
-	@$(MAKE) --no-print-directory quick-start SCREENSHOTS=docs/screenshots
+	@$(MAKE) --no-print-directory quick-start
+	@trap '$(SANDBOX) stop' EXIT; cargo build --quiet --locked --example test_features --bin screenshots \
+		&& $(dir $(SANDBOX))screenshots docs/screenshots
 
 regenerate:
 	@scripts/regenerate $(if $(filter 1,$(FORMATS)),--formats)

@@ -18,41 +18,11 @@ use std::time::SystemTime;
 use serde_json::{Value, json};
 use strongroom_domain::Date;
 
-use crate::deployment::{Deployment, Staff, User, write_private};
+use crate::deployment::{Deployment, OrderCallback, Staff};
 use crate::regtest::{
     LightningNetwork,
     process::{Process, free_port},
 };
-
-/// The integrator's order callback, against which auto-approvers check each order.
-#[derive(Clone)]
-pub struct OrderCallback {
-    /// The URL to which `/EXTERNAL_ID` is appended.
-    pub url: String,
-    /// The bearer token that it requires.
-    pub token: Option<String>,
-}
-
-impl OrderCallback {
-    /// Enrolls `auto-approver-NUMBER`, and starts it in a directory of that name.
-    pub(crate) fn start_auto_approver(
-        &self,
-        deployment: &Deployment,
-        number: u8,
-    ) -> (User, Process) {
-        let (staff, name) = (&deployment.staff, format!("auto-approver-{number}"));
-        let directory = deployment.root.join(&name);
-        std::fs::create_dir_all(&directory).expect("a directory");
-        let user = User::auto_approver(deployment, &name);
-        let mut command = user.follow(&staff.binaries, &staff.url, &self.url);
-        if let Some(token) = &self.token {
-            let file = directory.join("orders.token");
-            write_private(&file, token);
-            command.arg("--orders-token-file").arg(file);
-        }
-        (user, Process::start(command, &directory, || true))
-    }
-}
 
 /// Two `strongroom approval auto` processes, which run until this is dropped.
 pub struct AutoApprovers {

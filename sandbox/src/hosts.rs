@@ -14,10 +14,9 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Mutex, PoisonError};
 
 use crate::deployment::{Binaries, run};
-use crate::regtest::process::{Process, bound_to_us, wrap};
+use crate::regtest::process::{Process, assign_namespace, bound_to_us, in_namespace};
 
 /// Marks the isolated copy of a test, and names a file with the original's network namespace. The
 /// copy deletes the file if it passes.
@@ -45,9 +44,6 @@ nft 'table ip loopback {
   chain arrive { type nat hook prerouting priority -100; dnat to 127.0.0.1; }
   chain deliver { type nat hook input priority 100; snat to 127.0.0.1; }
 }'";
-
-/// For each directory that has a host, the ID of a process in its namespace.
-static NAMESPACES: Mutex<BTreeMap<PathBuf, u32>> = Mutex::new(BTreeMap::new());
 
 /// The hosts of a test. A host is identified by the directory of the process that runs on it.
 pub struct Hosts {
@@ -102,7 +98,7 @@ impl Hosts {
             nft 'add element ip hosts owners {{ {} }}'",
             owners.join(", ")
         )));
-        NAMESPACES.lock().unwrap_or_else(PoisonError::into_inner).insert(directory.to_owned(), id);
+        assign_namespace(directory, id);
         let ports: Vec<_> = ports.iter().map(u16::to_string).collect();
         let setup = shell(&format!(
             "{LOOPBACK}
@@ -113,7 +109,7 @@ impl Hosts {
             nft 'add rule ip loopback send tcp dport != {{ {} }} dnat to {router}'",
             ports.join(", ")
         ));
-        run(&on_host(setup, directory));
+        run(&in_namespace(setup, directory));
         self.hosts.insert(directory.to_owned(), (address, keeper));
     }
 
@@ -143,15 +139,6 @@ impl Hosts {
     pub fn heal(&self) {
         run(&shell("nft flush set ip hosts cuts"));
     }
-}
-
-/// Makes a command run on the host of this directory, if it has one.
-pub(crate) fn on_host(command: Command, directory: &Path) -> Command {
-    let namespaces = NAMESPACES.lock().unwrap_or_else(PoisonError::into_inner);
-    let Some(id) = namespaces.get(directory) else { return command };
-    let mut enter = Command::new("nsenter");
-    enter.arg(format!("--net=/proc/{id}/ns/net")).arg("--");
-    wrap(enter, &command)
 }
 
 /// Returns the name of a process's network namespace.

@@ -11,7 +11,6 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use crate::{
-    browser::{Browser, Key},
     deployment::{Deployment, Staff},
     journey::{Withdrawal, text},
     regtest::process::responds,
@@ -165,28 +164,5 @@ impl Deployment {
         let output = store.output().expect("a command");
         assert!(output.status.success(), "{output:?}");
         std::fs::remove_file(&file).expect("a removed file");
-    }
-}
-
-impl Browser {
-    /// Opens an invitation link and creates a sign-in passkey, using only the keyboard.
-    pub fn enroll(&self, link: &str, name: &str) {
-        self.goto(link);
-        self.tab_to("#name");
-        self.type_text(name);
-        self.tab_to("button[value='passkey']");
-        self.press(Key::Enter);
-        self.await_text("#result.good", "enrolled");
-    }
-
-    /// Creates and proposes an approval passkey. Returns its public key.
-    pub fn create_approval_key(&self) -> String {
-        self.tab_to("#new-key button");
-        self.press(Key::Enter);
-        self.await_text("#result.good", "The key is made");
-        self.look("return document.querySelector('#key').textContent")
-            .as_str()
-            .expect("a key")
-            .to_owned()
     }
 }

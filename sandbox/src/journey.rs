@@ -208,7 +208,8 @@ impl Staff {
         self.open_account_of_kind(AccountKind::House, Tier::Hot, key, network)
     }
 
-    pub(crate) fn open_account_of_kind(
+    /// Creates a wallet of this tier, an account of this kind and its deposit address.
+    pub fn open_account_of_kind(
         &self,
         kind: AccountKind,
         tier: Tier,

@@ -6,13 +6,13 @@
 //! - [`logged`] reads the events in a deployment's log.
 //! - [`browser`] drives the console.
 
-pub mod animation;
 pub mod approving;
 pub mod browser;
 pub mod cursors;
 pub mod custodian;
 pub mod deployment;
 pub mod hosts;
+pub mod hsm_hang;
 pub mod installed;
 pub mod invitations;
 pub mod journey;
@@ -21,7 +21,6 @@ pub mod mirror_lag;
 pub mod patroni;
 pub mod reasons;
 pub mod regtest;
-pub mod screenshots;
 pub mod soak;
 pub mod timeouts;
 pub mod withdrawals;

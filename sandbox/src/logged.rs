@@ -14,8 +14,11 @@ use serde::Deserialize;
 use serde_json::Value;
 use strongroom_commands::recorded;
 use strongroom_domain::RecordedEntry;
+use strongroom_domain::attestation::{AttestedFact, Observed};
 use strongroom_eventlog::{EntryRef, Position};
 use strongroom_store::{PAGE_LIMIT, ReadLog};
+
+use crate::deployment::Deployment;
 
 /// An event as it is encoded in an entry's payload.
 #[derive(Clone, Deserialize, Debug)]
@@ -90,4 +93,25 @@ impl LogReader {
             }
         }
     }
+}
+
+/// Returns how many claims of reorgs and outcomes the server has recorded so far.
+pub fn claims(deployment: &Deployment) -> usize {
+    let mut count = 0;
+    LogReader::open(&deployment.log_file()).read_new(|_, event| {
+        count += usize::from(event.kind == "reconciliation.claim_recorded");
+    });
+    count
+}
+
+/// Returns the attestations in the log so far.
+pub fn attested_facts(deployment: &Deployment) -> Vec<AttestedFact> {
+    let mut facts = Vec::new();
+    LogReader::open(&deployment.log_file()).read_new(|_, event| {
+        if event.kind == "reconciliation.observed" {
+            let observed: Observed = serde_json::from_value(event.fields).expect("an event");
+            facts.extend(observed.facts);
+        }
+    });
+    facts
 }

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_domain::Network;
 use strongroom_sandbox::browser::{Browser, Window};
-use strongroom_sandbox::deployment::{ApiResponse, Client, demo::NETWORKS};
+use strongroom_sandbox::deployment::{ApiResponse, Binaries, Client, demo::NETWORKS};
 use strongroom_sandbox::journey::{TIMEOUT, text, unowned_address};
 use strongroom_sandbox::reasons::has_code;
 use strongroom_sandbox::regtest::{ports::free_port, serve_json};
@@ -37,7 +37,7 @@ struct Sandbox {
 }
 
 fn run_binary(directory: &Path, arguments: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_strongroom-sandbox"));
+    let mut command = Binaries::built().sandbox();
     command.env("PATH", format!("{}:{}", directory.display(), std::env::var("PATH").unwrap()));
     command.current_dir(directory).args(arguments).output().unwrap()
 }
@@ -132,7 +132,8 @@ fn follow_the_guides(sandbox: &Sandbox) -> (String, String) {
     all.extend(steps(README.split_once("## A withdrawal through the API").unwrap().1));
     let script = all.iter().flat_map(|(commands, _)| [*commands, "printf ", SEPARATOR, "\n"]);
     let script = script.chain(["printf \"$ID $ADDRESS\""]).collect::<String>();
-    let binaries = Path::new(env!("CARGO_BIN_EXE_strongroom-sandbox")).parent().unwrap();
+    let cli = Binaries::built().cli();
+    let binaries = Path::new(cli.get_program()).parent().unwrap();
     let path = format!("{}:{}", binaries.display(), std::env::var("PATH").unwrap());
     let mut bash = Command::new("timeout");
     bash.args(["300", "bash", "-euxo", "pipefail", "-c", &script]);

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 use strongroom_sandbox::browser::{Browser, Window};
-use strongroom_sandbox::deployment::demo::DemoStaff;
+use strongroom_sandbox::deployment::{Binaries, demo::DemoStaff};
 use strongroom_sandbox::journey::{TIMEOUT, text};
 
 /// The controls that need certified hardware, or that no wallet with an HSM key passes.
@@ -31,7 +31,7 @@ struct QuickStart(PathBuf);
 
 impl QuickStart {
     fn command(&self, arguments: &[&str]) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_strongroom-sandbox"));
+        let mut command = Binaries::built().sandbox();
         command.arg("--root").arg(&self.0).args(arguments);
         command
     }

@@ -4,6 +4,27 @@ use super::{Browser, Key};
 use crate::deployment::Deployment;
 
 impl Browser {
+    /// Opens an invitation link and creates a sign-in passkey, using only the keyboard.
+    pub fn enroll(&self, link: &str, name: &str) {
+        self.goto(link);
+        self.tab_to("#name");
+        self.type_text(name);
+        self.tab_to("button[value='passkey']");
+        self.press(Key::Enter);
+        self.await_text("#result.good", "enrolled");
+    }
+
+    /// Creates and proposes an approval passkey. Returns its public key.
+    pub fn create_approval_key(&self) -> String {
+        self.tab_to("#new-key button");
+        self.press(Key::Enter);
+        self.await_text("#result.good", "The key is made");
+        self.look("return document.querySelector('#key').textContent")
+            .as_str()
+            .expect("a key")
+            .to_owned()
+    }
+
     /// Accepts the invitation with this secret, checks the recovery codes, and continues to the
     /// first page.
     pub fn accept_invitation(&self, deployment: &Deployment, secret: &str, name: &str) {

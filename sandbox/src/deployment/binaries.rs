@@ -99,6 +99,11 @@ impl Binaries {
     pub fn mirror(&self) -> Command {
         Command::new(self.directory.join("strongroom-mirror"))
     }
+
+    /// Returns a command that runs `strongroom-sandbox`.
+    pub fn sandbox(&self) -> Command {
+        Command::new(self.directory.join("strongroom-sandbox"))
+    }
 }
 
 /// Builds the binaries into `directory`, from the same libraries as `cargo test`.
@@ -128,7 +133,7 @@ fn build(mut cargo: Command, directory: &Path) {
 }
 
 /// Runs a command and returns its standard output. Panics with all output if it fails.
-pub(crate) fn run(command: &Command) -> String {
+pub fn run(command: &Command) -> String {
     let output = output(command);
     assert!(
         output.status.success(),
@@ -141,7 +146,7 @@ pub(crate) fn run(command: &Command) -> String {
 }
 
 /// Runs a command and returns its result, even if it fails.
-pub(crate) fn output(command: &Command) -> Output {
+pub fn output(command: &Command) -> Output {
     let mut bound = bound_to_us(command);
     bound.stdin(Stdio::null()).output().unwrap_or_else(|error| panic!("{command:?}: {error}"))
 }

@@ -4,13 +4,9 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
-use strongroom_domain::attestation::{AttestedFact, Observed};
 
 use super::{Binaries, Deployment, compliance::enroll_service_account, random_text, write_private};
-use crate::{
-    logged::LogReader,
-    regtest::process::{Process, free_port},
-};
+use crate::regtest::process::{Process, free_port};
 
 /// The setting with which an observer polls its nodes five times as often as by default.
 pub const FAST_OBSERVER_POLL: &str = "poll_ms = 200";
@@ -143,26 +139,5 @@ impl Deployment {
     /// Returns the observer. Panics unless [`Self::enroll_observer`] was called.
     pub fn observer(&mut self) -> &mut ObserverProcess {
         self.observer.as_mut().expect("enroll an observer first")
-    }
-
-    /// Returns how many claims of reorgs and outcomes the server has recorded so far.
-    pub fn claims(&self) -> usize {
-        let mut count = 0;
-        LogReader::open(&self.log_file()).read_new(|_, event| {
-            count += usize::from(event.kind == "reconciliation.claim_recorded");
-        });
-        count
-    }
-
-    /// Returns the attestations in the log so far.
-    pub fn attested_facts(&self) -> Vec<AttestedFact> {
-        let mut facts = Vec::new();
-        LogReader::open(&self.log_file()).read_new(|_, event| {
-            if event.kind == "reconciliation.observed" {
-                let observed: Observed = serde_json::from_value(event.fields).expect("an event");
-                facts.extend(observed.facts);
-            }
-        });
-        facts
     }
 }

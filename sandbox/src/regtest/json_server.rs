@@ -13,9 +13,7 @@ pub fn serve_json(mut respond: impl FnMut(&Value) -> Value + Send + 'static) -> 
 }
 
 /// Like [`serve_json`], with a thread for each request.
-pub(super) fn serve_json_concurrently(
-    respond: impl Fn(Value) -> Value + Send + Sync + 'static,
-) -> String {
+pub fn serve_json_concurrently(respond: impl Fn(Value) -> Value + Send + Sync + 'static) -> String {
     let respond = Arc::new(respond);
     listen(move |stream| {
         let respond = Arc::clone(&respond);

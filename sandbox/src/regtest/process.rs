@@ -1,6 +1,7 @@
 //! Child processes, each with its own directory. A child is killed when its owner is dropped, or
 //! when this process exits for any reason.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
 use std::net::TcpStream;
@@ -9,33 +10,41 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, OnceLock, PoisonError, mpsc};
 use std::time::{Duration, Instant};
 
-pub(crate) use super::ports::free_port;
+pub use super::ports::free_port;
 use crate::timeouts::scaled;
 
 const READY_WITHIN: Duration = Duration::from_mins(1);
 const STOPPED_WITHIN: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(20);
 
+/// For each directory with a network namespace of its own, the ID of a process in that namespace.
+static NAMESPACES: Mutex<BTreeMap<PathBuf, u32>> = Mutex::new(BTreeMap::new());
+
+/// A temporary directory for a process's files, which is deleted on drop.
 #[derive(Debug)]
-pub(crate) struct ScratchDirectory(tempfile::TempDir);
+pub struct ScratchDirectory(tempfile::TempDir);
 
 impl ScratchDirectory {
-    pub(crate) fn temporary() -> Self {
+    /// Creates the directory in the default location for temporary files.
+    pub fn temporary() -> Self {
         Self::temporary_in(&tempfile::env::temp_dir())
     }
 
-    pub(crate) fn temporary_in(parent: &Path) -> Self {
+    /// Creates the directory in `parent`.
+    pub fn temporary_in(parent: &Path) -> Self {
         let directory = tempfile::Builder::new().prefix("strongroom-regtest-").tempdir_in(parent);
         Self(directory.expect("a temporary directory can be created"))
     }
 
-    pub(crate) fn path(&self) -> &Path {
+    /// Returns the directory's path.
+    pub fn path(&self) -> &Path {
         self.0.path()
     }
 }
 
+/// A running child process, which is killed on drop.
 #[derive(Debug)]
-pub(crate) struct Process {
+pub struct Process {
     child: Child,
     name: String,
     log: PathBuf,
@@ -44,13 +53,13 @@ pub(crate) struct Process {
 impl Process {
     /// Starts `command` and waits until `ready`. Panics with the tail of its output if it exits
     /// early or takes more than a minute.
-    pub(crate) fn start(command: Command, directory: &Path, ready: impl Fn() -> bool) -> Self {
+    pub fn start(command: Command, directory: &Path, ready: impl Fn() -> bool) -> Self {
         let program = PathBuf::from(command.get_program());
         let name = program.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let log = directory.join(format!("{name}.log"));
         let output = File::options().create(true).append(true).open(&log).expect("a log file");
         let errors = output.try_clone().expect("a second handle of the log file");
-        let mut command = bound_to_us(&crate::hosts::on_host(command, directory));
+        let mut command = bound_to_us(&in_namespace(command, directory));
         command.stdin(Stdio::null()).stdout(output).stderr(errors);
         let child = spawn(command)
             .unwrap_or_else(|error| panic!("{} failed to start: {error}", program.display()));
@@ -75,18 +84,19 @@ impl Process {
         }
     }
 
-    pub(crate) fn id(&self) -> u32 {
+    /// Returns the process ID.
+    pub fn id(&self) -> u32 {
         self.child.id()
     }
 
     /// Sends a signal (`TERM`, `INT`) and waits for the process to exit. Panics on timeout.
-    pub(crate) fn stop(self, signal: &str) {
+    pub fn stop(self, signal: &str) {
         self.signal(signal);
         self.await_end();
     }
 
     /// Waits for the process to exit. Panics on timeout.
-    pub(crate) fn await_end(mut self) {
+    pub fn await_end(mut self) {
         let started = Instant::now();
         while started.elapsed() < scaled(STOPPED_WITHIN) {
             if self.child.try_wait().expect("a child can be waited for").is_some() {
@@ -99,7 +109,7 @@ impl Process {
 
     /// Sends a signal by name. `STOP` makes a process hang until `CONT`. Returns from `STOP` when
     /// every thread has stopped, so that the process can't respond any more.
-    pub(crate) fn signal(&self, signal: &str) {
+    pub fn signal(&self, signal: &str) {
         // Uses the shell, because std can only send SIGKILL and this workspace forbids unsafe code.
         let sent = Command::new("sh")
             .args(["-c", "kill -s \"$1\" \"$2\"", "sh", signal, &self.id().to_string()])
@@ -141,10 +151,25 @@ impl Drop for Process {
 
 /// Wraps a command so that the kernel kills it when this process exits for any reason. `setpriv`
 /// execs the command, so the process ID stays the same.
-pub(crate) fn bound_to_us(command: &Command) -> Command {
+pub fn bound_to_us(command: &Command) -> Command {
     let mut bound = Command::new("setpriv");
     bound.args(["--pdeathsig", "KILL", "--"]);
     wrap(bound, command)
+}
+
+/// Makes the processes that start in this directory from now on join the network namespace of the
+/// process with this ID.
+pub fn assign_namespace(directory: &Path, process: u32) {
+    NAMESPACES.lock().unwrap_or_else(PoisonError::into_inner).insert(directory.to_owned(), process);
+}
+
+/// Makes a command run in the network namespace of this directory, if it has one.
+pub fn in_namespace(command: Command, directory: &Path) -> Command {
+    let namespaces = NAMESPACES.lock().unwrap_or_else(PoisonError::into_inner);
+    let Some(id) = namespaces.get(directory) else { return command };
+    let mut enter = Command::new("nsenter");
+    enter.arg(format!("--net=/proc/{id}/ns/net")).arg("--");
+    wrap(enter, &command)
 }
 
 /// Appends a command to a program that execs it, and keeps its environment and working directory.
@@ -193,13 +218,13 @@ pub(crate) fn assert_free(port: u16) {
 }
 
 /// Returns whether a server on loopback responds to this path with status 200.
-pub(crate) fn responds(port: u16, path: &str) -> bool {
+pub fn responds(port: u16, path: &str) -> bool {
     request(port, "GET", path, "").is_some()
 }
 
 /// Sends a request to a server on loopback. Returns the response with its headers, if it has status
 /// 200.
-pub(crate) fn request(port: u16, method: &str, path: &str, body: &str) -> Option<String> {
+pub fn request(port: u16, method: &str, path: &str, body: &str) -> Option<String> {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).ok()?;
     stream.set_read_timeout(Some(Duration::from_secs(5))).ok()?;
     let length = body.len();

@@ -21,7 +21,7 @@ pub enum RpcFault {
 
 /// Calls a method on a loopback port. Uses HTTP/1.0, so that the response isn't chunked and the
 /// connection closes after it.
-pub(crate) fn call(
+pub fn call(
     port: u16,
     login: Option<&str>,
     method: &str,

@@ -8,7 +8,8 @@ use super::checks::Outage;
 use super::payer::now;
 use super::storm::{Fault, POOL, PlannedFailure};
 use super::tcp_proxy::{Mode, TcpProxy};
-use crate::deployment::{Hang, ServerProcess, SignerProcess, token};
+use crate::deployment::{ServerProcess, SignerProcess, token};
+use crate::hsm_hang::Hang;
 
 pub(super) struct FaultInjector<'a> {
     pub(super) server: &'a mut ServerProcess,

@@ -100,7 +100,7 @@ struct Run {
     #[arg(long, requires = "tour")]
     oneshot: bool,
     /// Return once the deployment is ready, and leave it running until `stop`.
-    #[arg(long, conflicts_with_all = ["oneshot", "screenshots"])]
+    #[arg(long, conflicts_with = "oneshot")]
     detach: bool,
     /// Marks the background process that `--detach` starts.
     #[arg(long, hide = true)]
@@ -114,9 +114,6 @@ struct Run {
     /// IP address to listen on, such as 0.0.0.0 in a container.
     #[arg(long, value_name = "IP", default_value = "127.0.0.1")]
     bind: IpAddr,
-    /// Take the screenshots for the documentation into this directory, then stop everything.
-    #[arg(long, requires = "tour")]
-    screenshots: Option<PathBuf>,
     /// Leave withdrawals and book transfers to two auto-approvers, which approve only what
     /// `GET URL/EXTERNAL_ID` confirms.
     #[arg(long, value_name = "URL", conflicts_with = "tour", value_parser = callback_url)]

@@ -73,7 +73,7 @@ pub(crate) fn run(root: &Path, options: &Run) {
             if options.tour {
                 tour::run(&Stage::quiet(&staff), &options, &jobs);
             }
-            if options.oneshot || options.screenshots.is_some() {
+            if options.oneshot {
                 return drop(jobs.send(Job::Stop));
             }
             show_links(&staff, dashboards, &token, &options);

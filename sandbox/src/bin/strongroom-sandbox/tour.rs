@@ -65,10 +65,6 @@ pub(crate) fn run(stage: &Stage<'_>, options: &Run, jobs: &Sender<Job>) {
     show("approve", &format!("a withdrawal of {}, which has 1 of 2 approvals", SMALL.amount));
     show("review", "the held deposit");
     println!("\nEvery step succeeded.");
-    if let Some(directory) = &options.screenshots {
-        stage.demo.take_screenshots(&pending.id, &approval, directory);
-        println!("The screenshots are in {}.", directory.display());
-    }
 }
 
 fn show(label: &str, value: &str) {

@@ -13,6 +13,7 @@ use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{
     CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, Withdrawal, amounts, text,
 };
+use strongroom_sandbox::logged;
 use strongroom_sandbox::regtest::{Anvil, serve_json};
 
 use super::stolen_log::StolenLog;
@@ -185,7 +186,7 @@ impl ObservedWallet {
         self.observer_node.await_call("eth_getBalance");
         let is_paid = |fact: &AttestedFact| matches!(fact, AttestedFact::Paid(_));
         wait_until("the observer has signed the payment", || {
-            self.strongroom.attested_facts().iter().any(is_paid)
+            logged::attested_facts(&self.strongroom).iter().any(is_paid)
         });
         self.observer_node.await_idle();
     }

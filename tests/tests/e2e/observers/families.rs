@@ -17,6 +17,7 @@ use strongroom_domain::{Asset, DepositId, ErrorCode, FundsModel, Network, Signat
 use strongroom_sandbox::journey::{
     CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, Withdrawal, amounts, text,
 };
+use strongroom_sandbox::logged;
 use strongroom_sandbox::regtest::{COIN, Emulator, Tron, Validator};
 use strongroom_sandbox::{
     deployment::{Deployment, Networks},
@@ -273,7 +274,7 @@ fn invented_deposits_still_wait(
     rows: &[NetworkRow],
     invented: &[(Asset, DepositId)],
 ) {
-    let facts = strongroom.attested_facts();
+    let facts = logged::attested_facts(strongroom);
     for (asset, deposit) in invented {
         let is_signed = facts.contains(&AttestedFact::Deposit(*deposit));
         assert!(!is_signed, "{asset}: the observer has signed an invented deposit");
@@ -457,7 +458,7 @@ fn only_true_reserves_are_proven(
     for NetworkRow { network, honest, inflated } in rows {
         println!("{network}: the observer signs the true reserves");
         await_signature(strongroom, reserve(&honest[0]));
-        let is_signed = strongroom.attested_facts().contains(&reserve(&inflated[0]));
+        let is_signed = logged::attested_facts(strongroom).contains(&reserve(&inflated[0]));
         assert!(!is_signed, "{network}: the observer has signed an invented balance");
     }
 

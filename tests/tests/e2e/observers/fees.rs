@@ -6,6 +6,7 @@ use strongroom_domain::attestation::AttestedFact;
 use strongroom_domain::deposit::BlockRef;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Withdrawal, amounts, text};
+use strongroom_sandbox::logged;
 use strongroom_sandbox::regtest::BitcoinRegtest as _;
 
 use super::stolen_log::StolenLog;
@@ -39,5 +40,5 @@ fn a_hidden_fee_is_not_attested() {
     await_signature(&strongroom, AttestedFact::Paid(honest));
     alerts.await_alert(&format!("transfer {false_fee}"));
     assert!(strongroom.observer().output().contains("its fee was"), "the alert has another cause");
-    assert!(!strongroom.attested_facts().contains(&AttestedFact::Paid(false_fee)));
+    assert!(!logged::attested_facts(&strongroom).contains(&AttestedFact::Paid(false_fee)));
 }

@@ -19,6 +19,7 @@ use serde_json::json;
 use strongroom_domain::attestation::AttestedFact;
 use strongroom_sandbox::deployment::Deployment;
 use strongroom_sandbox::journey::{TIMEOUT, text};
+use strongroom_sandbox::logged;
 use strongroom_sandbox::regtest::serve_json;
 
 /// The webhook receiver of an observer's operator. It records the subjects of the alerts that were
@@ -55,7 +56,7 @@ fn enroll_observer(strongroom: &mut Deployment) -> AlertReceiver {
 
 /// Waits until the log has the observer's signature of a fact.
 fn await_signature(strongroom: &Deployment, fact: AttestedFact) {
-    let is_signed = || strongroom.attested_facts().contains(&fact);
+    let is_signed = || logged::attested_facts(strongroom).contains(&fact);
     wait_until(&format!("the observer has signed that {fact}"), is_signed);
 }
 

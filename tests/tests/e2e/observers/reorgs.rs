@@ -5,6 +5,7 @@ use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::{Command, DepositId, Network};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Withdrawal, amounts};
+use strongroom_sandbox::logged;
 
 use super::stolen_log::StolenLog;
 use super::{await_signature, enroll_observer};
@@ -40,7 +41,7 @@ fn only_a_real_reorg_reverts_a_deposit() {
     let (transfer, proposal) = strongroom.staff.request_withdrawal(&unbacked);
     strongroom.observer().kill();
     strongroom.networks.litecoin.reorg_away(&txid);
-    super::wait_until("the server has claimed the reorg", || strongroom.claims() == 2);
+    super::wait_until("the server has claimed the reorg", || logged::claims(&strongroom) == 2);
     strongroom.staff.approve(&proposal);
     strongroom.staff.await_reason(&transfer, "balance_disputed");
 

@@ -1,17 +1,14 @@
-//! HSM replication and hangs. *Twins* are two HSM tokens with the same keys, so that either of
-//! their signers can sign alone. Keys are generated in the original and copied to the other. Here
-//! that means copying SoftHSM's files; real HSM vendors have their own tools.
+//! HSM pools: two tokens with the same keys, so that either of their signers can sign alone. Keys
+//! are generated in the original and copied to the other. Here that means copying SoftHSM's files;
+//! real HSM vendors have their own tools.
 
-use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
 
 use serde_json::{Value, json};
 
 use super::{Hsm, SignerProcess, Staff};
 use crate::journey::{TIMEOUT, text};
 use crate::reasons::mentions;
-use crate::regtest::process::bound_to_us;
 
 /// Recursively copies a token's directory, with all its objects.
 pub fn replicate(from: &Path, to: &Path) {
@@ -58,38 +55,5 @@ impl Staff {
             assert!(key["state"] != "failed", "the ceremony failed: {key}");
             key["state"] == "active" && key["proof"] != "awaited"
         })
-    }
-}
-
-/// Locks the files of a SoftHSM token until it is dropped, so that every call that reads an object
-/// hangs.
-pub struct Hang(Child);
-
-impl Hang {
-    /// Locks the files in the token's directory, and returns once the locks are held.
-    pub fn begin(token: &Path) -> Self {
-        let program = "import fcntl, glob, sys\n\
-            files = [open(path, 'r+') for path in glob.glob(sys.argv[1] + '/*')]\n\
-            [fcntl.lockf(file, fcntl.LOCK_EX) for file in files]\n\
-            print('held', flush=True)\n\
-            sys.stdin.read()\n";
-        let mut command = Command::new("python3");
-        command.args(["-c", program]).arg(token);
-        let mut command = bound_to_us(&command);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut held = command.spawn().expect("python3 must be installed");
-        let mut line = String::new();
-        let stdout = held.stdout.take().expect("its words");
-        BufReader::new(stdout).read_line(&mut line).expect("a line");
-        assert_eq!(line, "held\n");
-        Self(held)
-    }
-}
-
-impl Drop for Hang {
-    fn drop(&mut self) {
-        drop(self.0.stdin.take());
-        // The process exits when its standard input closes.
-        let _ = self.0.wait();
     }
 }

@@ -1,12 +1,6 @@
 //! Combines screenshots into a looping animation. It is an SVG with embedded frames and CSS
 //! keyframes, which needs no image encoder, and plays in an `<img>` because it has no script.
 
-#![allow(
-    clippy::expect_used,
-    clippy::missing_panics_doc,
-    reason = "a failed step ends the program"
-)]
-
 use std::{path::Path, time::Duration};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
@@ -16,7 +10,7 @@ const PNG_PREFIX: &[u8] = b"\x89PNG\r\n\x1a\n\0\0\0\rIHDR";
 
 /// A sequence of opaque frames. Viewers who prefer reduced motion see only the last one.
 #[derive(Default)]
-pub struct Animation {
+pub(crate) struct Animation {
     /// Each frame's start time and PNG file.
     frames: Vec<(Duration, Vec<u8>)>,
     /// The width and the height of all frames, in pixels.
@@ -26,7 +20,7 @@ pub struct Animation {
 
 impl Animation {
     /// Appends a frame. Panics unless it is a PNG file with the dimensions of the others.
-    pub fn add(&mut self, png: &[u8], shown_for: Duration) {
+    pub(crate) fn add(&mut self, png: &[u8], shown_for: Duration) {
         let size = dimensions(png).expect("a PNG file");
         assert_eq!(*self.size.get_or_insert(size), size, "all frames must have the same size");
         self.frames.push((self.duration, png.to_vec()));
@@ -34,7 +28,7 @@ impl Animation {
     }
 
     /// Writes the SVG file, which is a third larger than its frames. Panics if there are none.
-    pub fn save(&self, path: &Path) {
+    pub(crate) fn save(&self, path: &Path) {
         let (width, height) = self.size.expect("a frame");
         let size = format!(r#"width="{width}" height="{height}""#);
         let total_ms = self.duration.as_millis();

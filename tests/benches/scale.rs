@@ -39,8 +39,8 @@ use strongroom_domain_testkit::{
     names::{ANN, BEN},
 };
 use strongroom_eventlog::{export::ExportReader, leaf_hash};
+use strongroom_harness::custodian::quick_key;
 use strongroom_long_log::{Size, Workload, live_a_year, write};
-use strongroom_sandbox::custodian::quick_key;
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_signer::{
     airgap::medium,

@@ -13,8 +13,9 @@ use strongroom_commands::{Bus, ChainNodes, deposits::Blocks, worker::Worker};
 use strongroom_commands_testkit::{BusExt as _, simulated_signers, withdrawal_policy};
 use strongroom_domain::Network;
 use strongroom_domain_testkit::names::clock;
+use strongroom_harness::cursors::MemoryCursors;
+use strongroom_harness::synthetic_chain::SyntheticChain;
 use strongroom_rpc::ChainNode;
-use strongroom_sandbox::{cursors::MemoryCursors, regtest::SyntheticChain};
 use strongroom_store::SqliteLog;
 
 const NETWORK: Network = Network::ARBITRUM;

@@ -31,8 +31,8 @@ use frost_secp256k1_tr::{
 };
 use rand::rngs::OsRng;
 use strongroom_domain::Network;
+use strongroom_harness::withdrawals::{Withdrawals, raise_limit, signings};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::withdrawals::{Withdrawals, raise_limit, signings};
 
 /// The number of sequential transfers on each network.
 const ALONE: usize = 150;

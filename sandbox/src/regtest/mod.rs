@@ -29,8 +29,6 @@ pub mod process;
 pub mod rpc;
 mod solana;
 mod starknet;
-mod synthetic_chain;
-mod testnet;
 mod tool;
 mod tron;
 
@@ -51,7 +49,5 @@ pub use memory_node::MemoryNode;
 pub use rpc::RpcFault;
 pub use solana::{SPL, Validator};
 pub use starknet::Devnet;
-pub use synthetic_chain::SyntheticChain;
-pub use testnet::OfflineTestnet;
 pub use tool::{find, tool};
 pub use tron::Tron;

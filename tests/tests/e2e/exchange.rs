@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use serde_json::{Value, json};
 use strongroom_domain::{Date, Network};
-use strongroom_sandbox::approving::{Orders, serve_orders};
+use strongroom_harness::auto_approvers::{Orders, serve_orders};
 use strongroom_sandbox::deployment::demo::{Demo, DemoOptions};
 use strongroom_sandbox::deployment::{Deployment, OrderCallback};
 use strongroom_sandbox::journey::{TIMEOUT, text, unowned_address};

@@ -4,7 +4,8 @@
 use std::net::TcpStream;
 
 use serde_json::{Value, json};
-use strongroom_sandbox::deployment::{Client, FreshHost};
+use strongroom_harness::fresh_host::FreshHost;
+use strongroom_sandbox::deployment::Client;
 use strongroom_sandbox::journey::{TIMEOUT, text};
 use strongroom_sandbox::regtest::{BitcoinRegtest as _, Core};
 use strongroom_store_testkit::postgres::Cluster;

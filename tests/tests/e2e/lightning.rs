@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_sandbox::approving::AutoApprovers;
+use strongroom_harness::auto_approvers::AutoApprovers;
 use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
 use strongroom_sandbox::journey::{CustodyAccount, TIMEOUT, Withdrawal, amounts, text};
 use strongroom_sandbox::regtest::LightningNetwork;

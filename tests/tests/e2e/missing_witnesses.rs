@@ -7,7 +7,8 @@
 
 use serde_json::json;
 use strongroom_domain::Network;
-use strongroom_sandbox::deployment::{Deployment, ExternalWitness, Networks};
+use strongroom_harness::witnesses::ExternalWitness;
+use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{Withdrawal, amounts, text};
 
 #[test]

@@ -7,9 +7,8 @@ use std::sync::mpsc;
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_sandbox::deployment::{
-    Alertmanager, Deployment, Networks, OtlpReceiver, Prometheus,
-};
+use strongroom_harness::monitoring::{Alertmanager, OtlpReceiver, Prometheus};
+use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::installed::repository_file;
 use strongroom_sandbox::journey::{TIMEOUT, text};
 use strongroom_sandbox::regtest::serve_json;

@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex};
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
+use strongroom_harness::logged::events;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, text};
-use strongroom_sandbox::logged::events;
 use strongroom_store::{Position, SqliteAudit};
 use strongroom_store_testkit::BlockingAudit as _;
 

@@ -3,7 +3,8 @@
 //! different log.
 
 use strongroom_domain::{Network, Timestamp};
-use strongroom_sandbox::deployment::{Deployment, MirrorCredential, Networks, Regulator};
+use strongroom_harness::regulator::Regulator;
+use strongroom_sandbox::deployment::{Deployment, MirrorCredential, Networks};
 use strongroom_sandbox::journey::amounts;
 use strongroom_store_testkit::postgres::Cluster;
 

@@ -5,9 +5,9 @@
 use std::time::Duration;
 
 use strongroom_domain::Network;
+use strongroom_harness::soak::storm::FailureSettings;
+use strongroom_harness::soak::{MainnetSoak, Report, Soak};
 use strongroom_sandbox::regtest::{Devnet, Emulator, LightningNetwork, Tron, Validator};
-use strongroom_sandbox::soak::storm::FailureSettings;
-use strongroom_sandbox::soak::{MainnetSoak, Report, Soak};
 
 const SOAK: Soak = Soak {
     seed: 49,

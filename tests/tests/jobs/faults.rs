@@ -9,7 +9,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use strongroom_domain::RecordedEntry;
 use strongroom_eventlog::{Digest, Head, Position, Tile};
-use strongroom_sandbox::logged;
+use strongroom_harness::logged;
 use strongroom_store::{
     Append, AppendError, AppendLog, Appended, BoxFuture, ReadError, ReadLog, Record, StoredOutcome,
     Subscription, async_trait,

@@ -22,7 +22,7 @@ use strongroom_domain::wallet::Tier;
 use strongroom_domain::{Command, SignerId, TransferId};
 use strongroom_domain_testkit::names::{KEY_CUSTODIANS, label};
 use strongroom_eventlog::Position;
-use strongroom_sandbox::custodian::console;
+use strongroom_harness::custodian::console;
 use strongroom_signer::airgap::{medium, screen::Screen};
 use strongroom_signer::handlers::{SessionAttendees, Signer};
 use strongroom_store::ReadLog as _;

@@ -15,7 +15,7 @@ use strongroom_commands::{reasons, signers::SignerEndpoint};
 use strongroom_domain::governance::{Enrollment, SignerConnectivity, TlsPublicKey};
 use strongroom_domain::protocol::{SessionPurpose, SignerRequest, SignerResponse};
 use strongroom_domain::{Bytes, Digest, ErrorCode, Refusal, SignerId};
-use strongroom_sandbox::custodian::quick_key;
+use strongroom_harness::custodian::quick_key;
 use strongroom_secrets::Sealer;
 use strongroom_signer::handlers::{Signer, SignerParts};
 use strongroom_signer::identity::Identity;

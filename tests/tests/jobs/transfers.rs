@@ -34,7 +34,7 @@ use strongroom_domain::transfer::{AttemptAuthorized, AttemptSigned, Confirmed, T
 use strongroom_domain::wallet::Rotation;
 use strongroom_domain::{Amount, Command, Intent, KeyId, Network, ProposalId, TransferId};
 use strongroom_domain_testkit::names::INITIATOR;
-use strongroom_sandbox::cursors::MemoryCursors;
+use strongroom_harness::cursors::MemoryCursors;
 use uuid::Uuid;
 
 /// A stand-in for a node, and the server's scan cursors.

@@ -1,6 +1,6 @@
 //! The console on three addresses: the main one, a section's own, and the compliance server's.
 
-use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_harness::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{ComplianceServer, Deployment, Networks};
 use strongroom_sandbox::regtest::ports::port_or_another;
 

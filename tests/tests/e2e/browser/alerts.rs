@@ -1,11 +1,9 @@
 //! Each kind of alert is provoked for real, and cleared by clicking.
 
 use serde_json::{Value, json};
-use strongroom_sandbox::{
-    browser::{Browser, Window},
-    deployment::{Deployment, Networks},
-    journey::{CONFIRMED_DEPTH, TIMEOUT, amounts, text},
-};
+use strongroom_harness::browser::{Browser, Window};
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT, amounts, text};
 
 use super::NETWORK;
 

@@ -1,7 +1,7 @@
 //! An approver receives a link at night, and has only a phone.
 
 use serde_json::json;
-use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_harness::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::Withdrawal;
 

@@ -3,10 +3,10 @@
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use serde_json::{Value, json};
-use strongroom_sandbox::browser::{Browser, Key, TamperingProxy, Window};
+use strongroom_harness::browser::{Browser, Key, TamperingProxy, Window};
+use strongroom_harness::logged::events;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::text;
-use strongroom_sandbox::logged::events;
 
 use super::NETWORK;
 

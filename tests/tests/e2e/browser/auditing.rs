@@ -1,7 +1,7 @@
 //! Two complete workflows: an officer freezes a client by name, and an auditor finds that in the
 //! log, verifies it, and exports the freezes.
 
-use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_harness::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::TIMEOUT;
 

@@ -1,6 +1,6 @@
 //! An approver chooses several withdrawals, and signs once.
 
-use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_harness::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 
 use super::NETWORK;

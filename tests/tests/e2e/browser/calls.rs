@@ -1,7 +1,7 @@
 //! Users request, approve and follow calls of a contract that accepts every call, and does nothing.
 
 use serde_json::json;
-use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_harness::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{CustodyAccount, TIMEOUT, Withdrawal, text, unowned_address};
 use strongroom_sandbox::regtest::COIN;

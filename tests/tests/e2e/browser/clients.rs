@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use strongroom_domain::key::Protocol;
-use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_harness::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 
 use super::{NETWORK, ODD_AMOUNT};

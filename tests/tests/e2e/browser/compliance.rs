@@ -1,7 +1,7 @@
 //! An auditor reads the pages about compliance, and verifies receipts in the browser. An
 //! administrator may read nothing about funds.
 
-use strongroom_sandbox::browser::{Browser, Key, Window};
+use strongroom_harness::browser::{Browser, Key, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, text};
 

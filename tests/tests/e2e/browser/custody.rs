@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 use strongroom_domain::Amount;
-use strongroom_sandbox::browser::{Browser, Key, Window};
+use strongroom_harness::browser::{Browser, Key, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::TIMEOUT;
 

@@ -2,11 +2,9 @@
 
 use ed25519_dalek::SigningKey;
 use strongroom_domain_testkit::names::public;
-use strongroom_sandbox::{
-    browser::{Browser, Window},
-    deployment::{Deployment, Networks},
-    journey::{TIMEOUT, text},
-};
+use strongroom_harness::browser::{Browser, Window};
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{TIMEOUT, text};
 
 use super::NETWORK;
 

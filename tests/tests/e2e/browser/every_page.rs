@@ -5,7 +5,7 @@
 use std::path::PathBuf;
 
 use serde_json::json;
-use strongroom_sandbox::browser::{Browser, Key, Window};
+use strongroom_harness::browser::{Browser, Key, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, Withdrawal, text};
 

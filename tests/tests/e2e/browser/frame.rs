@@ -1,7 +1,7 @@
 //! What all pages have in common: headers, layout and keyboard use. No user is signed in.
 
 use strongroom_console::{assets, format::copyable_address};
-use strongroom_sandbox::browser::{Browser, Key, Window};
+use strongroom_harness::browser::{Browser, Key, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; font-src 'self'; \

@@ -4,11 +4,9 @@ use std::process::Stdio;
 
 use serde_json::json;
 use strongroom_domain::Network;
-use strongroom_sandbox::{
-    browser::{Browser, Window},
-    deployment::{Deployment, Networks},
-    journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, text},
-};
+use strongroom_harness::browser::{Browser, Window};
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, text};
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 

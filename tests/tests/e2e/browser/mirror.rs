@@ -2,7 +2,7 @@
 //! vote.
 
 use serde_json::json;
-use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_harness::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{Client, Deployment, Mirror, MirrorCredential, Networks};
 use strongroom_sandbox::journey::{Withdrawal, text};
 

@@ -69,7 +69,7 @@ fn add_many_clients(strongroom: &Deployment) {
 
 /// Waits for the overview of a solvent deployment. The first on-chain comparison can finish at any
 /// point of a test, so the summary is either of two.
-fn await_overview(browser: &strongroom_sandbox::browser::Browser) {
+fn await_overview(browser: &strongroom_harness::browser::Browser) {
     let summary = browser.await_text("#summary", "chain");
     let expected = ["Balances are not verified on chain", "All client assets are covered."];
     assert!(expected.iter().any(|start| summary.starts_with(start)), "{summary}");

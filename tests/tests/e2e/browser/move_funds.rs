@@ -2,11 +2,9 @@
 
 use serde_json::json;
 use strongroom_domain::{key::Protocol, wallet::Tier};
-use strongroom_sandbox::{
-    browser::{Browser, Window},
-    deployment::{Deployment, Networks},
-    journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, amounts, text},
-};
+use strongroom_harness::browser::{Browser, Window};
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, amounts, text};
 
 use super::{
     NETWORK,

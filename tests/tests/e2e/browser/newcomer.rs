@@ -1,7 +1,7 @@
 //! Users who have only their invitation links. One approves a withdrawal in a hurry, with an
 //! expiring session, two tabs and the back button.
 
-use strongroom_sandbox::browser::{Browser, Key, Window};
+use strongroom_harness::browser::{Browser, Key, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 
 use super::NETWORK;

@@ -2,7 +2,7 @@
 //! needs a second user, but the officer signs in again first.
 
 use serde_json::{Value, json};
-use strongroom_sandbox::browser::{Browser, Key, Window};
+use strongroom_harness::browser::{Browser, Key, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::TIMEOUT;
 

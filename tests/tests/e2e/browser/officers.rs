@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_harness::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{Client, ComplianceServer, Deployment, Networks, ORACLE};
 use strongroom_sandbox::journey::{CustodyAccount, amounts, text, unowned_address};
 

@@ -3,7 +3,7 @@
 
 use serde_json::json;
 use strongroom_console::format::network_name;
-use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_harness::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{
     Deployment,
     demo::{Demo, DemoOptions},

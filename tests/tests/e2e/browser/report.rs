@@ -1,11 +1,9 @@
 //! An auditor reads the overview, and prints and exports the custody report.
 
 use strongroom_domain::Date;
+use strongroom_harness::browser::{Browser, Window};
 use strongroom_projections::DateRange;
-use strongroom_sandbox::{
-    browser::{Browser, Window},
-    deployment::{Deployment, Networks},
-};
+use strongroom_sandbox::deployment::{Deployment, Networks};
 
 use super::NETWORK;
 

@@ -2,7 +2,7 @@
 //! compliance server, which has the evidence.
 
 use serde_json::json;
-use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_harness::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{ComplianceServer, Deployment, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, text};
 use strongroom_sandbox::regtest::ports::port_or_another;

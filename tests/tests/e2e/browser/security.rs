@@ -9,7 +9,7 @@ use strongroom_domain::{
     signer::{OfflineSessionCompleted, SignerBuild},
 };
 use strongroom_domain_testkit::names::{label, public, sign};
-use strongroom_sandbox::browser::{Browser, Key, Window};
+use strongroom_harness::browser::{Browser, Key, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, text};
 use strongroom_transport::codes::{AnimatedQr, Content, Scan};

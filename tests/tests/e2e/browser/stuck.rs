@@ -2,11 +2,9 @@
 //! it on chain. A security officer quarantines a signer.
 
 use serde_json::json;
-use strongroom_sandbox::{
-    browser::{Browser, Window},
-    deployment::{Deployment, Networks},
-    journey::{CONFIRMED_DEPTH, text},
-};
+use strongroom_harness::browser::{Browser, Window};
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, text};
 
 use super::{NETWORK, alerts::act_on};
 use crate::builds::{admit, sha256, two_builds, update, wait_for_alerts};

@@ -1,6 +1,6 @@
 //! A new approver goes from an invitation to an approval key, using only the console.
 
-use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_harness::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 
 use super::approving::ONE_ALGORITHM;

@@ -2,7 +2,7 @@
 //! its address.
 
 use serde_json::json;
-use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_harness::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 
 use super::{NETWORK, add_many_clients};

@@ -13,9 +13,9 @@ mod stolen;
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
+use strongroom_harness::logged::{LoggedEvent, events};
 use strongroom_sandbox::deployment::{Deployment, Networks, SignerProcess, Staff};
 use strongroom_sandbox::journey::{TIMEOUT, Withdrawal, text};
-use strongroom_sandbox::logged::{LoggedEvent, events};
 
 /// Starts a deployment with a funded Litecoin wallet. Returns it with a small withdrawal and the
 /// wallet's key.

@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
+use strongroom_harness::patroni::{NODES, Patroni};
+use strongroom_harness::soak::ServerPair;
 use strongroom_sandbox::deployment::{Deployment, ServerProcess};
 use strongroom_sandbox::journey::{TIMEOUT, text};
-use strongroom_sandbox::patroni::{NODES, Patroni};
-use strongroom_sandbox::soak::ServerPair;
 
 const KILLS: usize = 20;
 /// A fault strikes after this many writes at full speed.

@@ -5,9 +5,9 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use strongroom_sandbox::hosts::Hosts;
-use strongroom_sandbox::patroni::{NODES, Patroni};
-use strongroom_sandbox::soak::ServerPair;
+use strongroom_harness::hosts::Hosts;
+use strongroom_harness::patroni::{NODES, Patroni};
+use strongroom_harness::soak::ServerPair;
 use strongroom_sandbox::timeouts::wait_for;
 
 use super::WRITES_BEFORE_FAULT;

@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::Instant;
 
 use serde_json::json;
+use strongroom_harness::soak::{ServerPair, Traffic};
 use strongroom_sandbox::deployment::{ServerProcess, SignerProcess};
-use strongroom_sandbox::soak::{ServerPair, Traffic};
 use strongroom_store_testkit::postgres::Cluster;
 
 use super::WRITES_BEFORE_FAULT;

@@ -10,8 +10,8 @@ use std::sync::{
 use strongroom_commands::ChainNodes;
 use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::Network;
+use strongroom_harness::synthetic_chain::SyntheticChain;
 use strongroom_rpc::ChainNode;
-use strongroom_sandbox::regtest::SyntheticChain;
 
 pub(super) const NETWORK: Network = Network::ETHEREUM_DEV;
 

@@ -14,8 +14,9 @@ use std::{
     time::{Duration, Instant},
 };
 use strongroom_commands::ChainNodes;
+use strongroom_harness::synthetic_chain::SyntheticChain;
 use strongroom_rpc::{ChainNode, NodeConfig, NodeConfigErrorKind, NodePool};
-use strongroom_sandbox::regtest::{Anvil, SyntheticChain};
+use strongroom_sandbox::regtest::Anvil;
 
 const SERVER_ERROR: i64 = -32_000;
 const METHOD_NOT_FOUND: i64 = -32_601;

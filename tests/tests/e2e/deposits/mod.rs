@@ -24,8 +24,8 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::names::clock;
 use strongroom_eventlog::Position;
-use strongroom_sandbox::cursors::MemoryCursors;
-use strongroom_sandbox::logged::entries_after;
+use strongroom_harness::cursors::MemoryCursors;
+use strongroom_harness::logged::entries_after;
 use strongroom_sandbox::regtest::{Anvil, BitcoinRegtest, Core, start_bitcoin};
 
 /// Longer than any step takes on a busy host.

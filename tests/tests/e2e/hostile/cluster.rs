@@ -12,7 +12,7 @@ use strongroom_domain::{
     transfer::AttemptSigned,
 };
 use strongroom_domain_testkit::{TestLedger, builders::log_id};
-use strongroom_sandbox::custodian::quick_key;
+use strongroom_harness::custodian::quick_key;
 use strongroom_signer::{
     identity::Identity,
     shares::{ShareName, StoredShare},

@@ -10,8 +10,8 @@ use strongroom_domain_testkit::{
     TestLedger,
     names::{KEY_CUSTODIANS, label},
 };
+use strongroom_harness::custodian::{console, quick_key};
 use strongroom_keystore::KeyStores;
-use strongroom_sandbox::custodian::{console, quick_key};
 use strongroom_sandbox::deployment::Hsm;
 use strongroom_signer::airgap::medium::{MediumError, read};
 use strongroom_signer::airgap::screen::Screen;

@@ -9,7 +9,7 @@ use strongroom_domain::{
     protocol::{PrivateMessage, SessionPurpose, SignerResponse},
 };
 use strongroom_domain_testkit::names::clock;
-use strongroom_sandbox::custodian::quick_key;
+use strongroom_harness::custodian::quick_key;
 use strongroom_signer::identity::Identity;
 
 use super::{

@@ -20,11 +20,9 @@ use strongroom_domain::{
     signer::BuildReport,
 };
 use strongroom_domain_testkit::{builders::build_report, names::clock};
+use strongroom_harness::custodian::quick_key;
 use strongroom_keystore::KeyStores;
-use strongroom_sandbox::{
-    custodian::quick_key,
-    deployment::{Binaries, SignerProcess},
-};
+use strongroom_sandbox::deployment::{Binaries, SignerProcess};
 use strongroom_signer::{
     handlers::{Signer, SignerParts},
     identity::Identity,

@@ -8,8 +8,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use strongroom_harness::hsm_hang::Hang;
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::hsm_hang::Hang;
 use strongroom_sandbox::journey::Withdrawal;
 
 use super::pool::{COPY, CREATOR, pays_by, prepare_pool, token};

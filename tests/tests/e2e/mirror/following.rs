@@ -3,10 +3,9 @@
 use std::{collections::BTreeMap, fs};
 
 use serde_json::{Value, json};
-use strongroom_sandbox::{
-    deployment::{Client, Deployment, ExternalWitness, Mirror, MirrorCredential, Networks},
-    journey::{CONFIRMED_DEPTH, TIMEOUT, Withdrawal, text},
-};
+use strongroom_harness::witnesses::ExternalWitness;
+use strongroom_sandbox::deployment::{Client, Deployment, Mirror, MirrorCredential, Networks};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT, Withdrawal, text};
 
 use super::{NETWORK, create_client, list, wait_until};
 use crate::renewal::{propose_and_approve, renew_and_pin};

@@ -3,8 +3,9 @@
 use serde_json::json;
 use strongroom_chains::bitcoin::{Chain, Destination};
 use strongroom_domain::Network;
+use strongroom_harness::offline_testnet::OfflineTestnet;
 use strongroom_rpc::{Endpoint, NodeError, connect};
-use strongroom_sandbox::regtest::{Anvil, OfflineTestnet};
+use strongroom_sandbox::regtest::Anvil;
 
 /// Block 1 of the default signet.
 const SIGNET_BLOCK: &str = "\

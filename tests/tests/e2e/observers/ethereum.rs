@@ -9,11 +9,11 @@ use std::sync::{Arc, Mutex};
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_domain::attestation::AttestedFact;
+use strongroom_harness::logged;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{
     CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, Withdrawal, amounts, text,
 };
-use strongroom_sandbox::logged;
 use strongroom_sandbox::regtest::{Anvil, serve_json};
 
 use super::stolen_log::StolenLog;

@@ -14,10 +14,10 @@ use strongroom_domain::attestation::AttestedFact;
 use strongroom_domain::deposit::DepositSeen;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::{Asset, DepositId, ErrorCode, FundsModel, Network, SignatureKind};
+use strongroom_harness::logged;
 use strongroom_sandbox::journey::{
     CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, Withdrawal, amounts, text,
 };
-use strongroom_sandbox::logged;
 use strongroom_sandbox::regtest::{COIN, Emulator, Tron, Validator};
 use strongroom_sandbox::{
     deployment::{Deployment, Networks},

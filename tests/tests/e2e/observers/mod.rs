@@ -17,9 +17,9 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 use strongroom_domain::attestation::AttestedFact;
+use strongroom_harness::logged;
 use strongroom_sandbox::deployment::Deployment;
 use strongroom_sandbox::journey::{TIMEOUT, text};
-use strongroom_sandbox::logged;
 use strongroom_sandbox::regtest::serve_json;
 
 /// The webhook receiver of an observer's operator. It records the subjects of the alerts that were

@@ -3,9 +3,9 @@
 use strongroom_domain::attestation::ChainClaim;
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::{Command, DepositId, Network};
+use strongroom_harness::logged;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Withdrawal, amounts};
-use strongroom_sandbox::logged;
 
 use super::stolen_log::StolenLog;
 use super::{await_signature, enroll_observer};

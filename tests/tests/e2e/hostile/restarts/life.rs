@@ -16,7 +16,7 @@ use strongroom_domain_testkit::{
     TestLedger,
     names::{INITIATOR, OLA, any_failure, clock},
 };
-use strongroom_sandbox::logged::events;
+use strongroom_harness::logged::events;
 use strongroom_signer_testkit::{LedgerExt as _, TestWallet, wallet::FEE};
 use strongroom_testkit::golden::Golden;
 use strongroom_transport::TlsKey;

@@ -1,0 +1,133 @@
+//! Takes the documentation's screenshots and the README's animation, as the demo's visitor.
+
+#![allow(clippy::expect_used, clippy::print_stdout, reason = "a failed step ends the program")]
+
+mod animation;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::Context as _;
+use clap::Parser;
+use serde_json::json;
+use strongroom_harness::browser::{Browser, Window};
+use strongroom_sandbox::deployment::demo::DemoStaff;
+use strongroom_sandbox::journey::text;
+use strongroom_sandbox::timeouts::{self, wait_until};
+
+use animation::Animation;
+
+const LIGHT: Window = Window::DESKTOP;
+const DARK: Window = Window { dark: true, ..LIGHT };
+const PHONE: Window = Window { width: 390, height: 844, dark: false };
+
+/// The file name, console path and window of each screenshot.
+const SCREENSHOTS: &[(&str, &str, Window)] = &[
+    ("overview-light", "/", LIGHT),
+    ("overview-dark", "/", DARK),
+    ("withdrawals", "/withdrawals", LIGHT),
+    ("security-light", "/security", LIGHT),
+    ("policy", "/policy", LIGHT),
+    ("report", "/reports", LIGHT),
+    ("compliance-light", "/compliance", LIGHT),
+    ("approval-phone", "/approvals/{proposal}", PHONE),
+];
+
+/// Take the documentation's screenshots of a quick start that has just finished its tour.
+#[derive(Parser)]
+struct Arguments {
+    /// The directory of the running sandbox.
+    #[arg(long, default_value = ".strongroom")]
+    root: PathBuf,
+    /// The directory whose pictures are replaced.
+    directory: PathBuf,
+}
+
+fn main() -> anyhow::Result<()> {
+    let Arguments { root, directory } = Arguments::parse();
+    timeouts::extend();
+    let demo = DemoStaff::open(&root)?;
+    let pending = demo.staff.auditor().list("/transactions?state=pending_approval").pop();
+    let pending = pending.context("no withdrawal awaits approval: restart the quick start")?;
+    take_screenshots(&demo, &text(&pending, "id"), &text(&pending, "approval_id"), &directory);
+    println!("The screenshots are in {}.", directory.display());
+    Ok(())
+}
+
+/// Signs in as the visitor, approves a withdrawal that has one vote, and replaces the files in
+/// `directory`.
+fn take_screenshots(demo: &DemoStaff, transfer: &str, proposal: &str, directory: &Path) {
+    fs::create_dir_all(directory).expect("a directory");
+    let save = |browser: &Browser, name: &str| {
+        fs::write(directory.join(format!("{name}.png")), browser.picture()).expect("a file");
+    };
+    let links = demo.control("invite", &json!({}));
+    let browser = Browser::open(LIGHT);
+    let _authenticator = browser.authenticator();
+    enroll_with_key(&browser, &text(&links, "url"), &demo.origin);
+    let api = demo.staff.auditor();
+    wait_until("the key's approval", || api.list("/approvals?state=pending&kind=users").is_empty());
+    demo.current_controls();
+    for (name, path, window) in SCREENSHOTS {
+        browser.resize(*window);
+        browser.goto(&format!("{}{}", demo.origin, path.replace("{proposal}", proposal)));
+        save(&browser, name);
+    }
+    animate_withdrawal(&browser, &demo.origin, transfer, directory);
+
+    browser.resize(LIGHT);
+    enroll_with_key(&browser, &text(&links, "compliance_url"), &demo.compliance_origin);
+    wait_until("the compliance server to learn of the key", || {
+        browser.goto(&format!("{}/passkey", demo.compliance_origin));
+        !browser.await_text(".head", "You have").contains("no key")
+    });
+    browser.goto(&format!("{}/reviews", demo.compliance_origin));
+    browser.await_shown("main tbody a").click();
+    browser.await_text("#decision", "Your decision");
+    save(&browser, "compliance-decision");
+}
+
+/// Accepts an invitation, and creates an approval key, which the bots then approve.
+fn enroll_with_key(browser: &Browser, link: &str, origin: &str) {
+    browser.enroll(link, "alice");
+    browser.goto(&format!("{origin}/passkey"));
+    browser.create_approval_key();
+}
+
+/// Casts the last vote on a withdrawal, and records it up to its confirmation in `withdrawal.svg`.
+///
+/// `browser` must be signed in at the origin `console` as an approver with an approval key, and
+/// another thread must mine blocks meanwhile.
+fn animate_withdrawal(browser: &Browser, console: &str, transfer: &str, directory: &Path) {
+    const FORM: &str = "form.vote[data-vote='approve']";
+    let mut animation = Animation::default();
+    let mut capture = |top: &str, seconds: u64| {
+        browser.look(&format!(
+            "return document.fonts.ready.then(() => document.querySelector({top:?}).scrollIntoView())"
+        ));
+        animation.add(&browser.picture(), Duration::from_secs(seconds));
+    };
+    let withdrawal_page = format!("{console}/withdrawals/{transfer}");
+    browser.resize(Window { width: 1100, height: 700, dark: false });
+    browser.goto(&withdrawal_page);
+    let approval_path = browser.await_shown(".head a[href^='/approvals/']").attribute("href");
+    capture("body", 3);
+
+    browser.goto(&format!("{console}{}", approval_path.expect("a link")));
+    let message = browser.await_shown(&format!("{FORM} summary"));
+    capture("body", 3);
+    message.click();
+    capture(FORM, 4);
+    message.click();
+    browser.await_shown(&format!("{FORM} button")).click();
+    browser.await_text("#result.good", "The quorum is reached.");
+    capture("body", 2);
+
+    wait_until("the withdrawal's confirmation", || {
+        browser.goto(&withdrawal_page);
+        browser.await_shown(".steps").text().contains("In block")
+    });
+    capture("body", 5);
+    animation.save(&directory.join("withdrawal.svg"));
+}

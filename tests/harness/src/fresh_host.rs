@@ -1,0 +1,87 @@
+//! Simulates a host with a fresh installation, on which a test runs commands as an operator would.
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+
+use strongroom_sandbox::deployment::{Binaries, output, run, write_private};
+use strongroom_sandbox::regtest::process::{Process, free_port};
+
+/// A host on which Strongroom is installed but not configured. It can run one background command.
+pub struct FreshHost {
+    /// The working directory. Its `etc` subdirectory stands in for `/etc/strongroom` and
+    /// `~/.config`.
+    pub directory: PathBuf,
+    /// A free port.
+    pub port: u16,
+    /// A second free port, for a server's `monitor` or a signer's `halt_listen`.
+    pub second_port: u16,
+    process: Option<Process>,
+}
+
+impl FreshHost {
+    /// Creates a host in the subdirectory `name` of `root`.
+    pub fn new(root: &Path, name: &str) -> Self {
+        let directory = root.join(name);
+        std::fs::create_dir_all(directory.join("etc")).expect("a directory");
+        Self { directory, port: free_port(), second_port: free_port(), process: None }
+    }
+
+    /// Parses a command line, in which double quotes group words, and adds only `--config`.
+    fn command(&self, line: &str) -> Command {
+        // Every second part is between quotes.
+        let mut words =
+            line.split('"').zip([false, true].into_iter().cycle()).flat_map(|(part, is_quoted)| {
+                if is_quoted { vec![part] } else { part.split_whitespace().collect() }
+            });
+        let (mut command, config) = match words.next() {
+            Some("strongroom") => (Binaries::built().cli(), "etc/strongroom.toml"),
+            Some("strongroom-server") => (Binaries::built().server(), "etc/strongroom.toml"),
+            Some("strongroom-signer") => (Binaries::built().signer(), "etc/signer.toml"),
+            _ => panic!("not a Strongroom command: {line}"),
+        };
+        command.args(words).arg("--config").arg(self.directory.join(config));
+        command.current_dir(&self.directory);
+        command
+    }
+
+    /// Runs a command line and returns its standard output. Panics if it fails.
+    pub fn run(&self, line: &str) -> String {
+        run(&self.command(line))
+    }
+
+    /// Runs a command line, and types this text at its prompt. Panics if it fails.
+    pub fn run_typing(&self, line: &str, typed: &str) {
+        self.write("typed", typed);
+        let input = std::fs::File::open(self.directory.join("typed")).expect("a file");
+        let output = self.command(line).stdin(input).output().expect("a command");
+        assert!(output.status.success(), "{line}: {output:?}");
+    }
+
+    /// Runs a command line and returns its status and output, even if it fails.
+    pub fn try_run(&self, line: &str) -> Output {
+        output(&self.command(line))
+    }
+
+    /// Starts a command in the background, and waits until `ready`. Its output goes to
+    /// `PROGRAM.log`.
+    pub fn start(&mut self, line: &str, ready: impl Fn() -> bool) {
+        self.process = Some(Process::start(self.command(line), &self.directory, ready));
+    }
+
+    /// Kills the background command.
+    pub fn kill(&mut self) {
+        drop(self.process.take());
+    }
+
+    /// Reads a file, relative to the working directory.
+    pub fn read(&self, file: &str) -> String {
+        std::fs::read_to_string(self.directory.join(file)).expect(file)
+    }
+
+    /// Writes a file with mode 0600.
+    pub fn write(&self, file: &str, text: &str) {
+        let path = self.directory.join(file);
+        std::fs::create_dir_all(path.parent().expect("a directory")).expect("a directory");
+        write_private(&path, text);
+    }
+}

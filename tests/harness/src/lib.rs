@@ -1,0 +1,36 @@
+//! What end-to-end tests and benchmarks need besides the deployment in [`strongroom_sandbox`]. None
+//! of it is shipped.
+//!
+//! - [`browser`] drives the console.
+//! - [`soak`] and [`withdrawals`] put a deployment under load, with and without failures.
+//! - [`hosts`], [`patroni`] and [`hsm_hang`] make its infrastructure fail.
+//! - [`logged`] reads the events in its log.
+//!
+//! As in the sandbox, functions panic on any failure.
+
+#![allow(
+    clippy::expect_used,
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    clippy::missing_panics_doc,
+    reason = "a failed step is a failed test"
+)]
+
+pub mod auto_approvers;
+pub mod browser;
+pub mod cursors;
+pub mod custodian;
+pub mod fresh_host;
+pub mod hosts;
+pub mod hsm_hang;
+pub mod logged;
+pub mod mirror_lag;
+pub mod monitoring;
+pub mod offline_testnet;
+pub mod patroni;
+pub mod production;
+pub mod regulator;
+pub mod soak;
+pub mod synthetic_chain;
+pub mod withdrawals;
+pub mod witnesses;

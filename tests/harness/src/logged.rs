@@ -1,0 +1,110 @@
+//! Reads the events of a log.
+
+use std::path::Path;
+
+use rusqlite::{Connection, OpenFlags};
+use serde::Deserialize;
+use serde_json::Value;
+use strongroom_commands::recorded;
+use strongroom_domain::RecordedEntry;
+use strongroom_domain::attestation::{AttestedFact, Observed};
+use strongroom_eventlog::{EntryRef, Position};
+use strongroom_store::{PAGE_LIMIT, ReadLog};
+
+use strongroom_sandbox::deployment::Deployment;
+
+/// An event as it is encoded in an entry's payload.
+#[derive(Clone, Deserialize, Debug)]
+pub struct LoggedEvent {
+    /// The event's stream, such as `transfer-<id>`.
+    pub stream: String,
+    /// The event type, such as `transfer.confirmed`.
+    pub kind: String,
+    /// The event's data, whose shape depends on its type.
+    pub fields: Value,
+}
+
+/// Parses the events out of a payload, which has the form `[command, [stream, type, fields], …]`.
+pub fn events(payload: &[u8]) -> Vec<LoggedEvent> {
+    let elements: Vec<Value> = serde_json::from_slice(payload).expect("a payload");
+    let events = elements.into_iter().skip(1).map(serde_json::from_value);
+    events.collect::<Result<_, _>>().expect("events")
+}
+
+/// Reads and decodes all entries after `position`.
+pub async fn entries_after(log: &dyn ReadLog, position: Position) -> Vec<RecordedEntry> {
+    let mut entries = Vec::new();
+    let mut next = position.next().expect("a position");
+    loop {
+        let page = log.read_from(next, PAGE_LIMIT).await.expect("entries");
+        let Some(last) = page.last() else { return entries };
+        next = last.entry.position.next().expect("a position");
+        entries.extend(page.iter().map(|record| recorded(record).expect("an entry")));
+    }
+}
+
+/// Tails an SQLite event log while the server writes to it.
+pub(crate) struct LogReader {
+    log: Connection,
+    read: i64,
+}
+
+impl LogReader {
+    pub(crate) fn open(log: &Path) -> Self {
+        let log = Connection::open_with_flags(log, OpenFlags::SQLITE_OPEN_READ_ONLY);
+        Self { log: log.expect("a log"), read: 0 }
+    }
+
+    /// Returns the position and the time of each entry after `position`, in microseconds since 1970.
+    pub(crate) fn times_after(&self, position: u64) -> Vec<(u64, u64)> {
+        let sql = "SELECT entry FROM entries WHERE position > ?1 ORDER BY position";
+        let mut statement = self.log.prepare(sql).expect("a statement");
+        let after = i64::try_from(position).expect("a position");
+        let rows = statement.query_map([after], |row| row.get::<_, Vec<u8>>(0)).expect("rows");
+        let times = rows.map(|bytes| {
+            let bytes = bytes.expect("a row");
+            let entry = EntryRef::parse(&bytes).expect("an entry");
+            (entry.position.get(), entry.time.micros())
+        });
+        times.collect()
+    }
+
+    /// Calls `each` with every event that is new since the last call, and with its time in
+    /// microseconds since 1970.
+    pub(crate) fn read_new(&mut self, mut each: impl FnMut(u64, LoggedEvent)) {
+        let sql =
+            "SELECT position, entry, payload FROM entries WHERE position > ?1 ORDER BY position";
+        let mut statement = self.log.prepare_cached(sql).expect("a statement");
+        let mut rows = statement.query([self.read]).expect("rows");
+        while let Some(row) = rows.next().expect("a row") {
+            self.read = row.get(0).expect("a position");
+            let entry: Vec<u8> = row.get(1).expect("an entry");
+            let payload: Vec<u8> = row.get(2).expect("a payload");
+            let time = EntryRef::parse(&entry).expect("an entry").time.micros();
+            for event in events(&payload) {
+                each(time, event);
+            }
+        }
+    }
+}
+
+/// Returns how many claims of reorgs and outcomes the server has recorded so far.
+pub fn claims(deployment: &Deployment) -> usize {
+    let mut count = 0;
+    LogReader::open(&deployment.log_file()).read_new(|_, event| {
+        count += usize::from(event.kind == "reconciliation.claim_recorded");
+    });
+    count
+}
+
+/// Returns the attestations in the log so far.
+pub fn attested_facts(deployment: &Deployment) -> Vec<AttestedFact> {
+    let mut facts = Vec::new();
+    LogReader::open(&deployment.log_file()).read_new(|_, event| {
+        if event.kind == "reconciliation.observed" {
+            let observed: Observed = serde_json::from_value(event.fields).expect("an event");
+            facts.extend(observed.facts);
+        }
+    });
+    facts
+}

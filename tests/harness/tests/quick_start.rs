@@ -1,0 +1,201 @@
+//! The quick start as a new user runs it: the tour, the dashboards, every scenario, and the other
+//! `make` targets.
+
+#![expect(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "clippy treats helpers of an integration test as product code"
+)]
+
+use std::io::{BufRead as _, BufReader};
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output, Stdio};
+use std::time::{Duration, Instant};
+
+use serde_json::json;
+use strongroom_harness::browser::{Browser, Window};
+use strongroom_sandbox::deployment::{Binaries, demo::DemoStaff};
+use strongroom_sandbox::journey::{TIMEOUT, text};
+
+/// The controls that need certified hardware, or that no wallet with an HSM key passes.
+const UNPASSABLE_CONTROLS: [&str; 2] =
+    ["keys-are-in-validated-modules", "keys-need-several-signers"];
+
+/// Of the 100 lines that `make quick-start` may print, this leaves 25 to the installation and the
+/// build.
+const MAX_LINES: usize = 75;
+
+/// The directory of a quick start. Dropping it stops the deployment.
+struct QuickStart(PathBuf);
+
+impl QuickStart {
+    fn command(&self, arguments: &[&str]) -> Command {
+        let mut command = Binaries::built().sandbox();
+        command.arg("--root").arg(&self.0).args(arguments);
+        command
+    }
+
+    fn output(&self, arguments: &[&str]) -> Output {
+        self.command(arguments).output().unwrap()
+    }
+
+    /// Kills a scenario once it has printed `marker`.
+    fn interrupt(&self, scenario: &str, marker: &str) {
+        let mut child = self.command(&["demo", scenario]).stdout(Stdio::piped()).spawn().unwrap();
+        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
+        assert!(lines.any(|line| line.unwrap().contains(marker)));
+        child.kill().unwrap();
+        child.wait().unwrap();
+    }
+
+    fn succeeds(&self, arguments: &[&str]) -> String {
+        let Output { status, stdout, stderr } = self.output(arguments);
+        let [stdout, stderr] = [stdout, stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+        assert!(status.success() && stderr.is_empty(), "{arguments:?}: {stderr}{stdout}");
+        stdout
+    }
+
+    fn scenarios(&self) -> Vec<String> {
+        let listing = self.succeeds(&["demo"]);
+        let lines = listing.lines().take_while(|line| !line.is_empty());
+        lines.map(|line| line.split(' ').next().unwrap().to_owned()).collect()
+    }
+
+    /// Plays scenarios, which check their own outcomes, and follows their two links.
+    fn play(&self, scenarios: impl IntoIterator<Item = String>) {
+        let demo = DemoStaff::open(&self.0).unwrap();
+        for name in scenarios {
+            let output = self.succeeds(&["demo", &name]);
+            let link = |label: &str| {
+                output.rsplit_once(label).unwrap().1.split_whitespace().next().unwrap()
+            };
+            demo.staff.auditor().page(link(&format!("\nConsole  {}", demo.origin)));
+            let guide = link("\nGuide").split('#').next().unwrap();
+            assert!(Path::new("../..").join(guide).is_file(), "{guide}");
+        }
+    }
+}
+
+impl Drop for QuickStart {
+    fn drop(&mut self) {
+        self.output(&["stop"]);
+    }
+}
+
+/// Binds the first signer's port after the quick start has chosen it, and before the signer starts.
+fn take_a_signers_port(root: &Path) -> TcpListener {
+    let started = Instant::now();
+    loop {
+        let config = std::fs::read_to_string(root.join("zurich-1/signer.toml")).unwrap_or_default();
+        if let Some((address, _)) =
+            config.strip_prefix("listen = \"").and_then(|rest| rest.split_once('"'))
+        {
+            return TcpListener::bind(address).unwrap();
+        }
+        assert!(started.elapsed() < TIMEOUT, "the signer is never configured");
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
+/// The README's excerpt must be the tour's output, up to each txid.
+fn the_readme_quotes(output: &str) {
+    let (_, excerpt) = include_str!("../../../README.md").split_once("```text\n").unwrap();
+    for line in excerpt.lines().take_while(|line| *line != "```").filter(|line| *line != "…") {
+        let stable = line.split("txid").next().unwrap().split("http").next().unwrap();
+        assert!(output.contains(stable), "{line}");
+    }
+}
+
+fn the_configuration_is_exemplary(demo: &DemoStaff) {
+    let mut check = demo.staff.binaries.server();
+    check.args(["check", "--config"]).arg(demo.root.join("server/strongroom.toml"));
+    let report = String::from_utf8(check.output().unwrap().stdout).unwrap();
+    assert!(report.contains("ok       policy"), "{report}");
+    let controls = demo.current_controls();
+    let controls = controls.as_array().unwrap().iter();
+    let failed: Vec<_> =
+        controls.filter(|control| control["exceptions_found"] != json!([])).collect();
+    let ids: Vec<_> = failed.iter().map(|control| text(control, "id")).collect();
+    assert_eq!(ids, UNPASSABLE_CONTROLS, "{failed:?}");
+}
+
+/// Opens the printed links without signing in.
+fn a_guest_sees_the_dashboards(output: &str) {
+    let browser = Browser::open(Window::DESKTOP);
+    for (name, expected) in [
+        ("Custody dashboard", "Assets under custody"),
+        ("Security monitor", "vault-oslo"),
+        ("Compliance reports", "Custody report"),
+    ] {
+        browser.goto(output.split_once(name).unwrap().1.split_whitespace().next().unwrap());
+        browser.await_text("main", expected);
+        browser.await_text(".test-banner a", "invitation");
+    }
+    let write = |path: &str, body: &str| {
+        browser.look(&format!(
+            "return fetch('{path}', {{ method: 'POST', body: JSON.stringify({body}), \
+             headers: {{ 'Content-Type': 'application/json' }} }}).then(response => response.json())"
+        ))
+    };
+    assert_eq!(write("/api/v1/clients", "{}")["status"], 401);
+    assert_eq!(write("/sandbox/invite", "{}")["status"], 401);
+    let mutation =
+        write("/graphql", "{ query: 'mutation { createClient(externalId: \"a\") { id } }' }");
+    assert_eq!(mutation["errors"][0]["extensions"]["status"], 403, "{mutation}");
+    browser.close(&["401"]);
+}
+
+/// The bots have left the tour's last withdrawal, and every other vote of hers, to Alice.
+fn only_the_visitor_votes_as_alice(demo: &DemoStaff) {
+    let (api, alice) = (demo.staff.auditor(), &demo.staff.institution.approvers[2]);
+    for approval in api.list("/approvals") {
+        assert!(!approval["votes"].to_string().contains(&alice.id), "{approval}");
+    }
+    let pending = &api.list("/transactions?state=pending_approval")[0];
+    demo.staff.approve_as(alice, &text(pending, "approval_id")).unwrap();
+    demo.staff.await_state(&text(pending, "id"), &["confirmed"]);
+}
+
+#[test]
+fn a_new_user_sees_the_whole_system_after_the_quick_start() {
+    let directory = tempfile::tempdir().unwrap();
+    let quick_start = QuickStart(directory.path().join("deployment"));
+    let (output, _taken) = std::thread::scope(|scope| {
+        let taking = scope.spawn(|| take_a_signers_port(&quick_start.0));
+        (quick_start.succeeds(&["--tour", "--detach"]), taking.join().unwrap())
+    });
+    println!("{output}");
+    assert!(output.contains("Another process took port"));
+    assert!(output.lines().count() <= MAX_LINES);
+    assert!(!quick_start.output(&["--tour", "--detach"]).status.success(), "it is running");
+    the_readme_quotes(&output);
+    let demo = DemoStaff::open(&quick_start.0).unwrap();
+    a_guest_sees_the_dashboards(&output);
+    the_configuration_is_exemplary(&demo);
+
+    quick_start.play(quick_start.scenarios());
+    for part in ["setup-hsm", "setup-approval-workflows", "create-test-wallets"] {
+        quick_start.succeeds(&[part]);
+    }
+    only_the_visitor_votes_as_alice(&demo);
+    quick_start.succeeds(&["stop"]);
+    assert!(!quick_start.output(&["status"]).status.success());
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_scenarios_can_be_repeated_reordered_and_interrupted() {
+    let directory = tempfile::tempdir().unwrap();
+    let sandbox = QuickStart(directory.path().join("deployment"));
+    sandbox.succeeds(&["--detach"]);
+    sandbox.play(sandbox.scenarios().into_iter().rev().flat_map(|name| [name.clone(), name]));
+
+    sandbox.interrupt("halt", "== A security officer");
+    sandbox.interrupt("hsm-failure", "Paid by the HSM");
+    sandbox.interrupt("cold-withdrawal", "== 1.");
+    // The visitor holds one of the two sessions by hand.
+    let demo = DemoStaff::open(&sandbox.0).unwrap();
+    demo.staff.hold_offline_sessions(&demo.vaults[..1], &directory.path().join("usb"));
+    sandbox.play(["key-rotation", "cold-withdrawal"].map(String::from));
+}

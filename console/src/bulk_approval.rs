@@ -3,13 +3,13 @@
 
 use askama::Template;
 use strongroom_api::{application::views::BulkApprovalMessage, failure::ApiError, rest::Problem};
-use strongroom_domain::{ProposalId, TextError, can_bulk_approve};
-use strongroom_projections::Row;
+use strongroom_domain::{ProposalId, TextError, approval_message::Vote, can_bulk_approve};
+use strongroom_projections::ProposalRow;
 
 use crate::{
     approval_message::summary,
-    approvals::{Form, freezes, largest_first, title, unusual},
-    cells,
+    approvals::{Form, freezes, largest_first, passkeys_json, title, unusual},
+    format,
     frame::{Page, PageContext},
 };
 
@@ -18,7 +18,7 @@ use crate::{
 struct BulkApprovalPage<'a> {
     context: &'a PageContext,
     /// The proposals that the user can choose.
-    offered: Vec<&'a Row>,
+    offered: Vec<&'a ProposalRow>,
     /// The approval message for the selected proposals.
     chosen: &'a BulkApprovalMessage,
     /// `None` until the user has chosen something.
@@ -29,16 +29,15 @@ struct BulkApprovalPage<'a> {
 }
 
 impl BulkApprovalPage<'_> {
-    fn is_chosen(&self, proposal: &Row) -> bool {
-        let is_this = |id: &String| id == proposal.text("proposal");
-        self.chosen.proposals.iter().any(is_this)
+    fn is_chosen(&self, proposal: &ProposalRow) -> bool {
+        self.chosen.proposals.contains(&proposal.proposal.to_string())
     }
 
     /// Returns the query string that selects all offered proposals, or repeats the current
     /// selection.
     fn query(&self, chooses_all: bool) -> String {
         let rows = self.offered.iter().filter(|row| chooses_all || self.is_chosen(row));
-        rows.map(|row| format!("proposal={}", row.text("proposal"))).collect::<Vec<_>>().join("&")
+        rows.map(|row| format!("proposal={}", row.proposal)).collect::<Vec<_>>().join("&")
     }
 
     fn chosen_frozen_count(&self) -> usize {
@@ -48,9 +47,9 @@ impl BulkApprovalPage<'_> {
 }
 
 /// Returns the proposals awaiting this user's vote that can be approved in bulk, largest first.
-pub(super) fn offered(context: &PageContext) -> Vec<&Row> {
+pub(super) fn offered(context: &PageContext) -> Vec<&ProposalRow> {
     let mut rows = largest_first(context);
-    rows.retain(|row| row.read("proposal").is_ok_and(|id| can_be_chosen(context, id)));
+    rows.retain(|row| can_be_chosen(context, row.proposal));
     rows
 }
 
@@ -67,7 +66,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     // The browser signs only for checked boxes, so the message must not list a proposal that has no
     // box. Proposals that can't be approved are kept, so that the page can explain why.
     ids.retain(|id| {
-        let has_box = offered.iter().any(|row| row.text("proposal") == id.to_string());
+        let has_box = offered.iter().any(|row| row.proposal == *id);
         has_box || !can_be_chosen(&context, *id)
     });
     let application = &context.application;
@@ -77,9 +76,9 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         context: &context,
         offered,
         chosen: &chosen,
-        form: chosen.approval_message.as_deref().map(|text| Form::new("approve", text)),
+        form: chosen.approval_message.as_deref().map(|text| Form::new(Vote::Approve, text)),
         has_passkey: !passkeys.is_empty(),
-        passkeys: serde_json::to_string(&passkeys).unwrap_or_default(),
+        passkeys: passkeys_json(&passkeys)?,
     };
     context.page("Approve several", &page)
 }

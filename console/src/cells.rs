@@ -102,6 +102,10 @@ pub(super) fn reason(reason: Option<&RenderedReason>) -> &str {
 }
 
 impl PageContext {
+    pub(super) fn untyped_waits_for_me(&self, row: &Row) -> bool {
+        row.read::<strongroom_domain::ProposalId>("proposal").is_ok_and(|id| self.waits_for_me(id))
+    }
+
     /// Formats a relative time for lists. Empty if the cell is null.
     pub(super) fn untyped_ago(&self, row: &Row, column: &str) -> Result<Markup, ApiError> {
         let time: Option<Timestamp> = row.read(column)?;

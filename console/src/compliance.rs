@@ -11,7 +11,7 @@ use strongroom_api::{
     rest::{Id, Problem},
 };
 use strongroom_projections::{
-    Filter, RESERVES, Row,
+    Filter, ReservesRow,
     evidence::{CheckedControl, Clause, Control, ControlResult, EvidenceReport, Standard},
 };
 
@@ -32,7 +32,7 @@ struct Compliance<'a> {
     /// The results of the controls, or why they are missing.
     report: Result<&'a EvidenceReport, &'a ApiError>,
     /// The newest proof of reserves.
-    proof: Option<Row>,
+    proof: Option<ReservesRow>,
 }
 
 /// Groups the report's controls by section.
@@ -75,7 +75,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         context: &context,
         coverage: coverage_sentence(&context, &asset_totals(&context).await?),
         report: report.as_deref(),
-        proof: context.untyped_newest(&RESERVES, Filter::default(), 1).await?.pop(),
+        proof: context.newest(Filter::default(), 1).await?.pop(),
     };
     context.page("Controls", &page)
 }

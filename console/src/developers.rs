@@ -14,9 +14,9 @@ use strongroom_api::{
 };
 use strongroom_domain::{
     Timestamp, UserId,
-    governance::{Role, ServiceAccount},
+    governance::{Role, ServiceAccount, UserChange},
 };
-use strongroom_projections::CLIENTS;
+use strongroom_projections::ClientRow;
 use uuid::Uuid;
 
 use crate::{
@@ -79,7 +79,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         let governance = state.governance.in_force().into_iter();
         governance.flat_map(|governance| governance.service_accounts.values()).cloned().collect()
     });
-    service_accounts.sort_by_cached_key(|account| context.untyped_name(&account.id.to_string()));
+    service_accounts.sort_by_cached_key(|account| context.name(account.id));
     let mut token_roles = Vec::from_iter(console_token_roles(&context.caller));
     token_roles.retain(|_| context.may("create_own_api_token"));
     let endpoints = context.may("read_webhook_endpoints");
@@ -88,7 +88,8 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         service_accounts,
         tokens: context.application.api_tokens(&context.caller).await?,
         token_roles,
-        clients: datalist("clients", &context.untyped_named(&CLIENTS).await.unwrap_or_default()),
+        // Tokens must stay revocable while the projections lag.
+        clients: datalist("clients", &context.named::<ClientRow>().await.unwrap_or_default()),
         endpoints: endpoints
             .then(|| context.application.webhook_endpoints(&context.caller))
             .transpose()?,
@@ -139,7 +140,7 @@ fn token_name(token: &ApiTokenView) -> &str {
 }
 
 fn user_name(context: &PageContext, user: &UserId) -> String {
-    context.untyped_name(&user.to_string())
+    context.name(user)
 }
 
 fn last_use(context: &PageContext, account: &ServiceAccount) -> Option<CredentialUse> {
@@ -167,7 +168,7 @@ fn in_days(context: &PageContext, days: u64) -> Timestamp {
 }
 
 fn removal(account: &ServiceAccount) -> String {
-    json!({ "remove_service_account": { "service_account": account.id } }).to_string()
+    json!(UserChange::RemoveServiceAccount { service_account: account.id }).to_string()
 }
 
 fn endpoint_health(endpoint: &WebhookEndpoint) -> Markup {

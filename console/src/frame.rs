@@ -21,10 +21,10 @@ use strongroom_api::{
     rest::{Problem, ServerAddress, Shared, operations::for_route},
 };
 use strongroom_domain::{
-    ErrorCode, State, Timestamp, Tokens, UserId, governance::Role, labels::LabelTarget,
+    ErrorCode, ProposalId, State, Timestamp, Tokens, UserId, governance::Role, labels::LabelTarget,
     policy::Policy,
 };
-use strongroom_projections::{ClientRow, Filter, Row, WalletRow};
+use strongroom_projections::{ClientRow, Filter, ProposalRow, WalletRow};
 use strongroom_service::clock;
 
 use crate::{
@@ -50,10 +50,10 @@ pub(super) struct PageContext {
     /// in-memory state.
     pub(super) behind: Option<String>,
     /// The IDs of all proposals awaiting this user's vote.
-    pub(super) awaiting_vote: BTreeSet<String>,
+    pub(super) awaiting_vote: BTreeSet<ProposalId>,
     /// The proposals in `awaiting_vote`, followed by other open ones, at most 100 of each. Empty if
     /// the user may not read them, or if the projections lag.
-    pub(super) proposals: Vec<Row>,
+    pub(super) proposals: Vec<ProposalRow>,
     pub(super) uri: Uri,
     /// Empty if the user may not read users and their roles.
     pub(super) names: UserNames,
@@ -99,7 +99,7 @@ impl FromRequestParts<Shared> for PageContext {
             institution: shared.institution.clone(),
             behind,
             path: path.map_or_else(String::new, |path| path.as_str().to_owned()),
-            awaiting_vote: awaiting_vote.iter().map(ToString::to_string).collect(),
+            awaiting_vote: awaiting_vote.into_iter().collect(),
             application,
             caller,
             proposals,
@@ -250,13 +250,13 @@ impl PageContext {
     }
 
     /// Returns `true` if the proposal is awaiting this user's vote.
-    pub(super) fn waits_for_me(&self, proposal: &Row) -> bool {
-        self.awaiting_vote.contains(proposal.text("proposal"))
+    pub(super) fn waits_for_me(&self, proposal: impl Borrow<ProposalId>) -> bool {
+        self.awaiting_vote.contains(proposal.borrow())
     }
 
     /// Returns the 100 oldest proposals awaiting this user's vote.
-    pub(super) fn proposals_awaiting_vote(&self) -> Vec<&Row> {
-        self.proposals.iter().filter(|proposal| self.waits_for_me(proposal)).collect()
+    pub(super) fn proposals_awaiting_vote(&self) -> Vec<&ProposalRow> {
+        self.proposals.iter().filter(|row| self.waits_for_me(row.proposal)).collect()
     }
 
     pub(super) fn entry(&self, position: u64) -> Markup {

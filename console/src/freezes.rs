@@ -1,13 +1,17 @@
 //! The freezes and quarantines that `/security` shows, and how a quorum lifts them.
 
-use std::collections::BTreeMap;
+use std::{borrow::Borrow, collections::BTreeMap};
 
+use serde::Serialize;
 use serde_json::{Value, json};
 use strongroom_api::failure::ApiError;
 use strongroom_domain::{
-    FreezeId, UserId, freeze::FreezeScope, labels::LabelTarget, proposal::Unfreeze,
+    ClientId, FreezeId, UserId, WalletId,
+    freeze::FreezeScope,
+    labels::LabelTarget,
+    proposal::{ReleaseKey, ReleaseSigner, Subject, Unfreeze},
 };
-use strongroom_projections::{Filter, KEYS, Row};
+use strongroom_projections::{FreezeRow, KeyRow, KeyState, ProposalRow, SignerRow};
 
 use crate::{
     cells,
@@ -21,18 +25,50 @@ use crate::{
 const ROLLBACK_WARNING: &str = "The log was rolled back, so withdrawals can be paid twice. \
     Compare each wallet with its chain before you resume them.";
 
-/// Returns `true` if a log rollback set the freeze in this row, rather than an officer.
-pub(super) fn is_from_rollback(freeze: &Row) -> bool {
-    freeze.read::<UserId>("set_by").is_ok_and(|user| user == UserId::SERVER)
+/// Returns `true` if a log rollback set the freeze, rather than an officer.
+pub(super) fn is_from_rollback(freeze: &FreezeRow) -> bool {
+    freeze.set_by == UserId::SERVER
 }
 
-/// Explains the freeze in this row: its officer's reason in quotes, or [`ROLLBACK_WARNING`].
-pub(super) fn explanation(freeze: &Row) -> String {
-    if is_from_rollback(freeze) { ROLLBACK_WARNING.to_owned() } else { quote(freeze, "reason") }
+/// Explains a freeze: its officer's reason in quotes, or [`ROLLBACK_WARNING`].
+pub(super) fn explanation(freeze: &FreezeRow) -> String {
+    if is_from_rollback(freeze) { ROLLBACK_WARNING.to_owned() } else { quote(&freeze.reason) }
 }
 
-fn quote(row: &Row, column: &str) -> String {
-    format!("“{}”", cells::untyped_reason(row, column))
+fn quote(text: &str) -> String {
+    format!("“{text}”")
+}
+
+/// What a user proposes in order to lift a freeze or a quarantine.
+pub(super) struct Lift {
+    pub(super) subject: Subject,
+    /// The content of `subject`, for a form's `data-question`.
+    pub(super) question: Value,
+}
+
+impl Lift {
+    pub(super) fn new(action: impl Serialize + Into<Subject>) -> Self {
+        Self { question: json!(action), subject: action.into() }
+    }
+
+    /// Returns the open proposal that does this, if any.
+    pub(super) fn proposal<'a>(&self, context: &'a PageContext) -> Option<&'a ProposalRow> {
+        if let Subject::Unfreeze(Unfreeze { freezes }) = &self.subject {
+            return open_unfreeze(context, freezes);
+        }
+        context.proposals.iter().find(|row| row.subject == self.subject)
+    }
+}
+
+/// Finds an open proposal that lifts all of these freezes, and perhaps others.
+fn open_unfreeze<'a, 'b>(
+    context: &'a PageContext,
+    wanted: impl IntoIterator<Item = &'b FreezeId> + Copy,
+) -> Option<&'a ProposalRow> {
+    context.proposals.iter().find(|row| {
+        let Subject::Unfreeze(Unfreeze { freezes }) = &row.subject else { return false };
+        wanted.into_iter().all(|id| freezes.contains(id))
+    })
 }
 
 /// A freeze or quarantine, which only a quorum can lift.
@@ -40,62 +76,57 @@ pub(super) struct Stopped {
     pub(super) name: Markup,
     /// In quotes, unless it is [`ROLLBACK_WARNING`].
     pub(super) reason: String,
-    /// The ID of the user who imposed it. Empty if the projection doesn't record that.
-    pub(super) user: String,
+    /// The user who imposed it. `None` if the projection doesn't record that.
+    pub(super) user: Option<UserId>,
     pub(super) since: Markup,
-    /// The kind of proposal that lifts it. `question` is that proposal's subject, as the log stores
-    /// it.
-    pub(super) kind: &'static str,
-    pub(super) question: Value,
+    pub(super) lift: Lift,
 }
 
 impl Stopped {
     pub(super) fn can_propose(&self, context: &PageContext) -> bool {
-        context.may(&format!("propose_{}", self.kind))
+        context.may(&format!("propose_{}", self.lift.subject.name()))
     }
 }
 
 /// Describes the freezes in force, and the signers and keys in quarantine.
 pub(super) async fn stopped(
     context: &PageContext,
-    freezes: &[Row],
-    signers: &[Row],
+    freezes: &[FreezeRow],
+    signers: &[SignerRow],
 ) -> Result<Vec<Stopped>, ApiError> {
-    let keys = readable_rows(context, &KEYS, Filter::equals("state", "quarantined")).await?;
+    let keys: Vec<KeyRow> =
+        readable_rows(context, KeyRow::state.equals(KeyState::Quarantined)).await?;
     let mut stopped = Vec::new();
     for row in freezes {
-        let name = frozen_name(context, row);
+        let name = frozen_name(context, &row.scope, row.emergency_halt);
         stopped.push(Stopped {
-            name: match row.read::<FreezeScope>("scope")? {
+            name: match row.scope {
                 FreezeScope::Client(id) => link(&format!("/clients/{id}"), &name),
                 FreezeScope::Wallet(id) => link(&format!("/wallets/{id}"), &name),
                 FreezeScope::Destination { .. } | FreezeScope::Everything => plain(&name),
             },
             reason: explanation(row),
-            user: row.text("set_by").to_owned(),
-            since: context.untyped_ago(row, "set_at")?,
-            kind: "unfreeze",
-            question: json!({ "freezes": [row.get("freeze")] }),
+            user: Some(row.set_by),
+            since: context.ago(row.set_at),
+            lift: Lift::new(Unfreeze { freezes: [row.freeze].into() }),
         });
     }
-    for row in signers.iter().filter(|row| !row.get("quarantined_by").is_null()) {
+    for row in signers.iter().filter(|row| row.quarantined_by.is_some()) {
         stopped.push(Stopped {
-            name: plain(&format!("{}, in quarantine", signer_name(row, "label"))),
-            reason: quote(row, "quarantined_reason"),
-            user: row.text("quarantined_by").to_owned(),
-            since: context.untyped_ago(row, "changed_at")?,
-            kind: "release_signer",
-            question: json!({ "signer": row.get("signer") }),
+            name: plain(&format!("{}, in quarantine", signer_name(row))),
+            reason: quote(row.quarantined_reason.as_deref().unwrap_or_default()),
+            user: row.quarantined_by,
+            since: context.ago(row.changed_at),
+            lift: Lift::new(ReleaseSigner { signer: row.signer }),
         });
     }
     for row in &keys {
         stopped.push(Stopped {
-            name: plain(&format!("Key …{}, in quarantine", short_id(row.text("key")))),
-            reason: quote(row, "reason"),
-            user: String::new(),
-            since: context.untyped_ago(row, "changed_at")?,
-            kind: "release_key",
-            question: json!({ "key": row.get("key") }),
+            name: plain(&format!("Key …{}, in quarantine", short_id(row.key))),
+            reason: quote(cells::reason(row.reason.as_ref())),
+            user: None,
+            since: context.ago(row.changed_at),
+            lift: Lift::new(ReleaseKey { key: row.key }),
         });
     }
     Ok(stopped)
@@ -103,42 +134,32 @@ pub(super) async fn stopped(
 
 /// Several freezes of one security officer, which a single proposal can lift.
 pub(super) struct OfficerFreezes {
-    /// The officer's ID.
-    pub(super) user: String,
-    pub(super) count: usize,
-    /// The subject of the proposal that lifts them.
-    pub(super) question: Value,
+    pub(super) officer: UserId,
+    pub(super) freezes: Vec<FreezeId>,
+}
+
+impl OfficerFreezes {
+    /// Returns the content of the proposal that lifts them.
+    pub(super) fn question(&self) -> Value {
+        json!({ "freezes": self.freezes })
+    }
+
+    pub(super) fn is_proposed(&self, context: &PageContext) -> bool {
+        open_unfreeze(context, &self.freezes).is_some()
+    }
 }
 
 /// Groups the freezes by officer, omitting officers who have set only one.
-pub(super) fn by_officer(freezes: &[Row]) -> Vec<OfficerFreezes> {
+pub(super) fn by_officer(freezes: &[FreezeRow]) -> Vec<OfficerFreezes> {
     let mut groups = BTreeMap::<_, Vec<_>>::new();
     for row in freezes {
-        groups.entry(row.text("set_by")).or_default().push(row.text("freeze"));
+        groups.entry(row.set_by).or_default().push(row.freeze);
     }
-    let group = |(user, mut ids): (&str, Vec<&str>)| {
-        ids.truncate(Unfreeze::MAX_FREEZES);
-        let question = json!({ "freezes": ids });
-        OfficerFreezes { user: user.to_owned(), count: ids.len(), question }
+    let group = |(officer, mut freezes): (UserId, Vec<FreezeId>)| {
+        freezes.truncate(Unfreeze::MAX_FREEZES);
+        OfficerFreezes { officer, freezes }
     };
     groups.into_iter().filter(|(_, ids)| ids.len() > 1).map(group).collect()
-}
-
-/// Finds an open proposal of this kind with this subject. One that also lifts other freezes counts.
-pub(super) fn open_proposal<'a>(
-    context: &'a PageContext,
-    kind: &str,
-    question: &Value,
-) -> Option<&'a Row> {
-    let covers = |proposed: &Value| match (freeze_ids(proposed), freeze_ids(question)) {
-        (Some(lifted), Some(wanted)) => wanted.iter().all(|id| lifted.contains(id)),
-        (_, _) => proposed == question,
-    };
-    context.proposals.iter().find(|row| row.get("subject").get(kind).is_some_and(covers))
-}
-
-fn freeze_ids(question: &Value) -> Option<&Vec<Value>> {
-    question.get("freezes")?.as_array()
 }
 
 /// A freeze in force.
@@ -167,8 +188,8 @@ impl FreezeNotice {
     }
 
     /// Returns the open proposal to lift this freeze, if any.
-    pub(super) fn proposal<'a>(&self, context: &'a PageContext) -> Option<&'a Row> {
-        open_proposal(context, "unfreeze", &json!({ "freezes": [self.id] }))
+    pub(super) fn proposal<'a>(&self, context: &'a PageContext) -> Option<&'a ProposalRow> {
+        open_unfreeze(context, [&self.id])
     }
 }
 
@@ -194,7 +215,7 @@ impl PageContext {
                 let (officer, reason) = if frozen.is_from_rollback() {
                     (None, ROLLBACK_WARNING.to_owned())
                 } else {
-                    (Some(self.user(frozen.user)), format!("“{}”", frozen.reason))
+                    (Some(self.user(frozen.user)), quote(&frozen.reason))
                 };
                 FreezeNotice { id, scope: frozen.scope.clone(), officer, reason }
             });
@@ -202,28 +223,28 @@ impl PageContext {
         })
     }
 
-    /// Returns `true` if the row's client has a freeze of its own.
-    pub(super) fn is_client_frozen(&self, row: &Row) -> bool {
-        row.read("client").is_ok_and(|id| !self.freezes(&[FreezeScope::Client(id)]).is_empty())
+    /// Returns `true` if the client has a freeze of its own.
+    pub(super) fn is_client_frozen(&self, client: impl Borrow<ClientId>) -> bool {
+        !self.freezes(&[FreezeScope::Client(*client.borrow())]).is_empty()
     }
 
-    /// Returns `true` if the row's wallet has a freeze of its own.
-    pub(super) fn is_wallet_frozen(&self, row: &Row) -> bool {
-        row.read("wallet").is_ok_and(|id| !self.freezes(&[FreezeScope::Wallet(id)]).is_empty())
+    /// Returns `true` if the wallet has a freeze of its own.
+    pub(super) fn is_wallet_frozen(&self, wallet: impl Borrow<WalletId>) -> bool {
+        !self.freezes(&[FreezeScope::Wallet(*wallet.borrow())]).is_empty()
     }
 }
 
 /// Names what a freeze covers: the label of its client or wallet, or else a description.
-pub(super) fn frozen_name(context: &PageContext, row: &Row) -> String {
-    let labeled = match row.read::<FreezeScope>("scope") {
-        Ok(FreezeScope::Client(id)) => LabelTarget::Client(id),
-        Ok(FreezeScope::Wallet(id)) => LabelTarget::Wallet(id),
-        Ok(FreezeScope::Everything) if row.get("emergency_halt") == true => {
+pub(super) fn frozen_name(context: &PageContext, scope: &FreezeScope, is_halt: bool) -> String {
+    let labeled = match scope {
+        FreezeScope::Client(id) => LabelTarget::Client(*id),
+        FreezeScope::Wallet(id) => LabelTarget::Wallet(*id),
+        FreezeScope::Everything if is_halt => {
             return "All signers, by an emergency halt".to_owned();
         }
-        Ok(FreezeScope::Everything) => return "All withdrawals".to_owned(),
-        Ok(FreezeScope::Destination { .. }) | Err(_) => return row.text("covers").to_owned(),
+        FreezeScope::Everything => return "All withdrawals".to_owned(),
+        FreezeScope::Destination { .. } => return scope.to_string(),
     };
     let label = context.label(labeled);
-    label.unwrap_or_else(|| format!("{} …{}", words(labeled.kind()), short_id(row.text("covers"))))
+    label.unwrap_or_else(|| format!("{} …{}", words(labeled.kind()), short_id(scope)))
 }

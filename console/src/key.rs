@@ -3,17 +3,16 @@
 
 use askama::Template;
 use serde::Deserialize;
-use serde_json::{Value, json};
 use strongroom_api::rest::{Id, Problem};
-use strongroom_domain::{KeyId, ProposalId, WalletId};
-use strongroom_projections::{KEYS, Row};
+use strongroom_domain::{KeyId, ProposalId, WalletId, proposal::ReleaseKey};
+use strongroom_projections::{KeyBackupRow, KeyRow, KeyState, SignerRow, WalletState};
 
 use crate::{
     cells,
     escape::Markup,
     format::{self, Tone, state_as},
     frame::{Page, PageContext},
-    freezes::open_proposal,
+    freezes::Lift,
     keys::{Availability, KeySummary, MaintenanceTask, key_quorum, maintenance},
     list::Choice,
     rotation::{KeyWallet, RotationForm},
@@ -36,7 +35,7 @@ struct KeyQuery {
 struct KeyPage<'a> {
     context: &'a PageContext,
     key: &'a KeySummary,
-    row: &'a Row,
+    row: &'a KeyRow,
     wallets: Vec<KeyWallet>,
     tasks: Vec<MaintenanceTask>,
     quorum: String,
@@ -48,8 +47,7 @@ struct KeyPage<'a> {
     candidates: Vec<Choice>,
     rotation: Option<RotationForm>,
     replaces: Option<WalletId>,
-    /// The subject of the proposal that lifts a quarantine.
-    release: Value,
+    release: Lift,
 }
 
 impl KeyPage<'_> {
@@ -58,7 +56,7 @@ impl KeyPage<'_> {
     }
 
     fn can_quarantine(&self) -> bool {
-        let is_usable = self.key.is_generated() && self.row.text("state") != "quarantined";
+        let is_usable = self.key.is_generated() && self.row.state != KeyState::Quarantined;
         is_usable && self.context.may("quarantine_key")
     }
 
@@ -70,18 +68,15 @@ impl KeyPage<'_> {
         let has_backup = self.key.participants.iter().any(|it| it.backup.is_some());
         has_backup && self.context.may("record_drill")
     }
-
-    fn release_proposal(&self) -> Option<&Row> {
-        open_proposal(self.context, "release_key", &self.release)
-    }
 }
 
 pub(super) async fn page(context: PageContext, Id(id): Id<KeyId>) -> Result<Page, Problem> {
     let KeyQuery { wallet, successor, replaces } = context.query()?;
-    let row = context.untyped_row(&KEYS, id).await?;
+    let row = context.row(id).await?;
     let signers = signers(&context).await?;
-    let key = KeySummary::new(&context, &row, &signers)?;
-    let wallets = KeyWallet::list(&context, &row)?;
+    let key = KeySummary::new(&context, row, &signers);
+    let row = &key.row;
+    let wallets = KeyWallet::list(&context, row);
     // The sibling that the link names, or else the first that still needs a rotation.
     let named = wallets.iter().find(|it| Some(it.id) == wallet);
     let rotated = named.or_else(|| wallets.iter().min_by_key(|it| it.successor.is_some()));
@@ -96,43 +91,41 @@ pub(super) async fn page(context: PageContext, Id(id): Id<KeyId>) -> Result<Page
     let page = KeyPage {
         context: &context,
         key: &key,
-        row: &row,
+        row,
         wallets,
-        tasks: maintenance(&row, &key.name, &signers, context.now)?,
+        tasks: maintenance(row, &key.name, &signers, context.now),
         quorum: key_quorum(&context),
         change,
         planned_wallet: is_planned.then(|| WalletId::planned(id)),
         candidates: candidates(&key, &signers),
         rotation,
         replaces,
-        release: json!({ "key": id }),
+        release: Lift::new(ReleaseKey { key: id }),
     };
     context.page("Key", &page)
 }
 
 /// Returns the connected signers that hold no share of the key, and may get one.
-fn candidates(key: &KeySummary, signers: &[Row]) -> Vec<Choice> {
-    let candidate = |signer: &Row| {
-        let id = signer.text("signer");
-        let note = match Availability::new(signer, key.id()) {
+fn candidates(key: &KeySummary, signers: &[SignerRow]) -> Vec<Choice> {
+    let candidate = |signer: &SignerRow| {
+        let id = signer.signer;
+        let note = match Availability::new(signer, Some(key.id())) {
             Availability::AirGapped | Availability::SimulatedAirGap | Availability::Quarantined => {
                 return None;
             }
             Availability::Unreachable => " (unreachable)",
             Availability::Online | Availability::KeyUnusable => "",
         };
-        let is_new = signer.get("retired") != true && key.participants.iter().all(|it| it.id != id);
-        is_new.then(|| Choice::new(id, &(signer_name(signer, "label") + note)))
+        let is_new = !signer.retired && key.participants.iter().all(|it| it.id != id);
+        is_new.then(|| Choice::new(&id.to_string(), &(signer_name(signer) + note)))
     };
     signers.iter().filter_map(candidate).collect()
 }
 
-fn backup_state(backup: Option<&Row>) -> Markup {
+fn backup_state(backup: Option<&KeyBackupRow>) -> Markup {
     match backup {
         None => state_as(Tone::Stopped, "No backup"),
-        Some(backup) if backup.get("drill_overdue") == true => {
-            state_as(Tone::Held, "Drill overdue")
-        }
+        Some(backup) if backup.drill_overdue => state_as(Tone::Held, "Drill overdue"),
         Some(_) => state_as(Tone::Paid, "Backed up"),
     }
 }

@@ -5,17 +5,17 @@ use std::cmp::Reverse;
 use askama::Template;
 use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_domain::{
-    KeyId, Timestamp, WalletId,
+    KeyId, SignerId, Timestamp, WalletId,
     key::{Key, KeyScheme, Protocol},
     labels::LabelTarget,
 };
-use strongroom_projections::{Filter, KEYS, Page as RowRange, Row};
+use strongroom_projections::{KeyBackupRow, KeyRow, KeyState, Page as RowRange, SignerRow};
 
 use crate::{
     escape::Markup,
     format::{self, Tone, joined, plain, seconds_between, short_id, state_as, time},
     frame::{Page, PageContext},
-    list::{ListFilter, UntypedListing},
+    list::{ListFilter, Listing},
     security::{name_of_signer, signers},
 };
 
@@ -30,7 +30,7 @@ const MAX_TASKS: usize = 20;
 #[template(path = "key-list.html")]
 struct KeyList<'a> {
     context: &'a PageContext,
-    listing: &'a UntypedListing,
+    listing: &'a Listing<KeyRow>,
     keys: Vec<KeySummary>,
     tasks: Vec<MaintenanceTask>,
     /// The number of tasks, including those that aren't shown.
@@ -41,10 +41,10 @@ struct KeyList<'a> {
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.untyped_list(&KEYS, &[ListFilter::Column("state")]).await?;
+    let listing = context.list::<KeyRow>(&[ListFilter::Column(KeyRow::state.name)]).await?;
     let signers = signers(&context).await?;
-    let keys = listing.rows.iter().map(|row| KeySummary::new(&context, row, &signers));
-    let keys = keys.collect::<Result<_, _>>()?;
+    let keys =
+        listing.rows.iter().map(|row| KeySummary::new(&context, row.clone(), &signers)).collect();
     let (mut tasks, is_partial) = all_tasks(&context, &signers).await?;
     let task_count = tasks.len();
     tasks.truncate(MAX_TASKS);
@@ -65,17 +65,17 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
 /// there were too many keys to check them all.
 async fn all_tasks(
     context: &PageContext,
-    signers: &[Row],
+    signers: &[SignerRow],
 ) -> Result<(Vec<MaintenanceTask>, bool), ApiError> {
     let mut tasks = Vec::new();
     let mut is_partial = false;
     for protocol in Protocol::ALL.into_iter().filter(|it| it.scheme() == KeyScheme::Threshold) {
-        let filter = Filter::equals("protocol", protocol.name());
+        let filter = KeyRow::protocol.equals(protocol);
         let range = RowRange::oldest(MAX_CHECKED_KEYS);
-        let (rows, next) = context.application.rows(&context.caller, &KEYS, filter, range).await?;
+        let (rows, next) = context.rows::<KeyRow>(filter, range).await?;
         is_partial |= next.is_some();
         for row in &rows {
-            tasks.extend(maintenance(row, &key_name(context, row)?, signers, context.now)?);
+            tasks.extend(maintenance(row, &key_name(context, row), signers, context.now));
         }
     }
     tasks.sort_by_key(|task| (task.kind, Reverse(task.days)));
@@ -93,18 +93,17 @@ pub(super) fn key_quorum(context: &PageContext) -> String {
 /// Returns a wallet's label, or the end of its ID if it has none or the user may not read it.
 pub(super) fn wallet_name(context: &PageContext, wallet: WalletId) -> String {
     let label = context.label(LabelTarget::Wallet(wallet)).filter(|_| context.may("read_wallets"));
-    label.unwrap_or_else(|| format!("Wallet …{}", short_id(&wallet.to_string())))
+    label.unwrap_or_else(|| format!("Wallet …{}", short_id(wallet)))
 }
 
-/// Names a row of `KEYS` after its original wallet, because keys have no labels.
-pub(super) fn key_name(context: &PageContext, row: &Row) -> Result<String, ApiError> {
-    if let Some(wallet) = row.read::<Vec<WalletId>>("wallets")?.first() {
-        return Ok(wallet_name(context, *wallet));
+/// Names a key after its original wallet, because keys have no labels.
+fn key_name(context: &PageContext, row: &KeyRow) -> String {
+    if let Some(wallet) = row.wallets.first() {
+        return wallet_name(context, *wallet);
     }
-    let id: KeyId = row.read("key")?;
-    let planned = context.state(|state| state.planned_wallets.get(&id)?.label.clone());
+    let planned = context.state(|state| state.planned_wallets.get(&row.key)?.label.clone());
     let planned = planned.filter(|_| context.may("read_wallets")).map(|label| label.to_string());
-    Ok(planned.unwrap_or_else(|| format!("Unassigned key …{}", short_id(row.text("key")))))
+    planned.unwrap_or_else(|| format!("Unassigned key …{}", short_id(row.key)))
 }
 
 /// Returns the name of a protocol's scheme, and what distinguishes it from the scheme's others.
@@ -137,17 +136,17 @@ pub(super) enum Availability {
 }
 
 impl Availability {
-    /// `signer` is a row of `SIGNERS`.
-    pub(super) fn new(signer: &Row, key: &str) -> Self {
-        if !signer.get("quarantined_by").is_null() {
+    /// `key` is `None` for a key that doesn't exist yet.
+    pub(super) fn new(signer: &SignerRow, key: Option<KeyId>) -> Self {
+        if signer.quarantined_by.is_some() {
             Self::Quarantined
-        } else if signer.get("simulated_air_gap") == true {
+        } else if signer.simulated_air_gap {
             Self::SimulatedAirGap
-        } else if signer.get("offline") == true {
+        } else if signer.offline {
             Self::AirGapped
-        } else if signer.get("behind").is_null() {
+        } else if signer.behind.is_none() {
             Self::Unreachable
-        } else if signer.rows("unusable").iter().any(|unusable| unusable.text("key") == key) {
+        } else if signer.unusable.iter().any(|unusable| Some(unusable.key) == key) {
             Self::KeyUnusable
         } else {
             Self::Online
@@ -176,41 +175,36 @@ impl Availability {
 
 /// A signer that holds a key, or a share of it.
 pub(super) struct Participant {
-    pub(super) id: String,
+    pub(super) id: SignerId,
     pub(super) name: String,
     pub(super) availability: Availability,
-    /// The row of `KEY_BACKUPS` for its current share, if there is one.
-    pub(super) backup: Option<Row>,
+    /// The backup of its current share, if there is one.
+    pub(super) backup: Option<KeyBackupRow>,
 }
 
 /// What the list and the key's own page show of a key.
 pub(super) struct KeySummary {
-    pub(super) row: Row,
+    pub(super) row: KeyRow,
     pub(super) name: String,
-    pub(super) protocol: Protocol,
-    pub(super) threshold: usize,
     pub(super) participants: Vec<Participant>,
     /// The names of a multisig key's external cosigners.
     pub(super) cosigners: Vec<String>,
     pub(super) age: String,
-    /// How long ago the last refresh or reshare was. `None` if there was none.
-    pub(super) refreshed: Option<String>,
+    /// How long ago the last refresh or reshare was, and when. `None` if there was none.
+    pub(super) refreshed: Option<(String, Timestamp)>,
 }
 
 impl KeySummary {
-    pub(super) fn new(context: &PageContext, row: &Row, signers: &[Row]) -> Result<Self, ApiError> {
-        let id: KeyId = row.read("key")?;
-        let backups = row.rows("backups");
-        let participant = |signer: &str| {
-            let known = signers.iter().find(|known| known.text("signer") == signer);
-            let is_current = |it: &&Row| it.text("signer") == signer && it.get("in_use") == true;
+    pub(super) fn new(context: &PageContext, row: KeyRow, signers: &[SignerRow]) -> Self {
+        let id = row.key;
+        let participant = |signer: SignerId| {
+            let known = signers.iter().find(|known| known.signer == signer);
             Participant {
-                id: signer.to_owned(),
+                id: signer,
                 name: name_of_signer(signer, signers),
-                availability: known.map_or(Availability::Unreachable, |known| {
-                    Availability::new(known, row.text("key"))
-                }),
-                backup: backups.iter().find(is_current).cloned(),
+                availability: known
+                    .map_or(Availability::Unreachable, |known| Availability::new(known, Some(id))),
+                backup: row.backups.iter().find(|it| it.signer == signer && it.in_use).cloned(),
             }
         };
         let cosigners = context.state(|state| {
@@ -222,31 +216,28 @@ impl KeySummary {
             };
             Some(cosigners.iter().map(|cosigner| cosigner.name.to_string()).collect())
         });
-        let refreshed_at: Option<Timestamp> = row.read("refreshed_at")?;
-        Ok(Self {
-            name: key_name(context, row)?,
-            protocol: row.read("protocol")?,
-            threshold: row.read("threshold")?,
-            participants: row.texts("participants").into_iter().map(participant).collect(),
+        let age = |since| describe_days(days_between(since, context.now));
+        Self {
+            name: key_name(context, &row),
+            participants: row.participants.iter().copied().map(participant).collect(),
             cosigners: cosigners.unwrap_or_default(),
-            age: describe_days(days_between(row.read("requested_at")?, context.now)),
-            refreshed: refreshed_at
-                .map(|at| format!("{} ago", describe_days(days_between(at, context.now)))),
-            row: row.clone(),
-        })
+            age: age(row.requested_at),
+            refreshed: row.refreshed_at.map(|at| (format!("{} ago", age(at)), at)),
+            row,
+        }
     }
 
-    pub(super) fn id(&self) -> &str {
-        self.row.text("key")
+    pub(super) const fn id(&self) -> KeyId {
+        self.row.key
     }
 
-    pub(super) fn is_generated(&self) -> bool {
-        !self.row.get("public_key").is_null()
+    pub(super) const fn is_generated(&self) -> bool {
+        self.row.public_key.is_some()
     }
 
     /// Returns `true` for a generated MPC key. Only those have refreshes, backups and drills.
     pub(super) fn has_shares(&self) -> bool {
-        self.protocol.scheme() == KeyScheme::Threshold && self.is_generated()
+        self.row.protocol.scheme() == KeyScheme::Threshold && self.is_generated()
     }
 
     fn holder_count(&self) -> usize {
@@ -255,19 +246,20 @@ impl KeySummary {
 
     /// Describes the scheme: `MPC, 2 of 3`.
     pub(super) fn scheme(&self) -> String {
-        let (scheme, _) = describe_protocol(self.protocol);
-        if self.protocol.scheme() == KeyScheme::SingleKey || self.row.text("state") == "failed" {
+        let (scheme, _) = describe_protocol(self.row.protocol);
+        if self.row.protocol.scheme() == KeyScheme::SingleKey || self.row.state == KeyState::Failed
+        {
             return scheme.to_owned();
         }
-        format!("{scheme}, {} of {}", self.threshold, self.holder_count())
+        format!("{scheme}, {} of {}", self.row.threshold, self.holder_count())
     }
 
     pub(super) const fn algorithm(&self) -> &'static str {
-        describe_protocol(self.protocol).1
+        describe_protocol(self.row.protocol).1
     }
 
     pub(super) fn backup_state(&self) -> Markup {
-        match self.protocol.scheme() {
+        match self.row.protocol.scheme() {
             _ if !self.is_generated() => return plain("Not applicable"),
             KeyScheme::SingleKey => return plain("Vendor tools, not tracked here"),
             KeyScheme::Multisig => return plain("Mnemonics, not tracked here"),
@@ -277,7 +269,7 @@ impl KeySummary {
         let words = format!("{} of {} backed up", backups.len(), self.participants.len());
         if backups.len() < self.participants.len() {
             state_as(Tone::Stopped, &words)
-        } else if backups.iter().any(|backup| backup.get("drill_overdue") == true) {
+        } else if backups.iter().any(|backup| backup.drill_overdue) {
             state_as(Tone::Held, "Drill overdue")
         } else {
             state_as(Tone::Paid, &words)
@@ -285,16 +277,16 @@ impl KeySummary {
     }
 
     pub(super) fn status(&self) -> Markup {
-        let state = self.row.text("state");
-        if state != "active" {
-            return format::untyped_state(state);
+        if self.row.state != KeyState::Active {
+            return format::state(self.row.state);
         }
         let missing = self.participants.iter().filter(|it| !it.availability.can_sign()).count();
         let available = self.holder_count().saturating_sub(missing);
         if missing == 0 {
             return state_as(Tone::Paid, "Active");
         }
-        let tone = if available < self.threshold { Tone::Stopped } else { Tone::Held };
+        let tone =
+            if available < usize::from(self.row.threshold) { Tone::Stopped } else { Tone::Held };
         state_as(tone, &format!("{available} of {} available", self.holder_count()))
     }
 }
@@ -344,7 +336,7 @@ impl TaskKind {
 /// A backup, drill or refresh that is due.
 pub(super) struct MaintenanceTask {
     pub(super) kind: TaskKind,
-    pub(super) key: String,
+    pub(super) key: KeyId,
     pub(super) title: String,
     pub(super) detail: Markup,
     /// The age of the shares, or for a drill how long it has been overdue.
@@ -357,26 +349,26 @@ impl MaintenanceTask {
     }
 }
 
-/// Returns what is due for a row of `KEYS`. A retired key still signs for late deposits, so it
+/// Returns what is due for a key. A retired key still signs for late deposits, so it
 /// needs its backups, but no refresh.
 pub(super) fn maintenance(
-    key: &Row,
+    key: &KeyRow,
     name: &str,
-    signers: &[Row],
+    signers: &[SignerRow],
     now: Timestamp,
-) -> Result<Vec<MaintenanceTask>, ApiError> {
+) -> Vec<MaintenanceTask> {
     let mut tasks = Vec::new();
     let mut add = |kind, title: String, detail, since| {
-        let (key, days) = (key.text("key").to_owned(), days_between(since, now));
+        let (key, days) = (key.key, days_between(since, now));
         tasks.push(MaintenanceTask { kind, key, title: format!("{name}: {title}"), detail, days });
     };
-    let names = |ids: &[&str]| {
-        ids.iter().map(|id| name_of_signer(id, signers)).collect::<Vec<_>>().join(", ")
+    let names = |ids: &[SignerId]| {
+        ids.iter().map(|id| name_of_signer(*id, signers)).collect::<Vec<_>>().join(", ")
     };
-    let refreshed_at: Option<Timestamp> = key.read("refreshed_at")?;
-    let shares_since = refreshed_at.unwrap_or(key.read("requested_at")?);
+    let refreshed_at = key.refreshed_at;
+    let shares_since = refreshed_at.unwrap_or(key.requested_at);
 
-    let missing = key.texts("not_backed_up");
+    let missing = &key.not_backed_up;
     if !missing.is_empty() {
         let detail = match refreshed_at {
             Some(at) => {
@@ -384,22 +376,20 @@ pub(super) fn maintenance(
             }
             None => plain("A lost share can’t be restored without a backup."),
         };
-        add(TaskKind::Backup, format!("no backup for {}", names(&missing)), detail, shares_since);
+        add(TaskKind::Backup, format!("no backup for {}", names(missing)), detail, shares_since);
     }
 
-    let mut overdue = key.rows("backups");
-    overdue.retain(|backup| backup.get("drill_overdue") == true);
-    let due = overdue.iter().map(|backup| backup.read::<Timestamp>("drill_due_at"));
-    if let Some(due_at) = due.collect::<Result<Vec<_>, _>>()?.into_iter().min() {
-        let ids: Vec<_> = overdue.iter().map(|backup| backup.text("signer")).collect();
+    let overdue = || key.backups.iter().filter(|backup| backup.drill_overdue);
+    if let Some(due_at) = overdue().map(|backup| backup.drill_due_at).min() {
+        let ids: Vec<_> = overdue().map(|backup| backup.signer).collect();
         let title = format!("recovery drill is overdue for {}", names(&ids));
         let detail = joined(&[plain("A drill is due every 90 days. Due: "), time(due_at, now)]);
         add(TaskKind::Drill, title, detail, due_at);
     }
 
-    let can_refresh = key.read::<Protocol>("protocol")?.scheme() == KeyScheme::Threshold
-        && key.text("state") == "active"
-        && key.get("change").is_null();
+    let can_refresh = key.protocol.scheme() == KeyScheme::Threshold
+        && key.state == KeyState::Active
+        && key.change.is_none();
     if can_refresh && days_between(shares_since, now) >= REFRESH_AFTER_DAYS {
         let title = match refreshed_at {
             Some(_) => "shares haven’t been refreshed for a year",
@@ -408,7 +398,7 @@ pub(super) fn maintenance(
         let detail = plain("Old shares don’t combine with new ones. Addresses don’t change.");
         add(TaskKind::Refresh, title.to_owned(), detail, shares_since);
     }
-    Ok(tasks)
+    tasks
 }
 
 const fn days_between(from: Timestamp, until: Timestamp) -> u64 {
@@ -425,32 +415,62 @@ fn describe_days(days: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, json};
+    use serde_json::{from_value, json};
+    use strongroom_projections::KeyProofState;
+    use uuid::Uuid;
 
     use super::*;
 
+    const ID: Uuid = Uuid::from_u128(1);
+
+    fn day(number: u64) -> Timestamp {
+        Timestamp::EPOCH.plus_seconds(number * 86_400)
+    }
+
+    /// Returns an active MPC key that was requested on day 0.
+    fn key() -> KeyRow {
+        let row = json!({
+            "position": 1, "key": ID, "protocol": Protocol::FrostEd25519, "state": KeyState::Active,
+            "requested_at": day(0), "changed_at": day(0), "proposal": ID, "initiator": ID,
+            "threshold": 2, "epoch": 1, "proof": KeyProofState::Given,
+            "participants": [], "wallets": [], "backups": [], "not_backed_up": [],
+        });
+        from_value(row).unwrap()
+    }
+
+    fn backup(drill_due_at: Timestamp, drill_overdue: bool) -> KeyBackupRow {
+        KeyBackupRow {
+            position: 2,
+            key: KeyId(ID),
+            signer: SignerId(ID),
+            epoch: 1,
+            in_use: true,
+            threshold: 2,
+            officers: Vec::new(),
+            taken_at: day(0),
+            drilled_at: None,
+            drill_due_at,
+            drill_overdue,
+        }
+    }
+
     #[test]
     fn maintenance_is_due_for_missing_backups_late_drills_and_old_shares() {
-        let day = |number: u64| Timestamp::EPOCH.plus_seconds(number * 86_400);
-        let due = |changes: Value| {
-            let mut key = Row::from_json(&json!({
-                "protocol": "frost-ed25519/1", "state": "active", "requested_at": day(0),
-            }));
-            key.0.extend(Row::from_json(&changes).0);
-            let tasks = maintenance(&key, "Hot", &[], day(400)).unwrap();
+        let due = |key: KeyRow| {
+            let tasks = maintenance(&key, "Hot", &[], day(400));
             tasks.iter().map(|task| (task.kind, task.days)).collect::<Vec<_>>()
         };
-        assert_eq!(due(json!({})), [(TaskKind::Refresh, 400)]);
-        assert_eq!(due(json!({ "refreshed_at": day(35) })), [(TaskKind::Refresh, 365)]);
-        assert_eq!(due(json!({ "refreshed_at": day(36) })), []);
-        assert_eq!(due(json!({ "change": {} })), []);
-        assert_eq!(due(json!({ "protocol": "pkcs11-ed25519/1" })), []);
-        let missing = json!({ "refreshed_at": day(394), "not_backed_up": ["a"] });
+        let refreshed_on = |number| KeyRow { refreshed_at: Some(day(number)), ..key() };
+        assert_eq!(due(key()), [(TaskKind::Refresh, 400)]);
+        assert_eq!(due(refreshed_on(35)), [(TaskKind::Refresh, 365)]);
+        assert_eq!(due(refreshed_on(36)), []);
+        let change = json!({ "key": ID, "dropped": [], "joining": null, "helpers": [] });
+        assert_eq!(due(KeyRow { change: Some(from_value(change).unwrap()), ..key() }), []);
+        assert_eq!(due(KeyRow { protocol: Protocol::Pkcs11Ed25519, ..key() }), []);
+        let missing = KeyRow { not_backed_up: vec![SignerId(ID)], ..refreshed_on(394) };
         assert_eq!(due(missing), [(TaskKind::Backup, 6)]);
-        let backups = json!([
-            { "drill_overdue": true, "drill_due_at": day(387) },
-            { "drill_overdue": false, "drill_due_at": day(10) },
-        ]);
-        assert_eq!(due(json!({ "state": "retired", "backups": backups })), [(TaskKind::Drill, 13)]);
+        let backups = vec![backup(day(387), true), backup(day(10), false)];
+        let retired = KeyRow { state: KeyState::Retired, backups, ..key() };
+        assert_eq!(due(retired), [(TaskKind::Drill, 13)]);
     }
 }

@@ -3,12 +3,12 @@
 
 use askama::Template;
 use strongroom_api::rest::{Problem, encoded};
-use strongroom_projections::ENTRIES;
+use strongroom_projections::EntryRow;
 
 use crate::{
     format::{self, short_id, words},
     frame::{Page, PageContext},
-    list::{ListFilter, UntypedListing},
+    list::{ListFilter, Listing},
 };
 
 const FILTERS: &[ListFilter] = &[ListFilter::EventType, ListFilter::Actor, ListFilter::Period];
@@ -17,14 +17,14 @@ const FILTERS: &[ListFilter] = &[ListFilter::EventType, ListFilter::Actor, ListF
 #[template(path = "log.html")]
 struct LogPage<'a> {
     context: &'a PageContext,
-    listing: UntypedListing,
+    listing: Listing<EntryRow>,
     size: u64,
     /// How many of the newest entries the witnesses haven't cosigned yet.
     unsigned: u64,
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.untyped_list(&ENTRIES, FILTERS).await?;
+    let listing = context.list(FILTERS).await?;
     let size = context.application.log_head().position;
     let unsigned = size.saturating_sub(context.cosigned);
     context.page("Audit log", &LogPage { context: &context, listing, size, unsigned })

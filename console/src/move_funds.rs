@@ -16,7 +16,7 @@ use strongroom_domain::{
     Address, AddressPath, Asset, Network, State, TransferId, WalletId, max_balance_of,
     policy::{Destination, Label},
 };
-use strongroom_projections::{ADDRESSES, Filter, PROPOSALS, Page as RowRange, Row, WALLETS};
+use strongroom_projections::{ADDRESSES, AccountRow, Filter, PROPOSALS, Page as RowRange, WALLETS};
 use uuid::Uuid;
 
 use crate::{
@@ -110,9 +110,9 @@ pub(super) async fn page(context: PageContext, Id(wallet): Id<WalletId>) -> Resu
     form.asset = asset.to_string();
 
     let accounts = house_accounts(&context, asset).await?;
-    let account = accounts.iter().find(|account| account.text("account") == form.account);
+    let account = accounts.iter().find(|account| account.account.to_string() == form.account);
     let account = account.or_else(|| default_account(&context, &accounts, to));
-    form.account = account.map(|account| account.text("account").to_owned()).unwrap_or_default();
+    form.account = account.map(|account| account.account.to_string()).unwrap_or_default();
     let step = match (account, to) {
         _ if !context.may("request_transfer") => {
             MoveStep::Impossible("Moving funds takes the initiator role.".to_owned())
@@ -131,9 +131,9 @@ pub(super) async fn page(context: PageContext, Id(wallet): Id<WalletId>) -> Resu
         name: wallet_name(&context, wallet),
         network,
         form,
-        targets: others.iter().map(wallet_choice).collect(),
+        targets: crate::list::parse_rows(others)?.iter().map(wallet_choice).collect(),
         assets: asset_choices(&context, wallet, asset),
-        accounts: accounts.collect::<Result<_, _>>()?,
+        accounts: accounts.collect(),
         step,
         rebalancing: to.and_then(|to| {
             describe_rebalancing(&context, to, wallet, asset)
@@ -148,14 +148,14 @@ pub(super) async fn page(context: PageContext, Id(wallet): Id<WalletId>) -> Resu
 /// are usable without a sweep.
 fn default_account<'a>(
     context: &PageContext,
-    accounts: &'a [Row],
+    accounts: &'a [AccountRow],
     to: Option<WalletId>,
-) -> Option<&'a Row> {
+) -> Option<&'a AccountRow> {
     let owner = context.state(|state| {
         let (_, owner) = active_wallet(state, to?)?.address_at(AddressPath::OMNIBUS)?;
         Some(state.accounts.get(&owner?)?.active().ok()?.client)
     });
-    let is_owner = |it: &&Row| *it.get("client") == json!(owner) && it.text("available") != "0";
+    let is_owner = |it: &&AccountRow| Some(it.client) == owner && !it.available.is_zero();
     accounts.iter().find(is_owner).or(accounts.first())
 }
 
@@ -186,7 +186,7 @@ impl Route {
     async fn next_step(
         &self,
         context: &PageContext,
-        account: &Row,
+        account: &AccountRow,
         typed_amount: &str,
     ) -> Result<MoveStep, ApiError> {
         let mut mistake = String::new();
@@ -194,7 +194,7 @@ impl Route {
             let is_empty = mistake.is_empty();
             return Ok(if is_empty { MoveStep::Incomplete } else { MoveStep::Impossible(mistake) });
         };
-        let available = account.read("available")?;
+        let available = account.available;
         if amount > available {
             let available = amount_text(&context.tokens, available, self.asset);
             return Ok(MoveStep::Impossible(format!(
@@ -202,7 +202,7 @@ impl Route {
             )));
         }
         let Some(address) = self.receiving_address(context, account).await? else {
-            return Ok(MoveStep::NeedsAddress(json!({ "client_id": account.get("client") })));
+            return Ok(MoveStep::NeedsAddress(json!({ "client_id": account.client })));
         };
         if let Some(policy) = self.policy_listing(context, &address) {
             let rival = rival_change(context).await?;
@@ -210,7 +210,7 @@ impl Route {
         }
         // Each preview has its own external ID, so resubmitting it can't move the funds twice.
         let body = json!({
-            "account_id": account.get("account"), "wallet_id": self.from, "asset": self.asset,
+            "account_id": account.account, "wallet_id": self.from, "asset": self.asset,
             "amount": amount, "destination": address, "max_fee": null,
             "external_id": format!("console-move-{}", Uuid::now_v7()),
         });
@@ -231,13 +231,13 @@ impl Route {
     async fn receiving_address(
         &self,
         context: &PageContext,
-        account: &Row,
+        account: &AccountRow,
     ) -> Result<Option<Address>, ApiError> {
         // Tokens arrive at the address of the client's account in the native asset.
         let mut filter = if self.asset.is_native() {
-            Filter::equals("account", account.text("account"))
+            Filter::equals("account", account.account)
         } else {
-            Filter::equals("client", account.text("client"))
+            Filter::equals("client", account.client)
         };
         filter.cells.push(("wallet", json!(self.to)));
         let first = RowRange::oldest(1);

@@ -10,7 +10,7 @@ use strongroom_domain::{
     key::{ActiveKey, KeyScheme, PossessionStatus, Protocol},
     wallet::Tier,
 };
-use strongroom_projections::Row;
+use strongroom_projections::SignerRow;
 
 use crate::{
     format::{network_name, short_id},
@@ -239,7 +239,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
 }
 
 /// Returns the newest keys that can get a wallet, or only `wanted` if it is given.
-fn spare_keys(state: &State, wanted: Option<KeyId>, signers: &[Row]) -> Vec<SpareKey> {
+fn spare_keys(state: &State, wanted: Option<KeyId>, signers: &[SignerRow]) -> Vec<SpareKey> {
     let Ok(governance) = state.governance.in_force() else { return Vec::new() };
     let keys = state.keys.values().rev().filter_map(|key| key.active().ok());
     let spare = keys.filter(|key| {
@@ -250,13 +250,13 @@ fn spare_keys(state: &State, wanted: Option<KeyId>, signers: &[Row]) -> Vec<Spar
     let describe = |key: &ActiveKey| {
         let ids = key.participants.values();
         let connected = ids.clone().filter(|id| !governance.is_offline(**id)).count();
-        let names: Vec<_> = ids.map(|id| name_of_signer(&id.to_string(), signers)).collect();
+        let names: Vec<_> = ids.map(|id| name_of_signer(*id, signers)).collect();
         let (scheme, _) = describe_protocol(key.plan.protocol);
         let id = key.plan.key;
         SpareKey {
             id,
             protocol: key.plan.protocol,
-            words: format!("{scheme} key …{} at {}", short_id(&id.to_string()), names.join(", ")),
+            words: format!("{scheme} key …{} at {}", short_id(id), names.join(", ")),
             is_air_gapped: connected.saturating_add(key.cosigners.len())
                 < usize::from(key.plan.threshold),
         }
@@ -267,22 +267,22 @@ fn spare_keys(state: &State, wanted: Option<KeyId>, signers: &[Row]) -> Vec<Spar
 /// Returns the signers that can hold a key of this scheme. The participants of `old_key` are
 /// preselected, but only if all of them still qualify.
 fn signer_choices(
-    signers: &[Row],
+    signers: &[SignerRow],
     scheme: KeySource,
     old_key: Option<&ActiveKey>,
 ) -> Vec<SignerChoice> {
-    let choice = |row: &Row| {
-        let availability = Availability::new(row, "");
+    let choice = |row: &SignerRow| {
+        let availability = Availability::new(row, None);
         let is_excluded = availability == Availability::Quarantined
             || (matches!(availability, Availability::AirGapped | Availability::SimulatedAirGap)
                 && scheme == KeySource::Mpc);
-        let note = match row.text("hsm") {
-            "" => availability.words().to_owned(),
-            hsm => format!("{}. HSM: {hsm}", availability.words()),
+        let note = match &row.hsm {
+            None => availability.words().to_owned(),
+            Some(hsm) => format!("{}. HSM: {hsm}", availability.words()),
         };
-        (!is_excluded && row.get("retired") != true).then(|| SignerChoice {
-            id: row.text("signer").to_owned(),
-            name: signer_name(row, "label"),
+        (!is_excluded && !row.retired).then(|| SignerChoice {
+            id: row.signer.to_string(),
+            name: signer_name(row),
             note,
             is_chosen: false,
         })

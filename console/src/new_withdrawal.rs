@@ -284,7 +284,9 @@ async fn read_payer(
     let account_options = accounts.iter().rev().map(|row| account_option(context, row));
     Ok(Some(Payer {
         client: name(account.text("client_label"), client),
-        is_frozen: context.is_client_frozen(account),
+        is_frozen: account
+            .read::<strongroom_domain::ClientId>("client")
+            .is_ok_and(|id| context.is_client_frozen(id)),
         asset,
         available: account.read("available")?,
         accounts: account_options.collect::<Result<_, _>>()?,

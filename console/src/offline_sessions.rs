@@ -3,13 +3,13 @@
 
 use askama::Template;
 use strongroom_api::{application::views::OfflineWorkItem, rest::Problem};
-use strongroom_projections::{OFFLINE_SESSIONS, Row};
+use strongroom_projections::{OfflineSessionRow, SignerRow};
 
 use crate::{
     escape::Markup,
     format::{Tone, short_id, state_as, words},
     frame::{Page, PageContext},
-    list::UntypedListing,
+    list::Listing,
     security::{name_of_signer, signers},
 };
 
@@ -17,13 +17,13 @@ use crate::{
 #[template(path = "offline-sessions.html")]
 struct OfflineSessionsPage<'a> {
     context: &'a PageContext,
-    listing: UntypedListing,
+    listing: Listing<OfflineSessionRow>,
     waiting: Vec<OfflineWorkItem>,
-    signers: &'a [Row],
+    signers: &'a [SignerRow],
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.untyped_list(&OFFLINE_SESSIONS, &[]).await?;
+    let listing = context.list(&[]).await?;
     let signers = signers(&context).await?;
     let waiting = context.application.offline_work(&context.presenter)?.items;
     let page = OfflineSessionsPage { context: &context, listing, waiting, signers: &signers };
@@ -47,10 +47,10 @@ fn progress(item: &OfflineWorkItem) -> String {
 
 /// Renders the number on the sealed bag that holds the signer's mnemonic. If it has changed since
 /// the previous session, the bag may have been opened.
-fn seal(offline_session: &Row) -> Markup {
-    let seal = offline_session.text("seal");
-    match offline_session.text("seal_before") {
-        "" => state_as(Tone::Paid, seal),
-        before => state_as(Tone::Held, &format!("{seal}, before {before}")),
+fn seal(offline_session: &OfflineSessionRow) -> Markup {
+    let seal = offline_session.seal.as_str();
+    match &offline_session.seal_before {
+        None => state_as(Tone::Paid, seal),
+        Some(before) => state_as(Tone::Held, &format!("{seal}, before {before}")),
     }
 }

@@ -92,7 +92,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
             value_figure(&context, "Client assets", "Owed to clients", &totals, |total| total.owed),
             value_figure(&context, "Own funds", "In house accounts", &totals, |total| total.house),
             asset_coverage.figure(),
-            approvals_figure(&context)?,
+            approvals_figure(&context),
         ],
         has_assets: !totals.is_empty(),
         trends: trends(&context).await?,
@@ -176,27 +176,24 @@ fn value_figure(
     }
 }
 
-fn approvals_figure(context: &PageContext) -> Result<Figure, ApiError> {
+fn approvals_figure(context: &PageContext) -> Figure {
     const TITLE: &str = "Pending approvals";
     if !context.may("read_proposals") {
-        return Ok(Figure::new(TITLE, "–", plain("Your role can’t read approval requests")));
+        return Figure::new(TITLE, "–", plain("Your role can’t read approval requests"));
     }
     let mine = context.proposals_awaiting_vote();
-    let note = match mine.iter().min_by_key(|proposal| proposal.position()) {
+    let note = match mine.iter().min_by_key(|proposal| proposal.position) {
         Some(oldest) => joined(&[
             link("/approvals", &format!("{} for you to approve", context.awaiting_vote.len())),
             plain(", oldest "),
-            context.untyped_ago(oldest, "opened_at")?,
+            context.ago(oldest.opened_at),
         ]),
         None if context.proposals.is_empty() => plain("No open requests"),
         None => link("/approvals", "Waiting for others"),
     };
     let open = context.proposals.len().max(context.awaiting_vote.len());
     let number = format!("{open}{}", if open >= MAX_PROPOSALS { "+" } else { "" });
-    Ok(Figure {
-        tone: (!mine.is_empty()).then_some(Tone::Waits),
-        ..Figure::new(TITLE, number, note)
-    })
+    Figure { tone: (!mine.is_empty()).then_some(Tone::Waits), ..Figure::new(TITLE, number, note) }
 }
 
 async fn screened_deposits(context: &PageContext) -> Result<String, ApiError> {
@@ -257,7 +254,7 @@ fn newest_withdrawals(states: &[InState]) -> Vec<&Row> {
 }
 
 fn open_state(context: &PageContext, row: &Row) -> Markup {
-    if context.waits_for_me(row) && stopping_freeze(context, row).is_none() {
+    if context.untyped_waits_for_me(row) && stopping_freeze(context, row).is_none() {
         state_as(Tone::Waits, "Waits for you")
     } else {
         transfer_state(context, row)

@@ -2,7 +2,6 @@
 
 use askama::Template;
 use serde::Deserialize;
-use serde_json::Value;
 use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_domain::{
     Asset, Timestamp, Tokens,
@@ -12,13 +11,13 @@ use strongroom_domain::{
     proposal::Subject,
     wallet::Tier,
 };
-use strongroom_projections::{Filter, POLICIES, PROPOSALS, Row, fold_for_search};
+use strongroom_projections::{ApprovalState, Filter, PolicyRow, ProposalRow, fold_for_search};
 
 use crate::{
     approvals::approval_count,
     cells,
     escape::{Markup, markup},
-    format::{capitalized, plain, time, untyped_time_left},
+    format::{capitalized, plain, time, time_left},
     frame::{Page, PageContext},
     limits::usage_by_rule,
     list::Choice,
@@ -133,7 +132,7 @@ struct RuleRow {
 }
 
 struct ProposedPolicy<'a> {
-    row: &'a Row,
+    row: &'a ProposalRow,
     title: &'static str,
     progress: Markup,
     differences: Markup,
@@ -143,10 +142,9 @@ struct ProposedPolicy<'a> {
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let governance = governance(&context)?;
     let policy = &governance.policy;
-    let newest = context.untyped_newest(&POLICIES, Filter::default(), 1).await?;
-    let row_in_force = newest.iter().find(|row| *row.get("version") == policy.version);
-    let since = row_in_force.map(|row| row.read::<Timestamp>("in_force_since"));
-    let since = since.transpose().map_err(ApiError::from)?;
+    let newest: Vec<PolicyRow> = context.newest(Filter::default(), 1).await?;
+    let row_in_force = newest.iter().find(|row| row.version == policy.version);
+    let since = row_in_force.map(|row| row.in_force_since);
     let mut rows = undecided_changes(&context).await?;
     let waiting = rows.iter().filter(|row| is_based_on(row, policy)).count();
     rows.extend(failed_changes(&context, since.unwrap_or(context.now)).await?);
@@ -205,8 +203,7 @@ fn approval_groups(context: &PageContext, governance: &ActiveGovernance) -> Vec<
         return Vec::new();
     }
     let groups = governance.groups().into_iter().map(|(group, members)| {
-        let mut names: Vec<_> =
-            members.iter().map(|id| context.untyped_user(&id.to_string())).collect();
+        let mut names: Vec<_> = members.iter().map(|id| context.user(id)).collect();
         names.sort();
         (group.to_string(), names.join(", "))
     });
@@ -224,96 +221,107 @@ fn settings(context: &PageContext, policy: &Policy) -> Vec<(String, String)> {
 }
 
 /// Returns `true` if the proposal is based on `policy`, which it must be in order to succeed it.
-pub(super) fn is_based_on(proposal: &Row, policy: &Policy) -> bool {
-    *proposal.get("policy_version") == policy.version
+pub(super) const fn is_based_on(proposal: &ProposalRow, policy: &Policy) -> bool {
+    proposal.policy_version == policy.version
+}
+
+fn policy_changes() -> Filter {
+    ProposalRow::kind.equals("policy_change")
 }
 
 /// Returns the policy changes that are waiting for approvals or for their delay. Empty if the user
 /// may not read proposals.
-pub(super) async fn undecided_changes(context: &PageContext) -> Result<Vec<Row>, ApiError> {
+pub(super) async fn undecided_changes(context: &PageContext) -> Result<Vec<ProposalRow>, ApiError> {
     let mut rows = Vec::new();
-    for state_name in ["approved", "pending"] {
-        let mut filter = Filter::equals("kind", "policy_change");
-        filter.cells.push(("state", state_name.into()));
-        rows.extend(context.untyped_readable(&PROPOSALS, filter, MAX_PROPOSALS).await?);
+    for state in [ApprovalState::Approved, ApprovalState::Pending] {
+        let filter = policy_changes().and(ProposalRow::state, state);
+        rows.extend(context.readable::<ProposalRow>(filter, MAX_PROPOSALS).await?);
     }
     Ok(rows)
 }
 
 /// Returns the changes whose approvals became void after `since`. They are shown so that no user
 /// assumes that they are in force.
-async fn failed_changes(context: &PageContext, since: Timestamp) -> Result<Vec<Row>, ApiError> {
-    let filter = Filter::equals("kind", "policy_change");
-    let mut rows = context.untyped_readable(&PROPOSALS, filter, MAX_PROPOSALS).await?;
-    rows.retain(|row| {
-        row.text("state") == "failed"
-            && row.read::<Timestamp>("changed_at").is_ok_and(|failed_at| failed_at >= since)
-    });
+async fn failed_changes(
+    context: &PageContext,
+    since: Timestamp,
+) -> Result<Vec<ProposalRow>, ApiError> {
+    let mut rows: Vec<ProposalRow> = context.readable(policy_changes(), MAX_PROPOSALS).await?;
+    rows.retain(|row| row.state == ApprovalState::Failed && row.changed_at >= since);
     Ok(rows)
 }
 
 async fn proposed_policy<'a>(
     context: &PageContext,
-    row: &'a Row,
+    row: &'a ProposalRow,
     in_force: &Policy,
 ) -> Result<ProposedPolicy<'a>, ApiError> {
-    let (title, progress) = match row.text("state") {
-        "pending" if is_based_on(row, in_force) => {
+    let (title, progress) = match row.state {
+        ApprovalState::Pending if is_based_on(row, in_force) => {
             ("Waits for approval", plain(&approval_count(row)))
         }
-        "approved" if is_based_on(row, in_force) => {
-            let approved_at: Timestamp = row.read("changed_at")?;
-            let in_force_at = approved_at.plus_seconds(row.read("delay_s")?);
-            (
-                "Approved. Officers can still veto it",
-                untyped_time_left(&in_force_at.to_string(), context.now),
-            )
+        ApprovalState::Approved if is_based_on(row, in_force) => {
+            let in_force_at = row.changed_at.plus_seconds(row.delay_s);
+            ("Approved. Officers can still veto it", time_left(in_force_at, context.now))
         }
-        _ => ("Won’t come into force", plain(cells::untyped_reason(row, "reason"))),
+        ApprovalState::Pending
+        | ApprovalState::Approved
+        | ApprovalState::Rejected
+        | ApprovalState::Expired
+        | ApprovalState::Canceled
+        | ApprovalState::Completed
+        | ApprovalState::Failed
+        | ApprovalState::Vetoed => {
+            ("Won’t come into force", plain(cells::reason(row.reason.as_ref())))
+        }
     };
     Ok(ProposedPolicy {
         row,
         title,
         progress,
         differences: proposal_differences(context, row).await?,
-        awaits_my_vote: context.waits_for_me(row) && is_based_on(row, in_force),
+        awaits_my_vote: context.waits_for_me(row.proposal) && is_based_on(row, in_force),
     })
 }
 
 #[derive(Template)]
 #[template(path = "policy-overtaken.html")]
-struct OvertakenChange<'a> {
-    base_version: &'a Value,
+struct OvertakenChange {
+    base_version: u32,
     version: u32,
     differences: Markup,
 }
 
-/// Renders how a row of `PROPOSALS` differs from the policy that it is based on, with a warning if
+/// Renders how a proposed policy differs from the policy that it is based on, with a warning if
 /// another change came first. Empty for other kinds of proposals.
 pub(crate) async fn proposal_differences(
     context: &PageContext,
-    proposal: &Row,
+    proposal: &ProposalRow,
 ) -> Result<Markup, ApiError> {
-    if proposal.text("kind") != "policy_change" || !context.may("read_policy") {
+    let Subject::PolicyChange(proposed) = &proposal.subject else { return Ok(plain("")) };
+    if !context.may("read_policy") {
         return Ok(plain(""));
     }
-    let Subject::PolicyChange(proposed) = proposal.read::<Subject>("subject")? else {
-        return Ok(plain(""));
-    };
     let in_force = governance(context)?.policy;
     if is_based_on(proposal, &in_force) {
-        return Ok(differences(context, &in_force, &proposed));
+        return Ok(differences(context, &in_force, proposed));
     }
     // Compared with the policy in force, it would seem to undo the change that came first.
-    let recent = context.untyped_newest(&POLICIES, Filter::default(), RECENT_POLICIES).await?;
-    let base = recent.iter().find(|row| row.get("version") == proposal.get("policy_version"));
-    let base = base.map(|row| row.read::<Policy>("policy")).transpose()?;
-    let differences = base.map_or_else(|| plain(""), |base| differences(context, &base, &proposed));
-    if !["pending", "approved", "failed"].contains(&proposal.text("state")) {
-        return Ok(differences);
-    }
-    let base_version = proposal.get("policy_version");
-    Ok(markup(&OvertakenChange { base_version, version: in_force.version, differences }))
+    let recent: Vec<PolicyRow> = context.newest(Filter::default(), RECENT_POLICIES).await?;
+    let base_version = proposal.policy_version;
+    let base = recent.iter().find(|row| row.version == base_version);
+    let differences =
+        base.map_or_else(|| plain(""), |base| differences(context, &base.policy, proposed));
+    Ok(match proposal.state {
+        ApprovalState::Pending | ApprovalState::Approved | ApprovalState::Failed => {
+            markup(&OvertakenChange { base_version, version: in_force.version, differences })
+        }
+        ApprovalState::Rejected
+        | ApprovalState::Expired
+        | ApprovalState::Canceled
+        | ApprovalState::Completed
+        | ApprovalState::Vetoed => differences,
+    })
 }
 
 #[cfg(test)]

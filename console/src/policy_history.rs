@@ -2,9 +2,8 @@
 
 use askama::Template;
 use serde::Deserialize;
-use strongroom_api::{failure::ApiError, rest::Problem};
-use strongroom_domain::policy::Policy;
-use strongroom_projections::{Filter, POLICIES, Page as RowRange, Row};
+use strongroom_api::rest::Problem;
+use strongroom_projections::{Filter, Page as RowRange, PolicyRow};
 
 use crate::{
     escape::Markup,
@@ -25,7 +24,7 @@ struct HistoryQuery {
 struct HistoryPage<'a> {
     context: &'a PageContext,
     /// Newest first. The first version has no differences.
-    versions: Vec<(&'a Row, Option<Markup>)>,
+    versions: Vec<(&'a PolicyRow, Option<Markup>)>,
     next: Option<u64>,
 }
 
@@ -33,12 +32,11 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let HistoryQuery { cursor } = context.query()?;
     let read = |limit, after| {
         let range = RowRange { after, ..RowRange::newest(limit) };
-        context.application.rows(&context.caller, &POLICIES, Filter::default(), range)
+        context.rows::<PolicyRow>(Filter::default(), range)
     };
     let (rows, next) = read(VERSIONS_PER_PAGE, cursor).await?;
     let older = if next.is_some() { read(1, next).await?.0 } else { Vec::new() };
-    let policies = rows.iter().chain(&older).map(|row| row.read::<Policy>("policy"));
-    let policies = policies.collect::<Result<Vec<_>, _>>().map_err(ApiError::from)?;
+    let policies: Vec<_> = rows.iter().chain(&older).map(|row| &row.policy).collect();
     let mut changes = policies.iter().skip(1).zip(&policies);
     let versions = rows.iter().map(|row| {
         (row, changes.next().map(|(previous, policy)| differences(&context, previous, policy)))

@@ -5,12 +5,12 @@
 
 use askama::Template;
 use strongroom_api::{application::Waiting, rest::Problem};
-use strongroom_projections::Row;
+use strongroom_projections::FreezeRow;
 
 use crate::{
     cells,
     escape::Markup,
-    format::{self, Tone, state_as, untyped_time_left},
+    format::{self, Tone, state_as, time_left},
     frame::{Page, PageContext},
 };
 
@@ -18,7 +18,7 @@ use crate::{
 #[template(path = "queue.html")]
 struct QueuePage<'a> {
     context: &'a PageContext,
-    freezes: Vec<Row>,
+    freezes: Vec<FreezeRow>,
     waiting: Vec<Waiting>,
 }
 
@@ -32,6 +32,6 @@ fn time_lock(context: &PageContext, transfer: &Waiting) -> Markup {
     if transfer.free_at <= context.now {
         state_as(Tone::Going, "Time lock is over")
     } else {
-        untyped_time_left(&transfer.free_at.to_string(), context.now)
+        time_left(transfer.free_at, context.now)
     }
 }

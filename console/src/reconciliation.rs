@@ -17,7 +17,6 @@ use crate::{
     escape::Markup,
     format::{self, amount_text, network_name, short_id, words},
     frame::{Page, PageContext},
-    security::readable_rows,
 };
 
 /// The most surpluses that the page lists.
@@ -37,7 +36,11 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let open = context.state(|state| {
         state.reconciliation.open().map(|(id, discrepancy)| (id, discrepancy.clone())).collect()
     });
-    let mut resolved = readable_rows(&context, &DISCREPANCIES, Filter::default()).await?;
+    let mut resolved = if context.behind.is_some() {
+        Vec::new()
+    } else {
+        context.untyped_readable(&DISCREPANCIES, Filter::default(), 100).await?
+    };
     resolved.retain(|row| !row.get("resolved_at").is_null());
     let mut status = context.application.reconciliation_status(&context.presenter)?;
     status.surpluses.truncate(MAX_SURPLUSES);
@@ -66,7 +69,7 @@ fn resolved_summary(context: &PageContext, row: &Row) -> String {
 
 fn wallet_name(context: &PageContext, wallet: WalletId) -> String {
     let label = context.label(LabelTarget::Wallet(wallet));
-    label.unwrap_or_else(|| format!("wallet …{}", short_id(&wallet.to_string())))
+    label.unwrap_or_else(|| format!("wallet …{}", short_id(wallet)))
 }
 
 fn amount(context: &PageContext, amount: &Amount, asset: &Asset) -> Markup {

@@ -4,16 +4,19 @@
 //! the result. Remarks record what happened to a sealed proof: it was delivered to clients,
 //! confirmed or disputed.
 
-use std::collections::BTreeMap;
-
 use askama::Template;
 use strongroom_api::{failure::ApiError, rest::Problem};
-use strongroom_domain::{Amount, Asset, governance::Role, reserves::Total};
-use strongroom_projections::{Filter, RESERVE_REMARKS, RESERVES, Row};
+use strongroom_domain::{
+    Amount,
+    governance::Role,
+    proposal::Subject,
+    reserves::{Remark, Total},
+};
+use strongroom_projections::{Filter, ProposalRow, ReserveRemarkRow, ReservesRow, ReservesState};
 
 use crate::{
     escape::Markup,
-    format::{self, Tone, full_amount, full_time, state_as, untyped_state},
+    format::{self, Tone, full_amount, full_time, state, state_as},
     frame::{Page, PageContext},
     overview::{AssetTotals, uncovered},
 };
@@ -28,11 +31,11 @@ struct Reserves<'a> {
     /// The newest proof that is sealed.
     sealed: Option<Sealed<'a>>,
     /// The proof in progress.
-    open: Option<&'a Row>,
+    open: Option<&'a ReservesRow>,
     /// The proposal to start a proof, while it awaits its quorum.
-    proposed: Option<&'a Row>,
-    proofs: &'a [Row],
-    remarks: Vec<Row>,
+    proposed: Option<&'a ProposalRow>,
+    proofs: &'a [ReservesRow],
+    remarks: Vec<ReserveRemarkRow>,
 }
 
 impl Reserves<'_> {
@@ -58,13 +61,14 @@ impl Reserves<'_> {
 }
 
 /// Returns the number of wallets whose keys haven't signed for an open proof.
-fn unsigned_wallets(proof: &Row) -> u64 {
-    proof.get("unproven").as_u64().unwrap_or_default()
+fn unsigned_wallets(proof: &ReservesRow) -> usize {
+    // The count is missing if the proof has closed since the row was read.
+    proof.unproven.unwrap_or(0)
 }
 
 /// A proof of reserves that has been published.
 pub(super) struct Sealed<'a> {
-    pub(super) row: &'a Row,
+    pub(super) row: &'a ReservesRow,
     /// The holdings and liabilities in each asset.
     pub(super) assets: Vec<AssetTotals>,
     /// When the balances were counted.
@@ -78,12 +82,12 @@ pub(super) struct Sealed<'a> {
     pub(super) frozen: Vec<Markup>,
 }
 
-/// A proof in this state has been published.
-const SEALED: &str = "sealed";
-
 impl<'a> Sealed<'a> {
-    pub(super) fn new(context: &PageContext, row: &'a Row) -> Result<Self, ApiError> {
-        let totals: BTreeMap<Asset, Total> = row.read("totals")?;
+    pub(super) fn new(context: &PageContext, row: &'a ReservesRow) -> Result<Self, ApiError> {
+        let (Some(totals), Some(closed_entry)) = (&row.totals, row.closed_entry) else {
+            let reason = format!("sealed proof of reserves {} is incomplete", row.epoch);
+            return Err(ApiError::Corrupt(reason));
+        };
         let assets = totals.iter().map(|(asset, total)| AssetTotals::proven(*asset, total));
         let assets: Vec<_> = assets.collect();
         let nonzero = |part: fn(&Total) -> Amount| -> Vec<Markup> {
@@ -92,8 +96,8 @@ impl<'a> Sealed<'a> {
         };
         Ok(Self {
             row,
-            counted: full_time(row.read("opened_at")?),
-            entry: context.entry(row.read("closed_entry")?),
+            counted: full_time(row.opened_at),
+            entry: context.entry(closed_entry),
             uncovered: uncovered(&assets),
             unproven: nonzero(|total| total.unproven),
             frozen: nonzero(|total| total.frozen),
@@ -103,27 +107,31 @@ impl<'a> Sealed<'a> {
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let rows = context.untyped_newest(&RESERVES, Filter::default(), MAX_ROWS).await?;
-    let remarks = context.untyped_newest(&RESERVE_REMARKS, Filter::default(), MAX_ROWS).await?;
-    let sealed = rows.iter().find(|row| row.text("state") == SEALED);
+    let rows: Vec<ReservesRow> = context.newest(Filter::default(), MAX_ROWS).await?;
+    let remarks = context.newest(Filter::default(), MAX_ROWS).await?;
+    let sealed = rows.iter().find(|row| row.state == ReservesState::Sealed);
     let sealed = sealed.map(|row| Sealed::new(&context, row)).transpose()?;
-    let open = rows.iter().find(|row| ["open", "committed"].contains(&row.text("state")));
-    let proposed = context.proposals.iter().find(|row| row.text("kind") == "prove_reserves");
+    let open = rows.iter().find(|row| match row.state {
+        ReservesState::Open | ReservesState::Committed => true,
+        ReservesState::Sealed | ReservesState::Aborted => false,
+    });
+    let proposed =
+        context.proposals.iter().find(|row| matches!(row.subject, Subject::ProveReserves(_)));
     let page = Reserves { context: &context, sealed, open, proposed, proofs: &rows, remarks };
     context.page("Proof of reserves", &page)
 }
 
-fn remark_state(remark: &Row) -> Markup {
-    match remark.text("remark") {
-        "disputed" => state_as(Tone::Held, "Disputed"),
-        "confirmed" => state_as(Tone::Paid, "Confirmed"),
-        _ => state_as(Tone::Paid, "Delivered to clients"),
+fn remark_state(remark: &ReserveRemarkRow) -> Markup {
+    match remark.remark {
+        Remark::Disputed => state_as(Tone::Held, "Disputed"),
+        Remark::Confirmed => state_as(Tone::Paid, "Confirmed"),
+        Remark::Delivered => state_as(Tone::Paid, "Delivered to clients"),
     }
 }
 
-fn proof_state(context: &PageContext, row: &Row) -> Result<Markup, ApiError> {
-    if row.text("state") != SEALED {
-        return Ok(untyped_state(row.text("state")));
+fn proof_state(context: &PageContext, row: &ReservesRow) -> Result<Markup, ApiError> {
+    if row.state != ReservesState::Sealed {
+        return Ok(state(row.state));
     }
     // A published proof can still show a shortfall.
     Ok(match Sealed::new(context, row)?.uncovered.as_str() {

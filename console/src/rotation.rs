@@ -5,11 +5,13 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 use strongroom_api::failure::ApiError;
 use strongroom_domain::{
-    AccountId, AddressPath, Amount, Asset, Network, State, WalletId,
+    AccountId, AddressPath, Amount, Asset, Network, ProposalId, State, WalletId,
+    account::AccountKind,
     policy::{PolicyRule, RuleEffect, format_amount},
+    proposal::Subject,
     wallet::{ActiveWallet, Tier},
 };
-use strongroom_projections::{ACCOUNTS, Filter, Row, WALLETS};
+use strongroom_projections::{AccountRow, KeyRow, ProposalRow, WalletRow, WalletState};
 
 use crate::{
     format::{amount_text, network_name, short_id},
@@ -32,15 +34,14 @@ pub(super) struct KeyWallet {
     /// The ID and name of the wallet's successor, once a rotation is approved.
     pub(super) successor: Option<(WalletId, String)>,
     /// The ID of the open proposal to rotate the wallet.
-    pub(super) proposal: Option<String>,
+    pub(super) proposal: Option<ProposalId>,
 }
 
 impl KeyWallet {
-    /// Returns the wallets of a row of `KEYS`, or none if the user may not read wallets.
-    pub(super) fn list(context: &PageContext, key: &Row) -> Result<Vec<Self>, ApiError> {
-        let ids: Vec<WalletId> = key.read("wallets")?;
-        let readable = ids.into_iter().filter(|_| context.may("read_wallets"));
-        Ok(readable.filter_map(|id| Self::new(context, id)).collect())
+    /// Returns the wallets of a key, or none if the user may not read wallets.
+    pub(super) fn list(context: &PageContext, key: &KeyRow) -> Vec<Self> {
+        let readable = key.wallets.iter().filter(|_| context.may("read_wallets"));
+        readable.filter_map(|id| Self::new(context, *id)).collect()
     }
 
     fn new(context: &PageContext, id: WalletId) -> Option<Self> {
@@ -48,7 +49,8 @@ impl KeyWallet {
             let wallet = active_wallet(state, id)?;
             Some((wallet.network, wallet.tier, successor_of(wallet)))
         })?;
-        let rotates = |row: &&Row| row.get("subject").pointer("/rotate/wallet") == Some(&json!(id));
+        let rotates =
+            |row: &&ProposalRow| matches!(&row.subject, Subject::Rotate(it) if it.wallet == id);
         let proposal = context.proposals.iter().find(rotates);
         Some(Self {
             id,
@@ -56,7 +58,7 @@ impl KeyWallet {
             network: network_name(network),
             tier,
             successor: successor.map(|successor| (successor, wallet_name(context, successor))),
-            proposal: proposal.map(|row| row.text("proposal").to_owned()),
+            proposal: proposal.map(|row| row.proposal),
         })
     }
 }
@@ -85,8 +87,8 @@ pub(super) struct RotationForm {
     pub(super) successor: String,
     /// The network's wallets that aren't active yet.
     pub(super) pending: Vec<Choice>,
-    /// The row of `WALLETS` that the user has just proposed as the successor.
-    pub(super) proposed: Option<Row>,
+    /// The wallet that the user has just proposed as the successor.
+    pub(super) proposed: Option<WalletRow>,
     pub(super) fee_accounts: Vec<Choice>,
     /// The suggested max fee, in whole units. Empty if the policy has none for the network.
     pub(super) max_fee: String,
@@ -110,15 +112,20 @@ impl RotationForm {
         else {
             return Ok(None);
         };
-        let mut others = context
-            .untyped_readable(&WALLETS, Filter::equals("network", network), MAX_CHOICES)
-            .await?;
-        others.retain(|row| *row.get("wallet") != json!(wallet));
-        let in_states = |states: &[&str]| {
-            let rows = others.iter().filter(|row| states.contains(&row.text("state")));
-            rows.map(wallet_choice).collect::<Vec<_>>()
-        };
-        let is_proposed = |row: &&Row| *row.get("wallet") == json!(proposed);
+        let mut others: Vec<WalletRow> =
+            context.readable(WalletRow::network.equals(network), MAX_CHOICES).await?;
+        others.retain(|row| row.wallet != wallet);
+        let (mut successors, mut pending) = (Vec::new(), Vec::new());
+        for row in &others {
+            match row.state {
+                WalletState::Active => successors.push(wallet_choice(row)),
+                WalletState::PendingApproval | WalletState::Generating => {
+                    pending.push(wallet_choice(row));
+                }
+                WalletState::Retired | WalletState::Failed => {}
+            }
+        }
+        let is_proposed = |row: &WalletRow| Some(row.wallet) == proposed;
         let max_fee = suggested_max_fee(context, network);
         Ok(Some(Self {
             wallet,
@@ -127,10 +134,10 @@ impl RotationForm {
             is_repeated: current.is_some(),
             has_rules: has_rules(context, wallet),
             question: json!({ "wallet": wallet, "fee_total": Amount::ZERO }),
-            successors: in_states(&["active"]),
+            successors,
             successor: proposed.or(current).map(|id| id.to_string()).unwrap_or_default(),
-            pending: in_states(&["pending_approval", "generating"]),
-            proposed: others.iter().find(is_proposed).filter(|_| current != proposed).cloned(),
+            pending,
+            proposed: others.into_iter().find(is_proposed).filter(|_| current != proposed),
             fee_accounts: fee_accounts(context, wallet, network).await?,
             max_fee: max_fee.map(|fee| format_amount(fee, network.decimals())).unwrap_or_default(),
             to_move: describe_funds(context, funds),
@@ -143,14 +150,13 @@ impl RotationForm {
     }
 }
 
-/// Describes a row of `WALLETS` as an option: `Treasury (cold)`.
-pub(super) fn wallet_choice(wallet: &Row) -> Choice {
-    let id = wallet.text("wallet");
-    let name = match wallet.text("label") {
-        "" => format!("Wallet …{}", short_id(id)),
-        label => label.to_owned(),
+/// Describes a wallet as an option: `Treasury (cold)`.
+pub(super) fn wallet_choice(row: &WalletRow) -> Choice {
+    let name = match &row.label {
+        Some(label) => label.to_string(),
+        None => format!("Wallet …{}", short_id(row.wallet)),
     };
-    Choice::new(id, &format!("{name} ({})", wallet.text("tier")))
+    Choice::new(&row.wallet.to_string(), &format!("{name} ({})", row.tier.name()))
 }
 
 fn has_rules(context: &PageContext, wallet: WalletId) -> bool {
@@ -192,7 +198,7 @@ async fn fee_accounts(
     network: Network,
 ) -> Result<Vec<Choice>, ApiError> {
     let read = async |id: Option<AccountId>| match id.filter(|_| context.may("read_account")) {
-        Some(id) => context.untyped_row(&ACCOUNTS, id).await.map(Some),
+        Some(id) => context.row::<AccountRow>(id).await.map(Some),
         None => Ok(None),
     };
     let station = context.policy(|policy| Some(policy.gas_station.get(&network)?.account));
@@ -202,35 +208,33 @@ async fn fee_accounts(
     rows.extend(house_accounts(context, network.native_asset()).await?);
     rows.extend(read(owner).await?);
     let mut seen = BTreeSet::new();
-    rows.retain(|row| seen.insert(row.text("account").to_owned()));
+    rows.retain(|row| seen.insert(row.account));
     // A client must never pay the fees by default.
     let is_clients =
-        station.is_none() && rows.first().is_some_and(|row| row.text("kind") != "house");
-    let prompt = is_clients.then(|| Ok(Choice::new("", "Choose…")));
-    prompt.into_iter().chain(rows.iter().map(|row| account_choice(context, row))).collect()
+        station.is_none() && rows.first().is_some_and(|row| row.kind != AccountKind::House);
+    let prompt = is_clients.then(|| Choice::new("", "Choose…"));
+    Ok(prompt.into_iter().chain(rows.iter().map(|row| account_choice(context, row))).collect())
 }
 
 /// Reads the institution's own spendable accounts in an asset, with the largest balance first.
 pub(super) async fn house_accounts(
     context: &PageContext,
     asset: Asset,
-) -> Result<Vec<Row>, ApiError> {
+) -> Result<Vec<AccountRow>, ApiError> {
     // With the asset in the filter, SQLite could choose its index, and scan all clients' accounts.
-    let mut rows =
-        context.untyped_readable(&ACCOUNTS, Filter::equals("kind", "house"), MAX_CHOICES).await?;
-    rows.retain(|row| *row.get("asset") == json!(asset) && row.get("restricted") != true);
-    rows.sort_by_cached_key(|row| row.read::<Amount>("available").ok());
+    let filter = AccountRow::kind.equals(AccountKind::House);
+    let mut rows: Vec<AccountRow> = context.readable(filter, MAX_CHOICES).await?;
+    rows.retain(|row| row.asset == asset && !row.restricted);
+    rows.sort_by_key(|row| row.available);
     rows.reverse();
     Ok(rows)
 }
 
-/// Describes a row of `ACCOUNTS` as an option: `Fees (house account): 0.5 BTC`.
-pub(super) fn account_choice(context: &PageContext, account: &Row) -> Result<Choice, ApiError> {
-    let id = account.text("account");
-    let labels = [account.text("label"), account.text("client_label")];
-    let name = labels.into_iter().find(|label| !label.is_empty());
-    let name = name.map_or_else(|| format!("…{}", short_id(id)), str::to_owned);
-    let available =
-        amount_text(&context.tokens, account.read("available")?, account.read("asset")?);
-    Ok(Choice::new(id, &format!("{name} ({} account): {available}", account.text("kind"))))
+/// Describes an account as an option: `Fees (house account): 0.5 BTC`.
+pub(super) fn account_choice(context: &PageContext, row: &AccountRow) -> Choice {
+    let label = row.label.as_ref().or(row.client_label.as_ref());
+    let name = label.map_or_else(|| format!("…{}", short_id(row.account)), ToString::to_string);
+    let available = amount_text(&context.tokens, row.available, row.asset);
+    let words = format!("{name} ({} account): {available}", row.kind.name());
+    Choice::new(&row.account.to_string(), &words)
 }

@@ -10,14 +10,16 @@ use strongroom_domain::{
     screening::{Party, ScreeningSubject},
     screening_status,
 };
-use strongroom_projections::{DEPOSITS, Filter, Row, SCREENINGS};
+use strongroom_projections::{
+    DepositRow, DepositState, ScreeningRow, ScreeningVerdictKind as Verdict,
+};
 
 use crate::{
-    deposits::untyped_is_held,
+    deposits::is_held,
     escape::Markup,
-    format::{self, Tone, state_as, untyped_state},
+    format::{self, Tone, state, state_as},
     frame::{Page, PageContext},
-    list::{ListFilter, UntypedListing},
+    list::{ListFilter, Listing},
 };
 
 /// The most refusals, and the most deposits, that are counted. Beyond that, the page shows the
@@ -25,8 +27,13 @@ use crate::{
 const MAX_COUNTED: u32 = 500;
 
 const FILTERS: &[ListFilter] = &[ListFilter::Choice(
-    "verdict",
-    &[("", "All results"), ("waiting", "Waiting"), ("refuse", "Refused"), ("clear", "Clear")],
+    ScreeningRow::verdict.name,
+    &[
+        ("", "All results"),
+        (Verdict::Waiting.name(), "Waiting"),
+        (Verdict::Refuse.name(), "Refused"),
+        (Verdict::Clear.name(), "Clear"),
+    ],
 )];
 
 #[derive(Template)]
@@ -39,18 +46,18 @@ struct Screenings<'a> {
     is_more_held: bool,
     refused: usize,
     is_more: bool,
-    listing: UntypedListing,
+    listing: Listing<ScreeningRow>,
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.untyped_list(&SCREENINGS, FILTERS).await?;
-    let refusals = Filter::equals("verdict", "refuse");
-    let refused = context.untyped_newest(&SCREENINGS, refusals, MAX_COUNTED).await?.len();
-    let checking = Filter::equals("state", "pending_screening");
-    let checking = context.untyped_readable(&DEPOSITS, checking, MAX_COUNTED).await?;
+    let listing = context.list(FILTERS).await?;
+    let refusals = ScreeningRow::verdict.equals(Verdict::Refuse);
+    let refused = context.newest::<ScreeningRow>(refusals, MAX_COUNTED).await?.len();
+    let checking = DepositRow::state.equals(DepositState::PendingScreening);
+    let checking = context.readable::<DepositRow>(checking, MAX_COUNTED).await?;
     let page = Screenings {
         context: &context,
-        held: checking.iter().filter(|row| untyped_is_held(&context, row)).count(),
+        held: checking.iter().filter(|row| is_held(&context, row)).count(),
         is_more_held: u32::try_from(checking.len()) == Ok(MAX_COUNTED),
         refused,
         is_more: u32::try_from(refused).is_ok_and(|refused| refused >= MAX_COUNTED),
@@ -95,11 +102,13 @@ pub(super) fn is_compliance_officer(context: &PageContext) -> bool {
     context.caller.roles.contains(&Role::Compliance)
 }
 
-fn verdict_cell(row: &Row) -> Markup {
-    match (row.text("verdict"), row.get("waits_for").as_str()) {
-        (_, Some("human")) => state_as(Tone::Held, "For compliance officers"),
-        (_, Some(party)) => state_as(Tone::Waits, &format!("For the {party}")),
-        ("refuse", None) => state_as(Tone::Stopped, "Refused"),
-        (verdict_cell, None) => untyped_state(verdict_cell),
+fn verdict_cell(row: &ScreeningRow) -> Markup {
+    match (row.verdict, row.waits_for) {
+        (_, Some(Party::Human)) => state_as(Tone::Held, "For compliance officers"),
+        (_, Some(party @ (Party::Service | Party::Counterparty | Party::Client))) => {
+            state_as(Tone::Waits, &format!("For the {}", party.name()))
+        }
+        (Verdict::Refuse, None) => state_as(Tone::Stopped, "Refused"),
+        (Verdict::Clear | Verdict::Waiting, None) => state(row.verdict),
     }
 }

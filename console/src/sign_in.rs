@@ -83,7 +83,7 @@ pub(super) async fn keys(
     let keys = OwnKeys {
         context: &context,
         keys: application.approval_keys(caller),
-        passkeys: serde_json::to_string(&application.passkeys_to_use(caller)).unwrap_or_default(),
+        passkeys: crate::approvals::passkeys_json(&application.passkeys_to_use(caller))?,
         can_sign: [Role::Approver, Role::Compliance].iter().any(|role| caller.roles.contains(role)),
         proposes: context.is_mirror() || context.may("propose_users"),
     };

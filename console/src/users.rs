@@ -19,9 +19,7 @@ use strongroom_domain::{
 
 use crate::{
     escape::{Markup, markup},
-    format::{
-        self, Tone, address, link, name, plain, state_as, untyped_state, untyped_time_left, words,
-    },
+    format::{self, Tone, address, link, name, plain, state_as, time_left, words},
     frame::{Page, PageContext},
 };
 
@@ -217,7 +215,7 @@ fn status(user: &UserView) -> Markup {
     } else if user.auto_approver {
         plain("Auto-approver")
     } else if user.has_passkey {
-        untyped_state("active")
+        plain("Active")
     } else {
         plain("No passkey")
     }
@@ -251,9 +249,9 @@ fn waiting_changes(context: &PageContext, only_about: Option<UserId>) -> Vec<Wai
                 } else {
                     plain(&title)
                 },
-                name: context.untyped_user(&user.to_string()),
-                initiator: context.untyped_user(&initiator.to_string()),
-                left: untyped_time_left(&expires_at.to_string(), context.now),
+                name: context.user(user),
+                initiator: context.user(initiator),
+                left: time_left(expires_at, context.now),
             })
         });
         changes.take(MAX_CHANGES).collect()

@@ -12,7 +12,7 @@ use strongroom_domain::{
     AddressPath, Amount, Asset, Network, State, Timestamp, Tokens, WalletId, freeze::FreezeScope,
     max_balance_of,
 };
-use strongroom_projections::{Filter, KEYS, Page as RowRange, Row, Sides, TRANSFERS, WALLETS};
+use strongroom_projections::{Filter, Page as RowRange, Row, Sides, TRANSFERS, WALLETS};
 use strongroom_rpc::Liquidity;
 use tokio::time::timeout;
 
@@ -206,8 +206,8 @@ pub(super) async fn wallet(context: PageContext, Id(id): Id<WalletId>) -> Result
     let network: Network = row.read("network").map_err(ApiError::from)?;
     let mut scheme = String::new();
     if context.may("read_key") {
-        let key = context.untyped_row(&KEYS, row.text("key")).await?;
-        scheme = KeySummary::new(&context, &key, &[])?.scheme();
+        let key = context.row(row.text("key")).await?;
+        scheme = KeySummary::new(&context, key, &[]).scheme();
     }
     let successor: Option<WalletId> = row.read("successor").map_err(ApiError::from)?;
     let omnibus = context.state(|state| {

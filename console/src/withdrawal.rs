@@ -362,7 +362,8 @@ impl Timeline<'_> {
     /// Describes who cast the vote that the entry records.
     fn vote(&self, at: u64, did: &str) -> String {
         let vote = row_at(Row::from_json(self.item.get("proposal")).rows("votes"), at);
-        format!("{did} by {}", voter(&vote, (self.name)(vote.text("approver"))))
+        let name = (self.name)(vote.text("approver"));
+        format!("{did} by {}", vote.parse().map_or(name.clone(), |vote| voter(&vote, name)))
     }
 
     /// Builds the step that shows which signer refused, and why.

@@ -123,7 +123,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let lines = lines.collect::<Result<_, _>>()?;
     let page = Withdrawals {
         open: states.iter().map(InState::withdrawals).sum(),
-        awaiting_vote: open_rows.filter(|row| context.waits_for_me(row)).count(),
+        awaiting_vote: open_rows.filter(|row| context.untyped_waits_for_me(row)).count(),
         is_more: states.iter().any(|stage| stage.is_more),
         stages: states.iter().filter_map(stage_link).collect(),
         can_request: context.may("request_transfer"),
@@ -233,10 +233,12 @@ pub(super) fn stopping_freeze(context: &PageContext, row: &Row) -> Option<&'stat
 
 /// Describes the approvers whose votes a transfer still needs.
 fn awaited_approvers(context: &PageContext, row: &Row) -> String {
-    let proposal =
-        context.proposals.iter().find(|proposal| proposal.get("proposal") == row.get("proposal"));
+    let proposal = context
+        .proposals
+        .iter()
+        .find(|proposal| proposal.proposal.to_string() == row.text("proposal"));
     match proposal {
-        _ if context.waits_for_me(row) => "you".to_owned(),
+        _ if context.untyped_waits_for_me(row) => "you".to_owned(),
         Some(proposal) => {
             let who = missing_approvers(&context.names, proposal);
             format!("{}: {}", who.as_deref().unwrap_or("approvers"), approval_count(proposal))

@@ -70,7 +70,7 @@ pub use error::{ApplyError, Behind, OpenError, QueryError, RunError};
 pub use folding::fold_for_search;
 pub use period::{
     AssetHistory, DateRange, IntradayHistory, PeriodSummary, PolicyVersion, RollForward,
-    SignedAmount, ValuationBasis, ValuedAmount,
+    ScreeningCount, SignedAmount, ValuationBasis, ValuedAmount,
 };
 use projection::LoggedEvent;
 pub use projections::*;

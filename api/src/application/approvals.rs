@@ -329,8 +329,8 @@ fn check_relayed(
 
 /// A proposal, and the message that an approver signs to vote on it.
 pub struct VoteRequest {
-    /// The row of [`PROPOSALS`].
-    pub proposal: Row,
+    /// The proposal, with its votes so far.
+    pub proposal: ProposalRow,
     /// The message to sign, or `None` once the proposal is closed.
     pub approval_message: Option<String>,
     /// Why the withdrawal's account can't fund it now. `None` unless the caller can vote.
@@ -353,7 +353,7 @@ impl Application {
         approver: UserId,
         vote: Vote,
     ) -> Result<VoteRequest, ApiError> {
-        let proposal = self.proposal(caller, id).await?;
+        let proposal = self.proposal(caller, id).await?.parse()?;
         let approval_message = self.bus().approval_message(id, vote, approver).ok();
         let unfunded = self.bus().read(|state| check_proposal_funded(state, id)).err();
         let warning = match unfunded.filter(|_| self.can_vote(caller, id).is_ok()) {
@@ -380,7 +380,7 @@ impl Application {
 
     /// Returns the first 100 proposals of `first`, followed by any others among the 100 newest open
     /// ones.
-    pub async fn open_proposals(&self, first: &[ProposalId]) -> Result<Vec<Row>, ApiError> {
+    pub async fn open_proposals(&self, first: &[ProposalId]) -> Result<Vec<ProposalRow>, ApiError> {
         let first: Vec<_> = first.iter().take(100).map(ToString::to_string).collect();
         let open = ProposalRow::state.equals(ApprovalState::Pending);
         let rows = self.read(move |view| {
@@ -398,7 +398,7 @@ impl Application {
         for row in &mut rows {
             self.stop_if_corrupt(add_lapsed_voters(self, row))?;
         }
-        Ok(rows)
+        Ok(rows.into_iter().map(Row::parse).collect::<Result<_, _>>()?)
     }
 
     async fn cast_vote(

@@ -165,21 +165,21 @@ impl Application {
 const SHOWN: u32 = 500;
 
 /// An approved transfer that is not signed yet.
-#[derive(Clone, PartialEq, Debug)]
+#[derive(Clone)]
 pub struct Waiting {
     /// The transfer's row in [`TRANSFERS`].
-    pub row: Row,
+    pub row: TransferRow,
     /// When its time lock ends by the server's clock. Signers use their own.
     pub free_at: Timestamp,
 }
 
 /// The transfers that a security officer can still stop, and the freezes in force.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone)]
 pub struct Queue {
     /// The approved transfers, ordered by the end of their time lock.
     pub waiting: Vec<Waiting>,
     /// The active rows of [`FREEZES`], newest first.
-    pub freezes: Vec<Row>,
+    pub freezes: Vec<FreezeRow>,
 }
 
 impl Application {
@@ -193,14 +193,15 @@ impl Application {
         let waiting = rows.into_iter().map(waiting).collect::<Result<Vec<_>, _>>();
         let mut waiting = self.stop_if_corrupt(waiting)?;
         waiting.sort_by_key(|transfer| transfer.free_at);
+        let freezes = freezes.into_iter().map(Row::parse).collect::<Result<_, _>>()?;
         Ok(Queue { waiting, freezes })
     }
 }
 
 fn waiting(row: Row) -> Result<Waiting, QueryError> {
-    let approved_at = row.cell(TransferRow::approved_at)?;
+    let row: TransferRow = row.parse()?;
     let approved_at =
-        approved_at.ok_or_else(|| QueryError::Corrupt("an approval has no time".to_owned()))?;
-    let free_at = approved_at.plus_seconds(row.cell(TransferRow::delay_s)?);
+        row.approved_at.ok_or_else(|| QueryError::Corrupt("an approval has no time".to_owned()))?;
+    let free_at = approved_at.plus_seconds(row.delay_s);
     Ok(Waiting { row, free_at })
 }

@@ -14,12 +14,11 @@ use strongroom_domain::{
     policy::{Policy, PolicyDecision},
     usage::{CountedRequest, Usage},
 };
-use strongroom_projections::{Filter, Row, TRANSFERS};
+use strongroom_projections::{TransferRow, TransferState, TransferType};
 
 use crate::{
-    cells,
     escape::{Markup, markup},
-    format::{Tone, state_as},
+    format::{self, Tone, state_as},
     frame::PageContext,
     rule_summary::{check_name, time_span},
 };
@@ -28,8 +27,6 @@ use crate::{
 pub(super) const MAX_WITHDRAWALS: u32 = 250;
 /// How many differing results are listed.
 const MAX_LISTED: usize = 20;
-/// The states of withdrawals that no longer count toward velocity limits.
-const RELEASED: [&str; 5] = ["blocked", "rejected", "canceled", "expired", "stopped"];
 
 #[derive(Template)]
 #[template(path = "policy-backtest.html")]
@@ -41,7 +38,7 @@ struct BacktestReport<'a> {
     /// Allowed by both policies, but with other approvers, delays or checks.
     other_requirements: usize,
     /// Newest first: each withdrawal, with its result under the policy in force and the draft.
-    differing: Vec<(&'a Row, Markup, Markup)>,
+    differing: Vec<(&'a TransferRow, Markup, Markup)>,
     /// Whether there may be older withdrawals.
     is_partial: bool,
 }
@@ -63,8 +60,8 @@ pub(super) async fn run(
     governance: &ActiveGovernance,
     draft: &Policy,
 ) -> Result<Markup, ApiError> {
-    let filter = Filter::equals("type", "withdrawal");
-    let rows = context.untyped_newest(&TRANSFERS, filter, MAX_WITHDRAWALS).await?;
+    let filter = TransferRow::r#type.equals(TransferType::Withdrawal);
+    let rows: Vec<TransferRow> = context.newest(filter, MAX_WITHDRAWALS).await?;
     let policies = [&governance.policy, draft].map(|own| PolicyUnderTest::new(own, governance));
     let mut usage = Usage::default();
     let mut report = BacktestReport {
@@ -78,7 +75,7 @@ pub(super) async fn run(
     };
     for row in rows.iter().rev() {
         // A withdrawal that was refused before the policy was evaluated has no request.
-        let Some(request) = context.application.past_request(row.position()).await? else {
+        let Some(request) = context.application.past_request(row.position).await? else {
             continue;
         };
         let PastRequest { at, requested } = &request;
@@ -90,7 +87,7 @@ pub(super) async fn run(
         if let [Some(current), Some(proposed)] = &decisions {
             report.add(row, current, proposed);
         }
-        if !RELEASED.contains(&row.text("state")) {
+        if counts_toward_limits(row.state) {
             usage.count(CountedRequest::from_event(requested, *at));
         }
     }
@@ -100,8 +97,28 @@ pub(super) async fn run(
     Ok(askama::filters::Safe(html))
 }
 
+/// Returns `true` if a withdrawal in this state still counts toward velocity limits.
+const fn counts_toward_limits(state: TransferState) -> bool {
+    match state {
+        TransferState::PendingScreening
+        | TransferState::PendingApproval
+        | TransferState::Approved
+        | TransferState::Signing
+        | TransferState::Signed
+        | TransferState::Broadcast
+        | TransferState::Confirmed
+        | TransferState::Failed
+        | TransferState::CanceledOnChain => true,
+        TransferState::Blocked
+        | TransferState::Rejected
+        | TransferState::Canceled
+        | TransferState::Expired
+        | TransferState::Stopped => false,
+    }
+}
+
 impl<'a> BacktestReport<'a> {
-    fn add(&mut self, row: &'a Row, current: &PolicyDecision, proposed: &PolicyDecision) {
+    fn add(&mut self, row: &'a TransferRow, current: &PolicyDecision, proposed: &PolicyDecision) {
         let requires_same = current.quorums == proposed.quorums
             && current.delay_s == proposed.delay_s
             && current.checks == proposed.checks;

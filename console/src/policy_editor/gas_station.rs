@@ -33,8 +33,7 @@ pub(super) async fn fields(
     network: Network,
 ) -> Result<Vec<Markup>, ApiError> {
     let accounts = house_accounts(context, network.native_asset()).await?;
-    let choices = accounts.iter().map(|account| account_choice(context, account));
-    let choices = unchosen(choices.collect::<Result<Vec<_>, _>>()?);
+    let choices = unchosen(accounts.iter().map(|account| account_choice(context, account)));
     let symbol = network.symbol();
     Ok(vec![
         note(&format!(

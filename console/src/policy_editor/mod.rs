@@ -17,7 +17,7 @@ mod review;
 mod rule;
 mod rule_fields;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use askama::Template;
 use serde_json::{Value, json};

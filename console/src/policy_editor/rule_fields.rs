@@ -11,7 +11,7 @@ use strongroom_domain::{
     screening::ScreeningCheck,
     wallet::Tier,
 };
-use strongroom_projections::{CLIENTS, Filter, WALLETS, fold_for_search};
+use strongroom_projections::{ClientRow, Filter, WalletRow, fold_for_search};
 
 use super::{
     form::{
@@ -156,13 +156,13 @@ impl<'a> RuleChoices<'a> {
         policy: &'a Policy,
         values: &FormValues,
     ) -> Result<Self, ApiError> {
-        let wallets = context.untyped_named(&WALLETS).await?;
-        let mut clients = context.untyped_named(&CLIENTS).await?;
+        let wallets = context.named::<WalletRow>().await?;
+        let mut clients = context.named::<ClientRow>().await?;
         // Only the newest clients are suggested.
         let search = values.get("clients.search");
         if !search.is_empty() {
             let filter = Filter { search: vec![search.to_owned()], ..Filter::default() };
-            clients.extend(context.untyped_named_where(&CLIENTS, filter).await?);
+            clients.extend(context.named_where::<ClientRow>(filter).await?);
         }
         let mut initiators: Vec<_> = context.names.keys().map(ToString::to_string).collect();
         if context.may("read_users") {

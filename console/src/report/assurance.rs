@@ -7,7 +7,8 @@ use strongroom_api::{
 };
 use strongroom_domain::{Date, Timestamp, governance::Role, policy::Requirement};
 use strongroom_projections::{
-    DateRange, Filter, PeriodSummary, PolicyVersion, RESERVES,
+    DateRange, PeriodSummary, PolicyVersion, ReservesRow, ReservesState, ScreenedItem,
+    ScreeningOutcome,
     evidence::{Control, ControlResult},
 };
 
@@ -26,15 +27,16 @@ const EXCEPTIONS_SHOWN: usize = 5;
 /// The most proofs of reserves that are searched for the period's last one.
 const PROOFS_READ: u32 = 100;
 
-/// The values of `outcome` in the daily screening counts, and their titles.
-const OUTCOMES: [(&str, &str); 6] = [
-    ("cleared", "Cleared automatically"),
-    ("referred", "Referred for review"),
-    ("released", "Released after review"),
-    ("refused", "Blocked"),
-    ("returned", "Returned to sender"),
-    ("seized", "Seized"),
-];
+const fn outcome_title(outcome: ScreeningOutcome) -> &'static str {
+    match outcome {
+        ScreeningOutcome::Cleared => "Cleared automatically",
+        ScreeningOutcome::Referred => "Referred for review",
+        ScreeningOutcome::Released => "Released after review",
+        ScreeningOutcome::Refused => "Blocked",
+        ScreeningOutcome::Returned => "Returned to sender",
+        ScreeningOutcome::Seized => "Seized",
+    }
+}
 
 #[derive(Template)]
 #[template(path = "report-assurance.html")]
@@ -104,13 +106,19 @@ fn screening_counts(summary: &PeriodSummary) -> Vec<(&'static str, [u64; 3])> {
     if summary.screenings.is_empty() {
         return Vec::new();
     }
-    let count = |screened: &str, outcome: &str| {
-        summary.screenings.get(&(screened.to_owned(), outcome.to_owned())).copied().unwrap_or(0)
+    let row = |outcome: &ScreeningOutcome| {
+        let mut counts = [0; 3];
+        let [deposits, withdrawals, addresses] = &mut counts;
+        for count in summary.screenings.iter().filter(|count| count.outcome == *outcome) {
+            match count.screened {
+                ScreenedItem::Deposit => *deposits = count.results,
+                ScreenedItem::Withdrawal => *withdrawals = count.results,
+                ScreenedItem::Address => *addresses = count.results,
+            }
+        }
+        (outcome_title(*outcome), counts)
     };
-    let row = |(outcome, title)| {
-        (title, ["deposit", "withdrawal", "address"].map(|screened| count(screened, outcome)))
-    };
-    OUTCOMES.map(row).into()
+    ScreeningOutcome::ALL.iter().map(row).collect()
 }
 
 /// Renders the sections that the user may read.
@@ -120,9 +128,9 @@ pub(super) async fn render(
     range: DateRange,
 ) -> Result<Markup, ApiError> {
     let application = &context.application;
-    let proofs =
-        context.untyped_readable(&RESERVES, Filter::equals("state", "sealed"), PROOFS_READ).await?;
-    let proof = proofs.iter().find(|row| row.position() <= summary.last_entry);
+    let sealed = ReservesRow::state.equals(ReservesState::Sealed);
+    let proofs: Vec<ReservesRow> = context.readable(sealed, PROOFS_READ).await?;
+    let proof = proofs.iter().find(|row| row.position <= summary.last_entry);
     let changes = summary.policies.iter().filter(|policy| policy.since >= range.first.start());
     let book_transfers = context.policy(|policy| {
         Some(policy.book_transfers.iter().map(Requirement::to_string).collect::<Vec<_>>())

@@ -1,17 +1,19 @@
 //! Describes the events of both logs in the same terms: a title, a detail, an actor and a link.
 
+use std::collections::BTreeSet;
+
 use strongroom_api::{
     access::{AuthenticationEvent, AuthenticationEventKind as Kind},
     application::ApiTokenView,
     failure::ApiError,
 };
-use strongroom_domain::{
-    KeyId, Timestamp, UserId, labels::LabelTarget, reconciliation::DiscrepancyKind,
+use strongroom_domain::{KeyId, Stream, TextError, Timestamp, UserId, labels::LabelTarget};
+use strongroom_projections::{
+    SecurityCategory, SecurityDetails, SecurityEventRow,
+    SecuritySeverity::{self, High, Info, Medium},
 };
-use strongroom_projections::Row;
 
 use crate::{
-    cells,
     format::{short_id, words},
     frame::PageContext,
     freezes::frozen_name,
@@ -42,8 +44,7 @@ pub(super) struct SecurityEvent {
     pub(super) time: Timestamp,
     /// The position of its log entry. `None` for an authentication event.
     pub(super) position: Option<u64>,
-    /// `high`, `medium` or `info`.
-    pub(super) severity: String,
+    pub(super) severity: SecuritySeverity,
     pub(super) title: String,
     /// How often it happened within the hour.
     pub(super) count: u64,
@@ -56,94 +57,95 @@ pub(super) struct SecurityEvent {
 
 impl SecurityEvent {
     /// Returns the color of the severity's badge.
-    pub(super) fn color(&self) -> &'static str {
-        match self.severity.as_str() {
-            "high" => "red",
-            "medium" => "amber",
-            _ => "",
+    pub(super) const fn color(&self) -> &'static str {
+        match self.severity {
+            High => "red",
+            Medium => "amber",
+            Info => "",
         }
     }
 }
 
-/// Describes a row of `SECURITY_EVENTS`.
-pub(super) fn logged(context: &PageContext, row: &Row) -> Result<SecurityEvent, ApiError> {
-    let kind = row.text("kind");
-    let title = TITLES.iter().find(|(name, _)| *name == kind);
-    let mut title = title.map_or_else(|| words(kind), |(_, title)| (*title).to_owned());
-    let (object, id) = row.text("stream").split_once('-').unwrap_or_default();
-    if row.text("category") == "sanctions" {
-        title += match object {
-            "transfer" => " on a withdrawal",
-            "deposit" => " on a deposit",
-            _ => " on an address",
+/// Describes an event of the event log.
+pub(super) fn logged(
+    context: &PageContext,
+    row: &SecurityEventRow,
+) -> Result<SecurityEvent, ApiError> {
+    let title = TITLES.iter().find(|(name, _)| *name == row.kind);
+    let mut title = title.map_or_else(|| words(&row.kind), |(_, title)| (*title).to_owned());
+    let stream: Stream =
+        row.stream.parse().map_err(|error: TextError| ApiError::Corrupt(error.to_string()))?;
+    if row.category == SecurityCategory::Sanctions {
+        title += if matches!(stream, Stream::Transfer(_)) {
+            " on a withdrawal"
+        } else if matches!(stream, Stream::Deposit(_)) {
+            " on a deposit"
+        } else {
+            " on an address"
         };
     }
-    let approvers: Vec<_> =
-        row.texts("approvers").iter().map(|id| context.untyped_name(id)).collect();
+    let approvers: Vec<_> = row.approvers.iter().map(|id| context.name(id)).collect();
     let parts = [
-        about(context, row, object, id),
-        cells::untyped_reason(row, "reason").to_owned(),
-        if row.text("note").is_empty() {
-            String::new()
-        } else {
-            format!("“{}”", row.text("note"))
-        },
-        if approvers.is_empty() {
-            String::new()
-        } else {
-            format!("approved by {}", approvers.join(", "))
-        },
+        about(context, row, stream),
+        row.reason.as_ref().map(|reason| reason.message.clone()),
+        row.note.as_ref().filter(|note| !note.is_empty()).map(|note| format!("“{note}”")),
+        (!approvers.is_empty()).then(|| format!("approved by {}", approvers.join(", "))),
     ];
-    let parts: Vec<_> = parts.into_iter().filter(|part| !part.is_empty()).collect();
+    let parts: Vec<_> = parts.into_iter().flatten().collect();
     Ok(SecurityEvent {
-        time: row.read("time")?,
-        position: Some(row.position()),
-        severity: row.text("severity").to_owned(),
+        time: row.time,
+        position: Some(row.position),
+        severity: row.severity,
         title,
         count: 1,
         detail: parts.join(" · "),
-        link: link(context, row, object, id),
-        actor: context.actor(row.text("actor")),
+        link: link(context, row, stream),
+        actor: context.actor(&row.actor),
         address: String::new(),
     })
 }
 
-/// Names what an event concerns. `object` and `id` are the parts of its stream's name.
-fn about(context: &PageContext, row: &Row, object: &str, id: &str) -> String {
-    let details = Row::from_json(row.get("details"));
-    if !row.text("user").is_empty() {
-        let name = context.untyped_name(row.text("user"));
-        return name + &rights(&details, "roles") + &rights(&details, "groups");
-    }
-    if let Ok(kind) = details.read::<DiscrepancyKind>("kind") {
-        return reconciliation::summary(context, &kind);
-    }
-    if let Some(version) = details.get("version").as_u64() {
-        return format!("Version {version}");
-    }
-    if !details.text("covers").is_empty() {
-        return frozen_name(context, &details);
-    }
-    match object {
-        "signer" => context.actor(&format!("signer:{id}")),
-        "key" => id.parse().map(|key| key_name(context, key)).unwrap_or_default(),
-        _ => String::new(),
+/// Names what an event concerns.
+fn about(context: &PageContext, row: &SecurityEventRow, stream: Stream) -> Option<String> {
+    let none = SecurityDetails::default();
+    let details = row.details.as_ref().unwrap_or(&none);
+    if let Some(user) = row.user {
+        let roles = [&details.roles, &details.previous_roles].map(Option::as_ref);
+        let groups = [&details.groups, &details.previous_groups].map(Option::as_ref);
+        let roles = rights("roles", roles, |role| role.name());
+        Some(context.name(user) + &roles + &rights("groups", groups, |group| group.as_str()))
+    } else if let Some(kind) = &details.kind {
+        Some(reconciliation::summary(context, kind))
+    } else if let Some(version) = details.version {
+        Some(format!("Version {version}"))
+    } else if let Some(scope) = &details.scope {
+        // The title already says whether it is an emergency halt.
+        Some(frozen_name(context, scope, false))
+    } else if let Stream::Signer(id) = stream {
+        Some(context.actor(&format!("signer:{id}")))
+    } else if let Stream::Key(id) = stream {
+        Some(key_name(context, id))
+    } else {
+        None
     }
 }
 
-/// Lists the `roles` or `groups` that an event grants, and the previous ones if they differ.
-fn rights(details: &Row, name: &str) -> String {
-    let list = |column: &str| match details.texts(column).as_slice() {
-        [] => "none".to_owned(),
-        items => items.join(", ").replace('_', " "),
+/// Lists the roles or groups that an event grants, and the previous ones if they differ.
+fn rights<T: Ord>(
+    title: &str,
+    [granted, previous]: [Option<&BTreeSet<T>>; 2],
+    name: impl Fn(&T) -> &str,
+) -> String {
+    let list = |set: Option<&BTreeSet<T>>| {
+        let names: Vec<_> = set.into_iter().flatten().map(&name).collect();
+        if names.is_empty() { "none".to_owned() } else { names.join(", ").replace('_', " ") }
     };
-    let previous = format!("previous_{name}");
-    if !details.get(&previous).is_null() && details.get(&previous) != details.get(name) {
-        format!(" · {name}: {} (previously {})", list(name), list(&previous))
-    } else if details.texts(name).is_empty() {
+    if previous.is_some() && previous != granted {
+        format!(" · {title}: {} (previously {})", list(granted), list(previous))
+    } else if granted.is_none_or(BTreeSet::is_empty) {
         String::new()
     } else {
-        format!(" · {name}: {}", list(name))
+        format!(" · {title}: {}", list(granted))
     }
 }
 
@@ -156,30 +158,26 @@ fn key_name(context: &PageContext, key: KeyId) -> String {
         Some(*id)
     });
     let label = wallet.and_then(|wallet| context.label(LabelTarget::Wallet(wallet)));
-    label.unwrap_or_else(|| format!("Key …{}", short_id(&key.to_string())))
+    label.unwrap_or_else(|| format!("Key …{}", short_id(key)))
 }
 
 fn link(
     context: &PageContext,
-    row: &Row,
-    object: &str,
-    id: &str,
+    row: &SecurityEventRow,
+    stream: Stream,
 ) -> Option<(&'static str, String)> {
-    let proposal = row.text("proposal");
-    let discrepancy = Row::from_json(row.get("details")).text("discrepancy").to_owned();
-    let (label, url, operation) = match object {
-        "transfer" => ("Review", format!("/withdrawals/{id}"), "read_transfer"),
-        "deposit" => ("Review", format!("/deposits/{id}"), "read_deposits"),
-        _ if !proposal.is_empty() => {
-            ("Approval", format!("/approvals/{proposal}"), "read_proposals")
+    // Only a newly found discrepancy has a `kind`.
+    let found = row.details.as_ref().filter(|details| details.kind.is_some());
+    let discrepancy = found.and_then(|details| details.discrepancy);
+    let (label, url, operation) = match (stream, row.proposal, discrepancy) {
+        (Stream::Transfer(id), ..) => ("Review", format!("/withdrawals/{id}"), "read_transfer"),
+        (Stream::Deposit(id), ..) => ("Review", format!("/deposits/{id}"), "read_deposits"),
+        (_, Some(id), _) => ("Approval", format!("/approvals/{id}"), "read_proposals"),
+        (Stream::Key(id), ..) => ("View key", format!("/security/keys/{id}"), "read_key"),
+        (_, _, Some(id)) => {
+            ("Investigate", format!("/reconciliation#discrepancy-{id}"), "read_discrepancies")
         }
-        "key" => ("View key", format!("/security/keys/{id}"), "read_key"),
-        _ if row.text("kind") == "discrepancy_found" => (
-            "Investigate",
-            format!("/reconciliation#discrepancy-{discrepancy}"),
-            "read_discrepancies",
-        ),
-        _ => return None,
+        (_, None, None) => return None,
     };
     context.may(operation).then_some((label, url))
 }
@@ -195,7 +193,7 @@ pub(super) fn authentication(
     tokens: &[ApiTokenView],
     event: &AuthenticationEvent,
 ) -> SecurityEvent {
-    let name = |user: UserId| context.untyped_name(&user.to_string());
+    let name = |user: UserId| context.name(user);
     let user = event.user.map_or_else(|| "an unknown name".to_owned(), name);
     let token = event.token.as_ref().map(|id| {
         let name =
@@ -205,37 +203,37 @@ pub(super) fn authentication(
     let credential = token
         .as_ref()
         .map_or_else(|| format!("The key of {user}"), |token| format!("{token} of {user}"));
-    let targeted = if event.user.is_some() { "high" } else { "medium" };
+    let targeted = if event.user.is_some() { High } else { Medium };
     let (title, severity, detail) = match event.kind {
-        Kind::SignedIn => ("Signed in", "info", String::new()),
-        Kind::RecoveryCodeUsed => ("Signed in with a recovery code", "high", String::new()),
-        Kind::InvitationUsed => ("Signed in with an invitation", "medium", String::new()),
-        Kind::SsoUsed => ("Signed in with single sign-on", "info", String::new()),
-        Kind::PasskeyAdded => ("Sign-in passkey added", "medium", String::new()),
+        Kind::SignedIn => ("Signed in", Info, String::new()),
+        Kind::RecoveryCodeUsed => ("Signed in with a recovery code", High, String::new()),
+        Kind::InvitationUsed => ("Signed in with an invitation", Medium, String::new()),
+        Kind::SsoUsed => ("Signed in with single sign-on", Info, String::new()),
+        Kind::PasskeyAdded => ("Sign-in passkey added", Medium, String::new()),
         Kind::WrongPasskey => ("Failed sign-in", targeted, format!("Wrong passkey for {user}")),
         Kind::WrongRecoveryCode => {
             ("Failed sign-in", targeted, format!("Wrong recovery code for {user}"))
         }
         Kind::WrongInvitation => {
-            ("Failed sign-in", "medium", "Unknown or used invitation".to_owned())
+            ("Failed sign-in", Medium, "Unknown or used invitation".to_owned())
         }
         Kind::SsoRejected => ("Failed sign-in", targeted, format!("Single sign-on as {user}")),
-        Kind::InvalidToken => ("Invalid API token", "medium", "Unknown or revoked".to_owned()),
+        Kind::InvalidToken => ("Invalid API token", Medium, "Unknown or revoked".to_owned()),
         Kind::InvalidSignature => {
-            ("Invalid request signature", "medium", format!("Signed as {user}"))
+            ("Invalid request signature", Medium, format!("Signed as {user}"))
         }
-        Kind::LapsedCredential => ("Expired or disabled credential", "medium", credential),
-        Kind::OutsideAllowlist => ("Used from outside its IP allowlist", "high", credential),
-        Kind::TokenCreated => ("API token created", "medium", token.unwrap_or_default()),
-        Kind::TokenRevoked => ("API token revoked", "medium", token.unwrap_or_default()),
+        Kind::LapsedCredential => ("Expired or disabled credential", Medium, credential),
+        Kind::OutsideAllowlist => ("Used from outside its IP allowlist", High, credential),
+        Kind::TokenCreated => ("API token created", Medium, token.unwrap_or_default()),
+        Kind::TokenRevoked => ("API token revoked", Medium, token.unwrap_or_default()),
         Kind::AlertAcknowledged => {
-            ("Alert acknowledged", "info", "Failed authentications".to_owned())
+            ("Alert acknowledged", Info, "Failed authentications".to_owned())
         }
     };
     SecurityEvent {
         time: event.time,
         position: None,
-        severity: severity.to_owned(),
+        severity,
         title: title.to_owned(),
         count: event.count,
         detail,

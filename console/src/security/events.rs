@@ -10,9 +10,10 @@ use strongroom_api::{
     failure::ApiError,
     rest::{Problem, csv_cell},
 };
-use strongroom_domain::{Date, Timestamp};
+use strongroom_domain::{Date, Stream, Timestamp};
 use strongroom_projections::{
-    Filter, PAGE_LIMIT, Page as RowRange, Row, SECURITY_EVENTS, fold_for_search,
+    Filter, PAGE_LIMIT, Page as RowRange, SECURITY_EVENTS, SecurityCategory as Category,
+    SecurityEventRow, SecuritySeverity as Severity, fold_for_search,
 };
 
 use super::describe::{self, SecurityEvent};
@@ -28,20 +29,25 @@ const CSV_PATH: &str = "/security/events.csv";
 const FILTERS: &[ListFilter] = &[
     ListFilter::Search("Actor, IP address or event"),
     ListFilter::Choice(
-        "severity",
-        &[("", "All severities"), ("high", "High"), ("medium", "Medium"), ("info", "Info")],
+        SecurityEventRow::severity.name,
+        &[
+            ("", "All severities"),
+            (Severity::High.name(), "High"),
+            (Severity::Medium.name(), "Medium"),
+            (Severity::Info.name(), "Info"),
+        ],
     ),
     ListFilter::Choice(
-        "category",
+        SecurityEventRow::category.name,
         &[
             ("", "All categories"),
             ("authentication", "Authentication"),
-            ("access", "Users and roles"),
-            ("policy", "Policy"),
-            ("keys", "Keys and signers"),
-            ("sanctions", "Sanctions and screening"),
-            ("reconciliation", "Reconciliation"),
-            ("freezes", "Freezes"),
+            (Category::Access.name(), "Users and roles"),
+            (Category::Policy.name(), "Policy"),
+            (Category::Keys.name(), "Keys and signers"),
+            (Category::Sanctions.name(), "Sanctions and screening"),
+            (Category::Reconciliation.name(), "Reconciliation"),
+            (Category::Freezes.name(), "Freezes"),
         ],
     ),
     ListFilter::Period,
@@ -82,7 +88,7 @@ impl EventQuery {
     fn matches(&self, event: &SecurityEvent) -> bool {
         let wanted = fold_for_search(self.q.trim());
         let texts = [&event.title, &event.detail, &event.actor, &event.address];
-        (self.severity.is_empty() || self.severity == event.severity)
+        (self.severity.is_empty() || self.severity == event.severity.name())
             && texts.iter().any(|text| fold_for_search(text).contains(&wanted))
     }
 
@@ -122,7 +128,7 @@ pub(crate) async fn export(context: PageContext) -> Result<Response, Problem> {
         let cells = [
             format!("{:.19}", event.time.to_string()).replace('T', " "),
             event.position.map(|position| position.to_string()).unwrap_or_default(),
-            event.severity,
+            event.severity.to_string(),
             event.title,
             event.count.to_string(),
             event.detail,
@@ -144,8 +150,7 @@ async fn read(
     limit: u32,
 ) -> Result<EventPage, ApiError> {
     let (rows, next_row) = logged_rows(context, query, limit).await?;
-    let oldest_row = rows.last().filter(|_| next_row.is_some()).map(|row| row.read("time"));
-    let mut floor: Option<Timestamp> = oldest_row.transpose()?;
+    let mut floor = rows.last().filter(|_| next_row.is_some()).map(|row| row.time);
     let mut after = next_row;
     let mut events = authentication_events(context, query, floor, limit).await?;
     if let Some(last) = events.get(usize::try_from(limit).unwrap_or(usize::MAX)) {
@@ -164,16 +169,16 @@ async fn read(
 }
 
 /// Administrators can't see funds, so they get only the events about governance and signers.
-pub(super) fn may_see(context: &PageContext, row: &Row) -> bool {
-    let stream = row.text("stream");
-    context.may("read_security_events") || stream == "governance" || stream.starts_with("signer-")
+pub(super) fn may_see(context: &PageContext, row: &SecurityEventRow) -> bool {
+    context.may("read_security_events")
+        || matches!(row.stream.parse(), Ok(Stream::Governance | Stream::Signer(_)))
 }
 
 async fn logged_rows(
     context: &PageContext,
     query: &EventQuery,
     limit: u32,
-) -> Result<(Vec<Row>, Option<u64>), ApiError> {
+) -> Result<(Vec<SecurityEventRow>, Option<u64>), ApiError> {
     if context.behind.is_some() || query.category == "authentication" {
         return Ok((Vec::new(), None));
     }
@@ -182,13 +187,16 @@ async fn logged_rows(
         let (since, until) = period_bounds(&query.period, context.now)?;
         (filter.since, filter.until) = (Some(since), Some(until));
     }
-    for (column, value) in [("severity", &query.severity), ("category", &query.category)] {
+    for (column, value) in [
+        (SecurityEventRow::severity.name, &query.severity),
+        (SecurityEventRow::category.name, &query.category),
+    ] {
         if !value.is_empty() {
             filter.cells.push((column, value.clone().into()));
         }
     }
     let range = RowRange { after: query.after, ..RowRange::newest(limit) };
-    context.application.rows(&context.caller, &SECURITY_EVENTS, filter, range).await
+    context.rows(filter, range).await
 }
 
 /// Returns the matching events since `floor`, newest first, and stops after the day that exceeds

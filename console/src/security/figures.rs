@@ -3,8 +3,8 @@
 use std::{cmp::Reverse, collections::BTreeMap, net::IpAddr};
 
 use strongroom_api::failure::ApiError;
-use strongroom_domain::{Amount, Date, Timestamp};
-use strongroom_projections::{Filter, PAGE_LIMIT, SECURITY_EVENTS};
+use strongroom_domain::{Amount, Date};
+use strongroom_projections::{Filter, PAGE_LIMIT, SecurityCategory, SecurityEventRow};
 
 use super::{DAY_S, events::may_see};
 use crate::{
@@ -16,20 +16,12 @@ const HOURS: usize = 24;
 /// The most IP addresses that are listed.
 const MAX_SOURCES: usize = 5;
 
-/// The title of each tile that counts rows of [`SECURITY_EVENTS`], the column and value that select
-/// them, and the category that the tile links to.
-const TILES: [(&str, &str, &str, &str); 3] = [
-    ("Blocked withdrawals", "kind", "withdrawal_blocked", "policy"),
-    ("Sanctions matches", "kind", "sanctions_match", "sanctions"),
-    ("Access changes", "category", "access", "access"),
-];
-
 /// A headline number.
 pub(super) struct Tile {
     pub(super) title: &'static str,
     /// Such as `37`, or `500+` if there were more than were read.
     pub(super) count: String,
-    pub(super) category: &'static str,
+    pub(super) category: SecurityCategory,
 }
 
 /// The rejected credentials of the last 24 hours.
@@ -98,19 +90,23 @@ pub(super) async fn failures(context: &PageContext) -> Result<Option<Failures>, 
 
 /// Returns the tiles that the user may see. There are none while the projections lag.
 pub(super) async fn tiles(context: &PageContext) -> Result<Vec<Tile>, ApiError> {
+    let of_kind = |kind| SecurityEventRow::kind.equals(kind);
+    let access = SecurityCategory::Access;
+    // Each tile's title, the events that it counts, and the category that it links to.
+    let counted = [
+        ("Blocked withdrawals", of_kind("withdrawal_blocked"), SecurityCategory::Policy),
+        ("Sanctions matches", of_kind("sanctions_match"), SecurityCategory::Sanctions),
+        ("Access changes", SecurityEventRow::category.equals(access), access),
+    ];
     let mut tiles = Vec::new();
-    for (title, column, value, category) in TILES {
-        if context.behind.is_some() || category != "access" && !context.may("read_security_events")
-        {
+    for (title, filter, category) in counted {
+        if context.behind.is_some() || category != access && !context.may("read_security_events") {
             continue;
         }
         let since = Some(Date::from_timestamp(context.now).minus(1));
-        let filter = Filter { since, ..Filter::equals(column, value) };
-        let mut rows = context.untyped_newest(&SECURITY_EVENTS, filter, PAGE_LIMIT).await?;
-        rows.retain(|row| {
-            let time = row.read::<Timestamp>("time");
-            may_see(context, row) && time.is_ok_and(|time| context.now < time.plus_seconds(DAY_S))
-        });
+        let mut rows: Vec<SecurityEventRow> =
+            context.newest(Filter { since, ..filter }, PAGE_LIMIT).await?;
+        rows.retain(|row| may_see(context, row) && context.now < row.time.plus_seconds(DAY_S));
         let more = if u32::try_from(rows.len()) == Ok(PAGE_LIMIT) { "+" } else { "" };
         tiles.push(Tile { title, count: with_commas(&rows.len().to_string()) + more, category });
     }

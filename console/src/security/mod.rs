@@ -8,7 +8,10 @@ mod figures;
 
 pub(super) use events::export;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Display,
+};
 
 use askama::Template;
 use serde::Deserialize;
@@ -22,8 +25,8 @@ use strongroom_api::{
     rest::Problem,
 };
 use strongroom_commands::signers::SignerStats;
-use strongroom_domain::{SignerId, Timestamp};
-use strongroom_projections::{FREEZES, Filter, Projection, REFUSALS, Row, SIGNERS};
+use strongroom_domain::{SignerId, key::Waiver, policy::Label};
+use strongroom_projections::{Filter, FreezeRow, FreezeState, RefusalRow, SignerRow, TypedRow};
 
 use self::{
     events::EventPage,
@@ -36,7 +39,7 @@ use crate::{
     escape::Markup,
     format::{self, Tone, short_id, state_as},
     frame::{Page, PageContext},
-    freezes::{OfficerFreezes, Stopped, by_officer, is_from_rollback, open_proposal, stopped},
+    freezes::{OfficerFreezes, Stopped, by_officer, is_from_rollback, stopped},
     list::Choice,
 };
 
@@ -52,7 +55,7 @@ struct Security<'a> {
     stopped: Vec<Stopped>,
     officer_freezes: Vec<OfficerFreezes>,
     /// The latest refusal by a signer, if it is less than a day old.
-    refusal: Option<&'a Row>,
+    refusal: Option<&'a RefusalRow>,
     alert_count: usize,
     tiles: Vec<Tile>,
     /// `None` if the user may not read the authentication log.
@@ -62,8 +65,8 @@ struct Security<'a> {
     filter: Markup,
     events: EventPage,
     /// Empty while the projections are behind the log.
-    signers: &'a [Row],
-    in_use: Vec<&'a Row>,
+    signers: &'a [SignerRow],
+    in_use: Vec<&'a SignerRow>,
     figures: BTreeMap<SignerId, SignerStats>,
     /// The newest checkpoint.
     log: Option<views::Checkpoint>,
@@ -90,13 +93,12 @@ const MAX_NAMES: usize = 3;
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let application = &context.application;
-    let refusals = readable_rows(&context, &REFUSALS, Filter::default()).await?;
-    let freezes = readable_rows(&context, &FREEZES, Filter::equals("state", "in_force")).await?;
+    let refusals: Vec<RefusalRow> = readable_rows(&context, Filter::default()).await?;
+    let in_force = FreezeRow::state.equals(FreezeState::InForce);
+    let freezes: Vec<FreezeRow> = readable_rows(&context, in_force).await?;
     let signers = signers(&context).await?;
     let interruptions = application.interruptions(&context.presenter);
-    let is_recent = |row: &&Row| {
-        row.read::<Timestamp>("refused_at").is_ok_and(|at| context.now < at.plus_seconds(DAY_S))
-    };
+    let is_recent = |row: &&RefusalRow| context.now < row.refused_at.plus_seconds(DAY_S);
     let page = Security {
         context: &context,
         stops_everything: interruptions.iter().any(|interruption| interruption.everything),
@@ -112,7 +114,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         filter: events::filter_form(&context)?,
         events: events::page(&context).await?,
         signers: &signers,
-        in_use: signers.iter().filter(|row| row.get("retired") != true).collect(),
+        in_use: signers.iter().filter(|row| !row.retired).collect(),
         figures: application.signer_figures(),
         log: application.checkpoint_view(&context.presenter).ok(),
         quarantinable: quarantinable(&context),
@@ -131,9 +133,9 @@ fn quarantinable(context: &PageContext) -> Vec<Choice> {
         let is_trusted = |id: &&SignerId| {
             state.signers.get(id).is_some_and(|signer| signer.quarantine.is_none())
         };
-        enrolled.filter(is_trusted).map(ToString::to_string).collect()
+        enrolled.filter(is_trusted).copied().collect()
     });
-    let name = |id: &str| context.actor(&format!("signer:{id}"));
+    let name = |id: SignerId| context.actor(&format!("signer:{id}"));
     choices(&ids, context.may("quarantine_signer"), name)
 }
 
@@ -143,17 +145,19 @@ fn suspendable(context: &PageContext) -> Vec<Choice> {
         let Ok(governance) = state.governance.in_force() else { return Vec::new() };
         let ids = governance.users.keys().chain(governance.service_accounts.keys());
         let others = ids.filter(|id| **id != context.caller.user);
-        others
-            .filter(|id| governance.suspensions.get(**id).is_none())
-            .map(ToString::to_string)
-            .collect()
+        others.filter(|id| governance.suspensions.get(**id).is_none()).copied().collect()
     });
-    choices(&ids, context.may("suspend_user"), |id| context.untyped_name(id))
+    choices(&ids, context.may("suspend_user"), |id| context.name(id))
 }
 
 /// Names can be alike, so each is followed by the end of its ID.
-fn choices(ids: &[String], is_allowed: bool, name: impl Fn(&str) -> String) -> Vec<Choice> {
-    let choice = |id: &String| Choice::new(id, &format!("{} (…{})", name(id), short_id(id)));
+fn choices<T: Copy + Display>(
+    ids: &[T],
+    is_allowed: bool,
+    name: impl Fn(T) -> String,
+) -> Vec<Choice> {
+    let choice =
+        |id: &T| Choice::new(&id.to_string(), &format!("{} (…{})", name(*id), short_id(id)));
     let mut choices: Vec<_> = ids.iter().filter(|_| is_allowed).map(choice).collect();
     choices.sort_by_cached_key(|choice| choice.words.to_lowercase());
     choices
@@ -170,36 +174,36 @@ async fn leaked_tokens(context: &PageContext) -> Result<Vec<ApiTokenView>, ApiEr
 }
 
 /// Reads the newest rows, or none if the user may not read them or the projections lag.
-pub(super) async fn readable_rows(
+pub(super) async fn readable_rows<R: TypedRow>(
     context: &PageContext,
-    projection: &'static Projection,
     filter: Filter,
-) -> Result<Vec<Row>, ApiError> {
+) -> Result<Vec<R>, ApiError> {
     if context.behind.is_some() {
         return Ok(Vec::new());
     }
-    context.untyped_readable(projection, filter, MAX_ROWS).await
+    context.readable(filter, MAX_ROWS).await
 }
 
 /// Returns the signer's label, or the end of its ID.
-pub(super) fn signer_name(row: &Row, label_column: &str) -> String {
-    match row.text(label_column) {
-        "" => format!("Signer …{}", short_id(row.text("signer"))),
-        label => label.to_owned(),
-    }
+pub(super) fn signer_name(row: &SignerRow) -> String {
+    labeled_signer(row.label.as_ref(), row.signer)
+}
+
+fn labeled_signer(label: Option<&Label>, id: SignerId) -> String {
+    label.map_or_else(|| format!("Signer …{}", short_id(id)), ToString::to_string)
 }
 
 /// Reads the signers, sorted by name.
-pub(super) async fn signers(context: &PageContext) -> Result<Vec<Row>, ApiError> {
-    let mut signers = readable_rows(context, &SIGNERS, Filter::default()).await?;
-    signers.sort_by_cached_key(|row| signer_name(row, "label"));
+pub(super) async fn signers(context: &PageContext) -> Result<Vec<SignerRow>, ApiError> {
+    let mut signers = readable_rows(context, Filter::default()).await?;
+    signers.sort_by_cached_key(signer_name);
     Ok(signers)
 }
 
 /// Returns the name of the signer with this ID.
-pub(super) fn name_of_signer(signer: &str, signers: &[Row]) -> String {
-    let row = signers.iter().find(|row| row.text("signer") == signer);
-    row.map_or_else(|| short_id(signer), |row| signer_name(row, "label"))
+pub(super) fn name_of_signer(signer: SignerId, signers: &[SignerRow]) -> String {
+    let row = signers.iter().find(|row| row.signer == signer);
+    row.map_or_else(|| short_id(signer), signer_name)
 }
 
 /// Lists the affected names, such as `Baltic Mining, Ethereum hot`, truncated with a count of the
@@ -215,22 +219,28 @@ fn stopped_names(interruptions: &[Interruption]) -> String {
 }
 
 /// Removes the interruptions that the page shows as freezes.
-fn without_freezes(mut interruptions: Vec<Interruption>, freezes: &[Row]) -> Vec<Interruption> {
+fn without_freezes(
+    mut interruptions: Vec<Interruption>,
+    freezes: &[FreezeRow],
+) -> Vec<Interruption> {
     interruptions.retain(|stop| {
         !freezes.iter().any(|row| {
             if is_from_rollback(row) {
                 return stop.reason.code == "interrupted_by_rollback";
             }
-            row.text("covers") == stop.covers
-                && stop.reason.params.get("note") == Some(row.get("reason"))
+            row.covers == stop.covers
+                && stop.reason.params.get("note").is_some_and(|note| *note == row.reason)
         })
     });
     interruptions
 }
 
 /// Describes a signer's version and free disk space. Returns `None` if it isn't connected.
-fn describe_figures(row: &Row, connected: &BTreeMap<SignerId, SignerStats>) -> Option<String> {
-    let figures = connected.get(&row.read("signer").ok()?)?;
+fn describe_figures(
+    row: &SignerRow,
+    connected: &BTreeMap<SignerId, SignerStats>,
+) -> Option<String> {
+    let figures = connected.get(&row.signer)?;
     let version = &figures.version;
     Some(match figures.free_bytes.map(|bytes| bytes / 1_000_000) {
         None => format!("Version {version}"),
@@ -239,53 +249,51 @@ fn describe_figures(row: &Row, connected: &BTreeMap<SignerId, SignerStats>) -> O
     })
 }
 
-fn describe_running(row: &Row) -> String {
-    let build = match (row.text("build_name"), row.text("build").get(..12)) {
-        ("", None) => "unknown".to_owned(),
-        ("", Some(hash_start)) => format!("{hash_start}…"),
-        (name, _) => name.to_owned(),
+fn describe_running(row: &SignerRow) -> String {
+    let build = match (&row.build_name, row.build) {
+        (Some(name), _) => name.to_string(),
+        (None, Some(hash)) => format!("{:.12}…", hash.to_string()),
+        (None, None) => "unknown".to_owned(),
     };
-    let warning = if row.get("admitted") == false { ", not admitted" } else { "" };
-    let waivers = match row.texts("sealing_waivers").join(", ").as_str() {
-        "" => String::new(),
-        waivers => format!(". Sealing waivers: {waivers}"),
+    let warning = if row.admitted { "" } else { ", not admitted" };
+    let waivers = match &row.sealing_waivers {
+        Some(waivers) => format!(". Sealing waivers: {}", Waiver::list(waivers)),
+        None => String::new(),
     };
-    match row.text("hsm") {
-        "" => format!("Build {build}{warning}{waivers}"),
-        hsm => format!("Build {build}{warning}. HSM: {hsm}{waivers}"),
+    match &row.hsm {
+        Some(hsm) => format!("Build {build}{warning}. HSM: {hsm}{waivers}"),
+        None => format!("Build {build}{warning}{waivers}"),
     }
 }
 
 /// Returns the signer's state, and the reason for it if the log has one.
-fn signer_state(row: &Row) -> (Markup, &str) {
-    let behind = row.get("behind").as_u64();
-    let unusable = row.get("unusable").as_array().map_or(0, Vec::len);
-    let (tone, word, note) = match (row.get("quarantined_by").is_null(), behind) {
-        (false, _) => {
-            (Tone::Stopped, "Quarantined", cells::untyped_reason(row, "quarantined_reason"))
+fn signer_state(row: &SignerRow) -> (Markup, &str) {
+    let (tone, word, note) = match row.behind {
+        _ if row.quarantined_by.is_some() => {
+            (Tone::Stopped, "Quarantined", row.quarantined_reason.as_deref().unwrap_or_default())
         }
-        (true, _) if row.get("simulated_air_gap") == true => (Tone::Paid, "Simulated air gap", ""),
-        (true, _) if row.get("offline") == true => (Tone::Paid, "Air-gapped", ""),
-        (true, None) => (Tone::Held, "Offline", cells::untyped_reason(row, "reason")),
-        (true, Some(_)) if row.get("halted") == true => (Tone::Stopped, "Halted", ""),
-        (true, Some(_)) if row.get("admitted") == false => (Tone::Held, "Gets no new work", ""),
-        (true, Some(_)) if unusable > 0 => (Tone::Held, "Can’t use a key", ""),
-        (true, Some(0)) => (Tone::Paid, "Ready", ""),
-        (true, Some(_)) => (Tone::Going, "Reading the log", ""),
+        _ if row.simulated_air_gap => (Tone::Paid, "Simulated air gap", ""),
+        _ if row.offline => (Tone::Paid, "Air-gapped", ""),
+        None => (Tone::Held, "Offline", cells::reason(row.reason.as_ref())),
+        Some(_) if row.halted => (Tone::Stopped, "Halted", ""),
+        Some(_) if !row.admitted => (Tone::Held, "Gets no new work", ""),
+        Some(_) if !row.unusable.is_empty() => (Tone::Held, "Can’t use a key", ""),
+        Some(0) => (Tone::Paid, "Ready", ""),
+        Some(_) => (Tone::Going, "Reading the log", ""),
     };
     (state_as(tone, word), note)
 }
 
-fn witness_name(witness: &str, signers: &[Row]) -> String {
+fn witness_name(witness: &str, signers: &[SignerRow]) -> String {
     // A signer's witness name ends with its ID.
     let id = witness.rsplit('/').next().unwrap_or(witness);
-    let signer = signers.iter().find(|row| row.text("signer") == id);
-    signer.map_or_else(|| id.to_owned(), |row| signer_name(row, "label"))
+    let signer = signers.iter().find(|row| row.signer.to_string() == id);
+    signer.map_or_else(|| id.to_owned(), signer_name)
 }
 
 /// Names the witnesses that signed the newest checkpoint, except those that have since stopped
 /// responding.
-fn responding_witnesses(newest: &views::Checkpoint, signers: &[Row]) -> Vec<String> {
+fn responding_witnesses(newest: &views::Checkpoint, signers: &[SignerRow]) -> Vec<String> {
     let responds = |witness: &&String| newest.silent.iter().all(|silent| silent.name != **witness);
     newest
         .cosigned_by

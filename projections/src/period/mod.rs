@@ -14,10 +14,10 @@ pub use history::{AssetHistory, RollForward, ValuedAmount};
 pub use intraday::IntradayHistory;
 pub use signed_amount::SignedAmount;
 
-use crate::{Flow, QueryError, View, totals::parse};
+use crate::{Flow, QueryError, ScreenedItem, ScreeningOutcome, View, totals::parse};
 use history::{AccountsDay, AccountsHistory};
 use rusqlite::OptionalExtension as _;
-use serde::Deserialize;
+use serde::{Deserialize, de::DeserializeOwned};
 use std::collections::BTreeMap;
 use strongroom_domain::{Amount, Asset, Date, Timestamp, Tokens, account::AccountKind};
 
@@ -26,13 +26,23 @@ use strongroom_domain::{Amount, Asset, Date, Timestamp, Tokens, account::Account
 pub struct PeriodSummary {
     /// The assets that accounts held or moved in the period. NFTs count toward their collection.
     pub assets: BTreeMap<Asset, AssetHistory>,
-    /// The number of screening results, by the columns `screened` and `outcome` of
-    /// [`crate::DAILY_SCREENINGS`].
-    pub screenings: BTreeMap<(String, String), u64>,
+    /// The number of screening results, for each combination of item and outcome that has any.
+    pub screenings: Vec<ScreeningCount>,
     /// The policies that were in force during the period, newest first. At most 100 are listed.
     pub policies: Vec<PolicyVersion>,
     /// The position of the last entry before the period's end, or 0 if the log begins later.
     pub last_entry: u64,
+}
+
+/// How many screening results of one kind were recorded in a period.
+#[derive(Clone, Copy, Debug)]
+pub struct ScreeningCount {
+    /// What was screened.
+    pub screened: ScreenedItem,
+    /// What came of it.
+    pub outcome: ScreeningOutcome,
+    /// The number of results.
+    pub results: u64,
 }
 
 /// A version of the policy, and when it came into force.
@@ -174,18 +184,21 @@ impl View<'_> {
         held.map_or(Ok(SignedAmount::ZERO), |held| held.parse())
     }
 
-    fn screening_counts(
-        &self,
-        range: DateRange,
-    ) -> Result<BTreeMap<(String, String), u64>, QueryError> {
+    fn screening_counts(&self, range: DateRange) -> Result<Vec<ScreeningCount>, QueryError> {
         let mut query = self.db().prepare_cached(
             "SELECT screened, outcome, sum(results) FROM daily_screenings
              WHERE day BETWEEN ? AND ? GROUP BY screened, outcome",
         )?;
-        let counts = query.query_map([range.first, range.last].map(String::from), |row| {
-            Ok(((row.get(0)?, row.get(1)?), row.get::<_, i64>(2)?.unsigned_abs()))
-        })?;
-        Ok(counts.collect::<Result<_, _>>()?)
+        let mut rows = query.query([range.first, range.last].map(String::from))?;
+        let mut counts = Vec::new();
+        while let Some(row) = rows.next()? {
+            counts.push(ScreeningCount {
+                screened: parse_variant(&row.get::<_, String>(0)?)?,
+                outcome: parse_variant(&row.get::<_, String>(1)?)?,
+                results: row.get::<_, i64>(2)?.unsigned_abs(),
+            });
+        }
+        Ok(counts)
     }
 
     fn policies_during(&self, range: DateRange) -> Result<Vec<PolicyVersion>, QueryError> {
@@ -227,4 +240,10 @@ impl View<'_> {
         }
         Ok(found)
     }
+}
+
+/// Parses the name of an enum's variant.
+fn parse_variant<T: DeserializeOwned>(name: &str) -> Result<T, QueryError> {
+    serde_json::from_value(name.into())
+        .map_err(|error| QueryError::Corrupt(format!("`{name}`: {error}")))
 }

@@ -10,6 +10,7 @@
 mod column;
 mod comparison;
 mod details;
+pub mod evidence;
 mod filter;
 pub mod objects;
 mod orders;

@@ -2,10 +2,9 @@
 //! control's *population* (everything that it applies to), and the second its *exceptions* (the
 //! violations).
 
-use super::Period;
+use super::{Control, ControlResult, Period};
 use crate::{OpenError, schema};
 use rusqlite::{Connection, Row, Statement};
-use serde::{Deserialize, Serialize};
 use std::{
     fs, io,
     path::{Path, PathBuf},
@@ -24,126 +23,6 @@ const UNREPEATABLE_SQL: &[&str] =
     &["'now'", "current_", "random", "date()", "time()", "unixepoch()", "julianday()"];
 /// Words that a control must not contain, because only a human auditor can make such a claim.
 const FORBIDDEN_CLAIMS: &[&str] = &["compliant", "certified"];
-
-/// An audit control, as defined by a file in `packaging/controls/`.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Control {
-    /// The control's identifier. It must equal the file name without `.toml`.
-    pub id: String,
-    /// The section of the report in which the control appears.
-    pub section: Section,
-    /// The requirement that the control tests.
-    pub requires: String,
-    /// The clauses of standards that call for the control. At least one is required.
-    pub clauses: Vec<Clause>,
-    /// Who handles an exception, unless the query returns an `owner` column.
-    pub owner: String,
-    /// How to remediate an exception, unless the query returns a `remediation` column.
-    pub remediation: String,
-    /// What the queries can't demonstrate. Default: none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub not_shown: Option<String>,
-    /// The SQL query for everything that the control applies to. It must return the columns
-    /// `position` and `subject`.
-    pub population: String,
-    /// The SQL query for violations of the control. It must return the columns `position`,
-    /// `subject` and `reason`.
-    pub exceptions: String,
-}
-
-/// A clause of a standard that calls for a control.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Clause {
-    /// The standard that contains the clause.
-    pub standard: Standard,
-    /// The clause's reference within the standard.
-    pub clause: String,
-    /// Whether a reviewer has read the clause and confirmed that it requires the control. Default:
-    /// `false`.
-    #[serde(default)]
-    pub checked: bool,
-}
-
-/// A standard or regulation that controls can cite.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Standard {
-    /// SOC 2, the AICPA's Trust Services Criteria.
-    Soc2,
-    /// ISO/IEC 27001, on information security management.
-    Iso27001,
-    /// FIPS 140, on cryptographic modules.
-    Fips140,
-    /// The EU's General Data Protection Regulation.
-    Gdpr,
-    /// Anti-money-laundering regulation.
-    Aml,
-    /// The Cryptocurrency Security Standard, with the numbering of version 9.0.
-    Ccss,
-    /// The EU's Digital Operational Resilience Act, and its regulatory technical standards.
-    Dora,
-}
-
-impl Standard {
-    /// Every standard, in declaration order.
-    pub const ALL: [Self; 7] =
-        [Self::Soc2, Self::Iso27001, Self::Fips140, Self::Gdpr, Self::Aml, Self::Ccss, Self::Dora];
-
-    /// Returns the name used in control files and on the command line.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Soc2 => "soc2",
-            Self::Iso27001 => "iso27001",
-            Self::Fips140 => "fips140",
-            Self::Gdpr => "gdpr",
-            Self::Aml => "aml",
-            Self::Ccss => "ccss",
-            Self::Dora => "dora",
-        }
-    }
-}
-
-/// A name that matches no [`Standard`].
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("unknown standard `{0}`: expected one of {names}", names = Standard::ALL.map(Standard::name).join(", "))]
-pub struct UnknownStandard(String);
-
-impl std::str::FromStr for Standard {
-    type Err = UnknownStandard;
-
-    fn from_str(text: &str) -> Result<Self, UnknownStandard> {
-        let standard = Self::ALL.into_iter().find(|standard| standard.name() == text);
-        standard.ok_or_else(|| UnknownStandard(text.to_owned()))
-    }
-}
-
-/// A section of a report. Sections appear in declaration order.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Section {
-    /// Segregation of client assets.
-    Segregation,
-    /// Reconciliation of the ledger with other records.
-    Reconciliation,
-    /// Proofs of reserves.
-    Reserves,
-    /// Access control.
-    Access,
-    /// Change management.
-    Changes,
-    /// Key management.
-    Keys,
-    /// Authorization and screening of transactions.
-    Transactions,
-    /// Protection of personal data.
-    Privacy,
-    /// Business continuity and recovery.
-    Continuity,
-    /// Integrity of the audit log.
-    Logging,
-}
 
 /// Why a file can't be used as a control.
 #[derive(Debug, thiserror::Error)]
@@ -192,24 +71,6 @@ pub enum ControlDefect {
     /// The query contains the nondeterministic fragment `sql`.
     #[error("{query}: {sql} makes the result irreproducible: use :from and :to")]
     Irreproducible { query: &'static str, sql: &'static str },
-}
-
-/// A row returned by a control's query: an item of the population, or an exception.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct ControlResult {
-    /// The position of the log entry that proves it.
-    pub position: u64,
-    /// What the row is about, such as a transfer's ID.
-    pub subject: String,
-    /// Why the row is an exception, with its placeholders rendered.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub reason: Option<String>,
-    /// Overrides [`Control::owner`] for this row.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub owner: Option<String>,
-    /// Overrides [`Control::remediation`] for this row.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub remediation: Option<String>,
 }
 
 /// The file name and content of each control in `packaging/controls/`.
@@ -265,45 +126,38 @@ fn parse_control(path: &Path, text: &str, db: &Connection) -> Result<Control, Co
     if path.file_stem().is_none_or(|name| name != control.id.as_str()) {
         return Err(ControlDefect::FileName { id: control.id });
     }
-    control.check(db)?;
+    check(&control, db)?;
     Ok(control)
 }
 
-impl Control {
-    /// Returns whether the control cites a clause of `standard`.
-    pub fn belongs_to(&self, standard: Standard) -> bool {
-        self.clauses.iter().any(|clause| clause.standard == standard)
+fn check(control: &Control, db: &Connection) -> Result<(), ControlDefect> {
+    if control.clauses.is_empty() {
+        return Err(ControlDefect::NoClauses);
     }
-
-    fn check(&self, db: &Connection) -> Result<(), ControlDefect> {
-        if self.clauses.is_empty() {
-            return Err(ControlDefect::NoClauses);
+    let texts = [&control.requires, &control.remediation].into_iter().chain(&control.not_shown);
+    for text in texts.map(|text| text.to_lowercase()) {
+        if let Some(claim) = FORBIDDEN_CLAIMS.iter().find(|claim| text.contains(**claim)) {
+            return Err(ControlDefect::ForbiddenClaim { word: claim });
         }
-        let texts = [&self.requires, &self.remediation].into_iter().chain(&self.not_shown);
-        for text in texts.map(|text| text.to_lowercase()) {
-            if let Some(claim) = FORBIDDEN_CLAIMS.iter().find(|claim| text.contains(**claim)) {
-                return Err(ControlDefect::ForbiddenClaim { word: claim });
-            }
-        }
-        for (query, sql, columns) in [
-            ("population", &self.population, POPULATION),
-            ("exceptions", &self.exceptions, EXCEPTIONS),
-        ] {
-            let statement =
-                db.prepare(sql).map_err(|error| ControlDefect::InvalidSql { query, error })?;
-            if !statement.readonly() {
-                return Err(ControlDefect::NotReadOnly { query });
-            }
-            if let Some(missing) = columns.iter().find(|name| !has_column(&statement, name)) {
-                return Err(ControlDefect::MissingColumn { query, column: missing });
-            }
-            let text = sql.to_lowercase();
-            if let Some(word) = UNREPEATABLE_SQL.iter().find(|word| text.contains(**word)) {
-                return Err(ControlDefect::Irreproducible { query, sql: word });
-            }
-        }
-        Ok(())
     }
+    for (query, sql, columns) in [
+        ("population", &control.population, POPULATION),
+        ("exceptions", &control.exceptions, EXCEPTIONS),
+    ] {
+        let statement =
+            db.prepare(sql).map_err(|error| ControlDefect::InvalidSql { query, error })?;
+        if !statement.readonly() {
+            return Err(ControlDefect::NotReadOnly { query });
+        }
+        if let Some(missing) = columns.iter().find(|name| !has_column(&statement, name)) {
+            return Err(ControlDefect::MissingColumn { query, column: missing });
+        }
+        let text = sql.to_lowercase();
+        if let Some(word) = UNREPEATABLE_SQL.iter().find(|word| text.contains(**word)) {
+            return Err(ControlDefect::Irreproducible { query, sql: word });
+        }
+    }
+    Ok(())
 }
 
 fn has_column(statement: &Statement<'_>, column: &str) -> bool {

@@ -7,11 +7,9 @@ mod control;
 mod modules;
 mod page;
 
-pub use control::{
-    Clause, Control, ControlDefect, ControlError, ControlResult, Section, Standard,
-    UnknownStandard, read_controls,
-};
-pub use modules::Module;
+pub use control::{ControlDefect, ControlError, read_controls};
+pub use page::report_page;
+pub use strongroom_api_types::evidence::*;
 
 use crate::{
     DateRange, OpenError, QueryError, RunError, View,
@@ -41,15 +39,6 @@ const NOT_COVERED: &[&str] = &[
     "The computers on which the programs run, and whether their operators followed the documentation.",
 ];
 
-/// A half-open reporting period, by the institution's clock.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
-pub struct Period {
-    /// The start of the period, inclusive.
-    pub from: Timestamp,
-    /// The end of the period, exclusive.
-    pub to: Timestamp,
-}
-
 /// A user's signature on a report. The signed message is
 /// [`strongroom_domain::approval_message::evidence`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -78,53 +67,6 @@ pub fn parse_moment(text: &str) -> Result<Timestamp, InvalidMoment> {
 pub struct AuditEvidence {
     db: Connection,
     period: Period,
-}
-
-/// An evidence report. [`Self::json`] and [`Self::page`] render the same content.
-#[derive(Serialize)]
-pub struct EvidenceReport {
-    /// The version of Strongroom that generated the report.
-    version: &'static str,
-    /// The period that the report covers.
-    pub period: Period,
-    standard: Option<Standard>,
-    /// The log from which the report was generated.
-    pub log: Log,
-    /// The sampling seed. A control's samples are the entries with the lowest SHA-256 of
-    /// `seed/control/position`.
-    seed: String,
-    /// The result of each control.
-    pub controls: Vec<CheckedControl>,
-    modules: Vec<Module>,
-    /// Topics about which the report provides no evidence.
-    pub not_covered: &'static [&'static str],
-}
-
-/// Identifies the log, and the entries before and within the period.
-#[derive(Serialize)]
-pub struct Log {
-    /// The genesis hash.
-    pub genesis: Digest,
-    /// The Merkle tree head at the start of the period.
-    pub before: TreeHead,
-    /// The Merkle tree head at the end of the period.
-    pub after: TreeHead,
-}
-
-/// A control together with the results of its queries.
-#[derive(Serialize)]
-pub struct CheckedControl {
-    /// The control's definition.
-    #[serde(flatten)]
-    pub control: Control,
-    /// The size of the population.
-    pub size: usize,
-    /// The positions of the entries that prove the population, such as `7,9-12`.
-    positions: String,
-    /// The positions of the sampled entries, in ascending order.
-    pub samples: Vec<u64>,
-    /// The rows returned by the exceptions query.
-    pub exceptions_found: Vec<ControlResult>,
 }
 
 /// The exceptions that controls have in a period that has ended. See [`View::past_exceptions`].
@@ -158,7 +100,7 @@ impl AuditEvidence {
         standard: Option<Standard>,
         seed: Option<String>,
     ) -> Result<EvidenceReport, QueryError> {
-        let (log, _last_time) = Log::read(&self.db, self.period.from)?;
+        let (log, _last_time) = read_log(&self.db, self.period.from)?;
         let seed = seed.unwrap_or_else(|| log.after.root.to_string());
         let is_included =
             |control: &Control| standard.is_none_or(|standard| control.belongs_to(standard));
@@ -177,7 +119,7 @@ impl View<'_> {
         now: Timestamp,
         controls: Vec<Control>,
     ) -> Result<EvidenceReport, QueryError> {
-        let (log, last_time) = Log::read(self.db(), from)?;
+        let (log, last_time) = read_log(self.db(), from)?;
         // The period must include the last entry, even if that was written after `now`.
         let to = now.max(Timestamp::from_micros(last_time.micros().saturating_add(1)));
         let seed = log.after.root.to_string();
@@ -208,34 +150,32 @@ impl View<'_> {
     }
 }
 
-impl Log {
-    /// Computes the tree heads over all applied entries and over those before `from`. Also returns
-    /// the last entry's time.
-    fn read(db: &Connection, from: Timestamp) -> Result<(Self, Timestamp), QueryError> {
-        let mut tree = Frontier::new();
-        let mut before = TreeHead::EMPTY;
-        let mut genesis = Digest::ZERO;
-        let mut last_time = Timestamp::EPOCH;
-        // The table has one row per event, so each entry is represented by its first.
-        let sql = "SELECT time, leaf FROM entries WHERE number = 1 ORDER BY row";
-        let mut entries = db.prepare(sql)?;
-        let mut entries = entries.query([])?;
-        while let Some(entry) = entries.next()? {
-            let (time, leaf): (String, String) = (entry.get(0)?, entry.get(1)?);
-            let corrupt = || QueryError::Corrupt("an entry has no time or hash".to_owned());
-            let time: Timestamp = time.parse().map_err(|_| corrupt())?;
-            let leaf: Digest = leaf.parse().map_err(|_| corrupt())?;
-            if tree.size() == 0 {
-                genesis = leaf;
-            }
-            tree.push(leaf, |_level, _index, _hash| {});
-            if time < from {
-                before = tree.head();
-            }
-            last_time = last_time.max(time);
+/// Computes the tree heads over all applied entries and over those before `from`. Also returns
+/// the last entry's time.
+fn read_log(db: &Connection, from: Timestamp) -> Result<(Log, Timestamp), QueryError> {
+    let mut tree = Frontier::new();
+    let mut before = TreeHead::EMPTY;
+    let mut genesis = Digest::ZERO;
+    let mut last_time = Timestamp::EPOCH;
+    // The table has one row per event, so each entry is represented by its first.
+    let sql = "SELECT time, leaf FROM entries WHERE number = 1 ORDER BY row";
+    let mut entries = db.prepare(sql)?;
+    let mut entries = entries.query([])?;
+    while let Some(entry) = entries.next()? {
+        let (time, leaf): (String, String) = (entry.get(0)?, entry.get(1)?);
+        let corrupt = || QueryError::Corrupt("an entry has no time or hash".to_owned());
+        let time: Timestamp = time.parse().map_err(|_| corrupt())?;
+        let leaf: Digest = leaf.parse().map_err(|_| corrupt())?;
+        if tree.size() == 0 {
+            genesis = leaf;
         }
-        Ok((Self { genesis, before, after: tree.head() }, last_time))
+        tree.push(leaf, |_level, _index, _hash| {});
+        if time < from {
+            before = tree.head();
+        }
+        last_time = last_time.max(time);
     }
+    Ok((Log { genesis, before, after: tree.head() }, last_time))
 }
 
 fn report(
@@ -250,14 +190,14 @@ fn report(
     let controls =
         controls.into_iter().map(|control| run_control(db, period, control, &seed, renderer));
     Ok(EvidenceReport {
-        version: env!("CARGO_PKG_VERSION"),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
         period,
         standard: None,
         log,
         controls: controls.collect::<Result<_, _>>()?,
         seed,
         modules: modules::all(),
-        not_covered: NOT_COVERED,
+        not_covered: NOT_COVERED.iter().map(ToString::to_string).collect(),
     })
 }
 
@@ -297,26 +237,15 @@ fn run_control(
     Ok(CheckedControl { control, size, positions, samples, exceptions_found })
 }
 
-impl EvidenceReport {
-    /// Renders the report as canonical JSON. A user who signs the report signs the SHA-256 of this
-    /// string.
-    pub fn json(&self) -> Result<String, serde_json::Error> {
-        let mut report = serde_json::to_value(self)?;
-        // Without this, key order depends on a serde_json feature that other crates can enable.
-        report.sort_all_objects();
-        Ok(format!("{report}\n"))
-    }
-
-    /// Creates `directory` and writes `report.json` and `report.html` to it. Returns the SHA-256 of
-    /// `report.json`.
-    pub fn write(&self, directory: &Path) -> io::Result<Digest> {
-        let json = self.json()?;
-        let page = self.page().map_err(io::Error::other)?;
-        fs::create_dir(directory)?;
-        fs::write(directory.join("report.json"), &json)?;
-        fs::write(directory.join("report.html"), page)?;
-        Ok(Digest::sha256(json.as_bytes()))
-    }
+/// Creates `directory` and writes `report.json` and `report.html` to it. Returns the SHA-256 of
+/// `report.json`.
+pub fn write_report(report: &EvidenceReport, directory: &Path) -> io::Result<Digest> {
+    let json = report.json()?;
+    let page = report_page(report).map_err(io::Error::other)?;
+    fs::create_dir(directory)?;
+    fs::write(directory.join("report.json"), &json)?;
+    fs::write(directory.join("report.html"), page)?;
+    Ok(Digest::sha256(json.as_bytes()))
 }
 
 /// Formats positions as ranges: `7,9-12` for 7, 9, 10, 11 and 12.

@@ -2,7 +2,9 @@
 
 use std::sync::LazyLock;
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
+
+use super::Module;
 
 /// Cargo's lock file, which records the version of every linked library.
 const LOCK_FILE: &str = include_str!("../../../Cargo.lock");
@@ -36,18 +38,6 @@ const LIBRARIES: &[(&str, &str)] = &[
     ("webauthn-rs-core", "verifies passkeys that sign in"),
 ];
 
-/// A cryptographic library, as listed in an evidence report.
-#[derive(Serialize)]
-pub struct Module {
-    pub(super) name: &'static str,
-    /// All versions in the lock file, including those that only tests use.
-    pub(super) versions: Vec<String>,
-    pub(super) used_for: &'static str,
-    /// The number of its FIPS 140 certificate.
-    pub(super) certificate: &'static str,
-    pub(super) self_test: &'static str,
-}
-
 #[derive(Deserialize)]
 struct Lock {
     package: Vec<Package>,
@@ -67,7 +57,13 @@ pub(super) fn all() -> Vec<Module> {
     let module = |(name, used_for): &(&'static str, &'static str)| {
         let matching_packages = LOCKED.iter().filter(|package| package.name == *name);
         let versions = matching_packages.map(|package| package.version.clone()).collect();
-        Module { name, versions, used_for, certificate: "none", self_test: "none" }
+        Module {
+            name: (*name).to_owned(),
+            versions,
+            used_for: (*used_for).to_owned(),
+            certificate: "none".to_owned(),
+            self_test: "none".to_owned(),
+        }
     };
     LIBRARIES.iter().map(module).collect()
 }

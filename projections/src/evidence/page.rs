@@ -28,19 +28,18 @@ impl Display for Text<'_> {
     }
 }
 
-impl EvidenceReport {
-    /// Renders the report as a self-contained HTML document.
-    pub fn page(&self) -> Result<String, fmt::Error> {
-        let mut page = String::new();
-        let from = self.period.from;
-        let to = self.period.to;
-        let standards = self.standard.map_or("all standards", Standard::name);
-        let before = self.log.before;
-        let after = self.log.after;
-        let genesis = self.log.genesis;
-        write!(
-            page,
-            "<!doctype html>\n<html lang=\"en\"><meta charset=\"utf-8\"><title>Evidence</title>\
+/// Renders the report as a self-contained HTML document.
+pub fn report_page(report: &EvidenceReport) -> Result<String, fmt::Error> {
+    let mut page = String::new();
+    let from = report.period.from;
+    let to = report.period.to;
+    let standards = report.standard.map_or("all standards", Standard::name);
+    let before = report.log.before;
+    let after = report.log.after;
+    let genesis = report.log.genesis;
+    write!(
+        page,
+        "<!doctype html>\n<html lang=\"en\"><meta charset=\"utf-8\"><title>Evidence</title>\
              <style>{STYLE}</style>\n<h1>Evidence for auditors</h1>\n\
              <p>From {from} to {to}, {standards}. Made by Strongroom {} from its log.</p>\n\
              <p>This report shows evidence. It doesn't judge whether a standard is met. Numbers of entries lead \
@@ -49,28 +48,27 @@ impl EvidenceReport {
              <tr><th>Before<td>{} entries, root {}\n<tr><th>After<td>{} entries, root {}\n\
              <tr><th>Samples<td>the entries with the lowest SHA-256 of <i>seed/control/entry</i>; the seed is {}\n\
              </table>\n<h2>Not covered</h2>\n<ul>\n",
-            self.version,
-            before.size,
-            before.root,
-            after.size,
-            after.root,
-            Text(&self.seed)
-        )?;
-        for topic in self.not_covered {
-            writeln!(page, "<li>{topic}")?;
-        }
-        page.push_str("</ul>\n");
-        let mut last_section = None;
-        for checked in &self.controls {
-            let section = checked.control.section;
-            if last_section.replace(section) != Some(section) {
-                writeln!(page, "<h2>{section:?}</h2>")?;
-            }
-            control(&mut page, checked)?;
-        }
-        modules(&mut page, &self.modules)?;
-        Ok(page)
+        report.version,
+        before.size,
+        before.root,
+        after.size,
+        after.root,
+        Text(&report.seed)
+    )?;
+    for topic in &report.not_covered {
+        writeln!(page, "<li>{topic}")?;
     }
+    page.push_str("</ul>\n");
+    let mut last_section = None;
+    for checked in &report.controls {
+        let section = checked.control.section;
+        if last_section.replace(section) != Some(section) {
+            writeln!(page, "<h2>{section:?}</h2>")?;
+        }
+        control(&mut page, checked)?;
+    }
+    modules(&mut page, &report.modules)?;
+    Ok(page)
 }
 
 fn control(page: &mut String, checked: &CheckedControl) -> fmt::Result {

@@ -19,7 +19,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{TestLedger, builders::reach_signer, names::LOG};
 use strongroom_projections::evidence::{
     AuditEvidence, Clause, Control, ControlDefect as Defect, EvidenceReport, Period, Standard,
-    parse_moment, read_controls,
+    parse_moment, read_controls, report_page,
 };
 use strongroom_testkit::golden::Golden;
 use uuid::Uuid;
@@ -78,7 +78,7 @@ fn a_report_has_each_controls_population_exceptions_and_samples() {
     let cleared = control(&json, "transfers-are-cleared");
     assert_eq!(cleared["exceptions_found"][0]["subject"], transfer(1).to_string());
     assert_eq!(cleared["exceptions_found"].as_array().unwrap().len(), 1);
-    let page = report.page().unwrap();
+    let page = report_page(&report).unwrap();
     for (word, there) in [("Not covered", true), ("compliant", false), ("certified", false)] {
         assert_eq!(page.contains(word), there, "{word}");
     }
@@ -126,7 +126,7 @@ fn golden_documentation_has_a_sample_of_todays_reports() {
     let ledger = four_transfers();
     let evidence = evidence(&ledger, "2026-11-22", "2026-11-23");
     let report = evidence.report(controls(), None, Some("sample".to_owned())).unwrap();
-    let page = report.page().unwrap();
+    let page = report_page(&report).unwrap();
     Golden::new("docs/security/sample-report.html")
         .check_normalized(&page, |text| without_hashes(text).join("\n"));
 }

@@ -11,7 +11,7 @@ use strongroom_domain::{
     governance::ActiveGovernance,
 };
 use strongroom_projections::evidence::{
-    AuditEvidence, Period, ReportSignature, Standard, parse_moment, read_controls,
+    AuditEvidence, Period, ReportSignature, Standard, parse_moment, read_controls, write_report,
 };
 use strongroom_replay::{Fault, LogFinding};
 
@@ -57,7 +57,7 @@ impl Report {
         })?;
         let report = evidence.report(controls, self.standard, self.seed.clone());
         let report = report.map_err(LogFinding::unreadable)?;
-        let digest = report.write(&self.out).map_err(LogFinding::unreadable)?;
+        let digest = write_report(&report, &self.out).map_err(LogFinding::unreadable)?;
         let governance = verifier.governance()?;
         let signed_by =
             self.signature.as_deref().map(|path| user_who_signed(path, governance, digest));

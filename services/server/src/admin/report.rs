@@ -14,7 +14,7 @@ use strongroom_api::config::Config;
 use strongroom_cli::ExtraUserConfigFile;
 use strongroom_domain::{Timestamp, approval_message};
 use strongroom_projections::evidence::{
-    AuditEvidence, Period, ReportSignature, Standard, parse_moment, read_controls,
+    AuditEvidence, Period, ReportSignature, Standard, parse_moment, read_controls, write_report,
 };
 use strongroom_secrets::{IfExists, write_durably};
 use strongroom_service::clock;
@@ -106,7 +106,7 @@ impl ReportExport {
         })?;
         let report = evidence.report(controls, self.standard, self.seed.clone());
         let report = report.map_err(not_written)?;
-        let digest = report.write(&self.out).map_err(not_written)?;
+        let digest = write_report(&report, &self.out).map_err(not_written)?;
         let text = approval_message::evidence(verified.state().governance.in_force()?.log, digest);
         let signature = ReportSignature { key: key.public(), signature: key.sign(&text)? };
         let line = serde_json::to_vec(&signature)?;

@@ -4,6 +4,7 @@
 use askama::Template;
 use serde_json::{Value, json};
 use strongroom_api::{application::views::Suspension, rest::Problem};
+use strongroom_domain::governance::UserChange;
 
 use crate::frame::{Page, PageContext};
 
@@ -21,4 +22,8 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
 
 fn reinstatement(suspension: &Suspension) -> Value {
     json!({ "suspensions": [suspension.suspension] })
+}
+
+fn demotion(change: &UserChange) -> Value {
+    json!(change)
 }

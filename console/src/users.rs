@@ -14,6 +14,7 @@ use strongroom_domain::{
     State, UserId,
     approval_key::ApprovalKey,
     governance::{Role, UserChange},
+    policy::Label,
     proposal::{Proposal, Subject},
 };
 
@@ -95,9 +96,9 @@ struct WaitingChange {
 struct RightsFields<'a> {
     /// The prefix of the field names.
     prefix: &'static str,
-    checked_roles: &'a [String],
-    checked_groups: &'a [String],
-    groups: BTreeSet<String>,
+    checked_roles: &'a [Role],
+    checked_groups: &'a [Label],
+    groups: BTreeSet<Label>,
 }
 
 #[derive(Deserialize)]
@@ -115,9 +116,11 @@ pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
     let mut leftovers = Vec::new();
     if context.may("set_contact") && context.may("read_contacts") {
         leftovers = context.application.contacts(&context.caller).await?;
-        leftovers.retain(|contact| users.iter().all(|user| user.user != contact.user));
+        leftovers.retain(|contact| users.iter().all(|user| user.user.to_string() != contact.user));
         let accounts = &all_users.service_accounts;
-        leftovers.retain(|contact| accounts.iter().all(|own| own.service_account != contact.user));
+        leftovers.retain(|contact| {
+            accounts.iter().all(|own| own.service_account.to_string() != contact.user)
+        });
         leftovers
             .retain(|contact| changes.iter().all(|change| change.user.to_string() != contact.user));
     }
@@ -135,14 +138,14 @@ pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
 
 pub(super) async fn user(context: PageContext, Id(id): Id<UserId>) -> Result<Page, Problem> {
     let users = context.application.users().await?.users;
-    let user = users.into_iter().find(|user| user.user == id.to_string());
+    let user = users.into_iter().find(|user| user.user == id);
     let user = user.ok_or_else(|| ApiError::NotFound { what: "user", id: id.to_string() })?;
     // Only administrators can see other users' email addresses.
     let mut contacts = Vec::new();
     if context.may("read_contacts") {
         contacts = context.application.contacts(&context.caller).await?;
     }
-    let contact = contacts.into_iter().find(|contact| contact.user == user.user);
+    let contact = contacts.into_iter().find(|contact| contact.user == id.to_string());
     let editable = if context.may("set_contact") {
         EditableContact::NameAndEmail
     } else if id == context.caller.user && context.may("set_own_email") {
@@ -151,7 +154,7 @@ pub(super) async fn user(context: PageContext, Id(id): Id<UserId>) -> Result<Pag
         EditableContact::Nothing
     };
     // Don't offer a key that is already in the governance configuration.
-    let keys = approval_keys(&user);
+    let keys = &user.approval_keys;
     let offered_key = offered_key(&context)?.filter(|key| !keys.contains(key));
     let removable = |key: &ApprovalKey| {
         key_line(key, &UserChange::RemoveKey { user: id, key: key.public().clone() })
@@ -180,27 +183,23 @@ fn key_line(key: &ApprovalKey, change: &UserChange) -> KeyLine {
     KeyLine { kind: key.kind(), public, question: json!(change).to_string() }
 }
 
-fn approval_keys(user: &UserView) -> Vec<ApprovalKey> {
-    serde_json::from_value(user.approval_keys.clone()).unwrap_or_default()
-}
-
 pub(super) fn has_role(user: &UserView, role: Role) -> bool {
-    user.roles.iter().any(|name| name == role.name())
+    user.roles.contains(&role)
 }
 
 fn lacks_key(user: &UserView) -> bool {
-    has_role(user, Role::Approver) && approval_keys(user).is_empty()
+    has_role(user, Role::Approver) && user.approval_keys.is_empty()
 }
 
 fn user_name(user: &UserView) -> Markup {
-    name(user.name.as_deref().unwrap_or_default(), &user.user)
+    name(user.name.as_deref().unwrap_or_default(), &user.user.to_string())
 }
 
 /// Summarizes roles as verbs, such as `Request, approve`.
-fn role_verbs(roles: &[String]) -> String {
-    let verbs = roles.iter().map(|name| {
-        let row = ROLES.iter().find(|(role, ..)| role.name() == name.as_str());
-        row.map_or(name.as_str(), |(_, verb, _)| *verb)
+fn role_verbs(roles: &[Role]) -> String {
+    let verbs = roles.iter().map(|own| {
+        let row = ROLES.iter().find(|(role, ..)| role == own);
+        row.map_or(own.name(), |(_, verb, _)| *verb)
     });
     words(&verbs.collect::<Vec<_>>().join(", "))
 }
@@ -222,7 +221,8 @@ fn status(user: &UserView) -> Markup {
 }
 
 fn groups(user: &UserView) -> String {
-    if user.groups.is_empty() { "–".to_owned() } else { user.groups.join(", ") }
+    let names: Vec<_> = user.groups.iter().map(Label::as_str).collect();
+    if names.is_empty() { "–".to_owned() } else { names.join(", ") }
 }
 
 /// Returns the open proposals about one user, or about all users. Callers who may not read
@@ -260,7 +260,7 @@ fn waiting_changes(context: &PageContext, only_about: Option<UserId>) -> Vec<Wai
 
 /// Renders the checkboxes with a user's current rights, or with the defaults for a new user.
 fn rights_fields(context: &PageContext, user: Option<&UserView>) -> Markup {
-    let viewer = [Role::Viewer.name().to_owned()];
+    let viewer = [Role::Viewer];
     markup(&RightsFields {
         prefix: if user.is_some() { "change_rights." } else { "" },
         checked_roles: user.map_or(&viewer, |user| &user.roles),
@@ -270,10 +270,10 @@ fn rights_fields(context: &PageContext, user: Option<&UserView>) -> Markup {
 }
 
 /// Returns the groups that have a member, or that the policy names.
-fn group_names(state: &State) -> BTreeSet<String> {
+fn group_names(state: &State) -> BTreeSet<Label> {
     let Ok(governance) = state.governance.in_force() else { return BTreeSet::new() };
     let with_members = governance.users.values().flat_map(|user| &user.groups);
-    with_members.chain(governance.policy.groups()).map(ToString::to_string).collect()
+    with_members.chain(governance.policy.groups()).cloned().collect()
 }
 
 /// Describes the quorum for changes to users.

@@ -75,8 +75,8 @@ fn alert_view(
     });
     views::Alert {
         id,
-        object: "alert",
-        state: "open",
+        object: "alert".to_owned(),
+        state: "open".to_owned(),
         job: alert.job,
         subject: alert.subject,
         role: alert.role.name().to_owned(),

@@ -2,13 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use strongroom_api_types::requests::{CastVote, TightenPolicy};
 use strongroom_domain::{
     Bytes, Command, ErrorCode, ProposalId, Refusal, State, UserId,
     approval_key::{ApprovalKey, VoteEvidence},
     approval_message::{SignedVote, Vote},
     can_vote, check_proposal_funded,
     governance::{Role, ServiceAccount, SignaturePurpose, User, UserChange},
-    policy::Policy,
     proposal::{Proposal, Subject},
 };
 use strongroom_projections::{ApprovalState, PROPOSALS, Page, ProposalRow, Row, objects};
@@ -64,7 +64,7 @@ fn reading_proposals() -> Vec<Operation> {
                 let vote = call.request.vote.unwrap_or(Vote::Approve);
                 let request = application.vote_request(&call.caller, id, approver, vote).await?;
                 Ok(views::ApprovalMessage {
-                    object: "approval_message",
+                    object: "approval_message".to_owned(),
                     approval_id: id.0,
                     approver_id: approver.0,
                     vote,
@@ -225,27 +225,6 @@ struct ReadApprovalMessage {
     /// The vote that the message casts: `approve` or `reject`. Default: `approve`.
     #[param(value_type = Option<String>)]
     vote: Option<Vote>,
-}
-
-/// A vote, signed with the user's own key. It has a `signature` or `evidence`, not both.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct CastVote {
-    /// The user's vote: `approve` or `reject`.
-    #[schema(value_type = String, example = "approve")]
-    pub(super) vote: Vote,
-    /// The public key with which the user signs, in hex. The governance configuration must contain
-    /// it.
-    #[schema(value_type = String)]
-    pub(super) key: Bytes,
-    /// The signature over the whole approval message, in hex. For Ed25519 and P-256 keys.
-    #[serde(default)]
-    #[schema(value_type = Option<String>)]
-    pub(super) signature: Option<Bytes>,
-    /// The signature in another form, such as a passkey assertion.
-    #[serde(default)]
-    #[schema(value_type = Option<views::ApprovalEvidence>)]
-    pub(super) evidence: Option<VoteEvidence>,
 }
 
 /// Another user's vote, signed with their own key.
@@ -524,7 +503,7 @@ impl Application {
             Ok::<_, ApiError>(views::Users {
                 users,
                 service_accounts,
-                witnessing: views::json(&governance.witnessing),
+                witnessing: governance.witnessing.clone(),
                 cosignatures: cosignatures.collect(),
             })
         })
@@ -546,16 +525,6 @@ impl Application {
         self.execute(&call.caller, call.idempotency, command, Value::Null).await?;
         self.written(&call.caller, proposal).await
     }
-}
-
-/// The stricter policy.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct TightenPolicy {
-    /// The complete policy, with the next version number. It must forbid everything that the
-    /// current policy forbids.
-    #[schema(value_type = views::PolicyDocument)]
-    policy: Policy,
 }
 
 impl Application {

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use serde::Serialize;
-use utoipa::ToSchema;
+use strongroom_api_types::responses::AdmittedAsset;
 
 use super::{ApiError, Application, Call, OnMirror, Operation, operation::get};
 use crate::op::{Audience, Op};
@@ -26,29 +25,6 @@ pub(super) fn operations() -> Vec<Operation> {
     ]
 }
 
-/// A native asset, a token or an NFT collection.
-#[derive(Serialize, ToSchema)]
-struct AdmittedAsset {
-    /// The asset's name in requests and responses.
-    #[schema(example = "litecoin-regtest/ltc")]
-    id: String,
-    /// Always `asset`.
-    #[schema(example = "asset")]
-    object: &'static str,
-    /// The network that the asset exists on.
-    #[schema(example = "litecoin-regtest")]
-    network: String,
-    /// The ticker, in uppercase.
-    #[schema(example = "LTC")]
-    symbol: String,
-    /// The number of decimal places: one whole unit is 10 to this power in base units.
-    #[schema(example = 8)]
-    decimals: u8,
-    /// A token's standard and contract, as in CAIP-19. Null for a native asset.
-    #[schema(example = "erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359")]
-    token_id: Option<String>,
-}
-
 super::paging::list_of! {
     /// The native assets, followed by the tokens.
     AssetList: AdmittedAsset
@@ -66,8 +42,8 @@ fn admitted_assets(application: &Application) -> Result<AssetList, ApiError> {
             tokens.map(|(asset, token)| (*asset, token.decimals, Some(token.id.to_string())));
         let data = natives.chain(tokens).map(|(asset, decimals, token_id)| AdmittedAsset {
             id: asset.to_string(),
-            object: "asset",
-            network: asset.network().to_string(),
+            object: "asset".to_owned(),
+            network: asset.network(),
             symbol: asset.symbol(),
             decimals,
             token_id,

@@ -86,6 +86,6 @@ impl Application {
             );
             log.record(AuthenticationEvent { user: Some(call.caller.user), ..event });
         }
-        Ok(views::Alert { state: "closed", ..alert })
+        Ok(views::Alert { state: "closed".to_owned(), ..alert })
     }
 }

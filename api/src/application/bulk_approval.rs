@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 
 use serde::Deserialize;
 use serde_json::Value;
+use strongroom_api_types::requests::BulkApprove;
 use strongroom_commands::Outcome;
 use strongroom_domain::{
-    Bytes, Command, MAX_BULK_APPROVALS, ProposalId, Refusal, State, Stream, TextError, Timestamp,
-    UserId, approval_key::VoteEvidence, bulk_approval_message, can_bulk_approve, explain_skipped,
-    governance::Role,
+    Command, MAX_BULK_APPROVALS, ProposalId, Refusal, State, Stream, TextError, Timestamp, UserId,
+    bulk_approval_message, can_bulk_approve, explain_skipped, governance::Role,
 };
-use utoipa::{IntoParams, ToSchema};
+use utoipa::IntoParams;
 
 use super::{
     ApiError, Application, Call, Caller, OnMirror, Operation, WriteKind,
@@ -88,28 +88,6 @@ impl ChosenProposals {
     }
 }
 
-/// An approval of several proposals, signed with the user's own key. It has a `signature` or
-/// `evidence`, not both.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct BulkApprove {
-    /// The proposals that the approval message lists, in the same order.
-    #[schema(value_type = Vec<String>)]
-    pub(super) proposals: Vec<ProposalId>,
-    /// The public key with which the user signs, in hex. The governance configuration must contain
-    /// it.
-    #[schema(value_type = String)]
-    pub(super) key: Bytes,
-    /// The signature over the whole approval message, in hex. For Ed25519 and P-256 keys.
-    #[serde(default)]
-    #[schema(value_type = Option<String>)]
-    pub(super) signature: Option<Bytes>,
-    /// The signature in another form, such as a passkey assertion.
-    #[serde(default)]
-    #[schema(value_type = Option<views::ApprovalEvidence>)]
-    pub(super) evidence: Option<VoteEvidence>,
-}
-
 impl Application {
     /// Returns the approval message for those of the `chosen` proposals that the caller can
     /// approve. By default, it covers the oldest ones that await the caller's vote.
@@ -149,9 +127,9 @@ impl Application {
         let recorded = proposals_with(&outcome, "proposal.approved");
         let left_out = self.skipped_views(&caller, &proposals, &recorded).await;
         Ok(views::BulkApprovalResult {
-            approver: approver.to_string(),
-            approved: as_texts(&recorded),
-            quorums_reached: as_texts(&proposals_with(&outcome, "proposal.quorum_reached")),
+            approver,
+            approved: recorded,
+            quorums_reached: proposals_with(&outcome, "proposal.quorum_reached"),
             left_out,
             position: outcome.position,
         })
@@ -180,7 +158,7 @@ impl Application {
     ) -> Vec<views::LeftOutProposal> {
         let presenter = self.presenter_with(caller, !refusals.is_empty()).await;
         let left_out = refusals.into_iter().map(|(proposal, refusal)| views::LeftOutProposal {
-            proposal: proposal.to_string(),
+            proposal,
             code: refusal.code.id().to_owned(),
             reason: presenter.view(&refusal.reason),
         });
@@ -210,8 +188,8 @@ fn message_view(
     let approval_message =
         (!proposals.is_empty()).then(|| bulk_approval_message(state, &proposals, approver));
     let message = views::BulkApprovalMessage {
-        approver: approver.to_string(),
-        proposals: as_texts(&proposals),
+        approver,
+        proposals: proposals.iter().map(ToString::to_string).collect(),
         approval_message: approval_message.transpose()?,
         left_out: Vec::new(),
     };
@@ -239,8 +217,4 @@ fn proposals_with(outcome: &Outcome, kind: &str) -> BTreeSet<ProposalId> {
         Some(id)
     });
     ids.collect()
-}
-
-pub(super) fn as_texts<'a>(ids: impl IntoIterator<Item = &'a ProposalId>) -> Vec<String> {
-    ids.into_iter().map(ToString::to_string).collect()
 }

@@ -1,9 +1,8 @@
 //! Creates clients under the institution's own IDs for them.
 
-use serde::Deserialize;
+use strongroom_api_types::requests::CreateClient;
 use strongroom_domain::{ClientId, Command, account::AccountKind, governance::Role, policy::Label};
 use strongroom_projections::objects;
-use utoipa::ToSchema;
 
 use super::{
     ApiError, Application, Call, Caller, OnMirror, Operation, WriteKind, objects::Rendered,
@@ -32,23 +31,6 @@ pub(super) fn operations() -> Vec<Operation> {
         .roles(&[Role::Initiator])
         .status(201),
     ]
-}
-
-/// The client to create.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct CreateClient {
-    /// Your own ID for the client, in 1 to 200 characters. Omit personal data: it can't be deleted
-    /// from the log.
-    #[schema(value_type = String, example = "user-17")]
-    external_id: Label,
-    /// `client` (the default), or `house` for the institution's own funds. It applies to all
-    /// accounts of the client, and can never be changed.
-    #[schema(value_type = Option<String>, example = "client")]
-    kind: Option<AccountKind>,
-    /// The client's display name: a company name or a number, never a person's name.
-    #[schema(value_type = Option<String>, example = "Example Ltd")]
-    label: Option<Label>,
 }
 
 impl Application {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 use serde_json::json;
+use strongroom_api_types::requests::StatedReason;
 use strongroom_commands::{deposits::Blocks, reconciliation::Coverage, worker::Job as _};
 use strongroom_domain::{
     ClientId, Command, Digest, DiscrepancyId, Network, State, Timestamp,
@@ -25,7 +26,6 @@ use utoipa::ToSchema;
 
 use super::{
     ApiError, Application, Call, CustodyParts, OnMirror, Operation, ReasonPresenter,
-    freezes::StatedReason,
     operation::{get, post},
     views,
 };

@@ -2,10 +2,10 @@
 //! grant no permissions.
 
 use serde::{Deserialize, Serialize};
+use strongroom_api_types::requests::SetContact;
 use strongroom_domain::{
     ProposalId, UserId,
     governance::{Role, ServiceAccount, User, UserChange},
-    policy::Label,
     proposal::{Proposal, Subject},
 };
 use utoipa::ToSchema;
@@ -99,20 +99,6 @@ struct SetOwnEmail {
     email: Option<EmailAddress>,
 }
 
-/// A user's new name and address.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct SetContact {
-    /// The name that the console shows instead of the user's ID.
-    #[serde(default)]
-    #[schema(value_type = Option<String>)]
-    name: Option<Label>,
-    /// The e-mail address for notifications.
-    #[serde(default)]
-    #[schema(value_type = Option<String>)]
-    email: Option<EmailAddress>,
-}
-
 /// A user's name and e-mail address.
 #[derive(PartialEq, Eq, Serialize, ToSchema)]
 pub struct ContactView {
@@ -134,6 +120,11 @@ impl ContactView {
     }
 }
 
+fn read_contact(SetContact { name, email }: SetContact) -> Result<Contact, ApiError> {
+    let email = email.map(EmailAddress::try_from).transpose();
+    Ok(Contact { name, email: email.map_err(|error| ApiError::invalid_field("email", error))? })
+}
+
 impl Application {
     /// Returns the caller's own name and address, or those of all users to an administrator.
     pub async fn contacts(&self, caller: &Caller) -> Result<Vec<ContactView>, ApiError> {
@@ -153,23 +144,22 @@ impl Application {
 
     async fn set_contact(self, call: Call<SetContact>) -> Result<ContactView, ApiError> {
         let user: UserId = call.id()?;
-        let SetContact { name, email } = call.request;
+        let new_contact = read_contact(call.request)?;
         // The data of a former user can still be erased.
-        if name.is_some() || email.is_some() {
+        if new_contact.name.is_some() || new_contact.email.is_some() {
             self.require_member(user)?;
         }
-        let new_contact = Contact { name, email };
         self.change_contact(&call.caller, user, |contact| contact.clone_from(&new_contact)).await
     }
 
     async fn name_invited(self, call: Call<SetContact>) -> Result<ContactView, ApiError> {
-        let user = self.proposed_user(&call.caller, call.id()?)?;
+        let proposal = call.id()?;
+        let new_contact = read_contact(call.request)?;
+        let user = self.proposed_user(&call.caller, proposal)?;
         if names::contacts(&self.0.parts.state).await?.len() >= MAX_CONTACTS {
             let reason = "too many names are stored: ask an administrator to erase unused ones";
             return Err(ApiError::Malformed(reason.to_owned()));
         }
-        let SetContact { name, email } = call.request;
-        let new_contact = Contact { name, email };
         // The proposal can reuse the ID of a former user, whose name must stay attached to their
         // past actions.
         let edit = |contact: &mut Contact| {

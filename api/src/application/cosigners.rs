@@ -170,7 +170,7 @@ fn cosigner_views(parts: Vec<Cosigner>) -> Vec<views::Cosigning> {
     let each = parts.into_iter().map(|part| views::Cosigning {
         place: part.place,
         name: part.name.map(|name| name.to_string()),
-        signer: part.signer.map(|signer| signer.to_string()),
+        signer: part.signer,
         signed: part.signed,
     });
     each.collect()

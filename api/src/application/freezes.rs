@@ -4,11 +4,11 @@
 //!
 //! The queue shows officers what they can still stop: approved transfers that aren't signed yet.
 
-use serde::Deserialize;
 use serde_json::json;
+use strongroom_api_types::requests::{Freezing, SetFreeze, StatedReason};
 use strongroom_chains::parse_address;
 use strongroom_domain::{
-    ClientId, Command, FreezeId, KeyId, Network, Timestamp, TransferId, WalletId,
+    ClientId, Command, FreezeId, KeyId, Timestamp, TransferId, WalletId,
     freeze::{self, FreezeScope},
     governance::Role,
     key::Halted,
@@ -17,7 +17,6 @@ use strongroom_domain::{
 use strongroom_projections::{
     FREEZES, FreezeRow, FreezeState, Page, QueryError, Row, TRANSFERS, TransferRow, TransferState,
 };
-use utoipa::ToSchema;
 use uuid::Uuid;
 
 use super::{ApiError, Application, Call, Caller, OnMirror, Operation, operation::post, views};
@@ -74,44 +73,6 @@ pub(super) fn operations() -> Vec<Operation> {
         .step_up()
         .under_load(LoadShedding::NeverRefused),
     ]
-}
-
-/// What to freeze.
-#[derive(Clone, PartialEq, Eq, Debug, Deserialize, ToSchema)]
-#[serde(rename_all = "snake_case", deny_unknown_fields)]
-enum Freezing {
-    /// All transfers from this wallet.
-    Wallet(Uuid),
-    /// All transfers from accounts of this client.
-    Client(Uuid),
-    /// All transfers to this address.
-    Destination {
-        /// The address's network.
-        #[schema(value_type = String, example = "litecoin-regtest")]
-        network: Network,
-        /// The address.
-        address: String,
-    },
-    /// All transfers.
-    Everything,
-}
-
-/// The freeze to set.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct SetFreeze {
-    /// What to freeze: `everything`, or an object with `wallet`, `client` or `destination`.
-    scope: Freezing,
-    /// The reason, in 1 to 500 bytes. Omit personal data: it can't be deleted from the log.
-    reason: String,
-}
-
-/// The justification for the action.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct StatedReason {
-    /// The reason, in 1 to 500 bytes. Omit personal data: it can't be deleted from the log.
-    pub reason: String,
 }
 
 impl Application {

@@ -4,14 +4,13 @@
 
 use std::collections::BTreeMap;
 
-use serde::Deserialize;
 use serde_json::json;
+use strongroom_api_types::requests::RecordHalt;
 use strongroom_domain::{
-    Bytes, Command, FreezeId, Timestamp,
+    Command, FreezeId,
     freeze::{Halt, SignedHalt},
     governance::Role,
 };
-use utoipa::ToSchema;
 
 use super::{
     ApiError, Application, Call, OnMirror, Operation,
@@ -60,20 +59,6 @@ pub(super) fn operations() -> Vec<Operation> {
     ]
 }
 
-/// A halt that the caller has signed.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct RecordHalt {
-    /// The timestamp in the signed message.
-    #[schema(value_type = String)]
-    signed_at: Timestamp,
-    /// The reason, in 1 to 500 bytes. Omit personal data: it can't be deleted from the log.
-    reason: String,
-    /// The signature by one of the caller's Ed25519 or P-256 approval keys, in hex.
-    #[schema(value_type = String)]
-    signature: Bytes,
-}
-
 impl Application {
     async fn record_halt(self, call: Call<RecordHalt>) -> Result<views::HaltRecorded, ApiError> {
         let Call { caller, request, idempotency, .. } = call;
@@ -90,8 +75,8 @@ impl Application {
         let mut halts: Vec<_> = self.bus().read(|state| {
             let recorded = state.freezes.active().filter(|(id, _)| id.is_halt());
             let views = recorded.map(|(id, halt)| views::EmergencyHalt {
-                halt: id.to_string(),
-                officer: halt.user.to_string(),
+                halt: id,
+                officer: halt.user,
                 reason: halt.reason.clone(),
                 unrecorded: None,
             });
@@ -103,10 +88,10 @@ impl Application {
             .flat_map(|custody| custody.signers.unrecorded_halts().into_values().flatten());
         let unrecorded: BTreeMap<FreezeId, SignedHalt> = reported.collect();
         halts.extend(unrecorded.into_iter().map(|(id, signed)| views::EmergencyHalt {
-            halt: id.to_string(),
-            officer: signed.halt.officer.to_string(),
-            unrecorded: Some(views::json(&signed)),
-            reason: signed.halt.reason,
+            halt: id,
+            officer: signed.halt.officer,
+            reason: signed.halt.reason.clone(),
+            unrecorded: Some(signed),
         }));
         halts
     }

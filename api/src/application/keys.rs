@@ -2,10 +2,11 @@
 //! multisig cosigners. One security officer can quarantine a signer. New keys and key changes
 //! require a quorum: they are only proposed here, and `approvals.rs` collects the votes.
 
-use std::collections::BTreeSet;
-
 use serde::Deserialize;
 use serde_json::json;
+use strongroom_api_types::requests::{
+    NewCosigner, ProveCosigner, RequestChange, RequestKey, StatedReason,
+};
 use strongroom_chains::{
     backup::check_commitment,
     bitcoin::{
@@ -15,15 +16,13 @@ use strongroom_chains::{
     proof_of_possession::verify_cosigner,
 };
 use strongroom_domain::{
-    Bytes, Command, KeyId, ProposalId, SignerId, Timestamp, WalletId, approval_message,
+    Command, KeyId, ProposalId, SignerId, Timestamp, WalletId, approval_message,
     governance::Role,
     key::{
         ActiveKey, BackedUp, CeremonyPlan, Cosigner, CosignerProven, KeyScheme, PossessionStatus,
-        Protocol, RecoveryDrilled, Waivers,
+        RecoveryDrilled,
     },
-    planned_change,
-    policy::Label,
-    restoring_change,
+    planned_change, restoring_change,
     signer::Quarantined,
 };
 use utoipa::ToSchema;
@@ -31,7 +30,6 @@ use uuid::Uuid;
 
 use super::{
     ApiError, Application, Call, OnMirror, Operation,
-    freezes::StatedReason,
     operation::{get, post},
     views,
 };
@@ -153,43 +151,6 @@ fn about_changes() -> Vec<Operation> {
     ]
 }
 
-/// The key to generate.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct RequestKey {
-    /// The signing protocol.
-    #[schema(value_type = String, example = "frost-secp256k1-tr/1")]
-    protocol: Protocol,
-    /// The number of participants that must sign together.
-    threshold: u16,
-    /// The signers that hold the key.
-    #[schema(value_type = Vec<Uuid>)]
-    participants: Vec<SignerId>,
-    /// Only for multisig keys: the other parties that can sign.
-    #[serde(default)]
-    cosigners: Vec<NewCosigner>,
-    /// Only for keys in HSMs: the guarantees that the key may lack, out of `unproven_origin`,
-    /// `exportable_under_wrap` and `multi_purpose`. Approvers see a warning for each.
-    #[serde(default)]
-    #[schema(value_type = Vec<String>, example = json!([]))]
-    waivers: Waivers,
-    /// How many seconds users have to vote. Default: the longest time that the policy allows.
-    expires_in_s: Option<u64>,
-}
-
-/// A party that can sign with a multisig key, for example with a hardware wallet.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct NewCosigner {
-    /// The cosigner's name.
-    #[schema(value_type = String, example = "vault-zurich")]
-    name: Label,
-    /// The cosigner's extended public key with its origin (BIP 380): `[fingerprint/path]xpub…`.
-    /// `Zpub` and the other SLIP-132 prefixes of hardware wallets are also accepted if they match
-    /// the key's wallets.
-    key: String,
-}
-
 impl Application {
     async fn request_key(self, call: Call<RequestKey>) -> Result<views::KeyRequested, ApiError> {
         let Call { caller, request, idempotency, .. } = call;
@@ -301,18 +262,6 @@ impl Application {
     }
 }
 
-/// A cosigner's proof of possession.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct ProveCosigner {
-    /// The cosigner's position in the key's descriptor, starting at 1.
-    place: u16,
-    /// The signature over the message, in hex. `strongroom-signer multisig prove` prints it. A
-    /// hardware wallet's signed message (BIP 137) is accepted too.
-    #[schema(value_type = String)]
-    signature: Bytes,
-}
-
 /// A multisig key, and the message that its cosigners sign.
 struct KeyToProve {
     active: ActiveKey,
@@ -340,7 +289,7 @@ impl Application {
             views::KeyCosigner {
                 place,
                 name: cosigner_set.name(index).map(ToString::to_string),
-                signer: cosigner_set.signer(index).map(|signer| signer.to_string()),
+                signer: cosigner_set.signer(index),
                 key: key.to_string(),
                 proven: active.parts.contains_key(&place),
             }
@@ -408,28 +357,6 @@ fn cosigner_set_of(active: &ActiveKey) -> Result<CosignerSet, ApiError> {
             ApiError::Corrupt(format!("the key {} in the log is corrupt: {error}", active.plan.key))
         }
     })
-}
-
-/// A reshare of a key, or a refresh if no participant leaves or joins. Either way, the participants
-/// get new shares. Old shares can't be combined with the new ones, but a threshold of old shares,
-/// or of their backup shards, can still reconstruct the key.
-#[derive(Clone, Debug, Default, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct RequestChange {
-    /// The participants to remove.
-    #[serde(default)]
-    #[schema(value_type = Vec<Uuid>)]
-    dropped: BTreeSet<SignerId>,
-    /// The participant to add.
-    #[serde(default)]
-    #[schema(value_type = Option<Uuid>)]
-    joining: Option<SignerId>,
-    /// Whether officers restore the lost signer's share from its backup at the new signer
-    /// (`strongroom-signer share restore`). Default: the other signers generate the new share.
-    #[serde(default)]
-    restore: bool,
-    /// How many seconds users have to vote. Default: the longest time that the policy allows.
-    expires_in_s: Option<u64>,
 }
 
 impl Application {

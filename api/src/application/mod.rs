@@ -74,7 +74,6 @@ pub use proposals::proposal_kinds;
 pub use reserves::{PublishedProof, client_proof_file};
 pub use search::LookFor;
 pub(crate) use search::{as_written, filter_spelling};
-pub use statements::AccountStatement;
 pub use webhooks::{WebhookDelivery, WebhookEndpoint};
 
 use std::{

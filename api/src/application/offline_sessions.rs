@@ -13,6 +13,7 @@ use std::{
 
 use serde::Deserialize;
 use serde_json::{Value, json};
+use strongroom_api_types::responses::OfflineWorkState;
 use strongroom_commands::{
     checkpoints::CosignedCheckpoint,
     offline_work::{self, Readiness},
@@ -154,17 +155,19 @@ impl Application {
         let all = offline_work::list(self.bus(), &self.custody()?.signers, self.worker());
         let items = all.into_iter().map(|work| {
             let (state, signers, needed, reason) = match work.readiness {
-                Readiness::Preparing => ("preparing", Vec::new(), None, None),
-                Readiness::Blocked(reason) => ("blocked", Vec::new(), None, Some(reason)),
+                Readiness::Preparing => (OfflineWorkState::Preparing, Vec::new(), None, None),
+                Readiness::Blocked(reason) => {
+                    (OfflineWorkState::Blocked, Vec::new(), None, Some(reason))
+                }
                 Readiness::Ready { signers, signatures_needed } => {
-                    ("ready", signers, signatures_needed, None)
+                    (OfflineWorkState::Ready, signers, signatures_needed, None)
                 }
             };
             views::OfflineWorkItem {
                 kind: work.kind.to_owned(),
                 subject: work.subject,
-                state: state.to_owned(),
-                signers: signers.iter().map(ToString::to_string).collect(),
+                state,
+                signers,
                 signatures_needed: needed.and_then(|needed| u16::try_from(needed).ok()),
                 reason: reason.map(|reason| presenter.view(&reason)),
             }

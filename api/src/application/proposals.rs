@@ -1,7 +1,7 @@
 //! Opens proposals for a quorum to decide. Each kind has its own permission, such as
 //! `propose_unfreeze`.
 
-use serde::Deserialize;
+use strongroom_api_types::requests::OpenProposal;
 use strongroom_chains::{canonicalize, parse_address};
 use strongroom_commands::{admission::check_new_tokens, internal_transfers::suggested_total};
 use strongroom_domain::{
@@ -13,7 +13,6 @@ use strongroom_domain::{
 };
 use strongroom_eventlog::PAYLOAD_LIMIT;
 use strongroom_projections::objects;
-use utoipa::ToSchema;
 
 use super::{
     ApiError, Application, Call, Caller, IdempotentRequest, OnMirror, Operation, objects::Rendered,
@@ -48,20 +47,6 @@ pub(super) fn operations() -> Vec<Operation> {
         .body_up_to(MAX_POLICY_BYTES)
         .status(202),
     ]
-}
-
-/// The subject of the approval request, and its voting period.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct OpenProposal {
-    /// What the quorum is to decide, in the form that the log stores. Addresses can be in their
-    /// usual format. If a rotation's `fee_total` is 0, the server suggests one: twice what the
-    /// current funds need if each transaction costs `max_fee`. The server also fills in the
-    /// `content` of `confirm_on_chain`.
-    #[schema(value_type = Object)]
-    subject: Subject,
-    /// How many seconds users have to vote. Default: the longest time that the policy allows.
-    expires_in_s: Option<u64>,
 }
 
 /// Returns the kinds of proposals that `POST /api/v1/approvals` opens, each with its operation. The

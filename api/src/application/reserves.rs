@@ -9,8 +9,9 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use strongroom_api_types::requests::{AbortReserves, RemarkReserves, SealReserves};
 use strongroom_domain::{
-    Asset, ClientId, Command, Digest, State,
+    Asset, ClientId, Command, State,
     governance::Role,
     reserves::{self, Remark, Total},
 };
@@ -247,46 +248,6 @@ impl Application {
 
 async fn is_exported(path: PathBuf) -> bool {
     tokio::fs::try_exists(path).await.unwrap_or_default()
-}
-
-/// The proof of reserves to seal.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct SealReserves {
-    /// The proof's number.
-    epoch: u32,
-    /// The number of wallets to leave out, because their keys haven't signed. Default: 0.
-    #[serde(default)]
-    unproven: usize,
-    /// The SHA-256 of the commitments to publish instead of totals.
-    /// `strongroom-server reserves hide` prints it. Default: publish totals.
-    #[serde(default)]
-    #[schema(value_type = Option<String>)]
-    hidden: Option<Digest>,
-}
-
-/// The proof of reserves to end without a result.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct AbortReserves {
-    /// The proof's number.
-    epoch: u32,
-    /// The reason, in 1 to 500 bytes. Omit personal data: it can't be deleted from the log.
-    reason: String,
-}
-
-/// A remark about a sealed proof of reserves.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct RemarkReserves {
-    /// The proof's number.
-    epoch: u32,
-    /// `delivered`: every client was given their file. `confirmed`: you have derived the proof
-    /// again from the log. `disputed`: something is wrong with it.
-    #[schema(value_type = String, example = "confirmed")]
-    remark: Remark,
-    /// An explanation, in 1 to 500 bytes. Omit personal data: it can't be deleted from the log.
-    reason: String,
 }
 
 /// Selects the sealed proofs, or only that of `epoch`.

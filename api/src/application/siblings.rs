@@ -1,8 +1,8 @@
 //! Mirrors addresses in sibling wallets, which recovers deposits made on the wrong EVM network. The
 //! sibling itself is created by an `extend_wallet` proposal.
 
-use serde::Deserialize;
 use serde_json::Value;
+use strongroom_api_types::requests::MirrorAddress;
 use strongroom_chains::parse_address;
 use strongroom_domain::{
     AccountId, Address, AddressPath, ClientId, Command, ErrorCode, Network, Refusal, State,
@@ -13,7 +13,6 @@ use strongroom_domain::{
     wallet::{ActiveWallet, AddressDerived},
 };
 use strongroom_projections::{ACCOUNTS, AccountRow, Page, objects};
-use utoipa::ToSchema;
 
 use super::{
     ApiError, Application, Call, Caller, IdempotentRequest, OnMirror, Operation, objects::Rendered,
@@ -42,18 +41,6 @@ pub(super) fn operations() -> Vec<Operation> {
         .roles(&[Role::Initiator])
         .status(201),
     ]
-}
-
-/// The address to mirror.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct MirrorAddress {
-    /// A deposit address of the original wallet.
-    address: String,
-    /// The same client's account in the native asset of the sibling's network. Defaults to the
-    /// client's existing account, or else a new one.
-    #[schema(value_type = Option<Uuid>)]
-    account_id: Option<AccountId>,
 }
 
 /// An address that is about to be mirrored in the sibling `wallet`.

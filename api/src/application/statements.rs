@@ -1,53 +1,10 @@
 //! Account statements, and a receipt for each of their lines. Their routes are in `rest`, because
 //! they return CSV and plain text.
 
-use serde::Serialize;
-use serde_json::Value;
-use strongroom_projections::{
-    ACCOUNTS, AccountRow, POSTINGS, Page, PostingRow, Row, StatementScope,
-};
-use utoipa::ToSchema;
+use strongroom_api_types::responses::AccountStatement;
+use strongroom_projections::{ACCOUNTS, AccountRow, POSTINGS, Page, PostingRow, StatementScope};
 
-use super::{ApiError, Application, Caller, LIST_OBJECT, ListCursor, views};
-
-/// An account's postings over a range of days, with its opening and closing balances.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct AccountStatement {
-    /// Always `list`: a statement is a list of postings with their balances.
-    pub object: String,
-    /// The account's ID.
-    #[schema(value_type = uuid::Uuid)]
-    pub account_id: String,
-    /// The account's asset.
-    pub asset: String,
-    /// `client`, or `house` if the account holds the institution's own funds, which it owes to no
-    /// client.
-    pub kind: String,
-    /// The first day. Null if the statement begins when the account was opened.
-    pub from: Option<String>,
-    /// The last day. Null if the statement extends to the present.
-    pub to: Option<String>,
-    /// The balance before the first day.
-    pub opening: String,
-    /// The opening balance in whole coins or tokens.
-    #[schema(example = "0.00000000")]
-    pub opening_decimal: Option<String>,
-    /// The balance after the last day, even if more pages follow.
-    pub closing: String,
-    /// The closing balance in whole coins or tokens.
-    #[schema(example = "0.50000000")]
-    pub closing_decimal: Option<String>,
-    /// The postings, oldest first unless `order` is `desc`.
-    #[schema(value_type = Vec<views::Posting>)]
-    pub data: Vec<Value>,
-    /// The same postings, as rows of [`POSTINGS`].
-    #[serde(skip)]
-    pub rows: Vec<Row>,
-    /// Whether more postings are already available.
-    pub has_more: bool,
-    /// The value of `cursor` that continues the list, now or later.
-    pub next_cursor: String,
-}
+use super::{ApiError, Application, Caller, LIST_OBJECT, ListCursor};
 
 impl Application {
     /// Returns a page of an account's statement, if the caller may see the account.
@@ -70,7 +27,7 @@ impl Application {
         Ok(AccountStatement {
             object: LIST_OBJECT.to_owned(),
             account_id: scope.account.to_string(),
-            asset: asset.to_string(),
+            asset,
             kind: account.cell(AccountRow::kind)?.name().to_owned(),
             from: scope.from.map(String::from),
             to: scope.to.map(String::from),

@@ -5,6 +5,7 @@
 //! only for recovery proposals.
 
 use serde_json::json;
+use strongroom_api_types::requests::StatedReason;
 use strongroom_domain::{
     Command, ProposalId, Refusal, State, SuspensionId, UserId,
     governance::{Role, UserSuspended},
@@ -15,7 +16,6 @@ use uuid::Uuid;
 
 use super::{
     ApiError, Application, Call, Caller, OnMirror, Operation,
-    freezes::StatedReason,
     operation::{get, post},
     views,
 };
@@ -118,15 +118,15 @@ fn suspensions(state: &State) -> Vec<views::Suspension> {
         wanted.map(|(id, _)| id.to_string()).collect()
     };
     let views = governance.suspensions.iter().map(|(user, suspension)| views::Suspension {
-        suspension: suspension.id.to_string(),
-        user: user.to_string(),
-        officer: suspension.officer.to_string(),
+        suspension: suspension.id,
+        user,
+        officer: suspension.officer,
         reason: suspension.reason.clone(),
-        suspended_at: suspension.since.to_string(),
+        suspended_at: suspension.since,
         reinstatements: proposals(&|subject| {
             matches!(subject, Subject::Reinstate(lift) if lift.suspensions.contains(&suspension.id))
         }),
-        officer_demotion: governance.demotion(suspension.officer).as_ref().map(views::json),
+        officer_demotion: governance.demotion(suspension.officer),
         officer_removals: proposals(&|subject| {
             matches!(subject, Subject::Users(change) if change.user() == Some(suspension.officer))
         }),

@@ -2,9 +2,9 @@
 //! refused order as blocked (`orders.rs`). A malformed request, such as one with an invalid address,
 //! leaves no entry.
 
-use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_api_types::RequestTransaction;
+use strongroom_api_types::requests::{ProposeRecoveryAction, SignTransaction, SpeedUp};
 use strongroom_commands::{
     CommandError, Request,
     transfer::{FeeEstimate, check_payment, check_speed_up, default_max_fee, pays_contract},
@@ -13,18 +13,16 @@ use strongroom_domain::{
     AccountId, Actor, AddressPath, Amount, Asset, Command, ErrorCode, Event, Intent, ProposalId,
     Reason, Refusal, State, Stream, TransferId, UserId, decide,
     governance::Role,
-    proposal::{CancelOnChain, ForeignTransaction, RaiseMaxFee, Subject},
+    proposal::RaiseMaxFee,
     reasons::{
         amount_below_relay_minimum, amount_differs_from_invoice, call_target_not_deployed,
         call_values_invalid, transfer_cancel_requires_initiator, wallet_not_found,
     },
     transfer::{Blocked, Refused, TransferEvent},
-    wallet::OutPoint,
 };
 use strongroom_projections::{
     Row, TRANSFERS, TransferBasis, TransferRow, TransferState, cells, objects,
 };
-use utoipa::ToSchema;
 
 use super::{
     ApiError, Application, Call, Caller, IdempotentRequest, MAX_PSBT_BYTES, OnMirror, Operation,
@@ -508,15 +506,6 @@ impl Application {
     }
 }
 
-/// What to add to a transfer. An empty object releases it for signing.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct SignTransaction {
-    /// The transaction as cosigners have signed it: a PSBT in base64, of version 0 (BIP 174)
-    /// or 2 (BIP 370).
-    psbt: Option<String>,
-}
-
 /// Returns the account that pays the network fee. `decide` refuses one that may not.
 fn fee_account(state: &State, request: &RequestTransaction, account: AccountId) -> AccountId {
     let RequestTransaction { wallet_id, asset, fee_account_id, .. } = request;
@@ -557,81 +546,6 @@ fn check_relayed(intent: &Intent) -> Result<(), ApiError> {
         return Err(Refusal::new(ErrorCode::AmountDust, reason).into());
     }
     Ok(())
-}
-
-/// A recovery action for a stuck transfer.
-#[derive(Clone, PartialEq, Eq, Debug, Deserialize, ToSchema)]
-#[serde(rename_all = "snake_case", deny_unknown_fields)]
-enum RecoveryAction {
-    /// Raise the transfer's max fee.
-    RaiseMaxFee {
-        /// The maximum network fee for all attempts together.
-        #[schema(value_type = String)]
-        max_fee: Amount,
-    },
-    /// Cancel the transfer on the blockchain. This costs a network fee.
-    CancelOnChain {
-        /// The foreign transaction that has already made the transfer impossible, if there is one.
-        excluded_by: Option<ExcludedBy>,
-    },
-}
-
-/// A confirmed transaction that was signed with the wallet's key outside Strongroom, and that has
-/// spent the transfer's UTXOs or nonce.
-#[derive(Clone, PartialEq, Eq, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct ExcludedBy {
-    /// The txid.
-    transaction: String,
-    /// The transfer's UTXOs that it has spent, each as `txid:vout`. Empty on account-based
-    /// networks.
-    #[serde(default)]
-    #[schema(value_type = Vec<String>)]
-    utxos: Vec<OutPoint>,
-    /// If foreign transactions have used further nonces: the lowest unused one
-    /// (`eth_getTransactionCount`). Later transfers continue from there.
-    next_nonce: Option<u64>,
-}
-
-impl From<ExcludedBy> for ForeignTransaction {
-    fn from(ExcludedBy { transaction, utxos, next_nonce }: ExcludedBy) -> Self {
-        let digits = transaction.strip_prefix("0x").unwrap_or(&transaction);
-        Self { transaction: digits.to_lowercase().into(), utxos, next_nonce }
-    }
-}
-
-/// The recovery action to propose to the transfer's approvers.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct ProposeRecoveryAction {
-    /// What to do: an object with `raise_max_fee` or `cancel_on_chain`.
-    action: RecoveryAction,
-    /// How many seconds users have to vote. Default: the longest time that the policy allows.
-    expires_in_s: Option<u64>,
-}
-
-impl ProposeRecoveryAction {
-    /// Returns what the approvers of `transfer` vote on.
-    pub(super) fn subject(self, transfer: TransferId) -> Subject {
-        match self.action {
-            RecoveryAction::RaiseMaxFee { max_fee } => RaiseMaxFee { transfer, max_fee }.into(),
-            RecoveryAction::CancelOnChain { excluded_by } => {
-                CancelOnChain { transfer, excluded_by: excluded_by.map(Into::into) }.into()
-            }
-        }
-    }
-}
-
-/// The options for speeding up a transfer.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct SpeedUp {
-    /// A higher max fee to propose to the transfer's approvers. Default: keep the current one.
-    #[schema(value_type = Option<String>, example = "20000")]
-    max_fee: Option<Amount>,
-    /// An alternative to `max_fee`, in whole coins.
-    #[schema(example = "0.0002")]
-    max_fee_decimal: Option<String>,
 }
 
 impl Application {

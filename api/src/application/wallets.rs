@@ -1,11 +1,14 @@
 //! Client accounts, wallets, labels and deposit addresses. A Lightning wallet belongs to one of the
 //! institution's own nodes, so this module also creates invoices, and opens and closes channels.
 
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use strongroom_api_types::requests::{
+    ChangeLabel, CreateWallet, DeriveAddress, MoveChannel, OpenAccount, StatedReason,
+};
+use strongroom_api_types::responses::WalletBalance;
 use strongroom_chains::key_address;
 use strongroom_domain::{
-    AccountId, Address, AddressPath, Amount, Asset, Branch, ClientId, Command, ErrorCode, Intent,
+    AccountId, Address, AddressPath, Amount, Branch, ClientId, Command, ErrorCode, Intent,
     InternalTransferLimits, KeyId, Network, Priority, ProposalId, Refusal, SignerId, State,
     Timestamp, TransferId, WalletId,
     account::{AccountKind, NameRequested},
@@ -23,12 +26,10 @@ use strongroom_projections::{
     ADDRESS, ADDRESSES, AddressRow, HoldingRow, Page, Row, Sides, WALLETS, WalletRow, objects,
 };
 use strongroom_rpc::Liquidity;
-use utoipa::ToSchema;
 use uuid::Uuid;
 
 use super::{
     ApiError, Application, Call, Caller, IdempotentRequest, OnMirror, Operation, WriteKind,
-    freezes::StatedReason,
     objects::Rendered,
     operation::{get, post},
     views,
@@ -156,7 +157,7 @@ fn about_own_nodes() -> Vec<Operation> {
             Audience::Admin,
             OnMirror::NotServed,
             |application, call| async move {
-                application.liquidity(call.id()?).await.map(views::NodeLiquidity::from)
+                application.liquidity(call.id()?).await.map(views::node_liquidity)
             },
         )
         .says("Returns the liquidity of the wallet's own node.", ""),
@@ -181,29 +182,6 @@ fn about_labels() -> Vec<Operation> {
         )
         .roles(&[Role::Initiator]),
     ]
-}
-
-/// The account to open.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct OpenAccount {
-    /// The existing client that owns the account. Omit it to create a new client.
-    #[schema(value_type = Option<Uuid>)]
-    client_id: Option<ClientId>,
-    /// The asset that the account holds.
-    #[schema(value_type = String, example = "litecoin-regtest/ltc")]
-    asset: Asset,
-    /// `client` (the default), or `house` for the institution's own funds. It can never be changed,
-    /// and must be the same for all accounts of a client.
-    #[schema(value_type = Option<String>, example = "client")]
-    kind: Option<AccountKind>,
-    /// The account's display name, in 1 to 200 characters.
-    #[schema(value_type = Option<String>)]
-    label: Option<Label>,
-    /// The client's display name: a company name or a number, never a person's name. It replaces
-    /// the client's current label.
-    #[schema(value_type = Option<String>)]
-    client_label: Option<Label>,
 }
 
 impl Application {
@@ -252,25 +230,6 @@ impl Application {
     }
 }
 
-/// What a wallet holds of one asset.
-#[derive(Serialize, ToSchema)]
-struct WalletBalance {
-    /// Always `wallet_balance`.
-    #[schema(example = "wallet_balance")]
-    object: &'static str,
-    /// The wallet.
-    wallet_id: Uuid,
-    /// The asset.
-    #[schema(value_type = String)]
-    asset: Asset,
-    /// The amount in base units.
-    #[schema(value_type = String)]
-    amount: Amount,
-    /// The amount in whole coins or tokens.
-    #[schema(example = "0.50000000")]
-    amount_decimal: Option<String>,
-}
-
 super::paging::list_of! {
     /// A wallet's balances.
     WalletBalanceList: WalletBalance
@@ -290,53 +249,11 @@ impl Application {
             let amount = custody.debits.saturating_sub(custody.credits);
             let amount_decimal = tokens.decimals(asset).map(|places| amount.with_decimals(places));
             let wallet_id = wallet.0;
-            Ok(WalletBalance { object: "wallet_balance", wallet_id, asset, amount, amount_decimal })
+            let object = "wallet_balance".to_owned();
+            Ok(WalletBalance { object, wallet_id, asset, amount, amount_decimal })
         };
         holdings.iter().map(balance).collect()
     }
-}
-
-/// The wallet to create.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct CreateWallet {
-    /// The wallet's network.
-    #[schema(value_type = String, example = "litecoin-regtest")]
-    network: Network,
-    /// An existing key that has no wallet. The wallet is then active at once. Default: a new MPC
-    /// key.
-    #[schema(value_type = Option<Uuid>)]
-    key_id: Option<KeyId>,
-    /// The signers that hold a new key. Default: the connected signers, except any that must be
-    /// left out so that the key tolerates an unavailable witness.
-    #[schema(value_type = Option<Vec<Uuid>>)]
-    participants: Option<Vec<SignerId>>,
-    /// How many participants of a new key must sign together. Default: a majority.
-    threshold: Option<u16>,
-    /// The wallet's tier: `hot` (the default), `warm` or `cold`. A tier that is colder than the
-    /// key's participants justify is refused.
-    #[schema(value_type = Option<String>, example = "hot")]
-    tier: Option<Tier>,
-    /// The wallet's display name, in 1 to 200 characters. Only a quorum can change it later.
-    #[schema(value_type = Option<String>)]
-    label: Option<Label>,
-}
-
-/// The owner of the new address.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct DeriveAddress {
-    /// The client to whom deposits at the address will belong.
-    #[schema(value_type = Option<Uuid>)]
-    client_id: Option<ClientId>,
-    /// Instead of `client_id`: the account to which deposits will belong. It gets the wallet's next
-    /// address, even if that is the omnibus address.
-    #[schema(value_type = Option<Uuid>)]
-    account_id: Option<AccountId>,
-    /// On Lightning: the number of satoshis that the client wants to deposit. The response contains
-    /// an invoice for them.
-    #[schema(value_type = Option<String>)]
-    amount: Option<Amount>,
 }
 
 /// The owner that a request for an address names.
@@ -647,23 +564,6 @@ impl Application {
     }
 }
 
-/// A channel to open or to close.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct MoveChannel {
-    /// To open a channel: the peer's public key, which the policy must list. To close one: its
-    /// funding output, as `txid:vout`.
-    #[schema(value_type = String)]
-    with: Address,
-    /// To open a channel: the number of satoshis with which our node funds it.
-    #[serde(default)]
-    #[schema(value_type = Option<String>)]
-    amount: Amount,
-    /// The maximum on-chain fee, in satoshis.
-    #[schema(value_type = String)]
-    max_fee: Amount,
-}
-
 impl Application {
     /// Opens a channel if `with` is a peer's public key, and closes one if it is the channel's
     /// funding output.
@@ -725,18 +625,6 @@ impl Application {
         let compared = self.custody().ok()?.last_comparison.get(network)?;
         Some((compared.at, compared.liquidity?))
     }
-}
-
-/// The label to set.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct ChangeLabel {
-    /// The object to label: `wallet-`, `signer-`, `client-` or `account-`, followed by its ID.
-    #[schema(value_type = String)]
-    labeled: LabelTarget,
-    /// The label, in 1 to 200 characters. Omit personal data: it can't be deleted from the log.
-    #[schema(value_type = String)]
-    label: Label,
 }
 
 impl Application {

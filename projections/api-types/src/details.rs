@@ -1,8 +1,11 @@
 //! Rows with their related data, as `GET /…/{id}/details` returns them.
 
 use crate::{
-    AccountRow, AddressRow, AttemptRow, ClientRow, EntryRow, HoldRow, PartialSignatureRow,
-    ProposalRow, RefusalRow, TransferRow, WalletRow, typed::nested,
+    APPROVAL, ATTEMPTS, AccountRow, AddressRow, AttemptRow, CellError, ClientRow, EntryRow,
+    HoldRow, PARTIAL_SIGNATURES, PartialSignatureRow, ProposalRow, REFUSALS, RefusalRow, Row,
+    TRANSACTION, TransferRow, WalletRow,
+    objects::{Approval, Transaction},
+    typed::nested,
 };
 use serde::Deserialize;
 use strongroom_domain::{SignerId, policy::Label};
@@ -53,6 +56,44 @@ pub struct TransferDetails {
     pub cosigners: Vec<CosignerStatus>,
     /// The events of the transfer, its proposal and its screening.
     pub entries: Vec<EntryRow>,
+}
+
+/// The public form of [`TransferDetails`], with API objects in place of the transfer's and the
+/// proposal's rows.
+#[derive(Clone, Deserialize)]
+#[serde(try_from = "Row")]
+pub struct TransactionDetails {
+    /// The transaction.
+    pub transaction: Transaction,
+    /// What the policy called the destination when the transaction was requested.
+    pub destination_label: Option<Label>,
+    /// The number of the newest attempt.
+    pub attempt: Option<u32>,
+    /// Its approval request, once that is opened.
+    pub approval: Option<Approval>,
+    /// Its on-chain transactions.
+    pub attempts: Vec<AttemptRow>,
+    /// Signers' refusals to sign an attempt.
+    pub refusals: Vec<RefusalRow>,
+    /// The signatures of a multisig wallet's cosigners.
+    pub partial_signatures: Vec<PartialSignatureRow>,
+}
+
+impl TryFrom<Row> for TransactionDetails {
+    type Error = CellError;
+
+    /// The server names each field after its object, projection or column, and so does this.
+    fn try_from(mut fields: Row) -> Result<Self, CellError> {
+        Ok(Self {
+            transaction: fields.take(TRANSACTION.name)?,
+            destination_label: fields.cell(TransferRow::destination_label)?,
+            attempt: fields.cell(TransferRow::attempt)?,
+            approval: fields.take(APPROVAL.name)?,
+            attempts: fields.take(ATTEMPTS.name)?,
+            refusals: fields.take(REFUSALS.name)?,
+            partial_signatures: fields.take(PARTIAL_SIGNATURES.name)?,
+        })
+    }
 }
 
 nested! {

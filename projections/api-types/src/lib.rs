@@ -5,6 +5,7 @@
 //! - [`DepositRow`] and [`DEPOSITS`]: a projection's columns and keys. [`TypedRow`] is what all such
 //!   structs have in common.
 //! - [`objects`]: the public form of some rows, in responses and webhooks.
+//! - [`requests`] and [`responses`]: the other bodies that both the server and its clients use.
 //! - [`RequestTransaction`]: an order, which both the API and the auto-approver compare with the log.
 
 mod column;
@@ -15,14 +16,20 @@ mod filter;
 pub mod objects;
 mod orders;
 mod projection;
+pub mod requests;
+pub mod responses;
 mod row;
 mod rows;
+pub mod schemas;
 mod totals;
 mod typed;
 
 pub use column::{Column, ColumnError, Kind, Lookup};
 pub use comparison::{LoggedWithdrawal, OrderMatch};
-pub use details::{AccountDetails, ClientDetails, CosignerStatus, TransferDetails, WalletDetails};
+pub use details::{
+    AccountDetails, ClientDetails, CosignerStatus, TransactionDetails, TransferDetails,
+    WalletDetails,
+};
 pub use filter::{Filter, Sort};
 pub use objects::{
     ACCOUNT, ADDRESS, APPROVAL, ApiObject, BOOK_TRANSFER, CLIENT, DEPOSIT, Field, ItemType,

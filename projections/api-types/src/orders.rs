@@ -4,14 +4,14 @@
 
 use std::collections::BTreeMap;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use strongroom_domain::{
     AccountId, Amount, Asset, ClientId, Date, Priority, WalletId, policy::Label,
 };
 use utoipa::ToSchema;
 
 /// The transfer to request.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RequestTransaction {
     /// The order's ID in your system, in 1 to 200 characters. The log keeps it forever, so it must
@@ -83,7 +83,7 @@ pub struct RequestTransaction {
 }
 
 /// A call to a function of the contract at `destination`.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RequestedCall {
     /// The function's name. Provide its full text from the allowlist instead if the name is
@@ -97,7 +97,7 @@ pub struct RequestedCall {
 }
 
 /// The book transfer to create. For each asset, both sides must add up to the same amount.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CreateBookTransfer {
     /// The order's ID in your system, in 1 to 200 characters. The log keeps it forever, so it must
@@ -118,7 +118,7 @@ pub struct CreateBookTransfer {
 }
 
 /// One account's part in a book transfer.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BookTransferLeg {
     /// The account to debit or credit.

@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
+use strongroom_api_types::requests::{BulkApprove, CastVote};
 use strongroom_domain::{
     Command, ErrorCode, MAX_BULK_APPROVALS, ProposalId, Refusal, State, UserId,
     approval_key::{ApprovalKey, VoteEvidence},
@@ -22,8 +23,7 @@ use super::{ContradictionKind, writes::Write};
 use crate::{
     application::{
         ApiError, Application,
-        approvals::{CastVote, RelayPasskey, either_evidence},
-        bulk_approval::{BulkApprove, as_texts},
+        approvals::{RelayPasskey, either_evidence},
         views,
     },
     caller::Credential,
@@ -129,10 +129,10 @@ impl Application {
             }
         }
         Ok(views::BulkApprovalResult {
-            approver: write.caller.user.to_string(),
+            approver: write.caller.user,
             left_out: self.skipped_views(&write.caller, listed, &approved).await,
-            approved: as_texts(&approved),
-            quorums_reached: as_texts(&reached),
+            approved,
+            quorums_reached: reached,
             position,
         })
     }

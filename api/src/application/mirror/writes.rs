@@ -6,6 +6,7 @@
 
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use strongroom_api_types::requests::ProposeRecoveryAction;
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, ClientId, ErrorCode, KeyId, Network, Priority,
     ProposalId, Refusal, State, TransferId, WalletId,
@@ -25,10 +26,7 @@ use uuid::Uuid;
 
 use super::{MirrorLink, WriteKind, claims::add_unverified, link::Claim};
 use crate::{
-    application::{
-        ApiError, Application, Call, Caller, Operation, orders::read_amount, read_json,
-        transfers::ProposeRecoveryAction,
-    },
+    application::{ApiError, Application, Call, Caller, Operation, orders::read_amount, read_json},
     reasons,
 };
 

@@ -22,7 +22,8 @@ use axum::{
     response::{IntoResponse as _, Response},
     routing::get,
 };
-use serde_json::{Value, json};
+use serde_json::Value;
+use strongroom_api_types::responses::ListPage;
 use strongroom_projections::{ENTRIES, Filter, Projection, Row, RowPage};
 
 use super::{
@@ -144,10 +145,12 @@ fn json_page(
     page: RowPage,
     next_cursor: &str,
 ) -> Response {
-    let list = json!({
-        "object": LIST_OBJECT, "data": application.to_json(projection, page.rows),
-        "has_more": page.has_more, "next_cursor": next_cursor,
-    });
+    let list = ListPage {
+        object: LIST_OBJECT.to_owned(),
+        data: application.to_json(projection, page.rows),
+        has_more: page.has_more,
+        next_cursor: Some(next_cursor.to_owned()),
+    };
     Json(list).into_response()
 }
 

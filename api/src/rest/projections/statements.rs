@@ -13,7 +13,7 @@ use utoipa::IntoParams;
 
 use super::{csv_page, wants_csv};
 use crate::{
-    application::{AccountStatement, Application, ListCursor, ListOrder, Paging},
+    application::{Application, ListCursor, ListOrder, Paging, views::AccountStatement},
     caller::Caller,
     rest::{
         Problem,

@@ -1,0 +1,136 @@
+//! The work of cosigners and air-gapped signers.
+
+use serde::{Deserialize, Serialize};
+use strongroom_domain::SignerId;
+use utoipa::ToSchema;
+
+use crate::RenderedReason;
+
+/// The proof-of-possession message for the cosigners of a multisig key.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct CosignerMessage {
+    /// The key's ID.
+    pub key: String,
+    /// The key's epoch. It starts at 1, and increases whenever the key gets new shares.
+    pub epoch: u32,
+    /// Whether all cosigners have proved possession of their keys.
+    pub proven: bool,
+    /// The output descriptor (BIP 380), with all public keys and the threshold.
+    pub descriptor: String,
+    /// All parties that can sign.
+    pub cosigners: Vec<KeyCosigner>,
+    /// The message that each cosigner signs. `strongroom-signer multisig prove` also displays
+    /// it.
+    pub message: String,
+}
+
+/// A party that can sign with a multisig key.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct KeyCosigner {
+    /// The cosigner's position in the key's descriptor, starting at 1.
+    pub place: u16,
+    /// The cosigner's name, if it isn't a signer.
+    pub name: Option<String>,
+    /// The signer that holds the cosigner's key, if one does.
+    #[schema(value_type = Option<String>)]
+    pub signer: Option<SignerId>,
+    /// The cosigner's extended public key with its origin (BIP 380).
+    pub key: String,
+    /// Whether the cosigner has proved possession of its key.
+    pub proven: bool,
+}
+
+/// The output descriptors with which other software can watch a multisig wallet, or recover it
+/// without Strongroom.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct WalletDescriptor {
+    /// The wallet's ID.
+    pub wallet: String,
+    /// The wallet's network.
+    pub network: String,
+    /// The multipath descriptor (BIP 389) of all of the wallet's addresses.
+    pub descriptor: String,
+    /// The descriptor of the deposit addresses, for software without BIP 389 support.
+    pub deposit: String,
+    /// The descriptor of the change addresses.
+    pub change: String,
+}
+
+/// A party that can sign for a multisig wallet.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Cosigning {
+    /// The cosigner's position in the wallet's descriptor, starting at 1.
+    pub place: usize,
+    /// The cosigner's name, if it isn't a signer.
+    pub name: Option<String>,
+    /// The signer that holds the cosigner's key, if one does.
+    #[schema(value_type = Option<String>)]
+    pub signer: Option<SignerId>,
+    /// Whether the cosigner has signed the newest attempt.
+    pub signed: bool,
+}
+
+/// A transaction of a multisig wallet that cosigners can sign.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct UnfinishedPsbt {
+    /// The transfer's ID.
+    pub transaction: String,
+    /// The number of the attempt.
+    pub attempt: u32,
+    /// How many cosigners must sign.
+    pub threshold: usize,
+    /// The transaction with all signatures so far, as a PSBT in base64 (BIP 174).
+    pub psbt: String,
+    /// Who can sign, and who has.
+    pub cosigners: Vec<Cosigning>,
+}
+
+/// The work that involves air-gapped signers.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct OfflineWork {
+    /// Everything that is approved or due, and unfinished.
+    pub items: Vec<OfflineWorkItem>,
+}
+
+/// Something unfinished in which air-gapped signers take part.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct OfflineWorkItem {
+    /// `transaction`, `key_ceremony`, `proof_of_possession`, `proof_of_reserves` or `signer_test`.
+    pub kind: String,
+    /// The ID of the transaction, key, wallet or signer.
+    pub subject: String,
+    /// `ready`: it waits for offline sessions. `preparing`: the server is working on it, so ask
+    /// again shortly. `blocked`: it waits for something else.
+    #[schema(value_type = String)]
+    pub state: OfflineWorkState,
+    /// The air-gapped signers that it waits for. Empty unless it is ready.
+    #[schema(value_type = Vec<String>)]
+    pub signers: Vec<SignerId>,
+    /// How many more signatures a ready transaction or proof of reserves needs.
+    pub signatures_needed: Option<u16>,
+    /// Why it is blocked.
+    pub reason: Option<RenderedReason>,
+}
+
+/// Whether an [`OfflineWorkItem`] is ready for an offline session.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum OfflineWorkState {
+    /// It waits for offline sessions.
+    Ready,
+    /// The server is working on it.
+    Preparing,
+    /// It waits for something else.
+    Blocked,
+}
+
+/// The data to export to an air-gapped signer, besides the log entries.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct OfflineSessionMedium {
+    /// The signer's ID.
+    pub signer: String,
+    /// The last entry that the signer has read. The export begins with the next one.
+    pub after: u64,
+    /// Signed checkpoints of the log, oldest first.
+    pub checkpoints: Vec<String>,
+}

@@ -1,0 +1,75 @@
+//! The log's entries and checkpoints.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::RenderedReason;
+
+/// An entry of the log. Its hash is SHA-256 over a zero byte and the bytes of `entry`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct LogEntry {
+    /// The entry's number in the log, starting at 1.
+    pub position: u64,
+    /// When the server wrote the entry.
+    pub time: String,
+    /// The entry's hash in the log's Merkle tree (SHA-256).
+    pub leaf: String,
+    /// The entry, exactly as it is stored and hashed.
+    pub entry: String,
+    /// A JSON array, exactly as it is stored and hashed: the command, followed by each
+    /// resulting event with its stream, type and fields.
+    pub payload: String,
+}
+
+/// A page of log entries.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct LogEntryPage {
+    /// The entries, oldest first.
+    pub items: Vec<LogEntry>,
+    /// The value of `after` for the next page, if more entries are already available.
+    pub next: Option<u64>,
+    /// The value of `after` with which to continue, now or later.
+    pub cursor: u64,
+}
+
+/// The newest checkpoint. A checkpoint is a hash of all entries so far, signed by several
+/// witnesses.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Checkpoint {
+    /// The log's name in the checkpoint.
+    pub origin: String,
+    /// How many entries the checkpoint covers.
+    pub size: u64,
+    /// The root of the log's Merkle tree at this size.
+    pub root: String,
+    /// How many entries the log has.
+    pub entries: u64,
+    /// How many seconds ago enough witnesses had signed the checkpoint.
+    pub age_s: u64,
+    /// The witnesses that signed the checkpoint.
+    pub cosigned_by: Vec<String>,
+    /// The witnesses that failed to sign at the last request.
+    pub silent: Vec<SilentWitness>,
+    /// When each witness last signed, if it has since the server started.
+    pub responses: Vec<LastWitnessResponse>,
+    /// Why there is no newer checkpoint, if the last attempt failed.
+    pub trouble: Option<RenderedReason>,
+}
+
+/// When a witness last signed a checkpoint.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct LastWitnessResponse {
+    /// The witness's name.
+    pub name: String,
+    /// The time since its last signature, in seconds.
+    pub age_s: u64,
+}
+
+/// A witness that failed to sign at the last request.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct SilentWitness {
+    /// The witness's name.
+    pub name: String,
+    /// The witness's error, or why it couldn't be reached.
+    pub reason: RenderedReason,
+}

@@ -1,0 +1,31 @@
+//! The responses that are neither rows nor API objects, as the server writes them and clients read
+//! them. Their doc comments are part of the OpenAPI document.
+
+mod approvals;
+mod commands;
+mod governance;
+mod keys;
+mod ledger;
+mod log;
+
+pub use approvals::*;
+pub use commands::*;
+pub use governance::*;
+pub use keys::*;
+pub use ledger::*;
+pub use log::*;
+
+use serde::{Deserialize, Serialize};
+
+/// A page of any list, such as `GET /wallets`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ListPage<T> {
+    /// Always `list`.
+    pub object: String,
+    /// The page's items.
+    pub data: Vec<T>,
+    /// Whether more items are already available.
+    pub has_more: bool,
+    /// The value of `cursor` that continues the list. `None` if the list takes no cursor.
+    pub next_cursor: Option<String>,
+}

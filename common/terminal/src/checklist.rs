@@ -1,10 +1,10 @@
 //! The output of the `check` commands.
 
 use anyhow::{Result, ensure};
-use console::style;
+use console::Color;
 use serde_json::{Value, json};
 
-use crate::{CliOutput, counted, process::locate_documentation, sanitize};
+use crate::{CliOutput, Lines, counted, process::locate_documentation};
 
 /// Prints one line per check as it completes. Each result is a description of what was found, or an
 /// error that says what to do.
@@ -44,18 +44,20 @@ impl<'a, 'b> Checklist<'a, 'b> {
     }
 
     fn add(&mut self, subject: &str, result: Result<String>, bad: &str) -> Result<()> {
-        let (verdict, detail) = match result {
-            Ok(detail) => (style("ok").green(), detail),
-            Err(error) if bad == "FAILED" => (style(bad).red(), format!("{error:#}")),
-            Err(error) => (style(bad).yellow(), format!("{error:#}")),
+        let (verdict, color, detail) = match result {
+            Ok(detail) => ("ok", Color::Green, detail),
+            Err(error) if bad == "FAILED" => (bad, Color::Red, format!("{error:#}")),
+            Err(error) => (bad, Color::Yellow, format!("{error:#}")),
         };
         let detail = locate_documentation(&detail);
-        let word = verdict.clone().force_styling(false).to_string().to_lowercase();
+        let word = verdict.to_lowercase();
         self.results.push(json!({ "subject": subject, "result": word, "detail": detail }));
         if self.stdout.is_json() {
             return Ok(());
         }
-        let lines: Vec<_> = detail.lines().map(sanitize).collect();
-        self.stdout.text(&format!("{verdict:<8} {subject}: {}\n", lines.join("\n         ")))
+        let mut lines = detail.lines();
+        let first = format!(" {subject}: {}", lines.next().unwrap_or_default());
+        let first = Lines::colored(color, ["", &format!("{verdict:<8}"), &first]);
+        self.stdout.text(first.and(lines.map(|line| format!("         {line}")).collect::<Lines>()))
     }
 }

@@ -21,10 +21,12 @@
 //!
 //! - [`run_main`]: parses the arguments, runs a command, and turns its error into an exit code.
 //! - [`CliOutput`]: prints a result, and asks for confirmation before a signature.
+//! - [`Lines`]: the only text that it prints, which is sanitized as it is built.
 //! - [`ProgressMeter`]: reports on a long operation.
 
 mod checklist;
 mod files;
+mod lines;
 mod output;
 mod process;
 mod progress;
@@ -32,7 +34,8 @@ mod table;
 
 pub use checklist::Checklist;
 pub use files::{cant_read, cant_write, read_file, read_json, read_text};
-pub use output::{CliOutput, OutputFormat, counted, sanitize};
+pub use lines::{Lines, sanitize};
+pub use output::{CliOutput, OutputFormat, counted};
 pub use process::{
     EXIT_CODES, Failure, FailureKind, explain_refusal, parse_label, parse_role, run_main, wait_for,
     with_group_examples,

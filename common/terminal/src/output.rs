@@ -12,7 +12,7 @@ use serde_json::Value;
 use strongroom_domain::policy::is_hidden;
 use strongroom_secrets::terminal_size;
 
-use crate::{Table, process::locate_documentation};
+use crate::{Lines, Table, process::locate_documentation};
 
 /// Prefixes the continuation rows of a wrapped line, so that no value can pose as a line of its
 /// own.
@@ -48,15 +48,10 @@ impl<'a> CliOutput<'a> {
         self.format.json
     }
 
-    /// Prints a command's result: `value` with `--json`, and otherwise `text`, to which a missing
-    /// final newline is added. A command calls this once.
-    pub fn report(&mut self, value: &impl Serialize, text: impl Display) -> Result<()> {
-        if self.format.json {
-            return self.json(value);
-        }
-        let text = text.to_string();
-        let newline = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
-        write_to(self.out, &format!("{text}{newline}"))
+    /// Prints a command's result: `value` with `--json`, and otherwise `text`. A command calls this
+    /// once.
+    pub fn report(&mut self, value: &impl Serialize, text: impl Into<Lines>) -> Result<()> {
+        if self.format.json { self.json(value) } else { self.text(text) }
     }
 
     /// Reports an object, whose text form is a table of its fields.
@@ -73,16 +68,20 @@ impl<'a> CliOutput<'a> {
         )
     }
 
-    /// Prints text that precedes the result, as it is. With `--json` it goes to standard error, so
-    /// that standard output stays one JSON value.
-    pub fn text(&mut self, text: &str) -> Result<()> {
+    /// Prints text that precedes the result. With `--json` it goes to standard error, so that
+    /// standard output stays one JSON value.
+    pub fn text(&mut self, text: impl Into<Lines>) -> Result<()> {
+        self.write(text.into().as_str())
+    }
+
+    fn write(&mut self, text: &str) -> Result<()> {
         if self.format.json { write_to(&mut stderr(), text) } else { write_to(self.out, text) }
     }
 
-    /// Prints a line of advice to standard error.
-    pub fn hint(&self, text: impl Display) {
+    /// Prints advice to standard error.
+    pub fn hint(&self, text: impl Into<Lines>) {
         // Advice that can't be printed doesn't make the command fail.
-        let _ = writeln!(stderr(), "{}", locate_documentation(&text.to_string()));
+        let _ = write!(stderr(), "{}", locate_documentation(text.into().as_str()));
     }
 
     /// Prints `value` as JSON in either format. Keys are sorted, so that their order doesn't depend
@@ -120,15 +119,17 @@ impl<'a> CliOutput<'a> {
         word: &str,
     ) -> Result<()> {
         let mut expect = |stdout: &mut Self, prompt: &str, expected: &str| {
-            stdout.text(prompt)?;
+            stdout.write(prompt)?;
             let mut line = String::new();
             let length = input.read_line(&mut line).context("can't read standard input")?;
             Ok::<_, anyhow::Error>(length > 0 && line.trim() == expected)
         };
+        let message = Lines::split(message);
+        let message = message.as_str();
         let screens =
             size.map_or_else(|| vec![message.to_owned()], |size| screens(message, size.0, size.1));
         for (screen, number) in screens.iter().zip(1..) {
-            self.text(screen)?;
+            self.write(screen)?;
             if number < screens.len() {
                 let prompt =
                     format!("-- Screen {number} of {}. Press Enter for more --", screens.len());
@@ -147,12 +148,6 @@ impl<'a> CliOutput<'a> {
 fn write_to(out: &mut dyn Write, text: &str) -> Result<()> {
     let written = out.write_all(text.as_bytes()).and_then(|()| out.flush());
     written.map_err(|error| anyhow::Error::new(error).context("can't write the output"))
-}
-
-/// Replaces line breaks and invisible characters, so that an untrusted string can neither control
-/// the terminal nor pose as another line.
-pub fn sanitize(text: &str) -> String {
-    text.replace(is_hidden, "?")
 }
 
 /// Formats a count with its noun, such as `1 control` or `3 entries`.
@@ -216,12 +211,25 @@ mod tests {
     }
 
     #[test]
+    fn text_output_cannot_control_the_terminal_or_forge_a_line() {
+        let hostile = "a\nTo: b\u{1b}[2J";
+        let mut printed = Vec::new();
+        let mut stdout = CliOutput::to(&mut printed);
+        stdout.text(hostile).unwrap();
+        stdout.report(&(), format_args!("It is {hostile}.")).unwrap();
+        stdout.confirm_from(&mut &b"sign\n"[..], None, "PAY\u{1b}[2K\n", "sign").unwrap();
+        let expected =
+            "a?To: b?[2J\nIt is a?To: b?[2J.\nPAY?[2K\n\nType `sign` to sign this text: ";
+        assert_eq!(String::from_utf8(printed).unwrap(), expected);
+    }
+
+    #[test]
     fn json_output_is_one_value_that_cannot_control_the_terminal() {
         let value = serde_json::json!({ "label": "Müller\u{1b}\u{9b}2J\u{202e}\u{e0041}" });
         let mut printed = Vec::new();
         let mut stdout = CliOutput::to(&mut printed);
         stdout.set_format(OutputFormat { json: true });
-        stdout.text("commentary\n").unwrap();
+        stdout.text("commentary").unwrap();
         stdout.report(&value, "a sentence").unwrap();
         let printed = String::from_utf8(printed).unwrap();
         assert!(printed.replace('ü', "").chars().all(|c| c == '\n' || (' '..='~').contains(&c)));

@@ -11,7 +11,7 @@ use strongroom_secrets::{
     IfExists, LogOutput, make_private_directory, outlive_terminal, read_binary_secret,
     write_durably,
 };
-use strongroom_terminal::{CliOutput, OutputFormat, run_main};
+use strongroom_terminal::{CliOutput, Lines, OutputFormat, run_main};
 use strongroom_transport::{TlsKey, listening};
 use tokio::{
     net::TcpListener,
@@ -93,8 +93,10 @@ async fn init(config: &Config, stdout: &mut CliOutput<'_>) -> Result<(), BoxErro
     let gate_key = TlsPublicKey(read_key(config)?.public_key());
     let (node, funding) = meet_lnd(config).await?;
     let result = json!({ "node": node, "funding": funding, "gate_key": gate_key.to_string() });
-    Ok(stdout
-        .report(&result, format_args!("node: {node}\nfunding: {funding}\ngate_key: {gate_key}"))?)
+    Ok(stdout.report(
+        &result,
+        Lines::split(format_args!("node: {node}\nfunding: {funding}\ngate_key: {gate_key}")),
+    )?)
 }
 
 fn read_key(config: &Config) -> Result<TlsKey, BoxError> {

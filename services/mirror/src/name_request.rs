@@ -4,7 +4,7 @@ use clap::Args;
 use serde_json::{Value, json};
 use strongroom_domain::AccountId;
 use strongroom_replay::LogFinding;
-use strongroom_terminal::CliOutput;
+use strongroom_terminal::{CliOutput, Lines};
 use uuid::Uuid;
 
 use crate::postgres::Login;
@@ -35,6 +35,8 @@ impl AskName {
         let position = position
             .ok_or_else(|| LogFinding::unreadable("the server's response has no log position"))?;
         let text = format!("The request is entry {position} of the log.");
-        stdout.report(&json!({ "position": position }), text).map_err(LogFinding::unreadable)
+        stdout
+            .report(&json!({ "position": position }), Lines::split(text))
+            .map_err(LogFinding::unreadable)
     }
 }

@@ -25,7 +25,7 @@ use strongroom_secrets::{
 };
 use strongroom_service::clock;
 use strongroom_store::{PAGE_LIMIT, ReadLog, Record, SqliteLog, copy::append_export};
-use strongroom_terminal::CliOutput;
+use strongroom_terminal::{CliOutput, Lines};
 use strongroom_webhooks::{Outbox, Webhooks};
 
 use crate::{config::MirrorConfig, data_directory::DataDirectory};
@@ -47,17 +47,17 @@ pub(crate) async fn run(
             "The mirror isn't halted, so nothing was changed.",
         );
     };
-    stdout.text(&format!("The mirror has halted: {reason}\n"))?;
+    stdout.text(format_args!("The mirror has halted: {reason}"))?;
     let passphrase = read_secret(&config.passphrase_file)?;
     let server = config.upstreams(&passphrase)?.custody;
     let log = directory.open_log()?;
     let shared = shared_length(&log, &server).await?;
     let evidence = if shared == log.head().position.get() {
-        stdout.text("The custody server serves every entry that the mirror has.\n")?;
+        stdout.text("The custody server serves every entry that the mirror has.")?;
         new_evidence_directory(&directory)?
     } else {
         let (number, description) = review_rollback(&directory, &log, &server, shared).await?;
-        stdout.text(&description)?;
+        stdout.text(Lines::split(&description))?;
         ensure!(
             accepted == Some(number),
             "nothing was changed. Confirm the rollback with its approvers, not through the custody \
@@ -74,7 +74,7 @@ pub(crate) async fn run(
     sync_directory(&evidence)?;
     sync_directory(directory.path())?;
     let text = format!("The halt has ended: start the mirror. Keep {}.", evidence.display());
-    stdout.report(&json!({ "resumed": true, "evidence": evidence }), text)
+    stdout.report(&json!({ "resumed": true, "evidence": evidence }), Lines::split(text))
 }
 
 /// Returns the entry after position `after`, as the server serves it.

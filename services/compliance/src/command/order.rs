@@ -6,7 +6,7 @@ use anyhow::Result;
 use clap::{Args, Subcommand};
 use strongroom_domain::{Date, Digest, IdOrLabel};
 use strongroom_secrets::{IfExists, write_durably};
-use strongroom_terminal::CliOutput;
+use strongroom_terminal::{CliOutput, Lines};
 
 use crate::{private::OfficerDirective, server::Config};
 
@@ -100,6 +100,6 @@ impl OrderCommand {
             "Wrote {}. Each member of the quorum runs `strongroom-compliance data sign`.",
             file.out.display()
         );
-        stdout.report(&order, text)
+        stdout.report(&order, Lines::split(text))
     }
 }

@@ -17,7 +17,7 @@ use strongroom_domain::{
 use strongroom_secrets::{IfExists, write_durably};
 use strongroom_service::clock;
 use strongroom_store::LogLocation;
-use strongroom_terminal::{CliOutput, parse_label, read_file, read_json};
+use strongroom_terminal::{CliOutput, Lines, parse_label, read_file, read_json};
 
 use crate::{
     NameIndex,
@@ -258,7 +258,7 @@ impl Sign {
         let config = self.user_config.read()?;
         let user = config.user_id()?;
         let text = order.text(self.log, user);
-        stdout.text(&text)?;
+        stdout.text(Lines::split(&text))?;
         let key = config.approval_key()?;
         let evidence = VoteEvidence::Signature { signature: key.sign(&text)? };
         let key = key.public().public().clone();
@@ -266,7 +266,7 @@ impl Sign {
         write_durably(&self.out, &serde_json::to_vec_pretty(&signature)?, IfExists::Keep)?;
         stdout.report(
             &json!({ "signature_file": self.out }),
-            format_args!("\nWrote {}.", self.out.display()),
+            Lines::split(format_args!("\nWrote {}.", self.out.display())),
         )
     }
 }

@@ -11,7 +11,7 @@ use serde_json::json;
 use strongroom_chains::parse_address;
 use strongroom_domain::{Address, Asset, IdOrLabel, Network};
 use strongroom_secrets::{IfExists, read_secret, write_durably};
-use strongroom_terminal::CliOutput;
+use strongroom_terminal::{CliOutput, Lines};
 
 use crate::{
     ComplianceStore,
@@ -131,7 +131,7 @@ impl TravelCommand {
             Self::Payee(payee) => payee.run(config, &store, stdout),
             Self::Challenge(owned) => {
                 let text = store.challenge((config.find_client(&owned.client)?, owned.network, &owned.address()?))?;
-                stdout.report(&json!({ "challenge": text }), &text)
+                stdout.report(&json!({ "challenge": text }), Lines::split(&text))
             }
             Self::Prove { client_address: owned, signature } => {
                 let record =

@@ -16,7 +16,7 @@ use strongroom_domain::Digest;
 use strongroom_follower::{Client, Follower, Identity};
 use strongroom_replay::{LogFinding, LogSource};
 use strongroom_secrets::{outlive_terminal, read_secret_text};
-use strongroom_terminal::CliOutput;
+use strongroom_terminal::{CliOutput, Lines};
 
 use self::{database::Database, records::Records};
 use crate::output::note;
@@ -137,7 +137,7 @@ impl PostgresCommand {
                 let size = follower.size();
                 let text = format!("{size} entries are verified, {new} of them are new");
                 stdout
-                    .report(&json!({ "entries": size, "new": new }), text)
+                    .report(&json!({ "entries": size, "new": new }), Lines::split(text))
                     .map_err(LogFinding::unreadable)
             }
             Self::Query { sql, at, place } => {
@@ -148,7 +148,7 @@ impl PostgresCommand {
                     receipt::for_position(&mut Database::reader(&place.database)?, entry)?;
                 let receipt = receipt.to_string();
                 stdout
-                    .report(&json!({ "receipt": receipt }), &receipt)
+                    .report(&json!({ "receipt": receipt }), Lines::split(&receipt))
                     .map_err(LogFinding::unreadable)
             }
         }

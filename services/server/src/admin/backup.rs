@@ -21,7 +21,7 @@ use strongroom_store::{
     AppendLog, LogLocation, OpenError, StoreOptions,
     copy::{CopyError, catch_up},
 };
-use strongroom_terminal::{CliOutput, counted, read_file, wait_for};
+use strongroom_terminal::{CliOutput, Lines, counted, read_file, wait_for};
 
 use crate::{
     admin::{
@@ -95,7 +95,10 @@ impl BackUpServer {
         write_durably(&data.last_backup(), b"", IfExists::Replace)?;
         let (path, count) = (self.directory.display(), counted(added, "entry"));
         let text = format!("Added {count} to the backup in {path}. Its head is {head}.");
-        stdout.report(&json!({ "backup": self.directory, "added": added, "head": head }), text)
+        stdout.report(
+            &json!({ "backup": self.directory, "added": added, "head": head }),
+            Lines::split(text),
+        )
     }
 }
 

@@ -26,7 +26,7 @@ use strongroom_domain::{
 use strongroom_secrets::{IfExists, write_durably};
 use strongroom_service::clock;
 use strongroom_store::{Position, Record};
-use strongroom_terminal::{CliOutput, Table, read_json, read_text, wait_for};
+use strongroom_terminal::{CliOutput, Lines, Table, read_json, read_text, wait_for};
 
 use crate::{
     admin::{
@@ -113,15 +113,14 @@ impl Draft {
             table.row(["signer".to_owned(), name.to_string(), id.to_string()]);
         }
         let draft = self.out.display();
-        let text =
-            format!("{table}\nWrote {draft}. Each approver runs: strongroom genesis sign {draft}");
+        let text = format!("Wrote {draft}. Each approver runs: strongroom genesis sign {draft}");
         let result = json!({
             "draft": self.out,
             "log": file.governance.log,
             "users": drafted.users,
             "signers": drafted.signers,
         });
-        stdout.report(&result, text)
+        stdout.report(&result, Lines::from(table).and_paragraph(text))
     }
 }
 
@@ -145,7 +144,7 @@ impl Apply {
         let text = format!(
             "The genesis hash is {genesis}.\nOn each signer, run: strongroom-signer trust {pin}"
         );
-        stdout.report(&json!({ "genesis": genesis, "pin": pin }), text)
+        stdout.report(&json!({ "genesis": genesis, "pin": pin }), Lines::split(text))
     }
 }
 

@@ -9,7 +9,7 @@ use serde_json::json;
 use strongroom_api::config::Config;
 use strongroom_domain::Digest;
 use strongroom_secrets::{KeySource, Reseal, read_new_passphrase, read_secret};
-use strongroom_terminal::{CliOutput, counted};
+use strongroom_terminal::{CliOutput, Lines, counted};
 
 use crate::{admin::config_file::ServerConfigFile, data_directory::DataDirectory};
 
@@ -81,7 +81,7 @@ fn reseal(config: &Config, new_passphrase_file: &Path, stdout: &mut CliOutput<'_
         "Re-encrypted {}. Now set `passphrase_file` to the new file.",
         counted(files, "file")
     );
-    stdout.report(&json!({ "files": files }), text)
+    stdout.report(&json!({ "files": files }), Lines::split(text))
 }
 
 /// Imports the keys in `source`. The Helm chart runs this before each start.
@@ -90,5 +90,5 @@ fn import(config: &Config, source: &Path, stdout: &mut CliOutput<'_>) -> Result<
     let imported =
         DataDirectory::at(&config.data).import_keys(&DataDirectory::open(source)?, &passphrase)?;
     let text = if imported { "Imported the keys." } else { "The server already has these keys." };
-    stdout.report(&json!({ "imported": imported }), text)
+    stdout.report(&json!({ "imported": imported }), Lines::split(text))
 }

@@ -16,7 +16,7 @@ use strongroom_store::{
     AppendLog, ExportFile, LogLocation, Position,
     copy::{check, copy},
 };
-use strongroom_terminal::{CliOutput, ProgressMeter, counted, wait_for};
+use strongroom_terminal::{CliOutput, Lines, ProgressMeter, counted, wait_for};
 
 use crate::{
     admin::{ServerConfigFile, config_file::OutputFile, log, rollback::RollbackCommand},
@@ -140,7 +140,7 @@ impl Export {
         writer.finish()?;
         out.finish()?;
         let text = format!("Exported {} to {}.", counted(entries, "entry"), self.out.display());
-        stdout.report(&json!({ "export": self.out, "entries": entries }), text)
+        stdout.report(&json!({ "export": self.out, "entries": entries }), Lines::split(text))
     }
 }
 

@@ -6,7 +6,7 @@ use anyhow::Result;
 use clap::Subcommand;
 use serde_json::json;
 use strongroom_cli::policy::read_policy;
-use strongroom_terminal::{CliOutput, counted};
+use strongroom_terminal::{CliOutput, Lines, counted};
 
 use super::{ServerConfigFile, backtest::backtest, log};
 
@@ -46,7 +46,7 @@ impl PolicyCommand {
         );
         stdout.report(
             &json!({ "requests": requests, "position": position, "differing": differing }),
-            text,
+            Lines::split(text),
         )
     }
 }

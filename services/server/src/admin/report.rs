@@ -18,7 +18,7 @@ use strongroom_projections::evidence::{
 };
 use strongroom_secrets::{IfExists, write_durably};
 use strongroom_service::clock;
-use strongroom_terminal::{CliOutput, counted};
+use strongroom_terminal::{CliOutput, Lines, counted};
 
 use crate::admin::{ServerConfigFile, config_file::check_output_directory, log::walk};
 
@@ -75,7 +75,7 @@ impl ReportCommand {
                 ensure!(errors.is_empty(), "{}", errors.join("\n"));
                 let text =
                     format!("Checked {}, and found no errors.", counted(controls.len(), "control"));
-                stdout.report(&json!({ "controls": controls.len() }), text)?;
+                stdout.report(&json!({ "controls": controls.len() }), Lines::split(text))?;
                 Ok(())
             }
             Self::Export(export) => export.run(stdout),
@@ -112,7 +112,7 @@ impl ReportExport {
         let line = serde_json::to_vec(&signature)?;
         write_durably(&self.out.join("report.signature"), &line, IfExists::Keep)?;
         let text = format!("Wrote the report to {}. Its SHA-256 is {digest}.", self.out.display());
-        stdout.report(&json!({ "directory": self.out, "sha256": digest }), text)
+        stdout.report(&json!({ "directory": self.out, "sha256": digest }), Lines::split(text))
     }
 }
 

@@ -9,7 +9,7 @@ use serde_json::json;
 use strongroom_api::scan_cursors::ScanCursors;
 use strongroom_commands::deposits::CursorStore as _;
 use strongroom_domain::Network;
-use strongroom_terminal::{CliOutput, Failure, FailureKind, ProgressMeter, wait_for};
+use strongroom_terminal::{CliOutput, Failure, FailureKind, Lines, ProgressMeter, wait_for};
 use tokio::time::{sleep, timeout};
 
 use crate::admin::{ServerConfigFile, log};
@@ -59,7 +59,7 @@ impl Rescan {
                 follow(&cursors, network, from, last).await?;
                 format!("The server has rescanned {network} from block {from} to {last}.")
             };
-            stdout.report(&json!({ "network": network, "rescan_from": from }), text)
+            stdout.report(&json!({ "network": network, "rescan_from": from }), Lines::split(text))
         })
     }
 }

@@ -34,7 +34,7 @@ use strongroom_eventlog::{
     reserves::{AssetRoot, ClientHeader, EpochFacts, SumTree, TreeError},
 };
 use strongroom_secrets::{IfExists, make_private_directory, read_secret, write_durably};
-use strongroom_terminal::{CliOutput, ProgressMeter, cant_write, counted, wait_for};
+use strongroom_terminal::{CliOutput, Lines, ProgressMeter, cant_write, counted, wait_for};
 use strongroom_zk_reserves::Amounts;
 use uuid::Uuid;
 
@@ -147,7 +147,10 @@ fn hide(config: &Config, stdout: &mut CliOutput<'_>) -> Result<()> {
     let text = format!(
         "To seal it, run: strongroom reserves finalize {epoch} --without {without} --hidden {hidden}"
     );
-    stdout.report(&json!({ "epoch": epoch, "without": without, "hidden": hidden }), text)
+    stdout.report(
+        &json!({ "epoch": epoch, "without": without, "hidden": hidden }),
+        Lines::split(text),
+    )
 }
 
 impl ReservesExport {
@@ -193,7 +196,7 @@ impl ReservesExport {
             "house_clients": epoch.claims.house_clients(),
             "directory": directory, "publish": public, "totals": epoch.sealed.totals,
         });
-        stdout.report(&result, text)
+        stdout.report(&result, Lines::split(text))
     }
 
     fn find(&self, config: &Config) -> Result<SealedEpoch> {

@@ -15,7 +15,7 @@ use strongroom_domain::{
     governance::{LogRolledBack, Rollback},
 };
 use strongroom_service::clock;
-use strongroom_terminal::{CliOutput, read_json, wait_for};
+use strongroom_terminal::{CliOutput, Lines, read_json, wait_for};
 
 use crate::admin::{ServerConfigFile, config_file::OutputFile, log::open_configured};
 
@@ -99,7 +99,7 @@ impl Draft {
         let text = format!(
             "Wrote {out}, which continues the log from {from}. Approvers run: strongroom log rollback sign"
         );
-        stdout.report(&rollback, text)
+        stdout.report(&rollback, Lines::split(text))
     }
 }
 

@@ -21,7 +21,7 @@ use strongroom_credentials::ServiceKind;
 use strongroom_domain::Network;
 use strongroom_secrets::{IfExists, make_private_directory, read_new_passphrase};
 use strongroom_store::LogLocation;
-use strongroom_terminal::{CliOutput, cant_read, cant_write, read_json};
+use strongroom_terminal::{CliOutput, Lines, cant_read, cant_write, read_json};
 
 use crate::{
     admin::{ServerConfigFile, governance_spec::EnrollmentFile, log},
@@ -110,24 +110,24 @@ impl ServerSetup {
         let sql = logins::database_sql(&config)?;
         let result =
             serde_json::json!({ "config": self.config.config, "data": config.data, "sql": sql });
-        stdout.report(&result, sql.as_deref().unwrap_or_default())?;
+        stdout.report(&result, Lines::split(sql.as_deref().unwrap_or_default()))?;
         if sql.is_some() {
-            messages.text("The database's administrator must run the printed SQL with psql.\n")?;
+            messages.text("The database's administrator must run the printed SQL with psql.")?;
         }
-        messages.text(&logins::node_notes(&config)?)?;
+        messages.text(Lines::split(logins::node_notes(&config)?))?;
         // This drops root privileges, after which the configuration can no longer be written.
         let data = self.config.read()?.data;
         let passphrase = read_new_passphrase(&config.passphrase_file)?;
         if DataDirectory::open(&data).is_err() {
             DataDirectory::create(&data, &passphrase)?;
         }
-        messages.text(&format!(
+        messages.text(Lines::split(format_args!(
             "The server's keys are in {}. Keep a copy of {} elsewhere.\n\
              Deposits on public networks are credited only once an observer runs (docs/operate/observers.md).\n\
              Read governance.toml and policy.toml, add a destination, and run `strongroom-server genesis draft`.\n",
             data.display(),
             config.passphrase_file.display()
-        ))
+        )))
     }
 
     fn server_origin(&self) -> String {
@@ -181,10 +181,10 @@ impl ServerSetup {
         for (path, text) in files {
             if path.exists() {
                 messages
-                    .text(&format!("Kept {}: delete it to regenerate it.\n", path.display()))?;
+                    .text(format_args!("Kept {}: delete it to regenerate it.", path.display()))?;
             } else {
                 write_public(&path, text.as_bytes(), IfExists::Keep)?;
-                messages.text(&format!("Wrote {}.\n", path.display()))?;
+                messages.text(format_args!("Wrote {}.", path.display()))?;
             }
         }
         Ok(())

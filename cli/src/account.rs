@@ -2,15 +2,21 @@
 
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
-use serde_json::{Value, json};
-use strongroom_domain::{Asset, Date, IdOrLabel, policy::Label};
-use strongroom_terminal::{CliOutput, Table, parse_label};
+use strongroom_api_types::{
+    BookTransferLeg, BookTransferState, CreateBookTransfer,
+    objects::{self, Account, Client, Posting},
+    requests::OpenAccount,
+    responses::AccountStatement,
+};
+use strongroom_domain::{Amount, Asset, Date, IdOrLabel, policy::Label};
+use strongroom_terminal::{CliOutput, Lines, Table, parse_label};
 
 use crate::{
-    fields::Fields as _,
-    lookup::{ACCOUNT, CLIENT},
+    Received,
+    arguments::parse_argument,
+    display::{amount, optional, short_id, time, words},
     quantity::Quantity,
-    session::{ListLimit, MAX_ROWS, Session},
+    session::{ListLimit, MAX_ROWS, Session, filter, optional_filter},
 };
 
 #[derive(Subcommand)]
@@ -98,8 +104,8 @@ impl AccountCommand {
             Self::Transfer(transfer) => transfer.run(session, stdout),
             Self::List { client, asset, limit } => {
                 let filters = [
-                    ("client_id", session.find_optional(&CLIENT, client.as_ref())?),
-                    ("asset", asset.map(|asset| asset.to_string())),
+                    optional_filter("client_id", session.find_optional::<Client>(client.as_ref())?),
+                    optional_filter("asset", *asset),
                 ];
                 let rows = session.newest_rows("/accounts", &filters, limit, stdout)?;
                 if stdout.is_json() {
@@ -110,28 +116,32 @@ impl AccountCommand {
                 }
                 stdout.report(&rows, balance_table(session, &rows))
             }
-            Self::Show { account } => {
-                let (id, account) = session.fetch(&ACCOUNT, account)?;
-                let unless_zero = |path| {
-                    if account.at(path) == "0" { String::new() } else { account.amount(path) }
-                };
-                let fields = Table::fields([
-                    ("ID", id.to_string()),
-                    ("Label", account.text("label")),
-                    ("Client", session.name_of(&CLIENT, account.at("client_id"))),
-                    ("Kind", account.text("kind")),
-                    ("Asset", account.text("asset")),
-                    ("Total", account.amount("total")),
-                    ("Available", account.amount("available")),
-                    ("Locked", account.amount("locked")),
-                    ("Frozen by issuer", unless_zero("frozen")),
-                    ("Overdraft", unless_zero("overdraft")),
-                ]);
-                stdout.report(&account, fields)
-            }
+            Self::Show { account } => show(session, account, stdout),
             Self::Statement(statement) => statement.run(session, stdout),
         }
     }
+}
+
+fn show(session: &Session, reference: &IdOrLabel, stdout: &mut CliOutput<'_>) -> Result<()> {
+    let (id, account) = session.fetch::<Account>(reference)?;
+    let asset = account.asset;
+    let fields = Table::fields([
+        ("ID", id.to_string()),
+        ("Label", optional(account.label.as_ref())),
+        ("Client", session.name_of::<Client>(account.client_id)),
+        ("Kind", account.kind.name().to_owned()),
+        ("Asset", asset.to_string()),
+        ("Total", amount(account.total_decimal.as_deref(), asset)),
+        ("Available", amount(account.available_decimal.as_deref(), asset)),
+        ("Locked", amount(account.locked_decimal.as_deref(), asset)),
+        ("Frozen by issuer", unless_zero(account.frozen, account.frozen_decimal.as_deref(), asset)),
+        ("Overdraft", unless_zero(account.overdraft, account.overdraft_decimal.as_deref(), asset)),
+    ]);
+    stdout.report(&account, fields)
+}
+
+fn unless_zero(units: Amount, decimal: Option<&str>, asset: Asset) -> String {
+    amount(decimal.filter(|_| !units.is_zero()), asset)
 }
 
 /// Opens the account, unless the client has one in this asset with the same label.
@@ -142,57 +152,73 @@ fn create(
     label: Option<&Label>,
     stdout: &mut CliOutput<'_>,
 ) -> Result<()> {
-    let (id, client) = session.fetch(&CLIENT, client)?;
-    let filters = [("client_id", Some(id.to_string())), ("asset", Some(asset.to_string()))];
-    let mut existing = session.all_rows("/accounts", &filters)?.into_iter();
-    let earlier =
-        existing.find(|account| *account.at("label") == json!(label) && !account.is("restricted"));
+    let (id, client) = session.fetch::<Client>(client)?;
+    let filters = [filter("client_id", id), filter("asset", asset)];
+    let mut existing = session.all_rows::<Received<Account>>("/accounts", &filters)?.into_iter();
+    let earlier = existing.find(|account| account.label.as_ref() == label && !account.restricted);
     let verb = if earlier.is_some() { "Found the existing" } else { "Opened" };
-    let request =
-        json!({ "asset": asset, "client_id": id, "kind": client.at("kind"), "label": label });
-    let account = earlier.map_or_else(|| session.post("/accounts", request), Ok)?;
-    let (kind, owner) = (account.text("kind"), session.describe_client(client.at("id")));
+    let request = OpenAccount {
+        client_id: Some(id),
+        asset,
+        kind: client.kind,
+        label: label.cloned(),
+        client_label: None,
+    };
+    let account = earlier.map_or_else(|| session.post("/accounts", &request), Ok)?;
+    let (kind, owner) = (account.kind.name(), session.describe_client(id));
     stdout.report(
         &account,
-        format!("{verb} {kind} account {} in {asset} for {owner}.", account.short_id("id")),
+        format!("{verb} {kind} account {} in {asset} for {owner}.", short_id(account.id)),
     )
 }
 
 impl BookTransfer {
     fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
-        let (from_id, from) = session.fetch(&ACCOUNT, &self.from)?;
-        let (to_id, to) = session.fetch(&ACCOUNT, &self.to)?;
-        let held: Asset = from.parse("asset")?;
+        let (from_id, from) = session.fetch::<Account>(&self.from)?;
+        let (to_id, to) = session.fetch::<Account>(&self.to)?;
+        let held = from.asset;
         let (asset, amount) = self.amount.on(held.network(), session)?;
         ensure!(asset == held, "the account holds {held}, not {asset}");
-        let leg = |account| json!([{ "account_id": account, "amount": amount }]);
-        let request =
-            json!({ "external_id": self.external_id, "from": leg(from_id), "to": leg(to_id) });
-        let transfer = session.post("/book-transfers", request)?;
+        let leg =
+            |account_id| BookTransferLeg { account_id, amount: Some(amount), amount_decimal: None };
+        let request = CreateBookTransfer {
+            external_id: parse_argument("--external-id", &self.external_id)?,
+            order_date: None,
+            from: vec![leg(from_id)],
+            to: vec![leg(to_id)],
+            expires_in_s: None,
+        };
+        let transfer = session.post::<objects::BookTransfer>("/book-transfers", &request)?;
         let [debited, credited] =
-            [from, to].map(|account| session.describe_client(account.at("client_id")));
-        let mut text = format!(
+            [from, to].map(|account| session.describe_client(account.client_id));
+        let outcome = Lines::from(format_args!(
             "Book transfer {} from {debited} to {credited} is {}.",
-            transfer.short_id("id"),
-            transfer.words("state")
-        );
-        if transfer.at("state") == "pending_approval" {
-            text = format!("{text}\n{}", session.next_step_of(&transfer, "approval_id"));
-        }
-        stdout.report(&transfer, text)
+            short_id(transfer.id),
+            words(transfer.state)
+        ));
+        let awaited = match transfer.state {
+            BookTransferState::PendingApproval => transfer.approval_id,
+            BookTransferState::Completed
+            | BookTransferState::Blocked
+            | BookTransferState::Rejected
+            | BookTransferState::Canceled
+            | BookTransferState::Expired
+            | BookTransferState::Failed => None,
+        };
+        stdout.report(&transfer, outcome.and(session.next_step_of(awaited)))
     }
 }
 
-pub(crate) fn balance_table(session: &Session, accounts: &[Value]) -> Table {
+pub(crate) fn balance_table(session: &Session, accounts: &[Received<Account>]) -> Table {
     let mut table = Table::new(&["ACCOUNT", "LABEL", "CLIENT", "ASSET", "TOTAL", "AVAILABLE"]);
     for account in accounts {
         table.row([
-            account.short_id("id"),
-            account.text("label"),
-            session.name_of(&CLIENT, account.at("client_id")),
-            account.text("asset"),
-            account.amount("total"),
-            account.amount("available"),
+            short_id(account.id),
+            optional(account.label.as_ref()),
+            session.name_of::<Client>(account.client_id),
+            account.asset.to_string(),
+            amount(account.total_decimal.as_deref(), account.asset),
+            amount(account.available_decimal.as_deref(), account.asset),
         ]);
     }
     table
@@ -200,38 +226,32 @@ pub(crate) fn balance_table(session: &Session, accounts: &[Value]) -> Table {
 
 impl Statement {
     fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
-        let path = format!("/accounts/{}/statement", session.find(&ACCOUNT, &self.account)?);
-        let days = [("from", self.from), ("to", self.to)];
-        let filters = days.map(|(name, day)| (name, day.map(|day| day.to_string())));
-        let (postings, mut statement) = session.pages(&path, &filters, MAX_ROWS)?;
-        ensure!(
-            !statement.is("has_more"),
-            "it has more than {MAX_ROWS} postings: use --from and --to"
-        );
+        let path = format!("/accounts/{}/statement", session.find::<Account>(&self.account)?);
+        let filters = [optional_filter("from", self.from), optional_filter("to", self.to)];
+        let (postings, statement): (Vec<Received<Posting>>, AccountStatement) =
+            session.pages(&path, &filters, MAX_ROWS)?;
+        ensure!(!statement.has_more, "it has more than {MAX_ROWS} postings: use --from and --to");
         let blank = String::new;
-        let balance = |name: &str, path| {
-            [blank(), name.to_owned(), blank(), blank(), blank(), blank(), statement.amount(path)]
+        let balance = |name: &str, decimal| {
+            let balance = amount(decimal, statement.asset);
+            [blank(), name.to_owned(), blank(), blank(), blank(), blank(), balance]
         };
         let mut table =
             Table::new(&["TIME", "PURPOSE", "EXTERNAL ID", "RECEIVED", "PAID", "FEE", "BALANCE"]);
-        table.row(balance("opening balance", "opening"));
+        table.row(balance("opening balance", statement.opening_decimal.as_deref()));
         for posting in &postings {
-            let amount =
-                |path| if posting.at(path) == "0" { blank() } else { posting.amount(path) };
             table.row([
-                posting.time("created_at"),
-                posting.words("purpose"),
-                posting.text("external_id"),
-                amount("received"),
-                amount("paid"),
-                amount("fee"),
-                posting.amount("balance"),
+                time(posting.created_at),
+                words(posting.purpose),
+                optional(posting.external_id.as_ref()),
+                unless_zero(posting.received, posting.received_decimal.as_deref(), posting.asset),
+                unless_zero(posting.paid, posting.paid_decimal.as_deref(), posting.asset),
+                unless_zero(posting.fee, posting.fee_decimal.as_deref(), posting.asset),
+                amount(posting.balance_decimal.as_deref(), posting.asset),
             ]);
         }
-        table.row(balance("closing balance", "closing"));
-        if let Some(data) = statement.get_mut("data") {
-            *data = postings.into();
-        }
-        stdout.report(&statement, table)
+        table.row(balance("closing balance", statement.closing_decimal.as_deref()));
+        let data = postings.iter().map(serde_json::to_value).collect::<Result<_, _>>()?;
+        stdout.report(&AccountStatement { data, ..statement }, table)
     }
 }

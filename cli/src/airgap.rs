@@ -17,23 +17,32 @@ use std::{
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
+use strongroom_api_types::{
+    OfflineSessionRow, SignerRow,
+    responses::{
+        LogEntryPage, OfflineSessionMedium, OfflineSessionRecorded, OfflineWork, OfflineWorkItem,
+        OfflineWorkState,
+    },
+};
 use strongroom_domain::{
-    IdOrLabel,
+    IdOrLabel, SignerId,
     protocol::{LogEntry, SignerRequest},
     signer::OfflineSessionCompleted,
 };
 use strongroom_eventlog::{Checkpoint, Note};
 use strongroom_secrets::{IfExists, terminal_size, write_durably, write_durably_by};
 use strongroom_terminal::{
-    CliOutput, ProgressMeter, cant_read, cant_write, counted, read_json, sanitize,
+    CliOutput, Lines, ProgressMeter, cant_read, cant_write, counted, read_json, sanitize,
 };
 use strongroom_transport::{
     codes::{Content, Scan, check_size, show, until_enter},
     media::{is_responses_file, log_file},
 };
-use uuid::Uuid;
 
-use crate::{fields::Fields as _, lookup::SIGNER, session::Session};
+use crate::{
+    display::{message, short_id, words},
+    session::{Session, filter},
+};
 
 /// A batch is written out once it reaches this many entries or bytes. Signers accept lines of up to
 /// 16 MiB.
@@ -100,9 +109,9 @@ impl AirgapCommand {
 
 /// The unfinished work in which air-gapped signers take part.
 struct PendingWork {
-    items: Vec<Value>,
+    items: Vec<OfflineWorkItem>,
     /// The signers for which some of it is ready.
-    signers: BTreeSet<Uuid>,
+    signers: BTreeSet<SignerId>,
 }
 
 impl PendingWork {
@@ -111,48 +120,42 @@ impl PendingWork {
     fn fetch(session: &Session) -> Result<Self> {
         let started = Instant::now();
         let items = loop {
-            let items: Vec<Value> = session.get("/offline-sessions/work")?.parse("items")?;
-            let is_prepared = items.iter().all(|item| item.at("state") != "preparing");
+            let OfflineWork { items } = session.get("/offline-sessions/work")?;
+            let is_prepared = items.iter().all(|item| item.state != OfflineWorkState::Preparing);
             if is_prepared || started.elapsed() >= PREPARATION_TIMEOUT {
                 break items;
             }
             thread::sleep(POLL_INTERVAL);
         };
-        let mut signers = BTreeSet::new();
-        for item in &items {
-            signers.extend(item.parse::<Vec<Uuid>>("signers")?);
-        }
+        let signers = items.iter().flat_map(|item| &item.signers).copied().collect();
         Ok(Self { items, signers })
     }
 
     /// Describes what waits for whom, with a line for each item.
-    fn describe(&self, session: &Session) -> Vec<String> {
+    fn describe(&self, session: &Session) -> Lines {
         if self.items.is_empty() {
-            return vec!["Nothing waits for an air-gapped signer.".to_owned()];
+            return "Nothing waits for an air-gapped signer.".into();
         }
         let lines = self.items.iter().map(|item| {
-            let names = session.names_of(&SIGNER, item.items("signers"));
-            let status = match (item.text("state").as_str(), item.at("signatures_needed").as_u64())
-            {
-                ("ready", None) => format!("waits for {names}"),
-                ("ready", Some(needed)) => {
+            let names = session.names_of::<SignerRow>(&item.signers);
+            let status = match (item.state, item.signatures_needed) {
+                (OfflineWorkState::Ready, None) => format!("waits for {names}"),
+                (OfflineWorkState::Ready, Some(needed)) => {
                     format!("needs {}, and waits for {names}", counted(needed, "more signature"))
                 }
-                ("blocked", _) => {
-                    format!("isn't ready for a session: {}", item.text("reason.message"))
+                (OfflineWorkState::Blocked, _) => {
+                    format!("isn't ready for a session: {}", message(item.reason.as_ref()))
                 }
-                _ => "is still being prepared: export again in a moment".to_owned(),
+                (OfflineWorkState::Preparing, _) => {
+                    "is still being prepared: export again in a moment".to_owned()
+                }
             };
-            let mut kind = item.words("kind");
+            let mut kind = words(&item.kind);
             kind.get_mut(..1).map(str::make_ascii_uppercase);
-            format!("{kind} {} {}.", item.short_id("subject"), status.trim_end_matches('.'))
+            format!("{kind} {} {}.", short_id(&item.subject), status.trim_end_matches('.'))
         });
         lines.collect()
     }
-}
-
-fn signer_name(session: &Session, signer: Uuid) -> String {
-    session.name_of(&SIGNER, &json!(signer))
 }
 
 /// Records all responses that are valid, and then fails if any weren't.
@@ -164,10 +167,10 @@ fn import(session: &Session, paths: &[PathBuf], stdout: &mut CliOutput<'_>) -> R
                 .map_err(|_| anyhow!("these QR codes aren't a signer's responses"))?,
         );
     }
-    let mut lines = Vec::new();
+    let mut lines = Lines::default();
     let mut sessions = Vec::new();
     for responses in &found {
-        let (name, number) = (signer_name(session, responses.signer.0), responses.number);
+        let (name, number) = (session.name_of::<SignerRow>(responses.signer), responses.number);
         match record(session, responses) {
             Ok(is_new) => {
                 let verb = if is_new { "Recorded" } else { "Already recorded" };
@@ -181,7 +184,7 @@ fn import(session: &Session, paths: &[PathBuf], stdout: &mut CliOutput<'_>) -> R
     }
     if !sessions.is_empty() {
         // Print this first, because it stays true if the next request fails.
-        stdout.text(&(lines.join("\n") + "\n"))?;
+        stdout.text(lines)?;
         let directory = paths.iter().find(|path| path.is_dir()).map(PathBuf::as_path);
         failures.extend(report_import(session, &sessions, directory, stdout).err());
     }
@@ -205,23 +208,22 @@ fn report_import(
         let directory = directory.unwrap_or(Path::new("DIRECTORY")).display();
         lines.push(format!("Next: strongroom signer airgap export --out {directory}"));
     }
-    let names: Vec<_> = work.signers.iter().map(|id| signer_name(session, *id)).collect();
+    let names: Vec<_> = work.signers.iter().map(|id| session.name_of::<SignerRow>(*id)).collect();
     let result = json!({ "sessions": recorded, "signers": names, "work": work.items });
-    stdout.report(&result, lines.join("\n"))
+    stdout.report(&result, lines)
 }
 
 /// Sends a session's responses to the server, and returns whether they were new to it.
 fn record(session: &Session, responses: &OfflineSessionCompleted) -> Result<bool> {
-    let error = match session.post("/offline-sessions", serde_json::to_value(responses)?) {
-        Ok(recorded) => return Ok(!recorded.at("position").is_null()),
+    let error = match session.post::<OfflineSessionRecorded>("/offline-sessions", responses) {
+        Ok(recorded) => return Ok(recorded.position.is_some()),
         Err(error) => error,
     };
     // The server recognizes only a signer's latest session, but old media can have earlier ones.
-    let is_same = |row: &Value| {
-        row.at("number") == responses.number && *row.at("completed_at") == json!(responses.at)
+    let is_same = |row: &OfflineSessionRow| {
+        row.number == responses.number && row.completed_at == responses.at
     };
-    let rows =
-        session.all_rows("/offline-sessions", &[("signer", Some(responses.signer.to_string()))]);
+    let rows = session.all_rows("/offline-sessions", &[filter("signer", responses.signer)]);
     if rows.is_ok_and(|rows| rows.iter().any(is_same)) { Ok(false) } else { Err(error) }
 }
 
@@ -291,12 +293,12 @@ pub(super) fn scan(content: Content) -> Result<Vec<u8>> {
 
 impl AirgapExport {
     fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
-        let mut signers = session.find_all(&SIGNER, &self.signers)?;
+        let mut signers = session.find_all::<SignerRow>(&self.signers)?;
         let work = PendingWork::fetch(session)?;
         if signers.is_empty() {
             signers.extend(&work.signers);
         }
-        let names: Vec<_> = signers.iter().map(|id| signer_name(session, *id)).collect();
+        let names: Vec<_> = signers.iter().map(|id| session.name_of::<SignerRow>(*id)).collect();
         let mut lines = work.describe(session);
         let mut files = Vec::new();
         match (&self.out, signers.as_slice()) {
@@ -315,16 +317,18 @@ impl AirgapExport {
                 write_durably(&readme, README.as_bytes(), IfExists::Replace)?;
                 let directory = directory.display();
                 lines.push(format!(
-                    "Next, on each signer's host: strongroom-signer airgap sign --data DATA --in {directory}\n\
-                     Add `--out {directory}` to get its responses as a file instead of QR codes."
+                    "Next, on each signer's host: strongroom-signer airgap sign --data DATA --in {directory}"
+                ));
+                lines.push(format!(
+                    "Add `--out {directory}` to get its responses as a file instead of QR codes."
                 ));
             }
         }
         let result = json!({ "signers": names, "files": files, "work": work.items });
-        stdout.report(&result, lines.join("\n"))
+        stdout.report(&result, lines)
     }
 
-    fn show_codes(&self, session: &Session, signer: Uuid) -> Result<()> {
+    fn show_codes(&self, session: &Session, signer: SignerId) -> Result<()> {
         check_size(Content::Ours, terminal_size())?;
         let mut data = Vec::new();
         self.write(session, signer, Path::new("QR codes"), &mut data)?;
@@ -334,7 +338,7 @@ impl AirgapExport {
     }
 
     /// Replaces the file at `path` atomically, and returns the number of entries in it.
-    fn write_file(&self, session: &Session, signer: Uuid, path: &Path) -> Result<u64> {
+    fn write_file(&self, session: &Session, signer: SignerId, path: &Path) -> Result<u64> {
         // Kept apart from I/O errors, because the server's errors determine the exit code.
         let mut exported: Result<u64> = Ok(0);
         let written = write_durably_by(path, IfExists::Replace, |file| {
@@ -353,15 +357,13 @@ impl AirgapExport {
     fn write(
         &self,
         session: &Session,
-        signer: Uuid,
+        signer: SignerId,
         path: &Path,
         out: &mut impl Write,
     ) -> Result<u64> {
         let after = self.after.map_or_else(String::new, |after| format!("&after={after}"));
         let path_and_query = format!("/signers/{signer}/offline-session?small={}{after}", self.qr);
-        let response = session.get(&path_and_query)?;
-        let after = response.parse("after")?;
-        let checkpoints: Vec<String> = response.parse("checkpoints")?;
+        let OfflineSessionMedium { after, checkpoints, .. } = session.get(&path_and_query)?;
         let due = checkpoints.into_iter().map(|text| {
             let note: Note = text.parse().ok()?;
             let checkpoint: Checkpoint = note.text().parse().ok()?;
@@ -379,16 +381,16 @@ impl AirgapExport {
         medium.write_due_checkpoints().map_err(failed)?;
         while !medium.due.is_empty() {
             let entries = format!("/log/entries?limit=500&after={}", medium.position);
-            let page = session.get(&entries)?;
-            let items: Vec<Value> = page.parse("items")?;
+            let LogEntryPage { items, .. } = session.get(&entries)?;
             ensure!(!items.is_empty(), "the server's log ends before its last checkpoint");
             for item in items {
                 if medium.due.is_empty() {
                     break;
                 }
                 progress.advance(1);
-                let entry = item.parse("entry")?;
-                medium.add(LogEntry { entry, payload: item.parse("payload")? }).map_err(failed)?;
+                medium
+                    .add(LogEntry { entry: item.entry, payload: item.payload })
+                    .map_err(failed)?;
             }
         }
         Ok(medium.position.saturating_sub(after))
@@ -448,6 +450,8 @@ impl<W: Write> Medium<W> {
 
 #[cfg(test)]
 mod tests {
+    use uuid::Uuid;
+
     use super::*;
 
     #[test]

@@ -2,16 +2,30 @@
 
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
-use serde_json::{Value, json};
-use strongroom_domain::{IdOrLabel, ProposalId, approval_message::Vote};
-use strongroom_terminal::{CliOutput, Table, sanitize, wait_for};
+use strongroom_api_types::{
+    ApprovalState, SignerRow,
+    objects::{Approval, Wallet},
+    responses::ApprovalMessage,
+};
+use strongroom_domain::{
+    IdOrLabel, ProposalId,
+    approval_message::Vote,
+    governance::{ServiceAccount, SignerChange, User, UserChange},
+    key::KeyChange,
+    proposal::{
+        ExtendWallet, ReleaseFrozenBalance, ReleaseKey, ReleaseSigner, Subject,
+        WriteOffFrozenBalance,
+    },
+    wallet::Rotation,
+};
+use strongroom_terminal::{CliOutput, Lines, Table, wait_for};
 
 use crate::{
     AutoApproverArguments, Ballot,
-    fields::{Fields as _, unless_empty},
+    display::{amount, joined, message, optional, short_id, time, words},
     log_warnings,
-    lookup::{APPROVAL, APPROVAL_BY_ID, SIGNER, WALLET},
-    session::{ListLimit, Session, report_list},
+    resource::ApprovalById,
+    session::{EmptyBody, ListLimit, Session, optional_filter, report_list},
 };
 
 #[derive(Subcommand)]
@@ -85,9 +99,10 @@ pub(crate) struct Confirmation {
 impl ApprovalCommand {
     pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
         let mut close = |named: &ApprovalArgument, action: &str, done: &str| {
-            let id = session.find(&APPROVAL, &named.approval)?;
-            let approval = session.post(&format!("/approvals/{id}/{action}"), json!({}))?;
-            let (id, subject) = (approval.short_id("id"), subject(session, &approval));
+            let id = session.find::<Approval>(&named.approval)?;
+            let approval =
+                session.post::<Approval>(&format!("/approvals/{id}/{action}"), &EmptyBody {})?;
+            let (id, subject) = (short_id(approval.id), subject(session, &approval));
             stdout.report(&approval, format_args!("{done} approval request {id}: {subject}."))
         };
         match self {
@@ -122,104 +137,139 @@ fn vote(
         !yes || references.iter().all(|reference| reference.as_id::<ProposalId>().is_some()),
         "not signed: --yes requires the request's complete ID"
     );
-    let proposals =
-        session.find_all(&APPROVAL_BY_ID, references)?.into_iter().map(ProposalId).collect();
+    let proposals = session.find_all::<ApprovalById>(references)?;
     wait_for(Ballot { proposals, vote, is_confirmed: yes }.cast(&session.config, stdout))
 }
 
 /// Summarizes what a request is about, such as `0.01 BTC to bc1q…` or `users: add key, anna`.
-fn subject(session: &Session, approval: &Value) -> String {
-    let kind = approval.text("kind");
-    if kind == "transfer" {
-        return format!("{} to {}", approval.amount("amount"), approval.text("destination"));
-    }
-    let mut details = approval.at("subject").at(&kind);
-    let mut parts = Vec::new();
-    let change = details.as_object().and_then(|fields| fields.iter().next());
-    if let Some((name, inner)) = change.filter(|_| kind == "users" || kind == "signers") {
-        parts.push(sanitize(name).replace('_', " "));
-        details = inner;
-    }
-    parts.extend([
-        session.user_name(details.at("user")),
-        session.name_of(&SIGNER, details.at("signer")),
-        session.name_of(&WALLET, details.at("wallet")),
-        details.text("label") + &details.text("wallet.label"),
-        details.text("roles"),
-        if details.at("roles").is_null() && kind != "users" {
-            details.short_id("key")
-        } else {
-            String::new()
-        },
-    ]);
-    parts.retain(|part| !part.is_empty());
-    approval.words("kind") + &unless_empty(&parts.join(", "), |parts| format!(": {parts}"))
+fn subject(session: &Session, approval: &Approval) -> String {
+    let details = match &approval.subject {
+        Subject::Transfer(transfer) => {
+            let amount = amount(approval.amount_decimal.as_deref(), transfer.intent.asset);
+            return format!("{amount} to {}", transfer.intent.destination);
+        }
+        Subject::Users(change) => user_change_details(session, change),
+        Subject::Signers(SignerChange::Enroll(enrollment)) => {
+            vec!["enroll".to_owned(), optional(enrollment.label.as_ref())]
+        }
+        Subject::Signers(SignerChange::Retire { signer }) => {
+            vec!["retire".to_owned(), session.name_of::<SignerRow>(*signer)]
+        }
+        Subject::ReleaseSigner(ReleaseSigner { signer }) => {
+            vec![session.name_of::<SignerRow>(*signer)]
+        }
+        Subject::KeyCeremony(ceremony) => {
+            let label = ceremony.wallet.as_ref().and_then(|wallet| wallet.label.as_ref());
+            vec![optional(label), short_id(ceremony.plan.key)]
+        }
+        Subject::ReleaseKey(ReleaseKey { key }) | Subject::ChangeKey(KeyChange { key, .. }) => {
+            vec![short_id(key)]
+        }
+        Subject::Rotate(Rotation { wallet, .. })
+        | Subject::ExtendWallet(ExtendWallet { wallet, .. })
+        | Subject::ReleaseFrozenBalance(ReleaseFrozenBalance { wallet, .. })
+        | Subject::WriteOffFrozenBalance(WriteOffFrozenBalance { wallet, .. }) => {
+            vec![session.name_of::<Wallet>(*wallet)]
+        }
+        Subject::Rename(rename) => vec![rename.label.to_string()],
+        Subject::BookTransfer(_)
+        | Subject::PolicyChange(_)
+        | Subject::Reinstate(_)
+        | Subject::Unfreeze(_)
+        | Subject::LiftUnrecordedHalts(_)
+        | Subject::RaiseMaxFee(_)
+        | Subject::CancelOnChain(_)
+        | Subject::ProveReserves(_)
+        | Subject::Screening(_)
+        | Subject::ConfirmOnChain(_)
+        | Subject::AcceptList(_)
+        | Subject::SetClientStatus(_)
+        | Subject::AdmitCounterparty(_)
+        | Subject::HoldDeposit(_) => Vec::new(),
+    };
+    let kind = words(approval.subject.name());
+    let details = joined(details.iter().filter(|detail| !detail.is_empty()));
+    if details.is_empty() { kind } else { format!("{kind}: {details}") }
+}
+
+/// Returns the kind of a change, the enrolled user whom it affects, and the roles that it grants.
+fn user_change_details(session: &Session, change: &UserChange) -> Vec<String> {
+    let (user, roles) = match change {
+        UserChange::Enroll(User { roles, .. })
+        | UserChange::EnrollServiceAccount(ServiceAccount { roles, .. }) => (None, Some(roles)),
+        UserChange::ChangeRights { user, roles, .. } => (Some(*user), Some(roles)),
+        UserChange::Remove { user }
+        | UserChange::AddKey { user, .. }
+        | UserChange::RemoveKey { user, .. }
+        | UserChange::Invite { user, .. } => (Some(*user), None),
+        UserChange::RemoveServiceAccount { .. }
+        | UserChange::ChangeQuorums(_)
+        | UserChange::ChangeWitnesses(_)
+        | UserChange::ChangeBuilds { .. }
+        | UserChange::ChangeApprovalOrigins { .. }
+        | UserChange::ChangeLogKeys { .. }
+        | UserChange::ChangeProtocolVersion { .. } => (None, None),
+    };
+    let user = optional(user.map(|user| session.user_name(user)));
+    vec![words(change.name()), user, joined(roles.into_iter().flatten().map(|role| role.name()))]
 }
 
 /// Returns a phrase such as `1 of 2 approvals`.
-pub(crate) fn tally(approval: &Value) -> String {
-    let count = approval.items("votes").iter().filter(|vote| vote.at("vote") == "approve").count();
-    let lapsed = match approval.items("unverified.lapsed_voter_ids").len() {
-        0 => String::new(),
-        lapsed => format!(", of which {lapsed} no longer valid"),
+pub(crate) fn tally(approval: &Approval) -> String {
+    let count = approval.votes.iter().filter(|vote| vote.vote == Vote::Approve).count();
+    let lapsed = match approval.unverified.as_ref().map(|live| live.lapsed_voter_ids.len()) {
+        None | Some(0) => String::new(),
+        Some(lapsed) => format!(", of which {lapsed} no longer valid"),
     };
-    let needed = approval.text("approvals_needed");
-    unless_empty(&needed, |needed| format!("{count} of {needed} approvals{lapsed}"))
+    format!("{count} of {} approvals{lapsed}", approval.approvals_needed)
 }
 
 fn list(session: &Session, all: bool, limit: &ListLimit, stdout: &mut CliOutput<'_>) -> Result<()> {
-    let state = (!all).then(|| "pending".to_owned());
-    let rows = session.newest_rows("/approvals", &[("state", state)], limit, stdout)?;
+    let state = optional_filter("state", (!all).then_some(ApprovalState::Pending));
+    let rows = session.newest_rows::<Approval>("/approvals", &[state], limit, stdout)?;
     let headings = ["ID", "SUBJECT", "EXTERNAL ID", "INITIATOR", "STATE", "VOTES", "EXPIRES"];
     report_list(stdout, &rows, "approval requests", headings, |approval| {
         [
-            approval.short_id("id"),
+            short_id(approval.id),
             subject(session, approval),
-            approval.text("external_id"),
-            session.user_name(approval.at("initiator_id")),
-            approval.text("state"),
+            optional(approval.external_id.as_ref()),
+            session.user_name(approval.initiator_id),
+            approval.state.to_string(),
             tally(approval),
-            approval.time("expires_at"),
+            time(approval.expires_at),
         ]
     })
 }
 
 fn show(session: &Session, reference: &IdOrLabel, stdout: &mut CliOutput<'_>) -> Result<()> {
-    let (id, approval) = session.fetch(&APPROVAL, reference)?;
-    let votes = approval.items("votes");
-    let eligible = approval.items("approver_ids").iter();
-    let silent: Vec<_> =
-        eligible.filter(|id| votes.iter().all(|vote| vote.at("approver_id") != *id)).collect();
+    let (id, approval) = session.fetch::<Approval>(reference)?;
+    let mut silent = approval.approver_ids.clone();
+    silent.retain(|id| approval.votes.iter().all(|vote| vote.approver_id != *id));
     let fields = [
         ("ID", id.to_string()),
         ("Subject", subject(session, &approval)),
-        ("State", format!("{}, {}", approval.text("state"), tally(&approval))),
-        ("Failure", approval.text("failure.message")),
-        ("Transaction", approval.short_id("transaction_id")),
-        ("Initiator", session.user_name(approval.at("initiator_id"))),
-        ("Expires", approval.time("expires_at")),
-        (
-            "No vote from",
-            silent.iter().map(|id| session.user_name(id)).collect::<Vec<_>>().join(", "),
-        ),
+        ("State", format!("{}, {}", approval.state, tally(&approval))),
+        ("Failure", message(approval.failure.as_ref())),
+        ("Transaction", optional(approval.transaction_id.map(short_id))),
+        ("Initiator", session.user_name(approval.initiator_id)),
+        ("Expires", time(approval.expires_at)),
+        ("No vote from", joined(silent.iter().map(|id| session.user_name(*id)))),
     ];
-    let votes = votes.iter().map(|vote| {
-        let name = if vote.at("vote") == "approve" { "Approved by" } else { "Rejected by" };
-        (
-            name,
-            format!("{}, {}", session.user_name(vote.at("approver_id")), vote.time("created_at")),
-        )
+    let votes = approval.votes.iter().map(|vote| {
+        let name = match vote.vote {
+            Vote::Approve => "Approved by",
+            Vote::Reject => "Rejected by",
+        };
+        (name, format!("{}, {}", session.user_name(vote.approver_id), time(vote.created_at)))
     });
-    let mut text = Table::fields(fields.into_iter().chain(votes)).to_string();
+    let mut text = Lines::from(Table::fields(fields.into_iter().chain(votes)));
     // Every approver's message has the same content below its opening lines.
-    if let Some(approver) = silent.first().and_then(|id| id.parse::<uuid::Uuid>("").ok()) {
+    let message = silent.first().and_then(|approver| {
         let path = format!("/approvals/{id}/message?vote=approve&approver_id={approver}");
-        let response = session.get_for_display(&path);
-        let message = response.at("message").as_str().unwrap_or_default();
-        if let Some(content) = message.splitn(3, "\n\n").nth(2) {
-            text.push('\n');
-            text.extend(content.lines().map(|line| sanitize(line) + "\n"));
-        }
+        session.get_for_display::<ApprovalMessage>(&path)?.message
+    });
+    if let Some(content) = message.as_ref().and_then(|message| message.splitn(3, "\n\n").nth(2)) {
+        text = text.and_paragraph(Lines::split(content));
     }
     stdout.report(&approval, text)
 }

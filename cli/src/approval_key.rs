@@ -45,10 +45,10 @@ impl ApprovalKeyCommand {
             Self::Show { key: Some(key) } => ApprovalKey::public(key)?,
             Self::Show { key: None } => {
                 let key = config.read()?.approval_key()?.public();
-                return stdout.report(&key, key.public());
+                return stdout.report(&key, key.public().to_string());
             }
         };
-        stdout.report(&public, &public.public_key)
+        stdout.report(&public, public.public_key.to_string())
     }
 }
 

@@ -8,13 +8,17 @@
 use std::fmt::Display;
 
 use anyhow::{Result, anyhow, ensure};
-use serde_json::{Value, json};
+use strongroom_api_types::{
+    ApprovalState, objects::Approval, requests::CastVote, responses::ApprovalMessage,
+};
 use strongroom_domain::{Head, ProposalId, UserId, approval_message::Vote, policy::is_hidden};
-use strongroom_terminal::{CliOutput, counted, sanitize};
+use strongroom_terminal::{CliOutput, Lines, counted};
 
 use crate::{
-    CheckedBulkApproval, OpenApprovalKey, ServerClient, UserConfigFile, approval::tally,
-    bulk_approval::left_out_lines, fields::Fields as _,
+    CheckedBulkApproval, OpenApprovalKey, Received, ServerClient, UserConfigFile,
+    approval::tally,
+    bulk_approval::left_out_lines,
+    display::{message, optional},
 };
 
 const UNFUNDED_WARNING: &str = "Warning: the server reports that the account is overdrawn, or that its deposits are \
@@ -44,7 +48,7 @@ impl Ballot {
             let warning = if message.is_unfunded { UNFUNDED_WARNING } else { "" };
             self.confirm(&format!("{warning}{}", message.text), stdout)?;
             let approval = message.send_signed(&server, &config.approval_key()?).await?;
-            let (state, tally) = (approval.text("state"), tally(&approval));
+            let (state, tally) = (approval.state, tally(&approval));
             let text = format!("Your vote is recorded. The request is {state}, with {tally}.");
             return stdout.report(&approval, text);
         }
@@ -52,19 +56,19 @@ impl Ballot {
         let list = CheckedBulkApproval::read(&server, &self.proposals).await?;
         if !list.left_out().is_empty() {
             let count = counted(list.left_out().lines().count(), "request");
-            stdout
-                .text(&format!("The server left out {count}. The reasons follow your vote.\n\n"))?;
+            let notice = format!("The server left out {count}. The reasons follow your vote.");
+            stdout.text(Lines::from(notice).and(Lines::blank()))?;
         }
         self.confirm(list.text(), stdout)?;
         let response = list.send_signed(&server, &config.approval_key()?).await?;
-        let approved = counted(response.items("approved").len(), "request");
-        let reached = response.items("quorums_reached").len();
+        let approved = counted(response.approved.len(), "request");
+        let reached = response.quorums_reached.len();
         stdout.report(
             &response,
             format!("You approved {approved}, and {reached} reached the quorum."),
         )?;
         // Fail, so that a script can't mistake a partial approval for a complete one.
-        let left_out = list.left_out().to_owned() + &left_out_lines(&response);
+        let left_out = list.left_out().to_owned() + &left_out_lines(&response.left_out);
         ensure!(left_out.is_empty(), "not all proposals are approved\n{left_out}");
         Ok(())
     }
@@ -72,7 +76,7 @@ impl Ballot {
     /// Shows the message, and fails unless the user confirms it.
     fn confirm(&self, text: &str, stdout: &mut CliOutput<'_>) -> Result<()> {
         if self.is_confirmed {
-            stdout.text(&format!("{text}\n"))
+            stdout.text(Lines::split(text).and(Lines::blank()))
         } else {
             stdout.confirm(text, word(self.vote))
         }
@@ -105,16 +109,11 @@ impl CheckedApprovalMessage {
     /// names a different proposal, approver or vote.
     pub async fn read(server: &ServerClient, proposal: ProposalId, vote: Vote) -> Result<Self> {
         let path = format!("/approvals/{proposal}");
-        let response = server.get(&format!("{path}/message?vote={}", word(vote))).await?;
-        let field = |name: &str| response.get(name).and_then(Value::as_str);
-        let malformed = || not_signed("the server sent neither an approval message nor a proposal");
-        let Some(text) = field("message") else {
-            let approval = server.get(&path).await?;
-            return Err(nothing_to_sign(&approval).unwrap_or_else(malformed));
-        };
-        let approver = field("approver_id").and_then(|id| id.parse().ok()).ok_or_else(malformed)?;
-        let is_unfunded = !response.at("warning").is_null();
-        Ok(Self { is_unfunded, ..Self::new(text, proposal, approver, vote)? })
+        let ApprovalMessage { message, approver_id, warning, .. } =
+            server.get(&format!("{path}/message?vote={}", word(vote))).await?;
+        let Some(text) = message else { return Err(nothing_to_sign(&server.get(&path).await?)) };
+        let checked = Self::new(&text, proposal, UserId(approver_id), vote)?;
+        Ok(Self { is_unfunded: warning.is_some(), ..checked })
     }
 
     /// Like [`Self::read`], for a `text` that the caller has fetched.
@@ -131,8 +130,8 @@ impl CheckedApprovalMessage {
     /// Returns the log entry that opened the proposal. It is parsed from the message's last line,
     /// which no label or external ID can reach.
     pub fn opened_at(&self) -> Result<Head> {
-        let last_line = self.text.lines().next_back().unwrap_or_default();
-        let entry = last_line.strip_prefix("Opened at:    entry ");
+        let last_line = self.text.lines().next_back();
+        let entry = last_line.and_then(|line| line.strip_prefix("Opened at:    entry "));
         let head = entry.and_then(|entry| entry.replace(" with hash ", ":").parse().ok());
         head.ok_or_else(|| {
             not_signed("the text doesn't end with the entry that opened the proposal")
@@ -140,36 +139,41 @@ impl CheckedApprovalMessage {
     }
 
     /// Signs exactly this message, sends the vote, and returns the server's response.
-    pub async fn send_signed(self, server: &ServerClient, key: &OpenApprovalKey) -> Result<Value> {
-        let body = json!({
-            "vote": word(self.vote),
-            "key": key.public().public(),
-            "signature": key.sign(&self.text)?,
-        });
+    pub async fn send_signed(
+        self,
+        server: &ServerClient,
+        key: &OpenApprovalKey,
+    ) -> Result<Received<Approval>> {
+        let body = CastVote {
+            vote: self.vote,
+            key: key.public().public().clone(),
+            signature: Some(key.sign(&self.text)?),
+            evidence: None,
+        };
         // Each attempt uses a new idempotency key, because the server stores refusals, and a book
         // transfer that is refused now may succeed later. A vote counts only once anyway.
         server.post(&format!("/approvals/{}", self.proposal), &body).await
     }
 }
 
-/// Returns the message of the reason in an API object's `field`, made safe for the terminal.
-pub(crate) fn reason_message(object: &Value, field: &str) -> Option<String> {
-    object.get(field)?.get("message")?.as_str().map(sanitize)
-}
-
 /// Builds an error that explains, from the proposal's state, why it has no approval message.
-fn nothing_to_sign(approval: &Value) -> Option<anyhow::Error> {
-    let field = |name: &str| approval.get(name).and_then(Value::as_str).map(sanitize);
-    let state = field("state")?;
-    let expires = field("expires_at")?;
-    let failure = reason_message(approval, "failure");
-    let reason = failure.map(|reason| format!(" ({reason})")).unwrap_or_default();
-    let reason = if state == "pending" {
-        format!("the proposal is open until {expires}, but this user can't vote on it")
-    } else {
-        format!("the proposal is {state}{reason}, it was open until {expires}: nothing to sign")
-    };
-    Some(not_signed(reason))
+fn nothing_to_sign(approval: &Approval) -> anyhow::Error {
+    let Approval { state, expires_at, failure, .. } = approval;
+    not_signed(match state {
+        ApprovalState::Pending => {
+            format!("the proposal is open until {expires_at}, but this user can't vote on it")
+        }
+        ApprovalState::Approved
+        | ApprovalState::Rejected
+        | ApprovalState::Expired
+        | ApprovalState::Canceled
+        | ApprovalState::Completed
+        | ApprovalState::Failed
+        | ApprovalState::Vetoed => {
+            let why = optional(failure.as_ref().map(|why| format!(" ({})", message(Some(why)))));
+            format!("the proposal is {state}{why}, it was open until {expires_at}: nothing to sign")
+        }
+    })
 }
 
 /// Checks that `text` opens as `approver`'s approval message for `vote`, and has no invisible

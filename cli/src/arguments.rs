@@ -2,10 +2,11 @@
 
 use std::fmt::Write as _;
 
-use anyhow::Result;
+use anyhow::{Result, anyhow};
 use clap::{CommandFactory as _, Parser, Subcommand, builder::StyledStr};
+use serde::de::DeserializeOwned;
 use strongroom_secrets::LogOutput;
-use strongroom_terminal::{CliOutput, EXIT_CODES, OutputFormat, explain_refusal};
+use strongroom_terminal::{CliOutput, EXIT_CODES, Lines, OutputFormat, explain_refusal};
 
 use crate::{
     UserConfigFile, account::AccountCommand, approval::ApprovalCommand,
@@ -190,7 +191,7 @@ impl Command {
                     &mut script,
                 );
                 let script = String::from_utf8(script)?;
-                stdout.report(&serde_json::json!({ "script": script }), &script)
+                stdout.report(&serde_json::json!({ "script": script }), Lines::split(&script))
             }
         }
     }
@@ -211,6 +212,11 @@ fn help_template() -> StyledStr {
     }
     let _ = write!(template, "\n{header}Options:{header:#}\n{{options}}{{after-help}}");
     template.into()
+}
+
+/// Parses an argument as the server would parse the field of the request that it becomes.
+pub(crate) fn parse_argument<T: DeserializeOwned>(name: &str, text: &str) -> Result<T> {
+    serde_json::from_value(text.into()).map_err(|error| anyhow!("invalid {name}: {error}"))
 }
 
 /// Logs warnings to standard error, for commands that have no `[log]` settings.

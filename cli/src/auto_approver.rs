@@ -26,10 +26,15 @@ use futures::{
     future::{AbortHandle, abortable},
     stream::FuturesUnordered,
 };
-use serde_json::{Value, json};
-use strongroom_api_types::{CreateBookTransfer, LoggedWithdrawal, OrderMatch, RequestTransaction};
+use serde::{Deserialize as _, de::IgnoredAny};
+use serde_json::Value;
+use strongroom_api_types::{
+    CreateBookTransfer, LoggedWithdrawal, OrderMatch, RequestTransaction,
+    objects::Approval,
+    responses::{ListPage, LogEntryPage, Me},
+};
 use strongroom_domain::{
-    Event, Intent, MAX_BULK_APPROVALS, ProposalId, RecordedEntry, Stream,
+    Event, Intent, MAX_BULK_APPROVALS, ProposalId, RecordedEntry, Stream, UserId,
     approval_message::Vote,
     policy::Label,
     proposal::{ProposalEvent, Subject},
@@ -44,6 +49,7 @@ use tokio::{
 
 use crate::{
     CheckedApprovalMessage, CheckedBulkApproval, OpenApprovalKey, ServerClient, UserConfigFile,
+    connection::{cursor_after, next_cursor},
 };
 
 /// The delay between polls for new proposals.
@@ -94,7 +100,7 @@ impl AutoApproverArguments {
         let config = config.read()?;
         let server = config.connect()?;
         let key = config.approval_key()?;
-        let own_id = server.get("/me").await?.get("user").cloned().unwrap_or_default();
+        let own_id = server.get::<Me>("/me").await?.user;
         let (ready, ready_approvals) = mpsc::channel(MAX_BULK_APPROVALS);
         let auto_approver = AutoApprover {
             ready,
@@ -124,7 +130,7 @@ struct ReadyApproval {
 struct AutoApprover {
     server: ServerClient,
     key: OpenApprovalKey,
-    own_id: Value,
+    own_id: UserId,
     accounting: AccountingSystem,
     first_attempts: Semaphore,
     /// Retries have their own permits, so that proposals without an order don't delay new ones.
@@ -189,11 +195,12 @@ impl AutoApprover {
     async fn await_change(&self) -> Result<()> {
         let events = "/events?type=approval.updated&limit=1";
         // The cursor comes first, so that a proposal is either in the list or after the cursor.
-        let newest = self.server.get(&format!("{events}&order=desc")).await?;
-        let cursor = newest.pointer("/data/0/cursor").and_then(crate::connection::as_cursor);
+        let newest: ListPage<IgnoredAny> = self.server.get(&format!("{events}&order=desc")).await?;
+        let cursor = cursor_after(&newest).filter(|_| !newest.data.is_empty());
         let cursor = cursor.context("the server has no events")?;
         if self.list_waiting().await?.is_empty() {
-            self.server.get(&format!("{events}&wait={IDLE_WAIT_S}&cursor={cursor}")).await?;
+            let next = format!("{events}&wait={IDLE_WAIT_S}&cursor={cursor}");
+            self.server.get::<IgnoredAny>(&next).await?;
         }
         Ok(())
     }
@@ -203,11 +210,14 @@ impl AutoApprover {
         let mut waiting = BTreeSet::new();
         let mut path = "/approvals?state=pending&limit=500".to_owned();
         loop {
-            let page = self.server.get(&path).await?;
-            waiting.extend(list(&page, "data").filter_map(|row| self.id_if_waiting(row)));
+            let page: ListPage<Value> = self.server.get(&path).await?;
+            // A request that this version can't read, such as one of a newer kind, must not block
+            // the others.
+            let approvals = page.data.iter().filter_map(|row| Approval::deserialize(row).ok());
+            waiting.extend(approvals.filter_map(|approval| self.id_if_waiting(&approval)));
             // A compromised server could list proposals forever. The remainder is picked up once
             // these have been voted on.
-            match crate::connection::next_cursor(&page) {
+            match next_cursor(&page) {
                 Some(cursor) if waiting.len() < MAX_WAITING => {
                     path = format!("/approvals?state=pending&limit=500&cursor={cursor}");
                 }
@@ -216,16 +226,15 @@ impl AutoApprover {
         }
     }
 
-    fn id_if_waiting(&self, proposal: &Value) -> Option<ProposalId> {
-        let key = json!(self.key.public().public());
-        let unverified = proposal.get("unverified").unwrap_or(&Value::Null);
+    fn id_if_waiting(&self, approval: &Approval) -> Option<ProposalId> {
+        let key = self.key.public();
+        let mut lapsed = approval.unverified.iter().flat_map(|live| &live.lapsed_voter_ids);
         // A suspension discards votes, so they are cast again after the reinstatement.
-        let has_voted = list(proposal, "votes").any(|vote| vote.get("key") == Some(&key))
-            && !list(unverified, "lapsed_voter_ids").any(|user| *user == self.own_id);
-        let is_asked = list(proposal, "approver_ids").any(|user| *user == self.own_id);
-        let is_order = matches!(proposal.get("kind")?.as_str()?, "transfer" | "book_transfer");
-        let id = proposal.get("id")?.as_str()?.parse().ok()?;
-        (is_order && is_asked && !has_voted).then_some(id)
+        let has_voted = approval.votes.iter().any(|vote| vote.key == *key.public())
+            && !lapsed.any(|user| *user == self.own_id);
+        let is_asked = approval.approver_ids.contains(&self.own_id);
+        let is_order = matches!(approval.subject, Subject::Transfer(_) | Subject::BookTransfer(_));
+        (is_order && is_asked && !has_voted).then_some(approval.id)
     }
 
     /// Retries with backoff until the server has recorded a vote.
@@ -302,9 +311,8 @@ impl AutoApprover {
             "the server's approval messages name different entries"
         );
         let response = approval_message.send_signed(&self.server, &self.key).await?;
-        let approved: BTreeSet<_> = list(&response, "approved").filter_map(Value::as_str).collect();
         for ReadyApproval { proposal, recorded, .. } in ready {
-            if approved.contains(proposal.to_string().as_str()) {
+            if response.approved.contains(&proposal) {
                 // The receiver is gone if the proposal is no longer listed as open.
                 let _ = recorded.send(());
             }
@@ -314,13 +322,11 @@ impl AutoApprover {
 
     /// Fetches the entry at `position`, without verifying it.
     async fn entry(&self, position: Position) -> Result<RawEntry> {
-        let after = position.previous().unwrap_or_default();
-        let page = self.server.get(&format!("/log/entries?limit=1&after={after}")).await?;
-        let bytes = |pointer: &str| {
-            let text = page.pointer(pointer).and_then(Value::as_str);
-            text.map(Vec::from).context("the server doesn't have the approval message's entry")
-        };
-        Ok(RawEntry { entry: bytes("/items/0/entry")?, payload: bytes("/items/0/payload")? })
+        let missing = "the server doesn't have the approval message's entry";
+        let path = format!("/log/entries?limit=1&after={}", position.previous().context(missing)?);
+        let page: LogEntryPage = self.server.get(&path).await?;
+        let item = page.items.into_iter().next().context(missing)?;
+        Ok(RawEntry { entry: item.entry.into(), payload: item.payload.into() })
     }
 }
 
@@ -378,10 +384,6 @@ impl VerifiedProposal {
 fn remember_error(error: &anyhow::Error, last_error: &mut String) -> bool {
     let previous = std::mem::replace(last_error, error.to_string());
     previous != *last_error
-}
-
-fn list<'a>(value: &'a Value, name: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
-    value.get(name).and_then(Value::as_array).into_iter().flatten()
 }
 
 struct AccountingSystem {
@@ -449,6 +451,7 @@ const fn differing_field(result: OrderMatch) -> Option<&'static str> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
     use strongroom_chains::payable;
     use strongroom_domain::{Amount, Network, TransferId};
 

@@ -2,13 +2,16 @@
 //! signature.
 
 use anyhow::{Context as _, Result, ensure};
-use serde_json::{Value, json};
+use strongroom_api_types::{
+    requests::BulkApprove,
+    responses::{BulkApprovalMessage, BulkApprovalResult, LeftOutProposal},
+};
 use strongroom_domain::{Head, ProposalId, UserId};
 use strongroom_terminal::sanitize;
 
 use crate::{
-    OpenApprovalKey, ServerClient,
-    approve::{check_opening, not_signed, reason_message},
+    OpenApprovalKey, Received, ServerClient,
+    approve::{check_opening, not_signed},
 };
 
 const PATH: &str = "/approvals/bulk";
@@ -32,16 +35,14 @@ impl CheckedBulkApproval {
     pub async fn read(server: &ServerClient, chosen: &[ProposalId]) -> Result<Self> {
         let ids: Vec<_> = chosen.iter().map(ToString::to_string).collect();
         let query = if ids.is_empty() { "" } else { "?proposals=" };
-        let response = server.get(&format!("{PATH}{query}{}", ids.join(","))).await?;
-        let field = |name: &str| response.get(name).and_then(Value::as_str);
-        let left_out = left_out_lines(&response);
-        let Some(text) = field("approval_message") else {
+        let BulkApprovalMessage { approver, approval_message, left_out, .. } =
+            server.get(&format!("{PATH}{query}{}", ids.join(","))).await?;
+        let left_out = left_out_lines(&left_out);
+        let Some(text) = approval_message else {
             return Err(not_signed(format!("there is nothing to approve in bulk\n{left_out}")));
         };
-        let approver = field("approver").and_then(|id| id.parse().ok());
-        let approver = approver.ok_or_else(|| not_signed("the server names no approver"))?;
-        let listed = listed_in(text, approver, chosen)?;
-        Ok(Self { text: text.to_owned(), listed, left_out })
+        let listed = listed_in(&text, approver, chosen)?;
+        Ok(Self { text, listed, left_out })
     }
 
     /// Returns the exact text that [`Self::send_signed`] signs.
@@ -60,24 +61,25 @@ impl CheckedBulkApproval {
     }
 
     /// Signs exactly this message, sends the approval, and returns the server's response.
-    pub async fn send_signed(&self, server: &ServerClient, key: &OpenApprovalKey) -> Result<Value> {
-        let proposals: Vec<_> = self.listed.iter().map(|(proposal, _)| proposal).collect();
-        let body = json!({
-            "proposals": proposals,
-            "key": key.public().public(),
-            "signature": key.sign(&self.text)?,
-        });
+    pub async fn send_signed(
+        &self,
+        server: &ServerClient,
+        key: &OpenApprovalKey,
+    ) -> Result<Received<BulkApprovalResult>> {
+        let body = BulkApprove {
+            proposals: self.listed.iter().map(|(proposal, _)| *proposal).collect(),
+            key: key.public().public().clone(),
+            signature: Some(key.sign(&self.text)?),
+            evidence: None,
+        };
         server.post(PATH, &body).await
     }
 }
 
-/// Returns one line for each proposal that `response` reports as left out.
-pub(crate) fn left_out_lines(response: &Value) -> String {
-    let proposals = response.get("left_out").and_then(Value::as_array).into_iter().flatten();
-    let lines = proposals.map(|left_out| {
-        let proposal = sanitize(left_out.get("proposal").and_then(Value::as_str).unwrap_or(""));
-        let reason = reason_message(left_out, "reason").unwrap_or_default();
-        format!("Left out: {proposal}: {reason}\n")
+/// Returns one line for each proposal that the server has left out.
+pub(crate) fn left_out_lines(left_out: &[LeftOutProposal]) -> String {
+    let lines = left_out.iter().map(|LeftOutProposal { proposal, reason, .. }| {
+        format!("Left out: {proposal}: {}\n", sanitize(&reason.message))
     });
     lines.collect::<Vec<_>>().concat()
 }

@@ -2,15 +2,17 @@
 
 use anyhow::Result;
 use clap::Subcommand;
-use serde_json::json;
-use strongroom_domain::{IdOrLabel, account::AccountKind, policy::Label};
-use strongroom_terminal::{CliOutput, Table, parse_label};
+use strongroom_api_types::{FreezeRow, FreezeState, objects::Client, requests::CreateClient};
+use strongroom_domain::{
+    IdOrLabel, account::AccountKind, freeze::FreezeScope, labels::LabelTarget, policy::Label,
+};
+use strongroom_terminal::{CliOutput, Lines, Table, parse_label};
 
 use crate::{
     account::balance_table,
-    fields::Fields as _,
-    lookup::CLIENT,
-    session::{ListLimit, Session, report_list},
+    arguments::parse_argument,
+    display::{joined, optional, short_id, time},
+    session::{ListLimit, Session, filter, optional_filter, report_list},
 };
 
 #[derive(Subcommand)]
@@ -63,53 +65,62 @@ impl ClientCommand {
         match self {
             Self::Create { label, external_id, house } => {
                 let kind = if *house { AccountKind::House } else { AccountKind::Client };
-                let external_id = external_id.clone().unwrap_or_else(|| label.to_string());
-                session.check_client_label(label, ("external_id", &external_id))?;
-                let earlier =
-                    session.all_rows("/clients", &[("external_id", Some(external_id.clone()))])?;
+                let external_id = external_id.as_deref().unwrap_or(label.as_str());
+                let external_id: Label = parse_argument("--external-id", external_id)?;
+                session.check_client_label(label, |client| {
+                    client.external_id.as_ref() == Some(&external_id)
+                })?;
+                let earlier: Vec<Client> =
+                    session.all_rows("/clients", &[filter("external_id", &external_id)])?;
                 let verb = if earlier.is_empty() { "Created" } else { "Found the existing" };
-                let request = json!({ "label": label, "external_id": external_id, "kind": kind });
-                let client = session.post("/clients", request)?;
-                stdout.report(
-                    &client,
-                    format_args!("{verb} client {}.", session.describe_client(client.at("id"))),
-                )
+                let request =
+                    CreateClient { external_id, kind: Some(kind), label: Some(label.clone()) };
+                let client = session.post::<Client>("/clients", &request)?;
+                let name = session.describe_client(client.id);
+                stdout.report(&client, format_args!("{verb} client {name}."))
             }
             Self::List { search, limit } => {
-                let rows =
-                    session.newest_rows("/clients", &[("q", search.clone())], limit, stdout)?;
+                let filters = [optional_filter("q", search.as_ref())];
+                let rows = session.newest_rows::<Client>("/clients", &filters, limit, stdout)?;
                 let headings = ["ID", "LABEL", "EXTERNAL ID", "KIND", "DUE DILIGENCE"];
                 report_list(stdout, &rows, "clients", headings, |client| {
-                    let [label, external_id, kind, state] =
-                        ["label", "external_id", "kind", "state"].map(|path| client.text(path));
-                    [client.short_id("id"), label, external_id, kind, state]
+                    [
+                        short_id(client.id),
+                        optional(client.label.as_ref()),
+                        optional(client.external_id.as_ref()),
+                        optional(client.kind.map(AccountKind::name)),
+                        client.state.to_string(),
+                    ]
                 })
             }
             Self::Show { client } => show(session, client, stdout),
-            Self::Rename { client, label } => session.rename(&CLIENT, client, label, stdout),
+            Self::Rename { client, label } => {
+                session.rename::<Client>(client, LabelTarget::Client, label, stdout)
+            }
         }
     }
 }
 
 fn show(session: &Session, reference: &IdOrLabel, stdout: &mut CliOutput<'_>) -> Result<()> {
-    let (id, client) = session.fetch(&CLIENT, reference)?;
-    let accounts = session.all_rows("/accounts", &[("client_id", Some(id.to_string()))])?;
-    let freezes = session.all_rows("/freezes", &[("state", Some("in_force".to_owned()))]);
-    let freezes = freezes.unwrap_or_default();
-    let freezes = freezes.iter().filter(|freeze| freeze.at("scope.client") == client.at("id"));
+    let (id, client) = session.fetch::<Client>(reference)?;
+    let accounts = session.all_rows("/accounts", &[filter("client_id", id)])?;
+    // Not every caller who may read a client may read the freezes.
+    let freezes =
+        session.all_rows::<FreezeRow>("/freezes", &[filter("state", FreezeState::InForce)]);
+    let freezes = freezes.iter().flatten().filter(|freeze| freeze.scope == FreezeScope::Client(id));
     let fields = [
         ("ID", id.to_string()),
-        ("Label", client.text("label")),
-        ("Former labels", client.text("former_labels")),
-        ("External ID", client.text("external_id")),
-        ("Kind", client.text("kind")),
-        ("Due diligence", client.text("state")),
-        ("Class", client.text("class")),
-        ("Review by", client.time("review_by")),
+        ("Label", optional(client.label.as_ref())),
+        ("Former labels", joined(client.former_labels.iter().flatten())),
+        ("External ID", optional(client.external_id.as_ref())),
+        ("Kind", optional(client.kind.map(AccountKind::name))),
+        ("Due diligence", client.state.to_string()),
+        ("Class", optional(client.class.as_ref())),
+        ("Review by", optional(client.review_by.map(time))),
     ];
     let freezes = freezes.map(|freeze| {
-        ("Frozen", format!("{} (freeze {})", freeze.text("reason"), freeze.short_id("freeze")))
+        ("Frozen", format!("{} (freeze {})", freeze.reason, short_id(freeze.freeze)))
     });
-    let fields = Table::fields(fields.into_iter().chain(freezes));
-    stdout.report(&client, format!("{fields}\n{}", balance_table(session, &accounts)).trim_end())
+    let fields = Lines::from(Table::fields(fields.into_iter().chain(freezes)));
+    stdout.report(&client, fields.and_paragraph(balance_table(session, &accounts)))
 }

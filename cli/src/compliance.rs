@@ -1,16 +1,20 @@
 //! `strongroom compliance`: the proposals of compliance officers.
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use clap::{ArgGroup, Args, Subcommand};
-use serde_json::{Value, json};
-use strongroom_domain::{Date, Digest, IdOrLabel};
+use strongroom_api_types::{
+    TransactionDetails,
+    objects::{Deposit, Transaction},
+};
+use strongroom_domain::{
+    Date, Digest, IdOrLabel,
+    attestation::AttestedFact,
+    counterparties::Counterparty,
+    proposal::{self, AcceptList},
+};
 use strongroom_terminal::CliOutput;
 
-use crate::{
-    fields::Fields as _,
-    lookup::{DEPOSIT, TRANSACTION},
-    session::Session,
-};
+use crate::{arguments::parse_argument, session::Session};
 
 #[derive(Subcommand)]
 pub(crate) enum ComplianceCommand {
@@ -63,21 +67,26 @@ pub(crate) struct ConfirmOnChain {
 }
 
 impl ConfirmOnChain {
-    fn fact(&self, session: &Session) -> Result<Value> {
+    fn fact(&self, session: &Session) -> Result<AttestedFact> {
         if let Some(deposit) = &self.deposit {
-            let fact = if self.reorg { "deposit_orphaned" } else { "deposit" };
-            return Ok(json!({ fact: session.find(&DEPOSIT, deposit)? }));
+            let fact =
+                if self.reorg { AttestedFact::DepositOrphaned } else { AttestedFact::Deposit };
+            return session.find::<Deposit>(deposit).map(fact);
+        }
+        if let Some(paid) = &self.paid {
+            let fact = if self.reorg { AttestedFact::PaymentOrphaned } else { AttestedFact::Paid };
+            return session.find::<Transaction>(paid).map(fact);
         }
         if let Some(transaction) = &self.outcome {
-            return Ok(json!({ "outcome": session.find(&TRANSACTION, transaction)? }));
+            return session.find::<Transaction>(transaction).map(AttestedFact::Outcome);
         }
-        let Some(unpaid) = &self.unpaid else {
-            let fact = if self.reorg { "payment_orphaned" } else { "paid" };
-            return Ok(json!({ fact: session.find_optional(&TRANSACTION, self.paid.as_ref())? }));
-        };
-        let id = session.find(&TRANSACTION, unpaid)?;
-        let details = session.get(&format!("/transactions/{id}/details"))?;
-        Ok(json!({ "unpaid": { "transfer": id, "attempt": details.at("attempt") } }))
+        let unpaid = self.unpaid.as_ref().context("name the deposit or transaction to confirm")?;
+        let transfer = session.find::<Transaction>(unpaid)?;
+        let details: TransactionDetails =
+            session.get(&format!("/transactions/{transfer}/details"))?;
+        let attempt =
+            details.attempt.context("the transaction has no attempt that could expire")?;
+        Ok(AttestedFact::Unpaid { transfer, attempt })
     }
 }
 
@@ -109,19 +118,28 @@ impl ComplianceCommand {
     pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::AcceptList { list, sha256 } => {
-                let subject = json!({ "accept_list": { "list": list, "sha256": sha256 } });
-                session.propose(&subject, &format!("accept the new version of {list}"), stdout)
+                let subject = AcceptList { list: parse_argument("list", list)?, sha256: *sha256 };
+                session.propose(subject, &format!("accept the new version of {list}"), stdout)
             }
             Self::Confirm(confirm) => {
-                let subject = json!({ "confirm_on_chain": { "fact": confirm.fact(session)? } });
-                session.propose(&subject, "attest it in place of the observers", stdout)
+                // The server fills in the content from its log.
+                let subject = proposal::ConfirmOnChain {
+                    fact: confirm.fact(session)?,
+                    content: Digest::ZERO,
+                };
+                session.propose(subject, "attest it in place of the observers", stdout)
             }
             Self::AdmitVasp(AdmitVasp { name, lei, country, host, tls_key, form, review_by }) => {
-                let subject = json!({ "admit_counterparty": {
-                    "name": name, "lei": lei, "country": country, "host": host, "tls_key": tls_key,
-                    "form": form, "review_by": format!("{review_by}T00:00:00.000000Z"),
-                }});
-                session.propose(&subject, &format!("admit {name}"), stdout)
+                let counterparty = Counterparty {
+                    lei: parse_argument("--lei", lei)?,
+                    name: parse_argument("name", name)?,
+                    country: parse_argument("--country", country)?,
+                    host: parse_argument("--host", host)?,
+                    tls_key: *tls_key,
+                    form: parse_argument("--form", form)?,
+                    review_by: review_by.start(),
+                };
+                session.propose(counterparty, &format!("admit {name}"), stdout)
             }
         }
     }

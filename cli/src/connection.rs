@@ -5,7 +5,9 @@ use std::{error::Error, time::Duration};
 
 use anyhow::{Result, anyhow};
 use reqwest::{Method, StatusCode};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
+use strongroom_api_types::responses::ListPage;
 use strongroom_http::{direct_client, read_body};
 use strongroom_secrets::SecretText;
 use strongroom_terminal::{Failure, FailureKind, sanitize};
@@ -33,16 +35,23 @@ impl ServerClient {
         Ok(Self { client, server, token })
     }
 
-    /// Sends a GET request and returns the JSON response. `path` is relative to `/api/v1`.
-    pub async fn get(&self, path: &str) -> Result<Value> {
-        self.parse(&self.get_text(path).await?)
+    /// Sends a GET request and parses the JSON response. `path` is relative to `/api/v1`.
+    pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
+        parse_response(self.read_json(&self.get_text(path).await?)?)
     }
 
-    /// Sends a POST request and returns the JSON response. Every call uses a new idempotency key,
-    /// so repeating a call repeats its effect.
-    pub async fn post(&self, path: &str, body: &Value) -> Result<Value> {
+    /// Sends a POST request and parses the JSON response. Fields of `body` that are null are left
+    /// out. Every call uses a new idempotency key, so repeating a call repeats its effect.
+    pub async fn post<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize) -> Result<T> {
+        let mut body = serde_json::to_value(body)?;
+        if let Some(fields) = body.as_object_mut() {
+            fields.retain(|_, value| !value.is_null());
+        }
         let key = Uuid::now_v7().to_string();
-        self.parse(&self.request(Method::POST, path, Some(body), Some(&key)).await?)
+        let response = self.request(Method::POST, path, Some(&body), Some(&key)).await?;
+        parse_response(self.read_json(&response)?).map_err(|error| {
+            anyhow!("{error}. The request may have taken effect: check before you repeat it")
+        })
     }
 
     /// Like [`Self::get`], for a response that isn't JSON.
@@ -74,7 +83,7 @@ impl ServerClient {
     }
 
     /// A successful response that isn't JSON comes from something other than the server.
-    fn parse(&self, body: &str) -> Result<Value> {
+    fn read_json(&self, body: &str) -> Result<Value> {
         serde_json::from_str(body).map_err(|_| response_error(&self.server, StatusCode::OK, ""))
     }
 
@@ -95,23 +104,41 @@ impl ServerClient {
     }
 }
 
-/// Returns the cursor of a list's next page, if it has one.
-pub(crate) fn next_cursor(page: &Value) -> Option<&str> {
-    page.get("has_more")?.as_bool()?.then(|| as_cursor(page.get("next_cursor")?))?
+/// Converts a response to its type.
+pub(crate) fn parse_response<T: DeserializeOwned>(response: Value) -> Result<T> {
+    serde_json::from_value(response).map_err(|error| {
+        // The error quotes the value that doesn't fit.
+        anyhow!("the server's response is malformed: {}", sanitize(&error.to_string()))
+    })
 }
 
-/// Returns a cursor, unless it could add parameters to the URL that it becomes part of.
-pub(crate) fn as_cursor(value: &Value) -> Option<&str> {
+/// Returns the cursor of a list's next page, if it has one.
+pub(crate) fn next_cursor<T>(page: &ListPage<T>) -> Option<&str> {
+    cursor_after(page).filter(|_| page.has_more)
+}
+
+/// Returns the cursor at which a page ends, unless it could add parameters to the URL that it
+/// becomes part of.
+pub(crate) fn cursor_after<T>(page: &ListPage<T>) -> Option<&str> {
     let is_url_safe = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
-    value.as_str().filter(|cursor| cursor.bytes().all(is_url_safe))
+    page.next_cursor.as_deref().filter(|cursor| cursor.bytes().all(is_url_safe))
+}
+
+/// A problem document (RFC 9457). Every member is optional, because it can come from a proxy.
+#[derive(Default, Deserialize)]
+struct Problem {
+    title: Option<String>,
+    detail: Option<String>,
+    code: Option<String>,
 }
 
 /// Turns an unsuccessful response into a one-line error that starts with the server's message.
 fn response_error(server: &str, status: StatusCode, body: &str) -> anyhow::Error {
-    let problem: Value = serde_json::from_str(body).unwrap_or_default();
-    // A compromised server must not be able to send escape sequences to the terminal.
-    let field = |name: &str| Some(sanitize(problem.get(name)?.as_str()?));
-    let error = match (field("detail").or_else(|| field("title")), field("code")) {
+    // Any other body is described by its status alone.
+    let Problem { title, detail, code } = serde_json::from_str(body).unwrap_or_default();
+    // A compromised server must not be able to add lines to the error.
+    let [detail, code] = [detail.or(title), code].map(|text| text.as_deref().map(sanitize));
+    let error = match (detail, code) {
         (Some(detail), Some(code)) => Failure::refusal(detail, &code),
         (Some(detail), None) => anyhow!("{detail} (HTTP {status})"),
         // A proxy can fail after it has forwarded the request.

@@ -7,19 +7,24 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use anyhow::{Result, anyhow};
+use anyhow::{Context as _, Result, anyhow};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use clap::Subcommand;
-use serde_json::{Value, json};
+use strongroom_api_types::{
+    SignerRow,
+    objects::Transaction,
+    requests::{ProveCosigner, SignTransaction},
+    responses::{CosignerMessage, CosignerRecorded, Cosigning, KeyCosigner, UnfinishedPsbt},
+};
+use strongroom_domain::Bytes;
 use strongroom_secrets::terminal_size;
-use strongroom_terminal::{CliOutput, Table, cant_read, cant_write, read_json, sanitize};
+use strongroom_terminal::{CliOutput, Lines, Table, cant_read, cant_write, read_json};
 use strongroom_transport::codes::{Content, check_size, show, until_enter};
 
 use crate::{
     airgap::scan,
-    fields::Fields as _,
+    display::optional,
     key::KeyArgument,
-    lookup::{SIGNER, TRANSACTION},
     session::Session,
     transaction::{TransactionArgument, describe},
 };
@@ -58,52 +63,49 @@ impl KeyProofCommand {
         let url_path = format!("/keys/{}/proof", session.find_key(&key.key)?);
         match self {
             Self::Export { out, .. } => {
-                let mut response = session.get(&url_path)?;
-                let message = text_field(&response, "message")?.to_owned();
+                let mut response: CosignerMessage = session.get(&url_path)?;
                 let Some(path) = out else {
-                    let lines: Vec<_> = message.split('\n').map(sanitize).collect();
-                    return stdout.report(&response, lines.join("\n"));
+                    return stdout.report(&response, Lines::split(&response.message));
                 };
-                move_to_file(&mut response, "message", message.as_bytes(), path)?;
-                let cosigners = cosigner_table(session, &response, "proven");
-                stdout.report(&response, format_args!("Wrote {}.\n\n{cosigners}", path.display()))
+                write_new_file(path, response.message.as_bytes())?;
+                response.message = path.display().to_string();
+                let cosigners = response.cosigners.iter().cloned().map(|cosigner| {
+                    let KeyCosigner { place, name, signer, proven, .. } = cosigner;
+                    Cosigning { place: place.into(), name, signer, signed: proven }
+                });
+                let written = Lines::from(format_args!("Wrote {}.", path.display()));
+                stdout.report(&response, written.and_paragraph(cosigner_table(session, cosigners)))
             }
             Self::Import { proof, signature, cosigner, .. } => {
-                let proof = if let Some(file) = proof {
-                    read_json(file)?
-                } else {
-                    let signature = STANDARD.decode(signature.as_deref().unwrap_or_default());
+                let proof = if let Some((signature, place)) = signature.as_ref().zip(*cosigner) {
+                    let signature = STANDARD.decode(signature);
                     let signature =
                         signature.map_err(|_| anyhow!("--signature must be in base64"))?;
-                    json!({ "place": cosigner, "signature": strongroom_domain::Bytes(signature) })
+                    ProveCosigner { place, signature: Bytes(signature) }
+                } else {
+                    read_json(proof.as_ref().context("pass a proof, or --signature")?)?
                 };
-                let recorded = session.post(&url_path, proof)?;
-                let place = recorded.text("place");
+                let recorded = session.post::<CosignerRecorded>(&url_path, &proof)?;
+                let place = recorded.place;
                 stdout.report(&recorded, format_args!("Recorded the proof of cosigner {place}."))
             }
         }
     }
 }
 
-/// Lists a response's cosigners, and whether the flag `has_signed` is set for each.
-fn cosigner_table(session: &Session, response: &Value, has_signed: &str) -> Table {
+fn cosigner_table(session: &Session, cosigners: impl Iterator<Item = Cosigning>) -> Table {
     let mut table = Table::new(&["COSIGNER", "NAME", "SIGNER", "SIGNED"]);
-    for cosigner in response.items("cosigners") {
-        let signer = session.name_of(&SIGNER, cosigner.at("signer"));
-        let verdict = if cosigner.is(has_signed) { "yes" } else { "no" };
-        table.row([cosigner.text("place"), cosigner.text("name"), signer, verdict.to_owned()]);
+    for Cosigning { place, name, signer, signed } in cosigners {
+        let signer = session.names_of::<SignerRow>(signer.as_slice());
+        let verdict = if signed { "yes" } else { "no" };
+        table.row([place.to_string(), optional(name), signer, verdict.to_owned()]);
     }
     table
 }
 
-/// Writes `content` to a new file, and replaces the response's field `name` with the file's path.
-fn move_to_file(response: &mut Value, name: &str, content: &[u8], path: &Path) -> Result<()> {
+fn write_new_file(path: &Path, content: &[u8]) -> Result<()> {
     let written = fs::File::create_new(path).and_then(|mut file| file.write_all(content));
-    written.map_err(|error| cant_write(path, error))?;
-    if let Some(field) = response.get_mut(name) {
-        *field = json!(path);
-    }
-    Ok(())
+    written.map_err(|error| cant_write(path, error))
 }
 
 /// The size limit for PSBT files. The server has the same limit, but for the whole request, in
@@ -139,7 +141,7 @@ pub(crate) enum PsbtCommand {
 impl PsbtCommand {
     pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
         let (Self::Export { transaction, .. } | Self::Import { transaction, .. }) = self;
-        let id = session.find(&TRANSACTION, &transaction.transaction)?;
+        let id = session.find::<Transaction>(&transaction.transaction)?;
         let url_path = format!("/transactions/{id}/psbt");
         match self {
             Self::Export { qr: true, .. } => {
@@ -148,26 +150,26 @@ impl PsbtCommand {
                 Ok(show((Content::Psbt, &psbt), &mut io::stdout(), until_enter())?)
             }
             Self::Export { out, .. } => {
-                let mut response = session.get(&url_path)?;
+                let mut response: UnfinishedPsbt = session.get(&url_path)?;
                 let psbt = decode_psbt(&response)?;
                 let Some(path) = out else {
                     return stdout.report(&response, STANDARD.encode(psbt));
                 };
-                move_to_file(&mut response, "psbt", &psbt, path)?;
-                let cosigners = cosigner_table(session, &response, "signed");
-                let (path, threshold) = (path.display(), response.text("threshold"));
-                stdout.report(
-                    &response,
-                    format!("Wrote {path}. It needs {threshold} signatures.\n\n{cosigners}"),
-                )
+                write_new_file(path, &psbt)?;
+                response.psbt = path.display().to_string();
+                let cosigners = cosigner_table(session, response.cosigners.iter().cloned());
+                let (path, threshold) = (path.display(), response.threshold);
+                let written = format!("Wrote {path}. It needs {threshold} signatures.");
+                stdout.report(&response, Lines::from(written).and_paragraph(cosigners))
             }
             Self::Import { file, .. } => {
                 let psbt = match file {
                     Some(path) => read(path)?,
                     None => STANDARD.encode(scan(Content::Psbt)?),
                 };
+                let request = SignTransaction { psbt: Some(psbt) };
                 let signed =
-                    session.post(&format!("/transactions/{id}/sign"), json!({ "psbt": psbt }))?;
+                    session.post::<Transaction>(&format!("/transactions/{id}/sign"), &request)?;
                 stdout
                     .report(&signed, format_args!("Added the signatures to {}.", describe(&signed)))
             }
@@ -175,8 +177,8 @@ impl PsbtCommand {
     }
 }
 
-fn decode_psbt(response: &Value) -> Result<Vec<u8>> {
-    let psbt = STANDARD.decode(text_field(response, "psbt")?);
+fn decode_psbt(response: &UnfinishedPsbt) -> Result<Vec<u8>> {
+    let psbt = STANDARD.decode(&response.psbt);
     psbt.map_err(|error| anyhow!("the server's PSBT is not in base64: {error}"))
 }
 
@@ -195,11 +197,4 @@ fn read(path: &Path) -> Result<String> {
     let text = String::from_utf8(bytes);
     let text = text.map_err(|_| cant_read(path, "expected a PSBT, in binary or base64"))?;
     Ok(text.trim().to_owned())
-}
-
-/// Returns a string field. A missing one is an error, so that the operator never carries an empty
-/// file to a cosigner.
-fn text_field<'a>(response: &'a Value, name: &str) -> Result<&'a str> {
-    let text = response.get(name).and_then(Value::as_str);
-    text.ok_or_else(|| anyhow!("the server's response has no `{name}`"))
 }

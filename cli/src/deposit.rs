@@ -2,14 +2,13 @@
 
 use anyhow::Result;
 use clap::Subcommand;
-use serde_json::Value;
+use strongroom_api_types::objects::{Client, Deposit, Wallet};
 use strongroom_domain::IdOrLabel;
 use strongroom_terminal::{CliOutput, Table};
 
 use crate::{
-    fields::{Fields as _, unless_empty},
-    lookup::{CLIENT, DEPOSIT, WALLET},
-    session::{ListLimit, Session, report_list},
+    display::{amount, confirmations, joined, optional, short_id, time, words},
+    session::{ListLimit, Session, optional_filter, report_list},
 };
 
 #[derive(Subcommand)]
@@ -41,36 +40,38 @@ impl DepositCommand {
     pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::List { state, client, txid, limit } => {
-                let client = session.find_optional(&CLIENT, client.as_ref())?;
-                let filters =
-                    [("state", state.clone()), ("client_id", client), ("txid", txid.clone())];
-                let rows = session.newest_rows("/deposits", &filters, limit, stdout)?;
+                let filters = [
+                    optional_filter("state", state.as_ref()),
+                    optional_filter("client_id", session.find_optional::<Client>(client.as_ref())?),
+                    optional_filter("txid", txid.as_ref()),
+                ];
+                let rows = session.newest_rows::<Deposit>("/deposits", &filters, limit, stdout)?;
                 let headings = ["ID", "SEEN", "AMOUNT", "CLIENT", "STATE", "DETAIL"];
                 report_list(stdout, &rows, "deposits", headings, |deposit| {
                     [
-                        deposit.short_id("id"),
-                        deposit.time("created_at"),
-                        deposit.amount("amount"),
-                        session.name_of(&CLIENT, deposit.at("client_id")),
-                        deposit.words("state"),
-                        waiting_for(deposit),
+                        short_id(deposit.id),
+                        time(deposit.created_at),
+                        amount(deposit.amount_decimal.as_deref(), deposit.asset),
+                        session.name_of::<Client>(deposit.client_id),
+                        words(deposit.state),
+                        optional(waiting_for(deposit)),
                     ]
                 })
             }
             Self::Show { deposit } => {
-                let (id, deposit) = session.fetch(&DEPOSIT, deposit)?;
+                let (id, deposit) = session.fetch::<Deposit>(deposit)?;
                 let fields = Table::fields([
                     ("ID", id.to_string()),
-                    ("State", deposit.words("state")),
-                    ("Detail", waiting_for(&deposit)),
-                    ("Amount", deposit.amount("amount")),
-                    ("Client", session.name_of(&CLIENT, deposit.at("client_id"))),
-                    ("Wallet", session.name_of(&WALLET, deposit.at("wallet_id"))),
-                    ("Address", deposit.text("address")),
-                    ("From", deposit.text("source_addresses")),
-                    ("Txid", deposit.text("txid")),
-                    ("Block", deposit.text("block_height")),
-                    ("Seen", deposit.time("created_at")),
+                    ("State", words(deposit.state)),
+                    ("Detail", optional(waiting_for(&deposit))),
+                    ("Amount", amount(deposit.amount_decimal.as_deref(), deposit.asset)),
+                    ("Client", session.name_of::<Client>(deposit.client_id)),
+                    ("Wallet", session.name_of::<Wallet>(deposit.wallet_id)),
+                    ("Address", deposit.address.to_string()),
+                    ("From", joined(deposit.source_addresses.iter().flatten())),
+                    ("Txid", optional(deposit.txid.as_ref())),
+                    ("Block", deposit.block_height.to_string()),
+                    ("Seen", time(deposit.created_at)),
                 ]);
                 stdout.report(&deposit, fields)
             }
@@ -78,12 +79,8 @@ impl DepositCommand {
     }
 }
 
-fn waiting_for(deposit: &Value) -> String {
-    let reason = deposit.text("unverified.state_reason.message");
-    if !reason.is_empty() {
-        return reason;
-    }
-    let required = deposit.text("unverified.required_confirmations");
-    let confirmations = deposit.text("unverified.confirmations");
-    unless_empty(&confirmations, |count| format!("{count} of {required} confirmations"))
+fn waiting_for(deposit: &Deposit) -> Option<String> {
+    let live = deposit.unverified.as_ref()?;
+    let reason = live.state_reason.as_ref().map(|reason| reason.message.clone());
+    reason.or_else(|| Some(confirmations(live.confirmations?, live.required_confirmations)))
 }

@@ -3,13 +3,14 @@
 
 use anyhow::Result;
 use clap::Subcommand;
-use serde_json::json;
+use strongroom_api_types::{
+    DiscrepancyRow, requests::StatedReason, responses::DiscrepancyResolved,
+};
 use strongroom_domain::IdOrLabel;
 use strongroom_terminal::CliOutput;
-use uuid::Uuid;
 
 use crate::{
-    fields::Fields as _,
+    display::{optional, short_id, time},
     lookup::with_advice,
     session::{ListLimit, Session, report_list},
 };
@@ -35,25 +36,28 @@ impl DiscrepancyCommand {
     pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::List(limit) => {
-                let rows = session.newest_rows("/discrepancies", &[], limit, stdout)?;
+                let rows =
+                    session.newest_rows::<DiscrepancyRow>("/discrepancies", &[], limit, stdout)?;
                 let headings = ["ID", "FOUND", "OWNER", "ABOUT", "EXPLANATION"];
                 report_list(stdout, &rows, "discrepancies", headings, |row| {
-                    let (id, owner) =
-                        (row.short_id("discrepancy"), session.user_name(row.at("owner")));
-                    [id, row.time("found_at"), owner, row.text("about"), row.text("reason")]
+                    [
+                        short_id(row.discrepancy),
+                        time(row.found_at),
+                        session.user_name(row.owner),
+                        row.about.clone(),
+                        optional(row.reason.as_ref()),
+                    ]
                 })
             }
             Self::Resolve { discrepancy, reason } => {
-                let rows = session.all_rows("/discrepancies", &[])?;
-                let ids = rows.iter().filter_map(|row| row.parse::<Uuid>("discrepancy").ok());
+                let rows = session.all_rows::<DiscrepancyRow>("/discrepancies", &[])?;
+                let ids = rows.iter().map(|row| row.discrepancy);
                 let id = discrepancy.resolve("discrepancy", ids.map(|id| (id, None::<&str>)));
                 let id = id.map_err(|error| with_advice(&error, "discrepancy"))?;
                 let path = format!("/discrepancies/{id}/resolve");
-                let resolved = session.post(&path, json!({ "reason": reason }))?;
-                stdout.report(
-                    &resolved,
-                    format_args!("Resolved discrepancy {}.", IdOrLabel::abbreviate(id)),
-                )
+                let request = StatedReason { reason: reason.clone() };
+                let resolved = session.post::<DiscrepancyResolved>(&path, &request)?;
+                stdout.report(&resolved, format_args!("Resolved discrepancy {}.", short_id(id)))
             }
         }
     }

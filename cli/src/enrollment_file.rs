@@ -19,7 +19,7 @@ use strongroom_credentials::{
 };
 use strongroom_domain::{Digest, UserId, governance::enrollment_fingerprint, policy::Label};
 use strongroom_secrets::{IfExists, make_private_directory, read_new_passphrase, write_durably};
-use strongroom_terminal::{CliOutput, cant_write, parse_label};
+use strongroom_terminal::{CliOutput, Lines, cant_write, parse_label};
 
 use crate::UserConfigFile;
 
@@ -105,7 +105,7 @@ impl UserInit {
             "user": enrollment_file.id, "enrollment_file": enrollment_path, "fingerprint": fingerprint,
             "config": config, "secrets": directory,
         });
-        stdout.report(&result, format_args!(
+        stdout.report(&result, Lines::split(format_args!(
             "Wrote {enrollment_path}. Give it to the server's operator. Its fingerprint is {fingerprint}\n\
              Your configuration is in {config}, and your secrets in {directory}.\n\
              Once the server runs, sign in at {server}/enroll#SECRET, with the text of the file \
@@ -115,7 +115,7 @@ impl UserInit {
             config = config.display(),
             directory = directory.display(),
             server = self.server.trim_end_matches('/'),
-        ))
+        )))
     }
 
     /// Creates all files. The enrollment file comes last, so that it never exists without its

@@ -1,15 +1,21 @@
 //! `strongroom freeze`: a security officer blocks withdrawals at once, and a quorum lifts the block.
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use clap::{ArgGroup, Args, Subcommand};
-use serde_json::{Value, json};
-use strongroom_domain::{IdOrLabel, Network, UserId};
+use strongroom_api_types::{
+    FreezeRow, FreezeState,
+    objects::{Client, Wallet},
+    requests::{Freezing, SetFreeze},
+    responses::FreezeSet,
+};
+use strongroom_domain::{
+    ClientId, IdOrLabel, Network, UserId, WalletId, freeze::FreezeScope, proposal::Unfreeze,
+};
 use strongroom_terminal::{CliOutput, counted};
 
 use crate::{
-    fields::{Fields as _, unless_empty},
-    lookup::{CLIENT, FREEZE, WALLET},
-    session::{ListLimit, Session, report_list},
+    display::{optional, short_id, suffix, time, words},
+    session::{ListLimit, Session, optional_filter, report_list},
 };
 
 #[derive(Subcommand)]
@@ -68,28 +74,28 @@ impl FreezeCommand {
         match self {
             Self::Create(create) => create.run(session, stdout),
             Self::List { all, limit } => {
-                let state = (!all).then(|| "in_force".to_owned());
-                let rows = session.newest_rows("/freezes", &[("state", state)], limit, stdout)?;
+                let state = optional_filter("state", (!all).then_some(FreezeState::InForce));
+                let rows = session.newest_rows::<FreezeRow>("/freezes", &[state], limit, stdout)?;
                 let headings = ["ID", "COVERS", "STATE", "SINCE", "SET BY", "REASON"];
                 report_list(stdout, &rows, "freezes", headings, |freeze| {
                     [
-                        freeze.short_id("freeze"),
-                        covers(session, freeze.at("scope")),
-                        freeze.words("state"),
-                        freeze.time("set_at"),
-                        session.user_name(freeze.at("set_by")),
-                        if freeze.text("set_by") == UserId::SERVER.to_string() {
+                        short_id(freeze.freeze),
+                        covers(session, &as_requested(&freeze.scope)),
+                        words(freeze.state),
+                        time(freeze.set_at),
+                        session.user_name(freeze.set_by),
+                        if freeze.set_by == UserId::SERVER {
                             "The log was rolled back, so withdrawals can be paid twice".to_owned()
                         } else {
-                            freeze.text("reason")
+                            freeze.reason.clone()
                         },
                     ]
                 })
             }
             Self::Lift { freezes } => {
-                let ids = session.find_all(&FREEZE, freezes)?;
+                let ids = session.find_all::<FreezeRow>(freezes)?;
                 let action = format!("lift {}", counted(ids.len(), "freeze"));
-                session.propose(&json!({ "unfreeze": { "freezes": ids } }), &action, stdout)
+                session.propose(Unfreeze { freezes: ids.into_iter().collect() }, &action, stdout)
             }
         }
     }
@@ -98,40 +104,52 @@ impl FreezeCommand {
 impl CreateFreeze {
     fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
         let scope = match (&self.client, &self.wallet, &self.address) {
-            (Some(client), ..) => json!({ "client": session.find(&CLIENT, client)? }),
-            (_, Some(wallet), _) => json!({ "wallet": session.find(&WALLET, wallet)? }),
-            (.., Some(address)) => {
-                json!({ "destination": { "network": self.network, "address": address } })
-            }
-            (None, None, None) => json!("everything"),
+            (Some(client), ..) => Freezing::Client(session.find::<Client>(client)?.0),
+            (_, Some(wallet), _) => Freezing::Wallet(session.find::<Wallet>(wallet)?.0),
+            (.., Some(address)) => Freezing::Destination {
+                network: self.network.context("--address requires --network")?,
+                address: address.clone(),
+            },
+            (None, None, None) => Freezing::Everything,
         };
-        let freeze = session.post("/freezes", json!({ "scope": scope, "reason": self.reason }))?;
+        let request = SetFreeze { scope, reason: self.reason.clone() };
+        let freeze = session.post::<FreezeSet>("/freezes", &request)?;
         let text = format!(
             "Froze {}. The freeze is {}{}.",
-            covers(session, &scope),
-            freeze.short_id("freeze"),
-            unless_empty(&freeze.text("position"), |position| format!(", in log entry {position}"))
+            covers(session, &request.scope),
+            short_id(freeze.freeze),
+            optional(freeze.position.map(|position| format!(", in log entry {position}")))
         );
         stdout.report(&freeze, text)?;
-        let id = freeze.suffix("freeze");
+        let id = suffix(freeze.freeze);
         stdout.hint(format_args!("To propose lifting it, run: strongroom freeze lift {id}"));
         Ok(())
     }
 }
 
+fn as_requested(scope: &FreezeScope) -> Freezing {
+    match scope {
+        FreezeScope::Client(client) => Freezing::Client(client.0),
+        FreezeScope::Wallet(wallet) => Freezing::Wallet(wallet.0),
+        FreezeScope::Destination { network, address } => {
+            Freezing::Destination { network: *network, address: address.to_string() }
+        }
+        FreezeScope::Everything => Freezing::Everything,
+    }
+}
+
 /// Describes a freeze's scope with names instead of IDs.
-fn covers(session: &Session, scope: &Value) -> String {
-    if let Some(client) = scope.get("client") {
-        format!("the transfers of client {}", session.describe_client(client))
-    } else if let Some(wallet) = scope.get("wallet") {
-        format!("the transfers from wallet {}", session.name_of(&WALLET, wallet))
-    } else if let Some(destination) = scope.get("destination") {
-        format!(
-            "the transfers to {} on {}",
-            destination.text("address"),
-            destination.text("network")
-        )
-    } else {
-        "all transfers".to_owned()
+fn covers(session: &Session, scope: &Freezing) -> String {
+    match scope {
+        Freezing::Client(id) => {
+            format!("the transfers of client {}", session.describe_client(ClientId(*id)))
+        }
+        Freezing::Wallet(id) => {
+            format!("the transfers from wallet {}", session.name_of::<Wallet>(WalletId(*id)))
+        }
+        Freezing::Destination { network, address } => {
+            format!("the transfers to {address} on {network}")
+        }
+        Freezing::Everything => "all transfers".to_owned(),
     }
 }

@@ -2,16 +2,14 @@
 
 use anyhow::Result;
 use clap::{Args, Subcommand};
-use serde_json::json;
-use strongroom_domain::{Asset, IdOrLabel};
+use strongroom_api_types::objects::{Account, Wallet};
+use strongroom_domain::{
+    Address, Asset, IdOrLabel,
+    proposal::{ReleaseFrozenBalance, WriteOffFrozenBalance},
+};
 use strongroom_terminal::CliOutput;
 
-use crate::{
-    fields::Fields as _,
-    lookup::{ACCOUNT, WALLET},
-    quantity::Quantity,
-    session::Session,
-};
+use crate::{arguments::parse_argument, quantity::Quantity, session::Session};
 
 #[derive(Subcommand)]
 pub(crate) enum FrozenBalanceCommand {
@@ -57,22 +55,21 @@ pub(crate) struct FrozenAddress {
 impl FrozenBalanceCommand {
     pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
         let (Self::Release { place, .. } | Self::WriteOff { place, .. }) = self;
-        let (id, wallet) = session.fetch(&WALLET, &place.wallet)?;
-        let address = &place.address;
+        let (id, wallet) = session.fetch::<Wallet>(&place.wallet)?;
+        let address: Address = parse_argument("--address", &place.address)?;
         match self {
             Self::Release { asset, .. } => {
-                let release = json!({ "wallet": id, "address": address, "asset": asset });
                 let action = format!("release the {} at {address}", asset.symbol());
-                session.propose(&json!({ "release_frozen_balance": release }), &action, stdout)
+                let release = ReleaseFrozenBalance { wallet: id, address, asset: *asset };
+                session.propose(release, &action, stdout)
             }
             Self::WriteOff { amount, height, account, .. } => {
-                let (asset, amount) = amount.on(wallet.parse("network")?, session)?;
-                let write_off = json!({
-                    "wallet": id, "address": address, "asset": asset, "amount": amount,
-                    "height": height, "account": session.find(&ACCOUNT, account)?,
-                });
+                let (asset, amount) = amount.on(wallet.network, session)?;
+                let (height, account) = (*height, session.find::<Account>(account)?);
                 let action = format!("write off the {} at {address}", asset.symbol());
-                session.propose(&json!({ "write_off_frozen_balance": write_off }), &action, stdout)
+                let write_off =
+                    WriteOffFrozenBalance { wallet: id, address, asset, amount, height, account };
+                session.propose(write_off, &action, stdout)
             }
         }
     }

@@ -19,10 +19,11 @@ use strongroom_domain::{
     policy::Label,
 };
 use strongroom_secrets::{IfExists, read_secret_text};
-use strongroom_terminal::{CliOutput, cant_read, read_json};
+use strongroom_terminal::{CliOutput, Lines, cant_read, read_json};
 
 use crate::{
     OpenApprovalKey, UserConfigFile,
+    display::optional,
     enrollment_file::{approver_fingerprint, write_public},
     reasons,
 };
@@ -96,7 +97,7 @@ impl DraftFile {
     /// Prints [`Self::text`] as a command's result.
     pub fn show(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let text = self.text();
-        stdout.report(&serde_json::json!({ "message": text }), &text)
+        stdout.report(&serde_json::json!({ "message": text }), Lines::split(&text))
     }
 
     /// Returns the genesis message, followed by the fingerprint of every party that has keys in it.
@@ -106,14 +107,14 @@ impl DraftFile {
             "\nCompare these fingerprints with the owner of each enrollment file, by telephone:\n",
         );
         for signer in &self.governance.signers {
-            let name = signer.label.as_ref().map(ToString::to_string).unwrap_or_default();
+            let name = optional(signer.label.as_ref());
             let _ = writeln!(text, "  {}  signer {} {name}", signer.fingerprint(), signer.id);
         }
         for user in self.governance.users.iter().filter(|user| !user.approval_keys.is_empty()) {
             let keys: Vec<_> =
                 user.approval_keys.iter().map(|key| key.public().as_slice()).collect();
             let fingerprint = approver_fingerprint(user.id, &keys, user.invitation);
-            let name = self.names.get(&user.id).map(ToString::to_string).unwrap_or_default();
+            let name = optional(self.names.get(&user.id));
             let _ = writeln!(text, "  {fingerprint}  user {} {name}", user.id);
         }
         text
@@ -133,7 +134,7 @@ impl Sign {
             return Err(Refusal::new(ErrorCode::ApprovalKeyUnknown, reason).into());
         }
         if self.yes {
-            stdout.text(&draft.text())?;
+            stdout.text(Lines::split(draft.text()))?;
         } else {
             stdout.confirm(&draft.text(), "sign")?;
         }
@@ -150,8 +151,8 @@ impl Sign {
         let name = name.map_or_else(|| user.to_string(), ToString::to_string);
         let out = self.out.clone().unwrap_or_else(|| format!("{name}.signature").into());
         write_public(&out, &serde_json::to_vec_pretty(&file)?, IfExists::Replace)?;
-        let text = format!("\nWrote {}. Give it to the server's operator.", out.display());
-        stdout.report(&serde_json::json!({ "signature_file": out }), text)
+        let text = format!("Wrote {}. Give it to the server's operator.", out.display());
+        stdout.report(&serde_json::json!({ "signature_file": out }), Lines::blank().and(text))
     }
 }
 

@@ -6,16 +6,16 @@ use std::{collections::BTreeMap, path::PathBuf};
 use anyhow::{Result, bail, ensure};
 use clap::Subcommand;
 use serde::Deserialize;
+use strongroom_api_types::{GovernanceRow, responses::Users};
 use strongroom_domain::{
     Bytes, Digest,
     governance::{GovernanceQuorums, OutsideWitness, UserChange, WitnessAlgorithm, Witnessing},
     policy::Label,
-    proposal::Subject,
 };
 use strongroom_eventlog::{KeyAlgorithm, VerifierKey};
 use strongroom_terminal::{CliOutput, Table, cant_read, parse_label, read_json, read_text};
 
-use crate::{fields::Fields as _, session::Session};
+use crate::session::Session;
 
 #[derive(Subcommand)]
 pub(crate) enum GovernanceCommand {
@@ -186,7 +186,7 @@ impl GovernanceCommand {
                 (UserChange::ChangeProtocolVersion { protocol_version }, action)
             }
         };
-        session.propose(&Subject::Users(change), &action, stdout)
+        session.propose(change, &action, stdout)
     }
 }
 
@@ -197,22 +197,22 @@ fn not_listed(kind: &str, name: &str) -> String {
 // A proposal replaces the whole list. The server reports the current one and isn't trusted, but
 // approvers see the complete new list.
 fn admitted_builds(session: &Session) -> Result<BTreeMap<Digest, Label>> {
-    session.get("/governance")?.parse("builds")
+    Ok(session.get::<GovernanceRow>("/governance")?.builds)
 }
 
 fn witnessing(session: &Session) -> Result<Witnessing> {
-    session.get("/users")?.parse("witnessing")
+    Ok(session.get::<Users>("/users")?.witnessing)
 }
 
 fn show(session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
-    let governance = session.get("/governance")?;
-    let builds: BTreeMap<Digest, Label> = governance.parse("builds")?;
+    let GovernanceRow { genesis, governance, builds, protocol_version, .. } =
+        session.get("/governance")?;
     let witnessing = witnessing(session)?;
     let fields = [
-        ("Name", governance.text("governance.name")),
-        ("Log", governance.text("governance.log")),
-        ("Genesis hash", governance.text("genesis")),
-        ("Protocol version", governance.text("protocol_version")),
+        ("Name", governance.name.to_string()),
+        ("Log", governance.log.to_string()),
+        ("Genesis hash", genesis.to_string()),
+        ("Protocol version", protocol_version.to_string()),
         ("Cosignatures valid for", format!("{} seconds", witnessing.max_age_s)),
     ];
     let witnesses =
@@ -220,8 +220,8 @@ fn show(session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
     let admitted = builds.iter().map(|(hash, name)| ("Admitted build", format!("{name} ({hash})")));
     let table = Table::fields(fields.into_iter().chain(witnesses).chain(admitted));
     let summary = serde_json::json!({
-        "name": governance.at("governance.name"), "log": governance.at("governance.log"),
-        "genesis": governance.at("genesis"), "protocol_version": governance.at("protocol_version"),
+        "name": governance.name, "log": governance.log,
+        "genesis": genesis, "protocol_version": protocol_version,
         "witnessing": witnessing, "builds": builds,
     });
     stdout.report(&summary, table)

@@ -6,7 +6,7 @@ use anyhow::Result;
 use clap::Args;
 use serde_json::json;
 use strongroom_credentials::{Invitation, ServiceKind};
-use strongroom_domain::{IdOrLabel, governance::UserChange, proposal::Subject};
+use strongroom_domain::{IdOrLabel, governance::UserChange};
 use strongroom_secrets::{IfExists, write_durably};
 use strongroom_terminal::CliOutput;
 
@@ -43,10 +43,12 @@ impl Invite {
         let invitation = custody.hash(ServiceKind::Custody);
         match user.zip(self.user.as_ref()) {
             Some((user, name)) => {
-                let subject = Subject::Users(UserChange::Invite { user, invitation });
-                session.propose(&subject, &format!("invite {name} again"), stdout)
+                let subject = UserChange::Invite { user, invitation };
+                session.propose(subject, &format!("invite {name} again"), stdout)
             }
-            None => stdout.report(&json!({ "invitation_sha256": invitation }), invitation),
+            None => {
+                stdout.report(&json!({ "invitation_sha256": invitation }), invitation.to_string())
+            }
         }
     }
 }

@@ -4,15 +4,26 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, ensure};
 use clap::{ArgGroup, Args, Subcommand, builder::PossibleValuesParser};
-use serde_json::{Value, json};
-use strongroom_domain::{IdOrLabel, key::Protocol};
-use strongroom_terminal::{CliOutput, Table, read_json};
+use serde::{Serialize, de::DeserializeOwned};
+use strongroom_api_types::{
+    ApprovalState, KeyRow, KeyState, SignerRow,
+    objects::Wallet,
+    requests::{NewCosigner, RequestChange, RequestKey, StatedReason},
+    responses::{BackupRecorded, KeyChangeRequested, KeyQuarantined, KeyRequested},
+};
+use strongroom_domain::{
+    IdOrLabel, KeyId, ProposalId,
+    key::{BackedUp, Protocol, RecoveryDrilled},
+    proposal::ReleaseKey,
+};
+use strongroom_terminal::{CliOutput, Lines, Table, read_json};
 
 use crate::{
+    Received,
+    arguments::parse_argument,
     ceremony,
     cosigners::KeyProofCommand,
-    fields::{Fields as _, unless_empty},
-    lookup::{SIGNER, WALLET},
+    display::{because, message, optional, short_id, time, words},
     session::{ListLimit, Session, report_list},
 };
 
@@ -92,7 +103,7 @@ pub(crate) struct CreateKey {
     signers: Vec<IdOrLabel>,
     /// An external cosigner of a multisig key, with its key origin (BIP 380). Can be repeated.
     #[arg(long = "cosigner", value_name = "NAME=XPUB", value_parser = parse_cosigner)]
-    cosigners: Vec<Value>,
+    cosigners: Vec<NewCosigner>,
     /// A guarantee that a key in an HSM may lack, as `strongroom-signer hsm check` reports it. Can
     /// be repeated.
     #[arg(long = "waiver", value_name = "WAIVER")]
@@ -101,9 +112,9 @@ pub(crate) struct CreateKey {
     wait: Wait,
 }
 
-fn parse_cosigner(text: &str) -> Result<Value> {
+fn parse_cosigner(text: &str) -> Result<NewCosigner> {
     let (name, key) = text.split_once('=').context("expected NAME=[FINGERPRINT/PATH]XPUB")?;
-    Ok(json!({ "name": name, "key": key }))
+    Ok(NewCosigner { name: parse_argument("name", name)?, key: key.to_owned() })
 }
 
 #[derive(Args)]
@@ -137,37 +148,65 @@ impl Wait {
     fn report(
         &self,
         session: &Session,
-        requested: &Value,
+        response: &impl Serialize,
+        (key, proposal): (KeyId, ProposalId),
         verb: &str,
         stdout: &mut CliOutput<'_>,
     ) -> Result<()> {
-        let name = requested.short_id("key");
-        let text = format!(
-            "Proposed to {verb} key {name}.\n{}\n",
-            session.next_step_of(requested, "proposal")
-        );
+        let name = short_id(key);
+        let text = Lines::from(format_args!("Proposed to {verb} key {name}."))
+            .and(session.next_step_of(Some(proposal)));
         if !self.wait {
-            return stdout.report(requested, text);
+            return stdout.report(response, text);
         }
-        stdout.text(&text)?;
-        let id = requested.parse("proposal")?;
-        let mut approval = ceremony::await_decision(session, id)?;
+        stdout.text(text)?;
+        let mut approval = ceremony::await_decision(session, proposal)?;
         let mut was_completed = false;
-        let key = ceremony::await_key(session, requested.parse("key")?, |key| {
+        let key = ceremony::await_key(session, key, |key| {
             // `key` is older than the next response, so it is judged by the previous one.
-            let is_done =
-                was_completed && key.at("state") != "generating" && key.at("state") != "unproven";
-            approval = session.get(&format!("/approvals/{id}"))?;
-            was_completed = approval.at("state") == "completed";
-            Ok(is_done || !was_completed && approval.at("state") != "approved")
+            let is_done = was_completed && !is_in_ceremony(key.state);
+            approval = session.get(&format!("/approvals/{proposal}"))?;
+            was_completed = approval.state == ApprovalState::Completed;
+            Ok(match approval.state {
+                ApprovalState::Approved | ApprovalState::Completed => is_done,
+                ApprovalState::Pending
+                | ApprovalState::Rejected
+                | ApprovalState::Expired
+                | ApprovalState::Canceled
+                | ApprovalState::Failed
+                | ApprovalState::Vetoed => true,
+            })
         })?;
-        let failure =
-            unless_empty(&approval.text("failure.message"), |reason| format!(": {reason}"));
-        ensure!(was_completed, "the request is {}{failure}", approval.text("state"));
-        stdout.report(
-            &key,
-            format_args!("Key {name} is {}, in epoch {}.", key.words("state"), key.text("epoch")),
-        )
+        let failure = because(approval.failure.as_ref());
+        ensure!(was_completed, "the request is {}{failure}", approval.state);
+        let (state, epoch) = (words(key.state), key.epoch);
+        stdout.report(&key, format_args!("Key {name} is {state}, in epoch {epoch}."))
+    }
+
+    /// Requests a refresh or reshare, and reports it.
+    fn change(
+        &self,
+        session: &Session,
+        key: &KeyArgument,
+        request: &RequestChange,
+        verb: &str,
+        stdout: &mut CliOutput<'_>,
+    ) -> Result<()> {
+        let path = format!("/keys/{}/changes", session.find_key(&key.key)?);
+        let requested = session.post::<KeyChangeRequested>(&path, request)?;
+        self.report(session, &requested, (requested.key, requested.proposal), verb, stdout)
+    }
+}
+
+/// Returns whether the signers are generating a key, or proving that it can sign.
+const fn is_in_ceremony(state: KeyState) -> bool {
+    match state {
+        KeyState::Generating | KeyState::Unproven => true,
+        KeyState::AwaitingApproval
+        | KeyState::Active
+        | KeyState::Retired
+        | KeyState::Failed
+        | KeyState::Quarantined => false,
     }
 }
 
@@ -186,32 +225,34 @@ impl KeyCommand {
             Self::List(limit) => list(session, limit, stdout),
             Self::Show(named) => show(session, &named.key, stdout),
             Self::Refresh { key, wait } => {
-                wait.report(session, &change(session, &key.key, json!({}))?, "refresh", stdout)
+                wait.change(session, key, &RequestChange::default(), "refresh", stdout)
             }
             Self::Reshare(Reshare { key, remove, add, restore, wait }) => {
-                let body = json!({
-                    "dropped": session.find_all(&SIGNER, remove)?,
-                    "joining": session.find_optional(&SIGNER, add.as_ref())?,
-                    "restore": restore,
-                });
-                wait.report(session, &change(session, &key.key, body)?, "reshare", stdout)
+                let request = RequestChange {
+                    dropped: session.find_all::<SignerRow>(remove)?.into_iter().collect(),
+                    joining: session.find_optional::<SignerRow>(add.as_ref())?,
+                    restore: *restore,
+                    expires_in_s: None,
+                };
+                wait.change(session, key, &request, "reshare", stdout)
             }
             Self::Quarantine { key, reason } => {
                 let id = session.find_key(&key.key)?;
+                let request = StatedReason { reason: reason.clone() };
                 let response =
-                    session.post(&format!("/keys/{id}/quarantine"), json!({ "reason": reason }))?;
-                stdout.report(
-                    &response,
-                    format_args!("Quarantined key {}.", IdOrLabel::abbreviate(id)),
-                )
+                    session.post::<KeyQuarantined>(&format!("/keys/{id}/quarantine"), &request)?;
+                stdout.report(&response, format_args!("Quarantined key {}.", short_id(id)))
             }
             Self::Release(named) => {
-                let id = session.find_key(&named.key)?;
-                let action = format!("release key {}", IdOrLabel::abbreviate(id));
-                session.propose(&json!({ "release_key": { "key": id } }), &action, stdout)
+                let key = session.find_key(&named.key)?;
+                session.propose(
+                    ReleaseKey { key },
+                    &format!("release key {}", short_id(key)),
+                    stdout,
+                )
             }
-            Self::RecordBackup(confirmation) => confirmation.record("backup", session, stdout),
-            Self::RecordDrill(confirmation) => confirmation.record("drill", session, stdout),
+            Self::RecordBackup(file) => file.record::<BackedUp>("backup", session, stdout),
+            Self::RecordDrill(file) => file.record::<RecoveryDrilled>("drill", session, stdout),
             Self::Proof(proof) => proof.run(session, stdout),
         }
     }
@@ -219,65 +260,71 @@ impl KeyCommand {
 
 impl CreateKey {
     fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
-        let request = json!({
-            "protocol": self.protocol, "threshold": self.threshold, "cosigners": self.cosigners,
-            "participants": session.find_all(&SIGNER, &self.signers)?, "waivers": self.waivers,
-        });
-        self.wait.report(session, &session.post("/keys", request)?, "create", stdout)
+        let waivers = self.waivers.iter().map(|waiver| parse_argument("--waiver", waiver));
+        let request = RequestKey {
+            protocol: parse_argument("--protocol", &self.protocol)?,
+            threshold: self.threshold,
+            participants: session.find_all::<SignerRow>(&self.signers)?,
+            cosigners: self.cosigners.clone(),
+            waivers: waivers.collect::<Result<_>>()?,
+            expires_in_s: None,
+        };
+        let requested = session.post::<KeyRequested>("/keys", &request)?;
+        self.wait.report(session, &requested, (requested.key, requested.proposal), "create", stdout)
     }
 }
 
 impl SignerConfirmation {
-    fn record(&self, kind: &str, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
-        let confirmation = read_json(&self.confirmation)?;
+    /// Sends the file, which must contain a `T`.
+    fn record<T: Serialize + DeserializeOwned>(
+        &self,
+        kind: &str,
+        session: &Session,
+        stdout: &mut CliOutput<'_>,
+    ) -> Result<()> {
+        let confirmation: T = read_json(&self.confirmation)?;
         let id = session.find_key(&self.key.key)?;
-        let recorded = session.post(&format!("/keys/{id}/{kind}s"), confirmation)?;
-        stdout.report(
-            &recorded,
-            format_args!("Recorded the {kind} for key {}.", IdOrLabel::abbreviate(id)),
-        )
+        let recorded =
+            session.post::<BackupRecorded>(&format!("/keys/{id}/{kind}s"), &confirmation)?;
+        stdout.report(&recorded, format_args!("Recorded the {kind} for key {}.", short_id(id)))
     }
 }
 
-fn change(session: &Session, key: &IdOrLabel, body: Value) -> Result<Value> {
-    session.post(&format!("/keys/{}/changes", session.find_key(key)?), body)
-}
-
 fn list(session: &Session, limit: &ListLimit, stdout: &mut CliOutput<'_>) -> Result<()> {
-    let rows = session.newest_rows("/keys", &[], limit, stdout)?;
+    let rows = session.newest_rows::<KeyRow>("/keys", &[], limit, stdout)?;
     let headings = ["ID", "WALLETS", "STATE", "PROTOCOL", "THRESHOLD", "SIGNERS"];
     report_list(stdout, &rows, "keys", headings, |key| {
         [
-            key.short_id("key"),
-            session.names_of(&WALLET, key.items("wallets")),
-            key.words("state"),
-            key.text("protocol"),
-            key.text("threshold"),
-            session.names_of(&SIGNER, key.items("participants")),
+            short_id(key.key),
+            session.names_of::<Wallet>(&key.wallets),
+            words(key.state),
+            key.protocol.name().to_owned(),
+            key.threshold.to_string(),
+            session.names_of::<SignerRow>(&key.participants),
         ]
     })
 }
 
 fn show(session: &Session, reference: &IdOrLabel, stdout: &mut CliOutput<'_>) -> Result<()> {
     let id = session.find_key(reference)?;
-    let key = session.get(&format!("/keys/{id}"))?;
+    let key: Received<KeyRow> = session.get(&format!("/keys/{id}"))?;
     let fields = [
         ("ID", id.to_string()),
-        ("Wallets", session.names_of(&WALLET, key.items("wallets"))),
-        ("State", key.words("state")),
-        ("Reason", key.text("reason.message")),
-        ("Waiting for", key.text("state_reason.message")),
-        ("Last reshare failed", key.text("change_reason.message")),
-        ("Protocol", key.text("protocol")),
-        ("Threshold", key.text("threshold")),
-        ("Signers", session.names_of(&SIGNER, key.items("participants"))),
-        ("Epoch", key.text("epoch")),
-        ("Public key", key.text("public_key")),
-        ("Not backed up", session.names_of(&SIGNER, key.items("not_backed_up"))),
+        ("Wallets", session.names_of::<Wallet>(&key.wallets)),
+        ("State", words(key.state)),
+        ("Reason", message(key.reason.as_ref())),
+        ("Waiting for", message(key.state_reason.as_ref())),
+        ("Last reshare failed", message(key.change_reason.as_ref())),
+        ("Protocol", key.protocol.name().to_owned()),
+        ("Threshold", key.threshold.to_string()),
+        ("Signers", session.names_of::<SignerRow>(&key.participants)),
+        ("Epoch", key.epoch.to_string()),
+        ("Public key", optional(key.public_key.as_ref())),
+        ("Not backed up", session.names_of::<SignerRow>(&key.not_backed_up)),
     ];
-    let backups = key.items("backups").iter().map(|backup| {
-        let signer = session.name_of(&SIGNER, backup.at("signer"));
-        let (taken, due) = (backup.time("taken_at"), backup.time("drill_due_at"));
+    let backups = key.backups.iter().map(|backup| {
+        let signer = session.name_of::<SignerRow>(backup.signer);
+        let (taken, due) = (time(backup.taken_at), time(backup.drill_due_at));
         ("Backup", format!("{signer}, taken {taken}, next drill by {due}"))
     });
     stdout.report(&key, Table::fields(fields.into_iter().chain(backups)))

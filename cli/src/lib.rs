@@ -22,7 +22,8 @@
 //! # Where to start
 //!
 //! - [`CliArguments`]: all commands. Each noun has a module, and `freeze.rs` is a short one to copy.
-//! - `session.rs` and `lookup.rs`: send requests, and translate between names and IDs.
+//! - `session.rs` and `lookup.rs`: send requests, and translate between names and IDs. Requests and
+//!   responses are the types of `strongroom-api-types`, which the server uses too.
 //! - [`Ballot`]: shows an approval message, and signs exactly that text.
 //! - [`AutoApproverArguments`]: runs the auto-approver.
 //! - [`UserConfig`]: names the server, and a key in a file or in a PKCS#11 token ([`hsm_key`]).
@@ -42,8 +43,8 @@ mod connection;
 mod cosigners;
 mod deposit;
 mod discrepancy;
+mod display;
 pub mod enrollment_file;
-mod fields;
 mod freeze;
 mod frozen_balance;
 pub mod genesis;
@@ -61,8 +62,10 @@ mod price_feed;
 mod quantity;
 mod raw_request;
 pub mod reasons;
+mod received;
 mod report;
 mod reserves;
+mod resource;
 mod rollback;
 mod rotation;
 mod service_account;
@@ -83,4 +86,5 @@ pub use auto_approver::{AutoApproverArguments, VerifiedProposal};
 pub use bulk_approval::CheckedBulkApproval;
 pub use connection::ServerClient;
 pub use halt::{HaltConfig, HaltTarget};
+pub use received::Received;
 pub use user_config::{ExtraUserConfigFile, Pkcs11KeyConfig, UserConfig, UserConfigFile};

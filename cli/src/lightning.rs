@@ -2,17 +2,23 @@
 
 use anyhow::Result;
 use clap::{Args, Subcommand};
-use serde_json::json;
-use strongroom_domain::{Amount, IdOrLabel, Network};
+use strongroom_api_types::{
+    RequestTransaction,
+    objects::{Account, Wallet},
+    requests::MoveChannel,
+    responses::{ChannelMoved, NodeLiquidity},
+};
+use strongroom_domain::{Amount, IdOrLabel};
 use strongroom_terminal::{CliOutput, Table};
 
 use crate::{
-    fields::Fields as _,
-    lookup::{ACCOUNT, WALLET},
+    Received,
+    arguments::parse_argument,
+    display::{native_amount, short_id},
     quantity::Quantity,
     session::Session,
     wallet::WalletArgument,
-    withdrawal::request_transaction,
+    withdrawal::{new_order, request_transaction},
 };
 
 #[derive(Subcommand)]
@@ -80,15 +86,17 @@ impl LightningCommand {
                 &node.wallet
             }
         };
-        let (id, wallet) = session.fetch(&WALLET, wallet)?;
-        let network: Network = wallet.parse("network")?;
+        let (id, wallet) = session.fetch::<Wallet>(wallet)?;
+        let network = wallet.network;
         // The server opens a channel if the amount is nonzero, and closes one otherwise.
         let mut change_channel =
             |node: &OnChainAction, with: &str, amount: Amount, action: &str| {
                 let max_fee = node.max_fee.in_native_asset(network)?;
-                let request = json!({ "with": with, "amount": amount, "max_fee": max_fee });
-                let moved = session.post(&format!("/wallets/{id}/channels"), request)?;
-                let transaction = moved.short_id("transaction");
+                let request =
+                    MoveChannel { with: parse_argument("peer or channel", with)?, amount, max_fee };
+                let moved =
+                    session.post::<ChannelMoved>(&format!("/wallets/{id}/channels"), &request)?;
+                let transaction = short_id(moved.transaction);
                 stdout.report(
                     &moved,
                     format_args!("Transaction {transaction} will {action} the channel."),
@@ -102,27 +110,28 @@ impl LightningCommand {
             }
             Self::Close { node, channel } => change_channel(node, channel, Amount::ZERO, "close"),
             Self::Status(_) => {
-                let node = session.get(&format!("/wallets/{id}/node"))?;
-                let amount = |path| node.native_amount(path, network);
+                let node: Received<NodeLiquidity> = session.get(&format!("/wallets/{id}/node"))?;
+                let amount = |amount| native_amount(amount, network);
                 let fields = Table::fields([
-                    ("Node", node.text("node")),
-                    ("Can send", amount("can_send")),
-                    ("Can receive", amount("can_receive")),
-                    ("In channels", amount("in_channels")),
-                    ("In closing channels", amount("in_limbo")),
-                    ("Total", amount("total")),
-                    ("Funding address", node.text("funding")),
+                    ("Node", node.node.clone()),
+                    ("Can send", amount(node.can_send)),
+                    ("Can receive", amount(node.can_receive)),
+                    ("In channels", amount(node.in_channels)),
+                    ("In closing channels", amount(node.in_limbo)),
+                    ("Total", amount(node.total)),
+                    ("Funding address", node.funding.clone()),
                 ]);
                 stdout.report(&node, fields)
             }
             Self::Return { node, amount, account, to, external_id } => {
-                let (account_id, account) = session.fetch(&ACCOUNT, account)?;
-                let request = json!({
-                    "external_id": external_id, "account_id": account_id, "wallet_id": id,
-                    "asset": account.at("asset"), "amount": amount.in_native_asset(network)?,
-                    "destination": to, "max_fee": node.max_fee.in_native_asset(network)?,
-                });
-                request_transaction(session, request, to, stdout)
+                let (account_id, account) = session.fetch::<Account>(account)?;
+                let amount = amount.in_native_asset(network)?;
+                let request = RequestTransaction {
+                    account_id: Some(account_id),
+                    max_fee: Some(node.max_fee.in_native_asset(network)?),
+                    ..new_order(external_id, id, account.asset, amount, to)?
+                };
+                request_transaction(session, &request, to, stdout)
             }
         }
     }

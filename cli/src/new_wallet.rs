@@ -1,13 +1,19 @@
 //! `strongroom wallet create`: proposes a wallet, and follows its approval and key generation (DKG).
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
-use serde_json::{Value, json};
-use strongroom_domain::{IdOrLabel, Network, policy::Label};
+use strongroom_api_types::{KeyRow, SignerRow, WalletState, objects::Wallet, requests};
+use strongroom_domain::{IdOrLabel, Network, policy::Label, wallet::Tier};
 use strongroom_terminal::{CliOutput, parse_label};
-use uuid::Uuid;
 
-use crate::{ceremony, fields::Fields as _, lookup::SIGNER, session::Session};
+use crate::{
+    Received,
+    arguments::parse_argument,
+    ceremony,
+    display::{message, short_id, words},
+    resource::owns_label,
+    session::{Session, filter},
+};
 
 #[derive(Args)]
 pub(crate) struct CreateWallet {
@@ -41,73 +47,78 @@ impl CreateWallet {
         let earlier = self.find_earlier(session)?;
         let verb = if earlier.is_some() { "Found the existing" } else { "Created" };
         let mut wallet = earlier.map_or_else(|| self.request(session), Ok)?;
-        let id = wallet.short_id("id");
-        stdout.text(&format!("{verb} wallet {label} ({id}) on {}.\n", self.network))?;
-        if wallet.at("state") == "pending_approval" {
-            stdout.text(&(session.next_step_of(&wallet, "approval_id") + "\n"))?;
+        let id = short_id(wallet.id);
+        stdout.text(format_args!("{verb} wallet {label} ({id}) on {}.", self.network))?;
+        if wallet.state == WalletState::PendingApproval {
+            let approval = wallet.approval_id.context("the wallet has no approval request")?;
+            stdout.text(session.next_step_of(Some(approval)))?;
+            if !self.no_wait {
+                ceremony::await_decision(session, approval)?;
+            }
         }
         if !self.no_wait {
-            let path = format!("/wallets/{}", wallet.parse::<Uuid>("id")?);
-            if wallet.at("state") == "pending_approval" {
-                ceremony::await_decision(session, wallet.parse("approval_id")?)?;
-            }
-            ceremony::await_key(session, wallet.parse("key_id")?, |_| {
+            let path = format!("/wallets/{}", wallet.id);
+            ceremony::await_key(session, wallet.key_id, |_| {
                 wallet = session.get(&path)?;
-                Ok(wallet.at("state") != "pending_approval" && wallet.at("state") != "generating")
+                Ok(match wallet.state {
+                    WalletState::PendingApproval | WalletState::Generating => false,
+                    WalletState::Active | WalletState::Retired | WalletState::Failed => true,
+                })
             })?;
         }
-        if wallet.at("state") == "failed" {
-            let reason = wallet.text("failure.message");
+        if wallet.state == WalletState::Failed {
+            let reason = message(wallet.failure.as_ref());
             bail!(
                 "wallet {label} has failed: {reason}. Run the command again to propose a new one"
             );
         }
-        stdout.report(&wallet, format_args!("Wallet {label} is {}.", wallet.words("state")))
+        stdout.report(&wallet, format_args!("Wallet {label} is {}.", words(wallet.state)))
     }
 
     /// Returns the wallet that an earlier run created, so that an interrupted one can resume.
-    fn find_earlier(&self, session: &Session) -> Result<Option<Value>> {
-        let label = self.label.to_string();
-        let wallets = session.all_rows("/wallets", &[("q", Some(label.clone()))])?;
-        let is_it =
-            |wallet: &Value| wallet.at("label") == &*label && wallet.at("state") != "failed";
+    fn find_earlier(&self, session: &Session) -> Result<Option<Received<Wallet>>> {
+        let label = &self.label;
+        let wallets = session.all_rows("/wallets", &[filter("q", label)])?;
+        let is_it = |wallet: &Received<Wallet>| {
+            wallet.label.as_ref() == Some(label) && owns_label(wallet.state)
+        };
         let Some(wallet) = wallets.into_iter().find(is_it) else { return Ok(None) };
-        let (network, tier) = (wallet.text("network"), wallet.text("tier"));
+        let (network, tier) = (wallet.network, wallet.tier.name());
         ensure!(
-            network == self.network.name() && self.is_match(session, &wallet)?,
+            network == self.network && self.is_match(session, &wallet)?,
             "a different {tier} wallet on {network} is already labeled \"{label}\": choose another label"
         );
         Ok(Some(wallet))
     }
 
     /// Returns whether `wallet` has the requested tier and key.
-    fn is_match(&self, session: &Session, wallet: &Value) -> Result<bool> {
-        let key_id: Uuid = wallet.parse("key_id")?;
-        let key = session.get(&format!("/keys/{key_id}"))?;
-        let mut participants: Vec<Uuid> = key.parse("participants")?;
-        let mut requested = session.find_all(&SIGNER, &self.signers)?;
-        participants.sort();
-        requested.sort();
-        Ok(wallet.at("state") != "retired"
-            && wallet.at("tier") == self.tier.as_deref().unwrap_or("hot")
-            && self.threshold.is_none_or(|threshold| key.at("threshold") == threshold)
-            && (requested.is_empty() || requested == participants)
-            && self
-                .key
-                .as_ref()
-                .map(|key| session.find_key(key))
-                .transpose()?
-                .is_none_or(|id| id == key_id))
+    fn is_match(&self, session: &Session, wallet: &Wallet) -> Result<bool> {
+        let mut key: KeyRow = session.get(&format!("/keys/{}", wallet.key_id))?;
+        let mut requested = self.to_request(session)?;
+        key.participants.sort();
+        if let Some(signers) = &mut requested.participants {
+            signers.sort();
+        }
+        Ok(wallet.state != WalletState::Retired
+            && wallet.tier == requested.tier.unwrap_or(Tier::Hot)
+            && requested.threshold.is_none_or(|threshold| threshold == key.threshold)
+            && requested.participants.is_none_or(|signers| signers == key.participants)
+            && requested.key_id.is_none_or(|id| id == wallet.key_id))
     }
 
-    fn request(&self, session: &Session) -> Result<Value> {
-        let participants =
-            Some(session.find_all(&SIGNER, &self.signers)?).filter(|ids| !ids.is_empty());
-        let key = self.key.as_ref().map(|key| session.find_key(key)).transpose()?;
-        let request = json!({
-            "label": self.label, "network": self.network, "tier": self.tier, "key_id": key,
-            "threshold": self.threshold, "participants": participants,
-        });
-        session.post("/wallets", request)
+    fn request(&self, session: &Session) -> Result<Received<Wallet>> {
+        session.post("/wallets", &self.to_request(session)?)
+    }
+
+    fn to_request(&self, session: &Session) -> Result<requests::CreateWallet> {
+        let signers = session.find_all::<SignerRow>(&self.signers)?;
+        Ok(requests::CreateWallet {
+            network: self.network,
+            key_id: self.key.as_ref().map(|key| session.find_key(key)).transpose()?,
+            participants: Some(signers).filter(|ids| !ids.is_empty()),
+            threshold: self.threshold,
+            tier: self.tier.as_ref().map(|tier| parse_argument("--tier", tier)).transpose()?,
+            label: Some(self.label.clone()),
+        })
     }
 }

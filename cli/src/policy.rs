@@ -9,15 +9,21 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
+use strongroom_api_types::{
+    KeyRow, PolicyRow, WalletState,
+    objects::Wallet,
+    requests::TightenPolicy,
+    responses::{PolicyTightened, Users},
+};
 use strongroom_domain::{
+    governance::Role,
     labels::{LabelTarget, Labels},
     policy::{Groups, Label, LintedWallet, Policy, lint, lint_observers, lint_wallets},
     reason::ReasonRenderer,
 };
-use strongroom_terminal::{CliOutput, counted, read_text};
+use strongroom_terminal::{CliOutput, Lines, counted, read_text};
 
 use crate::{
-    fields::Fields as _,
     policy_file::{self, Examples, WELL_KNOWN, imitations, invent_groups},
     session::Session,
 };
@@ -54,29 +60,27 @@ impl PolicyCommand {
     pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Show => {
-                let policy: Policy = session.get("/policy")?.parse("policy")?;
-                let file = policy_file::write(&policy)?;
-                let lines: Vec<_> = file.split('\n').map(strongroom_terminal::sanitize).collect();
-                let text =
-                    format!("# Version {} of the policy.\n{}", policy.version, lines.join("\n"));
-                stdout.report(&policy, text)
+                let PolicyRow { policy, .. } = session.get("/policy")?;
+                let heading = Lines::from(format!("# Version {} of the policy.", policy.version));
+                stdout.report(&policy, heading.and(Lines::split(policy_file::write(&policy)?)))
             }
             Self::Lint(lint) => lint.run(session, stdout),
             Self::Test(test) => test.run(stdout),
-            Self::Tokens => {
-                stdout.report(&toml::from_str::<serde_json::Value>(WELL_KNOWN)?, WELL_KNOWN)
-            }
+            Self::Tokens => stdout.report(
+                &toml::from_str::<serde_json::Value>(WELL_KNOWN)?,
+                Lines::split(WELL_KNOWN),
+            ),
             Self::Propose(file) => {
                 let policy = file.read_as_next_version(session)?;
                 let action = format!("put version {} of the policy in force", policy.version);
-                session.propose(&json!({ "policy_change": policy }), &action, stdout)
+                session.propose(policy, &action, stdout)
             }
             Self::Tighten(file) => {
-                let policy = file.read_as_next_version(session)?;
-                let tightened = session.post("/policy/tighten", json!({ "policy": policy }))?;
+                let request = TightenPolicy { policy: file.read_as_next_version(session)? };
+                let tightened = session.post::<PolicyTightened>("/policy/tighten", &request)?;
                 stdout.report(
                     &tightened,
-                    format_args!("Version {} of the policy is in force.", policy.version),
+                    format_args!("Version {} of the policy is in force.", request.policy.version),
                 )
             }
         }
@@ -126,13 +130,13 @@ impl Lint {
         findings.extend(lint_observers(&policy, observers));
         findings.extend(imitations(&policy)?);
         let renderer = ReasonRenderer::default().with_tokens(&policy.tokens).with_labels(&labels);
-        let mut text = if findings.is_empty() { "no findings".to_owned() } else { String::new() };
+        let mut text = Lines::from(if findings.is_empty() { "no findings" } else { "" });
         let mut results = Vec::new();
         for finding in &findings {
             let (rule, message) = (finding.rule.to_string(), renderer.message(&finding.reason));
-            let result = json!({ "rule": rule, "kind": finding.kind, "message": message });
-            writeln!(text, "{rule}: {}: {message}", result.text("kind"))?;
-            results.push(result);
+            let kind: String = serde_json::from_value(json!(finding.kind))?;
+            text.push(format_args!("{rule}: {kind}: {message}"));
+            results.push(json!({ "rule": rule, "kind": kind, "message": message }));
         }
         stdout.report(&results, text)?;
         let count = counted(findings.len(), "finding");
@@ -143,38 +147,31 @@ impl Lint {
 
 /// Returns the wallets that are in use, and their labels.
 fn wallets(session: &Session) -> Result<(Vec<LintedWallet>, Labels)> {
-    let keys = session.all_rows("/keys", &[])?;
+    let keys: Vec<KeyRow> = session.all_rows("/keys", &[])?;
     let (mut wallets, mut labels) = (Vec::new(), Vec::new());
-    for wallet in session.all_rows("/wallets", &[])? {
-        let is_in_use = wallet.text("state") == "active" && wallet.at("successor_id").is_null();
-        let key = keys.iter().find(|key| key.at("key") == wallet.at("key_id"));
+    for wallet in session.all_rows::<Wallet>("/wallets", &[])? {
+        let Wallet { id, network, tier, label, .. } = wallet;
+        let is_in_use = wallet.state == WalletState::Active && wallet.successor_id.is_none();
+        let key = keys.iter().find(|key| key.key == wallet.key_id);
         let Some(key) = key.filter(|_| is_in_use) else { continue };
-        let id = wallet.parse("id")?;
-        labels.extend(wallet.parse("label").map(|label| (LabelTarget::Wallet(id), label)));
-        wallets.push(LintedWallet {
-            id,
-            network: wallet.parse("network")?,
-            tier: wallet.parse("tier")?,
-            protocol: key.parse("protocol")?,
-        });
+        labels.extend(label.map(|label| (LabelTarget::Wallet(id), label)));
+        wallets.push(LintedWallet { id, network, tier, protocol: key.protocol });
     }
     Ok((wallets, labels.into_iter().collect()))
 }
 
 /// Returns the approver groups and the number of observers.
 fn enrolled(session: &Session) -> Result<(Groups, usize)> {
-    let listed = session.get("/users")?;
+    let Users { users, service_accounts, .. } = session.get("/users")?;
     let mut groups = Groups::new();
-    for user in listed.items("users") {
-        for group in user.parse::<Vec<Label>>("groups")? {
-            groups.entry(group).or_default().insert(user.parse("user")?);
+    for user in users {
+        for group in user.groups {
+            groups.entry(group).or_default().insert(user.user);
         }
     }
-    let accounts = listed.items("service_accounts").iter();
-    Ok((
-        groups,
-        accounts.filter(|account| account.items("roles").contains(&json!("observer"))).count(),
-    ))
+    let observers =
+        service_accounts.iter().filter(|account| account.roles.contains(&Role::Observer));
+    Ok((groups, observers.count()))
 }
 
 #[derive(Args)]
@@ -216,7 +213,7 @@ impl Test {
         let results = results.iter().map(|example| {
             json!({ "name": example.name, "differences": example.differs, "verdicts": example.verdicts })
         });
-        stdout.report(&results.collect::<Vec<_>>(), text)?;
+        stdout.report(&results.collect::<Vec<_>>(), Lines::split(text))?;
         ensure!(wrong == 0, "{wrong} of {total} failed: the policy didn't decide as expected");
         Ok(())
     }
@@ -232,7 +229,7 @@ impl PolicyArgument {
     fn read_as_next_version(&self, session: &Session) -> Result<Policy> {
         // Catch mistakes in the file before contacting the server.
         read_policy(&self.policy, 1)?;
-        let in_force: u32 = session.get("/policy")?.parse("version")?;
+        let in_force = session.get::<PolicyRow>("/policy")?.version;
         read_policy(&self.policy, in_force.saturating_add(1))
     }
 }

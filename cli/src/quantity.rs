@@ -4,9 +4,11 @@ use std::str::FromStr;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use serde::Deserialize;
+use strongroom_api_types::responses::{AdmittedAsset, ListPage};
 use strongroom_domain::{Amount, Asset, Network, policy::parse_amount};
+use strongroom_terminal::sanitize;
 
-use crate::{fields::Fields as _, session::Session};
+use crate::session::Session;
 
 /// A number of whole coins or tokens with its symbol, such as `0.5 BTC`.
 #[derive(Clone, Debug, Deserialize)]
@@ -50,19 +52,16 @@ impl Quantity {
         if self.symbol == network.symbol() {
             return Ok((network.native_asset(), self.in_native_asset(network)?));
         }
-        let assets = session.get("/assets")?;
-        let listed = assets.items("data").iter();
-        let listed: Vec<_> =
-            listed.filter(|asset| asset.text("network") == network.name()).collect();
+        let mut listed = session.get::<ListPage<AdmittedAsset>>("/assets")?.data;
+        listed.retain(|asset| asset.network == network);
         // An NFT is written as its collection's symbol, `#` and its number.
-        let symbol = self.symbol.split('#').next().unwrap_or_default();
-        let token =
-            listed.iter().find(|asset| asset.text("symbol") == symbol).with_context(|| {
-                let symbols: Vec<_> = listed.iter().map(|asset| asset.text("symbol")).collect();
-                format!("{network} has no {symbol}: use {}", symbols.join(" or "))
-            })?;
+        let symbol = self.symbol.split_once('#').map_or(&*self.symbol, |(symbol, _)| symbol);
+        let token = listed.iter().find(|asset| asset.symbol == symbol).with_context(|| {
+            let symbols: Vec<_> = listed.iter().map(|asset| sanitize(&asset.symbol)).collect();
+            format!("{network} has no {symbol}: use {}", symbols.join(" or "))
+        })?;
         let asset = format!("{network}/{}", self.symbol.to_lowercase()).parse()?;
-        Ok((asset, parse_amount(&self.number, token.parse("decimals")?)?))
+        Ok((asset, parse_amount(&self.number, token.decimals)?))
     }
 }
 

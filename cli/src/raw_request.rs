@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result};
 use clap::Args;
 use reqwest::Method;
 use serde_json::Value;
-use strongroom_terminal::{CliOutput, read_text, sanitize};
+use strongroom_terminal::{CliOutput, Lines, read_text};
 
 use crate::session::Session;
 
@@ -37,8 +37,7 @@ impl RawRequest {
             return stdout.json(&value);
         }
         // Receipts and witness policies are plain text.
-        let lines: Vec<_> = response.split('\n').map(sanitize).collect();
-        stdout.report(&response, lines.join("\n"))
+        stdout.report(&response, Lines::split(&response))
     }
 }
 

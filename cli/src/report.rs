@@ -3,9 +3,14 @@
 
 use anyhow::Result;
 use clap::Subcommand;
-use strongroom_terminal::{CliOutput, Table, counted};
+use strongroom_api_types::evidence::{CheckedControl, EvidenceReport};
+use strongroom_terminal::{CliOutput, Lines, Table, counted};
 
-use crate::{fields::Fields as _, session::Session};
+use crate::{
+    Received,
+    display::{optional, time},
+    session::Session,
+};
 
 #[derive(Subcommand)]
 pub(crate) enum ReportCommand {
@@ -19,26 +24,23 @@ pub(crate) enum ReportCommand {
 impl ReportCommand {
     pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
         let Self::Generate = self;
-        let report = session.get("/controls")?;
+        let report: Received<EvidenceReport> = session.get("/controls")?;
         let mut controls = Table::new(&["CONTROL", "CHECKED", "RESULT"]);
         let mut exceptions = Table::new(&["CONTROL", "ENTRY", "EXCEPTION"]);
-        for control in report.items("controls") {
-            let found = control.items("exceptions_found");
+        for CheckedControl { control, size, exceptions_found: found, .. } in &report.controls {
             let result =
                 if found.is_empty() { "ok".to_owned() } else { counted(found.len(), "exception") };
-            controls.row([control.text("id"), control.text("size"), result]);
+            controls.row([control.id.clone(), size.to_string(), result]);
             for exception in found {
-                let text = format!("{}: {}", exception.text("subject"), exception.text("reason"));
-                exceptions.row([control.text("id"), exception.text("position"), text]);
+                let text =
+                    format!("{}: {}", exception.subject, optional(exception.reason.as_ref()));
+                exceptions.row([control.id.clone(), exception.position.to_string(), text]);
             }
         }
         // The server evaluates the controls periodically, so the newest entries may be missing.
-        let entry = report.text("log.after.size");
-        let (from, to) = (report.time("period.from"), report.time("period.to"));
-        stdout.report(
-            &report,
-            format!("From {from} to {to}, as of log entry {entry}\n\n{controls}\n{exceptions}")
-                .trim_end(),
-        )
+        let entry = report.log.after.size;
+        let (from, to) = (time(report.period.from), time(report.period.to));
+        let heading = Lines::from(format_args!("From {from} to {to}, as of log entry {entry}"));
+        stdout.report(&report, heading.and_paragraph(controls).and_paragraph(exceptions))
     }
 }

@@ -3,12 +3,17 @@
 
 use anyhow::Result;
 use clap::Subcommand;
-use serde_json::json;
-use strongroom_domain::Digest;
+use strongroom_api_types::{
+    ReservesRow,
+    requests::{AbortReserves, RemarkReserves, SealReserves},
+    responses::{ReservesClosed, ReservesRemarked},
+};
+use strongroom_domain::{Digest, proposal::ProveReserves};
 use strongroom_terminal::CliOutput;
 
 use crate::{
-    fields::Fields as _,
+    arguments::parse_argument,
+    display::{message, optional, time},
     session::{ListLimit, Session, report_list},
 };
 
@@ -66,51 +71,45 @@ pub(crate) enum ReservesCommand {
 
 impl ReservesCommand {
     pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
-        let (path, request, done) = match self {
-            Self::Start => {
-                return session.propose(
-                    &json!({ "prove_reserves": {} }),
-                    "prove the reserves",
-                    stdout,
-                );
-            }
-            Self::Status(limit) => {
-                let rows = session.newest_rows("/reserves", &[], limit, stdout)?;
-                let headings = ["PROOF", "COUNTED", "STATE", "UNPROVEN WALLETS", "DETAIL"];
-                return report_list(
-                    stdout,
-                    &rows,
-                    "proofs of reserves yet. One that awaits its quorum is in `strongroom approval list`",
-                    headings,
-                    |proof| {
-                        let detail = proof.text("state_reason.message") + &proof.text("reason");
-                        [
-                            proof.text("epoch"),
-                            proof.time("opened_at"),
-                            proof.text("state"),
-                            proof.text("unproven"),
-                            detail,
-                        ]
-                    },
-                );
-            }
-            Self::Finalize { epoch, without, hidden } => {
-                let request = json!({ "epoch": epoch, "unproven": without, "hidden": hidden });
-                (
-                    "/reserves/seal",
-                    request,
-                    format!("Finalized proof {epoch}. Its state is now `sealed`."),
-                )
+        match self {
+            Self::Start => session.propose(ProveReserves {}, "prove the reserves", stdout),
+            Self::Status(limit) => status(session, limit, stdout),
+            &Self::Finalize { epoch, without, hidden } => {
+                let request = SealReserves { epoch, unproven: without, hidden };
+                let sealed = session.post::<ReservesClosed>("/reserves/seal", &request)?;
+                stdout
+                    .report(&sealed, format!("Finalized proof {epoch}. Its state is now `sealed`."))
             }
             Self::Abort { epoch, reason } => {
-                let request = json!({ "epoch": epoch, "reason": reason });
-                ("/reserves/abort", request, format!("Aborted proof {epoch}."))
+                let request = AbortReserves { epoch: *epoch, reason: reason.clone() };
+                let aborted = session.post::<ReservesClosed>("/reserves/abort", &request)?;
+                stdout.report(&aborted, format!("Aborted proof {epoch}."))
             }
             Self::Annotate { epoch, remark, reason } => {
-                let request = json!({ "epoch": epoch, "remark": remark, "reason": reason });
-                ("/reserves/remarks", request, format!("Recorded proof {epoch} as {remark}."))
+                let request = RemarkReserves {
+                    epoch: *epoch,
+                    remark: parse_argument("remark", remark)?,
+                    reason: reason.clone(),
+                };
+                let recorded = session.post::<ReservesRemarked>("/reserves/remarks", &request)?;
+                stdout.report(&recorded, format!("Recorded proof {epoch} as {remark}."))
             }
-        };
-        stdout.report(&session.post(path, request)?, done)
+        }
     }
+}
+
+fn status(session: &Session, limit: &ListLimit, stdout: &mut CliOutput<'_>) -> Result<()> {
+    let rows = session.newest_rows::<ReservesRow>("/reserves", &[], limit, stdout)?;
+    let headings = ["PROOF", "COUNTED", "STATE", "UNPROVEN WALLETS", "DETAIL"];
+    let plural =
+        "proofs of reserves yet. One that awaits its quorum is in `strongroom approval list`";
+    report_list(stdout, &rows, plural, headings, |proof| {
+        [
+            proof.epoch.to_string(),
+            time(proof.opened_at),
+            proof.state.to_string(),
+            optional(proof.unproven),
+            message(proof.state_reason.as_ref()) + &optional(proof.reason.as_ref()),
+        ]
+    })
 }

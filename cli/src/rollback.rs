@@ -12,7 +12,7 @@ use strongroom_domain::{
     governance::{Rollback, RollbackSignature},
 };
 use strongroom_secrets::{IfExists, write_durably};
-use strongroom_terminal::{CliOutput, read_json};
+use strongroom_terminal::{CliOutput, Lines, read_json};
 
 use crate::UserConfigFile;
 
@@ -57,7 +57,7 @@ impl RollbackCommand {
             Self::Show { draft } => {
                 let message =
                     approval_message::rollback(&read_json(draft)?, config.read()?.user_id()?);
-                stdout.report(&json!({ "message": message }), &message)
+                stdout.report(&json!({ "message": message }), Lines::split(&message))
             }
             Self::Sign(sign) => sign.run(config, stdout),
         }
@@ -71,7 +71,7 @@ impl Sign {
         let user = config.user_id()?;
         let message = approval_message::rollback(&rollback, user);
         if self.yes {
-            stdout.text(&message)?;
+            stdout.text(Lines::split(&message))?;
         } else {
             stdout.confirm(&message, "sign")?;
         }
@@ -82,7 +82,7 @@ impl Sign {
             signature: key.sign(&message)?,
         };
         write_durably(&self.out, &serde_json::to_vec_pretty(&signed)?, IfExists::Keep)?;
-        let text = format!("\nWrote {}. Give it to the server's operator.", self.out.display());
-        stdout.report(&json!({ "signature_file": self.out }), text)
+        let text = format!("Wrote {}. Give it to the server's operator.", self.out.display());
+        stdout.report(&json!({ "signature_file": self.out }), Lines::blank().and(text))
     }
 }

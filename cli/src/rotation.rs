@@ -5,15 +5,16 @@ use std::{collections::BTreeMap, path::PathBuf};
 
 use anyhow::{Result, ensure};
 use clap::Args;
-use serde::Deserialize;
-use serde_json::{Value, json};
-use strongroom_domain::IdOrLabel;
+use serde::{Deserialize, Serialize};
+use strongroom_api_types::{
+    KeyRow, SignerRow,
+    objects::{Account, Approval, Wallet},
+};
+use strongroom_domain::{Amount, IdOrLabel, SignerId, WalletId, wallet::Rotation};
 use strongroom_terminal::{CliOutput, cant_read, read_text};
-use uuid::Uuid;
 
 use crate::{
-    fields::Fields as _,
-    lookup::{ACCOUNT, SIGNER, WALLET},
+    Received,
     quantity::Quantity,
     session::{Session, next_step, report_list},
 };
@@ -56,26 +57,38 @@ struct RotationPlan {
     rotation: Vec<WalletRotation>,
 }
 
+/// What became of one wallet's proposal in `rotate-all`.
+#[derive(Serialize)]
+struct Outcome {
+    wallet_id: WalletId,
+    #[serde(flatten)]
+    result: ProposalResult,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "snake_case")]
+enum ProposalResult {
+    Approval(Box<Received<Approval>>),
+    Error(String),
+}
+
 impl WalletRotation {
     pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
-        let (_, subject) = self.resolve(session)?;
-        session.propose(&subject, &format!("rotate {} to {}", self.wallet, self.successor), stdout)
+        let action = format!("rotate {} to {}", self.wallet, self.successor);
+        session.propose(self.resolve(session)?, &action, stdout)
     }
 
-    /// Returns the wallet's ID, and the subject of the proposal.
-    fn resolve(&self, session: &Session) -> Result<(Uuid, Value)> {
-        let (id, wallet) = session.fetch(&WALLET, &self.wallet)?;
-        let network = wallet.parse("network")?;
-        let fee_total = self.fee_total.as_ref().map(|total| total.in_native_asset(network));
-        let rotation = json!({
-            "wallet": id,
-            "successor": session.find(&WALLET, &self.successor)?,
-            "fee_account": session.find(&ACCOUNT, &self.fee_account)?,
-            "max_fee": self.max_fee.in_native_asset(network)?,
+    fn resolve(&self, session: &Session) -> Result<Rotation> {
+        let (id, wallet) = session.fetch::<Wallet>(&self.wallet)?;
+        let in_base_units = |fee: &Quantity| fee.in_native_asset(wallet.network);
+        Ok(Rotation {
+            wallet: id,
+            successor: session.find::<Wallet>(&self.successor)?,
+            fee_account: session.find::<Account>(&self.fee_account)?,
+            max_fee: in_base_units(&self.max_fee)?,
             // The server replaces 0 with its suggestion.
-            "fee_total": fee_total.transpose()?.unwrap_or_default(),
-        });
-        Ok((id, json!({ "rotate": rotation })))
+            fee_total: self.fee_total.as_ref().map_or(Ok(Amount::ZERO), in_base_units)?,
+        })
     }
 }
 
@@ -83,31 +96,40 @@ impl RotateAll {
     pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
         let plan: RotationPlan = toml::from_str(&read_text(&self.plan)?)
             .map_err(|error| cant_read(&self.plan, error))?;
-        let planned = plan.rotation.iter().map(|rotation| rotation.resolve(session));
+        let planned = plan
+            .rotation
+            .iter()
+            .map(|item| item.resolve(session).map(|rotation| (rotation.wallet, rotation)));
         let planned = planned.collect::<Result<BTreeMap<_, _>>>()?;
-        let wallets = wallets_of(session, session.find(&SIGNER, &self.signer)?)?;
+        let wallets = wallets_of(session, session.find::<SignerRow>(&self.signer)?)?;
         // A wallet missing from the plan would stay on the signer's key, so propose nothing in that
         // case.
         let missing: Vec<_> =
-            wallets.iter().filter(|id| !planned.contains_key(id)).map(|id| json!(id)).collect();
+            wallets.iter().filter(|id| !planned.contains_key(id)).copied().collect();
         ensure!(
             missing.is_empty(),
             "the plan must also contain the wallets {}",
-            session.names_of(&WALLET, &missing)
+            session.names_of::<Wallet>(&missing)
         );
         // One refusal doesn't stop the other proposals. The command fails at the end instead.
-        let outcomes = planned.iter().filter(|(id, _)| wallets.contains(id)).map(
-            |(id, subject)| match session.open_approval(subject) {
-                Ok(approval) => json!({ "wallet_id": id, "approval": approval }),
-                Err(error) => json!({ "wallet_id": id, "error": error.to_string() }),
-            },
-        );
+        let planned = planned.into_iter().filter(|(id, _)| wallets.contains(id));
+        let outcomes = planned.map(|(wallet_id, rotation)| {
+            let result = match session.open_approval(rotation) {
+                Ok(approval) => ProposalResult::Approval(Box::new(approval)),
+                Err(error) => ProposalResult::Error(error.to_string()),
+            };
+            Outcome { wallet_id, result }
+        });
         let outcomes: Vec<_> = outcomes.collect();
         report_list(stdout, &outcomes, "wallets to rotate", ["WALLET", "ROTATION"], |outcome| {
-            let result = outcome.get("approval").map_or_else(|| outcome.text("error"), next_step);
-            [session.name_of(&WALLET, outcome.at("wallet_id")), result]
+            let result = match &outcome.result {
+                ProposalResult::Approval(approval) => next_step(approval),
+                ProposalResult::Error(error) => error.clone(),
+            };
+            [session.name_of::<Wallet>(outcome.wallet_id), result]
         })?;
-        let refused = outcomes.iter().filter(|outcome| outcome.get("error").is_some()).count();
+        let is_refused = |outcome: &&Outcome| matches!(outcome.result, ProposalResult::Error(_));
+        let refused = outcomes.iter().filter(is_refused).count();
         ensure!(
             refused == 0,
             "no rotation was proposed for {refused} of {} wallets: see the errors above. Run the \
@@ -120,12 +142,12 @@ impl RotateAll {
 
 /// Returns the wallets whose key the signer participates in, except those whose rotation a quorum
 /// has approved. The server empties those automatically.
-fn wallets_of(session: &Session, signer: Uuid) -> Result<Vec<Uuid>> {
+fn wallets_of(session: &Session, signer: SignerId) -> Result<Vec<WalletId>> {
     let mut wallets = Vec::new();
-    for key in session.all_rows("/keys", &[])? {
-        if key.items("participants").contains(&json!(signer)) {
-            for wallet in key.parse::<Vec<Uuid>>("wallets")? {
-                if session.get(&format!("/wallets/{wallet}"))?.at("successor_id").is_null() {
+    for key in session.all_rows::<KeyRow>("/keys", &[])? {
+        if key.participants.contains(&signer) {
+            for wallet in key.wallets {
+                if session.get::<Wallet>(&format!("/wallets/{wallet}"))?.successor_id.is_none() {
                     wallets.push(wallet);
                 }
             }

@@ -10,7 +10,6 @@ use strongroom_domain::{
     approval_key::ApprovalKey,
     governance::{Role, ServiceAccount, UserChange},
     policy::Label,
-    proposal::Subject,
 };
 use strongroom_terminal::{CliOutput, parse_label, parse_role};
 
@@ -71,7 +70,7 @@ impl ServiceAccountCommand {
                 (UserChange::RemoveServiceAccount { service_account }, action)
             }
         };
-        session.propose(&Subject::Users(change), &action, stdout)
+        session.propose(change, &action, stdout)
     }
 }
 

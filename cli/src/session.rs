@@ -3,16 +3,26 @@
 use std::{
     cell::{OnceCell, RefCell},
     collections::BTreeMap,
+    fmt::Display,
 };
 
 use anyhow::{Context as _, Result, bail};
 use clap::Args;
-use serde::Serialize;
-use serde_json::{Value, json};
-use strongroom_terminal::{CliOutput, Table};
+use serde::{
+    Serialize,
+    de::{DeserializeOwned, IgnoredAny},
+};
+use serde_json::Value;
+use strongroom_api_types::{objects::Approval, requests::OpenProposal, responses::ListPage};
+use strongroom_domain::{ProposalId, proposal::Subject};
+use strongroom_terminal::{CliOutput, Lines, Table};
 use tokio::runtime::Runtime;
 
-use crate::{ServerClient, UserConfigFile, connection::next_cursor, fields::Fields as _};
+use crate::{
+    Received, ServerClient, UserConfigFile,
+    connection::{next_cursor, parse_response},
+    display::suffix,
+};
 
 /// The API's largest page.
 const PAGE_ROWS: usize = 500;
@@ -27,16 +37,30 @@ pub(crate) struct ListLimit {
     pub(crate) limit: u32,
 }
 
-/// The filters of a list request. Those without a value are left out.
-pub(crate) type Filters<'a> = &'a [(&'a str, Option<String>)];
+/// A query parameter of a list request. It is left out if it has no value.
+pub(crate) type Filter = (&'static str, Option<String>);
+
+/// Selects the rows that have `value`.
+pub(crate) fn filter(name: &'static str, value: impl Display) -> Filter {
+    (name, Some(value.to_string()))
+}
+
+/// Like [`filter`], for an optional argument.
+pub(crate) fn optional_filter(name: &'static str, value: Option<impl Display>) -> Filter {
+    (name, value.map(|value| value.to_string()))
+}
+
+/// The body of a request that has no parameters.
+#[derive(Serialize)]
+pub(crate) struct EmptyBody {}
 
 /// Sends a command's requests. It reads the configuration on first use, so that commands that work
 /// offline need none.
 pub(crate) struct Session {
     pub(crate) config: UserConfigFile,
     connection: OnceCell<(ServerClient, Runtime)>,
-    /// The responses from which names are displayed, by path. Null if the request failed.
-    cache: RefCell<BTreeMap<String, Value>>,
+    /// The responses from which names are displayed, by path. `None` if the request failed.
+    cache: RefCell<BTreeMap<String, Option<Value>>>,
 }
 
 impl Session {
@@ -57,32 +81,34 @@ impl Session {
     }
 
     /// Sends a GET request. `path` is relative to `/api/v1`.
-    pub(crate) fn get(&self, path: &str) -> Result<Value> {
+    pub(crate) fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
         self.call(async |server| server.get(path).await)
     }
 
-    /// Sends a POST request. Fields of `body` that are null are left out.
-    pub(crate) fn post(&self, path: &str, mut body: Value) -> Result<Value> {
-        if let Some(fields) = body.as_object_mut() {
-            fields.retain(|_, value| !value.is_null());
-        }
-        self.call(async |server| server.post(path, &body).await)
-    }
-
-    /// Like [`Self::get`], for data that only decorates a result. It is fetched once, and is null if
-    /// the request fails, so that a missing name never hides the outcome of a command.
-    pub(crate) fn get_for_display(&self, path: &str) -> Value {
-        let mut cache = self.cache.borrow_mut();
-        cache.entry(path.to_owned()).or_insert_with(|| self.get(path).unwrap_or_default()).clone()
-    }
-
-    /// Returns up to `limit` rows of a list, and the last page that was read.
-    pub(crate) fn pages(
+    /// Sends a POST request.
+    pub(crate) fn post<T: DeserializeOwned>(
         &self,
         path: &str,
-        filters: Filters<'_>,
+        body: &impl Serialize,
+    ) -> Result<Received<T>> {
+        self.call(async |server| server.post(path, body).await)
+    }
+
+    /// Like [`Self::get`], for data that only decorates a result. It is fetched once, and is `None`
+    /// if the request fails, so that a missing name never hides the outcome of a command.
+    pub(crate) fn get_for_display<T: DeserializeOwned>(&self, path: &str) -> Option<T> {
+        let mut cache = self.cache.borrow_mut();
+        let response = cache.entry(path.to_owned()).or_insert_with(|| self.get(path).ok());
+        T::deserialize(response.as_ref()?).ok()
+    }
+
+    /// Returns up to `limit` rows of a list, and the last page that was read, as a `P`.
+    pub(crate) fn pages<T: DeserializeOwned, P: DeserializeOwned>(
+        &self,
+        path: &str,
+        filters: &[Filter],
         limit: usize,
-    ) -> Result<(Vec<Value>, Value)> {
+    ) -> Result<(Vec<T>, P)> {
         let mut rows = Vec::new();
         let mut cursor: Option<String> = None;
         loop {
@@ -93,29 +119,33 @@ impl Session {
                 filters.iter().filter_map(|(name, value)| Some((name, value.as_ref()?))),
             );
             query.extend_pairs(cursor.iter().map(|cursor| ("cursor", cursor)));
-            let page = self.get(&format!("{path}?{}", query.finish()))?;
-            rows.extend_from_slice(page.items("data"));
-            cursor =
-                next_cursor(&page).filter(|_| !page.items("data").is_empty()).map(str::to_owned);
+            let response: Value = self.get(&format!("{path}?{}", query.finish()))?;
+            let page: ListPage<T> = parse_response(response.clone())?;
+            cursor = next_cursor(&page).filter(|_| !page.data.is_empty()).map(str::to_owned);
+            rows.extend(page.data);
             if cursor.is_none() || rows.len() >= limit {
-                return Ok((rows, page));
+                return Ok((rows, parse_response(response)?));
             }
         }
     }
 
     /// Returns up to `limit` rows of a list, and whether it has more.
-    pub(crate) fn rows(
+    pub(crate) fn rows<T: DeserializeOwned>(
         &self,
         path: &str,
-        filters: Filters<'_>,
+        filters: &[Filter],
         limit: usize,
-    ) -> Result<(Vec<Value>, bool)> {
-        let (rows, last_page) = self.pages(path, filters, limit)?;
-        Ok((rows, last_page.is("has_more")))
+    ) -> Result<(Vec<T>, bool)> {
+        let (rows, last_page): (_, ListPage<IgnoredAny>) = self.pages(path, filters, limit)?;
+        Ok((rows, last_page.has_more))
     }
 
     /// Returns all rows of a list, oldest first.
-    pub(crate) fn all_rows(&self, path: &str, filters: Filters<'_>) -> Result<Vec<Value>> {
+    pub(crate) fn all_rows<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        filters: &[Filter],
+    ) -> Result<Vec<T>> {
         let (rows, has_more) = self.rows(path, filters, MAX_ROWS)?;
         if has_more {
             bail!("more than {MAX_ROWS} rows of {path} match: use a complete ID");
@@ -124,14 +154,14 @@ impl Session {
     }
 
     /// Returns the newest rows of a list, and tells the user if there are more.
-    pub(crate) fn newest_rows(
+    pub(crate) fn newest_rows<T: DeserializeOwned>(
         &self,
         path: &str,
-        filters: Filters<'_>,
+        filters: &[Filter],
         limit: &ListLimit,
         stdout: &CliOutput<'_>,
-    ) -> Result<Vec<Value>> {
-        let filters = [filters, &[("order", Some("desc".to_owned()))]].concat();
+    ) -> Result<Vec<Received<T>>> {
+        let filters = [filters, &[filter("order", "desc")]].concat();
         let (rows, has_more) = self.rows(path, &filters, limit.limit as usize)?;
         if has_more {
             stdout.hint(format_args!("Only the newest {} are shown: see --limit.", rows.len()));
@@ -140,48 +170,62 @@ impl Session {
     }
 
     /// Opens an approval request, and returns it.
-    pub(crate) fn open_approval(&self, subject: &impl Serialize) -> Result<Value> {
-        self.post("/approvals", json!({ "subject": subject }))
+    pub(crate) fn open_approval(&self, subject: impl Into<Subject>) -> Result<Received<Approval>> {
+        self.post("/approvals", &OpenProposal { subject: subject.into(), expires_in_s: None })
     }
 
     /// Opens an approval request, and reports it. `action` completes the sentence "Proposed to …".
     pub(crate) fn propose(
         &self,
-        subject: &impl Serialize,
+        subject: impl Into<Subject>,
         action: &str,
         stdout: &mut CliOutput<'_>,
     ) -> Result<()> {
         let approval = self.open_approval(subject)?;
-        stdout.report(&approval, format_args!("Proposed to {action}.\n{}", next_step(&approval)))
+        stdout.report(&approval, proposed(action, &approval))
     }
 
-    /// Like [`next_step`], for the approval request whose ID is at `path` of `object`.
-    pub(crate) fn next_step_of(&self, object: &Value, path: &str) -> String {
-        let Ok(id) = object.parse::<uuid::Uuid>(path) else { return String::new() };
-        let approval = self.get_for_display(&format!("/approvals/{id}"));
-        next_step(&if approval.is_null() { json!({ "id": id }) } else { approval })
+    /// Returns an approval request that only decorates a result.
+    pub(crate) fn approval_for_display(&self, id: ProposalId) -> Option<Approval> {
+        self.get_for_display(&format!("/approvals/{id}"))
+    }
+
+    /// Like [`next_step`], for the approval request with this ID. It has no lines without one.
+    pub(crate) fn next_step_of(&self, id: Option<ProposalId>) -> Lines {
+        let step = |id| {
+            let approval = self.approval_for_display(id);
+            approval.map_or_else(|| approve_command(id), |approval| next_step(&approval))
+        };
+        id.map(step).into_iter().collect()
     }
 }
 
+/// Reports a new approval request. `action` completes the sentence "Proposed to …".
+pub(crate) fn proposed(action: &str, approval: &Approval) -> Lines {
+    Lines::from(format_args!("Proposed to {action}.")).and(next_step(approval))
+}
+
 /// Tells the initiator what a new approval request waits for.
-pub(crate) fn next_step(approval: &Value) -> String {
-    let command = format!("Approvers run: strongroom approval approve {}", approval.suffix("id"));
-    match approval.items("approver_ids").len() {
+pub(crate) fn next_step(approval: &Approval) -> String {
+    let command = approve_command(approval.id);
+    match approval.approver_ids.len() {
         0 => command,
-        of => {
-            format!("It needs {} of {of} approvals. {command}", approval.text("approvals_needed"))
-        }
+        of => format!("It needs {} of {of} approvals. {command}", approval.approvals_needed),
     }
+}
+
+fn approve_command(id: ProposalId) -> String {
+    format!("Approvers run: strongroom approval approve {}", suffix(id))
 }
 
 /// Reports a list: as a JSON array, or as a table with the cells that `row` returns for each item.
 /// `plural` names the items if there are none.
-pub(crate) fn report_list<const COLUMNS: usize>(
+pub(crate) fn report_list<T: Serialize, const COLUMNS: usize>(
     stdout: &mut CliOutput<'_>,
-    items: &[Value],
+    items: &[T],
     plural: &str,
     headings: [&str; COLUMNS],
-    row: impl Fn(&Value) -> [String; COLUMNS],
+    row: impl Fn(&T) -> [String; COLUMNS],
 ) -> Result<()> {
     let mut table = Table::new(&headings);
     // Rendering a row can take requests for names, which JSON output doesn't need.

@@ -1,17 +1,31 @@
 //! `strongroom signer`: lists and quarantines signers, and proposes to release, enroll or retire them.
 
-use std::path::{Path, PathBuf};
+use std::{
+    fmt,
+    path::{Path, PathBuf},
+};
 
 use anyhow::Result;
 use clap::{Args, Subcommand};
-use serde_json::{Value, json};
-use strongroom_domain::{IdOrLabel, policy::Label};
+use serde::Deserialize;
+use serde_json::Value;
+use strongroom_api_types::{
+    SignerRow, SignerState, requests::StatedReason, responses::SignerQuarantined,
+};
+use strongroom_domain::{
+    Bytes, IdOrLabel, SignerId,
+    governance::{Enrollment, SignerChange, SignerConnectivity},
+    labels::LabelTarget,
+    policy::Label,
+    proposal::ReleaseSigner,
+    signer::SignerBuild,
+};
 use strongroom_terminal::{CliOutput, cant_read, parse_label, read_json};
 
 use crate::{
+    Received,
     airgap::AirgapCommand,
-    fields::{Fields as _, unless_empty},
-    lookup::SIGNER,
+    display::{because, label_or_id, optional, short_id},
     session::{Session, report_list},
 };
 
@@ -67,104 +81,130 @@ pub(crate) struct SignerArgument {
 impl SignerCommand {
     pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
-            Self::List => {
-                let rows = session.all_rows("/signers", &[])?;
-                let headings = ["ID", "LABEL", "KEYS", "ENTRIES BEHIND", "BUILD", "STATE"];
-                report_list(stdout, &rows, "signers", headings, |signer| {
-                    let build = match signer.text("build_name") {
-                        name if name.is_empty() => format!("{:.12}", signer.text("build")),
-                        name => name,
-                    };
-                    let (id, keys) =
-                        (signer.short_id("signer"), signer.items("keys").len().to_string());
-                    [
-                        id,
-                        signer.text("label"),
-                        keys,
-                        signer.text("behind"),
-                        build,
-                        condition(signer),
-                    ]
-                })
-            }
+            Self::List => list(session, stdout),
             Self::Enroll { enrollment } => {
                 let enrollment = read_enrollment(enrollment)?;
-                let action = format!("enroll signer {}", enrollment.name("id"));
-                session.propose(&json!({ "signers": { "enroll": enrollment } }), &action, stdout)
+                let name = label_or_id(enrollment.label.as_ref(), enrollment.id);
+                let change = SignerChange::Enroll(enrollment);
+                session.propose(change, &format!("enroll signer {name}"), stdout)
             }
             Self::Quarantine { signer: SignerArgument { signer }, reason } => {
-                let path = format!("/signers/{}/quarantine", session.find(&SIGNER, signer)?);
-                let response = session.post(&path, json!({ "reason": reason }))?;
+                let path = format!("/signers/{}/quarantine", session.find::<SignerRow>(signer)?);
+                let request = StatedReason { reason: reason.clone() };
+                let response = session.post::<SignerQuarantined>(&path, &request)?;
                 stdout.report(&response, format_args!("Quarantined signer {signer}."))
             }
             Self::Release(SignerArgument { signer }) => {
-                let subject =
-                    json!({ "release_signer": { "signer": session.find(&SIGNER, signer)? } });
-                session.propose(&subject, &format!("release signer {signer}"), stdout)
+                let release = ReleaseSigner { signer: session.find::<SignerRow>(signer)? };
+                session.propose(release, &format!("release signer {signer}"), stdout)
             }
             Self::Retire(SignerArgument { signer }) => {
-                let change = json!({ "retire": { "signer": session.find(&SIGNER, signer)? } });
-                session.propose(
-                    &json!({ "signers": change }),
-                    &format!("retire signer {signer}"),
-                    stdout,
-                )
+                let change = SignerChange::Retire { signer: session.find::<SignerRow>(signer)? };
+                session.propose(change, &format!("retire signer {signer}"), stdout)
             }
             Self::Rename { signer, label } => {
-                session.rename(&SIGNER, &signer.signer, label, stdout)
+                session.rename::<SignerRow>(&signer.signer, LabelTarget::Signer, label, stdout)
             }
             Self::Airgap(airgap) => airgap.run(session, stdout),
         }
     }
 }
 
-/// Returns `active` if a connected signer can sign with all its keys, and otherwise why it can't.
-pub(crate) fn condition(signer: &Value) -> String {
-    let because = |text: String| unless_empty(&text, |text| format!(": {text}"));
-    if signer.is("retired") {
-        "retired".to_owned()
-    } else if signer.at("quarantined_by").is_string() {
-        format!("quarantined{}", because(signer.text("quarantined_reason")))
-    } else if !signer.is("admitted") {
-        "its build isn't admitted".to_owned()
-    } else if signer.is("simulated_air_gap") {
-        "simulated air gap".to_owned()
-    } else if signer.is("offline") {
-        "air-gapped".to_owned()
-    } else if signer.is("halted") && signer.at("state") == "active" {
-        "halted".to_owned()
-    } else if let Some(unusable) = signer.items("unusable").first() {
-        format!(
-            "can't use key {}{}",
-            unusable.short_id("key"),
-            because(unusable.text("reason.message"))
-        )
-    } else {
-        signer.text("state") + &because(signer.text("reason.message"))
+fn list(session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
+    let rows: Vec<Received<SignerRow>> = session.all_rows("/signers", &[])?;
+    let headings = ["ID", "LABEL", "KEYS", "ENTRIES BEHIND", "BUILD", "STATE"];
+    report_list(stdout, &rows, "signers", headings, |signer| {
+        let short_hash = || format!("{:.12}", optional(signer.build));
+        [
+            short_id(signer.signer),
+            optional(signer.label.as_ref()),
+            signer.keys.len().to_string(),
+            optional(signer.behind),
+            signer.build_name.as_ref().map_or_else(short_hash, ToString::to_string),
+            condition(signer).to_string(),
+        ]
+    })
+}
+
+/// Whether a signer can sign at once.
+#[derive(PartialEq, Eq)]
+pub(crate) enum Condition {
+    /// It is connected, and can sign with all its keys.
+    Active,
+    Halted,
+    /// Why it can't sign otherwise.
+    Unavailable(String),
+}
+
+impl fmt::Display for Condition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Active => "active",
+            Self::Halted => "halted",
+            Self::Unavailable(reason) => reason,
+        })
     }
 }
 
-fn read_enrollment(path: &Path) -> Result<Value> {
-    let fields: Value = read_json(path)?;
+pub(crate) fn condition(signer: &SignerRow) -> Condition {
+    let responds = match signer.state {
+        SignerState::Active => true,
+        SignerState::Enrolled | SignerState::Unreachable => false,
+    };
+    Condition::Unavailable(if signer.retired {
+        "retired".to_owned()
+    } else if signer.quarantined_by.is_some() {
+        let reason = signer.quarantined_reason.as_ref().map(|reason| format!(": {reason}"));
+        format!("quarantined{}", optional(reason))
+    } else if !signer.admitted {
+        "its build isn't admitted".to_owned()
+    } else if signer.simulated_air_gap {
+        "simulated air gap".to_owned()
+    } else if signer.offline {
+        "air-gapped".to_owned()
+    } else if signer.halted && responds {
+        return Condition::Halted;
+    } else if let Some(unusable) = signer.unusable.first() {
+        format!("can't use key {}{}", short_id(unusable.key), because(Some(&unusable.reason)))
+    } else if responds && signer.reason.is_none() {
+        return Condition::Active;
+    } else {
+        format!("{}{}", signer.state, because(signer.reason.as_ref()))
+    })
+}
+
+/// The public data that `strongroom-signer` writes or shows for its enrollment.
+#[derive(Deserialize)]
+struct SignerEnrollment {
+    signer: SignerId,
+    name: Label,
+    identity_key: Bytes,
+    /// An air-gapped signer has none.
+    witness_key: Option<Bytes>,
+    #[serde(default)]
+    simulated_air_gap: bool,
+    running: Option<SignerBuild>,
+}
+
+fn read_enrollment(path: &Path) -> Result<Enrollment> {
+    let file: Value = read_json(path)?;
     // In an enrollment file, `signer` holds the whole enrollment. In a bare enrollment, it holds
     // the ID.
-    let fields = fields.get("signer").filter(|inner| inner.is_object()).unwrap_or(&fields);
-    let field = |name: &str| {
-        fields.get(name).ok_or_else(|| cant_read(path, format!("`{name}` is missing")))
-    };
-    // An air-gapped signer has no witness key.
-    Ok(json!({
-        "id": field("signer")?,
-        "identity_key": field("identity_key")?,
-        "witness_key": fields.get("witness_key"),
-        "simulated_air_gap": fields.is("simulated_air_gap"),
-        "label": field("name")?,
-        "running": fields.get("running"),
-    }))
+    let fields = file.get("signer").filter(|inner| inner.is_object()).unwrap_or(&file);
+    let own = SignerEnrollment::deserialize(fields).map_err(|error| cant_read(path, error))?;
+    Ok(Enrollment {
+        id: own.signer,
+        identity_key: own.identity_key,
+        link: SignerConnectivity::new(own.witness_key, own.simulated_air_gap),
+        label: Some(own.name),
+        running: own.running,
+    })
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     /// An unreachable signer may not have received the halt.
@@ -175,8 +215,13 @@ mod tests {
             ("active", true, "halted"),
             ("unreachable", true, "unreachable"),
         ] {
-            let signer = json!({ "admitted": true, "state": state, "halted": halted });
-            assert_eq!(condition(&signer), expected);
+            let signer = json!({
+                "position": 1, "signer": "0193a5b0-0000-7000-8000-000000000001", "identity_key": "07",
+                "offline": false, "simulated_air_gap": false, "retired": false, "admitted": true,
+                "keys": [], "unusable": [], "changed_at": "2026-01-31T12:00:00.000000Z",
+                "state": state, "halted": halted,
+            });
+            assert_eq!(condition(&serde_json::from_value(signer).unwrap()).to_string(), expected);
         }
     }
 }

@@ -1,18 +1,20 @@
 //! `strongroom status`: everything that blocks or delays withdrawals, on one screen.
 
-use std::fmt::Write as _;
-
 use anyhow::Result;
-use console::style;
+use console::Color;
 use serde::Serialize;
-use serde_json::Value;
-use strongroom_domain::IdOrLabel;
-use strongroom_terminal::{CliOutput, Failure, FailureKind, Table, counted};
+use strongroom_api_types::{
+    SignerRow,
+    objects::{Client, Transaction},
+    responses::{Alert, Checkpoint, Interruption, Me},
+};
+use strongroom_terminal::{CliOutput, Failure, FailureKind, Lines, Table, counted, sanitize};
 
 use crate::{
-    fields::{Fields as _, unless_empty},
+    Received,
+    display::{amount, label_or_id, optional, short_id, time, words},
     session::Session,
-    signer::condition,
+    signer::{Condition, condition},
     transaction::{open_transactions, waiting_for},
 };
 
@@ -27,12 +29,12 @@ const COUNTED_TRANSACTIONS: usize = 100;
 struct Status {
     /// Why the server isn't ready, or `None` if it is.
     not_ready: Option<String>,
-    interruptions: Option<Vec<Value>>,
-    alerts: Option<Vec<Value>>,
-    signers: Option<Vec<Value>>,
-    checkpoint: Option<Value>,
+    interruptions: Option<Vec<Received<Interruption>>>,
+    alerts: Option<Vec<Received<Alert>>>,
+    signers: Option<Vec<Received<SignerRow>>>,
+    checkpoint: Option<Received<Checkpoint>>,
     /// The oldest transactions that have not ended, oldest first.
-    open_transactions: Option<Vec<Value>>,
+    open_transactions: Option<Vec<Received<Transaction>>>,
     has_more_transactions: bool,
     /// Why parts are missing.
     errors: Vec<String>,
@@ -40,17 +42,14 @@ struct Status {
 
 pub(crate) fn run(session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
     // Fail early if the server is down or the API token is invalid.
-    session.get("/me")?;
+    session.get::<Me>("/me")?;
     let status = Status::read(session)?;
-    let mut text = String::new();
-    status.write_summary(&mut text)?;
-    status.write_details(session, &mut text)?;
-    stdout.report(&status, text)?;
+    stdout.report(&status, status.summary().and(status.details(session)))?;
     for error in &status.errors {
-        stdout.hint(error);
+        stdout.hint(error.as_str());
     }
     if status.open_transactions.is_some_and(|open| !open.is_empty()) {
-        stdout.hint("\nFor details, run: strongroom transaction show ID");
+        stdout.hint(Lines::blank().and("For details, run: strongroom transaction show ID"));
     }
     Ok(())
 }
@@ -69,20 +68,20 @@ fn part<T>(name: &str, result: Result<T>, errors: &mut Vec<String>) -> Result<Op
 
 /// Cuts a long reason short, because many transactions usually wait for the same one.
 fn headline(reason: &str) -> String {
-    console::truncate_str(reason, MAX_REASON_WIDTH, "…").into_owned()
+    // Truncation would skip escape sequences, which the table shows.
+    console::truncate_str(&sanitize(reason), MAX_REASON_WIDTH, "…").into_owned()
 }
 
 impl Status {
     fn read(session: &Session) -> Result<Self> {
         let mut errors = Vec::new();
-        let array = |path| session.get(path)?.parse("");
         let open = open_transactions(session, &[], COUNTED_TRANSACTIONS);
         let (open_transactions, has_more) = part("transactions", open, &mut errors)?.unzip();
         let readiness = session.call(async |server| server.check_readiness().await);
         Ok(Self {
             not_ready: readiness.err().map(|error| error.to_string()),
-            interruptions: part("interruptions", array("/interruptions"), &mut errors)?,
-            alerts: part("alerts", array("/alerts"), &mut errors)?,
+            interruptions: part("interruptions", session.get("/interruptions"), &mut errors)?,
+            alerts: part("alerts", session.get("/alerts"), &mut errors)?,
             signers: part("signers", session.all_rows("/signers", &[]), &mut errors)?,
             checkpoint: session.get("/log/checkpoint").ok(),
             open_transactions,
@@ -91,11 +90,8 @@ impl Status {
         })
     }
 
-    fn signers_in_service(&self) -> impl Iterator<Item = &Value> {
-        self.signers
-            .iter()
-            .flatten()
-            .filter(|signer| !signer.is("retired") && !signer.is("offline"))
+    fn signers_in_service(&self) -> impl Iterator<Item = &Received<SignerRow>> {
+        self.signers.iter().flatten().filter(|signer| !signer.retired && !signer.offline)
     }
 
     /// Shortens a message of the server: witnesses get their signer's label, and IDs are abbreviated.
@@ -108,102 +104,103 @@ impl Status {
             else {
                 return word.to_owned();
             };
-            let signer = self.signers.iter().flatten().find(|signer| signer.at("signer") == id);
+            let signer =
+                self.signers.iter().flatten().find(|signer| signer.signer.to_string() == id);
             match signer {
                 Some(signer) if name.contains("/signer/") => {
-                    word.replace(name, &signer.name("signer"))
+                    word.replace(name, &label_or_id(signer.label.as_ref(), id))
                 }
-                _ => word.replace(id, &IdOrLabel::abbreviate(id)),
+                _ => word.replace(id, &short_id(id)),
             }
         };
         message.split(' ').map(shorten).collect::<Vec<_>>().join(" ")
     }
 
-    fn write_summary(&self, out: &mut String) -> std::fmt::Result {
-        let mut line = |name: &str, is_fine: bool, text: String| {
-            let text = if is_fine { style(text).green() } else { style(text).red() };
-            writeln!(out, "{:<14}{text}", format!("{name}:"))
+    fn summary(&self) -> Lines {
+        let mut lines = Lines::default();
+        let mut line = |name: &str, is_fine: bool, text: &str| {
+            let color = if is_fine { Color::Green } else { Color::Red };
+            lines.push(Lines::colored(color, [&format!("{:<14}", format!("{name}:")), text, ""]));
         };
         let readiness = self.not_ready.as_ref().map(|reason| format!("not ready: {reason}"));
-        line("Server", readiness.is_none(), readiness.unwrap_or_else(|| "ready".to_owned()))?;
+        line("Server", readiness.is_none(), readiness.as_deref().unwrap_or("ready"));
         if let Some(interruptions) = &self.interruptions {
-            let text = match interruptions.iter().any(|cause| cause.is("everything")) {
+            let text = match interruptions.iter().any(|cause| cause.everything) {
                 true => "ALL BLOCKED",
                 false if interruptions.is_empty() => "not blocked",
                 false => "partly blocked",
             };
-            line("Withdrawals", interruptions.is_empty(), text.to_owned())?;
+            line("Withdrawals", interruptions.is_empty(), text);
         }
         if self.signers.is_some() {
             let total = self.signers_in_service().count();
-            let count = |state: &str| {
-                self.signers_in_service().filter(|signer| condition(signer) == state).count()
+            let count = |wanted: Condition| {
+                self.signers_in_service().filter(|signer| condition(signer) == wanted).count()
             };
-            let fine = count("active");
-            let text = match count("halted") {
+            let fine = count(Condition::Active);
+            let text = match count(Condition::Halted) {
                 0 => format!("{fine} of {total} are active"),
                 halted => format!("{halted} of {total} are halted, {fine} active"),
             };
-            line("Signers", fine == total, text)?;
+            line("Signers", fine == total, &text);
         }
         if let Some(checkpoint) = &self.checkpoint {
-            let trouble = checkpoint.text("trouble.message");
-            let (size, entries) = (checkpoint.text("size"), checkpoint.text("entries"));
-
-            line("Log", trouble.is_empty(), format!("{size} of {entries} entries are witnessed"))?;
+            let text =
+                format!("{} of {} entries are witnessed", checkpoint.size, checkpoint.entries);
+            line("Log", checkpoint.trouble.is_none(), &text);
         }
         if let Some(alerts) = &self.alerts {
-            line("Alerts", alerts.is_empty(), format!("{} open", alerts.len()))?;
+            line("Alerts", alerts.is_empty(), &format!("{} open", alerts.len()));
         }
         if let Some(open) = &self.open_transactions {
             let more = if self.has_more_transactions { "more than " } else { "" };
-            writeln!(out, "In progress:  {more}{}", counted(open.len(), "transaction"))?;
+            lines.push(format_args!("In progress:  {more}{}", counted(open.len(), "transaction")));
         }
-        Ok(())
+        lines
     }
 
-    fn write_details(&self, session: &Session, out: &mut String) -> std::fmt::Result {
-        let readable = |text: String| self.readable(&text);
+    fn details(&self, session: &Session) -> Lines {
         let mut blocked = Table::new(&["BLOCKED", "NAME", "CAUSE"]);
         for cause in self.interruptions.iter().flatten() {
             blocked.row([
-                readable(cause.text("covers")),
-                cause.text("label"),
-                readable(cause.text("reason.message")),
+                self.readable(&cause.covers),
+                optional(cause.label.as_ref()),
+                self.readable(&cause.reason.message),
             ]);
         }
         let mut signers = Table::new(&["SIGNER", "PROBLEM"]);
-        for signer in self.signers_in_service().filter(|signer| condition(signer) != "active") {
-            signers.row([signer.name("signer"), condition(signer)]);
+        for signer in self.signers_in_service() {
+            let problem = condition(signer);
+            if problem != Condition::Active {
+                signers
+                    .row([label_or_id(signer.label.as_ref(), signer.signer), problem.to_string()]);
+            }
         }
         let mut alerts = Table::new(&["ALERT SINCE", "PROBLEM"]);
         for alert in self.alerts.iter().flatten() {
-            let label = unless_empty(&alert.text("unverified.label"), |label| format!("{label}: "));
-            let problem = label + &readable(alert.text("unverified.reason.message"));
-            alerts.row([alert.time("created_at"), problem]);
-            alerts.row([String::new(), format!("Next: {}", alert.text("unverified.action"))]);
+            let details = &alert.unverified;
+            let label = optional(details.label.as_ref().map(|label| format!("{label}: ")));
+            let since = optional(alert.created_at.parse().ok().map(time));
+            alerts.row([since, label + &self.readable(&details.reason.message)]);
+            alerts.row([String::new(), format!("Next: {}", details.action)]);
         }
         let mut open =
             Table::new(&["TRANSACTION", "CREATED", "AMOUNT", "CLIENT", "STATE", "WAITING FOR"]);
         for transaction in self.open_transactions.iter().flatten().take(SHOWN_TRANSACTIONS) {
             open.row([
-                transaction.short_id("id"),
-                transaction.time("created_at"),
-                transaction.amount("amount"),
-                session.name_of(&crate::lookup::CLIENT, transaction.at("client_id")),
-                transaction.words("state"),
-                headline(&readable(waiting_for(session, transaction))),
+                short_id(transaction.id),
+                time(transaction.created_at),
+                amount(transaction.amount_decimal.as_deref(), transaction.asset),
+                session.names_of::<Client>(transaction.client_id.as_slice()),
+                words(transaction.state),
+                headline(&self.readable(&optional(waiting_for(session, transaction)))),
             ]);
         }
-        for table in [blocked, signers, alerts, open].iter().filter(|table| !table.is_empty()) {
-            write!(out, "\n{table}")?;
-        }
+        let tables = [blocked, signers, alerts, open].into_iter();
+        let mut lines = tables.fold(Lines::default(), Lines::and_paragraph);
         if self.open_transactions.as_ref().is_some_and(|open| open.len() > SHOWN_TRANSACTIONS) {
-            writeln!(
-                out,
-                "These are the oldest. `strongroom transaction list --open` shows more."
-            )?;
+            lines.push("These are the oldest. `strongroom transaction list --open` shows more.");
         }
-        Ok(())
+        lines
     }
 }

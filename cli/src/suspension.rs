@@ -3,12 +3,16 @@
 
 use anyhow::{Context as _, Result};
 use clap::Subcommand;
-use serde_json::{Value, json};
-use strongroom_domain::IdOrLabel;
+use strongroom_api_types::{
+    requests::StatedReason,
+    responses::{Suspension, UserSuspended},
+};
+use strongroom_domain::{IdOrLabel, UserId, proposal::Reinstate};
 use strongroom_terminal::{CliOutput, counted};
 
 use crate::{
-    fields::Fields as _,
+    Received,
+    display::{joined, time},
     session::{Session, report_list},
     user::UserArgument,
 };
@@ -58,63 +62,58 @@ impl SuspensionCommand {
             Self::Suspend { user: UserArgument { user }, reason } => {
                 let id = session.find_user(user)?;
                 let (path, user) = (format!("/users/{id}/suspend"), session.describe_user(id));
-                let suspended = session.post(&path, json!({ "reason": reason }))?;
+                let request = StatedReason { reason: reason.clone() };
+                let suspended = session.post::<UserSuspended>(&path, &request)?;
                 stdout.report(&suspended, format_args!("Suspended {user}."))
             }
             Self::Suspensions => {
                 // The requests' IDs are complete, because a suspended user can't search for them.
                 let headings =
                     ["USER", "SINCE", "SUSPENDED BY", "REASON", "REINSTATEMENTS", "DEMOTIONS"];
-                report_list(
-                    stdout,
-                    session.get("/suspensions")?.items(""),
-                    "suspensions",
-                    headings,
-                    |row| {
-                        [
-                            session.user_name(row.at("user")),
-                            row.time("suspended_at"),
-                            session.user_name(row.at("officer")),
-                            row.text("reason"),
-                            row.text("reinstatements"),
-                            row.text("officer_removals"),
-                        ]
-                    },
-                )
+                let rows: Vec<Received<Suspension>> = session.get("/suspensions")?;
+                report_list(stdout, &rows, "suspensions", headings, |row| {
+                    [
+                        session.user_name(row.user),
+                        time(row.suspended_at),
+                        session.user_name(row.officer),
+                        row.reason.clone(),
+                        joined(&row.reinstatements),
+                        joined(&row.officer_removals),
+                    ]
+                })
             }
             Self::Reinstate { users, keep_credentials } => {
                 let ids = users.iter().map(|user| {
-                    let id = suspension_field(session, "user", user, "suspension")?;
-                    id.with_context(|| format!("{user} is not suspended"))
+                    let found = find_suspension(session, user, |suspension| suspension.user)?;
+                    Ok(found.with_context(|| format!("{user} is not suspended"))?.suspension)
                 });
-                let ids: Vec<_> = ids.collect::<Result<_>>()?;
-                let action = format!("lift {}", counted(ids.len(), "suspension"));
-                let reinstate = json!({ "suspensions": ids, "keep_credentials": keep_credentials });
-                session.propose(&json!({ "reinstate": reinstate }), &action, stdout)
+                let reinstate = Reinstate {
+                    suspensions: ids.collect::<Result<_>>()?,
+                    keep_credentials: *keep_credentials,
+                };
+                let action = format!("lift {}", counted(reinstate.suspensions.len(), "suspension"));
+                session.propose(reinstate, &action, stdout)
             }
             Self::Demote(UserArgument { user }) => {
-                let change = suspension_field(session, "officer", user, "officer_demotion")?;
-                let change = change.with_context(|| {
+                let found = find_suspension(session, user, |suspension| suspension.officer)?;
+                let change = found.and_then(|found| found.officer_demotion).with_context(|| {
                     format!("{user} is not a security officer with a suspension in force")
                 })?;
-                session.propose(&json!({ "users": change }), &format!("demote {user}"), stdout)
+                session.propose(change, &format!("demote {user}"), stdout)
             }
         }
     }
 }
 
-/// Returns `field` of the first suspension whose `key` is `user`, unless it is null.
-fn suspension_field(
+/// Returns the first suspension whose `party` is `user`.
+fn find_suspension(
     session: &Session,
-    key: &str,
     user: &IdOrLabel,
-    field: &str,
-) -> Result<Option<Value>> {
-    let listed = session.get("/suspensions")?;
+    party: fn(&Suspension) -> UserId,
+) -> Result<Option<Suspension>> {
+    let listed: Vec<Suspension> = session.get("/suspensions")?;
     // A suspended user can't list users, but can abbreviate the IDs in this list.
-    let ids = listed.items("").iter().filter_map(|suspension| suspension.parse(key).ok());
-    let listed_id = user.resolve("user", ids.map(|id| (id, None::<&str>)));
-    let id = json!(session.find_user(user).or_else(|error| listed_id.map_err(|_| error))?);
-    let found = listed.items("").iter().find(|suspension| *suspension.at(key) == id);
-    Ok(found.map(|suspension| suspension.at(field).clone()).filter(|value| !value.is_null()))
+    let listed_id = user.resolve("user", listed.iter().map(|row| (party(row), None::<&str>)));
+    let id = session.find_user(user).or_else(|error| listed_id.map_err(|_| error))?;
+    Ok(listed.into_iter().find(|suspension| party(suspension) == id))
 }

@@ -1,32 +1,46 @@
 //! `strongroom transaction`: lists and shows withdrawals and internal transfers, and acts on those
 //! that are stuck.
 
-use anyhow::{Result, bail};
+use std::collections::BTreeSet;
+
+use anyhow::{Context as _, Result, bail};
 use clap::{Args, Subcommand};
-use serde_json::{Value, json};
-use strongroom_domain::{
-    Amount, IdOrLabel,
-    key::{KeyScheme, Protocol},
+use serde::Deserialize;
+use strongroom_api_types::{
+    KeyRow, RenderedReason, SignerRow, TransactionDetails, TransferState,
+    objects::{Account, Approval, Client, Transaction, Wallet},
+    requests::{
+        ExcludedBy, ProposeRecoveryAction, RecoveryAction, SignTransaction, SpeedUp, StatedReason,
+    },
+    responses::TransactionStopped,
 };
-use strongroom_terminal::{CliOutput, Table};
+use strongroom_domain::{Amount, IdOrLabel, TransferId, approval_message::Vote, key::KeyScheme};
+use strongroom_terminal::{CliOutput, Lines, Table};
 
 use crate::{
+    Received,
+    approval::tally,
+    arguments::parse_argument,
     cosigners::PsbtCommand,
-    fields::{Fields as _, unless_empty},
-    lookup::{ACCOUNT, CLIENT, SIGNER, TRANSACTION, WALLET},
+    display::{
+        amount, confirmations, joined, native_amount, optional, short_id, suffix, time, words,
+    },
     quantity::Quantity,
-    session::{Filters, ListLimit, Session, next_step, report_list},
+    resource::Resource as _,
+    session::{
+        EmptyBody, Filter, ListLimit, Session, filter, optional_filter, proposed, report_list,
+    },
     withdrawal::CreateWithdrawal,
 };
 
-/// The states in which no signer has received a signing request.
-const BEFORE_SIGNING: [&str; 3] = ["pending_screening", "pending_approval", "approved"];
-/// The states in which a valid signature may exist, but the chain hasn't confirmed it.
-const IN_FLIGHT: [&str; 3] = ["signing", "signed", "broadcast"];
-/// Where a transaction that waits for a higher max fee has the one that the server suggests.
-const SUFFICIENT_MAX_FEE: &str = "unverified.state_reason.params.sufficient_max_fee.amount";
-/// Where a stuck batch has the member to which that max fee applies.
-const MEMBER_TO_RAISE: &str = "unverified.state_reason.params.withdrawal";
+/// The codes of the reasons for which a transaction waits although a block includes it.
+const WAITS_IN_BLOCK: [&str; 5] = [
+    "awaiting_observers",
+    "awaiting_cpfp_child",
+    "awaiting_losing_attempts",
+    "failed_in_block",
+    "internal_transfer_failed_in_block",
+];
 
 #[derive(Subcommand)]
 pub(crate) enum TransactionCommand {
@@ -157,20 +171,23 @@ impl TransactionCommand {
             }
             Self::Cancel(cancel) => cancel.run(session, stdout),
             Self::Stop { transaction, reason } => {
-                let (id, before) = session.fetch(&TRANSACTION, &transaction.transaction)?;
-                let body = json!({ "reason": reason });
-                let stopped = session.post(&format!("/transactions/{id}/stop"), body)?;
+                let (id, before) = session.fetch::<Transaction>(&transaction.transaction)?;
+                let body = StatedReason { reason: reason.clone() };
+                let stopped = session
+                    .post::<TransactionStopped>(&format!("/transactions/{id}/stop"), &body)?;
                 stdout.report(&stopped, format_args!("Stopped {}.", describe(&before)))
             }
             Self::Sign(named) => {
-                let (id, before) = session.fetch(&TRANSACTION, &named.transaction)?;
-                if before.is("auto_sign") {
+                let (id, before) = session.fetch::<Transaction>(&named.transaction)?;
+                if before.auto_sign {
                     bail!(
                         "{} needs no release: signing starts once it is approved",
                         describe(&before)
                     );
                 }
-                let released = session.post(&format!("/transactions/{id}/sign"), json!({}))?;
+                let body = SignTransaction { psbt: None };
+                let released =
+                    session.post::<Transaction>(&format!("/transactions/{id}/sign"), &body)?;
                 stdout.report(
                     &released,
                     format_args!("Released {} for signing.", describe(&released)),
@@ -182,67 +199,102 @@ impl TransactionCommand {
 }
 
 /// Returns a phrase such as `withdrawal …dc78800d (0.01 BTC)`.
-pub(crate) fn describe(transaction: &Value) -> String {
-    let (kind, id) = (transaction.words("type"), transaction.short_id("id"));
-    format!("{kind} {id} ({})", transaction.amount("amount"))
+pub(crate) fn describe(transaction: &Transaction) -> String {
+    let (kind, id) = (words(transaction.r#type), short_id(transaction.id));
+    format!("{kind} {id} ({})", amount(transaction.amount_decimal.as_deref(), transaction.asset))
 }
 
-fn has_state(transaction: &Value, states: &[&str]) -> bool {
-    states.iter().any(|state| transaction.at("state") == state)
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// No signer has received a signing request.
+    BeforeSigning,
+    /// A valid signature may exist, but the chain hasn't confirmed it.
+    InFlight,
+    Ended,
+}
+
+const fn phase(state: TransferState) -> Phase {
+    use TransferState as S;
+    match state {
+        S::PendingScreening | S::PendingApproval | S::Approved => Phase::BeforeSigning,
+        S::Signing | S::Signed | S::Broadcast => Phase::InFlight,
+        S::Confirmed
+        | S::Blocked
+        | S::Rejected
+        | S::Canceled
+        | S::Expired
+        | S::Failed
+        | S::CanceledOnChain
+        | S::Stopped => Phase::Ended,
+    }
 }
 
 /// Returns up to `limit` of the oldest transactions in progress, and whether there are more.
 pub(crate) fn open_transactions(
     session: &Session,
-    filters: Filters<'_>,
+    filters: &[Filter],
     limit: usize,
-) -> Result<(Vec<Value>, bool)> {
-    let mut open: Vec<Value> = Vec::new();
+) -> Result<(Vec<Received<Transaction>>, bool)> {
+    let mut open: Vec<Received<Transaction>> = Vec::new();
     let mut has_more = false;
     // In the order in which a transaction passes them, so that one that advances isn't missed.
-    for state in BEFORE_SIGNING.into_iter().chain(IN_FLIGHT) {
-        let filters = [filters, &[("state", Some(state.to_owned()))]].concat();
-        let (rows, is_cut) = session.rows("/transactions", &filters, limit)?;
-        let ids: std::collections::BTreeSet<_> = rows.iter().map(|row| row.text("id")).collect();
-        open.retain(|earlier| !ids.contains(&earlier.text("id")));
+    for state in TransferState::ALL.iter().filter(|state| phase(**state) != Phase::Ended) {
+        let filters = [filters, &[filter("state", state)]].concat();
+        let (rows, is_cut) =
+            session.rows::<Received<Transaction>>("/transactions", &filters, limit)?;
+        let ids: BTreeSet<_> = rows.iter().map(|row| row.id).collect();
+        open.retain(|earlier| !ids.contains(&earlier.id));
         open.extend(rows);
         has_more |= is_cut;
     }
-    open.sort_by_cached_key(|transaction| transaction.text("created_at"));
+    open.sort_by_key(|transaction| transaction.created_at);
     has_more |= open.len() > limit;
     open.truncate(limit);
     Ok((open, has_more))
 }
 
+fn state_reason(transaction: &Transaction) -> Option<&RenderedReason> {
+    transaction.unverified.as_ref()?.state_reason.as_ref()
+}
+
 /// Returns what a transaction waits for, or why it ended unpaid.
-pub(crate) fn waiting_for(session: &Session, transaction: &Value) -> String {
-    let reason =
-        [transaction.text("failure.message"), transaction.text("unverified.state_reason.message")];
-    if let Some(reason) = reason.into_iter().find(|reason| !reason.is_empty()) {
-        return reason;
+pub(crate) fn waiting_for(session: &Session, transaction: &Transaction) -> Option<String> {
+    if let Some(reason) = transaction.failure.as_ref().or(state_reason(transaction)) {
+        return Some(reason.message.clone());
     }
-    if transaction.at("state") == "pending_approval" {
-        let id = transaction.parse::<uuid::Uuid>("approval_id").unwrap_or_default();
-        let approval = session.get_for_display(&format!("/approvals/{id}"));
-        let id = transaction.short_id("approval_id");
-        return format!("approval {id}: {}", crate::approval::tally(&approval));
+    if transaction.state == TransferState::PendingApproval {
+        let id = transaction.approval_id?;
+        let votes = session.approval_for_display(id).as_ref().map(tally);
+        return Some(format!("approval {}: {}", short_id(id), optional(votes)));
     }
-    let required = transaction.text("unverified.required_confirmations");
-    match transaction.text("unverified.confirmations").as_str() {
-        "" if transaction.at("state") == "broadcast" => "a block that includes it".to_owned(),
-        confirmations => {
-            unless_empty(confirmations, |count| format!("{count} of {required} confirmations"))
-        }
+    let live = transaction.unverified.as_ref();
+    let depth =
+        live.and_then(|live| Some(confirmations(live.confirmations?, live.required_confirmations)));
+    let is_broadcast = transaction.state == TransferState::Broadcast;
+    depth.or_else(|| is_broadcast.then(|| "a block that includes it".to_owned()))
+}
+
+/// Returns a parameter of the reason for which a transaction waits. Its code determines which it has.
+fn reason_param<'a, T: Deserialize<'a>>(transaction: &'a Transaction, name: &str) -> Option<T> {
+    T::deserialize(state_reason(transaction)?.params.get(name)?).ok()
+}
+
+/// Returns the max fee that the server suggests, if the transaction waits for a higher one.
+fn sufficient_max_fee(transaction: &Transaction) -> Option<Amount> {
+    #[derive(Deserialize)]
+    struct AmountParam {
+        amount: Amount,
     }
+    reason_param(transaction, "sufficient_max_fee").map(|AmountParam { amount }| amount)
 }
 
 impl ListTransactions {
     fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
         let filters = [
-            ("state", self.state.clone()),
-            ("client_id", session.find_optional(&CLIENT, self.client.as_ref())?),
-            ("wallet_id", session.find_optional(&WALLET, self.wallet.as_ref())?),
-            ("q", self.search.clone()),
+            optional_filter("state", self.state.as_ref()),
+            optional_filter("client_id", session.find_optional::<Client>(self.client.as_ref())?),
+            optional_filter("wallet_id", session.find_optional::<Wallet>(self.wallet.as_ref())?),
+            optional_filter("q", self.search.as_ref()),
         ];
         let rows = if self.open {
             let (rows, has_more) = open_transactions(session, &filters, self.limit.limit as usize)?;
@@ -257,113 +309,104 @@ impl ListTransactions {
             ["ID", "CREATED", "TYPE", "AMOUNT", "CLIENT", "EXTERNAL ID", "STATE", "DETAIL"];
         report_list(stdout, &rows, "transactions", headings, |transaction| {
             [
-                transaction.short_id("id"),
-                transaction.time("created_at"),
-                transaction.words("type"),
-                transaction.amount("amount"),
-                session.name_of(&CLIENT, transaction.at("client_id")),
-                transaction.text("external_id"),
-                transaction.words("state"),
-                waiting_for(session, transaction),
+                short_id(transaction.id),
+                time(transaction.created_at),
+                words(transaction.r#type),
+                amount(transaction.amount_decimal.as_deref(), transaction.asset),
+                session.names_of::<Client>(transaction.client_id.as_slice()),
+                optional(transaction.external_id.as_ref()),
+                words(transaction.state),
+                optional(waiting_for(session, transaction)),
             ]
         })
     }
 }
 
 fn show(session: &Session, reference: &IdOrLabel, stdout: &mut CliOutput<'_>) -> Result<()> {
-    let (id, transaction) = session.fetch(&TRANSACTION, reference)?;
-    let details = session.get_for_display(&format!("/transactions/{id}/details"));
-    let network = transaction.parse("network")?;
-    let known_as = unless_empty(&details.text("destination_label"), |label| format!(" ({label})"));
-    let refusals = details.items("refusals").iter().map(|refusal| {
-        ("Refused", format!("{}: {}", refusal.text("signer_label"), refusal.text("reason.message")))
-    });
-    let attempts = details.items("attempts").iter().map(|attempt| {
-        let (number, purpose) = (attempt.text("attempt"), attempt.text("purpose"));
-        let txid = unless_empty(&attempt.text("txid"), |txid| format!(", {txid}"));
-        (
-            "Attempt",
-            format!(
-                "{number}: {purpose}, fee up to {}{txid}",
-                attempt.native_amount("fee", network)
-            ),
-        )
-    });
+    let (id, transaction) = session.fetch::<Transaction>(reference)?;
+    let details: Option<TransactionDetails> =
+        session.get_for_display(&format!("/transactions/{id}/details"));
+    let details = details.as_ref();
+    let fee = |fee| native_amount(fee, transaction.network);
+    let known_as = details.and_then(|details| details.destination_label.as_ref());
+    let known_as = optional(known_as.map(|label| format!(" ({label})")));
     let fields = [
         ("ID", id.to_string()),
-        ("Type", transaction.words("type")),
-        ("State", transaction.words("state")),
-        ("Detail", waiting_for(session, &transaction)),
-        ("Amount", transaction.amount("amount")),
-        ("To", transaction.text("destination") + &known_as),
-        ("Network", transaction.text("network")),
-        ("Wallet", session.name_of(&WALLET, transaction.at("wallet_id"))),
-        ("Client", session.name_of(&CLIENT, transaction.at("client_id"))),
-        ("Account", session.name_of(&ACCOUNT, transaction.at("account_id"))),
-        ("External ID", transaction.text("external_id")),
-        ("Initiator", session.user_name(transaction.at("initiator_id"))),
-        ("Created", transaction.time("created_at")),
-        ("Approval", transaction.short_id("approval_id")),
-        ("Approved by", approved_by(session, &details)),
-        ("Signed by", signed_by(session, &details)),
-        ("Batch", transaction.short_id("batch_id")),
-        ("Priority", transaction.text("priority")),
-        ("Max fee", transaction.native_amount("max_fee", network)),
-        ("Sufficient max fee", transaction.native_amount(SUFFICIENT_MAX_FEE, network)),
-        ("Fee", transaction.native_amount("fee", network)),
-        ("Txid", transaction.text("txid")),
-        ("Block", transaction.text("block_height")),
+        ("Type", words(transaction.r#type)),
+        ("State", words(transaction.state)),
+        ("Detail", optional(waiting_for(session, &transaction))),
+        ("Amount", amount(transaction.amount_decimal.as_deref(), transaction.asset)),
+        ("To", format!("{}{known_as}", transaction.destination)),
+        ("Network", transaction.network.to_string()),
+        ("Wallet", session.name_of::<Wallet>(transaction.wallet_id)),
+        ("Client", session.names_of::<Client>(transaction.client_id.as_slice())),
+        ("Account", session.name_of::<Account>(transaction.account_id)),
+        ("External ID", optional(transaction.external_id.as_ref())),
+        ("Initiator", optional(transaction.initiator_id.map(|id| session.user_name(id)))),
+        ("Created", time(transaction.created_at)),
+        ("Approval", optional(transaction.approval_id.map(short_id))),
+        ("Approved by", optional(details.map(|details| approved_by(session, details)))),
+        ("Signed by", optional(details.and_then(|details| signed_by(session, details)))),
+        ("Batch", optional(transaction.batch_id.map(short_id))),
+        ("Priority", transaction.priority.name().to_owned()),
+        ("Max fee", fee(transaction.max_fee)),
+        ("Sufficient max fee", optional(sufficient_max_fee(&transaction).map(fee))),
+        ("Fee", optional(transaction.fee.map(fee))),
+        ("Txid", optional(transaction.txid.as_ref())),
+        ("Block", optional(transaction.block_height)),
     ];
+    let attempts = details.iter().flat_map(|details| &details.attempts).map(|attempt| {
+        let (number, purpose) = (attempt.attempt, attempt.purpose);
+        let txid = optional(attempt.txid.as_ref().map(|txid| format!(", {txid}")));
+        ("Attempt", format!("{number}: {purpose}, fee up to {}{txid}", fee(attempt.fee)))
+    });
+    let refusals = details.iter().flat_map(|details| &details.refusals).map(|refusal| {
+        let signer = optional(refusal.signer_label.as_ref());
+        ("Refused", format!("{signer}: {}", refusal.reason.message))
+    });
     stdout
         .report(&transaction, Table::fields(fields.into_iter().chain(attempts).chain(refusals)))?;
-    let is_mined = !transaction.at("block_height").is_null()
-        || matches!(
-            transaction.at("unverified.state_reason.code").as_str(),
-            Some(
-                "awaiting_observers"
-                    | "awaiting_cpfp_child"
-                    | "awaiting_losing_attempts"
-                    | "failed_in_block"
-                    | "internal_transfer_failed_in_block"
-            )
-        );
-    let id = transaction.suffix("id");
-    if !transaction.at(SUFFICIENT_MAX_FEE).is_null() {
-        stdout.hint(format_args!(
-            "\nTo propose the sufficient max fee, run: strongroom transaction raise-max-fee {id}"
-        ));
-    } else if transaction.at("state") == "broadcast" && !is_mined {
-        stdout.hint(format_args!("\nTo bump its fee, run: strongroom transaction speed-up {id}"));
+    if let Some(advice) = fee_advice(&transaction) {
+        stdout.hint(Lines::blank().and(advice));
     }
     Ok(())
 }
 
-fn approved_by(session: &Session, details: &Value) -> String {
-    let votes = details.items("approval.votes").iter().filter(|vote| vote.at("vote") == "approve");
-    votes.map(|vote| session.user_name(vote.at("approver_id"))).collect::<Vec<_>>().join(", ")
+/// Suggests the command that gets a transaction a higher fee, if that would help it.
+fn fee_advice(transaction: &Transaction) -> Option<String> {
+    let id = suffix(transaction.id);
+    if sufficient_max_fee(transaction).is_some() {
+        return Some(format!(
+            "To propose the sufficient max fee, run: strongroom transaction raise-max-fee {id}"
+        ));
+    }
+    let is_mined = transaction.block_height.is_some()
+        || state_reason(transaction).is_some_and(|reason| WAITS_IN_BLOCK.contains(&&*reason.code));
+    (transaction.state == TransferState::Broadcast && !is_mined)
+        .then(|| format!("To bump its fee, run: strongroom transaction speed-up {id}"))
+}
+
+fn approved_by(session: &Session, details: &TransactionDetails) -> String {
+    let votes = details.approval.iter().flat_map(|approval| &approval.votes);
+    let approvals = votes.filter(|vote| vote.vote == Vote::Approve);
+    joined(approvals.map(|vote| session.user_name(vote.approver_id)))
 }
 
 /// Names the signers and cosigners that have signed the attempt with the transaction's txid, or
 /// else its newest attempt.
-fn signed_by(session: &Session, details: &Value) -> String {
-    let txid = details.at("transaction.txid");
-    let attempts = details.items("attempts");
-    let Some(attempt) = attempts.iter().rfind(|attempt| attempt.at("txid") == txid) else {
-        return String::new();
-    };
-    let Ok(key) = attempt.parse::<uuid::Uuid>("key") else { return String::new() };
-    let protocol = session.get_for_display(&format!("/keys/{key}")).parse::<Protocol>("protocol");
+fn signed_by(session: &Session, details: &TransactionDetails) -> Option<String> {
+    let txid = &details.transaction.txid;
+    let attempt = details.attempts.iter().rfind(|attempt| attempt.txid == *txid)?;
+    let key = KeyRow::for_display(session, attempt.key);
     // Other keys need all the signers that were asked. A multisig key may need only some of them.
-    if protocol.is_ok_and(|protocol| protocol.scheme() != KeyScheme::Multisig) && !txid.is_null() {
-        return session.names_of(&SIGNER, attempt.items("signers"));
+    if key.is_some_and(|key| key.protocol.scheme() != KeyScheme::Multisig) && txid.is_some() {
+        return Some(session.names_of::<SignerRow>(&attempt.signers));
     }
-    let partials = details.items("partial_signatures").iter();
-    let partials = partials.filter(|partial| partial.at("attempt") == attempt.at("attempt"));
-    let names = partials.map(|partial| match partial.text("name") {
-        name if name.is_empty() => format!("cosigner {}", partial.text("place")),
-        name => name,
-    });
-    names.collect::<Vec<_>>().join(", ")
+    let partials = details.partial_signatures.iter();
+    let partials = partials.filter(|partial| partial.attempt == attempt.attempt);
+    Some(joined(partials.map(|partial| {
+        partial.name.clone().unwrap_or_else(|| format!("cosigner {}", partial.place))
+    })))
 }
 
 fn raise_max_fee(
@@ -372,26 +415,22 @@ fn raise_max_fee(
     max_fee: Option<&Quantity>,
     stdout: &mut CliOutput<'_>,
 ) -> Result<()> {
-    let (id, before) = session.fetch(&TRANSACTION, reference)?;
-    let network = before.parse("network")?;
+    let (id, before) = session.fetch::<Transaction>(reference)?;
     let described = describe(&before);
-    let max_fee: Amount = match max_fee {
-        Some(max_fee) => max_fee.in_native_asset(network)?,
-        None if before.at(SUFFICIENT_MAX_FEE).is_null() => bail!(
+    let max_fee = match max_fee {
+        Some(max_fee) => max_fee.in_native_asset(before.network)?,
+        None => sufficient_max_fee(&before).with_context(|| format!(
             "{described} isn't waiting for a higher max fee: give an amount, or name its batch if it has one"
-        ),
-        None => before.parse(SUFFICIENT_MAX_FEE)?,
+        ))?,
     };
-    let (id, described) = match before.parse::<uuid::Uuid>(MEMBER_TO_RAISE) {
-        Ok(member) => {
-            (member, format!("withdrawal {} in {described}", before.short_id(MEMBER_TO_RAISE)))
-        }
-        Err(_) => (id, described),
+    // A stuck batch names the member to which the max fee applies.
+    let (id, described) = match reason_param::<TransferId>(&before, "withdrawal") {
+        Some(member) => (member, format!("withdrawal {} in {described}", short_id(member))),
+        None => (id, described),
     };
-    let action = json!({ "raise_max_fee": { "max_fee": max_fee } });
-    let shown = action.native_amount("raise_max_fee.max_fee", network);
+    let shown = native_amount(max_fee, before.network);
     let phrase = format!("raise the max fee of {described} to {shown}");
-    propose_recovery(session, id, &action, &phrase, stdout)
+    propose_recovery(session, id, RecoveryAction::RaiseMaxFee { max_fee }, &phrase, stdout)
 }
 
 fn speed_up(
@@ -400,53 +439,58 @@ fn speed_up(
     max_fee: Option<&Quantity>,
     stdout: &mut CliOutput<'_>,
 ) -> Result<()> {
-    let (id, before) = session.fetch(&TRANSACTION, reference)?;
-    let network = before.parse("network")?;
-    let max_fee = max_fee.map(|fee| fee.in_native_asset(network)).transpose()?;
-    let after =
-        session.post(&format!("/transactions/{id}/speed-up"), json!({ "max_fee": max_fee }))?;
-    let mut text = format!(
+    let (id, before) = session.fetch::<Transaction>(reference)?;
+    let max_fee = max_fee.map(|fee| fee.in_native_asset(before.network)).transpose()?;
+    let request = SpeedUp { max_fee, max_fee_decimal: None };
+    let after = session.post::<Transaction>(&format!("/transactions/{id}/speed-up"), &request)?;
+    let mut text = Lines::from(format_args!(
         "Switched {} to high priority, within its max fee of {}.",
         describe(&after),
-        after.native_amount("max_fee", network)
-    );
-    if max_fee.is_some() && after.at("recovery_approval_id").is_string() {
-        let next_step = session.next_step_of(&after, "recovery_approval_id");
-        text = format!("{text}\nProposed to raise the max fee.\n{next_step}");
+        native_amount(after.max_fee, before.network)
+    ));
+    if max_fee.is_some() && after.recovery_approval_id.is_some() {
+        text.push("Proposed to raise the max fee.");
+        text.push(session.next_step_of(after.recovery_approval_id));
     }
     stdout.report(&after, text)
 }
 
 impl CancelTransaction {
     fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
-        let (id, transaction) = session.fetch(&TRANSACTION, &self.transaction.transaction)?;
+        let (id, transaction) = session.fetch::<Transaction>(&self.transaction.transaction)?;
         let described = describe(&transaction);
         if !self.on_chain {
-            if has_state(&transaction, &IN_FLIGHT) {
+            if phase(transaction.state) == Phase::InFlight {
                 bail!(
                     "{described} may already be signed, so only a quorum can cancel it: add --on-chain"
                 );
             }
-            let canceled = session.post(&format!("/transactions/{id}/cancel"), json!({}))?;
+            let path = format!("/transactions/{id}/cancel");
+            let canceled = session.post::<Transaction>(&path, &EmptyBody {})?;
             return stdout.report(&canceled, format_args!("Canceled {described}."));
         }
-        let excluded_by = self.excluded_by.as_ref().map(|txid| {
-            json!({ "transaction": txid, "utxos": self.utxos, "next_nonce": self.next_nonce })
+        let utxos = self.utxos.iter().map(|utxo| parse_argument("--utxo", utxo));
+        let (utxos, next_nonce) = (utxos.collect::<Result<_>>()?, self.next_nonce);
+        let excluded_by = self.excluded_by.clone().map(|transaction| ExcludedBy {
+            transaction,
+            utxos,
+            next_nonce,
         });
-        let action = json!({ "cancel_on_chain": { "excluded_by": excluded_by } });
-        propose_recovery(session, id, &action, &format!("cancel {described} on chain"), stdout)
+        let action = RecoveryAction::CancelOnChain { excluded_by };
+        propose_recovery(session, id, action, &format!("cancel {described} on chain"), stdout)
     }
 }
 
 /// Opens an approval request about a stuck transaction. `phrase` completes "Proposed to …".
 fn propose_recovery(
     session: &Session,
-    id: uuid::Uuid,
-    action: &Value,
+    id: TransferId,
+    action: RecoveryAction,
     phrase: &str,
     stdout: &mut CliOutput<'_>,
 ) -> Result<()> {
-    let approval = session
-        .post(&format!("/transactions/{id}/recovery-actions"), json!({ "action": action }))?;
-    stdout.report(&approval, format_args!("Proposed to {phrase}.\n{}", next_step(&approval)))
+    let request = ProposeRecoveryAction { action, expires_in_s: None };
+    let approval =
+        session.post::<Approval>(&format!("/transactions/{id}/recovery-actions"), &request)?;
+    stdout.report(&approval, proposed(phrase, &approval))
 }

@@ -4,23 +4,26 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, ensure};
 use clap::{Args, Subcommand};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize, de::IgnoredAny};
+use strongroom_api_types::{
+    requests::SetContact,
+    responses::{ServiceAccountView, UserView, Users},
+};
 use strongroom_domain::{
     Bytes, Digest, IdOrLabel, UserId,
     approval_key::ApprovalKey,
     governance::{Role, User, UserChange},
     policy::Label,
-    proposal::Subject,
 };
 use strongroom_terminal::{CliOutput, Table, parse_label, parse_role, read_json};
 
 use crate::{
     approval_key::parse_public_key,
+    arguments::parse_argument,
+    display::{joined, optional, short_id, time},
     enrollment_file::{ApproverEnrollment, UserInit, approver_fingerprint, random_user},
-    fields::{Fields as _, unless_empty},
     invitation::Invite,
-    session::{Session, next_step, report_list},
+    session::{Session, proposed, report_list},
     suspension::SuspensionCommand,
 };
 
@@ -148,7 +151,11 @@ impl UserCommand {
             Self::SetContact { user, name, email } => {
                 let id = session.find_user(&user.user)?;
                 let (path, user) = (format!("/contacts/{id}"), session.describe_user(id));
-                let contact = session.post(&path, json!({ "name": name, "email": email }))?;
+                let request = SetContact {
+                    name: Some(parse_argument("--name", name)?),
+                    email: email.clone(),
+                };
+                let contact = session.post::<IgnoredAny>(&path, &request)?;
                 return stdout.report(&contact, format_args!("User {user} is now called {name}."));
             }
             Self::Remove(UserArgument { user }) => {
@@ -169,7 +176,7 @@ impl UserCommand {
             Self::RemoveKey { user: UserArgument { user }, key } => {
                 let (id, listed) = fetch(session, user)?;
                 let suffix = key.as_suffix().unwrap_or(key.as_str()).to_ascii_lowercase();
-                let mut keys = approval_keys(&listed)?.into_iter().map(|key| key.public().clone());
+                let mut keys = listed.approval_keys.iter().map(|key| key.public().clone());
                 let is_it = |public: &Bytes| {
                     key.as_suffix().is_some() && public.to_string().ends_with(&suffix)
                 };
@@ -183,49 +190,59 @@ impl UserCommand {
                 (UserChange::RemoveKey { user: id, key: found }, "remove an approval key of")
             }
         };
-        let user = change.user().map(|user| session.describe_user(user)).unwrap_or_default();
-        let action = format!("{action} {user}");
-        session.propose(&Subject::Users(change), &action, stdout)
+        let user = change.user().context("the change names no user")?;
+        let action = format!("{action} {}", session.describe_user(user));
+        session.propose(change, &action, stdout)
     }
 }
 
-fn fetch(session: &Session, reference: &IdOrLabel) -> Result<(UserId, Value)> {
+fn fetch(session: &Session, reference: &IdOrLabel) -> Result<(UserId, UserView)> {
     let id = session.find_user(reference)?;
-    let listed = session.get("/users")?;
-    let user = listed.items("users").iter().find(|user| *user.at("user") == json!(id));
-    Ok((
-        id,
-        user.with_context(|| format!("{reference} isn't a user: see `strongroom user list`"))?
-            .clone(),
-    ))
+    let user = session.get::<Users>("/users")?.users.into_iter().find(|user| user.user == id);
+    Ok((id, user.with_context(|| format!("{reference} isn't a user: see `strongroom user list`"))?))
 }
 
-fn approval_keys(user: &Value) -> Result<Vec<ApprovalKey>> {
-    user.parse("approval_keys")
+fn role_names(roles: &[Role]) -> String {
+    joined(roles.iter().map(|role| role.name()))
 }
 
-/// Returns the flags of a user or service account that deserve attention.
-fn remarks(user: &Value) -> String {
-    let flags =
-        [("suspended", "SUSPENDED"), ("auto_approver", "auto-approver"), ("invited", "invited")];
-    let mut remarks: Vec<_> = flags
-        .iter()
-        .filter(|(flag, _)| user.is(flag))
-        .map(|(_, text)| (*text).to_owned())
-        .collect();
-    remarks.push(unless_empty(&user.time("expires_at"), |time| {
-        format!("service account until {time}")
-    }));
-    remarks.retain(|remark| !remark.is_empty());
-    remarks.join(", ")
+/// Returns the flags of a user that deserve attention.
+fn remarks(user: &UserView) -> String {
+    let flags = [
+        user.suspended.then_some("SUSPENDED"),
+        user.auto_approver.then_some("auto-approver"),
+        user.invited.then_some("invited"),
+    ];
+    joined(flags.into_iter().flatten())
+}
+
+/// A row of `strongroom user list`.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Member {
+    User(UserView),
+    ServiceAccount(ServiceAccountView),
 }
 
 fn list(session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
-    let listed = session.get("/users")?;
-    let rows = [listed.items("users"), listed.items("service_accounts")].concat();
-    report_list(stdout, &rows, "users", ["ID", "NAME", "ROLES", "GROUPS", "REMARKS"], |user| {
-        let id = user.short_id("user") + &user.short_id("service_account");
-        [id, user.text("name"), user.text("roles"), user.text("groups"), remarks(user)]
+    let Users { users, service_accounts, .. } = session.get("/users")?;
+    let accounts = service_accounts.into_iter().map(Member::ServiceAccount);
+    let rows: Vec<_> = users.into_iter().map(Member::User).chain(accounts).collect();
+    let headings = ["ID", "NAME", "ROLES", "GROUPS", "REMARKS"];
+    report_list(stdout, &rows, "users", headings, |member| match member {
+        Member::User(user) => [
+            short_id(user.user),
+            optional(user.name.as_ref()),
+            role_names(&user.roles),
+            joined(&user.groups),
+            remarks(user),
+        ],
+        Member::ServiceAccount(account) => {
+            let flag = if account.suspended { "SUSPENDED, " } else { "" };
+            let remarks = format!("{flag}service account until {}", time(account.expires_at));
+            let id = short_id(account.service_account);
+            [id, String::new(), role_names(&account.roles), String::new(), remarks]
+        }
     })
 }
 
@@ -233,12 +250,12 @@ fn show(session: &Session, reference: &IdOrLabel, stdout: &mut CliOutput<'_>) ->
     let (id, user) = fetch(session, reference)?;
     let fields = [
         ("ID", id.to_string()),
-        ("Name", user.text("name")),
-        ("Roles", user.text("roles")),
-        ("Groups", user.text("groups")),
+        ("Name", optional(user.name.as_ref())),
+        ("Roles", role_names(&user.roles)),
+        ("Groups", joined(&user.groups)),
         ("Remarks", remarks(&user)),
     ];
-    let keys = approval_keys(&user)?.into_iter().map(|key| match &key {
+    let keys = user.approval_keys.iter().map(|key| match key {
         ApprovalKey::Ed25519 { key } => ("Ed25519 key", key.to_string()),
         ApprovalKey::P256 { key } => ("P-256 key", key.to_string()),
         ApprovalKey::WebAuthn { key, origin, .. } => ("Passkey", format!("{key} at {origin}")),
@@ -272,16 +289,16 @@ impl AddUser {
             invitation,
             auto_approver: self.auto_approver,
         };
-        let approval = session.open_approval(&Subject::Users(UserChange::Enroll(user)))?;
-        let path = format!("/approvals/{}/contact", approval.parse::<uuid::Uuid>("id")?);
+        let approval = session.open_approval(UserChange::Enroll(user))?;
+        let path = format!("/approvals/{}/contact", approval.id);
+        let contact = SetContact { name: Some(self.name.clone()), email: None };
         // The proposal is open by now, so failing here would invite a duplicate.
-        if let Err(error) = session.post(&path, json!({ "name": self.name })) {
+        if let Err(error) = session.post::<IgnoredAny>(&path, &contact) {
             stdout.hint(format_args!(
                 "The name wasn't stored: {error}. See `strongroom user set-contact`."
             ));
         }
-        let text =
-            format!("Proposed to enroll {} with the ID {id}.\n{}", self.name, next_step(&approval));
-        stdout.report(&approval, text)
+        let action = format!("enroll {} with the ID {id}", self.name);
+        stdout.report(&approval, proposed(&action, &approval))
     }
 }

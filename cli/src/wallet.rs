@@ -2,18 +2,27 @@
 
 use anyhow::Result;
 use clap::{ArgGroup, Args, Subcommand};
-use serde_json::{Value, json};
-use strongroom_domain::{IdOrLabel, Network, WalletId, policy::Label};
-use strongroom_terminal::{CliOutput, Table, parse_label};
+use serde_json::json;
+use strongroom_api_types::{
+    KeyRow, KeyState, SignerRow,
+    objects::{Account, Address, Client, Wallet},
+    requests::{DeriveAddress, MirrorAddress},
+    responses::{ListPage, WalletBalance, WalletDescriptor},
+};
+use strongroom_domain::{
+    IdOrLabel, Network, WalletId, labels::LabelTarget, policy::Label, proposal::ExtendWallet,
+};
+use strongroom_terminal::{CliOutput, Lines, Table, parse_label};
 
 use crate::{
-    fields::Fields as _,
+    Received,
+    display::{amount, joined, message, optional, short_id, time, words},
     frozen_balance::FrozenBalanceCommand,
-    lookup::{ACCOUNT, CLIENT, SIGNER, WALLET},
     new_wallet::CreateWallet,
     quantity::Quantity,
+    resource::Resource as _,
     rotation::{RotateAll, WalletRotation},
-    session::{ListLimit, Session, next_step, report_list},
+    session::{ListLimit, Session, next_step, optional_filter, report_list},
 };
 
 #[derive(Subcommand)]
@@ -123,54 +132,53 @@ impl WalletCommand {
         match self {
             Self::Create(create) => create.run(session, stdout),
             Self::List { network, limit } => {
-                let filters = [("network", network.map(|network| network.to_string()))];
-                let rows = session.newest_rows("/wallets", &filters, limit, stdout)?;
+                let filters = [optional_filter("network", *network)];
+                let rows = session.newest_rows::<Wallet>("/wallets", &filters, limit, stdout)?;
                 let headings = ["ID", "LABEL", "NETWORK", "TIER", "STATE", "BALANCE"];
                 report_list(stdout, &rows, "wallets", headings, |wallet| {
-                    let [label, network, tier] =
-                        ["label", "network", "tier"].map(|path| wallet.text(path));
                     [
-                        wallet.short_id("id"),
-                        label,
-                        network,
-                        tier,
+                        short_id(wallet.id),
+                        optional(wallet.label.as_ref()),
+                        wallet.network.to_string(),
+                        wallet.tier.name().to_owned(),
                         state(session, wallet),
-                        balances(session, wallet),
+                        balances(session, wallet.id),
                     ]
                 })
             }
             Self::Show(named) => show(session, &named.wallet, stdout),
             Self::Address(address) => address.run(session, stdout),
             Self::Rename { wallet, label } => {
-                session.rename(&WALLET, &wallet.wallet, label, stdout)
+                session.rename::<Wallet>(&wallet.wallet, LabelTarget::Wallet, label, stdout)
             }
             Self::Rotate(rotation) => rotation.run(session, stdout),
             Self::RotateAll(rotations) => rotations.run(session, stdout),
             Self::Extend { wallet, network } => {
-                let wallet = WalletId(session.find(&WALLET, &wallet.wallet)?);
-                let subject = json!({ "extend_wallet": { "wallet": wallet, "network": network } });
-                let approval = session.open_approval(&subject)?;
+                let wallet = session.find::<Wallet>(&wallet.wallet)?;
+                let approval = session.open_approval(ExtendWallet { wallet, network: *network })?;
                 let sibling = wallet.sibling(*network);
-                let (id, next_step) = (IdOrLabel::abbreviate(sibling), next_step(&approval));
-                let text = format!("Proposed the sibling wallet {id} on {network}.\n{next_step}");
+                let text =
+                    format!("Proposed the sibling wallet {} on {network}.", short_id(sibling));
+                let text = Lines::from(text).and(next_step(&approval));
                 stdout.report(&json!({ "approval": approval, "sibling_id": sibling }), text)
             }
             Self::Mirror { wallet, address, account } => {
                 let path =
-                    format!("/wallets/{}/mirrored-addresses", session.find(&WALLET, wallet)?);
-                let account = session.find_optional(&ACCOUNT, account.as_ref())?;
-                let mirrored =
-                    session.post(&path, json!({ "address": address, "account_id": account }))?;
-                let client = session.name_of(&CLIENT, mirrored.at("client_id"));
+                    format!("/wallets/{}/mirrored-addresses", session.find::<Wallet>(wallet)?);
+                let account_id = session.find_optional::<Account>(account.as_ref())?;
+                let request = MirrorAddress { address: address.clone(), account_id };
+                let mirrored = session.post::<Address>(&path, &request)?;
+                let client = session.names_of::<Client>(mirrored.client_id.as_slice());
                 stdout.report(
                     &mirrored,
                     format_args!("Funds at {address} will be credited to {client}."),
                 )
             }
             Self::Descriptor(named) => {
-                let id = session.find(&WALLET, &named.wallet)?;
-                let descriptors = session.get(&format!("/wallets/{id}/descriptor"))?;
-                stdout.report(&descriptors, descriptors.text("descriptor"))
+                let id = session.find::<Wallet>(&named.wallet)?;
+                let descriptors: Received<WalletDescriptor> =
+                    session.get(&format!("/wallets/{id}/descriptor"))?;
+                stdout.report(&descriptors, descriptors.descriptor.as_str())
             }
             Self::FrozenBalance(command) => command.run(session, stdout),
         }
@@ -178,60 +186,62 @@ impl WalletCommand {
 }
 
 /// A wallet stays active while its key is quarantined, although it can't pay.
-fn state(session: &Session, wallet: &Value) -> String {
-    let id = wallet.parse::<uuid::Uuid>("key_id").unwrap_or_default();
-    let is_quarantined =
-        session.get_for_display(&format!("/keys/{id}")).at("state") == "quarantined";
-    wallet.words("state") + if is_quarantined { ", but its key is quarantined" } else { "" }
+fn state(session: &Session, wallet: &Wallet) -> String {
+    let key = KeyRow::for_display(session, wallet.key_id);
+    let is_quarantined = key.is_some_and(|key| key.state == KeyState::Quarantined);
+    words(wallet.state) + if is_quarantined { ", but its key is quarantined" } else { "" }
 }
 
 /// Returns what the wallet holds according to the ledger, such as `2 ETH, 150 USDC`.
-fn balances(session: &Session, wallet: &Value) -> String {
-    let id = wallet.parse::<uuid::Uuid>("id").unwrap_or_default();
-    let balances = session.get_for_display(&format!("/wallets/{id}/balances"));
-    let amounts: Vec<_> =
-        balances.items("data").iter().map(|balance| balance.amount("amount")).collect();
-    amounts.join(", ")
+fn balances(session: &Session, id: WalletId) -> String {
+    let page: Option<ListPage<WalletBalance>> =
+        session.get_for_display(&format!("/wallets/{id}/balances"));
+    let balances = page.iter().flat_map(|page| &page.data);
+    joined(balances.map(|balance| amount(balance.amount_decimal.as_deref(), balance.asset)))
 }
 
 fn show(session: &Session, reference: &IdOrLabel, stdout: &mut CliOutput<'_>) -> Result<()> {
-    let (id, wallet) = session.fetch(&WALLET, reference)?;
-    let key = session.get_for_display(&format!("/keys/{}", wallet.parse::<uuid::Uuid>("key_id")?));
+    let (id, wallet) = session.fetch::<Wallet>(reference)?;
+    let key = KeyRow::for_display(session, wallet.key_id);
+    let key = key.as_ref();
+    let detail = wallet.unverified.as_ref().and_then(|live| live.state_reason.as_ref());
     let fields = Table::fields([
         ("ID", id.to_string()),
-        ("Label", wallet.text("label")),
-        ("Network", wallet.text("network")),
-        ("Tier", wallet.text("tier")),
+        ("Label", optional(wallet.label.as_ref())),
+        ("Network", wallet.network.to_string()),
+        ("Tier", wallet.tier.name().to_owned()),
         ("State", state(session, &wallet)),
-        ("Detail", wallet.text("unverified.state_reason.message")),
-        ("Failure", wallet.text("failure.message")),
-        ("Balance", balances(session, &wallet)),
-        ("Key", wallet.short_id("key_id")),
-        ("Protocol", key.text("protocol")),
-        ("Threshold", key.text("threshold")),
-        ("Signers", session.names_of(&SIGNER, key.items("participants"))),
-        ("Successor", session.name_of(&WALLET, wallet.at("successor_id"))),
-        ("Sibling of", session.name_of(&WALLET, wallet.at("original_id"))),
-        ("Created", wallet.time("created_at")),
+        ("Detail", message(detail)),
+        ("Failure", message(wallet.failure.as_ref())),
+        ("Balance", balances(session, id)),
+        ("Key", short_id(wallet.key_id)),
+        ("Protocol", optional(key.map(|key| key.protocol.name()))),
+        ("Threshold", optional(key.map(|key| key.threshold))),
+        ("Signers", optional(key.map(|key| session.names_of::<SignerRow>(&key.participants)))),
+        ("Successor", session.names_of::<Wallet>(wallet.successor_id.as_slice())),
+        ("Sibling of", session.names_of::<Wallet>(wallet.original_id.as_slice())),
+        ("Created", time(wallet.created_at)),
     ]);
     stdout.report(&wallet, fields)
 }
 
 impl CreateAddress {
     fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
-        let (id, wallet) = session.fetch(&WALLET, &self.wallet.wallet)?;
-        let network = wallet.parse("network")?;
-        let request = json!({
-            "client_id": session.find_optional(&CLIENT, self.client.as_ref())?,
-            "account_id": session.find_optional(&ACCOUNT, self.account.as_ref())?,
-            "amount": self.amount.as_ref().map(|amount| amount.in_native_asset(network)).transpose()?,
-        });
-        let address = session.post(&format!("/wallets/{id}/addresses"), request)?;
-        stdout.hint(format_args!(
-            "Deposits there belong to {}.",
-            session.describe_client(address.at("client_id"))
-        ));
-        let invoice = address.text("unverified.invoice");
-        stdout.report(&address, if invoice.is_empty() { address.text("address") } else { invoice })
+        let (id, wallet) = session.fetch::<Wallet>(&self.wallet.wallet)?;
+        let amount = self.amount.as_ref().map(|amount| amount.in_native_asset(wallet.network));
+        let request = DeriveAddress {
+            client_id: session.find_optional::<Client>(self.client.as_ref())?,
+            account_id: session.find_optional::<Account>(self.account.as_ref())?,
+            amount: amount.transpose()?,
+        };
+        let address = session.post::<Address>(&format!("/wallets/{id}/addresses"), &request)?;
+        if let Some(client) = address.client_id {
+            stdout.hint(format_args!(
+                "Deposits there belong to {}.",
+                session.describe_client(client)
+            ));
+        }
+        let invoice = address.unverified.as_ref().and_then(|live| live.invoice.as_deref());
+        stdout.report(&address, invoice.unwrap_or(address.address.as_str()))
     }
 }

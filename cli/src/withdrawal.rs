@@ -4,20 +4,23 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::{ArgGroup, Args};
-use serde_json::{Value, json};
+use strongroom_api_types::{
+    DestinationRow, PolicyRow, RequestTransaction, RequestedCall, TransferState,
+    objects::{Account, Client, Transaction, Wallet},
+};
 use strongroom_chains::payable;
 use strongroom_domain::{
-    Asset, IdOrLabel, Network,
-    call::{Call, Function},
-    policy::{Policy, decimal_places, parse_amount},
+    Amount, Asset, IdOrLabel, Network, Priority, WalletId,
+    call::Function,
+    policy::{decimal_places, parse_amount},
 };
-use strongroom_terminal::CliOutput;
+use strongroom_terminal::{CliOutput, Lines};
 
 use crate::{
-    fields::{Fields as _, unless_empty},
-    lookup::{ACCOUNT, CLIENT, WALLET},
+    arguments::parse_argument,
+    display::{amount, native_amount, optional, short_id, words},
     quantity::Quantity,
-    session::Session,
+    session::{Session, filter},
     transaction::{describe, waiting_for},
 };
 
@@ -65,20 +68,24 @@ pub(crate) struct CreateWithdrawal {
 
 impl CreateWithdrawal {
     pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
-        let (wallet_id, wallet) = session.fetch(&WALLET, &self.wallet)?;
-        let network = wallet.parse("network")?;
+        let (wallet_id, wallet) = session.fetch::<Wallet>(&self.wallet)?;
+        let network = wallet.network;
         let (asset, amount) = self.amount.on(network, session)?;
         let (destination, shown) = self.destination(session, network)?;
         let max_fee = self.max_fee.as_ref().map(|fee| fee.in_native_asset(network)).transpose()?;
-        let request = json!({
-            "external_id": self.external_id, "wallet_id": wallet_id, "asset": asset,
-            "client_id": session.find_optional(&CLIENT, self.client.as_ref())?,
-            "account_id": session.find_optional(&ACCOUNT, self.account.as_ref())?,
-            "amount": amount, "destination": destination, "max_fee": max_fee,
-            "priority": self.priority, "auto_sign": !self.no_auto_sign, "subtract_fee": self.subtract_fee,
-            "call": self.read_call(session, asset, &destination)?,
-        });
-        request_transaction(session, request, &shown, stdout)
+        let priority = self.priority.as_ref().map(|name| parse_argument("--priority", name));
+        let order = new_order(&self.external_id, wallet_id, asset, amount, &destination)?;
+        let request = RequestTransaction {
+            client_id: session.find_optional::<Client>(self.client.as_ref())?,
+            account_id: session.find_optional::<Account>(self.account.as_ref())?,
+            max_fee,
+            priority: priority.unwrap_or(Ok(order.priority))?,
+            auto_sign: Some(!self.no_auto_sign),
+            subtract_fee: self.subtract_fee,
+            call: self.read_call(session, asset, &destination)?,
+            ..order
+        };
+        request_transaction(session, &request, &shown, stdout)
     }
 
     /// Returns the address to pay, and how to display it. An address takes precedence, so that no
@@ -86,10 +93,10 @@ impl CreateWithdrawal {
     fn destination(&self, session: &Session, network: Network) -> Result<(String, String)> {
         let to = &self.to;
         let Err(problem) = payable(network, to) else { return Ok((to.clone(), to.clone())) };
-        let filters = [("network", Some(network.to_string())), ("q", Some(to.clone()))];
-        let mut listed = session.all_rows("/destinations", &filters)?;
+        let filters = [filter("network", network), filter("q", to)];
+        let mut listed: Vec<DestinationRow> = session.all_rows("/destinations", &filters)?;
         listed.retain(|row| {
-            row.is("listed") && row.text("label").to_lowercase() == to.to_lowercase()
+            row.listed && optional(row.label.as_ref()).to_lowercase() == to.to_lowercase()
         });
         match listed.as_slice() {
             [] => {
@@ -97,10 +104,11 @@ impl CreateWithdrawal {
                     "--to \"{to}\" is neither an allowlisted destination's label nor valid: {problem}. See `strongroom policy show`"
                 )
             }
-            [row] if payable(network, &row.text("address")).is_ok() => Ok((
-                row.text("address"),
-                format!("{} ({})", row.text("label"), row.text("address")),
-            )),
+            [DestinationRow { address, label, .. }]
+                if payable(network, address.as_str()).is_ok() =>
+            {
+                Ok((address.to_string(), format!("{} ({address})", optional(label.as_ref()))))
+            }
             _ => bail!("\"{to}\" stands for several addresses on {network}: pass one with --to"),
         }
     }
@@ -112,9 +120,9 @@ impl CreateWithdrawal {
         session: &Session,
         asset: Asset,
         destination: &str,
-    ) -> Result<Option<Call>> {
+    ) -> Result<Option<RequestedCall>> {
         let Some(name) = &self.call else { return Ok(None) };
-        let policy: Policy = session.get("/policy")?.parse("policy")?;
+        let PolicyRow { policy, .. } = session.get("/policy")?;
         let network = asset.network();
         let contract = policy.contracts().find(|contract| {
             contract.network == network
@@ -138,26 +146,54 @@ impl CreateWithdrawal {
                 *value = parse_amount(&number, decimal_places(&policy.tokens, unit)?)?.to_string();
             }
         }
-        Ok(Some(Call { function: function.clone(), values }))
+        Ok(Some(RequestedCall { function: function.as_str().to_owned(), values }))
     }
+}
+
+/// Returns an order that has no payer yet, and leaves every option to the server.
+pub(crate) fn new_order(
+    external_id: &str,
+    wallet_id: WalletId,
+    asset: Asset,
+    amount: Amount,
+    destination: &str,
+) -> Result<RequestTransaction> {
+    Ok(RequestTransaction {
+        external_id: parse_argument("--external-id", external_id)?,
+        order_date: None,
+        client_id: None,
+        account_id: None,
+        wallet_id,
+        asset,
+        amount: Some(amount),
+        amount_decimal: None,
+        subtract_fee: false,
+        destination: destination.to_owned(),
+        call: None,
+        max_fee: None,
+        max_fee_decimal: None,
+        priority: Priority::default(),
+        fee_account_id: None,
+        auto_sign: None,
+        expires_in_s: None,
+    })
 }
 
 /// Sends a request for a transaction, and reports whether it is new. `destination` is for display.
 pub(crate) fn request_transaction(
     session: &Session,
-    request: Value,
+    request: &RequestTransaction,
     destination: &str,
     stdout: &mut CliOutput<'_>,
 ) -> Result<()> {
-    let external_id = request.text("external_id");
-    let earlier =
-        session.all_rows("/transactions", &[("external_id", Some(external_id.clone()))])?;
+    let external_id = &request.external_id;
+    let earlier: Vec<Transaction> =
+        session.all_rows("/transactions", &[filter("external_id", external_id)])?;
     // The ledger's external IDs are unique only per client, which wouldn't stop a repeated command
     // whose names now resolve differently.
-    let has_same_payer = |other: &Value| {
-        ["client_id", "account_id"]
-            .iter()
-            .any(|id| request.at(id).is_string() && other.at(id) == request.at(id))
+    let has_same_payer = |other: &Transaction| {
+        request.client_id.is_some_and(|client| other.client_id == Some(client))
+            || request.account_id == Some(other.account_id)
     };
     if let Some(other) = earlier.first().filter(|_| !earlier.iter().any(has_same_payer)) {
         bail!(
@@ -165,28 +201,25 @@ pub(crate) fn request_transaction(
             describe(other)
         );
     }
-    let transaction = session.post("/transactions", request)?;
+    let transaction = session.post::<Transaction>("/transactions", request)?;
     let what = format!(
         "{} {}: {} from {} to {destination}, network fee at most {}.",
-        transaction.words("type"),
-        transaction.short_id("id"),
-        transaction.amount("amount"),
-        session.describe_client(transaction.at("client_id")),
-        transaction.native_amount("max_fee", transaction.parse("network")?),
+        words(transaction.r#type),
+        short_id(transaction.id),
+        amount(transaction.amount_decimal.as_deref(), transaction.asset),
+        optional(transaction.client_id.map(|client| session.describe_client(client))),
+        native_amount(transaction.max_fee, transaction.network),
     );
-    let outcome = if earlier.iter().any(|other| other.at("id") == transaction.at("id")) {
+    let outcome = if earlier.iter().any(|other| other.id == transaction.id) {
         format!("Nothing was created, because {external_id} is already {what}")
     } else {
         format!("Created {what}")
     };
-    let next_step = if transaction.at("state") == "pending_approval" {
-        session.next_step_of(&transaction, "approval_id")
+    let next_step = if transaction.state == TransferState::PendingApproval {
+        session.next_step_of(transaction.approval_id)
     } else {
-        format!(
-            "It is {}{}.",
-            transaction.words("state"),
-            unless_empty(&waiting_for(session, &transaction), |why| format!(": {why}"))
-        )
+        let why = optional(waiting_for(session, &transaction).map(|why| format!(": {why}")));
+        format!("It is {}{why}.", words(transaction.state)).into()
     };
-    stdout.report(&transaction, format_args!("{outcome}\n{}", next_step.trim_end()))
+    stdout.report(&transaction, Lines::from(outcome).and(next_step))
 }

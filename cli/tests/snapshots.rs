@@ -71,21 +71,42 @@ fn golden_errors_before_any_request() {
         .check(&format!("{unconfigured}\n{configured}"));
 }
 
-/// A compromised server, which puts escape sequences and line breaks into everything.
+const HOSTILE: &str = "a\u{1b}[2J\nforged";
+const ID_PREFIX: &str = "0193a5b0-0000-7000-8000-0000";
+const TIME: &str = "2026-01-31T12:00:00.000000Z";
+
+/// A compromised server, which puts escape sequences and line breaks into every free text.
 fn hostile_response(request: &str) -> (u16, Value) {
+    let reason = json!({ "code": "x", "params": {}, "message": HOSTILE });
     let wallet = |id: &str, label: &str| {
-        let id = format!("0193a5b0-0000-7000-8000-0000{id}");
-        json!({ "id": id, "label": label, "network": "bitcoin", "tier": "hot\u{1b}[2J", "state": "active\nforged" })
+        json!({
+            "id": format!("{ID_PREFIX}{id}"), "label": label, "network": "bitcoin", "tier": "hot",
+            "state": "active", "key_id": format!("{ID_PREFIX}00000001"), "failure": reason,
+            "created_at": TIME, "updated_at": TIME, "log_position": 1,
+        })
     };
     let wallets =
         [wallet("dc78800d", "Hot"), wallet("c341d03f", "Twin"), wallet("5e9f0a1b", "twin")];
+    let list = |data| (200, json!({ "object": "list", "data": data, "has_more": false }));
+    let asset = |symbol: &str| json!({ "id": "", "object": "asset", "network": "bitcoin", "symbol": symbol, "decimals": 8 });
     match request.split([' ', '?']).take(2).collect::<Vec<_>>().as_slice() {
-        ["GET", "/api/v1/wallets"] => (200, json!({ "data": wallets })),
+        ["GET", "/api/v1/wallets"] => list(json!(wallets)),
         ["GET", path] if path.ends_with("dc78800d") => (200, wallet("dc78800d", "Hot")),
-        ["GET", "/api/v1/assets"] => {
-            (200, json!({ "data": [{ "network": "bitcoin", "symbol": "BTC" }] }))
+        ["GET", path] if path.ends_with("c341d03f") => {
+            let mut wallet = wallet("c341d03f", "Twin");
+            wallet.as_object_mut().unwrap().insert("tier".to_owned(), HOSTILE.into());
+            (200, wallet)
         }
-        ["GET", _] => (200, json!({ "data": [] })),
+        ["GET", path] if path.ends_with("/balances") => list(json!([{
+            "object": "wallet_balance", "wallet_id": format!("{ID_PREFIX}dc78800d"),
+            "asset": "bitcoin/btc", "amount": "1", "amount_decimal": HOSTILE,
+        }])),
+        ["GET", path] if path.ends_with("/descriptor") => (
+            200,
+            json!({ "wallet": "", "network": "", "descriptor": HOSTILE, "deposit": "", "change": "" }),
+        ),
+        ["GET", "/api/v1/assets"] => list(json!([asset("BTC"), asset(HOSTILE)])),
+        ["GET", _] => list(json!([])),
         ["POST", "/api/v1/freezes"] => {
             (403, json!({ "code": "forbidden", "detail": "not\u{9b}2J yours" }))
         }
@@ -114,6 +135,9 @@ fn golden_errors_and_output_from_a_hostile_server() {
     });
     let lines = [
         "wallet|list",
+        "wallet|show|Hot",
+        "wallet|descriptor|Hot",
+        "wallet|show|c341d03f",
         "wallet|show|Cold",
         "wallet|show|Twin",
         "transaction|create|0.5 LTC|--to|desk|--wallet|Hot|--client|Aurora|--external-id|1",

@@ -47,7 +47,7 @@ pub(super) fn deliver_to_all(
                     format!("FAILED: {error:#}")
                 }
             };
-            stdout.text(&format!("{name}: {line}\n"))?;
+            stdout.text(format_args!("{name}: {line}"))?;
         }
         failed.sort();
         Ok(failed)

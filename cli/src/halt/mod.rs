@@ -15,21 +15,26 @@ use anyhow::{Context as _, Result, ensure};
 use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use strongroom_api_types::{
+    requests::RecordHalt,
+    responses::{EmergencyHalt, HaltRecorded},
+};
 use strongroom_domain::{
     Bytes, FreezeId, IdOrLabel, LogId, SignerId, approval_message,
     freeze::{Halt, MAX_REASON, SignedHalt, halt_wire::HaltRequest},
     policy::Label,
+    proposal::{LiftUnrecordedHalts, Subject, Unfreeze},
 };
-use strongroom_terminal::{CliOutput, counted, wait_for};
+use strongroom_terminal::{CliOutput, Lines, counted, wait_for};
 use tokio::time::timeout;
 
 use self::{delivery::deliver_to_all, setup::HaltSetup};
 
 use crate::{
-    UserConfig,
-    fields::Fields as _,
+    Received, UserConfig,
+    display::short_id,
     lookup::with_advice,
-    session::{Session, next_step, report_list},
+    session::{Session, proposed, report_list},
 };
 
 /// How long to wait for the server, which must not delay the result.
@@ -100,15 +105,19 @@ impl HaltArguments {
             "nothing was halted: --reason takes no subcommand"
         );
         match &self.command {
-            None => halt(&config.read()?, self.reason.as_deref().unwrap_or_default(), stdout),
+            None => {
+                let reason = self.reason.as_deref().context("a halt requires --reason")?;
+                halt(&config.read()?, reason, stdout)
+            }
             Some(HaltCommand::Setup(setup)) => setup.run(session, stdout),
             Some(HaltCommand::Drill) => drill(&config.read()?, stdout),
             Some(HaltCommand::List) => {
                 let headings = ["ID", "SIGNED BY", "IN THE LOG", "REASON"];
-                report_list(stdout, session.get("/halts")?.items(""), "halts", headings, |halt| {
-                    let recorded = if halt.at("unrecorded").is_null() { "yes" } else { "no" };
-                    let officer = session.user_name(halt.at("officer"));
-                    [halt.short_id("halt"), officer, recorded.to_owned(), halt.text("reason")]
+                let halts: Vec<Received<EmergencyHalt>> = session.get("/halts")?;
+                report_list(stdout, &halts, "halts", headings, |halt| {
+                    let recorded = if halt.unrecorded.is_none() { "yes" } else { "no" };
+                    let officer = session.user_name(halt.officer);
+                    [short_id(halt.halt), officer, recorded.to_owned(), halt.reason.clone()]
                 })
             }
             Some(HaltCommand::Lift { halts }) => lift(session, halts, stdout),
@@ -127,17 +136,17 @@ fn halt(config: &UserConfig, reason: &str, stdout: &mut CliOutput<'_>) -> Result
     let failed = deliver_to_all(targets, &request, stdout)?;
     let is_confirmed = failed.is_empty();
     if is_confirmed {
-        stdout.text(&format!(
+        stdout.text(Lines::split(format_args!(
             "Every signer in your configuration has stored halt {id}.\n\
              Tell the custodians of air-gapped signers and external cosigners to sign nothing.\n\
              To resume, a quorum must approve `strongroom halt lift {id}`.\n"
-        ))?;
+        )))?;
     }
-    let signature = &request.signed.signature;
-    let body = json!({ "signed_at": signed_at, "reason": reason, "signature": signature });
+    let signature = request.signed.signature.clone();
+    let body = RecordHalt { signed_at: *signed_at, reason: reason.clone(), signature };
     let recorded = wait_for(async {
         let server = config.connect()?;
-        let response = timeout(SERVER_TIMEOUT, server.post("/halts", &body)).await;
+        let response = timeout(SERVER_TIMEOUT, server.post::<HaltRecorded>("/halts", &body)).await;
         response.context("it didn't respond")?
     });
     // A compromised server could send a long error to scroll the signers' results out of sight.
@@ -187,10 +196,9 @@ fn sign<'a>(
 
 /// Opens one proposal for the halts that the log records, and one for those known only to signers.
 fn lift(session: &Session, references: &[IdOrLabel], stdout: &mut CliOutput<'_>) -> Result<()> {
-    let listed = session.get("/halts")?;
-    let halts =
-        listed.items("").iter().map(|halt| Ok((halt.parse("halt")?, halt.at("unrecorded"))));
-    let halts = halts.collect::<Result<BTreeMap<FreezeId, _>>>()?;
+    let listed: Vec<EmergencyHalt> = session.get("/halts")?;
+    let halts: BTreeMap<FreezeId, _> =
+        listed.into_iter().map(|halt| (halt.halt, halt.unrecorded)).collect();
     let mut recorded = Vec::new();
     let mut unrecorded = Vec::new();
     for reference in references {
@@ -199,20 +207,19 @@ fn lift(session: &Session, references: &[IdOrLabel], stdout: &mut CliOutput<'_>)
         let signed = halts.get(&id).with_context(|| {
             format!("the server knows no halt {id} that is in force: see `strongroom halt list`")
         })?;
-        if signed.is_null() { recorded.push(id) } else { unrecorded.push(signed) }
+        match signed {
+            None => recorded.push(id),
+            Some(signed) => unrecorded.push(signed.clone()),
+        }
     }
-    let subjects = [
-        (recorded.len(), json!({ "unfreeze": { "freezes": recorded } })),
-        (unrecorded.len(), json!({ "lift_unrecorded_halts": { "halts": unrecorded } })),
+    let subjects: [(_, Subject); 2] = [
+        (recorded.len(), Unfreeze { freezes: recorded.into_iter().collect() }.into()),
+        (unrecorded.len(), LiftUnrecordedHalts { halts: unrecorded }.into()),
     ];
     let mut approvals = Vec::new();
-    for (count, subject) in subjects.iter().filter(|(count, _)| *count > 0) {
+    for (count, subject) in subjects.into_iter().filter(|(count, _)| *count > 0) {
         let approval = session.open_approval(subject)?;
-        stdout.text(&format!(
-            "Proposed to lift {}.\n{}\n",
-            counted(count, "halt"),
-            next_step(&approval)
-        ))?;
+        stdout.text(proposed(&format!("lift {}", counted(count, "halt")), &approval))?;
         approvals.push(approval);
     }
     stdout.report(&approvals, "")

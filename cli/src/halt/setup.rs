@@ -2,14 +2,15 @@
 
 use std::{collections::BTreeMap, path::PathBuf};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use clap::Args;
 use serde::Deserialize;
+use strongroom_api_types::GovernanceRow;
 use strongroom_domain::{Bytes, LogId, SignerId, policy::Label};
 use strongroom_secrets::{IfExists, write_durably};
 
 use super::{HaltConfig, HaltTarget};
-use strongroom_terminal::{CliOutput, read_json, read_text};
+use strongroom_terminal::{CliOutput, Lines, read_json, read_text};
 
 use crate::session::Session;
 
@@ -59,11 +60,11 @@ impl HaltSetup {
         write_durably(&path, text.as_bytes(), IfExists::Replace)?;
         stdout.report(
             &serde_json::json!({ "log": log, "config": path }),
-            format_args!(
+            Lines::split(format_args!(
                 "Added {} signers of the log {log} to {}.\nNow run `strongroom halt drill`.\n",
                 self.enrollment_files.len(),
                 path.display()
-            ),
+            )),
         )
     }
 }
@@ -71,7 +72,5 @@ impl HaltSetup {
 /// Fetches the log's ID from the server. A wrong ID can't go unnoticed, because the signers would
 /// refuse the drill.
 fn reported_log(session: &Session) -> Result<LogId> {
-    let response = session.get("/governance")?;
-    let log = response.pointer("/governance/log").and_then(|log| log.as_str()?.parse().ok());
-    log.context("the server didn't report the log's ID: add --log")
+    Ok(session.get::<GovernanceRow>("/governance")?.governance.log)
 }

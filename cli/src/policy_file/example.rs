@@ -22,6 +22,7 @@ use strongroom_domain::{
 use uuid::Uuid;
 
 use super::{require_schema, within};
+use crate::display::joined;
 
 /// The contents of `policy.examples.toml`.
 #[derive(Debug, Deserialize)]
@@ -119,6 +120,11 @@ pub(crate) struct ExampleResult {
     pub(crate) verdicts: Vec<String>,
 }
 
+/// The ID of an example's transfer and account, and the default for its wallet, client and initiator.
+/// An example always has all of these. This ID only keeps them apart from any that a policy names,
+/// and from the users of [`invent_groups`].
+const PLACEHOLDER_ID: Uuid = Uuid::nil();
+
 /// Monday, 2026-11-23T12:00:00Z.
 const DEFAULT_TIME_US: u64 = 1_795_435_200_000_000;
 
@@ -176,7 +182,7 @@ impl Example {
     ) -> Vec<String> {
         let refusals = decision.verdicts.iter().filter(|verdict| !verdict.passed);
         let refusing: BTreeSet<_> = refusals.map(|verdict| &verdict.rule).collect();
-        let actual = listed(&refusing);
+        let actual = joined(&refusing);
         // Some refusals are side effects of others. For example, if no tier matches, no user can
         // approve, which is refused too.
         let is_own =
@@ -190,7 +196,7 @@ impl Example {
             }
             (Expected::Refused, true) => "expected to be refused, but allowed".to_owned(),
             (Expected::Refused, false) => {
-                format!("expected to be refused by {}, but refused by {actual}", listed(&self.by))
+                format!("expected to be refused by {}, but refused by {actual}", joined(&self.by))
             }
         };
         vec![difference]
@@ -212,8 +218,8 @@ impl Example {
             differs.push(format!("expected a time lock of {delay}, but got {actual}"));
         }
         if !decision.checks.keys().eq(&self.checks) {
-            let actual = listed(decision.checks.keys());
-            let wanted = listed(&self.checks);
+            let actual = joined(decision.checks.keys());
+            let wanted = joined(&self.checks);
             differs.push(format!("expected the checks [{wanted}], but got [{actual}]"));
         }
         differs
@@ -258,11 +264,11 @@ impl Example {
     }
 
     fn initiator(&self) -> UserId {
-        self.initiator.unwrap_or(UserId(Uuid::nil()))
+        self.initiator.unwrap_or(UserId(PLACEHOLDER_ID))
     }
 
     fn client(&self) -> ClientId {
-        self.client.unwrap_or(ClientId(Uuid::nil()))
+        self.client.unwrap_or(ClientId(PLACEHOLDER_ID))
     }
 
     fn intent(&self, policy: &Policy) -> Result<Intent> {
@@ -279,9 +285,9 @@ impl Example {
         };
         let max_fee = self.max_fee.as_deref().unwrap_or("0");
         Ok(Intent {
-            transfer: TransferId(Uuid::nil()),
-            account: AccountId(Uuid::nil()),
-            wallet: self.wallet.unwrap_or(WalletId(Uuid::nil())),
+            transfer: TransferId(PLACEHOLDER_ID),
+            account: AccountId(PLACEHOLDER_ID),
+            wallet: self.wallet.unwrap_or(WalletId(PLACEHOLDER_ID)),
             network,
             asset: self.asset,
             amount: parse_amount(&self.amount, decimal_places(&policy.tokens, self.asset)?)?,
@@ -295,7 +301,7 @@ impl Example {
             to_contract: false,
             priority: Priority::Medium,
             external_id: None,
-            fee_account: AccountId(Uuid::nil()),
+            fee_account: AccountId(PLACEHOLDER_ID),
             max_fee: parse_amount(max_fee, network.decimals())?,
         })
     }
@@ -355,8 +361,4 @@ impl Example {
         let value = value.map(|(value, whole)| Amount::new(value.div_ceil(whole)));
         value.map(Some).context("an earlier transfer is too large")
     }
-}
-
-fn listed(items: impl IntoIterator<Item = impl ToString>) -> String {
-    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
 }

@@ -9,15 +9,29 @@ use strongroom_secrets::LogOutput;
 use strongroom_terminal::{CliOutput, EXIT_CODES, Lines, OutputFormat, explain_refusal};
 
 use crate::{
-    UserConfigFile, account::AccountCommand, approval::ApprovalCommand,
-    approval_key::ApprovalKeyCommand, client::ClientCommand, compliance::ComplianceCommand,
-    deposit::DepositCommand, discrepancy::DiscrepancyCommand, freeze::FreezeCommand,
-    genesis::GenesisCommand, governance::GovernanceCommand, halt::HaltArguments, key::KeyCommand,
-    lightning::LightningCommand, policy::PolicyCommand, price_feed::PriceFeedArguments,
-    raw_request::RawRequest, report::ReportCommand, reserves::ReservesCommand,
-    rollback::LogCommand, service_account::ServiceAccountCommand, session::Session,
-    signer::SignerCommand, status, transaction::TransactionCommand, user::UserCommand,
-    wallet::WalletCommand,
+    UserConfigFile,
+    approvals::{approval::ApprovalCommand, approval_key::ApprovalKeyCommand},
+    assurance::{
+        discrepancy::DiscrepancyCommand, report::ReportCommand, reserves::ReservesCommand,
+    },
+    compliance::ComplianceCommand,
+    governance::{
+        configuration::GovernanceCommand, genesis::GenesisCommand, rollback::LogCommand,
+        service_account::ServiceAccountCommand, user::UserCommand,
+    },
+    keys::{key::KeyCommand, signer::SignerCommand},
+    ledger::{
+        account::AccountCommand, client::ClientCommand, deposit::DepositCommand,
+        wallet::WalletCommand,
+    },
+    policy::command::PolicyCommand,
+    raw_request::RawRequest,
+    session::Session,
+    status,
+    transfers::{
+        freeze::FreezeCommand, halt::HaltArguments, lightning::LightningCommand,
+        price_feed::PriceFeedArguments, transaction::TransactionCommand,
+    },
 };
 
 /// The headings in the help, each with the first command below it.

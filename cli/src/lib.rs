@@ -11,7 +11,7 @@
 //! use strongroom_terminal::CliOutput;
 //!
 //! // Checks that a policy decides as the examples beside it expect.
-//! let policy = "src/policy_file/tests/full.toml";
+//! let policy = "src/policy/file/tests/full.toml";
 //! let arguments = CliArguments::try_parse_from(["strongroom", "policy", "test", policy])?;
 //! let mut response = Vec::new();
 //! arguments.run(&mut CliOutput::to(&mut response))?;
@@ -21,70 +21,45 @@
 //!
 //! # Where to start
 //!
-//! - [`CliArguments`]: all commands. Each noun has a module, and `freeze.rs` is a short one to copy.
+//! - [`CliArguments`]: all commands. Each noun has a module in its subject's directory, and
+//!   `transfers/freeze.rs` is a short one to copy.
 //! - `session.rs` and `lookup.rs`: send requests, and translate between names and IDs. Requests and
 //!   responses are the types of `strongroom-api-types`, which the server uses too.
 //! - [`Ballot`]: shows an approval message, and signs exactly that text.
 //! - [`AutoApproverArguments`]: runs the auto-approver.
 //! - [`UserConfig`]: names the server, and a key in a file or in a PKCS#11 token ([`hsm_key`]).
 
-mod account;
-mod airgap;
-mod approval;
-mod approval_key;
-mod approve;
+mod approvals;
 mod arguments;
-mod auto_approver;
-mod bulk_approval;
-mod ceremony;
-mod client;
+mod assurance;
 mod compliance;
 mod connection;
-mod cosigners;
-mod deposit;
-mod discrepancy;
 mod display;
-pub mod enrollment_file;
-mod freeze;
-mod frozen_balance;
-pub mod genesis;
 mod governance;
-mod halt;
-pub mod hsm_key;
-mod invitation;
-mod key;
-mod lightning;
+mod keys;
+mod ledger;
 mod lookup;
-mod new_wallet;
 pub mod policy;
-pub mod policy_file;
-mod price_feed;
 mod quantity;
 mod raw_request;
 pub mod reasons;
 mod received;
-mod report;
-mod reserves;
 mod resource;
-mod rollback;
-mod rotation;
-mod service_account;
 mod session;
-mod signer;
 mod status;
-mod suspension;
-mod transaction;
-mod user;
+mod transfers;
 mod user_config;
-mod wallet;
-mod withdrawal;
 
-pub use approval_key::OpenApprovalKey;
-pub use approve::{Ballot, CheckedApprovalMessage};
+pub use approvals::{
+    approval_key::OpenApprovalKey,
+    approve::{Ballot, CheckedApprovalMessage},
+    auto_approver::{AutoApproverArguments, VerifiedProposal},
+    bulk_approval::CheckedBulkApproval,
+    hsm_key,
+};
 pub use arguments::{CliArguments, log_warnings};
-pub use auto_approver::{AutoApproverArguments, VerifiedProposal};
-pub use bulk_approval::CheckedBulkApproval;
 pub use connection::ServerClient;
-pub use halt::{HaltConfig, HaltTarget};
+pub use governance::{enrollment_file, genesis};
 pub use received::Received;
+pub use transfers::halt::{HaltConfig, HaltTarget};
 pub use user_config::{ExtraUserConfigFile, Pkcs11KeyConfig, UserConfig, UserConfigFile};

@@ -13,9 +13,9 @@ use strongroom_terminal::{CliOutput, Failure, FailureKind, Lines, Table, counted
 use crate::{
     Received,
     display::{amount, label_or_id, optional, short_id, time, words},
+    keys::signer::{Condition, condition},
     session::Session,
-    signer::{Condition, condition},
-    transaction::{open_transactions, waiting_for},
+    transfers::transaction::{open_transactions, waiting_for},
 };
 
 /// How many of the oldest open transactions are shown.

@@ -14,7 +14,7 @@ use strongroom_domain::UserId;
 use strongroom_secrets::{RefusedPin, read_secret, read_secret_text};
 use strongroom_terminal::cant_read;
 
-use crate::{HaltConfig, OpenApprovalKey, ServerClient, hsm_key::HsmApprovalKey};
+use crate::{HaltConfig, OpenApprovalKey, ServerClient, approvals::hsm_key::HsmApprovalKey};
 
 /// The environment variable that names the configuration file if `--config` doesn't.
 const CONFIG_VARIABLE: &str = "STRONGROOM_CONFIG";

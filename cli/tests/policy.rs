@@ -7,8 +7,8 @@
 
 use std::{fs, process::Command};
 
-const POLICY: &str = include_str!("../src/policy_file/tests/full.toml");
-const EXAMPLES: &str = include_str!("../src/policy_file/tests/full.examples.toml");
+const POLICY: &str = include_str!("../src/policy/file/tests/full.toml");
+const EXAMPLES: &str = include_str!("../src/policy/file/tests/full.examples.toml");
 
 /// Runs the binary. Returns its output, or else its error message.
 fn run(arguments: &[&str]) -> anyhow::Result<String> {

@@ -175,8 +175,8 @@ const NAMES_CHAINS: &[(&str, &[&str])] = &[
         &[
             "services/lightning-gate/src/",
             "cli/src/arguments.rs",
-            "cli/src/lib.rs",
-            "cli/src/lightning.rs",
+            "cli/src/transfers/lightning.rs",
+            "cli/src/transfers/mod.rs",
         ],
     ),
     (

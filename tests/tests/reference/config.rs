@@ -25,7 +25,7 @@ const ROOTS: &[(&str, &str, &str)] = &[
     ("Mirror", "services/mirror/src/config.rs", "MirrorConfig"),
     ("Compliance server", "services/compliance/src/server/config.rs", "Config"),
     ("Lightning gate", "services/lightning-gate/src/config.rs", "Config"),
-    ("Price feed", "cli/src/price_feed.rs", "FeedConfig"),
+    ("Price feed", "cli/src/transfers/price_feed.rs", "FeedConfig"),
 ];
 
 /// The types that are written as strings. Any other must resolve to a table or an enum, so that no

@@ -11,8 +11,8 @@ use serde::Deserialize;
 use strongroom_api::names::UserNames;
 use strongroom_cli::{
     enrollment_file::{ApproverEnrollment, random_user},
+    policy::file as policy_file,
     policy::read_policy,
-    policy_file,
 };
 use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_domain::{

@@ -10,7 +10,7 @@ use std::{
 use anyhow::{Context as _, Result};
 use strongroom_cli::{
     enrollment_file::{ApproverEnrollment, random_user},
-    policy_file,
+    policy::file as policy_file,
 };
 use strongroom_domain::{Network, NetworkClass};
 

@@ -11,7 +11,7 @@ use strongroom_terminal::sanitize;
 
 use crate::{
     OpenApprovalKey, Received, ServerClient,
-    approve::{check_opening, not_signed},
+    approvals::approve::{check_opening, not_signed},
 };
 
 const PATH: &str = "/approvals/bulk";

@@ -21,7 +21,7 @@ use crate::{
     display::{amount, native_amount, optional, short_id, words},
     quantity::Quantity,
     session::{Session, filter},
-    transaction::{describe, waiting_for},
+    transfers::transaction::{describe, waiting_for},
 };
 
 #[derive(Args)]

@@ -13,8 +13,8 @@ use strongroom_terminal::{CliOutput, counted};
 use crate::{
     Received,
     display::{joined, time},
+    governance::user::UserArgument,
     session::{Session, report_list},
-    user::UserArgument,
 };
 
 #[derive(Subcommand)]

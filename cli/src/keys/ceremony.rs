@@ -7,7 +7,7 @@ use strongroom_api_types::{ApprovalState, KeyRow, KeyState, objects::Approval};
 use strongroom_domain::{KeyId, ProposalId};
 use strongroom_terminal::ProgressMeter;
 
-use crate::{Received, approval::tally, session::Session};
+use crate::{Received, approvals::approval::tally, session::Session};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Approval, the signers' protocol, and the proof of possession.

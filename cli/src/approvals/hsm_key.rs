@@ -216,7 +216,7 @@ mod tests {
         assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
         let ran = Command::new(env::current_exe().unwrap())
             .args([
-                &format!("hsm_key::tests::{name}"),
+                &format!("approvals::hsm_key::tests::{name}"),
                 "--exact",
                 "--include-ignored",
                 "--nocapture",

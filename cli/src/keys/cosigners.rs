@@ -22,11 +22,10 @@ use strongroom_terminal::{CliOutput, Lines, Table, cant_read, cant_write, read_j
 use strongroom_transport::codes::{Content, check_size, show, until_enter};
 
 use crate::{
-    airgap::scan,
     display::optional,
-    key::KeyArgument,
+    keys::{airgap::scan, key::KeyArgument},
     session::Session,
-    transaction::{TransactionArgument, describe},
+    transfers::transaction::{TransactionArgument, describe},
 };
 
 #[derive(Subcommand)]

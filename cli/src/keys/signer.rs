@@ -24,8 +24,8 @@ use strongroom_terminal::{CliOutput, cant_read, parse_label, read_json};
 
 use crate::{
     Received,
-    airgap::AirgapCommand,
     display::{because, label_or_id, optional, short_id},
+    keys::airgap::AirgapCommand,
     session::{Session, report_list},
 };
 

@@ -13,7 +13,10 @@ use strongroom_domain::{
 };
 use strongroom_terminal::{CliOutput, parse_label, parse_role};
 
-use crate::{approval_key::parse_public_key, enrollment_file::random_user, session::Session};
+use crate::{
+    approvals::approval_key::parse_public_key, governance::enrollment_file::random_user,
+    session::Session,
+};
 
 #[derive(Subcommand)]
 pub(crate) enum ServiceAccountCommand {

@@ -17,11 +17,10 @@ use strongroom_terminal::{CliOutput, Lines, Table, parse_label};
 use crate::{
     Received,
     display::{amount, joined, message, optional, short_id, time, words},
-    frozen_balance::FrozenBalanceCommand,
-    new_wallet::CreateWallet,
+    keys::rotation::{RotateAll, WalletRotation},
+    ledger::{frozen_balance::FrozenBalanceCommand, new_wallet::CreateWallet},
     quantity::Quantity,
     resource::Resource as _,
-    rotation::{RotateAll, WalletRotation},
     session::{ListLimit, Session, next_step, optional_filter, report_list},
 };
 

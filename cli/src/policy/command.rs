@@ -24,7 +24,7 @@ use strongroom_domain::{
 use strongroom_terminal::{CliOutput, Lines, counted, read_text};
 
 use crate::{
-    policy_file::{self, Examples, WELL_KNOWN, imitations, invent_groups},
+    policy::file::{self, Examples, WELL_KNOWN, imitations, invent_groups},
     session::Session,
 };
 
@@ -62,7 +62,7 @@ impl PolicyCommand {
             Self::Show => {
                 let PolicyRow { policy, .. } = session.get("/policy")?;
                 let heading = Lines::from(format!("# Version {} of the policy.", policy.version));
-                stdout.report(&policy, heading.and(Lines::split(policy_file::write(&policy)?)))
+                stdout.report(&policy, heading.and(Lines::split(file::write(&policy)?)))
             }
             Self::Lint(lint) => lint.run(session, stdout),
             Self::Test(test) => test.run(stdout),
@@ -90,7 +90,7 @@ impl PolicyCommand {
 /// Reads a policy file, and gives the policy `version`. The file has no version, because the
 /// proposal sets it. For linting and testing, any version will do.
 pub fn read_policy(path: &Path, version: u32) -> Result<Policy> {
-    policy_file::read(&read_text(path)?, version)
+    file::read(&read_text(path)?, version)
 }
 
 #[derive(Args)]

@@ -13,7 +13,7 @@ const FULL: &str = include_str!("tests/full.toml");
 const EXAMPLES: &str = include_str!("tests/full.examples.toml");
 
 /// The policy reference. In the section on each kind of rule, the first TOML block is one rule.
-const PAGE: &str = include_str!("../../../docs/reference/policy.md");
+const PAGE: &str = include_str!("../../../../docs/reference/policy.md");
 
 #[test]
 fn every_kind_of_rule_is_written_and_read_back() {

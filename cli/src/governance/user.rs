@@ -18,13 +18,15 @@ use strongroom_domain::{
 use strongroom_terminal::{CliOutput, Table, parse_label, parse_role, read_json};
 
 use crate::{
-    approval_key::parse_public_key,
+    approvals::approval_key::parse_public_key,
     arguments::parse_argument,
     display::{joined, optional, short_id, time},
-    enrollment_file::{ApproverEnrollment, UserInit, approver_fingerprint, random_user},
-    invitation::Invite,
+    governance::{
+        enrollment_file::{ApproverEnrollment, UserInit, approver_fingerprint, random_user},
+        invitation::Invite,
+        suspension::SuspensionCommand,
+    },
     session::{Session, proposed, report_list},
-    suspension::SuspensionCommand,
 };
 
 #[derive(Subcommand)]

@@ -21,9 +21,8 @@ use strongroom_terminal::{CliOutput, Lines, Table, read_json};
 use crate::{
     Received,
     arguments::parse_argument,
-    ceremony,
-    cosigners::KeyProofCommand,
     display::{because, message, optional, short_id, time, words},
+    keys::{ceremony, cosigners::KeyProofCommand},
     session::{ListLimit, Session, report_list},
 };
 

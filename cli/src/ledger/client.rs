@@ -9,9 +9,9 @@ use strongroom_domain::{
 use strongroom_terminal::{CliOutput, Lines, Table, parse_label};
 
 use crate::{
-    account::balance_table,
     arguments::parse_argument,
     display::{joined, optional, short_id, time},
+    ledger::account::balance_table,
     session::{ListLimit, Session, filter, optional_filter, report_list},
 };
 

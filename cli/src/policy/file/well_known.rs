@@ -47,7 +47,7 @@ pub(crate) fn imitations(policy: &Policy) -> Result<Vec<LintFinding>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::policy_file::read;
+    use crate::policy::file::read;
 
     /// Covers both a different contract and different decimals.
     #[test]

@@ -24,7 +24,7 @@ use strongroom_terminal::{CliOutput, Lines, cant_read, read_json};
 use crate::{
     OpenApprovalKey, UserConfigFile,
     display::optional,
-    enrollment_file::{approver_fingerprint, write_public},
+    governance::enrollment_file::{approver_fingerprint, write_public},
     reasons,
 };
 

@@ -10,7 +10,7 @@ use strongroom_domain::{Bytes, approval_key::ApprovalKey as EnrolledKey};
 use strongroom_secrets::read_new_passphrase;
 use strongroom_terminal::CliOutput;
 
-use crate::{UserConfigFile, hsm_key::HsmApprovalKey};
+use crate::{UserConfigFile, approvals::hsm_key::HsmApprovalKey};
 
 #[derive(Subcommand)]
 pub(crate) enum ApprovalKeyCommand {

@@ -15,10 +15,10 @@ use crate::{
     Received,
     arguments::parse_argument,
     display::{native_amount, short_id},
+    ledger::wallet::WalletArgument,
     quantity::Quantity,
     session::Session,
-    wallet::WalletArgument,
-    withdrawal::{new_order, request_transaction},
+    transfers::withdrawal::{new_order, request_transaction},
 };
 
 #[derive(Subcommand)]

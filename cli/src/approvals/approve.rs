@@ -16,8 +16,7 @@ use strongroom_terminal::{CliOutput, Lines, counted};
 
 use crate::{
     CheckedBulkApproval, OpenApprovalKey, Received, ServerClient, UserConfigFile,
-    approval::tally,
-    bulk_approval::left_out_lines,
+    approvals::{approval::tally, bulk_approval::left_out_lines},
     display::{message, optional},
 };
 

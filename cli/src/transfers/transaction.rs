@@ -19,18 +19,18 @@ use strongroom_terminal::{CliOutput, Lines, Table};
 
 use crate::{
     Received,
-    approval::tally,
+    approvals::approval::tally,
     arguments::parse_argument,
-    cosigners::PsbtCommand,
     display::{
         amount, confirmations, joined, native_amount, optional, short_id, suffix, time, words,
     },
+    keys::cosigners::PsbtCommand,
     quantity::Quantity,
     resource::Resource as _,
     session::{
         EmptyBody, Filter, ListLimit, Session, filter, optional_filter, proposed, report_list,
     },
-    withdrawal::CreateWithdrawal,
+    transfers::withdrawal::CreateWithdrawal,
 };
 
 /// The codes of the reasons for which a transaction waits although a block includes it.

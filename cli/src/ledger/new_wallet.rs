@@ -9,8 +9,8 @@ use strongroom_terminal::{CliOutput, parse_label};
 use crate::{
     Received,
     arguments::parse_argument,
-    ceremony,
     display::{message, short_id, words},
+    keys::ceremony,
     resource::owns_label,
     session::{Session, filter},
 };

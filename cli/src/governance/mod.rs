@@ -1,0 +1,10 @@
+//! Users, service accounts and the governance configuration, from genesis to a rollback.
+
+pub(crate) mod configuration;
+pub mod enrollment_file;
+pub mod genesis;
+pub(crate) mod invitation;
+pub(crate) mod rollback;
+pub(crate) mod service_account;
+pub(crate) mod suspension;
+pub(crate) mod user;

@@ -67,6 +67,7 @@ impl From<Cosignatures> for CosignaturesNeeded {
 
 /// A user.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent fields of the API")]
 pub struct UserView {
     /// The user's ID.
     #[schema(value_type = String)]

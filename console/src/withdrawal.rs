@@ -340,7 +340,10 @@ impl Timeline<'_> {
             "transfer.unfunded" => done("Being canceled because of an overdraft"),
             "transfer.cancellation_approved" => done("Cancellation approved"),
             "transfer.confirmed" => {
-                Step::new(Tone::Paid, "Confirmed", format!("In block {}", row.get("block_height")))
+                // A reorg has removed the block if the row has none.
+                let block =
+                    row.get("block_height").as_u64().map(|height| format!("In block {height}"));
+                Step::new(Tone::Paid, "Confirmed", block.unwrap_or_default())
             }
             "transfer.finalized" => done("Finalized"),
             "transfer.reverted" => {
@@ -480,6 +483,14 @@ mod tests {
         );
         let rules = steps[0].detail.as_ref().unwrap();
         assert!(rules.0.contains("&lt;b&gt;") && !rules.0.contains("<b>"), "{}", rules.0);
+    }
+
+    #[test]
+    fn a_confirmation_that_a_reorg_undid_names_no_block() {
+        let (row, name, tokens) = (&Row::default(), &|_: &str| String::new(), &Tokens::default());
+        let timeline =
+            Timeline { item: row, row, name, now: Timestamp::EPOCH, cosigned: 0, tokens };
+        assert_eq!(timeline.step_of_kind("transfer.confirmed", 1).unwrap().text, "");
     }
 
     #[test]

@@ -465,6 +465,16 @@ struct ProblemText {
     detail: String,
     #[serde(default)]
     code: String,
+    #[serde(default)]
+    params: ProblemParams,
+}
+
+#[derive(Default, Deserialize)]
+struct ProblemParams {
+    /// With the code `not_found`: the kind of object that doesn't exist. Other codes may give it
+    /// another type.
+    #[serde(default)]
+    object: serde_json::Value,
 }
 
 /// Returns `true` if the path's first segment matches a page's, so that an unknown path under
@@ -539,8 +549,13 @@ async fn error_page(response: Response, uri: &Uri, frame: ErrorFrame<'_>) -> Res
         return Redirect::to(&format!("/sign-in?to={to}")).into_response();
     }
     let body = to_bytes(response.into_body(), MAX_PROBLEM_BYTES).await.unwrap_or_default();
-    let fields = serde_json::from_slice::<serde_json::Value>(&body).unwrap_or_default();
-    let is_suspended = fields.get("code").is_some_and(|code| code == ErrorCode::UserSuspended.id());
+    let mut problem =
+        serde_json::from_slice::<ProblemText>(&body).unwrap_or_else(|_| ProblemText {
+            title: "This page can't be shown".to_owned(),
+            detail: status.to_string(),
+            ..ProblemText::default()
+        });
+    let is_suspended = problem.code == ErrorCode::UserSuspended.id();
     if is_suspended && address.is_some() && uri.path() != "/suspensions" {
         return Redirect::to("/suspensions").into_response();
     }
@@ -549,21 +564,15 @@ async fn error_page(response: Response, uri: &Uri, frame: ErrorFrame<'_>) -> Res
     if status == StatusCode::FORBIDDEN && uri.path() == "/" {
         return Redirect::to("/security").into_response();
     }
-    let mut problem =
-        serde_json::from_slice::<ProblemText>(&body).unwrap_or_else(|_| ProblemText {
-            title: "This page can't be shown".to_owned(),
-            detail: status.to_string(),
-            ..ProblemText::default()
-        });
     if status == StatusCode::FORBIDDEN && problem.code != "step_up_needed" {
         "No access".clone_into(&mut problem.title);
     }
-    if status == StatusCode::NOT_FOUND && problem.detail.starts_with("there is no route") {
+    if problem.code == "not_found" && problem.params.object == "route" {
         "Page not found".clone_into(&mut problem.title);
         "No page has this address. Use the menu or the search.".clone_into(&mut problem.detail);
     }
     // The cause can quote the custody server, which must not be able to instruct approvers.
-    if fields.get("code").is_some_and(|code| code == "mirror_stale" || code == "mirror_halted") {
+    if matches!(problem.code.as_str(), "mirror_stale" | "mirror_halted") {
         MIRROR_OUTAGE.clone_into(&mut problem.detail);
     }
     let navigation = address.map(|address| Navigation {
@@ -587,6 +596,17 @@ async fn error_page(response: Response, uri: &Uri, frame: ErrorFrame<'_>) -> Res
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn only_an_unknown_route_is_a_missing_page() {
+        for (what, is_missing_page) in [("route", true), ("wallet", false)] {
+            let response =
+                Problem(ApiError::NotFound { what, id: "/x".to_owned() }).into_response();
+            let page = error_page(response, &Uri::from_static("/x"), ErrorFrame::default()).await;
+            let page = to_bytes(page.into_body(), usize::MAX).await.unwrap();
+            assert_eq!(String::from_utf8_lossy(&page).contains("Page not found"), is_missing_page);
+        }
+    }
 
     #[test]
     fn a_problem_is_shown_as_text() {

@@ -2,7 +2,7 @@
 
 use askama::Template;
 use strongroom_domain::{Network, call::Call};
-use strongroom_projections::{Row, TransferRow};
+use strongroom_projections::TransferRow;
 
 use crate::{
     approval_message::short_value,
@@ -21,23 +21,6 @@ struct CallFacts<'a> {
 /// Renders a call's function and values as items of a fact list.
 pub(super) fn facts(context: &PageContext, call: &Call, network: Network) -> Markup {
     markup(&CallFacts { call, values: call.readable_values(network, &context.tokens) })
-}
-
-/// Renders the [`facts`] of a transfer's row. Empty for a plain withdrawal.
-pub(super) fn untyped_transfer_facts(context: &PageContext, row: &Row) -> Markup {
-    let call = row.read("call").ok().zip(row.read("network").ok());
-    call.map_or_else(|| plain(""), |(call, network)| facts(context, &call, network))
-}
-
-/// Returns the phrase that precedes a call's destination, such as `call mint of`, or `None` for a
-/// plain withdrawal.
-pub(super) fn untyped_action(row: &Row) -> Option<String> {
-    let Call { function, .. } = row.read("call").ok()?;
-    if row.get("allows").is_null() {
-        return Some(format!("call {} of", function.name()));
-    }
-    let verb = if function.is_revocation() { "revoke" } else { "grant" };
-    Some(format!("{verb} an allowance of token"))
 }
 
 /// Renders the [`facts`] of a transfer. Empty for a plain withdrawal.

@@ -5,13 +5,13 @@ use std::borrow::Borrow;
 
 use strongroom_api::failure::ApiError;
 use strongroom_domain::{Amount, Asset, Network, Timestamp, policy::Label};
-use strongroom_projections::{RenderedReason, Row};
+use strongroom_projections::{DepositRow, RenderedReason, Row, TransferRow};
 
 use crate::{
     escape::Markup,
     format::{
-        ago, asset_name, exact_time, full_amount, full_time, list_amount, name, network_name,
-        plain, time, untyped_time_left,
+        ago, asset_name, duration, exact_time, full_amount, full_time, list_amount, name,
+        network_name, plain, time, untyped_time_left,
     },
     frame::PageContext,
     withdrawal::asset_and_value,
@@ -99,6 +99,54 @@ pub(super) fn network(network: impl Borrow<Network>) -> String {
 /// Returns the message of a reason, or nothing.
 pub(super) fn reason(reason: Option<&RenderedReason>) -> &str {
     reason.map_or("", |reason| &reason.message)
+}
+
+/// The live columns that say what a transfer or a deposit is waiting for.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Progress<'a> {
+    so_far: Option<u64>,
+    needed: Option<u64>,
+    seconds_left: Option<u64>,
+    state_reason: Option<&'a RenderedReason>,
+}
+
+impl<'a> Progress<'a> {
+    pub(super) const fn from_transfer(row: &'a TransferRow) -> Self {
+        Self {
+            so_far: row.confirmations_so_far,
+            needed: row.confirmations_needed,
+            seconds_left: row.confirmed_in_s,
+            state_reason: row.state_reason.as_ref(),
+        }
+    }
+
+    pub(super) const fn from_deposit(row: &'a DepositRow) -> Self {
+        Self {
+            so_far: row.confirmations_so_far,
+            needed: row.confirmations_needed,
+            seconds_left: row.confirmed_in_s,
+            state_reason: row.state_reason.as_ref(),
+        }
+    }
+
+    /// Describes the wait for more blocks: `2 of 6 confirmations, about 40 min left`. Returns `None`
+    /// if it is waiting for something else, or for nothing.
+    pub(super) fn confirmations(self) -> Option<String> {
+        let (so_far, needed) = self.so_far.zip(self.needed)?;
+        if so_far >= needed && self.state_reason.is_some() {
+            return None;
+        }
+        let count = format!("{} of {needed} confirmations", so_far.min(needed));
+        Some(match self.seconds_left {
+            Some(seconds) => format!("{count}, about {} left", duration(seconds)),
+            None => count,
+        })
+    }
+
+    /// Returns the confirmations so far, or else the state reason.
+    pub(super) fn note(self) -> String {
+        self.confirmations().unwrap_or_else(|| reason(self.state_reason).to_owned())
+    }
 }
 
 impl PageContext {
@@ -192,4 +240,18 @@ pub(super) fn untyped_label(row: &Row, key: &str) -> Markup {
 pub(super) fn untyped_reason<'a>(row: &'a Row, column: &str) -> &'a str {
     let cell = row.get(column);
     cell.get("message").unwrap_or(cell).as_str().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn confirmations_are_shown_while_a_payment_waits_for_them() {
+        let waiting = Progress { so_far: Some(2), needed: Some(6), ..Progress::default() };
+        assert_eq!(waiting.confirmations().as_deref(), Some("2 of 6 confirmations"));
+        assert_eq!(Progress { so_far: None, ..waiting }.confirmations(), None);
+        let shown = Progress { seconds_left: Some(2_400), ..waiting }.confirmations();
+        assert_eq!(shown.as_deref(), Some("2 of 6 confirmations, about 40 min left"));
+    }
 }

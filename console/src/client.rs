@@ -8,15 +8,16 @@ use strongroom_api::{
     rest::{Id, Problem},
 };
 use strongroom_domain::{
-    Asset, Branch, ClientId, Network, WalletId, freeze::FreezeScope, labels::LabelTarget, next_path,
+    AccountId, Branch, ClientId, Network, Timestamp, WalletId, freeze::FreezeScope,
+    labels::LabelTarget, next_path,
 };
 use strongroom_projections::{
-    ACCOUNTS, ADDRESSES, CLIENTS, DEPOSITS, FREEZES, Filter, Page as RowRange, Row, TRANSFERS,
+    AccountRow, AddressRow, ClientRow, DepositRow, Filter, FreezeRow, Page as RowRange, TransferRow,
 };
 
 use crate::{
     cells,
-    clients::{balances, native_asset_options, status},
+    clients::{balances, is_house, native_asset_options, status},
     deposits::deposit_state,
     escape::Markup,
     format::{self, asset_name, short_id, value},
@@ -37,16 +38,15 @@ const MAX_MOVEMENTS: u8 = 10;
 struct ClientPage<'a> {
     context: &'a PageContext,
     id: ClientId,
-    row: Row,
+    row: ClientRow,
     /// `None` if a price is missing.
     value: Option<String>,
-    /// The freezes that block all of the client's withdrawals. A freeze's row is empty until the
-    /// projections catch up.
-    freezes: Vec<(FreezeNotice, Row)>,
-    accounts: Vec<Row>,
+    /// The freezes that block all of the client's withdrawals, and when they were set. That is unknown
+    /// until the projections catch up.
+    freezes: Vec<(FreezeNotice, Option<Timestamp>)>,
+    accounts: Vec<AccountRow>,
     has_more_accounts: bool,
-    /// Recent withdrawals and deposits.
-    movements: Vec<Row>,
+    movements: Vec<Movement>,
     /// `None` if the user may not read addresses.
     addresses: Option<Vec<AddressBlock>>,
     limits: Option<Markup>,
@@ -54,9 +54,15 @@ struct ClientPage<'a> {
     native_assets: Vec<Choice>,
 }
 
+/// A recent withdrawal or deposit.
+enum Movement {
+    Withdrawal(Box<TransferRow>),
+    Deposit(Box<DepositRow>),
+}
+
 /// The newest address of a native asset account, with the form to create another.
 struct AddressBlock {
-    account: String,
+    account: AccountId,
     title: String,
     /// The position of the entry that created the address, or else the account.
     position: u64,
@@ -68,12 +74,12 @@ struct AddressBlock {
 }
 
 pub(super) async fn page(context: PageContext, Id(id): Id<ClientId>) -> Result<Page, Problem> {
-    let row = context.untyped_row(&CLIENTS, id).await?;
+    let row = context.row(id).await?;
     let (accounts, has_more_accounts) = accounts(&context, id).await?;
     let mut freezes = Vec::new();
     for freeze in context.freezes(&[FreezeScope::Client(id), FreezeScope::Everything]) {
-        let freeze_row = context.untyped_row(&FREEZES, freeze.id).await.unwrap_or_default();
-        freezes.push((freeze, freeze_row));
+        let set_at = context.row::<FreezeRow>(freeze.id).await.ok().map(|row| row.set_at);
+        freezes.push((freeze, set_at));
     }
     // Addresses belong to wallets, which a caller restricted to certain clients can't read.
     let addresses = match context.caller.clients {
@@ -81,7 +87,7 @@ pub(super) async fn page(context: PageContext, Id(id): Id<ClientId>) -> Result<P
         Some(_) => None,
     };
     // The client's row has all balances, including those of accounts that aren't shown.
-    let total = context.total(balances(&context, &row)?);
+    let total = context.total(balances(&context, &row));
     let page = ClientPage {
         context: &context,
         id,
@@ -106,37 +112,43 @@ pub(super) async fn page(context: PageContext, Id(id): Id<ClientId>) -> Result<P
 pub(super) async fn accounts(
     context: &PageContext,
     client: ClientId,
-) -> Result<(Vec<Row>, bool), ApiError> {
-    let filter = Filter::equals("client", client);
-    let range = RowRange::oldest(MAX_ACCOUNTS);
-    let (rows, next) = context.application.rows(&context.caller, &ACCOUNTS, filter, range).await?;
+) -> Result<(Vec<AccountRow>, bool), ApiError> {
+    let (rows, next) =
+        context.rows(AccountRow::client.equals(client), RowRange::oldest(MAX_ACCOUNTS)).await?;
     Ok((rows, next.is_some()))
 }
 
 /// Returns the client's newest withdrawals and deposits that the user may read.
-async fn movements(context: &PageContext, client: ClientId) -> Result<Vec<Row>, ApiError> {
-    let id = client.to_string();
+async fn movements(context: &PageContext, client: ClientId) -> Result<Vec<Movement>, ApiError> {
     let limit = MAX_MOVEMENTS.into();
-    let mut rows =
-        context.untyped_readable(&TRANSFERS, Filter::equals("client", &id), limit).await?;
-    let search = Filter { search: vec![id.clone()], ..Filter::default() };
-    rows.extend(context.untyped_readable(&DEPOSITS, search, limit).await?);
+    let withdrawals: Vec<TransferRow> =
+        context.readable(TransferRow::client.equals(client), limit).await?;
+    let search = Filter { search: vec![client.to_string()], ..Filter::default() };
+    let mut deposits: Vec<DepositRow> = context.readable(search, limit).await?;
     // The search also matches other clients' deposits that have this ID in a label.
-    rows.retain(|row| row.text("client") == id);
-    rows.sort_by_key(|row| Reverse(row.position()));
-    rows.truncate(MAX_MOVEMENTS.into());
-    Ok(rows)
+    deposits.retain(|row| row.client == client);
+    let withdrawals = withdrawals.into_iter().map(Box::new).map(Movement::Withdrawal);
+    let deposits = deposits.into_iter().map(Box::new).map(Movement::Deposit);
+    let mut movements: Vec<_> = withdrawals.chain(deposits).collect();
+    movements.sort_by_key(|movement| match movement {
+        Movement::Withdrawal(row) => Reverse(row.position),
+        Movement::Deposit(row) => Reverse(row.position),
+    });
+    movements.truncate(MAX_MOVEMENTS.into());
+    Ok(movements)
 }
 
 /// Returns the address blocks, newest first, so that a user sees the address that they just
 /// created.
-async fn addresses(context: &PageContext, accounts: &[Row]) -> Result<Vec<AddressBlock>, ApiError> {
+async fn addresses(
+    context: &PageContext,
+    accounts: &[AccountRow],
+) -> Result<Vec<AddressBlock>, ApiError> {
     let mut blocks = Vec::new();
     for account in accounts {
-        let asset: Asset = account.read("asset")?;
         // Tokens arrive at the address of their network's native asset.
-        if asset.is_native() {
-            blocks.push(address_block(context, account, asset).await?);
+        if account.asset.is_native() {
+            blocks.push(address_block(context, account).await?);
         }
     }
     blocks.sort_by_key(|block| Reverse(block.position));
@@ -145,13 +157,12 @@ async fn addresses(context: &PageContext, accounts: &[Row]) -> Result<Vec<Addres
 
 async fn address_block(
     context: &PageContext,
-    account: &Row,
-    native_asset: Asset,
+    account: &AccountRow,
 ) -> Result<AddressBlock, ApiError> {
-    let network = native_asset.network();
-    let filter = Filter::equals("account", account.text("account"));
-    let newest = context.untyped_newest(&ADDRESSES, filter, 1).await?.pop();
-    let wallet: Option<WalletId> = newest.as_ref().map(|row| row.read("wallet")).transpose()?;
+    let network = account.asset.network();
+    let newest =
+        context.newest::<AddressRow>(AddressRow::account.equals(account.account), 1).await?.pop();
+    let wallet = newest.as_ref().map(|row| row.wallet);
     // An address is shown only if the client should pay to it.
     let note = match wallet {
         _ if network.has_own_node() => "Each deposit needs an invoice, which the API creates.",
@@ -161,21 +172,24 @@ async fn address_block(
         }
         Some(_) => "",
     };
-    let address = newest.as_ref().filter(|_| note.is_empty()).map(|row| row.text("address"));
+    let address = newest.as_ref().filter(|_| note.is_empty()).map(|row| row.address.to_string());
     let can_create = context.may("derive_address") && !network.has_own_node();
     let wallets = if can_create { wallet_options(context, network, wallet) } else { Vec::new() };
     let lacks_wallet = can_create && address.is_none() && wallets.is_empty();
     let has_tokens = context.tokens.on(network).next().is_some();
-    let asset =
-        format!("{}{}", asset_name(native_asset), if has_tokens { ", and its tokens" } else { "" });
+    let asset = format!(
+        "{}{}",
+        asset_name(account.asset),
+        if has_tokens { ", and its tokens" } else { "" }
+    );
     Ok(AddressBlock {
-        account: account.text("account").to_owned(),
-        title: match account.text("label") {
-            "" => asset,
-            label => format!("{asset}: {label}"),
+        account: account.account,
+        title: match &account.label {
+            None => asset,
+            Some(label) => format!("{asset}: {label}"),
         },
-        position: newest.as_ref().unwrap_or(account).position(),
-        address: address.map(str::to_owned),
+        position: newest.map_or(account.position, |row| row.position),
+        address,
         note: if lacks_wallet {
             "No wallet has a free address: create a wallet first."
         } else {
@@ -220,7 +234,7 @@ fn wallet_options(
         let options = wallets.into_iter().map(|(id, tier)| {
             let value = id.to_string();
             let label = state.labels.get(LabelTarget::Wallet(id));
-            let label = label.map_or_else(|| format!("…{}", short_id(&value)), ToString::to_string);
+            let label = label.map_or_else(|| format!("…{}", short_id(id)), ToString::to_string);
             let words = format!("{label} ({})", tier.name());
             Choice { value, words }
         });

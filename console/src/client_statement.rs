@@ -7,15 +7,18 @@ use strongroom_api::{
     failure::ApiError,
     rest::{Id, Problem},
 };
-use strongroom_domain::{Amount, Asset, ClientId, Date, Timestamp};
-use strongroom_projections::{CLIENTS, Page as RowRange, Row, StatementScope};
+use strongroom_domain::{Amount, Asset, ClientId, Date, Timestamp, policy::Label};
+use strongroom_projections::{
+    AccountRow, ClientRow, Page as RowRange, PostingPurpose, PostingRow, StatementScope,
+};
 
 use crate::{
-    cells,
     client::accounts,
+    clients::is_house,
     escape::Markup,
     format::{self, asset_name, time, value_or_none, words},
     frame::{Page, PageContext},
+    list::parse_rows,
 };
 
 /// The most postings shown across all accounts. The export has no limit.
@@ -55,7 +58,7 @@ impl StatementDays {
 #[template(path = "client-statement.html")]
 struct ClientStatement<'a> {
     context: &'a PageContext,
-    client: &'a Row,
+    client: &'a ClientRow,
     days: StatementDays,
     /// Empty if the statement has no values.
     currency: String,
@@ -83,7 +86,7 @@ struct PostingLine {
     title: String,
     /// The page of the withdrawal or deposit.
     path: Option<String>,
-    external_id: String,
+    external_id: Option<Label>,
     amount: String,
     /// Only a posting's last line shows the balance and the overdraft.
     balance: String,
@@ -92,7 +95,7 @@ struct PostingLine {
 }
 
 pub(super) async fn page(context: PageContext, Id(id): Id<ClientId>) -> Result<Page, Problem> {
-    let client = context.untyped_row(&CLIENTS, id).await?;
+    let client = context.row(id).await?;
     let today = Date::from_timestamp(context.now);
     let requested: RequestedDays = context.query()?;
     // The balance of a future day is unknown.
@@ -124,16 +127,13 @@ pub(super) async fn page(context: PageContext, Id(id): Id<ClientId>) -> Result<P
 
 async fn account_section(
     context: &PageContext,
-    account: &Row,
+    account: &AccountRow,
     days: StatementDays,
     max_postings: u32,
 ) -> Result<AccountSection, ApiError> {
-    let asset: Asset = account.read("asset")?;
-    let scope = StatementScope {
-        account: account.read("account")?,
-        from: Some(days.from),
-        to: Some(days.to),
-    };
+    let asset = account.asset;
+    let scope =
+        StatementScope { account: account.account, from: Some(days.from), to: Some(days.to) };
     let range = RowRange::oldest(max_postings.max(1));
     let statement = context.application.account_statement(&context.caller, scope, range).await?;
     let corrupt =
@@ -141,14 +141,13 @@ async fn account_section(
     let opening: Amount = statement.opening.parse().map_err(corrupt)?;
     let closing: Amount = statement.closing.parse().map_err(corrupt)?;
     let decimals = context.tokens.decimals(asset);
-    let mut lines = Vec::new();
-    for posting in &statement.rows {
-        lines.extend(posting_lines(context, posting, decimals)?);
-    }
+    let postings: Vec<PostingRow> = parse_rows(statement.rows)?;
+    let lines =
+        postings.iter().flat_map(|posting| posting_lines(context, posting, decimals)).collect();
     Ok(AccountSection {
-        title: match account.text("label") {
-            "" => asset_name(asset),
-            label => format!("{}: {label}", asset_name(asset)),
+        title: match &account.label {
+            None => asset_name(asset),
+            Some(label) => format!("{}: {label}", asset_name(asset)),
         },
         asset,
         unit: if decimals.is_some() { asset.symbol() } else { "Base units".to_owned() },
@@ -156,7 +155,7 @@ async fn account_section(
         closing: all_decimals(closing, decimals),
         closing_amount: closing,
         lines,
-        posting_count: u32::try_from(statement.rows.len()).unwrap_or(u32::MAX),
+        posting_count: u32::try_from(postings.len()).unwrap_or(u32::MAX),
         is_incomplete: statement.has_more,
         export: format!("/api/v1/accounts/{}/statement?{}&limit=500", scope.account, days.query()),
     })
@@ -170,46 +169,54 @@ fn all_decimals(amount: Amount, decimals: Option<u8>) -> String {
     }
 }
 
+/// Names what an account has paid.
+fn payment_title(purpose: PostingPurpose) -> String {
+    use PostingPurpose as P;
+    match purpose {
+        P::Deposit | P::OverdraftCovered => "Repayment of what the client owed".to_owned(),
+        P::Withdrawal | P::NetworkFee | P::BookTransfer | P::Reversal | P::WriteOff => {
+            words(purpose.name())
+        }
+    }
+}
+
 fn posting_lines(
     context: &PageContext,
-    posting: &Row,
+    posting: &PostingRow,
     decimals: Option<u8>,
-) -> Result<Vec<PostingLine>, ApiError> {
-    let path = match (posting.text("transaction"), posting.text("deposit")) {
-        ("", "") => None,
-        ("", deposit) => Some(format!("/deposits/{deposit}")),
-        (transfer, _) => Some(format!("/withdrawals/{transfer}")),
+) -> Vec<PostingLine> {
+    let path = match (posting.transaction, posting.deposit) {
+        (None, None) => None,
+        (None, Some(deposit)) => Some(format!("/deposits/{deposit}")),
+        (Some(transfer), _) => Some(format!("/withdrawals/{transfer}")),
     };
     let mut lines = Vec::new();
-    for (column, sign) in [("received", '+'), ("paid", '−'), ("fee", '−')] {
-        let amount: Amount = posting.read(column)?;
+    for (sign, amount, title) in [
+        ('+', posting.received, words(posting.purpose.name())),
+        ('−', posting.paid, payment_title(posting.purpose)),
+        ('−', posting.fee, "Network fee".to_owned()),
+    ] {
         if amount.is_zero() {
             continue;
         }
         lines.push(PostingLine {
             // A printout may be read years later, so every date includes its year.
-            day: time(posting.read("time")?, Timestamp::EPOCH),
-            title: match (column, posting.text("purpose")) {
-                ("fee", _) => "Network fee".to_owned(),
-                ("paid", "deposit" | "overdraft_covered") => {
-                    "Repayment of what the client owed".to_owned()
-                }
-                (_, purpose) => words(purpose),
-            },
+            day: time(posting.time, Timestamp::EPOCH),
+            title,
             path: path.clone(),
-            external_id: posting.text("external_id").to_owned(),
+            external_id: posting.external_id.clone(),
             amount: format!("{sign}{}", all_decimals(amount, decimals)),
             balance: String::new(),
             overdraft: None,
-            entry: context.entry(posting.position()),
+            entry: context.entry(posting.position),
         });
     }
     if let Some(last) = lines.last_mut() {
-        let overdraft: Amount = posting.read("overdraft")?;
-        last.balance = all_decimals(posting.read("balance")?, decimals);
-        last.overdraft = (!overdraft.is_zero()).then(|| all_decimals(overdraft, decimals));
+        last.balance = all_decimals(posting.balance, decimals);
+        last.overdraft =
+            (!posting.overdraft.is_zero()).then(|| all_decimals(posting.overdraft, decimals));
     }
-    Ok(lines)
+    lines
 }
 
 #[cfg(test)]

@@ -4,15 +4,14 @@ use std::cmp::Reverse;
 
 use askama::Template;
 use strongroom_api::{failure::ApiError, rest::Problem};
-use strongroom_domain::{Amount, Asset, Timestamp};
-use strongroom_projections::{CLIENTS, Filter, Row, TRANSFERS};
+use strongroom_domain::{Amount, Asset, Timestamp, account::AccountKind};
+use strongroom_projections::{ClientRow, ClientState, TransferRow};
 
 use crate::{
-    cells,
     escape::Markup,
-    format::{self, Tone, list_amount, state_as, untyped_state, value},
+    format::{self, Tone, list_amount, state, state_as, value},
     frame::{Page, PageContext},
-    list::{Choice, ListFilter, UntypedListing},
+    list::{Choice, ListFilter, Listing},
 };
 
 /// The most balances shown in a client's row.
@@ -21,8 +20,12 @@ const MAX_BALANCES: usize = 3;
 const FILTERS: &[ListFilter] = &[
     ListFilter::Search("Part of a name, or ID"),
     ListFilter::Choice(
-        "status",
-        &[("", "All clients"), ("active", "Due diligence done"), ("closed", "Closed")],
+        ClientRow::status.name,
+        &[
+            ("", "All clients"),
+            (ClientState::Active.name(), "Due diligence done"),
+            (ClientState::Closed.name(), "Closed"),
+        ],
     ),
 ];
 
@@ -30,7 +33,7 @@ const FILTERS: &[ListFilter] = &[
 #[template(path = "clients.html")]
 struct Clients<'a> {
     context: &'a PageContext,
-    listing: &'a UntypedListing,
+    listing: &'a Listing<ClientRow>,
     /// `None` if the user may see only some clients.
     totals: Option<AllClients>,
     is_sorted_by_value: bool,
@@ -45,17 +48,17 @@ struct AllClients {
 }
 
 struct Line<'a> {
-    row: &'a Row,
+    row: &'a ClientRow,
     /// In hundredths of the currency. `None` if a price is missing.
     value: Option<Amount>,
     /// All balances, the largest first.
     balances: Vec<Markup>,
-    /// Empty if there is none.
-    last_withdrawal: Row,
+    /// When the client's newest withdrawal was requested.
+    last_withdrawal: Option<Timestamp>,
 }
 
 pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.untyped_list(&CLIENTS, FILTERS).await?;
+    let listing = context.list(FILTERS).await?;
     let mut lines = Vec::new();
     for row in &listing.rows {
         lines.push(line(&context, row).await?);
@@ -82,42 +85,45 @@ fn totals(context: &PageContext) -> AllClients {
 }
 
 /// Returns the balances in a client's row, most valuable first.
-pub(super) fn balances(context: &PageContext, row: &Row) -> Result<Vec<(Asset, Amount)>, ApiError> {
-    let mut balances: Vec<(Asset, Amount)> = row.read("totals")?;
+pub(super) fn balances(context: &PageContext, row: &ClientRow) -> Vec<(Asset, Amount)> {
+    let mut balances = row.totals.clone();
     balances.sort_by_cached_key(|(asset, amount)| Reverse(context.valuation(*amount, *asset)));
-    Ok(balances)
+    balances
 }
 
-async fn line<'a>(context: &PageContext, row: &'a Row) -> Result<Line<'a>, ApiError> {
-    let balances = balances(context, row)?;
+async fn line<'a>(context: &PageContext, row: &'a ClientRow) -> Result<Line<'a>, ApiError> {
+    let balances = balances(context, row);
     let amounts = balances.iter().map(|(asset, sum)| list_amount(&context.tokens, *sum, *asset));
-    let of_client = Filter::equals("client", row.text("client"));
+    let newest: Vec<TransferRow> =
+        context.readable(TransferRow::client.equals(row.client), 1).await?;
     Ok(Line {
         row,
         value: context.total(balances.iter().copied()),
         balances: amounts.collect(),
-        last_withdrawal: context
-            .untyped_readable(&TRANSFERS, of_client, 1)
-            .await?
-            .pop()
-            .unwrap_or_default(),
+        last_withdrawal: newest.first().map(|withdrawal| withdrawal.requested_at),
     })
+}
+
+/// Returns `true` if the client stands for the institution itself.
+pub(super) fn is_house(client: &ClientRow) -> bool {
+    client.kind == Some(AccountKind::House)
 }
 
 /// Renders a client's compliance status. If the policy requires no decision, pending clients count
 /// as active.
-pub(super) fn status(context: &PageContext, client: &Row) -> Result<Markup, ApiError> {
-    let review_by: Option<Timestamp> = client.read("review_by")?;
+pub(super) fn status(context: &PageContext, client: &ClientRow) -> Markup {
     let needs_decision =
         context.policy(|policy| Some(policy.compliance.as_ref()?.clients.is_some()));
-    Ok(match client.text("status") {
-        "closed" => state_as(Tone::Ended, "Closed"),
-        "pending" if needs_decision == Some(true) => state_as(Tone::Waits, "Applied"),
-        _ if review_by.is_some_and(|due| due <= context.now) => {
+    match client.status {
+        ClientState::Closed => state_as(Tone::Ended, "Closed"),
+        ClientState::Pending if needs_decision == Some(true) => state_as(Tone::Waits, "Applied"),
+        ClientState::Pending | ClientState::Active
+            if client.review_by.is_some_and(|due| due <= context.now) =>
+        {
             state_as(Tone::Held, "Review is due")
         }
-        _ => untyped_state("active"),
-    })
+        ClientState::Pending | ClientState::Active => state(ClientState::Active),
+    }
 }
 
 /// Returns the native assets of the networks that have a wallet. Tokens are omitted, because the

@@ -5,13 +5,13 @@ use strongroom_api::{
     failure::ApiError,
     rest::{Id, Problem},
 };
-use strongroom_domain::{Asset, DepositId, Stream};
-use strongroom_projections::{DEPOSITS, ENTRIES, Filter, Row};
+use strongroom_domain::{ClientId, DepositId, Stream};
+use strongroom_projections::{DepositOriginKind, DepositRow, DepositState, EntryRow};
 
 use crate::{
-    cells,
-    deposits::untyped_is_held,
-    format::{self, Tone, capitalized, untyped_confirmations},
+    cells::{self, Progress},
+    deposits::is_held,
+    format::{self, Tone, capitalized},
     frame::{Page, PageContext},
     withdrawal::{Step, transaction_line},
 };
@@ -23,18 +23,20 @@ const MAX_STEPS: u32 = 50;
 #[template(path = "deposit.html")]
 struct DepositPage<'a> {
     context: &'a PageContext,
-    row: Row,
+    row: DepositRow,
+    /// For `payment-owners.html`.
+    client: Option<ClientId>,
     is_held: bool,
     waiting: String,
     steps: Vec<Step>,
 }
 
 pub(super) async fn page(context: PageContext, Id(id): Id<DepositId>) -> Result<Page, Problem> {
-    let row = context.untyped_row(&DEPOSITS, id).await?;
-    let is_held = untyped_is_held(&context, &row);
-    let waiting = untyped_confirmations(&row)
-        .unwrap_or_else(|| capitalized(cells::untyped_reason(&row, "state_reason")));
-    let mut steps = past_steps(&context, id, &row).await?;
+    let row: DepositRow = context.row(id).await?;
+    let is_held = is_held(&context, &row);
+    let waiting = Progress::from_deposit(&row).confirmations();
+    let waiting = waiting.unwrap_or_else(|| capitalized(cells::reason(row.state_reason.as_ref())));
+    let mut steps = past_steps(&context, &row).await?;
     // Future steps come last, without a time.
     if is_held {
         steps.push(Step::new(
@@ -43,50 +45,54 @@ pub(super) async fn page(context: PageContext, Id(id): Id<DepositId>) -> Result<
             "The client doesn’t have the money yet.",
         ));
         steps.push(Step::new(Tone::Waits, "Credited, sent back or seized", ""));
-    } else if ["confirming", "pending_screening"].contains(&row.text("state")) {
+    } else if is_pending(row.state) {
         if !waiting.is_empty() {
             steps.push(Step::new(Tone::Going, waiting.as_str(), ""));
         }
         steps.push(Step::new(Tone::Waits, "Credited to the client", ""));
     }
-    context.page("Deposit", &DepositPage { context: &context, row, is_held, waiting, steps })
+    let client = Some(row.client);
+    context
+        .page("Deposit", &DepositPage { context: &context, row, client, is_held, waiting, steps })
 }
 
-fn progress(state: &str) -> &'static str {
+const fn is_pending(state: DepositState) -> bool {
+    use DepositState as S;
     match state {
-        "credited" => "is credited",
-        "confirming" => "isn’t confirmed yet",
-        "pending_screening" => "is being checked",
-        "returned" => "goes back to the sender",
-        "seized" => "goes to an authority",
-        "reverted" => "was dropped by the blockchain",
-        _ => "is in an unknown state",
+        S::Confirming | S::PendingScreening => true,
+        S::Credited | S::Returned | S::Seized | S::Reverted => false,
+    }
+}
+
+const fn progress(row: &DepositRow) -> &'static str {
+    match row.state {
+        DepositState::Credited => "is credited",
+        DepositState::Confirming => "isn’t confirmed yet",
+        DepositState::PendingScreening => "is being checked",
+        DepositState::Returned => "goes back to the sender",
+        DepositState::Seized => "goes to an authority",
+        DepositState::Reverted => "was dropped by the blockchain",
     }
 }
 
 /// Builds the timeline so far. Users who may not read the log see only the first step, which comes
 /// from the deposit's row.
-async fn past_steps(
-    context: &PageContext,
-    id: DepositId,
-    row: &Row,
-) -> Result<Vec<Step>, ApiError> {
-    let asset: Asset = row.read("asset")?;
+async fn past_steps(context: &PageContext, row: &DepositRow) -> Result<Vec<Step>, ApiError> {
     let mut first = Step::new(Tone::Paid, "Found by reconciliation", "");
-    if row.text("origin") != "balance" {
+    if row.origin != DepositOriginKind::Balance {
         // The locator is the txid, optionally followed by an output or log index.
-        let transaction = row.text("locator").split([':', '#']).next().unwrap_or_default();
-        first = Step::new(Tone::Paid, "Seen", format!("In block {}", row.get("block_height")));
-        first.detail = Some(transaction_line(asset.network(), transaction));
+        let transaction = row.locator.split([':', '#']).next().unwrap_or_default();
+        first = Step::new(Tone::Paid, "Seen", format!("In block {}", row.block_height));
+        first.detail = Some(transaction_line(row.asset.network(), transaction));
     }
-    let seen_at = context.untyped_exact_time(row, "seen_at")?;
-    let mut steps = vec![first.logged(seen_at, context.entry(row.position()))];
+    let seen_at = context.exact_time(row.seen_at);
+    let mut steps = vec![first.logged(seen_at, context.entry(row.position))];
     if !context.may("read_log_entries") {
         return Ok(steps);
     }
-    let filter = Filter::equals("stream", Stream::Deposit(id));
-    for entry in context.untyped_newest(&ENTRIES, filter, MAX_STEPS).await?.iter().rev() {
-        let (tone, title) = match entry.text("kind") {
+    let filter = EntryRow::stream.equals(Stream::Deposit(row.deposit).to_string());
+    for entry in context.newest::<EntryRow>(filter, MAX_STEPS).await?.iter().rev() {
+        let (tone, title) = match entry.kind.as_str() {
             "deposit.queued_for_screening" => (Tone::Paid, "Confirmed"),
             "deposit.credited" => (Tone::Paid, "Credited to the client"),
             "deposit.held" => (Tone::Ended, "Held by compliance officers"),
@@ -94,8 +100,8 @@ async fn past_steps(
             "deposit.seen_again" => (Tone::Paid, "Seen again"),
             _ => continue,
         };
-        let time = context.untyped_exact_time(entry, "time")?;
-        steps.push(Step::new(tone, title, "").logged(time, context.entry(entry.position())));
+        let time = context.exact_time(entry.time);
+        steps.push(Step::new(tone, title, "").logged(time, context.entry(entry.position)));
     }
     Ok(steps)
 }

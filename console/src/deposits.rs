@@ -3,13 +3,14 @@
 use askama::Template;
 use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_domain::{Amount, Asset, screening::ScreeningSubject};
-use strongroom_projections::{DEPOSITS, DepositRow, DepositState, Filter, Row};
+use strongroom_projections::{DepositRow, DepositState};
 
 use crate::{
+    cells::Progress,
     escape::{Markup, markup},
-    format::{self, Tone, state_as, untyped_state},
+    format::{self, Tone, state, state_as},
     frame::{Page, PageContext},
-    list::{ListFilter, UntypedListing},
+    list::{ListFilter, Listing},
 };
 
 /// The most deposits counted in each state. Beyond that, the page shows the count as a lower bound.
@@ -17,18 +18,7 @@ const MAX_COUNTED: u32 = 500;
 
 const FILTERS: &[ListFilter] = &[
     ListFilter::Search("Client, address or ID"),
-    ListFilter::Choice(
-        "state",
-        &[
-            ("", "All states"),
-            ("confirming", "Confirming"),
-            ("pending_screening", "Pending screening"),
-            ("credited", "Credited"),
-            ("returned", "Returned"),
-            ("seized", "Seized"),
-            ("reverted", "Reverted"),
-        ],
-    ),
+    ListFilter::ColumnOrAll(DepositRow::state.name, "All states"),
     ListFilter::Asset,
     ListFilter::Period,
     ListFilter::ORDER,
@@ -40,7 +30,7 @@ struct Deposits<'a> {
     context: &'a PageContext,
     /// The page's heading.
     pending: Markup,
-    listing: UntypedListing,
+    listing: Listing<DepositRow>,
 }
 
 /// A summary of the deposits not yet credited, regardless of the filters.
@@ -56,7 +46,7 @@ struct PendingDeposits {
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.untyped_list(&DEPOSITS, FILTERS).await?;
+    let listing = context.list(FILTERS).await?;
     let pending = markup(&pending(&context).await?);
     context.page("Deposits", &Deposits { context: &context, pending, listing })
 }
@@ -64,33 +54,20 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
 async fn pending(context: &PageContext) -> Result<PendingDeposits, ApiError> {
     let mut pending = PendingDeposits::default();
     let mut amounts: Vec<(Asset, Amount)> = Vec::new();
-    for state_name in ["confirming", "pending_screening"] {
-        let filter = Filter::equals("state", state_name);
-        let rows = context.untyped_newest(&DEPOSITS, filter, MAX_COUNTED).await?;
+    for state in [DepositState::Confirming, DepositState::PendingScreening] {
+        let rows: Vec<DepositRow> =
+            context.newest(DepositRow::state.equals(state), MAX_COUNTED).await?;
         pending.is_more |= u32::try_from(rows.len()) == Ok(MAX_COUNTED);
         for row in &rows {
-            let count =
-                if untyped_is_held(context, row) { &mut pending.held } else { &mut pending.others };
+            let count = if is_held(context, row) { &mut pending.held } else { &mut pending.others };
             *count = count.saturating_add(1);
-            amounts.push((row.read("asset")?, row.read("amount")?));
+            amounts.push((row.asset, row.amount));
         }
     }
     if !amounts.is_empty() {
         pending.value = context.total(amounts).map(|sum| context.with_currency(sum));
     }
     Ok(pending)
-}
-
-/// Returns `true` if screening has refused the deposit or is waiting for compliance officers.
-/// Always `false` for users who may not read screening results, who see only that it is being
-/// checked.
-pub(super) fn untyped_is_held(context: &PageContext, row: &Row) -> bool {
-    if row.text("state") != "pending_screening" || !context.may("read_screenings") {
-        return false;
-    }
-    let Ok(id) = row.text("deposit").parse() else { return false };
-    let about = ScreeningSubject::Deposit(id);
-    context.state(|state| crate::screenings::awaits_review(state, &about, context.now))
 }
 
 /// Returns `true` if screening has refused the deposit or is waiting for compliance officers.
@@ -103,12 +80,8 @@ pub(super) fn is_held(context: &PageContext, row: &DepositRow) -> bool {
         && context.state(|state| crate::screenings::awaits_review(state, &about, context.now))
 }
 
-pub(super) fn deposit_state(context: &PageContext, row: &Row) -> Markup {
-    if untyped_is_held(context, row) {
-        state_as(Tone::Held, "Pending screening")
-    } else {
-        untyped_state(row.text("state"))
-    }
+pub(super) fn deposit_state(context: &PageContext, row: &DepositRow) -> Markup {
+    if is_held(context, row) { state_as(Tone::Held, "Pending screening") } else { state(row.state) }
 }
 
 #[cfg(test)]

@@ -1,16 +1,15 @@
 //! `/destinations`: the allowlist, with who may pay each destination, from when, and the totals
 //! paid so far.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use askama::Template;
-use strongroom_api::{failure::ApiError, rest::Problem};
+use strongroom_api::rest::Problem;
 use strongroom_domain::{
-    Address, Amount, Asset, Network,
     governance::ActiveGovernance,
-    policy::{Destination, EffectKind, Policy, Scope},
+    policy::{Destination, EffectKind, Label, Policy, Scope},
 };
-use strongroom_projections::{DESTINATIONS, Row};
+use strongroom_projections::DestinationRow;
 
 use crate::{
     escape::Markup,
@@ -19,7 +18,7 @@ use crate::{
         state_as, time,
     },
     frame::{Page, PageContext},
-    list::{ListFilter, UntypedListing},
+    list::{ListFilter, Listing},
     policy::{governance, is_based_on, undecided_changes},
     policy_editor::may_edit,
     policy_text::name_of,
@@ -27,15 +26,21 @@ use crate::{
 
 const FILTERS: &[ListFilter] = &[
     ListFilter::Search("Name or address"),
-    ListFilter::Choice("listed", &[("true", "On the list"), ("false", "Not on the list")]),
-    ListFilter::Choice("sort", &[("newest", "Newest first"), ("label", "By name")]),
+    ListFilter::Choice(
+        DestinationRow::listed.name,
+        &[("true", "On the list"), ("false", "Not on the list")],
+    ),
+    ListFilter::Choice(
+        "sort",
+        &[("newest", "Newest first"), (DestinationRow::label.name, "By name")],
+    ),
 ];
 
 #[derive(Template)]
 #[template(path = "destinations.html")]
 struct DestinationsPage<'a> {
     context: &'a PageContext,
-    listing: &'a UntypedListing,
+    listing: &'a Listing<DestinationRow>,
     /// The number of addresses on the allowlist. `None` if the user may not read the policy.
     listed: Option<usize>,
     /// The networks on which any address can be paid.
@@ -46,9 +51,8 @@ struct DestinationsPage<'a> {
 }
 
 struct DestinationLine<'a> {
-    row: &'a Row,
-    network: Network,
-    address: Address,
+    row: &'a DestinationRow,
+
     clients: String,
     state: Markup,
     /// `None` unless the destination is still in its cooling-off period.
@@ -59,7 +63,7 @@ struct DestinationLine<'a> {
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.untyped_list(&DESTINATIONS, FILTERS).await?;
+    let listing = context.list(FILTERS).await?;
     let governance = context.may("read_policy").then(|| governance(&context)).transpose()?;
     let policy = governance.as_ref().map(|governance| &governance.policy);
     let (open, named): (Vec<&Destination>, Vec<&Destination>) = policy
@@ -76,7 +80,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         open_networks: open_networks.join(", "),
         is_change_waiting: policy
             .is_some_and(|policy| changes.iter().any(|row| is_based_on(row, policy))),
-        lines: lines.collect::<Result<_, _>>()?,
+        lines: lines.collect(),
         may_edit: policy.is_some() && may_edit(&context),
     };
     context.page("Address book", &page)
@@ -85,34 +89,38 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
 fn line<'a>(
     context: &PageContext,
     governance: Option<&ActiveGovernance>,
-    row: &'a Row,
-) -> Result<DestinationLine<'a>, ApiError> {
-    let paid: BTreeMap<Asset, Amount> = row.read("paid")?;
-    let paid = paid.into_iter().map(|(asset, sum)| list_amount(&context.tokens, sum, asset));
+    row: &'a DestinationRow,
+) -> DestinationLine<'a> {
+    let paid = row.paid.iter().map(|(asset, sum)| list_amount(&context.tokens, *sum, *asset));
     let mut line = DestinationLine {
         row,
-        network: row.read("network")?,
-        address: row.read("address")?,
+
         clients: String::new(),
         state: state_as(Tone::Ended, "Not listed"),
         usable_from: None,
         obstacle: None,
         paid: paid.collect(),
     };
-    if row.get("listed") == true {
+    if row.listed {
         line.state = plain("Listed");
         if let Some(governance) = governance {
             add_rules(context, governance, &mut line);
         }
     }
-    Ok(line)
+    line
+}
+
+impl DestinationLine<'_> {
+    fn name(&self) -> &str {
+        self.row.label.as_ref().map_or("No name", Label::as_str)
+    }
 }
 
 /// Fills in the clients and state of a listed destination from the policy's rules.
 fn add_rules(context: &PageContext, governance: &ActiveGovernance, line: &mut DestinationLine<'_>) {
     let policy = &governance.policy;
-    let Some(destination) = policy.listed(line.network, &line.address) else { return };
-    let dates = governance.destinations_since.get(&line.network);
+    let Some(destination) = policy.listed(line.row.network, &line.row.address) else { return };
+    let dates = governance.destinations_since.get(&line.row.network);
     let Some(since) = dates.and_then(|dates| dates.get(&destination.address)) else { return };
     let usable_at = since.plus_seconds(policy.cooling_off_s());
     line.obstacle = obstacle(policy, destination);

@@ -10,12 +10,8 @@ use strongroom_domain::{
     Amount, Asset, Network, NetworkClass, PublicNames, Timestamp, Tokens, UserId,
     policy::{Label, format_amount},
 };
-use strongroom_projections::Row;
 
-use crate::{
-    cells,
-    escape::{Markup, markup},
-};
+use crate::escape::{Markup, markup};
 
 pub use crate::states::Toned;
 
@@ -451,24 +447,6 @@ pub fn thousandths(used: Amount, whole: Amount) -> u128 {
     }
 }
 
-/// Describes the progress of a transfer or deposit that is waiting for more blocks:
-/// `2 of 6 confirmations, about 40 min left`. Returns `None` for other rows.
-pub fn untyped_confirmations(row: &Row) -> Option<String> {
-    let count = |column| row.get(column).as_u64();
-    let (so_far, needed) = count("confirmations_so_far").zip(count("confirmations_needed"))?;
-    if so_far >= needed && !row.get("state_reason").is_null() {
-        return None;
-    }
-    let left = count("confirmed_in_s").map(|seconds| format!(", about {} left", duration(seconds)));
-    Some(format!("{} of {needed} confirmations{}", so_far.min(needed), left.unwrap_or_default()))
-}
-
-/// Returns the confirmations of a transfer or deposit so far, or else its state reason.
-pub(super) fn untyped_progress_note(row: &Row) -> String {
-    untyped_confirmations(row)
-        .unwrap_or_else(|| cells::untyped_reason(row, "state_reason").to_owned())
-}
-
 // ---- Times ----
 
 #[derive(Template)]
@@ -597,7 +575,6 @@ pub fn duration(seconds: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
 
     use super::*;
 
@@ -666,20 +643,6 @@ mod tests {
         let shown = address_explorer_link(Network::TRON, "TR7").0;
         assert_eq!(shown, "<a href=\"https://tronscan.org/#/address/TR7\">tronscan.org</a>");
         assert_eq!(address_explorer_link(Network::ETHEREUM_DEV, "0x30").0, "");
-    }
-
-    #[test]
-    fn confirmations_are_shown_while_a_payment_waits_for_them() {
-        let row = |so_far: Option<u64>| {
-            let row = json!({ "confirmations_so_far": so_far, "confirmations_needed": 6 });
-            Row(row.as_object().unwrap().clone())
-        };
-        assert_eq!(untyped_confirmations(&row(Some(2))).as_deref(), Some("2 of 6 confirmations"));
-        assert_eq!(untyped_confirmations(&row(None)), None);
-        let mut with_time = row(Some(2));
-        with_time.set("confirmed_in_s", 2_400);
-        let shown = untyped_confirmations(&with_time);
-        assert_eq!(shown.as_deref(), Some("2 of 6 confirmations, about 40 min left"));
     }
 
     #[test]

@@ -24,7 +24,7 @@ use strongroom_domain::{
     ErrorCode, ProposalId, State, Timestamp, Tokens, UserId, governance::Role, labels::LabelTarget,
     policy::Policy,
 };
-use strongroom_projections::{ClientRow, Filter, ProposalRow, WalletRow};
+use strongroom_projections::{ClientRow, ProposalRow, WalletRow};
 use strongroom_service::clock;
 
 use crate::{
@@ -111,7 +111,7 @@ impl FromRequestParts<Shared> for PageContext {
             context.freezable_clients = context.named::<ClientRow>().await.unwrap_or_default();
             for state in crate::wallets::USABLE_STATES {
                 let wallets =
-                    context.named_where::<WalletRow>(Filter::equals("state", state)).await;
+                    context.named_where::<WalletRow>(WalletRow::state.equals(state)).await;
                 context.freezable_wallets.extend(wallets.unwrap_or_default());
             }
         }
@@ -155,7 +155,10 @@ impl PageContext {
     /// Names the actor of a log entry, such as `user:…`, `signer:…` or `worker`.
     pub(super) fn actor(&self, actor: &str) -> String {
         match actor.split_once(':') {
-            Some(("user", id)) if id != UserId::SERVER.to_string() => self.untyped_name(id),
+            Some(("user", id)) => {
+                let user = id.parse::<UserId>().ok().filter(|user| *user != UserId::SERVER);
+                user.map_or_else(|| "System".to_owned(), |user| self.name(user))
+            }
             Some(("signer", id)) => {
                 let label = id.parse().ok().and_then(|id| self.label(LabelTarget::Signer(id)));
                 label.unwrap_or_else(|| format!("Signer …{}", short_id(id)))

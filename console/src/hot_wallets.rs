@@ -5,16 +5,15 @@ use std::collections::BTreeMap;
 use askama::Template;
 use strongroom_api::{application::views::LimitUsed, failure::ApiError};
 use strongroom_domain::{
-    Amount, Asset, Network, TransferId, WalletId,
+    Amount, Asset, TransferId, WalletId,
     freeze::FreezeScope,
     max_balance_of,
     policy::{MaxBalance, format_amount},
     wallet::Tier,
 };
-use strongroom_projections::{Filter, Row, WALLETS};
+use strongroom_projections::{WalletRow, WalletState};
 
 use crate::{
-    cells,
     escape::{Markup, markup},
     format::{self, Tone, state_as, thousandths, with_commas},
     frame::PageContext,
@@ -37,7 +36,7 @@ struct HotWallets<'a> {
 
 /// One asset in one hot wallet.
 struct HotBalance<'a> {
-    row: &'a Row,
+    row: &'a WalletRow,
     asset: Asset,
     balance: Amount,
     thresholds: Option<MaxBalance>,
@@ -61,8 +60,8 @@ struct LimitUse {
 /// Renders the table, with the balances that need attention first. Returns `None` if there are no
 /// hot wallets, or if the user may not read them.
 pub(super) async fn hot_wallets(context: &PageContext) -> Result<Option<Markup>, ApiError> {
-    let rows =
-        context.untyped_readable(&WALLETS, Filter::equals("state", "active"), MAX_WALLETS).await?;
+    let rows: Vec<WalletRow> =
+        context.readable(WalletRow::state.equals(WalletState::Active), MAX_WALLETS).await?;
     let mut limits = if context.may("read_limits") {
         context.application.limits_used(None)?
     } else {
@@ -70,20 +69,20 @@ pub(super) async fn hot_wallets(context: &PageContext) -> Result<Option<Markup>,
     };
     limits.retain(|limit| limit.per == "wallet");
     let mut lines = Vec::new();
-    for row in rows.iter().filter(|row| row.text("tier") == Tier::Hot.name()) {
-        let id: WalletId = row.read("wallet")?;
-        let native_asset = row.read::<Network>("network")?.native_asset();
+    for row in rows.iter().filter(|row| row.tier == Tier::Hot) {
+        let id = row.wallet;
+        let native_asset = row.network.native_asset();
         let is_frozen =
             !context.freezes(&[FreezeScope::Everything, FreezeScope::Wallet(id)]).is_empty();
         // A wallet that has never received its native asset has no holding for it.
         let mut balances = BTreeMap::from([(native_asset, Amount::ZERO)]);
-        balances.extend(holdings(row)?.into_iter().filter(|(asset, _)| asset.item().is_none()));
+        balances.extend(holdings(row).into_iter().filter(|(asset, _)| asset.item().is_none()));
         for (asset, balance) in balances {
             let thresholds = context.state(|state| max_balance_of(state, id, asset).ok().flatten());
             let low = thresholds.filter(|thresholds| balance < thresholds.low);
             let refill = low
                 .and_then(|low| context.state(|state| open_refill(state, low.colder, id, asset)));
-            let limit = fullest_limit(context, &limits, row.text("wallet"), asset);
+            let limit = fullest_limit(context, &limits, id, asset);
             lines.push(HotBalance { row, asset, balance, thresholds, limit, refill, is_frozen });
         }
     }
@@ -97,11 +96,12 @@ pub(super) async fn hot_wallets(context: &PageContext) -> Result<Option<Markup>,
 fn fullest_limit(
     context: &PageContext,
     limits: &[LimitUsed],
-    wallet: &str,
+    wallet: WalletId,
     asset: Asset,
 ) -> Option<LimitUse> {
+    let wallet = wallet.to_string();
     let own = limits.iter().filter(|limit| {
-        limit.subject.as_deref() == Some(wallet)
+        limit.subject.as_ref() == Some(&wallet)
             && limit.unit.parse::<Asset>().ok().is_none_or(|limited| limited == asset)
     });
     let uses = own.filter_map(|limit| {

@@ -12,7 +12,8 @@ use strongroom_api::{
 };
 use strongroom_domain::{Asset, Date, Event, Network, Timestamp, policy::Label};
 use strongroom_projections::{
-    ClientRow, ENTRIES, Filter, Kind, Page as RowRange, Projection, Row, TypedRow, WalletRow,
+    ClientRow, DestinationRow, EntryRow, Filter, Kind, Page as RowRange, Projection, Row,
+    TransferRow, TypedRow, WalletRow,
 };
 
 use crate::{
@@ -35,6 +36,8 @@ pub(super) enum ListFilter {
     Choice(&'static str, &'static [(&'static str, &'static str)]),
     /// A filterable column: a choice among the projection's values for it, or free text.
     Column(&'static str),
+    /// Like [`Self::Column`], with this label for the choice of any value.
+    ColumnOrAll(&'static str, &'static str),
     /// Like [`Self::Column`], but one value is always selected, and this is the default.
     ColumnWithDefault(&'static str, &'static str),
     /// The parameter `asset`, chosen by name.
@@ -51,7 +54,11 @@ impl ListFilter {
     /// The standard sort orders.
     pub(super) const ORDER: Self = Self::Choice(
         "sort",
-        &[("newest", "Newest first"), ("oldest", "Oldest first"), ("value", "Largest first")],
+        &[
+            ("newest", "Newest first"),
+            ("oldest", "Oldest first"),
+            (TransferRow::value.name, "Largest first"),
+        ],
     );
 }
 
@@ -361,14 +368,20 @@ impl PageContext {
             ListFilter::Choice(name, choices) => {
                 (name, choices.iter().map(|(value, words)| Choice::new(value, words)).collect())
             }
-            ListFilter::Column(name) => (name, column_choices(endpoint, name, None)),
-            ListFilter::ColumnWithDefault(name, value) => {
-                (name, column_choices(endpoint, name, Some(value)))
+            ListFilter::Column(name) => {
+                let any = Choice::new("", &format!("Any {}", name.replace('_', " ")));
+                (name, column_choices(endpoint, name, any))
             }
-            ListFilter::Asset => ("asset", self.asset_choices()),
+            ListFilter::ColumnOrAll(name, all) => {
+                (name, column_choices(endpoint, name, Choice::new("", all)))
+            }
+            ListFilter::ColumnWithDefault(name, value) => {
+                (name, column_choices(endpoint, name, Choice::new(value, &words(value))))
+            }
+            ListFilter::Asset => (TransferRow::asset.name, self.asset_choices()),
             ListFilter::Period => ("period", period_choices(self.now)),
-            ListFilter::Actor => ("actor", self.actor_choices()),
-            ListFilter::EventType => ("kind", event_type_choices()),
+            ListFilter::Actor => (EntryRow::actor.name, self.actor_choices()),
+            ListFilter::EventType => (EntryRow::kind.name, event_type_choices()),
         };
         Field::new(name, choices, parameters)
     }
@@ -469,22 +482,18 @@ impl PageContext {
         if self.behind.is_some() {
             return Ok(Timestamp::EPOCH);
         }
-        let (filter, range) = (Filter::default(), RowRange::oldest(1));
-        let (rows, _next) = self.application.rows(&self.caller, &ENTRIES, filter, range).await?;
+        let (rows, _next) = self.rows::<EntryRow>(Filter::default(), RowRange::oldest(1)).await?;
         let Some(first) = rows.first() else { return Ok(Timestamp::EPOCH) };
         // The clock may have been set back since.
-        Ok(first.read::<Timestamp>("time")?.min(self.now))
+        Ok(first.time.min(self.now))
     }
 }
 
-/// Returns the choices for a column. A `default` comes first, and replaces the choice of any value.
-fn column_choices(endpoint: &Endpoint, name: &str, default: Option<&str>) -> Vec<Choice> {
+/// Returns the choices for a column, beginning with `first`, which is the default.
+fn column_choices(endpoint: &Endpoint, name: &str, first: Choice) -> Vec<Choice> {
     let column = endpoint.filters().find(|column| column.name == name);
     let Some(Kind::OneOf(values)) = column.map(|column| &column.kind) else { return Vec::new() };
-    let first = match default {
-        Some(value) => Choice::new(value, &words(value)),
-        None => Choice::new("", &format!("Any {}", name.replace('_', " "))),
-    };
+
     let others = values.iter().filter(|value| **value != first.value);
     let mut choices: Vec<_> = others.map(|value| Choice::new(value, &words(value))).collect();
     choices.insert(0, first);
@@ -552,7 +561,8 @@ fn api_parameters(
     }
     if parameter(chosen, "order").is_none() {
         // Names sort from A to Z. Everything else starts with the newest or largest.
-        let is_ascending = matches!(parameter(chosen, "sort"), Some("oldest" | "label"));
+        let is_ascending = parameter(chosen, "sort")
+            .is_some_and(|sort| sort == "oldest" || sort == DestinationRow::label.name);
         let order = if is_ascending { "asc" } else { "desc" };
         parameters.push(("order".to_owned(), order.to_owned()));
     }
@@ -599,7 +609,8 @@ mod tests {
     #[test]
     fn a_filter_shows_what_was_chosen_as_text() {
         let chosen = parameters(&[("state", "confirmed"), ("q", "\"><script>"), ("period", "3")]);
-        let states = column_choices(endpoint(&TRANSFERS).unwrap(), "state", None);
+        let states =
+            column_choices(endpoint(&TRANSFERS).unwrap(), "state", Choice::new("", "Any state"));
         let form = FilterForm {
             fields: vec![
                 Field::new("state", states, &chosen),
@@ -620,7 +631,13 @@ mod tests {
 
     #[test]
     fn a_filter_that_applies_by_default_is_shown_as_chosen() {
-        let states = || column_choices(endpoint(&PROPOSALS).unwrap(), "state", Some("pending"));
+        let states = || {
+            column_choices(
+                endpoint(&PROPOSALS).unwrap(),
+                "state",
+                Choice::new("pending", "Pending"),
+            )
+        };
         assert_eq!(Field::new("state", states(), &[]).value, "pending");
         let chosen = parameters(&[("state", "vetoed")]);
         assert_eq!(Field::new("state", states(), &chosen).value, "vetoed");

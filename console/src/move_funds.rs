@@ -13,10 +13,13 @@ use strongroom_api::{
     rest::{Id, Problem, encoded},
 };
 use strongroom_domain::{
-    Address, AddressPath, Asset, Network, State, TransferId, WalletId, max_balance_of,
+    Address, AddressPath, Asset, Network, ProposalId, State, TransferId, WalletId, max_balance_of,
     policy::{Destination, Label},
+    proposal::Subject,
 };
-use strongroom_projections::{ADDRESSES, AccountRow, Filter, PROPOSALS, Page as RowRange, WALLETS};
+use strongroom_projections::{
+    AccountRow, AddressRow, ApprovalState, Page as RowRange, ProposalRow, WalletRow, WalletState,
+};
 use uuid::Uuid;
 
 use crate::{
@@ -24,7 +27,7 @@ use crate::{
     frame::{Page, PageContext},
     keys::wallet_name,
     list::Choice,
-    new_withdrawal::{Preview, preview_withdrawal, read_amount},
+    new_withdrawal::{OrderBody, Preview, preview_withdrawal, read_amount},
     rotation::{MAX_CHOICES, account_choice, active_wallet, house_accounts, wallet_choice},
 };
 
@@ -75,7 +78,7 @@ enum MoveStep {
         address: String,
         policy: Value,
         /// The ID of a pending proposal for the same version. Only one can come into force.
-        rival: Option<String>,
+        rival: Option<ProposalId>,
     },
     Ready(Box<Preview>),
 }
@@ -94,14 +97,11 @@ impl MoveFunds<'_> {
 
 pub(super) async fn page(context: PageContext, Id(wallet): Id<WalletId>) -> Result<Page, Problem> {
     let mut form: MoveQuery = context.query()?;
-    let row = context.untyped_row(&WALLETS, wallet).await?;
-    let network: Network = row.read("network").map_err(ApiError::from)?;
-    let mut others =
-        context.untyped_readable(&WALLETS, Filter::equals("network", network), MAX_CHOICES).await?;
-    others.retain(|other| {
-        other.text("state") == "active" && other.get("wallet") != row.get("wallet")
-    });
-    if others.iter().all(|other| other.text("wallet") != form.to) {
+    let network = context.row::<WalletRow>(wallet).await?.network;
+    let mut others: Vec<WalletRow> =
+        context.readable(WalletRow::network.equals(network), MAX_CHOICES).await?;
+    others.retain(|other| other.state == WalletState::Active && other.wallet != wallet);
+    if others.iter().all(|other| other.wallet.to_string() != form.to) {
         form.to.clear();
     }
     let to: Option<WalletId> = form.to.parse().ok();
@@ -112,7 +112,7 @@ pub(super) async fn page(context: PageContext, Id(wallet): Id<WalletId>) -> Resu
     let accounts = house_accounts(&context, asset).await?;
     let account = accounts.iter().find(|account| account.account.to_string() == form.account);
     let account = account.or_else(|| default_account(&context, &accounts, to));
-    form.account = account.map(|account| account.account.to_string()).unwrap_or_default();
+    form.account = account.map_or_else(String::new, |account| account.account.to_string());
     let step = match (account, to) {
         _ if !context.may("request_transfer") => {
             MoveStep::Impossible("Moving funds takes the initiator role.".to_owned())
@@ -131,7 +131,7 @@ pub(super) async fn page(context: PageContext, Id(wallet): Id<WalletId>) -> Resu
         name: wallet_name(&context, wallet),
         network,
         form,
-        targets: crate::list::parse_rows(others)?.iter().map(wallet_choice).collect(),
+        targets: others.iter().map(wallet_choice).collect(),
         assets: asset_choices(&context, wallet, asset),
         accounts: accounts.collect(),
         step,
@@ -209,12 +209,17 @@ impl Route {
             return Ok(MoveStep::NeedsAllowlisting { address: address.to_string(), policy, rival });
         }
         // Each preview has its own external ID, so resubmitting it can't move the funds twice.
-        let body = json!({
-            "account_id": account.account, "wallet_id": self.from, "asset": self.asset,
-            "amount": amount, "destination": address, "max_fee": null,
-            "external_id": format!("console-move-{}", Uuid::now_v7()),
-        });
-        match preview_withdrawal(context, body, None).await {
+        let order = OrderBody {
+            account_id: account.account.to_string(),
+            wallet_id: self.from.to_string(),
+            asset: self.asset,
+            amount,
+            destination: address.to_string(),
+            max_fee: None,
+            external_id: format!("console-move-{}", Uuid::now_v7()),
+            options: None,
+        };
+        match preview_withdrawal(context, order).await {
             Ok(Preview { reason: Some(reason), .. }) => {
                 Ok(MoveStep::Impossible(format!("The policy forbids this: {reason}.")))
             }
@@ -234,16 +239,14 @@ impl Route {
         account: &AccountRow,
     ) -> Result<Option<Address>, ApiError> {
         // Tokens arrive at the address of the client's account in the native asset.
-        let mut filter = if self.asset.is_native() {
-            Filter::equals("account", account.account)
+        let filter = if self.asset.is_native() {
+            AddressRow::account.equals(account.account)
         } else {
-            Filter::equals("client", account.client)
+            AddressRow::client.equals(account.client)
         };
-        filter.cells.push(("wallet", json!(self.to)));
-        let first = RowRange::oldest(1);
-        let (rows, _) =
-            context.application.rows(&context.caller, &ADDRESSES, filter, first).await?;
-        Ok(rows.first().map(|row| row.read("address")).transpose()?)
+        let filter = filter.and(AddressRow::wallet, self.to);
+        let (mut rows, _) = context.rows::<AddressRow>(filter, RowRange::oldest(1)).await?;
+        Ok(rows.pop().map(|row| row.address))
     }
 
     /// Returns the policy that adds `address` to the allowlist, or `None` if it is already there.
@@ -261,15 +264,15 @@ impl Route {
 }
 
 /// Returns the ID of a proposal for the next policy version that awaits votes or its veto period.
-async fn rival_change(context: &PageContext) -> Result<Option<String>, ApiError> {
-    let next = json!(context.policy(|policy| policy.version.checked_add(1)));
-    let filter = Filter::equals("kind", "policy_change");
-    let changes = context.untyped_readable(&PROPOSALS, filter, MAX_POLICY_CHANGES).await?;
+async fn rival_change(context: &PageContext) -> Result<Option<ProposalId>, ApiError> {
+    let next = context.policy(|policy| policy.version.checked_add(1));
+    let filter = ProposalRow::kind.equals("policy_change");
+    let changes: Vec<ProposalRow> = context.readable(filter, MAX_POLICY_CHANGES).await?;
     let rival = changes.iter().find(|row| {
-        matches!(row.text("state"), "pending" | "approved")
-            && row.get("subject").pointer("/policy_change/version") == Some(&next)
+        matches!(row.state, ApprovalState::Pending | ApprovalState::Approved)
+            && matches!(&row.subject, Subject::PolicyChange(policy) if Some(policy.version) == next)
     });
-    Ok(rival.map(|row| row.text("proposal").to_owned()))
+    Ok(rival.map(|row| row.proposal))
 }
 
 /// Describes the max balance of `warmer`, if `colder` is the wallet that the rule names.

@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_api::rest::Problem;
 use strongroom_domain::{
-    KeyId, Network, SignatureKind, State, WalletId,
+    KeyId, Network, SignatureKind, SignerId, State, WalletId,
     key::{ActiveKey, KeyScheme, PossessionStatus, Protocol},
     wallet::Tier,
 };
@@ -122,7 +122,7 @@ impl NetworkChoice {
 }
 
 struct SignerChoice {
-    id: String,
+    id: SignerId,
     name: String,
     note: String,
     is_chosen: bool,
@@ -281,15 +281,14 @@ fn signer_choices(
             Some(hsm) => format!("{}. HSM: {hsm}", availability.words()),
         };
         (!is_excluded && !row.retired).then(|| SignerChoice {
-            id: row.signer.to_string(),
+            id: row.signer,
             name: signer_name(row),
             note,
             is_chosen: false,
         })
     };
     let mut choices: Vec<_> = signers.iter().filter_map(choice).collect();
-    let old = old_key.into_iter().flat_map(ActiveKey::signers);
-    let old: Vec<_> = old.map(|id| id.to_string()).collect();
+    let old: Vec<_> = old_key.into_iter().flat_map(ActiveKey::signers).collect();
     if old.iter().all(|id| choices.iter().any(|choice| choice.id == *id)) {
         for choice in &mut choices {
             choice.is_chosen = old.contains(&choice.id);

@@ -4,17 +4,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use askama::Template;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_api_types::RequestTransaction;
 use strongroom_domain::{
-    Amount, Asset, ClientId, Priority, UserId,
+    Amount, Asset, ClientId, Network, Priority, UserId,
     call::{Call, CallParameter, Function},
-    policy::Destination,
+    policy::{Destination, Quorum},
 };
 use strongroom_projections::{
-    ACCOUNTS, ADDRESSES, CLIENTS, Filter, Row, TRANSFERS, WALLETS, fold_for_search,
+    AccountRow, AddressRow, ClientRow, Filter, RenderedDecision, TransferRow, TransferState,
+    WalletRow, fold_for_search,
 };
 use uuid::Uuid;
 
@@ -22,7 +23,7 @@ use crate::{
     calls,
     escape::Markup,
     format::{
-        address, amount_text, asset_name, duration, full_amount, name, network_name, short_id,
+        address, amount_text, asset_name, duration, full_amount, label, network_name, short_id,
     },
     frame::{Page, PageContext},
     list::{Choice, Named, datalist},
@@ -160,10 +161,9 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     }
     // A link may name only the account.
     if form.client.is_empty() && !form.account.is_empty() {
-        let account = context.untyped_row(&ACCOUNTS, &form.account).await?;
-        account.text("client").clone_into(&mut form.client);
+        form.client = context.row::<AccountRow>(&form.account).await?.client.to_string();
     }
-    let clients = context.untyped_named(&CLIENTS).await?;
+    let clients = context.named::<ClientRow>().await?;
     if let Some(client) = clients.iter().find(|client| client.id == form.client) {
         form.client.clone_from(&client.name);
     }
@@ -172,7 +172,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let candidates = read_candidates(&context, &clients, form.client.trim()).await?;
     match find_client(&candidates, form.client.trim()) {
         Ok(Some(client)) => {
-            payer = read_payer(&context, &mut form, &client).await?;
+            payer = read_payer(&context, &mut form, client).await?;
             if payer.is_none() {
                 "This client has no account yet.".clone_into(&mut mistakes.client);
             }
@@ -200,7 +200,7 @@ async fn read_candidates(
         return Ok(offered.to_vec());
     }
     let filter = Filter { search: vec![text.to_owned()], ..Filter::default() };
-    context.untyped_named_where(&CLIENTS, filter).await
+    context.named_where::<ClientRow>(filter).await
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -221,18 +221,18 @@ impl ClientLookupError {
 }
 
 /// Returns the ID of the one client that matches `text`. Never guesses between several.
-fn find_client(clients: &[Named], text: &str) -> Result<Option<String>, ClientLookupError> {
+fn find_client(clients: &[Named], text: &str) -> Result<Option<ClientId>, ClientLookupError> {
     if text.is_empty() {
         return Ok(None);
     }
     if let Ok(id) = text.parse::<ClientId>() {
-        return Ok(Some(id.to_string()));
+        return Ok(Some(id));
     }
     let part = fold_for_search(text);
     let matches: Vec<_> =
         clients.iter().filter(|client| fold_for_search(&client.name).contains(&part)).collect();
     match matches.as_slice() {
-        [client] => Ok(Some(client.id.clone())),
+        [client] => client.id.parse().map(Some).map_err(|_| ClientLookupError::NotFound),
         [] => Err(ClientLookupError::NotFound),
         _ => Err(ClientLookupError::Ambiguous),
     }
@@ -243,54 +243,56 @@ fn find_client(clients: &[Named], text: &str) -> Result<Option<String>, ClientLo
 async fn read_payer(
     context: &PageContext,
     form: &mut FormValues,
-    client: &str,
+    client: ClientId,
 ) -> Result<Option<Payer>, ApiError> {
-    let accounts =
-        context.untyped_newest(&ACCOUNTS, Filter::equals("client", client), MAX_OPTIONS).await?;
-    let chosen = accounts.iter().find(|account| account.text("account") == form.account);
+    let accounts: Vec<AccountRow> =
+        context.newest(AccountRow::client.equals(client), MAX_OPTIONS).await?;
+    let chosen = accounts.iter().find(|account| account.account.to_string() == form.account);
     // The user must not pay the destination that was chosen for the previous client.
     if chosen.is_none() && !form.account.is_empty() {
         form.wallet.clear();
         form.destination.clear();
     }
     let Some(account) = chosen.or(accounts.last()) else { return Ok(None) };
-    account.text("account").clone_into(&mut form.account);
-    let asset: Asset = account.read("asset")?;
-    let with_account = || Filter::equals("account", account.text("account"));
-    let recent = context.untyped_newest(&TRANSFERS, with_account(), RECENT_WITHDRAWALS).await?;
-    let paid: Vec<_> = recent.iter().filter(|row| row.text("state") == "confirmed").collect();
+    form.account = account.account.to_string();
+    let asset = account.asset;
+    let filter = TransferRow::account.equals(account.account);
+    let mut paid: Vec<TransferRow> = context.newest(filter, RECENT_WITHDRAWALS).await?;
+    paid.retain(|row| row.state == TransferState::Confirmed);
 
     // The funds are most likely in the wallet that paid last, or else in the one with the account's
     // address.
     let wallets = read_wallets(context, asset).await?;
-    let addresses = context.untyped_newest(&ADDRESSES, with_account(), 1).await?;
-    let usual_wallets = paid.iter().copied().chain(&addresses).map(|row| row.text("wallet"));
-    let wallet = [form.wallet.as_str()]
+    let addresses: Vec<AddressRow> =
+        context.newest(AddressRow::account.equals(account.account), 1).await?;
+    let usual_wallets =
+        paid.iter().map(|row| row.wallet).chain(addresses.iter().map(|row| row.wallet));
+    let wallet = form
+        .wallet
+        .parse()
+        .ok()
         .into_iter()
         .chain(usual_wallets)
-        .find_map(|id| wallets.iter().find(|wallet| wallet.text("wallet") == id))
+        .find_map(|id| wallets.iter().find(|wallet| wallet.wallet == id))
         .or(wallets.first());
-    form.wallet = wallet.map(|wallet| wallet.text("wallet").to_owned()).unwrap_or_default();
+    form.wallet = wallet.map_or_else(String::new, |wallet| wallet.wallet.to_string());
 
     // Only destinations on the wallet's network can be paid.
-    let network = wallet.map_or("", |wallet| wallet.text("network"));
-    let listed = destinations(context, network);
+    let listed = wallet.map_or_else(Vec::new, |wallet| destinations(context, wallet.network));
     let (used_destinations, other_destinations) = listed
         .iter()
         .map(|Destination { address, label, .. }| {
             Choice::new(address.as_str(), &format!("{label}: {address}"))
         })
-        .partition(|option| paid.iter().any(|row| row.text("destination") == option.value));
+        .partition(|option| paid.iter().any(|row| row.destination.as_str() == option.value));
     let account_options = accounts.iter().rev().map(|row| account_option(context, row));
     Ok(Some(Payer {
-        client: name(account.text("client_label"), client),
-        is_frozen: account
-            .read::<strongroom_domain::ClientId>("client")
-            .is_ok_and(|id| context.is_client_frozen(id)),
+        client: label(account.client_label.as_ref(), client),
+        is_frozen: context.is_client_frozen(client),
         asset,
-        available: account.read("available")?,
-        accounts: account_options.collect::<Result<_, _>>()?,
-        wallets: wallets.iter().map(wallet_option).collect::<Result<_, _>>()?,
+        available: account.available,
+        accounts: account_options.collect(),
+        wallets: wallets.iter().map(wallet_option).collect(),
         used_destinations,
         other_destinations,
         destination: listed.into_iter().find(|listed| listed.address.as_str() == form.destination),
@@ -298,46 +300,42 @@ async fn read_payer(
 }
 
 /// Reads the wallets that can hold the asset.
-async fn read_wallets(context: &PageContext, asset: Asset) -> Result<Vec<Row>, ApiError> {
+async fn read_wallets(context: &PageContext, asset: Asset) -> Result<Vec<WalletRow>, ApiError> {
     let mut wallets = Vec::new();
     for network in context.networks().into_iter().filter(|network| network.holds(asset)) {
         for state in crate::wallets::USABLE_STATES {
-            let mut filter = Filter::equals("network", network);
-            filter.cells.push(("state", state.into()));
-            wallets.extend(context.untyped_newest(&WALLETS, filter, MAX_OPTIONS).await?);
+            let filter = WalletRow::network.equals(network).and(WalletRow::state, state);
+            wallets.extend(context.newest::<WalletRow>(filter, MAX_OPTIONS).await?);
         }
     }
     Ok(wallets)
 }
 
-fn account_option(context: &PageContext, account: &Row) -> Result<Choice, ApiError> {
-    let asset: Asset = account.read("asset")?;
-    let available = amount_text(&context.tokens, account.read("available")?, asset);
-    let words = match account.text("label") {
-        "" => format!("{}: {available}", asset_name(asset)),
-        label => format!("{label}, {}: {available}", asset_name(asset)),
+fn account_option(context: &PageContext, account: &AccountRow) -> Choice {
+    let asset = asset_name(account.asset);
+    let available = amount_text(&context.tokens, account.available, account.asset);
+    let words = match &account.label {
+        None => format!("{asset}: {available}"),
+        Some(label) => format!("{label}, {asset}: {available}"),
     };
-    Ok(Choice::new(account.text("account"), &words))
+    Choice { value: account.account.to_string(), words }
 }
 
-fn wallet_option(wallet: &Row) -> Result<Choice, ApiError> {
-    let id = wallet.text("wallet");
-    let name = match wallet.text("label") {
-        "" => format!("Wallet …{}", short_id(id)),
-        label => label.to_owned(),
+fn wallet_option(wallet: &WalletRow) -> Choice {
+    let name = match &wallet.label {
+        None => format!("Wallet …{}", short_id(wallet.wallet)),
+        Some(label) => label.to_string(),
     };
-    let network = network_name(wallet.read("network")?);
-    Ok(Choice::new(id, &format!("{name}: {}, {network}", wallet.text("tier"))))
+    let words = format!("{name}: {}, {}", wallet.tier.name(), network_name(wallet.network));
+    Choice { value: wallet.wallet.to_string(), words }
 }
 
 /// Returns the allowlisted destinations on a network, sorted by name. Empty if the user may not
 /// read the policy.
-fn destinations(context: &PageContext, network: &str) -> Vec<Destination> {
+fn destinations(context: &PageContext, network: Network) -> Vec<Destination> {
     let listed = context.policy(|policy| Some(policy.destinations.clone()));
     let mut listed = listed.filter(|_| context.may("read_policy")).unwrap_or_default();
-    listed.retain(|destination| {
-        destination.network.name() == network && !destination.address.is_any()
-    });
+    listed.retain(|destination| destination.network == network && !destination.address.is_any());
     listed.sort_by_cached_key(|destination| destination.label.to_string().to_lowercase());
     listed
 }
@@ -369,13 +367,18 @@ async fn check_form(
     }
     let complete = amount.zip(typed.or(listed)).filter(|_| mistakes.first().is_none());
     let Some((amount, destination)) = complete else { return Ok(None) };
-    let body = json!({
-        "account_id": form.account, "wallet_id": form.wallet, "asset": asset, "amount": amount,
-        "destination": destination, "max_fee": max_fee, "external_id": form.external_id_or_default(), "call": call,
-        "priority": form.priority,
-    });
+    let order = OrderBody {
+        account_id: form.account.clone(),
+        wallet_id: form.wallet.clone(),
+        asset,
+        amount,
+        destination: destination.to_owned(),
+        max_fee,
+        external_id: form.external_id_or_default(),
+        options: Some(OrderOptions { call, priority: form.priority }),
+    };
     // A refusal is shown in the form, but corruption must fail the page.
-    match preview_withdrawal(context, body, call.as_ref()).await {
+    match preview_withdrawal(context, order).await {
         Ok(preview) => return Ok(Some(preview)),
         Err(failure @ ApiError::Corrupt(_)) => return Err(failure),
         Err(ApiError::Address(reason)) => mistakes.address = reason,
@@ -425,44 +428,65 @@ pub(super) fn read_amount(
     amount
 }
 
+/// The JSON of a [`RequestTransaction`], as the page submits it. The strings aren't validated yet.
+#[derive(Serialize)]
+pub(super) struct OrderBody {
+    pub(super) account_id: String,
+    pub(super) wallet_id: String,
+    pub(super) asset: Asset,
+    pub(super) amount: Amount,
+    pub(super) destination: String,
+    pub(super) max_fee: Option<Amount>,
+    pub(super) external_id: String,
+    #[serde(flatten)]
+    pub(super) options: Option<OrderOptions>,
+}
+
+/// The fields that only the withdrawal form sets.
+#[derive(Serialize)]
+pub(super) struct OrderOptions {
+    call: Option<Call>,
+    priority: Priority,
+}
+
 /// Evaluates the withdrawal against the policy, without recording anything.
 pub(super) async fn preview_withdrawal(
     context: &PageContext,
-    mut body: Value,
-    call: Option<&Call>,
+    mut order: OrderBody,
 ) -> Result<Preview, ApiError> {
-    let request: RequestTransaction = serde_json::from_value(body.clone())
+    let request: RequestTransaction = serde_json::from_value(json!(order))
         .map_err(|error| ApiError::Malformed(error.to_string()))?;
-    let response = context.application.preview_transfer(&context.caller, request.clone()).await?;
+    let response = context.application.preview_transfer(&context.caller, request).await?;
     // Pin the max fee that the user saw, even if network fees change before they submit.
-    if let Some(max_fee) = body.get_mut("max_fee") {
-        *max_fee = json!(response.max_fee);
-    }
-    let amount = request.amount.unwrap_or_default();
-    let fee_asset = request.asset.network().native_asset();
-    let decision = response.decision.unwrap_or_default();
-    let quorums = decision.get("quorums").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
-    let time_lock = decision.get("delay_s").and_then(Value::as_u64).unwrap_or_default();
+    order.max_fee = Some(response.max_fee);
+    let OrderBody { asset, amount, .. } = order;
+    let call = order.options.as_ref().and_then(|options| options.call.as_ref());
+    let fee_asset = asset.network().native_asset();
+    // An order that is refused before the policy is evaluated has no decision.
+    let decision = response.decision.map(RenderedDecision::deserialize).transpose();
+    let decision = decision.map_err(|error| ApiError::Corrupt(error.to_string()))?;
+    let quorums = decision.as_ref().map_or(&[][..], |decision| &decision.quorums.0);
+    let time_lock = decision.as_ref().map_or(0, |decision| decision.delay_s);
     Ok(Preview {
         reason: response.reason.map(|reason| reason.message),
-        approvals: quorums.iter().filter_map(|quorum| quorum.get("approvals")?.as_u64()).sum(),
+        approvals: quorums.iter().map(|quorum| u64::from(quorum.approvals)).sum(),
         approvers: approver_names(context, quorums),
         time_lock: if time_lock == 0 { "None".to_owned() } else { duration(time_lock) },
-        rules: rules(&decision),
-        amount: full_amount(&context.tokens, amount, request.asset),
-        asset: asset_and_value(context, amount, request.asset),
-        destination: address(&request.destination),
-        call: call.map(|call| calls::facts(context, call, request.asset.network())),
+        rules: decision.as_ref().map(rules),
+        amount: full_amount(&context.tokens, amount, asset),
+        asset: asset_and_value(context, amount, asset),
+        destination: address(&order.destination),
+        call: call.map(|call| calls::facts(context, call, asset.network())),
         fee: response.fee.map(|fee| full_amount(&context.tokens, fee, fee_asset)),
         max_fee: full_amount(&context.tokens, response.max_fee, fee_asset),
-        body: body.to_string(),
+        body: json!(order).to_string(),
     })
 }
 
 /// Lists the eligible approvers, except the initiator, who can't approve their own withdrawal.
-fn approver_names(context: &PageContext, quorums: &[Value]) -> String {
-    let members = quorums.iter().filter_map(|quorum| quorum.get("group")?.as_array()).flatten();
-    let users: BTreeSet<UserId> = members.filter_map(|id| id.as_str()?.parse().ok()).collect();
+fn approver_names(context: &PageContext, quorums: &[Quorum]) -> String {
+    let users: BTreeSet<UserId> =
+        quorums.iter().flat_map(|quorum| &quorum.group).copied().collect();
     let others = users.iter().filter(|user| **user != context.caller.user);
     let names = others.filter_map(|user| context.names.get(user)).map(ToString::to_string);
     names.collect::<Vec<_>>().join(", ")
@@ -486,14 +510,15 @@ mod tests {
 
     #[test]
     fn a_client_is_found_only_by_an_unambiguous_name() {
+        let id = |number| ClientId(Uuid::from_u128(number));
         let clients =
-            [("1", "Müller AG"), ("2", "Müller AG"), ("3", "Kalmar")].map(|(id, label)| Named {
-                id: id.to_owned(),
+            [(1, "Müller AG"), (2, "Müller AG"), (3, "Kalmar")].map(|(number, label)| Named {
+                id: id(number).to_string(),
                 label: label.to_owned(),
-                name: format!("{label} …{id}"),
+                name: format!("{label} …{number}"),
             });
-        assert_eq!(find_client(&clients, "kal"), Ok(Some("3".to_owned())));
-        assert_eq!(find_client(&clients, "Müller AG …2"), Ok(Some("2".to_owned())));
+        assert_eq!(find_client(&clients, "kal"), Ok(Some(id(3))));
+        assert_eq!(find_client(&clients, "Müller AG …2"), Ok(Some(id(2))));
         assert_eq!(find_client(&clients, "Müller AG"), Err(ClientLookupError::Ambiguous));
         assert_eq!(find_client(&clients, "Orion"), Err(ClientLookupError::NotFound));
     }

@@ -5,22 +5,23 @@ use std::cmp::{Ordering, Reverse};
 use askama::Template;
 use strongroom_api::{application::views::TrialBalance, failure::ApiError, rest::Problem};
 use strongroom_domain::{Amount, Asset, freeze::FreezeScope, labels::LabelTarget, reserves::Total};
-use strongroom_projections::{DEPOSITS, FREEZES, Filter, Row};
+use strongroom_projections::{
+    DepositRow, DepositState, FreezeRow, FreezeState, TransferRow, TransferState,
+};
 
 use crate::{
     asset_coverage::AssetCoverage,
-    cells,
     coverage::coverage_sentence,
-    deposits::untyped_is_held,
+    deposits::is_held,
     escape::{Markup, markup},
     figures::{Figure, coverage_percent},
-    format::{Tone, joined, link, plain, state_as, thousandths, value},
+    format::{self, Tone, joined, link, plain, state_as, thousandths, value},
     frame::{Page, PageContext},
     hot_wallets::hot_wallets,
     limits::limits,
     trends::trends,
     withdrawals::{
-        InState, in_progress, stopping_freeze, transfer_state, untyped_destination_name,
+        InState, awaits_my_vote, destination_name, in_progress, stopping_freeze, transfer_state,
     },
 };
 
@@ -31,13 +32,13 @@ const MAX_PROPOSALS: usize = 100;
 /// The most withdrawals that are listed.
 const MAX_WITHDRAWALS: usize = 5;
 
-/// The stages of a withdrawal, and their states. Each stage links to its first state.
-const STAGES: [(&str, &[&str]); 5] = [
-    ("Checks", &["pending_screening"]),
-    ("To approve", &["pending_approval"]),
-    ("Time lock", &["approved"]),
-    ("Signing", &["signing"]),
-    ("Sent", &["broadcast", "signed"]),
+/// The stages of a withdrawal: the title, the state to which it links, and any further states.
+const STAGES: [(&str, TransferState, &[TransferState]); 5] = [
+    ("Checks", TransferState::PendingScreening, &[]),
+    ("To approve", TransferState::PendingApproval, &[]),
+    ("Time lock", TransferState::Approved, &[]),
+    ("Signing", TransferState::Signing, &[]),
+    ("Sent", TransferState::Broadcast, &[TransferState::Signed]),
 ];
 
 #[derive(Template)]
@@ -58,7 +59,7 @@ struct Overview<'a> {
     /// The deposits that screening hasn't released yet. Empty if there are none.
     screened_deposits: String,
     stages: Vec<StageCount>,
-    withdrawals: Vec<&'a Row>,
+    withdrawals: Vec<&'a TransferRow>,
     limits: Option<Markup>,
 }
 
@@ -72,15 +73,15 @@ struct FirstStep {
 
 struct StageCount {
     title: &'static str,
-    state: &'static str,
+    state: TransferState,
     count: usize,
     is_more: bool,
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let totals = asset_totals(&context).await?;
-    let in_force = Filter::equals("state", "in_force");
-    let freezes = context.untyped_readable(&FREEZES, in_force, MAX_COUNTED).await?;
+    let in_force = FreezeRow::state.equals(FreezeState::InForce);
+    let freezes = context.readable(in_force, MAX_COUNTED).await?;
     let states = in_progress(&context).await?;
     let asset_coverage = AssetCoverage::new(&context, &totals);
     let page = Overview {
@@ -197,9 +198,9 @@ fn approvals_figure(context: &PageContext) -> Figure {
 }
 
 async fn screened_deposits(context: &PageContext) -> Result<String, ApiError> {
-    let pending = Filter::equals("state", "pending_screening");
-    let rows = context.untyped_readable(&DEPOSITS, pending, MAX_COUNTED).await?;
-    let held = rows.iter().filter(|row| untyped_is_held(context, row)).count();
+    let pending = DepositRow::state.equals(DepositState::PendingScreening);
+    let rows = context.readable::<DepositRow>(pending, MAX_COUNTED).await?;
+    let held = rows.iter().filter(|row| is_held(context, row)).count();
     let more = if u32::try_from(rows.len()) == Ok(MAX_COUNTED) { "+" } else { "" };
     Ok(match (rows.len(), held) {
         (0, _) => String::new(),
@@ -212,9 +213,8 @@ async fn screened_deposits(context: &PageContext) -> Result<String, ApiError> {
 
 // ---- Freezes and withdrawals ----
 
-fn frozen_sentence(context: &PageContext, freezes: &[Row]) -> String {
-    let scopes: Vec<FreezeScope> =
-        freezes.iter().filter_map(|row| row.read("scope").ok()).collect();
+fn frozen_sentence(context: &PageContext, freezes: &[FreezeRow]) -> String {
+    let scopes: Vec<FreezeScope> = freezes.iter().map(|row| row.scope.clone()).collect();
     let label = match scopes.as_slice() {
         _ if freezes.is_empty() => return String::new(),
         _ if scopes.contains(&FreezeScope::Everything) => {
@@ -232,11 +232,12 @@ fn frozen_sentence(context: &PageContext, freezes: &[Row]) -> String {
 
 fn stage_counts(states: &[InState]) -> Vec<StageCount> {
     let mut counts = Vec::new();
-    for (title, names) in STAGES {
-        let included: Vec<_> = states.iter().filter(|state| names.contains(&state.name)).collect();
+    for (title, state, further) in STAGES {
+        let included: Vec<_> =
+            states.iter().filter(|it| it.state == state || further.contains(&it.state)).collect();
         counts.push(StageCount {
             title,
-            state: names.first().copied().unwrap_or_default(),
+            state,
             count: included.iter().copied().map(InState::withdrawals).sum(),
             is_more: included.iter().any(|state| state.is_more),
         });
@@ -245,16 +246,16 @@ fn stage_counts(states: &[InState]) -> Vec<StageCount> {
 }
 
 /// Returns the newest withdrawals in progress, excluding internal transfers.
-fn newest_withdrawals(states: &[InState]) -> Vec<&Row> {
-    let mut rows: Vec<&Row> = states.iter().flat_map(|state| &state.rows).collect();
-    rows.retain(|row| !row.get("client").is_null());
-    rows.sort_by_key(|row| Reverse(row.position()));
+fn newest_withdrawals(states: &[InState]) -> Vec<&TransferRow> {
+    let mut rows: Vec<&TransferRow> = states.iter().flat_map(|state| &state.rows).collect();
+    rows.retain(|row| row.client.is_some());
+    rows.sort_by_key(|row| Reverse(row.position));
     rows.truncate(MAX_WITHDRAWALS);
     rows
 }
 
-fn open_state(context: &PageContext, row: &Row) -> Markup {
-    if context.untyped_waits_for_me(row) && stopping_freeze(context, row).is_none() {
+fn open_state(context: &PageContext, row: &TransferRow) -> Markup {
+    if awaits_my_vote(context, row) && stopping_freeze(context, row).is_none() {
         state_as(Tone::Waits, "Waits for you")
     } else {
         transfer_state(context, row)

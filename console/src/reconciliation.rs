@@ -11,12 +11,13 @@ use strongroom_domain::{
     labels::LabelTarget,
     reconciliation::{Discrepancy, DiscrepancyKind},
 };
-use strongroom_projections::{DISCREPANCIES, Filter, Row};
+use strongroom_projections::{DiscrepancyRow, Filter};
 
 use crate::{
     escape::Markup,
     format::{self, amount_text, network_name, short_id, words},
     frame::{Page, PageContext},
+    security::readable_rows,
 };
 
 /// The most surpluses that the page lists.
@@ -28,7 +29,7 @@ struct ReconciliationPage<'a> {
     context: &'a PageContext,
     /// Read from the in-memory state, because the projections can be what differs.
     open: Vec<(DiscrepancyId, Discrepancy)>,
-    resolved: Vec<Row>,
+    resolved: Vec<DiscrepancyRow>,
     status: ReconciliationStatus,
 }
 
@@ -36,12 +37,8 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let open = context.state(|state| {
         state.reconciliation.open().map(|(id, discrepancy)| (id, discrepancy.clone())).collect()
     });
-    let mut resolved = if context.behind.is_some() {
-        Vec::new()
-    } else {
-        context.untyped_readable(&DISCREPANCIES, Filter::default(), 100).await?
-    };
-    resolved.retain(|row| !row.get("resolved_at").is_null());
+    let mut resolved = readable_rows::<DiscrepancyRow>(&context, Filter::default()).await?;
+    resolved.retain(|row| row.resolved_at.is_some());
     let mut status = context.application.reconciliation_status(&context.presenter)?;
     status.surpluses.truncate(MAX_SURPLUSES);
     context
@@ -61,10 +58,6 @@ pub(super) fn summary(context: &PageContext, kind: &DiscrepancyKind) -> String {
             format!("The projections differ from the ledger in {counter}")
         }
     }
-}
-
-fn resolved_summary(context: &PageContext, row: &Row) -> String {
-    row.read("kind").map_or_else(|_| row.text("about").to_owned(), |kind| summary(context, &kind))
 }
 
 fn wallet_name(context: &PageContext, wallet: WalletId) -> String {

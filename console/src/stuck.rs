@@ -2,7 +2,8 @@
 //! and the dialogs that speed it up or cancel it on chain.
 
 use askama::Template;
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::json;
 use strongroom_api::{failure::ApiError, rest::encoded};
 use strongroom_chains::planner;
 use strongroom_domain::{
@@ -11,12 +12,12 @@ use strongroom_domain::{
     proposal::{Proposal, RaiseMaxFee},
     wallet::Funds,
 };
-use strongroom_projections::{Row, TRANSFERS};
+use strongroom_projections::{AttemptPurpose, AttemptRow, TransferRow, TransferState};
 
 use crate::{
     escape::{Markup, markup},
     format::{
-        Tone, capitalized, exact_time, explorer_link, full_amount, plain, short_id, state_as,
+        self, Tone, capitalized, exact_time, explorer_link, full_amount, plain, short_id, state_as,
     },
     frame::PageContext,
     withdrawal::asset_and_value,
@@ -39,44 +40,56 @@ pub(super) struct RecoveryActions {
 }
 
 /// Returns whether a valid signature may exist for a transaction that no block contains yet.
-pub(super) fn is_unconfirmed(row: &Row) -> bool {
-    ["signing", "signed", "broadcast"].contains(&row.text("state"))
-        && row.get("block_height").is_null()
-        && !has_failed_in_block(row)
+pub(super) fn is_unconfirmed(row: &TransferRow) -> bool {
+    use TransferState as S;
+    match row.state {
+        S::Signing | S::Signed | S::Broadcast => {
+            row.block_height.is_none() && !has_failed_in_block(row)
+        }
+        S::PendingScreening
+        | S::PendingApproval
+        | S::Approved
+        | S::Confirmed
+        | S::Blocked
+        | S::Rejected
+        | S::Canceled
+        | S::Expired
+        | S::Failed
+        | S::CanceledOnChain
+        | S::Stopped => false,
+    }
 }
 
 /// Returns whether the transaction has failed in a block that isn't finalized yet.
-pub(super) fn has_failed_in_block(row: &Row) -> bool {
-    let code = row.get("state_reason").get("code").and_then(Value::as_str);
+pub(super) fn has_failed_in_block(row: &TransferRow) -> bool {
+    let code = row.state_reason.as_ref().map(|reason| reason.code.as_str());
     matches!(code, Some("failed_in_block" | "internal_transfer_failed_in_block"))
 }
 
 impl RecoveryActions {
-    pub(super) fn new(context: &PageContext, row: &Row) -> Self {
+    pub(super) fn new(context: &PageContext, row: &TransferRow) -> Self {
         // A batched withdrawal has no transaction of its own, and a batch has no max fee of its own.
-        let is_batch = row.text("batch") == row.text("transaction");
-        let is_actionable = is_unconfirmed(row) && (is_batch || row.text("batch").is_empty());
+        let is_actionable =
+            is_unconfirmed(row) && row.batch.is_none_or(|batch| batch == row.transaction);
+        let advice = FeeAdvice::new(row);
         let may_propose = context.may("propose_recovery_action");
         let is_initiator = context.caller.roles.contains(&Role::Initiator);
-        let request = row.read::<ProposalId>("recovery_proposal").ok().filter(|id| {
+        let request = row.recovery_proposal.filter(|id| {
             context.state(|state| {
                 matches!(state.proposals.get(id), Some(Proposal::Open(open)) if context.now < open.opened.expires_at)
             })
         });
         // An approved withdrawal can be waiting for fees to fall, or a batched one holding its batch back.
-        let is_raisable = !row.get("initiator").is_null()
-            && (is_unconfirmed(row) || row.text("state") == "approved");
-        let has_fee_bumps = row.read::<Network>("network").is_ok_and(|network| {
-            planner(network).is_ok_and(|planner| planner.can_speed_up(network))
-        });
+        let is_raisable = row.initiator.is_some()
+            && (is_unconfirmed(row) || row.state == TransferState::Approved);
+        let has_fee_bumps =
+            planner(row.network).is_ok_and(|planner| planner.can_speed_up(row.network));
         Self {
             can_bump: is_actionable
                 && has_fee_bumps
-                && sufficient_max_fee(row).is_none()
+                && advice.sufficient_max_fee.is_none()
                 && context.may("speed_up_transfer"),
-            can_raise: (is_raisable || member_to_raise(row).is_some())
-                && may_propose
-                && is_initiator,
+            can_raise: (is_raisable || advice.withdrawal.is_some()) && may_propose && is_initiator,
             can_cancel_on_chain: is_actionable && may_propose,
             pending_request: request,
         }
@@ -105,7 +118,7 @@ struct MaxFeeChoice {
 #[derive(Template)]
 #[template(path = "stuck-dialogs.html")]
 struct Dialogs<'a> {
-    id: &'a str,
+    id: TransferId,
     actions: &'a RecoveryActions,
     max_fee: Markup,
     network: Network,
@@ -124,15 +137,16 @@ struct Dialogs<'a> {
 /// Renders the dialogs of the actions that the user has.
 pub(super) fn dialogs(
     context: &PageContext,
-    row: &Row,
+    row: &TransferRow,
     actions: &RecoveryActions,
-) -> Result<Markup, ApiError> {
-    let network: Network = row.read("network")?;
+) -> Markup {
+    let network = row.network;
     let native_asset = network.native_asset();
-    let current: Amount = row.read("max_fee")?;
-    let raised = member_to_raise(row).map_or_else(|| row.read("transaction"), Ok)?;
+    let current = row.max_fee;
+    let advice = FeeAdvice::new(row);
+    let raised = advice.withdrawal.unwrap_or(row.transaction);
     let shown = |amount| full_amount(&context.tokens, amount, native_asset);
-    let sufficient = sufficient_max_fee(row);
+    let sufficient = advice.sufficient_max_fee.map(|fee| fee.amount);
     let times = |factor: u128| Amount::new(current.units().saturating_mul(factor));
     let offers = match sufficient {
         Some(max_fee) => vec![(max_fee, "Sufficient max fee")],
@@ -144,19 +158,21 @@ pub(super) fn dialogs(
         let value = asset_and_value(context, max_fee, native_asset);
         Some(MaxFeeChoice { title, max_fee, shown: shown(max_fee), value })
     };
-    let rule = reason_text(row, "/params/rule").filter(|_| context.may("read_policy"));
-    Ok(markup(&Dialogs {
-        id: row.text("transaction"),
+    let rule = advice.rule.as_deref().filter(|_| context.may("read_policy"));
+    markup(&Dialogs {
+        id: row.transaction,
         actions,
         max_fee: shown(current),
         network,
         raised,
         field: if actions.can_bump { "max_fee" } else { "action.raise_max_fee.max_fee" },
-        explanation: sufficient.and(reason_text(row, "/message")).map(capitalized),
+        explanation: sufficient
+            .and(row.state_reason.as_ref())
+            .map(|reason| capitalized(&reason.message)),
         rule_link: rule.map(rule_link),
         higher: offers.into_iter().filter(|_| actions.can_raise).filter_map(choice).collect(),
         cancellation: json!({ "action": { "cancel_on_chain": {} } }).to_string(),
-    }))
+    })
 }
 
 /// Returns the page that shows a policy rule.
@@ -164,19 +180,27 @@ pub(super) fn rule_link(rule: &str) -> String {
     format!("/policy?q={}", encoded(rule))
 }
 
-/// Returns the string at a JSON pointer into a transfer's state reason.
-fn reason_text<'a>(row: &'a Row, pointer: &str) -> Option<&'a str> {
-    row.get("state_reason").pointer(pointer).and_then(Value::as_str)
+/// The parameters of a state reason that says how to get a transfer confirmed.
+#[derive(Default, Deserialize)]
+struct FeeAdvice {
+    sufficient_max_fee: Option<SuggestedFee>,
+    /// The member of a stuck batch to which `sufficient_max_fee` applies.
+    withdrawal: Option<TransferId>,
+    /// The policy rule that forbids a sufficient max fee.
+    rule: Option<String>,
 }
 
-/// Returns the max fee that the transfer's alert suggests.
-fn sufficient_max_fee(row: &Row) -> Option<Amount> {
-    reason_text(row, "/params/sufficient_max_fee/amount")?.parse().ok()
+#[derive(Deserialize)]
+struct SuggestedFee {
+    amount: Amount,
 }
 
-/// Returns the member of a stuck batch to which the [`sufficient_max_fee`] applies.
-fn member_to_raise(row: &Row) -> Option<TransferId> {
-    reason_text(row, "/params/withdrawal")?.parse().ok()
+impl FeeAdvice {
+    /// Empty if the transfer has no state reason, or one about something else.
+    fn new(row: &TransferRow) -> Self {
+        let advice = row.state_reason.as_ref().and_then(|it| Self::deserialize(&it.params).ok());
+        advice.unwrap_or_default()
+    }
 }
 
 #[derive(Template)]
@@ -184,20 +208,20 @@ fn member_to_raise(row: &Row) -> Option<TransferId> {
 struct NonceQueue<'a> {
     context: &'a PageContext,
     count: usize,
-    rows: Vec<(u64, Row)>,
+    rows: Vec<(u64, TransferRow)>,
 }
 
 /// Renders the transfers that have later nonces at the same address, or nothing if there are none.
-pub(super) async fn queue(context: &PageContext, row: &Row) -> Result<Markup, ApiError> {
+pub(super) async fn queue(context: &PageContext, row: &TransferRow) -> Result<Markup, ApiError> {
     // They can be other clients' withdrawals.
     if !is_unconfirmed(row) || context.caller.clients.is_some() {
         return Ok(plain(""));
     }
-    let id = row.read("transaction")?;
-    let later = context.state(|state| later_nonces(state, id)).unwrap_or_default();
+
+    let later = context.state(|state| later_nonces(state, row.transaction)).unwrap_or_default();
     let mut rows = Vec::new();
     for (nonce, transfer) in later.iter().take(MAX_QUEUED) {
-        rows.push((*nonce, context.untyped_row(&TRANSFERS, transfer).await?));
+        rows.push((*nonce, context.row(transfer).await?));
     }
     let queue = NonceQueue { context, count: later.len(), rows };
     Ok(if later.is_empty() { plain("") } else { markup(&queue) })
@@ -218,7 +242,7 @@ fn later_nonces(state: &State, id: TransferId) -> Option<Vec<(u64, TransferId)>>
 }
 
 struct AttemptLine {
-    number: String,
+    number: u32,
     purpose: &'static str,
     broadcast: Markup,
     fee: Markup,
@@ -237,54 +261,57 @@ struct Attempts {
 /// Renders a transaction's attempts, or nothing if its only one has confirmed.
 pub(super) fn attempts(
     context: &PageContext,
-    row: &Row,
-    mut attempts: Vec<Row>,
-) -> Result<Markup, ApiError> {
+    row: &TransferRow,
+    attempts: &[AttemptRow],
+) -> Markup {
     if attempts.len() < if is_unconfirmed(row) { 1 } else { 2 } {
-        return Ok(plain(""));
+        return plain("");
     }
-    let network: Network = row.read("network")?;
-    attempts.sort_by_key(|attempt| std::cmp::Reverse(attempt.get("attempt").as_u64()));
+    let mut attempts: Vec<_> = attempts.iter().collect();
+    attempts.sort_by_key(|attempt| std::cmp::Reverse(attempt.attempt));
     let mut lines = Vec::new();
-    for attempt in &attempts {
-        let txid = attempt.text("txid");
-        let broadcast = attempt.read("broadcast_at").ok();
+    for attempt in attempts {
+        let txid = attempt.txid.as_ref();
+        let broadcast = txid.filter(|_| attempt.broadcast_at.is_some());
         let (tone, state) = attempt_state(row, attempt, lines.is_empty());
         lines.push(AttemptLine {
-            number: attempt.get("attempt").to_string(),
-            purpose: match attempt.text("purpose") {
-                "cancellation" => "Cancellation",
-                "cpfp" => "Fee bump (CPFP)",
-                _ if attempt.get("attempt") == 1 => "Original",
-                _ => "Replacement",
+            number: attempt.attempt,
+            purpose: match attempt.purpose {
+                AttemptPurpose::Cancellation => "Cancellation",
+                AttemptPurpose::Cpfp => "Fee bump (CPFP)",
+                AttemptPurpose::Payment if attempt.attempt == 1 => "Original",
+                AttemptPurpose::Payment => "Replacement",
             },
-            broadcast: broadcast.map_or_else(|| plain(""), |at| exact_time(at, context.now)),
-            fee: full_amount(&context.tokens, attempt.read("fee")?, network.native_asset()),
-            txid: if txid.is_empty() { String::new() } else { format!("…{}", short_id(txid)) },
-            explorer: if broadcast.is_some() { explorer_link(network, txid) } else { plain("") },
+            broadcast: attempt
+                .broadcast_at
+                .map_or_else(|| plain(""), |at| exact_time(at, context.now)),
+            fee: full_amount(&context.tokens, attempt.fee, row.network.native_asset()),
+            txid: txid.map_or_else(String::new, |txid| format!("…{}", short_id(txid))),
+            explorer: broadcast
+                .map_or_else(|| plain(""), |txid| explorer_link(row.network, txid.as_str())),
             state: state_as(tone, state),
         });
     }
-    Ok(markup(&Attempts { lines }))
+    markup(&Attempts { lines })
 }
 
 /// Any signed attempt can still confirm while the transaction is open, so none is called replaced
 /// until then.
-fn attempt_state(row: &Row, attempt: &Row, is_newest: bool) -> (Tone, &'static str) {
-    let is_mined = !row.get("block_height").is_null();
-    if attempt.get("signed_at").is_null() {
+fn attempt_state(row: &TransferRow, attempt: &AttemptRow, is_newest: bool) -> (Tone, &'static str) {
+    let is_mined = row.block_height.is_some();
+    if attempt.signed_at.is_none() {
         if is_newest && is_unconfirmed(row) {
             (Tone::Going, "Being signed")
         } else {
             (Tone::Ended, "Not signed")
         }
-    } else if is_mined && attempt.text("txid") == row.text("txid") {
-        if row.text("state") == "failed" {
+    } else if is_mined && attempt.txid == row.txid {
+        if row.state == TransferState::Failed {
             (Tone::Held, "Failed in its block")
         } else {
             (Tone::Paid, "In a block")
         }
-    } else if attempt.text("purpose") == "cpfp" && is_mined {
+    } else if attempt.purpose == AttemptPurpose::Cpfp && is_mined {
         (Tone::Ended, "Ended")
     } else if !is_unconfirmed(row) {
         (Tone::Ended, "Didn’t confirm")

@@ -3,31 +3,31 @@
 use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
 use askama::Template;
-use serde::Deserialize;
+
 use strongroom_api::{
     failure::ApiError,
     rest::{Id, Problem},
 };
 use strongroom_domain::{
-    AddressPath, Amount, Asset, Network, State, Timestamp, Tokens, WalletId, freeze::FreezeScope,
+    AddressPath, Amount, Asset, Network, State, Tokens, TransferId, WalletId, freeze::FreezeScope,
     max_balance_of,
 };
-use strongroom_projections::{Filter, Page as RowRange, Row, Sides, TRANSFERS, WALLETS};
+use strongroom_projections::{
+    Page as RowRange, Sides, TransferRow, TransferState, WalletRow, WalletState,
+};
 use strongroom_rpc::Liquidity;
 use tokio::time::timeout;
 
 use crate::{
-    cells,
+    cells::{self, Progress},
     escape::{Markup, markup},
-    format::{
-        self, Tone, full_amount, list_amount, state_as, thousandths, time, untyped_progress_note,
-        value_or_none,
-    },
+    format::{self, Tone, full_amount, list_amount, state_as, thousandths, time, value_or_none},
     frame::{Page, PageContext},
     keys::{KeySummary, wallet_name},
-    list::{ListFilter, UntypedListing},
+    list::{ListFilter, Listing},
     overview::asset_totals,
     rotation::active_wallet,
+    withdrawals::time_lock_end,
 };
 
 /// The most assets that the list shows of one wallet.
@@ -37,13 +37,13 @@ const MAX_SHOWN_ASSETS: usize = 100;
 
 /// The states in which a wallet can pay. A retired one still holds whatever its rotation hasn't
 /// moved yet.
-pub(super) const USABLE_STATES: [&str; 2] = ["active", "retired"];
+pub(super) const USABLE_STATES: [WalletState; 2] = [WalletState::Active, WalletState::Retired];
 
 #[derive(Template)]
 #[template(path = "wallets.html")]
 struct Wallets<'a> {
     context: &'a PageContext,
-    listing: &'a UntypedListing,
+    listing: &'a Listing<WalletRow>,
     /// The holdings of all wallets, regardless of the filter: a value, or a number of assets.
     held: String,
     /// The part of the value that is in cold wallets, in percent. `None` without a value.
@@ -52,7 +52,7 @@ struct Wallets<'a> {
 }
 
 struct WalletLine<'a> {
-    row: &'a Row,
+    row: &'a WalletRow,
     value: String,
     /// The wallet's share of the total value, in thousandths. `None` if a price is missing.
     share: Option<u128>,
@@ -61,14 +61,14 @@ struct WalletLine<'a> {
 }
 
 pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.untyped_list(&WALLETS, &[ListFilter::Search("Name or ID")]).await?;
+    let listing = context.list(&[ListFilter::Search("Name or ID")]).await?;
     let mut totals = asset_totals(&context).await?;
     totals.retain(|total| !total.held.is_zero());
     let held_value = context.total(totals.iter().map(|total| (total.asset, total.held)));
     let held_value = held_value.filter(|_| !totals.is_empty());
     let cold_value = context.total(totals.iter().map(|total| (total.asset, total.cold)));
     let lines = listing.rows.iter().map(|row| line(&context, row, held_value));
-    let mut lines = lines.collect::<Result<Vec<_>, _>>()?;
+    let mut lines = lines.collect::<Vec<_>>();
     lines.sort_by_key(|line| Reverse(line.share));
     let cold_share = cold_value.zip(held_value).map(|(cold, held)| thousandths(cold, held));
     let page = Wallets {
@@ -88,81 +88,72 @@ pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
 
 fn line<'a>(
     context: &PageContext,
-    row: &'a Row,
+    row: &'a WalletRow,
     value_of_all: Option<Amount>,
-) -> Result<WalletLine<'a>, ApiError> {
-    let mut holdings = holdings(row)?;
-    let runs_low = runs_low(context, row)?;
+) -> WalletLine<'a> {
+    let mut holdings = holdings(row);
+    let runs_low = runs_low(context, row);
     holdings.retain(|(_, held)| !held.is_zero());
     let held_value = context.total(holdings.iter().copied());
     let amounts = holdings.iter().map(|(asset, held)| list_amount(&context.tokens, *held, *asset));
-    Ok(WalletLine {
+    WalletLine {
         row,
         value: value_or_none(held_value),
         share: held_value.zip(value_of_all).map(|(part, whole)| thousandths(part, whole)),
         amounts: amounts.collect(),
         runs_low,
-    })
+    }
 }
 
-/// An item of a wallet's column `holdings`.
-#[derive(Deserialize)]
-struct BookedHolding {
-    asset: Asset,
-    custody: Sides,
-}
-
-pub(super) fn holdings(row: &Row) -> Result<Vec<(Asset, Amount)>, ApiError> {
-    let booked: Vec<BookedHolding> = row.read("holdings")?;
+pub(super) fn holdings(row: &WalletRow) -> Vec<(Asset, Amount)> {
     let held = |sides: Sides| sides.debits.checked_sub(sides.credits).unwrap_or(Amount::ZERO);
-    Ok(booked.into_iter().map(|holding| (holding.asset, held(holding.custody))).collect())
+    row.holdings.iter().map(|holding| (holding.asset, held(holding.custody))).collect()
 }
 
 /// Returns `true` if an active wallet's balance in any asset is below the low mark of the policy's
 /// max balance rule.
-fn runs_low(context: &PageContext, row: &Row) -> Result<bool, ApiError> {
-    let id: WalletId = row.read("wallet")?;
-    let network: Network = row.read("network")?;
+fn runs_low(context: &PageContext, row: &WalletRow) -> bool {
     // A wallet that has never received its native asset has no holding for it.
-    let mut amounts = BTreeMap::from([(network.native_asset(), Amount::ZERO)]);
-    amounts.extend(holdings(row)?);
+    let mut amounts = BTreeMap::from([(row.network.native_asset(), Amount::ZERO)]);
+    amounts.extend(holdings(row));
     let is_low = context.state(|state| {
         amounts.iter().any(|(asset, held)| {
-            max_balance_of(state, id, *asset)
+            max_balance_of(state, row.wallet, *asset)
                 .ok()
                 .flatten()
                 .is_some_and(|max_balance| *held < max_balance.low)
         })
     });
-    Ok(is_low && row.text("state") == "active")
+    is_low && row.state == WalletState::Active
 }
 
-fn status(context: &PageContext, row: &Row) -> Result<Markup, ApiError> {
-    let scopes = [FreezeScope::Everything, FreezeScope::Wallet(row.read("wallet")?)];
-    Ok(if row.text("state") == "pending_approval" {
-        state_as(Tone::Waits, "Pending approval")
-    } else if row.text("state") == "generating" {
-        state_as(Tone::Waits, "Generating key")
-    } else if row.text("state") == "failed" {
-        state_as(Tone::Ended, "Failed")
-    } else if !context.freezes(&scopes).is_empty() {
-        state_as(Tone::Stopped, "Frozen")
-    } else if !row.get("successor").is_null() {
-        state_as(Tone::Ended, "Rotated")
-    } else if runs_low(context, row)? {
-        state_as(Tone::Held, "Runs low")
-    } else if !row.get("state_reason").is_null() {
-        state_as(Tone::Waits, "Waiting")
-    } else {
-        state_as(Tone::Paid, "Active")
-    })
+fn status(context: &PageContext, row: &WalletRow) -> Markup {
+    let scopes = [FreezeScope::Everything, FreezeScope::Wallet(row.wallet)];
+    match row.state {
+        WalletState::PendingApproval => state_as(Tone::Waits, "Pending approval"),
+        WalletState::Generating => state_as(Tone::Waits, "Generating key"),
+        WalletState::Failed => state_as(Tone::Ended, "Failed"),
+        WalletState::Active | WalletState::Retired => {
+            if !context.freezes(&scopes).is_empty() {
+                state_as(Tone::Stopped, "Frozen")
+            } else if row.successor.is_some() {
+                state_as(Tone::Ended, "Rotated")
+            } else if runs_low(context, row) {
+                state_as(Tone::Held, "Runs low")
+            } else if row.state_reason.is_some() {
+                state_as(Tone::Waits, "Waiting")
+            } else {
+                state_as(Tone::Paid, "Active")
+            }
+        }
+    }
 }
 
 #[derive(Template)]
 #[template(path = "wallet.html")]
 struct Wallet<'a> {
     context: &'a PageContext,
-    row: &'a Row,
+    row: &'a WalletRow,
     /// Such as `MPC, 2 of 3`. Empty if the user may not read keys.
     scheme: String,
     network: Network,
@@ -202,14 +193,13 @@ fn siblings(context: &PageContext, state: &State, id: WalletId) -> Option<Siblin
 }
 
 pub(super) async fn wallet(context: PageContext, Id(id): Id<WalletId>) -> Result<Page, Problem> {
-    let row = context.untyped_row(&WALLETS, id).await?;
-    let network: Network = row.read("network").map_err(ApiError::from)?;
+    let row: WalletRow = context.row(id).await?;
+    let network = row.network;
     let mut scheme = String::new();
     if context.may("read_key") {
-        let key = context.row(row.text("key")).await?;
-        scheme = KeySummary::new(&context, key, &[]).scheme();
+        scheme = KeySummary::new(&context, context.row(row.key).await?, &[]).scheme();
     }
-    let successor: Option<WalletId> = row.read("successor").map_err(ApiError::from)?;
+
     let omnibus = context.state(|state| {
         let (address, _) = active_wallet(state, id)?.address_at(AddressPath::OMNIBUS)?;
         (!network.funds().has_utxos() && !network.has_own_node()).then(|| address.to_string())
@@ -220,8 +210,8 @@ pub(super) async fn wallet(context: PageContext, Id(id): Id<WalletId>) -> Result
         scheme,
         network,
         omnibus,
-        successor: successor.map(|successor| (successor, wallet_name(&context, successor))),
-        holdings: holdings(&row)?,
+        successor: row.successor.map(|successor| (successor, wallet_name(&context, successor))),
+        holdings: holdings(&row),
         node: own_node(&context, id, network).await?,
         siblings: context.state(|state| siblings(&context, state, id)).unwrap_or_default(),
     };
@@ -250,7 +240,7 @@ impl OwnNode<'_> {
 
 /// A payment that the node is due to make.
 struct Payment {
-    id: String,
+    id: TransferId,
     amount: Markup,
     waiting: String,
     since: Markup,
@@ -259,7 +249,8 @@ struct Payment {
 /// How long the page waits for our node before falling back to the last known liquidity.
 const NODE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The states of a transfer in which the node should pay, or is paying.
-const PAYING_STATES: [&str; 3] = ["signing", "signed", "broadcast"];
+const PAYING_STATES: [TransferState; 3] =
+    [TransferState::Signing, TransferState::Signed, TransferState::Broadcast];
 /// How many payments in each of these states are shown.
 const PAYMENTS_SHOWN: u32 = 10;
 
@@ -282,12 +273,10 @@ async fn own_node(
     };
     let mut rows = Vec::new();
     for state in PAYING_STATES {
-        let mut filter = Filter::equals("wallet", wallet);
-        filter.cells.push(("state", state.into()));
-        let oldest = RowRange::oldest(PAYMENTS_SHOWN);
-        rows.extend(context.application.rows(&context.caller, &TRANSFERS, filter, oldest).await?.0);
+        let filter = TransferRow::wallet.equals(wallet).and(TransferRow::state, state);
+        rows.extend(context.rows::<TransferRow>(filter, RowRange::oldest(PAYMENTS_SHOWN)).await?.0);
     }
-    rows.sort_by_key(Row::position);
+    rows.sort_by_key(|row| row.position);
     Ok(Some(markup(&OwnNode {
         tokens: &context.tokens,
         native_asset: network.native_asset(),
@@ -297,14 +286,12 @@ async fn own_node(
     })))
 }
 
-fn payment(context: &PageContext, row: &Row) -> Result<Payment, ApiError> {
-    let approved_at: Timestamp = row.read("approved_at")?;
-    let since = approved_at.plus_seconds(row.read("delay_s")?);
+fn payment(context: &PageContext, row: &TransferRow) -> Result<Payment, ApiError> {
     Ok(Payment {
-        id: row.text("transaction").to_owned(),
-        amount: context.untyped_full_amount(row, "amount")?,
-        waiting: untyped_progress_note(row),
-        since: time(since, context.now),
+        id: row.transaction,
+        amount: context.full_amount(row.amount, row.asset),
+        waiting: Progress::from_transfer(row).note(),
+        since: context.time(time_lock_end(row)?),
     })
 }
 

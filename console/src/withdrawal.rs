@@ -4,16 +4,16 @@
 //! transaction, the page compares the transaction's effect with what was approved.
 
 use askama::Template;
-use serde::Deserialize;
-use serde_json::Value;
-use strongroom_api::{
-    failure::ApiError,
-    rest::{Id, Problem, encoded},
-};
+
+use strongroom_api::rest::{Id, Problem, encoded};
 use strongroom_domain::{
-    Amount, Asset, Network, Timestamp, Tokens, TransferId, transfer::Transfer,
+    Amount, Asset, ClientId, Network, Timestamp, Tokens, TransferId, UserId, transfer::Transfer,
 };
-use strongroom_projections::{Row, TRANSFERS};
+use strongroom_projections::{
+    AttemptEffect, AttemptPayment, AttemptPurpose, AttemptRow, EntryRow, RefusalRow,
+    RenderedDecision, RenderedVerdict, TransferBasis, TransferDetails, TransferRow, TransferState,
+    VoteRow,
+};
 
 use crate::{
     approvals::voter,
@@ -24,20 +24,21 @@ use crate::{
         exact_time, explorer_link, full_amount, joined, plain, short_id,
     },
     frame::{Page, PageContext},
-    list::endpoint,
     stuck::{self, RecoveryActions},
-    withdrawals::{is_in_progress, stopping_freeze, untyped_destination_name, waiting},
+    withdrawals::{awaits_my_vote, destination_name, is_in_progress, stopping_freeze, waiting},
 };
 
 #[derive(Template)]
 #[template(path = "withdrawal.html")]
 struct Withdrawal<'a> {
     context: &'a PageContext,
-    row: &'a Row,
+    row: &'a TransferRow,
+    /// For `payment-owners.html`.
+    client: Option<ClientId>,
     waiting: String,
     steps: Vec<Step>,
     /// The log entries about the withdrawal.
-    entries: Vec<Row>,
+    entries: &'a [EntryRow],
     can_stop: bool,
     can_cancel: bool,
     actions: RecoveryActions,
@@ -95,30 +96,16 @@ struct ComparisonLine {
     differs: bool,
 }
 
-/// What an unsigned transaction does.
-#[derive(Deserialize)]
-struct Effect {
-    payments: Vec<Payment>,
-    cost: Amount,
-}
-
-#[derive(Deserialize)]
-struct Payment {
-    asset: Asset,
-    to: String,
-    amount: Amount,
-}
-
 /// Compares the amount and address of an approved payment with those of an actual one.
 fn compare_payments(
     tokens: &Tokens,
-    approved: Option<&Payment>,
-    actual: Option<&Payment>,
+    approved: Option<&AttemptPayment>,
+    actual: Option<&AttemptPayment>,
 ) -> [ComparisonLine; 2] {
-    let paid = |payment: &Payment| (payment.amount, payment.asset);
-    let shown = |payment: &Payment| full_amount(tokens, payment.amount, payment.asset);
-    let address = |payment: &Payment, other: Option<&Payment>| {
-        compared_address(&payment.to, &other.unwrap_or(payment).to)
+    let paid = |payment: &AttemptPayment| (payment.amount, payment.asset);
+    let shown = |payment: &AttemptPayment| full_amount(tokens, payment.amount, payment.asset);
+    let address = |payment: &AttemptPayment, other: Option<&AttemptPayment>| {
+        compared_address(payment.to.as_str(), other.unwrap_or(payment).to.as_str())
     };
     [
         ComparisonLine {
@@ -141,103 +128,114 @@ fn compare_payments(
 /// The result of each rule of the policy.
 #[derive(Template)]
 #[template(path = "rules.html")]
-struct Rules {
+struct Rules<'a> {
     passed: usize,
-    verdicts: Vec<Row>,
+    verdicts: &'a [RenderedVerdict],
 }
 
-/// Renders the rules' verdicts in a transfer's `decision`, as the log stores it.
-pub(super) fn rules(decision: &Value) -> Option<Markup> {
-    decision.get("verdicts")?;
-    let verdicts = Row::from_json(decision).rows("verdicts");
-    let passed = verdicts.iter().filter(|verdict| verdict.get("passed") == true).count();
-    Some(markup(&Rules { passed, verdicts }))
+/// Renders the rules' verdicts.
+pub(super) fn rules(RenderedDecision { verdicts, .. }: &RenderedDecision) -> Markup {
+    let passed = verdicts.iter().filter(|verdict| verdict.passed).count();
+    markup(&Rules { passed, verdicts })
 }
 
 pub(super) async fn page(context: PageContext, Id(id): Id<TransferId>) -> Result<Page, Problem> {
-    let application = &context.application;
-    let caller = &context.caller;
-    let details = endpoint(&TRANSFERS)?.details;
-    let item = application.item(caller, &TRANSFERS, details, id.to_string()).await?;
-    let item = Row::from_json(&item);
-    let row = Row::from_json(item.get("transaction"));
-    let queue = stuck::queue(&context, &row).await?;
+    let details: TransferDetails = context.details::<TransferRow, _>(id).await?;
+    let row = &details.transaction;
+    let queue = stuck::queue(&context, row).await?;
     let timeline = Timeline {
-        item: &item,
-        row: &row,
-        name: &|id| context.untyped_user(id),
+        row,
+        entries: &details.entries,
+        votes: details.proposal.as_ref().map_or(&[], |proposal| &proposal.votes),
+        attempts: &details.attempts,
+        refusals: &details.refusals,
+        name: &|id| context.user(id),
         now: context.now,
         cosigned: context.cosigned,
         tokens: &context.tokens,
     };
-    let waiting = capitalized(&waiting(&context, &row)?);
-    let is_early =
-        ["pending_screening", "pending_approval", "approved"].contains(&row.text("state"));
-    let actions = RecoveryActions::new(&context, &row);
+    let waiting = capitalized(&waiting(&context, row)?);
+    let actions = RecoveryActions::new(&context, row);
     let page = Withdrawal {
         context: &context,
-        row: &row,
+        row,
+        client: row.client,
         steps: timeline.steps(&waiting),
         waiting,
-        entries: item.rows("entries"),
-        can_stop: row.text("state") == "approved" && context.is_officer(),
-        dialogs: stuck::dialogs(&context, &row, &actions)?,
-        attempts: stuck::attempts(&context, &row, item.rows("attempts"))?,
+        entries: &details.entries,
+        can_stop: row.state == TransferState::Approved && context.is_officer(),
+        dialogs: stuck::dialogs(&context, row, &actions),
+        attempts: stuck::attempts(&context, row, &details.attempts),
         queue,
         actions,
-        can_cancel: is_early && row.text("initiator") == context.untyped_me(),
+        can_cancel: is_cancelable(row.state) && row.initiator == Some(context.me()),
     };
     context.page("Withdrawal", &page)
 }
 
-/// Returns `true` if the user can release a withdrawal that was created with `auto_sign: false`.
-fn can_release(context: &PageContext, row: &Row) -> bool {
-    let Ok(id) = row.read::<TransferId>("transaction") else { return false };
-    context.may("sign_transfer")
-        && context.state(|state| state.transfers.get(&id).is_some_and(Transfer::is_deferred))
-}
-
-/// Renders a fee, which is in the network's native asset.
-fn fee(context: &PageContext, row: &Row, column: &str) -> Result<Markup, ApiError> {
-    let native_asset = row.read::<Asset>("asset")?.network().native_asset();
-    Ok(full_amount(&context.tokens, row.read(column)?, native_asset))
-}
-
-fn progress(row: &Row) -> String {
-    let state = row.text("state");
+/// Returns `true` until signing begins.
+const fn is_cancelable(state: TransferState) -> bool {
+    use TransferState as S;
     match state {
-        "pending_screening" => "is being checked".to_owned(),
-        "pending_approval" => "is awaiting approval".to_owned(),
-        "signing" => "is being signed".to_owned(),
-        "broadcast" => "is sent".to_owned(),
-        "confirmed" if !row.get("call").is_null() => "is carried out".to_owned(),
-        "confirmed" => "is paid".to_owned(),
-        "approved" | "signed" => format!("is {state}"),
-        "failed" | "expired" => format!("has {state}"),
-        _ => format!("was {state}"),
+        S::PendingScreening | S::PendingApproval | S::Approved => true,
+        S::Signing
+        | S::Signed
+        | S::Broadcast
+        | S::Confirmed
+        | S::Blocked
+        | S::Rejected
+        | S::Canceled
+        | S::Expired
+        | S::Failed
+        | S::CanceledOnChain
+        | S::Stopped => false,
+    }
+}
+
+/// Returns `true` if the user can release a withdrawal that was created with `auto_sign: false`.
+fn can_release(context: &PageContext, row: &TransferRow) -> bool {
+    context.may("sign_transfer")
+        && context
+            .state(|state| state.transfers.get(&row.transaction).is_some_and(Transfer::is_deferred))
+}
+
+fn progress(row: &TransferRow) -> String {
+    use TransferState as S;
+    let state = row.state;
+    match state {
+        S::PendingScreening => "is being checked".to_owned(),
+        S::PendingApproval => "is awaiting approval".to_owned(),
+        S::Signing => "is being signed".to_owned(),
+        S::Broadcast => "is sent".to_owned(),
+        S::Confirmed if row.call.is_some() => "is carried out".to_owned(),
+        S::Confirmed => "is paid".to_owned(),
+        S::Approved | S::Signed => format!("is {state}"),
+        S::Failed | S::Expired => format!("has {state}"),
+        S::Blocked | S::Rejected | S::Canceled | S::CanceledOnChain | S::Stopped => {
+            format!("was {state}")
+        }
     }
 }
 
 /// Returns a link to a prefilled withdrawal form. It omits the amount, so that a user can't repeat
 /// a withdrawal with two clicks.
-fn repeat_link(row: &Row) -> String {
-    let parameters = ["account", "wallet", "destination"]
-        .map(|column| format!("{column}={}", encoded(row.text(column))));
-    format!("/withdrawals/new?{}", parameters.join("&"))
-}
-
-/// Returns the row that an entry created, or an empty row.
-fn row_at(rows: Vec<Row>, position: u64) -> Row {
-    rows.into_iter().find(|row| row.position() == position).unwrap_or_default()
+fn repeat_link(row: &TransferRow) -> String {
+    let destination = encoded(row.destination.as_str());
+    format!(
+        "/withdrawals/new?account={}&wallet={}&destination={destination}",
+        row.account, row.wallet
+    )
 }
 
 /// The data from which the timeline's steps are made.
 struct Timeline<'a> {
-    /// The transfer with its details, as the API returns it.
-    item: &'a Row,
-    row: &'a Row,
+    row: &'a TransferRow,
+    entries: &'a [EntryRow],
+    votes: &'a [VoteRow],
+    attempts: &'a [AttemptRow],
+    refusals: &'a [RefusalRow],
     /// Returns the display name for a user ID.
-    name: &'a dyn Fn(&str) -> String,
+    name: &'a dyn Fn(UserId) -> String,
     now: Timestamp,
     cosigned: u64,
     tokens: &'a Tokens,
@@ -256,8 +254,7 @@ impl Step {
 
 impl Timeline<'_> {
     fn steps(&self, waiting: &str) -> Vec<Step> {
-        let entries = self.item.rows("entries");
-        let mut steps: Vec<_> = entries.iter().filter_map(|entry| self.step(entry)).collect();
+        let mut steps: Vec<_> = self.entries.iter().filter_map(|entry| self.step(entry)).collect();
         if is_in_progress(self.row) && stuck::has_failed_in_block(self.row) {
             steps.push(Step::new(Tone::Held, "Failed in its block", waiting));
         } else if is_in_progress(self.row) {
@@ -270,13 +267,15 @@ impl Timeline<'_> {
     }
 
     /// Builds the step for a log entry. Returns `None` for entries that only repeat another.
-    fn step(&self, logged: &Row) -> Option<Step> {
-        let at = logged.position();
-        let kind = logged.text("kind");
+    fn step(&self, logged: &EntryRow) -> Option<Step> {
+        let at = logged.position;
+        let kind = logged.kind.as_str();
         let mut step = self.step_of_kind(kind, at)?;
-        let time = exact_time(logged.text("time").parse().unwrap_or_default(), self.now);
-        if kind == "transfer.requested" {
-            step.detail = rules(self.row.get("decision"));
+        let time = exact_time(logged.time, self.now);
+        if kind == "transfer.requested"
+            && let TransferBasis::Policy(decision) = &self.row.decision
+        {
+            step.detail = Some(rules(decision));
         }
         if ["transfer.attempt_broadcast", "transfer.confirmed", "transfer.canceled_on_chain"]
             .contains(&kind)
@@ -292,27 +291,29 @@ impl Timeline<'_> {
         let newer_kinds =
             ["transfer.attempt_signed", "transfer.confirmed", "transfer.canceled_on_chain"];
         let is_newer =
-            |logged: &Row| logged.position() > at && newer_kinds.contains(&logged.text("kind"));
-        if self.item.rows("entries").iter().any(is_newer) {
+            |logged: &EntryRow| logged.position > at && newer_kinds.contains(&logged.kind.as_str());
+        if self.entries.iter().any(is_newer) {
             return None;
         }
-        Some(transaction_line(self.row.read("network").ok()?, self.row.get("txid").as_str()?))
+        Some(transaction_line(self.row.network, self.row.txid.as_ref()?.as_str()))
     }
 
     fn step_of_kind(&self, kind: &str, at: u64) -> Option<Step> {
         let row = self.row;
+        let reason = cells::reason(row.reason.as_ref());
         let done = |title: &str| Step::new(Tone::Paid, title, "");
-        let ended =
-            |title: &str| Step::new(Tone::Stopped, title, cells::untyped_reason(row, "reason"));
+        let ended = |title: &str| Step::new(Tone::Stopped, title, reason);
         Some(match kind {
-            "transfer.requested" => {
-                done(&format!("Requested by {}", (self.name)(row.text("initiator"))))
-            }
+            "transfer.requested" => done(&self.request_title()),
             "transfer.internal_requested" => {
                 done("Started by the server, within an approved limit")
             }
             "transfer.batch_formed" => done("Formed by the server, to pay several withdrawals"),
-            "transfer.batched" => Step::new(Tone::Paid, "Joined a batch", row.text("batch")),
+            "transfer.batched" => {
+                // The row has no batch if that has failed.
+                let batch = row.batch.map_or_else(String::new, |batch| batch.to_string());
+                Step::new(Tone::Paid, "Joined a batch", batch)
+            }
             "transfer.unbatched" => done("Its batch failed, so it is paid alone"),
             "transfer.refused" | "transfer.blocked" => ended("Refused"),
             "transfer.cleared" => done("Cleared by compliance"),
@@ -321,8 +322,7 @@ impl Timeline<'_> {
                 Step::new(Tone::Stopped, self.vote(at, "Rejected"), "")
             }
             "transfer.approved" => {
-                let lock = row.get("delay_s").as_u64().unwrap_or_default();
-                let lock = if lock == 0 { "no".to_owned() } else { duration(lock) };
+                let lock = if row.delay_s == 0 { "no".to_owned() } else { duration(row.delay_s) };
                 Step::new(Tone::Paid, "Approved", format!("Time lock: {lock}"))
             }
             "transfer.attempt_authorized" => done("Signers asked to sign the transaction"),
@@ -341,8 +341,7 @@ impl Timeline<'_> {
             "transfer.cancellation_approved" => done("Cancellation approved"),
             "transfer.confirmed" => {
                 // A reorg has removed the block if the row has none.
-                let block =
-                    row.get("block_height").as_u64().map(|height| format!("In block {height}"));
+                let block = row.block_height.map(|height| format!("In block {height}"));
                 Step::new(Tone::Paid, "Confirmed", block.unwrap_or_default())
             }
             "transfer.finalized" => done("Finalized"),
@@ -351,9 +350,7 @@ impl Timeline<'_> {
             }
             "transfer.canceled_on_chain" => ended("Canceled on the blockchain"),
             "transfer.attempts_expired" => ended("Expired before the blockchain took it"),
-            "transfer.failed" => {
-                Step::new(Tone::Held, "Failed", cells::untyped_reason(row, "reason"))
-            }
+            "transfer.failed" => Step::new(Tone::Held, "Failed", reason),
             "transfer.stopped" => ended("Stopped by an officer"),
             "transfer.rejected" => ended("Rejected"),
             "transfer.canceled" => ended("Canceled by its initiator"),
@@ -364,49 +361,51 @@ impl Timeline<'_> {
 
     /// Describes who cast the vote that the entry records.
     fn vote(&self, at: u64, did: &str) -> String {
-        let vote = row_at(Row::from_json(self.item.get("proposal")).rows("votes"), at);
-        let name = (self.name)(vote.text("approver"));
-        format!("{did} by {}", vote.parse().map_or(name.clone(), |vote| voter(&vote, name)))
+        match self.votes.iter().find(|vote| vote.position == at) {
+            Some(vote) => format!("{did} by {}", voter(vote, (self.name)(vote.approver))),
+            None => did.to_owned(),
+        }
+    }
+
+    fn request_title(&self) -> String {
+        let initiator = self.row.initiator.map(self.name);
+        initiator.map_or_else(|| "Requested".to_owned(), |name| format!("Requested by {name}"))
     }
 
     /// Builds the step that shows which signer refused, and why.
     fn refusal(&self, at: u64) -> Step {
-        let refusal = row_at(self.item.rows("refusals"), at);
-        let title = format!("Refused by signer …{}", short_id(refusal.text("signer")));
-        let reason =
-            format!("{} ({})", cells::untyped_reason(&refusal, "reason"), refusal.text("code"));
-        Step { detail: self.compare_refused(&refusal), ..Step::new(Tone::Stopped, title, reason) }
+        // The details have only the newest refusals.
+        let Some(refusal) = self.refusals.iter().find(|refusal| refusal.position == at) else {
+            return Step::new(Tone::Stopped, "Refused by a signer", "");
+        };
+        let title = format!("Refused by signer …{}", short_id(refusal.signer));
+        let reason = format!("{} ({})", refusal.reason.message, refusal.code.id());
+        Step { detail: self.compare_refused(refusal), ..Step::new(Tone::Stopped, title, reason) }
     }
 
     /// Renders the refused transaction's effect next to what was approved. Returns `None` for all
     /// but an attempt's first refusal, if the transfer has no approvals, or if the transaction
     /// can't be read.
-    fn compare_refused(&self, refusal: &Row) -> Option<Markup> {
+    fn compare_refused(&self, refusal: &RefusalRow) -> Option<Markup> {
         let row = self.row;
         let tokens = self.tokens;
-        let number = refusal.get("attempt");
-        let is_same = |value: &Row| value.get("attempt") == number;
-        let first = self.item.rows("refusals").into_iter().find(is_same)?;
-        if first.position() != refusal.position() || row.get("initiator").is_null() {
+        let first = self.refusals.iter().find(|other| other.attempt == refusal.attempt)?;
+        if first.position != refusal.position || row.initiator.is_none() {
             return None;
         }
-        let attempt = self.item.rows("attempts").into_iter().find(is_same)?;
-        let Effect { mut payments, cost } =
-            serde_json::from_value(attempt.get("effect").clone()).ok()?;
-        let fee: Amount = attempt.text("fee").parse().ok()?;
-        let asset: Asset = row.read("asset").ok()?;
-        let max_fee: Amount = row.read("max_fee").ok()?;
-        let requested: Amount = row.read("amount").ok()?;
-        let expected_amount = if row.get("subtract_fee") == true {
-            requested.checked_sub(fee.min(max_fee))?
+        let attempt = self.attempts.iter().find(|attempt| attempt.attempt == refusal.attempt)?;
+        let AttemptEffect { mut payments, cost } = attempt.effect.clone()?;
+        let TransferRow { asset, max_fee, .. } = *row;
+        let expected_amount = if row.subtract_fee {
+            row.amount.checked_sub(attempt.fee.min(max_fee))?
         } else {
-            requested
+            row.amount
         };
-        let to = row.text("destination").to_owned();
+        let to = row.destination.clone();
         // The approved payment comes first, so that any others are compared with nothing.
         payments.sort_by_key(|payment| payment.to != to);
         // Cancellations and children (CPFP) must pay no third party.
-        let mut approved = (attempt.text("purpose") == "payment").then_some(Payment {
+        let mut approved = (attempt.purpose == AttemptPurpose::Payment).then_some(AttemptPayment {
             asset,
             to,
             amount: expected_amount,
@@ -418,7 +417,7 @@ impl Timeline<'_> {
         if approved.is_some() {
             lines.extend(compare_payments(tokens, approved.as_ref(), None));
         }
-        let max_fee = max_fee.saturating_add(row.read("fee_subsidy").unwrap_or_default());
+        let max_fee = max_fee.saturating_add(row.fee_subsidy.unwrap_or(Amount::ZERO));
         let shown = |fee| Some(full_amount(tokens, fee, asset.network().native_asset()));
         lines.push(ComparisonLine {
             what: "Highest fee",
@@ -433,51 +432,181 @@ impl Timeline<'_> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use strongroom_domain::{
+        AccountId, Bytes, Digest, ErrorCode, KeyId, Priority, ProposalId, SignerId, WalletId,
+        approval_message::Vote,
+        policy::{EffectKind, Quorums},
+    };
+    use strongroom_projections::{RenderedReason, Row, TransferType, cells};
+    use uuid::Uuid;
 
     use super::*;
     use crate::format::user;
 
+    const IAN: UserId = UserId(Uuid::from_u128(0x1a));
+    const ADA: UserId = UserId(Uuid::from_u128(0xada));
+    const TRANSFER: TransferId = TransferId(Uuid::from_u128(1));
+    const AMOUNT: Amount = Amount::new(85_000_000);
+
+    fn reason(message: &str) -> RenderedReason {
+        RenderedReason {
+            code: "test".to_owned(),
+            params: serde_json::Map::new(),
+            message: message.to_owned(),
+        }
+    }
+
+    /// A failed withdrawal of [`AMOUNT`] to `ltc1qgood`, with a max fee of 5,000.
+    fn transfer() -> TransferRow {
+        let account = AccountId(Uuid::from_u128(2));
+        let cells = cells!(TransferRow {
+            position: 1,
+            transaction: TRANSFER,
+            r#type: TransferType::Withdrawal,
+            requested_at: Timestamp::EPOCH,
+            account,
+            wallet: WalletId(Uuid::from_u128(3)),
+            asset: Network::LITECOIN.native_asset(),
+            network: Network::LITECOIN,
+            amount: AMOUNT,
+            subtract_fee: false,
+            destination: "ltc1qgood".parse().unwrap(),
+            to_contract: false,
+            fee_account: account,
+            max_fee: Amount::new(5_000),
+            requested_max_fee: Amount::new(5_000),
+            priority: Priority::Medium,
+            requested_priority: Priority::Medium,
+            auto_sign: true,
+            initiator: Some(IAN),
+            decision: TransferBasis::Blocked {},
+            delay_s: 600,
+            state: TransferState::Failed,
+            changed_at: Timestamp::EPOCH,
+            attestations: 0,
+            attested_by: Vec::new(),
+            updated_at: Timestamp::EPOCH,
+            log_position: 1,
+        });
+        Row::from(cells).parse().unwrap()
+    }
+
+    fn log_entry(position: u64, kind: &str) -> EntryRow {
+        EntryRow {
+            position,
+            number: 1,
+            time: Timestamp::EPOCH,
+            command: "test".to_owned(),
+            stream: format!("transfer-{TRANSFER}"),
+            kind: kind.to_owned(),
+            actor: "worker".to_owned(),
+            leaf: Digest([0; 32]),
+        }
+    }
+
+    fn approval_by_ada(position: u64) -> VoteRow {
+        VoteRow {
+            position,
+            proposal: ProposalId(Uuid::from_u128(4)),
+            voted_at: Timestamp::EPOCH,
+            vote: Vote::Approve,
+            approver: ADA,
+            auto_approver: false,
+            key: Bytes(Vec::new()),
+            signature: Bytes(Vec::new()),
+            bulk_size: None,
+            log_position: position,
+        }
+    }
+
+    fn refusal(position: u64) -> RefusalRow {
+        RefusalRow {
+            position,
+            transaction: TRANSFER,
+            refused_at: Timestamp::EPOCH,
+            attempt: 1,
+            signer: SignerId(Uuid::from_u128(0x5160)),
+            signer_label: None,
+            code: ErrorCode::SignerExpired,
+            reason: reason("too late"),
+        }
+    }
+
+    /// The first attempt, which pays [`AMOUNT`] to each of `recipients`.
+    fn attempt(recipients: &[&str], cost: u128) -> AttemptRow {
+        let asset = Network::LITECOIN.native_asset();
+        let payment = |to: &&str| AttemptPayment { asset, to: to.parse().unwrap(), amount: AMOUNT };
+        let payments = recipients.iter().map(payment).collect();
+        AttemptRow {
+            position: 4,
+            transaction: TRANSFER,
+            attempt: 1,
+            authorized_at: Timestamp::EPOCH,
+            purpose: AttemptPurpose::Payment,
+            unsigned: Bytes(Vec::new()),
+            fee: Amount::new(4_000),
+            key: KeyId(Uuid::from_u128(5)),
+            signers: Vec::new(),
+            raw: None,
+            txid: None,
+            signed_at: None,
+            broadcast_at: None,
+            effect: Some(AttemptEffect { payments, cost: Amount::new(cost) }),
+        }
+    }
+
+    /// A timeline without details, as Ada sees it.
+    fn timeline<'a>(row: &'a TransferRow, tokens: &'a Tokens) -> Timeline<'a> {
+        Timeline {
+            row,
+            entries: &[],
+            votes: &[],
+            attempts: &[],
+            refusals: &[],
+            name: &|id| user(&id.to_string(), &ADA.to_string()),
+            now: Timestamp::EPOCH,
+            cosigned: 4,
+            tokens,
+        }
+    }
+
     #[test]
     fn the_timeline_says_who_did_what_and_why_it_ended() {
-        let time = "2026-11-26T02:20:04.000000Z";
-        let entry =
-            |position: u64, kind: &str| json!({ "position": position, "kind": kind, "time": time });
-        let decision = json!({ "verdicts": [
-            { "rule": "<b>", "passed": true, "reason": { "message": "<b> is allowed" } },
-        ]});
-        let row = json!({
-            "state": "failed", "initiator": "ian-1", "reason": { "message": "<script>" }, "decision": decision,
-            "delay_s": 600,
+        let verdict = RenderedVerdict {
+            rule: "<b>".to_owned().try_into().unwrap(),
+            kind: EffectKind::Permit,
+            passed: true,
+            reason: reason("<b> is allowed"),
+        };
+        let decision = TransferBasis::Policy(RenderedDecision {
+            policy_version: 1,
+            verdicts: vec![verdict],
+            quorums: Quorums::default(),
+            delay_s: 600,
+            checks: [].into(),
+            priced: None,
         });
-        let item = json!({
-            "entries": [
-                entry(1, "transfer.requested"), entry(2, "proposal.opened"),
-                entry(3, "proposal.approved"), entry(4, "transfer.approved"),
-                entry(5, "transfer.attempt_refused"), entry(6, "transfer.failed"),
-            ],
-            "proposal": { "votes": [{ "position": 3, "approver": "ada" }] },
-            "refusals": [
-                { "position": 5, "signer": "oslo", "code": "signer_expired", "reason": { "message": "too late" } },
-            ],
-        });
-        let row = Row(row.as_object().unwrap().clone());
-        let item = Row::from_json(&item);
-        let now = time.parse().unwrap();
-        let name = |id: &str| user(id, "ada");
-        let tokens = Tokens::default();
-        let timeline =
-            Timeline { item: &item, row: &row, name: &name, now, cosigned: 4, tokens: &tokens };
-        let steps = timeline.steps("");
+        let row = TransferRow { decision, reason: Some(reason("<script>")), ..transfer() };
+        let entries = &[
+            log_entry(1, "transfer.requested"),
+            log_entry(2, "proposal.opened"),
+            log_entry(3, "proposal.approved"),
+            log_entry(4, "transfer.approved"),
+            log_entry(5, "transfer.attempt_refused"),
+            log_entry(6, "transfer.failed"),
+        ];
+        let (votes, refusals) = (&[approval_by_ada(3)], &[refusal(5)]);
+        let steps =
+            Timeline { entries, votes, refusals, ..timeline(&row, &Tokens::default()) }.steps("");
         let texts: Vec<_> =
             steps.iter().map(|step| (step.title.as_str(), step.text.as_str())).collect();
         assert_eq!(
             texts,
             [
-                ("Requested by user …ian-1", ""),
+                ("Requested by user …0000001a", ""),
                 ("Approved by you", ""),
                 ("Approved", "Time lock: 10 min"),
-                ("Refused by signer …oslo", "too late (signer_expired)"),
+                ("Refused by signer …00005160", "too late (signer_expired)"),
                 ("Failed", "<script>"),
             ]
         );
@@ -487,58 +616,33 @@ mod tests {
 
     #[test]
     fn a_confirmation_that_a_reorg_undid_names_no_block() {
-        let (row, name, tokens) = (&Row::default(), &|_: &str| String::new(), &Tokens::default());
-        let timeline =
-            Timeline { item: row, row, name, now: Timestamp::EPOCH, cosigned: 0, tokens };
-        assert_eq!(timeline.step_of_kind("transfer.confirmed", 1).unwrap().text, "");
+        let step = timeline(&transfer(), &Tokens::default()).step_of_kind("transfer.confirmed", 1);
+        assert_eq!(step.unwrap().text, "");
     }
 
     #[test]
     fn what_signers_refused_is_shown_beside_what_was_approved() {
-        let row = json!({
-            "initiator": "ian-1", "asset": "litecoin/ltc", "amount": "85000000", "max_fee": "5000",
-            "destination": "ltc1qgood", "subtract_fee": false,
-        });
-        let pays = |to: &str| json!({ "asset": "litecoin/ltc", "to": to, "amount": "85000000" });
-        let item = |payments: &[Value], cost: &str| {
-            let effect = json!({ "payments": payments, "cost": cost });
-            json!({
-                "refusals": [{ "position": 5, "attempt": 1 }, { "position": 6, "attempt": 1 }],
-                "attempts": [
-                    { "attempt": 1, "purpose": "payment", "fee": "4000", "effect": effect },
-                ],
-            })
-        };
-        let row = Row(row.as_object().unwrap().clone());
-        let name = |_: &str| String::new();
-        let tokens = Tokens::default();
-        let refused = |item: &Value, at| {
-            let now = Timestamp::EPOCH;
-            let tokens = &tokens;
-            let item = &Row::from_json(item);
-            let timeline = Timeline { item, row: &row, name: &name, now, cosigned: 0, tokens };
+        let (row, tokens) = (transfer(), Tokens::default());
+        let refusals = &[refusal(5), refusal(6)];
+        let refused = |attempts: &[AttemptRow], at| {
+            let timeline = Timeline { attempts, refusals, ..timeline(&row, &tokens) };
             timeline.refusal(at).detail.map(|shown| shown.0)
         };
-        let other = item(&[pays("ltc1qevil")], "4000");
+        let other = [attempt(&["ltc1qevil"], 4_000)];
         let shown = refused(&other, 5).unwrap();
         assert_eq!(shown.matches(">differs<").count(), 1, "only the address: {shown}");
         assert!(shown.contains("<span>ltc1</span><span class=\"differs\">qevi</span>"), "{shown}");
         assert!(refused(&other, 6).is_none(), "the first refusal of the attempt shows it");
-        let differences = |payments: &[Value], cost| {
-            refused(&item(payments, cost), 5).unwrap().matches(">differs<").count()
+        let differences = |recipients: &[&str], cost| {
+            refused(&[attempt(recipients, cost)], 5).unwrap().matches(">differs<").count()
         };
-        assert_eq!(differences(&[pays("ltc1qgood")], "4000"), 0);
+        assert_eq!(differences(&["ltc1qgood"], 4_000), 0);
+        assert_eq!(differences(&["ltc1qgood"], 5_001), 1, "it can cost more than its entry says");
         assert_eq!(
-            differences(&[pays("ltc1qgood")], "5001"),
-            1,
-            "it can cost more than its entry says"
-        );
-        let two = [pays("ltc1qevil"), pays("ltc1qgood")];
-        assert_eq!(
-            differences(&two, "4000"),
+            differences(&["ltc1qevil", "ltc1qgood"], 4_000),
             2,
             "only the amount and address of the other payment"
         );
-        assert!(refused(&json!({ "refusals": [{ "position": 5, "attempt": 1 }] }), 5).is_none());
+        assert!(refused(&[], 5).is_none());
     }
 }

@@ -4,50 +4,80 @@
 use askama::Template;
 use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_domain::{Timestamp, freeze::FreezeScope};
-use strongroom_projections::{Filter, Row, TRANSFERS, TransferRow};
+use strongroom_projections::{TransferRow, TransferState};
 
 use crate::{
     approvals::{approval_count, missing_approvers},
-    calls, cells,
+    calls,
+    cells::{self, Progress},
     escape::Markup,
     format::{
-        Tone, duration, joined, name, plain, seconds_between, short_address, state_as,
-        untyped_confirmations, untyped_state, value_or_none,
+        Tone, duration, joined, label, plain, seconds_between, short_address, state, state_as,
+        value_or_none,
     },
     frame::{Page, PageContext},
-    list::{ListFilter, UntypedListing},
+    list::{ListFilter, Listing},
 };
 
 /// The states of a transfer in progress, in their order.
-const IN_PROGRESS: [&str; 6] =
-    ["pending_screening", "pending_approval", "approved", "signing", "signed", "broadcast"];
+const IN_PROGRESS: [TransferState; 6] = [
+    TransferState::PendingScreening,
+    TransferState::PendingApproval,
+    TransferState::Approved,
+    TransferState::Signing,
+    TransferState::Signed,
+    TransferState::Broadcast,
+];
 
 /// The most transfers counted in each state. Beyond that, the page shows the count as a lower
 /// bound.
 const READ_PER_STATE: u32 = 50;
 
-/// The projection's states, and their labels.
+/// The choices of the state filter.
 const STATES: &[(&str, &str)] = &[
     ("", "All states"),
-    ("pending_screening", "Pending screening"),
-    ("pending_approval", "To approve"),
-    ("approved", "Approved or in time lock"),
-    ("signing", "Signing"),
-    ("signed", "Signed"),
-    ("broadcast", "Sent"),
-    ("confirmed", "Paid"),
-    ("blocked", "Blocked"),
-    ("rejected", "Rejected"),
-    ("stopped", "Stopped"),
-    ("canceled", "Canceled"),
-    ("expired", "Expired"),
-    ("failed", "Failed"),
-    ("canceled_on_chain", "Canceled on chain"),
+    choice(TransferState::PendingScreening),
+    choice(TransferState::PendingApproval),
+    choice(TransferState::Approved),
+    choice(TransferState::Signing),
+    choice(TransferState::Signed),
+    choice(TransferState::Broadcast),
+    choice(TransferState::Confirmed),
+    choice(TransferState::Blocked),
+    choice(TransferState::Rejected),
+    choice(TransferState::Stopped),
+    choice(TransferState::Canceled),
+    choice(TransferState::Expired),
+    choice(TransferState::Failed),
+    choice(TransferState::CanceledOnChain),
 ];
+
+const fn choice(state: TransferState) -> (&'static str, &'static str) {
+    (state.name(), filter_label(state))
+}
+
+const fn filter_label(state: TransferState) -> &'static str {
+    match state {
+        TransferState::PendingScreening => "Pending screening",
+        TransferState::PendingApproval => "To approve",
+        TransferState::Approved => "Approved or in time lock",
+        TransferState::Signing => "Signing",
+        TransferState::Signed => "Signed",
+        TransferState::Broadcast => "Sent",
+        TransferState::Confirmed => "Paid",
+        TransferState::Blocked => "Blocked",
+        TransferState::Rejected => "Rejected",
+        TransferState::Stopped => "Stopped",
+        TransferState::Canceled => "Canceled",
+        TransferState::Expired => "Expired",
+        TransferState::Failed => "Failed",
+        TransferState::CanceledOnChain => "Canceled on chain",
+    }
+}
 
 const FILTERS: &[ListFilter] = &[
     ListFilter::Search("Client, external ID, address or ID"),
-    ListFilter::Choice("state", STATES),
+    ListFilter::Choice(TransferRow::state.name, STATES),
     ListFilter::Asset,
     ListFilter::Period,
     ListFilter::ORDER,
@@ -64,12 +94,12 @@ struct Withdrawals {
     can_request: bool,
     currency: String,
     lines: Vec<WithdrawalLine>,
-    listing: UntypedListing,
+    listing: Listing<TransferRow>,
 }
 
 /// A link to the withdrawals in one state, because old ones aren't on the list's first page.
 struct StageLink {
-    state: &'static str,
+    state: TransferState,
     words: String,
 }
 
@@ -86,8 +116,8 @@ struct WithdrawalLine {
 
 /// Transfers in one of the states of [`IN_PROGRESS`].
 pub(super) struct InState {
-    pub(super) name: &'static str,
-    pub(super) rows: Vec<Row>,
+    pub(super) state: TransferState,
+    pub(super) rows: Vec<TransferRow>,
     /// Whether there are more than `rows`.
     pub(super) is_more: bool,
 }
@@ -95,35 +125,54 @@ pub(super) struct InState {
 impl InState {
     /// Counts the transfers that pay a third party, as opposed to internal transfers.
     pub(super) fn withdrawals(&self) -> usize {
-        self.rows.iter().filter(|row| !row.get("client").is_null()).count()
+        self.rows.iter().filter(|row| row.client.is_some()).count()
     }
 }
 
-pub(super) fn is_in_progress(row: &Row) -> bool {
-    IN_PROGRESS.contains(&row.text("state"))
+pub(super) const fn is_in_progress(row: &TransferRow) -> bool {
+    use TransferState as S;
+    match row.state {
+        S::PendingScreening
+        | S::PendingApproval
+        | S::Approved
+        | S::Signing
+        | S::Signed
+        | S::Broadcast => true,
+        S::Confirmed
+        | S::Blocked
+        | S::Rejected
+        | S::Canceled
+        | S::Expired
+        | S::Failed
+        | S::CanceledOnChain
+        | S::Stopped => false,
+    }
+}
+
+/// Returns `true` if the transfer's approval request is awaiting this user's vote.
+pub(super) fn awaits_my_vote(context: &PageContext, row: &TransferRow) -> bool {
+    row.proposal.is_some_and(|proposal| context.waits_for_me(proposal))
 }
 
 pub(super) async fn in_progress(context: &PageContext) -> Result<Vec<InState>, ApiError> {
     let mut states = Vec::new();
-    for name in IN_PROGRESS {
-        let rows = context
-            .untyped_newest(&TRANSFERS, Filter::equals("state", name), READ_PER_STATE)
-            .await?;
+    for state in IN_PROGRESS {
+        let rows = context.newest(TransferRow::state.equals(state), READ_PER_STATE).await?;
         let is_more = u32::try_from(rows.len()).is_ok_and(|count| count >= READ_PER_STATE);
-        states.push(InState { name, rows, is_more });
+        states.push(InState { state, rows, is_more });
     }
     Ok(states)
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.untyped_list(&TRANSFERS, FILTERS).await?;
+    let listing = context.list(FILTERS).await?;
     let states = in_progress(&context).await?;
     let open_rows = states.iter().flat_map(|stage| &stage.rows);
     let lines = listing.rows.iter().map(|row| line(&context, row));
     let lines = lines.collect::<Result<_, _>>()?;
     let page = Withdrawals {
         open: states.iter().map(InState::withdrawals).sum(),
-        awaiting_vote: open_rows.filter(|row| context.untyped_waits_for_me(row)).count(),
+        awaiting_vote: open_rows.filter(|row| awaits_my_vote(&context, row)).count(),
         is_more: states.iter().any(|stage| stage.is_more),
         stages: states.iter().filter_map(stage_link).collect(),
         can_request: context.may("request_transfer"),
@@ -135,69 +184,69 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
 }
 
 fn stage_link(stage: &InState) -> Option<StageLink> {
-    let (_, word) = STATES.iter().find(|(listed, _)| *listed == stage.name)?;
     let count = stage.withdrawals();
     let more = if stage.is_more { "+" } else { "" };
-    let words = format!("{count}{more} {}", word.to_lowercase());
-    (count > 0).then_some(StageLink { state: stage.name, words })
+    let words = format!("{count}{more} {}", filter_label(stage.state).to_lowercase());
+    (count > 0).then_some(StageLink { state: stage.state, words })
 }
 
-fn line(context: &PageContext, row: &Row) -> Result<WithdrawalLine, ApiError> {
-    let freeze = stopping_freeze(context, row);
+fn line(context: &PageContext, row: &TransferRow) -> Result<WithdrawalLine, ApiError> {
     Ok(WithdrawalLine {
-        id: row.text("transaction").to_owned(),
-        client: match row.get("client").as_str() {
-            Some(client) => name(row.text("client_label"), client),
-            None if !row.get("batch").is_null() => plain("A batch of withdrawals"),
-            None if !row.get("allows").is_null() => plain("The allowance of a call"),
+        id: row.transaction.to_string(),
+        client: match row.client {
+            Some(client) => label(row.client_label.as_ref(), client),
+            None if row.batch.is_some() => plain("A batch of withdrawals"),
+            None if row.allows.is_some() => plain("The allowance of a call"),
             None => plain("Between our wallets"),
         },
-        destination: untyped_destination_name(row),
-        amount: context.untyped_list_amount(row, "amount")?,
+        destination: destination_name(row),
+        amount: context.list_amount(row.amount, row.asset),
         // The list is sorted by the value at the time of the request, so it shows that one.
-        value: value_or_none(context.untyped_first_value(row)),
+        value: value_or_none(context.first_value(row.value, row.currency.as_ref())),
         state: transfer_state(context, row),
-        note: match (freeze, row.text("state")) {
-            (Some(freeze), _) => freeze.to_owned(),
-            (None, "pending_approval") => format!("by {}", awaited_approvers(context, row)),
-            (None, _) if is_in_progress(row) => {
-                untyped_confirmations(row).map_or_else(|| waiting(context, row), Ok)?
+        note: match stopping_freeze(context, row) {
+            Some(freeze) => freeze.to_owned(),
+            None if row.state == TransferState::PendingApproval => {
+                format!("by {}", awaited_approvers(context, row))
             }
-            (None, _) => short_reason(row).to_owned(),
+            None if is_in_progress(row) => Progress::from_transfer(row)
+                .confirmations()
+                .map_or_else(|| waiting(context, row), Ok)?,
+            None => short_reason(row).to_owned(),
         },
-        requested: context.untyped_ago(row, "requested_at")?,
+        requested: context.ago(row.requested_at),
     })
 }
 
 /// Omits the rule from a policy denial, because the cell is too narrow for both it and the cause.
-fn short_reason(row: &Row) -> &str {
-    let message = cells::untyped_reason(row, "reason");
-    let is_denial = row.get("reason").get("code").is_some_and(|code| code == "denied_by_rule");
+fn short_reason(row: &TransferRow) -> &str {
+    let message = cells::reason(row.reason.as_ref());
+    let is_denial = row.reason.as_ref().is_some_and(|reason| reason.code == "denied_by_rule");
     message.split_once(": ").filter(|_| is_denial).map_or(message, |(_, cause)| cause)
 }
 
 /// Renders a transfer's state, with the wording that all lists use.
-pub(super) fn transfer_state(context: &PageContext, row: &Row) -> Markup {
-    match (stopping_freeze(context, row), row.text("state")) {
-        (Some(_), _) => state_as(Tone::Stopped, "Frozen"),
-        (None, "pending_approval") => state_as(Tone::Waits, "To approve"),
-        (None, "broadcast") => state_as(Tone::Going, "Sent"),
-        (None, "confirmed") if !row.get("call").is_null() => state_as(Tone::Paid, "Called"),
-        (None, "confirmed") => state_as(Tone::Paid, "Paid"),
-        (None, other) => untyped_state(other),
+pub(super) fn transfer_state(context: &PageContext, row: &TransferRow) -> Markup {
+    use TransferState as S;
+    if stopping_freeze(context, row).is_some() {
+        return state_as(Tone::Stopped, "Frozen");
     }
-}
-
-/// Renders the policy's label for a transfer's destination, or its short address. For a call, the
-/// action comes first.
-pub(super) fn untyped_destination_name(row: &Row) -> Markup {
-    let destination = match row.text("destination_label") {
-        "" => short_address(row.text("destination")),
-        label => plain(label),
-    };
-    match calls::untyped_action(row) {
-        Some(action) => joined(&[plain(&action), plain(" "), destination]),
-        None => destination,
+    match row.state {
+        S::PendingApproval => state_as(Tone::Waits, "To approve"),
+        S::Broadcast => state_as(Tone::Going, "Sent"),
+        S::Confirmed if row.call.is_some() => state_as(Tone::Paid, "Called"),
+        S::Confirmed => state_as(Tone::Paid, "Paid"),
+        S::PendingScreening
+        | S::Approved
+        | S::Signing
+        | S::Signed
+        | S::Blocked
+        | S::Rejected
+        | S::Canceled
+        | S::Expired
+        | S::Failed
+        | S::CanceledOnChain
+        | S::Stopped => state(row.state),
     }
 }
 
@@ -214,31 +263,35 @@ pub(super) fn destination_name(row: &TransferRow) -> Markup {
 }
 
 /// Describes the freeze that blocks a transfer, if any. No freeze can stop a signed transfer.
-pub(super) fn stopping_freeze(context: &PageContext, row: &Row) -> Option<&'static str> {
-    if !["pending_screening", "pending_approval", "approved", "signing"]
-        .contains(&row.text("state"))
-    {
-        return None;
+pub(super) fn stopping_freeze(context: &PageContext, row: &TransferRow) -> Option<&'static str> {
+    use TransferState as S;
+    match row.state {
+        S::PendingScreening | S::PendingApproval | S::Approved | S::Signing => {}
+        S::Signed
+        | S::Broadcast
+        | S::Confirmed
+        | S::Blocked
+        | S::Rejected
+        | S::Canceled
+        | S::Expired
+        | S::Failed
+        | S::CanceledOnChain
+        | S::Stopped => return None,
     }
-    let mut scopes = vec![FreezeScope::Everything];
-    scopes.extend(row.read("client").ok().map(FreezeScope::Client));
-    scopes.extend(row.read("wallet").ok().map(FreezeScope::Wallet));
-    let destination = row.read("network").ok().zip(row.read("destination").ok());
-    scopes.extend(
-        destination.map(|(network, address)| FreezeScope::Destination { network, address }),
-    );
+    let mut scopes = vec![
+        FreezeScope::Everything,
+        FreezeScope::Wallet(row.wallet),
+        FreezeScope::Destination { network: row.network, address: row.destination.clone() },
+    ];
+    scopes.extend(row.client.map(FreezeScope::Client));
     let freeze = context.freezes(&scopes).into_iter().min_by_key(|freeze| freeze.scope.clone())?;
     Some(if freeze.covers_everything() { "All withdrawals are frozen." } else { freeze.lead() })
 }
 
 /// Describes the approvers whose votes a transfer still needs.
-fn awaited_approvers(context: &PageContext, row: &Row) -> String {
-    let proposal = context
-        .proposals
-        .iter()
-        .find(|proposal| proposal.proposal.to_string() == row.text("proposal"));
-    match proposal {
-        _ if context.untyped_waits_for_me(row) => "you".to_owned(),
+fn awaited_approvers(context: &PageContext, row: &TransferRow) -> String {
+    match context.proposals.iter().find(|proposal| Some(proposal.proposal) == row.proposal) {
+        _ if awaits_my_vote(context, row) => "you".to_owned(),
         Some(proposal) => {
             let who = missing_approvers(&context.names, proposal);
             format!("{}: {}", who.as_deref().unwrap_or("approvers"), approval_count(proposal))
@@ -247,20 +300,26 @@ fn awaited_approvers(context: &PageContext, row: &Row) -> String {
     }
 }
 
+/// Returns when the time lock of an approved transfer ends.
+pub(super) fn time_lock_end(row: &TransferRow) -> Result<Timestamp, ApiError> {
+    let corrupt =
+        || ApiError::Corrupt(format!("transfer {} has no approval time", row.transaction));
+    Ok(row.approved_at.ok_or_else(corrupt)?.plus_seconds(row.delay_s))
+}
+
 /// Describes what a transfer is waiting for, as a complete lowercase clause.
-pub(super) fn waiting(context: &PageContext, row: &Row) -> Result<String, ApiError> {
-    let state_reason = || cells::untyped_reason(row, "state_reason").to_owned();
-    Ok(match row.text("state") {
-        "pending_approval" => format!("waiting for {}", awaited_approvers(context, row)),
-        "approved" => {
-            let approved_at: Timestamp = row.read("approved_at")?;
-            match seconds_between(context.now, approved_at.plus_seconds(row.read("delay_s")?)) {
-                0 => state_reason(),
-                seconds => format!("the time lock ends in {}", duration(seconds)),
-            }
+pub(super) fn waiting(context: &PageContext, row: &TransferRow) -> Result<String, ApiError> {
+    let state_reason = || cells::reason(row.state_reason.as_ref()).to_owned();
+    Ok(if row.state == TransferState::PendingApproval {
+        format!("waiting for {}", awaited_approvers(context, row))
+    } else if row.state == TransferState::Approved {
+        match seconds_between(context.now, time_lock_end(row)?) {
+            0 => state_reason(),
+            seconds => format!("the time lock ends in {}", duration(seconds)),
         }
-        _ => untyped_confirmations(row)
-            .map_or_else(state_reason, |so_far| format!("waiting for the blockchain: {so_far}")),
+    } else {
+        let so_far = Progress::from_transfer(row).confirmations();
+        so_far.map_or_else(state_reason, |so_far| format!("waiting for the blockchain: {so_far}"))
     })
 }
 
@@ -271,8 +330,13 @@ mod tests {
     use super::*;
     use crate::{
         escape::markup,
-        format::{ago, list_amount},
+        format::{ago, list_amount, name},
     };
+
+    #[test]
+    fn every_state_can_be_chosen() {
+        assert!(TransferState::ALL.iter().all(|state| STATES.contains(&choice(*state))));
+    }
 
     #[test]
     fn hostile_texts_stay_texts() {
@@ -286,7 +350,7 @@ mod tests {
                 Network::LITECOIN.native_asset(),
             ),
             value: text.to_owned(),
-            state: untyped_state(text),
+            state: state_as(Tone::Waits, text),
             note: text.to_owned(),
             requested: ago(Timestamp::EPOCH, Timestamp::EPOCH),
         };
@@ -299,7 +363,7 @@ mod tests {
             can_request: false,
             currency: "<i>".to_owned(),
             lines: lines.map(line).into(),
-            listing: UntypedListing {
+            listing: Listing {
                 rows: Vec::new(),
                 filter: plain(""),
                 is_narrowed: false,

@@ -1,17 +1,16 @@
-//! Formats the cells of projection rows, so that templates can use rows directly. A corrupt cell
-//! fails the page.
+//! Formats the fields of typed rows. The functions accept values and references alike, because
+//! templates pass fields by reference.
 
 use std::borrow::Borrow;
 
-use strongroom_api::failure::ApiError;
 use strongroom_domain::{Amount, Asset, Network, Timestamp, policy::Label};
-use strongroom_projections::{DepositRow, RenderedReason, Row, TransferRow};
+use strongroom_projections::{DepositRow, RenderedReason, TransferRow};
 
 use crate::{
     escape::Markup,
     format::{
-        ago, asset_name, duration, exact_time, full_amount, full_time, list_amount, name,
-        network_name, plain, time, untyped_time_left,
+        ago, asset_name, duration, exact_time, full_amount, full_time, list_amount, network_name,
+        time, time_left,
     },
     frame::PageContext,
     withdrawal::asset_and_value,
@@ -21,6 +20,17 @@ impl PageContext {
     /// Formats a relative time for lists.
     pub(super) fn ago(&self, at: impl Borrow<Timestamp>) -> Markup {
         ago(*at.borrow(), self.now)
+    }
+
+    /// Like [`Self::ago`], for a timestamp that the API has formatted.
+    pub(super) fn untyped_since(&self, at: &str) -> Markup {
+        ago(at.parse().unwrap_or_default(), self.now)
+    }
+
+    /// Like [`Self::user`], for an ID that the API has formatted.
+    pub(super) fn untyped_user(&self, id: &str) -> String {
+        id.parse::<strongroom_domain::UserId>()
+            .map_or_else(|_| crate::format::user(id, ""), |id| self.user(id))
     }
 
     /// Formats a time for use in a sentence.
@@ -33,9 +43,14 @@ impl PageContext {
         exact_time(*at.borrow(), self.now)
     }
 
+    /// Formats the time of the request, for printouts.
+    pub(super) fn printed_at(&self) -> Markup {
+        full_time(self.now)
+    }
+
     /// Formats the time remaining, which the page's script counts down.
     pub(super) fn time_left(&self, until: impl Borrow<Timestamp>) -> Markup {
-        crate::format::time_left(*until.borrow(), self.now)
+        time_left(*until.borrow(), self.now)
     }
 
     /// Formats an amount, rounded down for lists.
@@ -147,99 +162,6 @@ impl<'a> Progress<'a> {
     pub(super) fn note(self) -> String {
         self.confirmations().unwrap_or_else(|| reason(self.state_reason).to_owned())
     }
-}
-
-impl PageContext {
-    pub(super) fn untyped_waits_for_me(&self, row: &Row) -> bool {
-        row.read::<strongroom_domain::ProposalId>("proposal").is_ok_and(|id| self.waits_for_me(id))
-    }
-
-    /// Formats a relative time for lists. Empty if the cell is null.
-    pub(super) fn untyped_ago(&self, row: &Row, column: &str) -> Result<Markup, ApiError> {
-        let time: Option<Timestamp> = row.read(column)?;
-        Ok(time.map_or_else(|| plain(""), |time| ago(time, self.now)))
-    }
-
-    /// Formats a relative time for lists, from a timestamp as the API returns it.
-    pub(super) fn untyped_since(&self, time: &str) -> Markup {
-        ago(time.parse().unwrap_or_default(), self.now)
-    }
-
-    /// Formats a time for use in a sentence.
-    pub(super) fn untyped_time(&self, row: &Row, column: &str) -> Result<Markup, ApiError> {
-        Ok(time(row.read(column)?, self.now))
-    }
-
-    /// Formats a time with seconds.
-    pub(super) fn untyped_exact_time(&self, row: &Row, column: &str) -> Result<Markup, ApiError> {
-        Ok(exact_time(row.read(column)?, self.now))
-    }
-
-    /// Formats the time of the request, for printouts.
-    pub(super) fn printed_at(&self) -> Markup {
-        full_time(self.now)
-    }
-
-    /// Formats the time remaining, which the page's script counts down.
-    pub(super) fn untyped_time_left(&self, until: &str) -> Markup {
-        untyped_time_left(until, self.now)
-    }
-
-    /// Formats an amount of the row's asset, rounded down for lists.
-    pub(super) fn untyped_list_amount(&self, row: &Row, column: &str) -> Result<Markup, ApiError> {
-        Ok(list_amount(&self.tokens, row.read(column)?, row.read("asset")?))
-    }
-
-    /// Formats an exact amount of the row's asset.
-    pub(super) fn untyped_full_amount(&self, row: &Row, column: &str) -> Result<Markup, ApiError> {
-        Ok(full_amount(&self.tokens, row.read(column)?, row.read("asset")?))
-    }
-
-    /// Formats the current value of an amount of the row's asset, or `no price`.
-    pub(super) fn untyped_current_value(
-        &self,
-        row: &Row,
-        column: &str,
-    ) -> Result<String, ApiError> {
-        Ok(self.value(row.read(column)?, row.read("asset")?))
-    }
-
-    /// Formats a withdrawal's asset, and the current value of its amount.
-    pub(super) fn untyped_asset_and_value(&self, row: &Row) -> Result<String, ApiError> {
-        Ok(asset_and_value(self, row.read("amount")?, row.read("asset")?))
-    }
-
-    /// Returns the value at the row's creation, by which lists are sorted. `None` if there was no
-    /// price in the current currency then.
-    pub(super) fn untyped_first_value(&self, row: &Row) -> Option<Amount> {
-        row.read("value").ok().filter(|_| row.text("currency").eq_ignore_ascii_case(&self.currency))
-    }
-}
-
-/// Returns the name of the row's asset.
-pub(super) fn untyped_asset(row: &Row) -> Result<String, ApiError> {
-    Ok(asset_name(row.read("asset")?))
-}
-
-/// Returns the name of the row's network.
-pub(super) fn untyped_network(row: &Row) -> Result<String, ApiError> {
-    Ok(network_name(row.read("network")?))
-}
-
-/// Renders the name of the row's client.
-pub(super) fn untyped_client(row: &Row) -> Markup {
-    name(row.text("client_label"), row.text("client"))
-}
-
-/// Renders the row's label, or else the short form of the ID in the column `key`.
-pub(super) fn untyped_label(row: &Row, key: &str) -> Markup {
-    name(row.text("label"), row.text(key))
-}
-
-/// Returns the message of a rendered reason, or a user's note. Empty if the cell has neither.
-pub(super) fn untyped_reason<'a>(row: &'a Row, column: &str) -> &'a str {
-    let cell = row.get(column);
-    cell.get("message").unwrap_or(cell).as_str().unwrap_or_default()
 }
 
 #[cfg(test)]

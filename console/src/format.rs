@@ -376,24 +376,6 @@ pub fn state(state: impl Toned) -> Markup {
     state.tone().map_or_else(|| plain(&word), |tone| state_as(tone, &word))
 }
 
-/// Renders a projection's state by its name, with the matching tone. The normal state, `active`, is
-/// plain text.
-pub fn untyped_state(name: &str) -> Markup {
-    let tone = match name {
-        "active" => return plain(&words(name)),
-        "confirmed" | "credited" | "completed" | "lifted" | "clear" | "sealed" => Tone::Paid,
-        "approved" | "signing" | "signed" | "broadcast" | "confirming" | "pending_screening"
-        | "committed" => Tone::Going,
-        "failed" | "reverted" | "unreachable" => Tone::Held,
-        "refuse" | "blocked" | "rejected" | "stopped" | "vetoed" | "in_force" | "quarantined"
-        | "compromised" => Tone::Stopped,
-        "canceled" | "expired" | "canceled_on_chain" | "aborted" | "retired" | "returned"
-        | "seized" => Tone::Ended,
-        _ => Tone::Waits,
-    };
-    state_as(tone, &words(name))
-}
-
 // ---- Words ----
 
 #[derive(Template)]
@@ -540,19 +522,6 @@ pub fn time_left(until: Timestamp, now: Timestamp) -> Markup {
     markup(&Time { counts_down: true, ..Time::new(&until.to_string(), words) })
 }
 
-/// Renders the time remaining until the timestamp `until`: `3 h 12 min left`. The page's script
-/// counts it down.
-pub fn untyped_time_left(until: &str, now: Timestamp) -> Markup {
-    let words = match until.parse::<Timestamp>() {
-        Ok(until) => match seconds_between(now, until) {
-            0 => "time is over".to_owned(),
-            seconds => format!("{} left", duration(seconds)),
-        },
-        Err(_) => until.to_owned(),
-    };
-    markup(&Time { counts_down: true, ..Time::new(until, words) })
-}
-
 /// Returns the whole seconds from `from` to `until`, or 0 if `until` is earlier.
 pub const fn seconds_between(from: Timestamp, until: Timestamp) -> u64 {
     until.micros().saturating_sub(from.micros()).div_euclid(1_000_000)
@@ -575,6 +544,7 @@ pub fn duration(seconds: u64) -> String {
 
 #[cfg(test)]
 mod tests {
+    use strongroom_projections::KeyState;
 
     use super::*;
 
@@ -679,13 +649,13 @@ mod tests {
 
     #[test]
     fn a_state_has_a_shape_and_a_word() {
-        let shown = untyped_state("awaiting_approval").0;
+        let shown = state(KeyState::AwaitingApproval).0;
         assert!(
             shown.contains("state waits") && shown.ends_with("Awaiting approval</span>"),
             "{shown}"
         );
-        assert!(untyped_state("in_force").0.contains("state stopped"));
-        assert!(untyped_state("<b>").0.ends_with("&lt;b&gt;</span>"));
+        assert!(state(KeyState::Quarantined).0.contains("state stopped"));
+        assert!(state_as(Tone::Waits, "<b>").0.ends_with("&lt;b&gt;</span>"));
     }
 
     #[test]
@@ -708,7 +678,7 @@ mod tests {
     #[test]
     fn time_left_is_said_in_the_two_units_that_matter() {
         let now = at("2026-11-26T03:00:00.000000Z");
-        let left = |seconds| text(&untyped_time_left(&now.plus_seconds(seconds).to_string(), now));
+        let left = |seconds| text(&time_left(now.plus_seconds(seconds), now));
         assert_eq!(left(0), "time is over");
         assert_eq!(left(59), "59 s left");
         assert_eq!(left(3_600 * 3 + 720), "3 h 12 min left");

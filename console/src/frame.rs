@@ -136,22 +136,6 @@ impl PageContext {
         self.names.get(id).map_or_else(|| user(&id.to_string(), ""), ToString::to_string)
     }
 
-    /// Returns the user's ID, as projections store it.
-    pub(super) fn untyped_me(&self) -> String {
-        self.caller.user.to_string()
-    }
-
-    /// Returns a user's display name: `you`, their name, or the end of their ID.
-    pub(super) fn untyped_user(&self, id: &str) -> String {
-        if id == self.untyped_me() { user(id, id) } else { self.untyped_name(id) }
-    }
-
-    /// Returns the name of a user or service account, or the end of their ID.
-    pub(super) fn untyped_name(&self, id: &str) -> String {
-        let name = id.parse::<UserId>().ok().and_then(|id| self.names.get(&id));
-        name.map_or_else(|| user(id, ""), ToString::to_string)
-    }
-
     /// Names the actor of a log entry, such as `user:…`, `signer:…` or `worker`.
     pub(super) fn actor(&self, actor: &str) -> String {
         match actor.split_once(':') {

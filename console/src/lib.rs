@@ -19,8 +19,6 @@
 //! - `cells.rs`: how a template shows a projection's row.
 //! - `list.rs`: the filters of lists.
 
-#![allow(dead_code, reason = "pages are moving to typed rows")]
-
 mod address;
 mod alerts;
 mod approval_message;

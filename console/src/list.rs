@@ -62,8 +62,6 @@ impl ListFilter {
     );
 }
 
-pub(super) type UntypedListing = Listing<Row>;
-
 /// A page of a projection.
 pub(super) struct Listing<R> {
     pub(super) rows: Vec<R>,
@@ -197,7 +195,7 @@ impl PageContext {
         filters: &[ListFilter],
     ) -> Result<Listing<R>, Problem> {
         let Listing { rows, filter, is_narrowed, next } =
-            self.untyped_list(R::PROJECTION, filters).await?;
+            self.list_rows(R::PROJECTION, filters).await?;
         Ok(Listing { rows: parse_rows(rows)?, filter, is_narrowed, next })
     }
 
@@ -265,16 +263,13 @@ impl PageContext {
         choices.sort_by_cached_key(|choice| choice.name.to_lowercase());
         Ok(choices)
     }
-}
 
-impl PageContext {
-    /// Reads the page of a projection that the URL selects. The URL may also use the API's other
-    /// parameters.
-    pub(super) async fn untyped_list(
+    /// The part of [`Self::list`] that needn't be compiled for each row type.
+    async fn list_rows(
         &self,
         projection: &'static Projection,
         filters: &[ListFilter],
-    ) -> Result<UntypedListing, Problem> {
+    ) -> Result<Listing<Row>, Problem> {
         let endpoint = endpoint(projection)?;
         let mut parameters: Vec<(String, String)> = self.query()?;
         // Forms also submit their empty fields.
@@ -414,66 +409,6 @@ impl PageContext {
             let active_wallets = state.wallets.values().filter_map(|wallet| wallet.active().ok());
             active_wallets.map(|active_wallet| active_wallet.network.native_asset()).collect()
         })
-    }
-
-    /// Reads the names in `CLIENTS` or `WALLETS`, sorted. Empty if the user may not read them.
-    pub(super) async fn untyped_named(
-        &self,
-        projection: &'static Projection,
-    ) -> Result<Vec<Named>, ApiError> {
-        self.untyped_named_where(projection, Filter::default()).await
-    }
-
-    /// Reads the names of the rows that match a filter.
-    pub(super) async fn untyped_named_where(
-        &self,
-        projection: &'static Projection,
-        filter: Filter,
-    ) -> Result<Vec<Named>, ApiError> {
-        let rows = self.untyped_readable(projection, filter, MAX_NAMES).await?;
-        let named = |row: &Row| {
-            let id = row.text(projection.row).to_owned();
-            let label = row.text("label").to_owned();
-            let name = format!("{label} …{}", short_id(&id)).trim_start().to_owned();
-            Named { id, label, name }
-        };
-        let mut choices: Vec<_> = rows.iter().map(named).collect();
-        choices.sort_by_cached_key(|choice| choice.name.to_lowercase());
-        Ok(choices)
-    }
-
-    /// Reads the row with this key.
-    pub(super) async fn untyped_row(
-        &self,
-        projection: &'static Projection,
-        key: impl Display,
-    ) -> Result<Row, ApiError> {
-        self.application.row(&self.caller, projection, key).await
-    }
-
-    /// Reads the newest rows of a projection, or none if the user may not list it.
-    pub(super) async fn untyped_readable(
-        &self,
-        projection: &'static Projection,
-        filter: Filter,
-        limit: u32,
-    ) -> Result<Vec<Row>, ApiError> {
-        if !self.may(endpoint(projection)?.action.name()) {
-            return Ok(Vec::new());
-        }
-        self.untyped_newest(projection, filter, limit).await
-    }
-
-    /// Reads the newest rows of a projection, without checking the permission to list it.
-    pub(super) async fn untyped_newest(
-        &self,
-        projection: &'static Projection,
-        filter: Filter,
-        limit: u32,
-    ) -> Result<Vec<Row>, ApiError> {
-        let range = RowRange::newest(limit);
-        let (rows, _next) = self.application.rows(&self.caller, projection, filter, range).await?;
-        Ok(rows)
     }
 
     /// Returns the time of the log's first entry. If the projections lag or hide it from the user,

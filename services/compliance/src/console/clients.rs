@@ -7,7 +7,12 @@ use askama::Template;
 use axum::extract::{Path, Query};
 use serde::Deserialize;
 use strongroom_api::{failure::ApiError, rest::Problem};
-use strongroom_console::{escape::Markup, fold_for_search, format, frame::Page};
+use strongroom_console::{
+    escape::Markup,
+    fold_for_search,
+    format::{self, Tone},
+    frame::Page,
+};
 use strongroom_domain::{
     ClientId, Digest, State, SubjectId, Timestamp, UserId, clients::ClientStatus,
     data_subjects::Purpose, labels::LabelTarget, policy::Label,
@@ -38,7 +43,7 @@ struct ClientLine {
     id: ClientId,
     name: Markup,
     label: String,
-    status: &'static str,
+    status: Markup,
 }
 
 #[derive(Deserialize)]
@@ -46,6 +51,14 @@ struct ClientLine {
 pub(super) struct FindQuery {
     #[serde(default)]
     q: String,
+}
+
+fn status_markup(status: Option<&ClientStatus>) -> Markup {
+    match status {
+        None => format::state_as(Tone::Waits, "Pending"),
+        Some(ClientStatus::Active { .. }) => format::plain("Active"),
+        Some(ClientStatus::Closed { .. }) => format::state_as(Tone::Waits, "Closed"),
+    }
 }
 
 /// Returns `true` if the log has a status, a label or an external ID for the client.
@@ -86,10 +99,7 @@ pub(super) async fn find(
         let line = |id| {
             let (label, status) = site.custody.read(|state| {
                 let label = state.labels.get(LabelTarget::Client(id)).map(ToString::to_string);
-                (
-                    label.unwrap_or_default(),
-                    state.clients.status(id).map_or("pending", ClientStatus::name),
-                )
+                (label.unwrap_or_default(), status_markup(state.clients.status(id)))
             });
             Ok(ClientLine { id, name: client_name(site, id)?, label, status })
         };

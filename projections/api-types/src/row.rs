@@ -1,13 +1,16 @@
 //! One row of a projection, as JSON.
 
 use crate::{CellError, Column, Kind};
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use strongroom_domain::Reason;
 
 static NULL: Value = Value::Null;
 
 /// A row: its `position` and its columns by name.
+///
+/// The accessors that take a name are for code that works on any projection. Code that knows its
+/// projection uses [`Self::parse`] or [`Self::cell`].
 #[derive(Clone, PartialEq, Default, Debug, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Row(pub Map<String, Value>);
@@ -28,11 +31,6 @@ impl Row {
         self.get(column).as_str().unwrap_or_default()
     }
 
-    /// Returns the strings in a list column.
-    pub fn texts(&self, column: &str) -> Vec<&str> {
-        self.get(column).as_array().into_iter().flatten().filter_map(Value::as_str).collect()
-    }
-
     /// Returns the objects in a list column, as rows.
     pub fn rows(&self, column: &str) -> Vec<Self> {
         self.get(column).as_array().into_iter().flatten().map(Self::from_json).collect()
@@ -41,11 +39,6 @@ impl Row {
     /// Returns the position of the log entry that created the row.
     pub fn position(&self) -> u64 {
         self.get("position").as_u64().unwrap_or_default()
-    }
-
-    /// Deserializes a column, typically into a domain type.
-    pub fn read<T: DeserializeOwned>(&self, column: &str) -> Result<T, CellError> {
-        crate::typed::decode(column, self.get(column).clone())
     }
 
     /// Replaces each stored [`Reason`] with the result of `render`, including those in JSON columns

@@ -105,7 +105,7 @@ impl View<'_> {
         // `+row` keeps SQLite from reading the whole table in row order.
         let condition = " WHERE position > ? AND position <= ? ORDER BY +row";
         let rows = self.select(&EVENTS, condition, bounds.into())?.into_iter();
-        rows.filter(|(_, event)| is_wanted(event.text("type")))
+        rows.filter(|(_, event)| is_wanted(event.text(EventRow::r#type.name)))
             .map(|(number, event)| self.with_object(number, event))
             .collect()
     }
@@ -114,13 +114,14 @@ impl View<'_> {
     pub fn event_id(&self, number: u64) -> Result<Option<String>, QueryError> {
         let number = vec![Cell::Integer(stored_number(number))];
         let mut rows = self.select(&EVENTS, " WHERE row = ?", number)?;
-        Ok(rows.pop().map(|(_, event)| event.text("event").to_owned()))
+        Ok(rows.pop().map(|(_, event)| event.text(EventRow::event.name).to_owned()))
     }
 
     fn with_object(&self, number: u64, event: Row) -> Result<ObjectEvent, QueryError> {
         let corrupt = || QueryError::Corrupt(format!("event {number} has no object"));
-        let object = ObjectType::for_event_type(event.text("type")).ok_or_else(corrupt)?;
-        let id = event.text("object_id");
+        let object =
+            ObjectType::for_event_type(event.text(EventRow::r#type.name)).ok_or_else(corrupt)?;
+        let id = event.text(EventRow::object_id.name);
         let current = self.find(object.projection, &Filter::equals(object.id_column(), id))?;
         let mut after = current.ok_or_else(corrupt)?;
         // The next events either reach the current row or include a snapshot, which overwrites it.
@@ -133,14 +134,14 @@ impl View<'_> {
         let values = vec![
             Cell::Text(id.to_owned()),
             Cell::Integer(stored_number(number)),
-            Cell::Text(event.text("type").to_owned()),
+            Cell::Text(event.text(EventRow::r#type.name).to_owned()),
         ];
         for (_, later) in self.select(&EVENTS, &condition, values)?.into_iter().rev() {
             undo(object, &mut after, &later);
         }
-        after.set("updated_at", event.get("time").clone());
-        after.set("log_position", event.position());
-        let before = event.get("previous").is_object().then(|| {
+        after.set(UPDATED_AT, event.get(EventRow::time.name).clone());
+        after.set(LOG_POSITION, event.position());
+        let before = event.get(EventRow::previous.name).is_object().then(|| {
             let mut before = after.clone();
             undo(object, &mut before, &event);
             before
@@ -152,7 +153,7 @@ impl View<'_> {
 /// Restores the columns that an event's entry overwrote, and removes the items that it added to
 /// lists.
 fn undo(object: &ObjectType, row: &mut Row, event: &Row) {
-    row.0.extend(Row::from_json(event.get("previous")).0);
+    row.0.extend(Row::from_json(event.get(EventRow::previous.name)).0);
     for column in object.projection.columns {
         if let (Kind::Rows(_), Some(Value::Array(items))) =
             (column.kind, row.0.get_mut(column.name))

@@ -8,8 +8,8 @@ use serde_json::{Map, Value};
 use strongroom_domain::Tokens;
 use strongroom_domain_testkit::TestLedger;
 use strongroom_projections::{
-    ACCOUNTS, OBJECT_TYPES, ObjectEvent, POSTING, Page, Projections, QueryError, StatementScope,
-    View,
+    ACCOUNTS, AccountRow, OBJECT_TYPES, ObjectEvent, POSTING, Page, Projections, QueryError,
+    StatementScope, View,
 };
 use strongroom_store::ReadLog;
 
@@ -63,7 +63,8 @@ fn check_books(view: &View<'_>, events: &[ObjectEvent]) -> Result<(), QueryError
         assert_eq!(*balance, amount("balance"));
     }
     view.each(&ACCOUNTS, |account| {
-        let scope = StatementScope { account: account.read("account")?, from: None, to: None };
+        let scope =
+            StatementScope { account: account.cell(AccountRow::account)?, from: None, to: None };
         let closing = view.statement(scope, Page::oldest(1))?.closing.to_string();
         let kept = books.get(account.text("account")).copied().unwrap_or_default().to_string();
         assert_eq!([&kept, &closing], [account.text("total"); 2]);

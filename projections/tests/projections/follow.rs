@@ -11,13 +11,12 @@ use strongroom_chains_testkit::{
     Steps as _,
     ids::{LTC, transfer_proposal},
 };
-use strongroom_domain::{
-    AccountId, Amount, DepositId, ProposalId, TransferId, approval_message::Vote,
-};
+use strongroom_domain::{AccountId, Amount, approval_message::Vote};
 use strongroom_domain_testkit::{TestLedger, names::ANN};
 use strongroom_projections::{
-    ACCOUNTS, DEPOSITS, ENTRIES, Filter, HOLDS, OpenError, POSTINGS, PROPOSALS, Page, Projections,
-    QueryError, ReadOnly, RunError, TRANSFERS, View, projected_state,
+    ACCOUNTS, AccountRow, DEPOSITS, DepositRow, ENTRIES, Filter, HOLDS, HoldRow, OpenError,
+    POSTINGS, PROPOSALS, Page, PostingRow, Projections, ProposalRow, QueryError, ReadOnly,
+    RunError, TRANSFERS, TransferRow, TypedColumn, View, projected_state,
 };
 use strongroom_store::{
     Head, Position, ReadError, ReadLog, Record, StoredOutcome, Subscription, async_trait,
@@ -139,8 +138,7 @@ fn compare_with_domain(path: &Path, ledger: &TestLedger) {
     let compared = ReadOnly::open(path).unwrap().view(|view| {
         let mut accounts = 0;
         view.each(&ACCOUNTS, |row| {
-            let active_account =
-                state.accounts[&row.read::<AccountId>("account")?].active().unwrap();
+            let active_account = state.accounts[&row.cell(AccountRow::account)?].active().unwrap();
             let figures = [
                 active_account.total,
                 active_account.locked(),
@@ -158,11 +156,10 @@ fn compare_with_domain(path: &Path, ledger: &TestLedger) {
         assert_eq!(accounts, state.accounts.len());
         let mut holds = 0;
         view.each(&HOLDS, |row| {
-            let active_account =
-                state.accounts[&row.read::<AccountId>("account")?].active().unwrap();
+            let active_account = state.accounts[&row.cell(HoldRow::account)?].active().unwrap();
             assert_eq!(
                 row.text("amount"),
-                active_account.holds[&row.read::<TransferId>("transaction")?].to_string()
+                active_account.holds[&row.cell(HoldRow::transaction)?].to_string()
             );
             holds += 1;
             Ok(())
@@ -175,22 +172,19 @@ fn compare_with_domain(path: &Path, ledger: &TestLedger) {
         view.each(&TRANSFERS, |row| {
             assert_eq!(
                 row.text("state"),
-                projected_state(state.transfers[&row.read::<TransferId>("transaction")?].name())
+                projected_state(state.transfers[&row.cell(TransferRow::transaction)?].name())
             );
             Ok(())
         })?;
         view.each(&PROPOSALS, |row| {
             assert_eq!(
                 row.text("state"),
-                projected_state(state.proposals[&row.read::<ProposalId>("proposal")?].name())
+                projected_state(state.proposals[&row.cell(ProposalRow::proposal)?].name())
             );
             Ok(())
         })?;
         view.each(&DEPOSITS, |row| {
-            assert_eq!(
-                row.text("state"),
-                state.deposits[&row.read::<DepositId>("deposit")?].name()
-            );
+            assert_eq!(row.text("state"), state.deposits[&row.cell(DepositRow::deposit)?].name());
             Ok(())
         })?;
         for (asset, balance) in view.balances()? {
@@ -211,10 +205,12 @@ fn compare_with_domain(path: &Path, ledger: &TestLedger) {
 fn added_up_postings(view: &View<'_>) -> Result<BTreeMap<AccountId, u128>, QueryError> {
     let mut balances: BTreeMap<AccountId, u128> = BTreeMap::new();
     view.each(&POSTINGS, |row| {
-        let units = |column: &str| row.read::<Amount>(column).unwrap().units();
-        let balance = balances.entry(row.read("account")?).or_default();
-        *balance = *balance + units("received") - units("paid") - units("fee");
-        assert_eq!(*balance, units("balance"), "{row:?}");
+        let units = |column: TypedColumn<PostingRow, Amount>| row.cell(column).unwrap().units();
+        let balance = balances.entry(row.cell(PostingRow::account)?).or_default();
+        *balance = *balance + units(PostingRow::received)
+            - units(PostingRow::paid)
+            - units(PostingRow::fee);
+        assert_eq!(*balance, units(PostingRow::balance), "{row:?}");
         Ok(())
     })?;
     Ok(balances)

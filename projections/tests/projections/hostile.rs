@@ -14,7 +14,9 @@ use strongroom_domain_testkit::{
     TestLedger,
     names::{CLIENT, INITIATOR},
 };
-use strongroom_projections::{ACCOUNTS, Balance, DEPOSITS, Filter, PROPOSALS, Page, Sides, View};
+use strongroom_projections::{
+    ACCOUNTS, AccountRow, Balance, DEPOSITS, Filter, PROPOSALS, Page, Sides, View,
+};
 
 use crate::{
     events::checked_read_model,
@@ -95,7 +97,8 @@ async fn balances_stay_exact_when_the_turnover_exceeds_128_bits() {
     let account = row(&projections, &ACCOUNTS, ETH.account());
     assert_eq!(account.text("total"), "5");
     assert_eq!(account.get("claim_booked")["credits"], "680564733841876926926749214863536422915");
-    let balance = projections.view(|view| Ok(view.balances()?[&account.read("asset")?])).unwrap();
+    let balance =
+        projections.view(|view| Ok(view.balances()?[&account.cell(AccountRow::asset)?])).unwrap();
     assert_eq!([balance.custody.debits, balance.custody.credits], [5, 0].map(Amount::new));
     assert_eq!(balance.all().debits, balance.all().credits);
 }

@@ -18,7 +18,9 @@ use strongroom_domain_testkit::{
     TestLedger,
     names::{ANN, BEN, CLIENT, INITIATOR, any_failure},
 };
-use strongroom_projections::{DEPOSITS, Filter, REPEATED_ORDERS, TRANSFERS};
+use strongroom_projections::{
+    DEPOSITS, DepositRow, Filter, REPEATED_ORDERS, TRANSFERS, TransferRow,
+};
 
 /// Blocks the scenario's order under today's date.
 fn block(ledger: &mut TestLedger) -> TransferId {
@@ -63,10 +65,12 @@ fn attest(ledger: &mut TestLedger, fact: AttestedFact) {
     }
 }
 
-async fn attestations(ledger: &TestLedger) -> [u64; 2] {
+async fn attestations(ledger: &TestLedger) -> [usize; 2] {
     let (projections, _directory) = read_model(ledger).await;
-    [row(&projections, &TRANSFERS, transfer(1)), row(&projections, &DEPOSITS, LTC.deposit(2))]
-        .map(|row| row.read("attestations").unwrap())
+    [
+        row(&projections, &TRANSFERS, transfer(1)).cell(TransferRow::attestations).unwrap(),
+        row(&projections, &DEPOSITS, LTC.deposit(2)).cell(DepositRow::attestations).unwrap(),
+    ]
 }
 
 #[tokio::test]

@@ -11,7 +11,6 @@ mod attacks;
 mod auto_approvers;
 mod book_transfers;
 mod bulk_approval;
-mod columns;
 mod custody_report;
 mod documents;
 mod events;

@@ -192,7 +192,7 @@ fn lacks_key(user: &UserView) -> bool {
 }
 
 fn user_name(user: &UserView) -> Markup {
-    name(user.name.as_deref().unwrap_or_default(), &user.user.to_string())
+    name(user.name.as_deref().unwrap_or_default(), user.user)
 }
 
 /// Summarizes roles as verbs, such as `Request, approve`.

@@ -258,7 +258,7 @@ pub(super) async fn record(officer: Officer, Path(id): Path<String>) -> Result<P
     let is_file = record.head.kind == Kind::Document || content.is_empty();
     let page = Evidence {
         commitment,
-        shown_commitment: copyable_id(&commitment.to_string()),
+        shown_commitment: copyable_id(commitment),
         subject,
         purpose: record.head.purpose,
         at: full_time(record.head.at),

@@ -82,7 +82,7 @@ pub(super) fn client_name(site: &Site, client: ClientId) -> Result<Markup, Store
     let label =
         |state: &State| state.labels.get(LabelTarget::Client(client)).map(ToString::to_string);
     let shown = legal_name.or_else(|| site.custody.read(label));
-    Ok(name(&shown.unwrap_or_default(), &client.to_string()))
+    Ok(name(&shown.unwrap_or_default(), client))
 }
 
 /// Finds an open transfer or an uncredited deposit by ID.

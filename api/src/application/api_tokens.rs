@@ -253,7 +253,7 @@ impl Application {
         call: &Call,
         owner: Option<UserId>,
     ) -> Result<ApiTokenView, ApiError> {
-        let id = &call.in_path;
+        let id = &call.id::<String>()?;
         let record = self.token_store().unrevoked(id).await?;
         let record = record.filter(|record| owner.is_none_or(|owner| owner == record.grant.user));
         let record = record.ok_or_else(|| ApiTokenError::Unknown(id.clone()))?;

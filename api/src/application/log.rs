@@ -349,7 +349,8 @@ impl Application {
     /// Returns the length-prefixed entries whose hashes are in a tile (C2SP tlog-tiles).
     pub async fn entry_bundle(&self, path: &str) -> Result<Vec<u8>, ApiError> {
         let tile = self.published_tile(&format!("0/{path}"), path)?;
-        let (first, end) = tile.leaves().unwrap_or_default();
+        let missing = || ApiError::NotFound { what: "tile", id: path.to_owned() };
+        let (first, end) = tile.leaves().ok_or_else(missing)?;
         let mut bundle = Vec::new();
         let mut next = first;
         while next < end {

@@ -66,6 +66,7 @@ pub use metrics::Metrics;
 pub use mirror::{ContradictionKind, Contradictions, MirrorLink, MirrorState, MirrorStatus};
 pub(crate) use mirror::{OnMirror, WriteKind};
 pub(crate) use objects::UNVERIFIED;
+pub(crate) use operation::no_id_in_path;
 pub use operation::{Call, Operation};
 pub(crate) use paging::LIST_OBJECT;
 pub use paging::{InvalidCursor, ListCursor, ListOrder, Paging};

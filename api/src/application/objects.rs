@@ -5,7 +5,7 @@ use std::{borrow::Cow, fmt::Display, marker::PhantomData, time::Duration};
 
 use serde::Serialize;
 use serde_json::{Map, Value};
-use strongroom_domain::State;
+use strongroom_domain::{State, Tokens};
 use strongroom_projections::{ApiObject, Filter, ObjectType, Projection, Row};
 use tokio::time::Instant;
 use utoipa::{
@@ -57,21 +57,22 @@ pub(crate) fn with_unverified(
     fields
 }
 
+fn render(projection: &Projection, row: Row, tokens: &Tokens) -> Value {
+    let Some(object) = ObjectType::for_projection(projection) else { return row.0.into() };
+    with_unverified(object, object.render(&row, tokens), Some(&row)).into()
+}
+
 impl Application {
     /// Converts rows that have their live columns to JSON: to objects, if the projection has an
     /// [`ObjectType`].
     pub(crate) fn to_json(&self, projection: &Projection, rows: Vec<Row>) -> Vec<Value> {
-        let Some(object) = ObjectType::for_projection(projection) else {
-            return rows.into_iter().map(|row| row.0.into()).collect();
-        };
         let tokens = self.bus().read(State::tokens);
-        let render = |row: &Row| with_unverified(object, object.render(row, &tokens), Some(row));
-        rows.iter().map(|row| render(row).into()).collect()
+        rows.into_iter().map(|row| render(projection, row, &tokens)).collect()
     }
 
     /// Like [`Self::to_json`], for one row.
     pub(crate) fn row_to_json(&self, projection: &Projection, row: Row) -> Value {
-        self.to_json(projection, vec![row]).pop().unwrap_or_default()
+        render(projection, row, &self.bus().read(State::tokens))
     }
 
     /// Converts a row to the response of an operation.

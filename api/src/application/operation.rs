@@ -33,15 +33,21 @@ pub struct Call<T = ()> {
     pub request: T,
     /// The key that deduplicates retries of the request.
     pub idempotency: IdempotentRequest,
-    /// The path parameter, such as an ID.
-    pub(crate) in_path: String,
+    /// The path parameter, such as an ID, or `None` if the route has none.
+    pub(crate) in_path: Option<String>,
 }
 
 impl<T> Call<T> {
     /// Parses the ID in the path. Fails with [`ApiError::InvalidField`] if it is malformed.
     pub fn id<I: FromStr<Err: Display>>(&self) -> Result<I, ApiError> {
-        self.in_path.parse().map_err(|error: I::Err| ApiError::invalid_field("id", error))
+        let text = self.in_path.as_ref().ok_or_else(no_id_in_path)?;
+        text.parse().map_err(|error: I::Err| ApiError::invalid_field("id", error))
     }
+}
+
+/// The error of a handler that reads an ID from a route that has none.
+pub(crate) fn no_id_in_path() -> ApiError {
+    ApiError::invalid_field("id", "this route has no ID in its path")
 }
 
 pub(crate) type Run = Arc<

@@ -118,7 +118,7 @@ struct ReservesProof {
 
 /// Returns the path of a client's file in the directory `clients` of an exported proof.
 pub fn client_proof_file(clients: &Path, client: Uuid) -> PathBuf {
-    let last_byte = client.as_bytes().last().copied().unwrap_or_default();
+    let [.., last_byte] = client.as_bytes();
     clients.join(format!("{last_byte:02x}/{client}.jsonl"))
 }
 

@@ -60,8 +60,10 @@ fn reading_operations() -> Vec<Operation> {
             Audience::Public,
             OnMirror::Local,
             |application, call| async move {
-                application
-                    .endpoint_view(&call.caller, application.endpoint(&call.in_path)?.as_ref())
+                application.endpoint_view(
+                    &call.caller,
+                    application.endpoint(&call.id::<String>()?)?.as_ref(),
+                )
             },
         )
         .says("Returns a webhook endpoint.", "")
@@ -471,7 +473,7 @@ impl Application {
             return Err(ApiError::invalid_field("expires_in_s", problem));
         }
         let _turn = self.0.changing_webhooks.lock().await;
-        let endpoint = self.endpoint(&call.in_path)?;
+        let endpoint = self.endpoint(&call.id::<String>()?)?;
         let mut stored = require_managed(&endpoint)?.clone();
         require_creator(&call.caller, &endpoint)?;
         let now = self.bus().now();
@@ -485,7 +487,7 @@ impl Application {
 
     async fn delete_endpoint(self, call: Call) -> Result<WebhookEndpoint, ApiError> {
         let _turn = self.0.changing_webhooks.lock().await;
-        let endpoint = self.endpoint(&call.in_path)?;
+        let endpoint = self.endpoint(&call.id::<String>()?)?;
         require_managed(&endpoint)?;
         require_creator_or_administrator(&call.caller, &endpoint)?;
         let view = self.endpoint_view(&call.caller, &endpoint)?;
@@ -495,7 +497,7 @@ impl Application {
     }
 
     fn deliveries(&self, call: &Call<DeliveryQuery>) -> Result<WebhookDeliveryPage, ApiError> {
-        let Call { request: query, in_path: id, .. } = call;
+        let (query, id) = (&call.request, &call.id::<String>()?);
         self.endpoint(id)?;
         let cursor = query.cursor.clone().unwrap_or_default();
         let page = Paging { limit: query.limit, cursor, order: ListOrder::Asc }.page()?;
@@ -529,7 +531,7 @@ impl Application {
     }
 
     async fn resend_failed(self, call: Call) -> Result<WebhookEndpoint, ApiError> {
-        let endpoint = self.endpoint_to_resend_to(&call.caller, &call.in_path)?;
+        let endpoint = self.endpoint_to_resend_to(&call.caller, &call.id::<String>()?)?;
         let sender = &self.0.parts.webhooks;
         for message in sender.outbox().list(&endpoint.id, Some(Delivery::Failed), 0, MAX_RESENT)? {
             sender.resend(&endpoint.id, &message.id)?;

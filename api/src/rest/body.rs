@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 
 use super::Problem;
 use crate::{
-    application::{IdempotentRequest, read_json, read_query_string},
+    application::{IdempotentRequest, no_id_in_path, read_json, read_query_string},
     failure::ApiError,
 };
 
@@ -74,7 +74,7 @@ impl<T: std::str::FromStr<Err: std::fmt::Display>, S: Send + Sync> FromRequestPa
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
         let path = Path::<Vec<(String, String)>>::from_request_parts(parts, state).await;
         let path = path.map_err(|error| Problem(ApiError::Malformed(error.body_text())))?;
-        let (name, value) = path.0.into_iter().next().unwrap_or_default();
+        let (name, value) = path.0.into_iter().next().ok_or_else(no_id_in_path)?;
         let invalid = |error: T::Err| Problem(ApiError::invalid_field(&name, error));
         value.parse().map(Self).map_err(invalid)
     }

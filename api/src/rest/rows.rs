@@ -29,7 +29,7 @@ fn serve(operation: &'static Operation) -> MethodRouter<Shared> {
                         in_path: Result<RawPathParams, RawPathParamsRejection>,
                         request: Request| async move {
         let in_path = in_path.map_err(|error| Problem(ApiError::Malformed(error.body_text())))?;
-        let in_path = in_path.iter().map(|(_, value)| value.to_owned()).next().unwrap_or_default();
+        let in_path = in_path.iter().map(|(_, value)| value.to_owned()).next();
         let (idempotency, request) = read(operation, request).await?;
         if let Some(permission_in) = operation.permission_in_body {
             let permission = permission_in(&request)?;
@@ -41,7 +41,8 @@ fn serve(operation: &'static Operation) -> MethodRouter<Shared> {
         }
         let call = Call { caller, request, idempotency, in_path };
         let response = shared.application.run(operation, call).await?;
-        let status = StatusCode::from_u16(operation.status).unwrap_or_default();
+        let status = StatusCode::from_u16(operation.status)
+            .map_err(|error| ApiError::Corrupt(format!("{}: {error}", operation.op)))?;
         Ok::<_, Problem>((status, [(CONTENT_TYPE, "application/json")], response))
     };
     let router = match operation.method {

@@ -104,5 +104,6 @@ impl SignIn {
     }
 }
 
-/// The placeholder ID for names without an account. No real user has it.
+/// The decoy for names without an account. No real user has this ID. Unlike `None`, it takes the same
+/// path as a real one, so that neither timing nor responses reveal which names exist.
 const UNKNOWN_USER: UserId = UserId(uuid::Uuid::nil());

@@ -3,9 +3,15 @@
 
 use std::time::Duration;
 
+use serde::Deserialize;
 use serde_json::Value;
 use strongroom_domain::{AccountId, ClientId};
+use strongroom_projections::{
+    CellError, DEPOSITS, DepositRow, DepositState, Projection, Row, TRANSFERS, TransferRow,
+    TransferState, WALLETS, WalletRow, WalletState,
+};
 use tokio::time::timeout;
+use uuid::Uuid;
 
 use super::{MirrorLink, link::Claim, orders::any_refusal};
 use crate::application::{ApiError, Application, Call, Caller, Operation, UNVERIFIED, read_json};
@@ -16,17 +22,56 @@ const UNVERIFIED_TIMEOUT: Duration = Duration::from_secs(1);
 /// The limit on a list of unconfirmed deposits, or a proof of reserves.
 const MAX_CLAIM_BYTES: usize = 8 << 20;
 
-/// The states in which the server has something to add, such as what an object is waiting for.
-const IN_PROGRESS: &[&str] = &[
-    "approved",
-    "broadcast",
-    "confirming",
-    "generating",
-    "pending_approval",
-    "pending_screening",
-    "signed",
-    "signing",
-];
+/// The part of an unconfirmed deposit that decides who may read it.
+#[derive(Deserialize)]
+struct DepositOwner {
+    account_id: AccountId,
+}
+
+/// The fields that must agree between the mirror's object and the server's, for the server's
+/// `unverified` values to apply.
+#[derive(PartialEq, Eq, Deserialize)]
+struct Progress {
+    id: Uuid,
+    state: String,
+}
+
+/// Returns whether the server has something to add to a row, such as what it is waiting for.
+fn is_in_progress(projection: &Projection, row: &Row) -> Result<bool, CellError> {
+    Ok(if projection.name == DEPOSITS.name {
+        match row.cell(DepositRow::state)? {
+            DepositState::Confirming | DepositState::PendingScreening => true,
+            DepositState::Credited
+            | DepositState::Returned
+            | DepositState::Seized
+            | DepositState::Reverted => false,
+        }
+    } else if projection.name == TRANSFERS.name {
+        match row.cell(TransferRow::state)? {
+            TransferState::PendingScreening
+            | TransferState::PendingApproval
+            | TransferState::Approved
+            | TransferState::Signing
+            | TransferState::Signed
+            | TransferState::Broadcast => true,
+            TransferState::Confirmed
+            | TransferState::Blocked
+            | TransferState::Rejected
+            | TransferState::Canceled
+            | TransferState::Expired
+            | TransferState::Failed
+            | TransferState::CanceledOnChain
+            | TransferState::Stopped => false,
+        }
+    } else if projection.name == WALLETS.name {
+        match row.cell(WalletRow::state)? {
+            WalletState::PendingApproval | WalletState::Generating => true,
+            WalletState::Active | WalletState::Retired | WalletState::Failed => false,
+        }
+    } else {
+        false
+    })
+}
 
 /// Fills the values under `unverified` that the mirror can't compute with those of `claimed`.
 pub(super) fn add_unverified(object: &mut Value, claimed: &Value) {
@@ -82,37 +127,40 @@ impl Application {
             Claim::fetch_up_to(&link.custody, &path, None, MAX_CLAIM_BYTES).await.result?;
         if let Some(Value::Array(deposits)) = response.get_mut("data") {
             deposits.retain(|deposit| {
-                let account = deposit.get("account_id").and_then(Value::as_str);
-                let account = account.and_then(|id| id.parse::<AccountId>().ok());
-                account.is_some_and(|account| self.require_account(&call.caller, account).is_ok())
+                DepositOwner::deserialize(deposit)
+                    .is_ok_and(|owner| self.require_account(&call.caller, owner.account_id).is_ok())
             });
         }
         Ok(response)
     }
 
-    /// On a mirror, adds the server's `unverified` values to an object of the collection at `path`
-    /// that is still in progress. All other reads stay local, so that mirrors take load off the
-    /// server.
+    /// Converts a row of the collection at `path` to JSON. If it is still in progress, a mirror adds
+    /// the server's `unverified` values. All other reads stay local, so that mirrors take load off
+    /// the server.
     pub(crate) async fn with_server_claims(
         &self,
         caller: &Caller,
         path: &str,
-        mut object: Value,
-    ) -> Value {
-        let text = |field| object.get(field).and_then(Value::as_str).unwrap_or_default();
-        let is_in_progress =
-            IN_PROGRESS.contains(&text("state")) && object.get(UNVERIFIED).is_some();
-        let Some(link) = self.mirror().filter(|_| is_in_progress) else { return object };
-        let path = format!("{path}/{}", text("id"));
+        projection: &Projection,
+        row: Row,
+    ) -> Result<Value, ApiError> {
+        let link = match self.mirror() {
+            Some(link) if is_in_progress(projection, &row)? => link,
+            Some(_) | None => return Ok(self.row_to_json(projection, row)),
+        };
+        let mut object = self.row_to_json(projection, row);
+        let own = Progress::deserialize(&object)
+            .map_err(|error| ApiError::Corrupt(format!("a {}: {error}", projection.row)))?;
+        let path = format!("{path}/{}", own.id);
         let claim = timeout(UNVERIFIED_TIMEOUT, Claim::fetch(&link.custody, &path, None)).await;
         if let Ok(Claim { result: Ok(mut claimed), .. }) = claim
-            && claimed.get("state") == object.get("state")
+            && Progress::deserialize(&claimed).is_ok_and(|progress| progress == own)
         {
             if caller.clients.is_some() {
                 strip_labels(&mut claimed);
             }
             add_unverified(&mut object, &claimed);
         }
-        object
+        Ok(object)
     }
 }

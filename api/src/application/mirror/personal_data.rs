@@ -24,7 +24,7 @@ impl Application {
     {
         let missing = || ApiError::Missing(reasons::compliance_server_not_configured());
         let compliance = write.link.compliance.as_ref().ok_or_else(missing)?;
-        self.require_known_client(&write.caller, ClientId(write.id))?;
+        self.require_known_client(&write.caller, ClientId(write.id()?))?;
         write.request::<B>()?;
         let post = (write.idempotency_key.as_str(), &write.body);
         let response = Claim::fetch(compliance, &write.path, Some(post)).await.result?;

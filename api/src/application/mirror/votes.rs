@@ -54,7 +54,7 @@ impl Application {
         let CastVote { vote, key, signature, evidence } = write.request()?;
         let evidence = either_evidence(signature, evidence)?;
         self.refuse_foreign_passkey(&write.caller, &key)?;
-        let (proposal, approver) = (ProposalId(write.id), write.caller.user);
+        let (proposal, approver) = (ProposalId(write.id()?), write.caller.user);
         let body = json!({ "user": approver, "vote": vote, "key": key, "evidence": evidence });
         let command =
             Command::CastVote { proposal, vote, approver, key, evidence: evidence.clone() };

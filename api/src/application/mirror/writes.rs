@@ -4,29 +4,35 @@
 //! the object. The mirror waits until those entries are witnessed, reads the object from its own
 //! projection, and compares it with the request. If it can't, the caller gets `outcome_unknown`.
 
-use serde::de::DeserializeOwned;
+use serde::{Deserialize as _, de::DeserializeOwned};
 use serde_json::{Value, json};
-use strongroom_api_types::requests::ProposeRecoveryAction;
+use strongroom_api_types::requests::{
+    ChangeLabel, CreateClient, CreateWallet, DeriveAddress, OpenAccount, ProposeRecoveryAction,
+    SpeedUp,
+};
 use strongroom_domain::{
-    AccountId, Address, AddressPath, Amount, Asset, ClientId, ErrorCode, KeyId, Network, Priority,
-    ProposalId, Refusal, State, TransferId, WalletId,
+    AccountId, AddressPath, Asset, ClientId, ErrorCode, Network, Priority, ProposalId, Refusal,
+    State, TransferId, WalletId,
     account::AccountKind,
     has_one_address,
-    labels::LabelTarget,
-    policy::{Label, unobserved_networks},
+    policy::unobserved_networks,
     proposal::{RaiseMaxFee, Subject},
     transfer::Transfer,
     wallet::{Tier, Wallet},
 };
 use strongroom_projections::{
-    ACCOUNTS, ADDRESSES, AccountRow, ApprovalState, CLIENTS, ColumnType, PROPOSALS, Projection,
-    ProposalRow, Row, TRANSFERS, TransferRow, TransferState, TypedColumn, WALLETS, WalletRow,
+    ACCOUNTS, ADDRESSES, AccountRow, AddressRow, ApprovalState, CLIENTS, ColumnType, ObjectType,
+    PROPOSALS, Projection, ProposalRow, Row, TRANSFERS, TransferRow, TransferState, TypedColumn,
+    TypedRow, WALLETS, WalletRow,
 };
 use uuid::Uuid;
 
 use super::{MirrorLink, WriteKind, claims::add_unverified, link::Claim};
 use crate::{
-    application::{ApiError, Application, Call, Caller, Operation, orders::read_amount, read_json},
+    application::{
+        ApiError, Application, Call, Caller, Operation, no_id_in_path, orders::read_amount,
+        read_json,
+    },
     reasons,
 };
 
@@ -36,8 +42,8 @@ pub(crate) struct Write<'a> {
     pub(super) caller: Caller,
     /// The path, with its ID.
     pub(super) path: String,
-    /// The ID in the path, or the nil UUID if it has none.
-    pub(super) id: Uuid,
+    /// The ID in the path, if it has one.
+    pub(super) id: Option<Uuid>,
     pub(super) idempotency_key: String,
     /// The body. The server gets it serialized again, so both parse the same fields.
     pub(super) body: Value,
@@ -49,11 +55,12 @@ impl<'a> Write<'a> {
         operation: &Operation,
         call: Call<Vec<u8>>,
     ) -> Result<Self, ApiError> {
-        let id = if operation.path.contains("{id}") { call.id()? } else { Uuid::nil() };
+        let id: Option<Uuid> = call.in_path.is_some().then(|| call.id()).transpose()?;
+        let with_id = |id: Uuid| operation.path.replace("{id}", &id.to_string());
         let body = if call.request.is_empty() { json!({}) } else { read_json(&call.request)? };
         Ok(Self {
             link,
-            path: operation.path.replace("{id}", &id.to_string()),
+            path: id.map_or_else(|| operation.path.to_owned(), with_id),
             id,
             idempotency_key: call.idempotency.key().to_owned(),
             caller: call.caller,
@@ -75,10 +82,9 @@ impl<'a> Write<'a> {
         read_json(self.body.to_string().as_bytes())
     }
 
-    /// Parses a field of the body. Use an `Option` for an optional one.
-    fn field<T: DeserializeOwned>(&self, name: &str) -> Result<T, ApiError> {
-        let value = self.body.get(name).cloned().unwrap_or_default();
-        serde_json::from_value(value).map_err(|error| ApiError::invalid_field(name, error))
+    /// Returns the ID in the path.
+    pub(super) fn id(&self) -> Result<Uuid, ApiError> {
+        self.id.ok_or_else(no_id_in_path)
     }
 
     /// Sends the request, and waits until the mirror has the entries that the server then had.
@@ -127,10 +133,16 @@ fn confirm_column<R, T: ColumnType<Stored: PartialEq>>(
     confirm(column.name, row.cell(column).is_ok_and(|logged| logged == *requested))
 }
 
-/// Parses a field of the server's response.
-pub(super) fn claimed<T: DeserializeOwned>(response: &Value, field: &str) -> Result<T, ApiError> {
-    let value = response.get(field).cloned().unwrap_or_default();
-    serde_json::from_value(value).map_err(|_| contradicted(field))
+/// Reads the field for `column` from the API object that the server has responded with. The other
+/// fields are ignored, because the mirror uses the response only to find its own row.
+fn claimed<R: TypedRow, T: ColumnType>(
+    response: &Value,
+    column: TypedColumn<R, T>,
+) -> Result<T::Stored, ApiError> {
+    let object = ObjectType::for_projection(R::PROJECTION);
+    let field = object.and_then(|object| object.field_name(column.name)).unwrap_or(column.name);
+    let value = response.get(field).and_then(|value| T::Stored::deserialize(value).ok());
+    value.ok_or_else(|| contradicted(field))
 }
 
 impl Application {
@@ -184,8 +196,9 @@ impl Application {
         &self,
         write: &Write<'_>,
     ) -> Result<Value, ApiError> {
-        let client = ClientId::derive(&write.field("external_id")?);
-        let kind = write.field::<Option<_>>("kind")?.unwrap_or(AccountKind::Client);
+        let CreateClient { external_id, kind, .. } = write.request()?;
+        let client = ClientId::derive(&external_id);
+        let kind = kind.unwrap_or(AccountKind::Client);
         write.send().await?;
         let row = self.confirmed_row(write, &CLIENTS, client).await?;
         // A house client's funds are left out of the liabilities in proofs of reserves.
@@ -197,13 +210,13 @@ impl Application {
         &self,
         write: &Write<'_>,
     ) -> Result<Value, ApiError> {
+        let OpenAccount { client_id, asset, .. } = write.request()?;
         // A new client would have a random ID, so the server could pass off an accomplice as new.
-        let client = write.field::<Option<ClientId>>("client_id")?.ok_or_else(|| {
+        let client = client_id.ok_or_else(|| {
             ApiError::invalid_field("client_id", "a mirror requires it, so create the client first")
         })?;
         self.require_known_client(&write.caller, client)?;
-        let asset: Asset = write.field("asset")?;
-        let account: AccountId = claimed(&write.send().await?, "id")?;
+        let account = claimed(&write.send().await?, AccountRow::account)?;
         let row = self.confirmed_row(write, &ACCOUNTS, account).await?;
         confirm("client_id", self.bus().read(|state| belongs_to(state, account, client)))?;
         confirm_column(&row, AccountRow::asset, &asset)?;
@@ -214,9 +227,8 @@ impl Application {
         &self,
         write: &Write<'_>,
     ) -> Result<Value, ApiError> {
-        let wallet = WalletId(write.id);
-        let client: Option<ClientId> = write.field("client_id")?;
-        let account: Option<AccountId> = write.field("account_id")?;
+        let wallet = WalletId(write.id()?);
+        let DeriveAddress { client_id: client, account_id: account, .. } = write.request()?;
         client.map(|client| self.require_known_client(&write.caller, client)).transpose()?;
         account.map(|account| self.require_account(&write.caller, account)).transpose()?;
         if client.is_some() == account.is_some() {
@@ -234,7 +246,7 @@ impl Application {
         self.bus().read(|state| check_omnibus_owner(state, wallet, account))?;
         let response = write.send().await?;
         self.bus().read(|state| check_omnibus_owner(state, wallet, None))?;
-        let address: Address = claimed(&response, "address")?;
+        let address = claimed(&response, AddressRow::address)?;
         let derived = self.bus().read(|state| {
             // An earlier address is genuine too, but not safe once its key has been given up.
             let active_wallet = state.wallets.get(&wallet)?.active().ok()?;
@@ -269,11 +281,9 @@ impl Application {
         &self,
         write: &Write<'_>,
     ) -> Result<Value, ApiError> {
-        let network: Network = write.field("network")?;
-        let tier = write.field::<Option<_>>("tier")?.unwrap_or(Tier::Hot);
-        let key: Option<KeyId> = write.field("key_id")?;
-        let label: Option<Label> = write.field("label")?;
-        let wallet: WalletId = claimed(&write.send().await?, "id")?;
+        let CreateWallet { network, tier, key_id: key, label, .. } = write.request()?;
+        let tier = tier.unwrap_or(Tier::Hot);
+        let wallet = claimed(&write.send().await?, WalletRow::wallet)?;
         let row = self.confirmed_row(write, &WALLETS, wallet).await?;
         confirm_column(&row, WalletRow::network, &network)?;
         confirm_column(&row, WalletRow::tier, &tier)?;
@@ -288,8 +298,7 @@ impl Application {
         &self,
         write: &Write<'_>,
     ) -> Result<Value, ApiError> {
-        let labeled: LabelTarget = write.field("labeled")?;
-        let label: Label = write.field("label")?;
+        let ChangeLabel { labeled, label } = write.request()?;
         write.send().await?;
         confirm("label", self.bus().read(|state| state.labels.get(labeled) == Some(&label)))?;
         let position = self.bus().log().head().position.get();
@@ -299,9 +308,9 @@ impl Application {
     /// Forwards a request about a transaction that the caller may access, and returns the
     /// transaction's row afterwards, with the server's response.
     async fn forward_for_transfer(&self, write: &Write<'_>) -> Result<(Row, Value), ApiError> {
-        self.transfer(&write.caller, TransferId(write.id)).await?;
+        self.transfer(&write.caller, TransferId(write.id()?)).await?;
         let response = write.send().await?;
-        Ok((self.confirmed_row(write, &TRANSFERS, write.id).await?, response))
+        Ok((self.confirmed_row(write, &TRANSFERS, write.id()?).await?, response))
     }
 
     pub(in crate::application) async fn forward_cancellation(
@@ -319,9 +328,10 @@ impl Application {
         write: &Write<'_>,
     ) -> Result<Value, ApiError> {
         let (row, _) = self.forward_for_transfer(write).await?;
-        let is_deferred = self.bus().read(|state| {
-            state.transfers.get(&TransferId(write.id)).is_some_and(Transfer::is_deferred)
-        });
+        let transfer = TransferId(write.id()?);
+        let is_deferred = self
+            .bus()
+            .read(|state| state.transfers.get(&transfer).is_some_and(Transfer::is_deferred));
         confirm("auto_sign", !is_deferred)?;
         Ok(self.row_to_json(&TRANSFERS, row))
     }
@@ -330,11 +340,10 @@ impl Application {
         &self,
         write: &Write<'_>,
     ) -> Result<Value, ApiError> {
-        let transfer = TransferId(write.id);
+        let transfer = TransferId(write.id()?);
         let asset: Asset =
             self.transfer(&write.caller, transfer).await?.cell(TransferRow::asset)?;
-        let units: Option<Amount> = write.field("max_fee")?;
-        let decimal: Option<String> = write.field("max_fee_decimal")?;
+        let SpeedUp { max_fee: units, max_fee_decimal: decimal } = write.request()?;
         let native = asset.network().native_asset();
         let max_fee = (units, decimal.as_deref());
         let max_fee = self.bus().read(|state| read_amount(state, "max_fee", native, max_fee))?;
@@ -354,9 +363,9 @@ impl Application {
         &self,
         write: &Write<'_>,
     ) -> Result<Value, ApiError> {
-        let subject = write.request::<ProposeRecoveryAction>()?.subject(TransferId(write.id));
+        let subject = write.request::<ProposeRecoveryAction>()?.subject(TransferId(write.id()?));
         let (_, response) = self.forward_for_transfer(write).await?;
-        self.confirmed_proposal(write, claimed(&response, "id")?, &subject).await
+        self.confirmed_proposal(write, claimed(&response, ProposalRow::proposal)?, &subject).await
     }
 
     /// Returns the approval request `proposal`, provided that the log opened it for `subject`.
@@ -376,7 +385,7 @@ impl Application {
         write: &Write<'_>,
     ) -> Result<Value, ApiError> {
         write.send().await?;
-        let row = self.confirmed_row(write, &PROPOSALS, write.id).await?;
+        let row = self.confirmed_row(write, &PROPOSALS, write.id()?).await?;
         confirm_column(&row, ProposalRow::state, &ApprovalState::Canceled)?;
         Ok(self.row_to_json(&PROPOSALS, row))
     }

@@ -78,10 +78,9 @@ pub(super) fn routes() -> Router<Shared> {
                          Id(id): Id<String>| async move {
             check_id(endpoint, &id)?;
             let row = application.row(&caller, endpoint.projection, id).await?;
-            let object = application.row_to_json(endpoint.projection, row);
-            Ok::<_, Problem>(Json(
-                application.with_server_claims(&caller, endpoint.path, object).await,
-            ))
+            let object =
+                application.with_server_claims(&caller, endpoint.path, endpoint.projection, row);
+            Ok::<_, Problem>(Json(object.await?))
         };
         let details = move |State(application): State<Application>,
                             caller: Caller,

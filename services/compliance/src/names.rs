@@ -64,7 +64,7 @@ pub struct NameIndex {
 }
 
 /// A sanctions list entry whose name resembles a person's.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, serde::Serialize)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Match {
     /// The list and the entry in it, such as `ofac-sdn/7157`.
     pub entry: String,

@@ -6,16 +6,15 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-use serde_json::Value;
 use strongroom_chains::equivalent_addresses;
 use strongroom_console::{
     escape::Markup,
     format::{asset_name, full_amount, full_time},
 };
-use strongroom_domain::{Address, Amount, Digest, State, Tokens, policy::Label};
+use strongroom_domain::{Address, Amount, Date, Digest, State, Tokens, policy::Label};
 use strongroom_sanctions::{Entry, File};
 
-use super::{Site, reviews::WaitingPayment};
+use super::{Site, reported::ReportedPayment, reviews::WaitingPayment};
 use crate::names::{read_list_file, rules};
 
 /// How many of the client's latest deposits or withdrawals are summarized.
@@ -82,52 +81,44 @@ pub(super) fn listed_address(site: &Site, address: &Address) -> Option<ListedAdd
 /// Summarizes the client's recent payments of this kind. They are fetched from the custody server,
 /// because this server prunes finalized payments.
 pub(super) async fn usual_payments(site: &Site, payment: &WaitingPayment) -> String {
-    let list = if payment.is_deposit() {
-        "deposits?state=credited"
-    } else {
-        "transactions?state=confirmed"
-    };
     let client = payment.details.client;
-    let path = format!("/api/v1/{list}&client_id={client}&order=desc&limit={MAX_PAST_PAYMENTS}");
-    let report = site.report(&path).await;
-    let tokens = site.custody.read(State::tokens);
-    let rows = report.get("data").and_then(Value::as_array);
-    let summary = rows.and_then(|rows| summarize(&tokens, payment, rows));
-    summary.unwrap_or_else(|| "Unknown, because the custody server didn’t respond.".to_owned())
+    let query = format!("client_id={client}&order=desc&limit={MAX_PAST_PAYMENTS}");
+    let past = if payment.is_deposit() {
+        site.reported_deposits(&format!("state=credited&{query}")).await
+    } else {
+        site.reported_withdrawals(&format!("state=confirmed&{query}")).await
+    };
+    let Some(past) = past else {
+        return "Unknown, because the custody server didn’t respond.".to_owned();
+    };
+    summarize(&site.custody.read(State::tokens), payment, &past)
 }
 
-/// Returns the summary sentence, or `None` if a row is malformed.
-fn summarize(tokens: &Tokens, payment: &WaitingPayment, rows: &[Value]) -> Option<String> {
-    let (kind, column, direction) = if payment.is_deposit() {
-        ("deposit", "source_addresses", "from this sender")
+/// Returns the summary sentence. `rows` are newest first.
+fn summarize(tokens: &Tokens, payment: &WaitingPayment, rows: &[ReportedPayment]) -> String {
+    let (kind, direction) = if payment.is_deposit() {
+        ("deposit", "from this sender")
     } else {
-        ("withdrawal", "destination", "to this address")
+        ("withdrawal", "to this address")
     };
-    let Some(oldest) = rows.last() else { return Some(format!("No {kind} before.")) };
-    let since = oldest.get("created_at")?.as_str()?.get(.."2026-01-31".len())?;
-    let is_same_party = |row: &&Value| {
-        let cell = row.get(column).unwrap_or(&Value::Null);
-        let addresses = cell.as_array().map_or(std::slice::from_ref(cell), Vec::as_slice);
-        let mut addresses = addresses.iter().filter_map(Value::as_str);
-        addresses.any(|past| {
-            payment.details.outside_addresses.iter().any(|address| address.as_str() == past)
-        })
+    let Some(oldest) = rows.last() else { return format!("No {kind} before.") };
+    let since = Date::from_timestamp(oldest.created_at);
+    let is_same_party = |row: &&ReportedPayment| {
+        row.outside_addresses.iter().any(|past| payment.details.outside_addresses.contains(past))
     };
     let same_party = rows.iter().filter(is_same_party).count();
     let count = rows.len();
     let plural = if count == 1 { "" } else { "s" };
     let at_least = if count == MAX_PAST_PAYMENTS { "At least " } else { "" };
     let text = format!("{at_least}{count} {kind}{plural} since {since}, {same_party} {direction}.");
-    let asset = payment.details.asset.to_string();
-    let in_asset = rows.iter().filter(|row| row.get("asset").is_some_and(|paid| *paid == asset));
-    let units = in_asset.map(|row| row.get("amount")?.as_str()?.parse::<u128>().ok());
-    let mut units = units.collect::<Option<Vec<_>>>()?;
+    let in_asset = rows.iter().filter(|row| row.asset == payment.details.asset);
+    let mut units: Vec<_> = in_asset.map(|row| row.amount).collect();
     units.sort_unstable();
     let (Some(median), Some(largest)) = (units.get(units.len() / 2), units.last()) else {
-        return Some(format!("{text} None in {}.", asset_name(payment.details.asset)));
+        return format!("{text} None in {}.", asset_name(payment.details.asset));
     };
     // The template escapes the whole sentence, and symbols have no characters that would be escaped
     // twice.
-    let amount = |units: &u128| full_amount(tokens, Amount::new(*units), payment.details.asset).0;
-    Some(format!("{text} Typically {}, at most {}.", amount(median), amount(largest)))
+    let amount = |units: &Amount| full_amount(tokens, *units, payment.details.asset).0;
+    format!("{text} Typically {}, at most {}.", amount(median), amount(largest))
 }

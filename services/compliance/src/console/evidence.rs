@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use strongroom_console::escape::Markup;
 use strongroom_domain::{
     Address, Digest, ProposalId, Timestamp, UserId, data_subjects::Purpose, deposit::HeldOutcome,
@@ -18,6 +17,7 @@ use super::{
 };
 use crate::{
     cases::{Case, Cases},
+    names::Match,
     payment::{Payment, topic_of},
     private::{Dated, Kind, StoreError},
 };
@@ -97,12 +97,8 @@ pub(super) fn reason_for<'a>(
 /// Extracts the matches from a finding of the `names` service.
 fn similar_names(finding: &[u8]) -> Vec<String> {
     let lines = finding.split(|byte| *byte == b'\n');
-    let matches = lines.filter_map(|line| serde_json::from_slice::<Vec<Value>>(line).ok());
-    let describe = |similar: Value| {
-        let entry = similar.get("entry")?.as_str()?;
-        Some(format!("{entry} · {}", similar.get("listed")?.as_str()?))
-    };
-    matches.flatten().filter_map(describe).collect()
+    let matches = lines.filter_map(|line| serde_json::from_slice::<Vec<Match>>(line).ok());
+    matches.flatten().map(|Match { entry, listed }| format!("{entry} · {listed}")).collect()
 }
 
 /// Collects this server's evidence about a payment, and logs the access. Blocks.

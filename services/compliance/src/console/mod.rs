@@ -11,6 +11,7 @@ mod evidence;
 mod messages;
 mod passkey;
 mod proposals;
+mod reported;
 mod reviews;
 mod timeline;
 mod transactions;
@@ -49,6 +50,7 @@ use crate::{
     private::{MAX_RECORD_BYTES, StoreError},
     reasons,
 };
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 const MAX_BODY_BYTES: usize = 64 * 1024;
@@ -90,10 +92,11 @@ impl Site {
         Ok(self.store.run(move |_| work(&site)).await?)
     }
 
-    /// Fetches unverified JSON from the custody server. Returns `null` if that fails or is slow.
-    async fn report(&self, path: &str) -> Value {
+    /// Fetches unverified data from the custody server. Returns `None` if that fails or is slow, or
+    /// if the response is malformed.
+    async fn report<T: DeserializeOwned>(&self, path: &str) -> Option<T> {
         let report = tokio::time::timeout(REPORT_TIMEOUT, self.custody.report(path)).await;
-        report.ok().and_then(Result::ok).unwrap_or_default()
+        serde_json::from_value(report.ok()?.ok()?).ok()
     }
 }
 

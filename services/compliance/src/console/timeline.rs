@@ -1,6 +1,6 @@
 //! The timeline of a payment under review: what has happened so far, and what follows a decision.
 
-use serde_json::Value;
+use strongroom_api_types::objects::{Approval, Deposit, Transaction, Vote};
 use strongroom_console::format::Tone;
 use strongroom_domain::{Timestamp, UserId};
 
@@ -32,15 +32,12 @@ impl Step {
     }
 }
 
-/// The custody server's objects for a payment and its proposal, which have the times that the
-/// verified state lacks. Each is `null` if it couldn't be fetched.
+/// The times that the verified state lacks, as the custody server reports them.
 pub(super) struct ReportedTimes {
-    payment: Value,
-    proposal: Value,
-}
-
-fn created_at(object: &Value) -> Option<Timestamp> {
-    object.get("created_at")?.as_str()?.parse().ok()
+    /// When the payment was detected or requested. `None` if it couldn't be fetched.
+    created_at: Option<Timestamp>,
+    /// The votes on the proposal. Empty if there is none, or it couldn't be fetched.
+    votes: Vec<Vote>,
 }
 
 impl ReportedTimes {
@@ -49,20 +46,22 @@ impl ReportedTimes {
         payment: &WaitingPayment,
         proposed: Option<&ProposedDecision>,
     ) -> Self {
-        let list = if payment.is_deposit() { "deposits" } else { "transactions" };
-        let path = format!("/api/v1/{list}/{}", topic_of(&payment.about));
-        let proposal = async {
-            let Some(proposed) = proposed else { return Value::Null };
-            site.report(&format!("/api/v1/approvals/{}", proposed.id)).await
+        let id = topic_of(&payment.about);
+        let created_at = async {
+            Some(if payment.is_deposit() {
+                site.report::<Deposit>(&format!("/api/v1/deposits/{id}")).await?.created_at
+            } else {
+                site.report::<Transaction>(&format!("/api/v1/transactions/{id}")).await?.created_at
+            })
         };
-        let (payment, proposal) = tokio::join!(site.report(&path), proposal);
-        Self { payment, proposal }
+        let approval =
+            async { site.report::<Approval>(&format!("/api/v1/approvals/{}", proposed?.id)).await };
+        let (created_at, approval) = tokio::join!(created_at, approval);
+        Self { created_at, votes: approval.map_or_else(Vec::new, |approval| approval.votes) }
     }
 
     fn vote(&self, approver: UserId) -> Option<Timestamp> {
-        let approver = approver.to_string();
-        let mut votes = self.proposal.get("votes")?.as_array()?.iter();
-        created_at(votes.rfind(|vote| vote.get("approver_id").is_some_and(|id| *id == approver))?)
+        self.votes.iter().rfind(|vote| vote.approver_id == approver).map(|vote| vote.created_at)
     }
 }
 
@@ -77,7 +76,7 @@ pub(super) fn steps(
     let first = if payment.is_deposit() { "Deposit detected" } else { "Withdrawal requested" };
     let checks: Vec<_> = findings.checks.iter().map(|check| check.name.as_str()).collect();
     let mut steps = vec![
-        Step::new(Tone::Paid, first, "").at(created_at(&times.payment)),
+        Step::new(Tone::Paid, first, "").at(times.created_at),
         Step::new(Tone::Held, "Held for review", checks.join(", ")),
     ];
     let skipped = findings.reasons.len().saturating_sub(MAX_REASONS);

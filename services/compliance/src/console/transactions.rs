@@ -1,17 +1,14 @@
 //! Lists a client's deposits and withdrawals, so that officers choose one instead of typing its ID.
 
-use serde_json::Value;
 use strongroom_api::rest::encoded;
 use strongroom_console::{
     escape::Markup,
     format::{full_amount, short_address},
 };
-use strongroom_domain::{
-    Address, Amount, ClientId, State, Timestamp, Tokens, screening::ScreeningSubject,
-};
+use strongroom_domain::{Address, ClientId, State, Timestamp, Tokens, screening::ScreeningSubject};
 use uuid::Uuid;
 
-use super::Site;
+use super::{Site, reported::ReportedPayment};
 use crate::{
     payment::{Payment, is_open, topic_of},
     reviews::open_payments,
@@ -52,17 +49,15 @@ impl TransactionLine {
         })
     }
 
-    fn from_report(tokens: &Tokens, kind: &'static str, row: &Value) -> Option<Self> {
-        let text = |pointer: &str| row.pointer(pointer)?.as_str();
-        let amount = Amount::new(text("/amount")?.parse().ok()?);
-        let address = text("/destination").or_else(|| text("/source_addresses/0"));
-        Some(Self {
-            id: text("/id")?.parse().ok()?,
+    fn from_report(tokens: &Tokens, kind: &'static str, payment: &ReportedPayment) -> Self {
+        let address = payment.outside_addresses.first().map_or("", Address::as_str);
+        Self {
+            id: payment.id,
             kind,
-            amount: full_amount(tokens, amount, text("/asset")?.parse().ok()?),
-            counterparty: short_address(address.unwrap_or_default()),
-            at: text("/created_at")?.parse().ok(),
-        })
+            amount: full_amount(tokens, payment.amount, payment.asset),
+            counterparty: short_address(address),
+            at: Some(payment.created_at),
+        }
     }
 }
 
@@ -94,10 +89,13 @@ pub(super) async fn past_transactions(
     let query = format!("client_id={client}&until={}&order=desc&limit={MAX_PAST}", encoded(until));
     let tokens = site.custody.read(State::tokens);
     let mut lines = Vec::new();
-    for (kind, list) in [("Deposit", "deposits"), ("Withdrawal", "transactions")] {
-        let report = site.report(&format!("/api/v1/{list}?{query}")).await;
-        let rows = report.get("data")?.as_array()?.iter();
-        lines.extend(rows.filter_map(|row| TransactionLine::from_report(&tokens, kind, row)));
+    for (kind, payments) in [
+        ("Deposit", site.reported_deposits(&query).await?),
+        ("Withdrawal", site.reported_withdrawals(&query).await?),
+    ] {
+        lines.extend(
+            payments.iter().map(|payment| TransactionLine::from_report(&tokens, kind, payment)),
+        );
     }
     lines.sort_by_key(|line| std::cmp::Reverse(line.at));
     // Beyond this, one kind could have gaps.

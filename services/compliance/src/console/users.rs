@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
 use strongroom_api::names::UserNames;
+use strongroom_api_types::responses::{UserView, Users};
 use strongroom_console::format::user;
 use strongroom_domain::{State, UserId, governance::Role};
 
@@ -33,12 +33,9 @@ impl UserDirectory {
 impl Officer {
     /// Fetches the users' names. There are none while the custody server is unavailable.
     pub(super) async fn users(&self) -> UserDirectory {
-        let report = self.site.report("/api/v1/users").await;
-        let users = report.get("users").and_then(Value::as_array).into_iter().flatten();
-        let named = |user: &Value| {
-            let name = user.get("name")?.as_str()?.to_owned().try_into().ok()?;
-            Some((user.get("user")?.as_str()?.parse().ok()?, name))
-        };
+        let report = self.site.report::<Users>("/api/v1/users").await;
+        let users = report.into_iter().flat_map(|report| report.users);
+        let named = |user: UserView| Some((user.user, user.name?.try_into().ok()?));
         UserDirectory { names: users.filter_map(named).collect(), reader: self.user }
     }
 }

@@ -13,13 +13,15 @@ use crate::{
     verifier::walk,
     witnessed::{Proven, read_text},
 };
-use serde::Serialize;
+use serde::{Serialize, de::DeserializeOwned};
 use std::{collections::BTreeMap, path::Path};
 use strongroom_domain::{
     Address, Amount, Asset, Command, Digest, Event, Network, ReasonRenderer, RecordedEntry, State,
     Stream, Tokens, WalletId, decide,
     deposit::{BlockRef, Deposit},
-    reserves::{Claims, Counted, Epoch, EpochClaims, HeldAsset, ReservesEvent, Sealed, Total},
+    reserves::{
+        Claims, Counted, Epoch, EpochClaims, HeldAsset, Hidden, ReservesEvent, Sealed, Total,
+    },
     transfer::Transfer,
 };
 use strongroom_eventlog::reserves::{
@@ -185,27 +187,27 @@ pub fn read_hidden(directory: &Path, receipt: Option<&Proven>) -> Result<Commitm
     if let Some(receipt) = receipt {
         let epoch = commitments.epoch.number;
         let hash = commitments.digest();
-        check_receipt(receipt, epoch, "reserves.hidden", "commitments", hash)?;
+        check_hidden(receipt, epoch, hash)?;
     }
     let ranges = read_text(&directory.join("ranges.txt"), MAX_HIDDEN_FILE_BYTES)?;
     commitments.check(ranges.lines()).map_err(|error| bad(error.to_string()))?;
     Ok(commitments)
 }
 
-/// Checks that the receipt contains an event of this epoch whose `field` equals `hash`.
-fn check_receipt(
+/// Returns the receipt's event of this kind, provided that it `matches` the file.
+fn matching_event<E: DeserializeOwned>(
     receipt: &Proven,
-    epoch: u32,
     kind: &str,
-    field: &str,
-    hash: Digest,
-) -> Result<(), LogFinding> {
-    let fields = receipt.fields(kind).cloned().unwrap_or_default();
-    let says = |field: &str| fields.get(field).cloned().unwrap_or_default();
-    if says("epoch") == epoch && says(field) == hash.to_string() {
-        return Ok(());
-    }
-    Err(bad("the receipt and the file belong to different epochs"))
+    matches: impl FnOnce(&E) -> bool,
+) -> Result<E, LogFinding> {
+    let event = receipt.fields(kind).and_then(|fields| E::deserialize(fields).ok());
+    event.filter(matches).ok_or_else(|| bad("the receipt and the file belong to different epochs"))
+}
+
+/// Checks that the receipt proves that this epoch's totals were hidden behind `commitments`.
+fn check_hidden(receipt: &Proven, epoch: u32, commitments: Digest) -> Result<(), LogFinding> {
+    let matches = |hidden: &Hidden| hidden.epoch == epoch && hidden.commitments == commitments;
+    matching_event(receipt, "reserves.hidden", matches).map(drop)
 }
 
 /// Reads and verifies a client's file. If a `receipt` is given, it must prove the same root. If the
@@ -243,10 +245,10 @@ pub fn read_client_file(
     if let Some(receipt) = receipt {
         let epoch = head.epoch.number;
         if hidden.is_some() {
-            check_receipt(receipt, epoch, "reserves.hidden", "commitments", checked.root)?;
+            check_hidden(receipt, epoch, checked.root)?;
         } else {
-            check_receipt(receipt, epoch, "reserves.sealed", "root", checked.root)?;
-            uncovered = uncovered_assets(receipt)?;
+            let matches = |sealed: &Sealed| sealed.epoch == epoch && sealed.root == checked.root;
+            uncovered = shortfalls(&matching_event(receipt, "reserves.sealed", matches)?.totals);
         }
     }
     let owed = checked.owed.into_iter();
@@ -260,14 +262,6 @@ pub fn read_client_file(
         position: receipt.map(|receipt| receipt.position),
         uncovered,
     })
-}
-
-fn uncovered_assets(receipt: &Proven) -> Result<Vec<Asset>, LogFinding> {
-    let totals = receipt.fields("reserves.sealed").and_then(|sealed| sealed.get("totals"));
-    let totals = totals.cloned().unwrap_or_default();
-    let totals: BTreeMap<Asset, Total> =
-        serde_json::from_value(totals).map_err(|error| bad(format!("the receipt: {error}")))?;
-    Ok(shortfalls(&totals))
 }
 
 fn shortfalls(totals: &BTreeMap<Asset, Total>) -> Vec<Asset> {

@@ -1,8 +1,9 @@
 //! `strongroom-mirror ask-name`: has the institution record a regulator's request for a client's name.
 
 use clap::Args;
-use serde_json::{Value, json};
+use serde_json::json;
 use strongroom_domain::AccountId;
+use strongroom_projections::responses::NameRequested;
 use strongroom_replay::LogFinding;
 use strongroom_terminal::{CliOutput, Lines};
 use uuid::Uuid;
@@ -30,8 +31,9 @@ impl AskName {
         let idempotency_key = Uuid::now_v7().to_string();
         let body = json!({ "reason": self.reason });
         let recorded = runtime.block_on(server.post(&path, &idempotency_key, &body));
-        let position =
-            recorded.map_err(LogFinding::unreadable)?.get("position").and_then(Value::as_u64);
+        let recorded = recorded.map_err(LogFinding::unreadable)?;
+        let NameRequested { position, .. } =
+            serde_json::from_value(recorded).map_err(LogFinding::unreadable)?;
         let position = position
             .ok_or_else(|| LogFinding::unreadable("the server's response has no log position"))?;
         let text = format!("The request is entry {position} of the log.");

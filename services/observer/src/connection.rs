@@ -3,6 +3,7 @@
 
 use crate::{ObservedLog, copy::LogCopy, reasons};
 use futures::{FutureExt as _, future::BoxFuture};
+use serde::Deserialize;
 use serde_json::{Value, json};
 use std::{
     collections::BTreeMap,
@@ -214,15 +215,15 @@ impl CustodyConnection {
                 StepError::Failed(reasons::custody_server_refused().with_diagnostic(error))
             }
         })?;
-        // API objects have `log_position`, and other responses `position`. If the log already
-        // contained the change, the position is old or missing. That counts as an error below, so
-        // that the job backs off.
-        let position = response.get("log_position").or_else(|| response.get("position"));
-        let position = position.and_then(Value::as_u64).unwrap_or_default();
+        // If the log already contained the change, the position is old or missing. That counts as an
+        // error, so that the job backs off.
+        let missing = || StepError::Unavailable(reasons::acknowledged_entry_missing());
+        let entry = Acknowledgment::deserialize(&response).map_err(|_| missing())?;
+        let position = entry.log_position.or(entry.position).ok_or_else(missing)?;
         let is_here = self.until(|state| state.head.position.get() >= position);
         // Otherwise a server that withholds entries could make jobs spin.
         if position <= before || timeout(ENTRY_TIMEOUT, is_here).await.is_err() {
-            return Err(StepError::Unavailable(reasons::acknowledged_entry_missing()));
+            return Err(missing());
         }
         Ok(response)
     }
@@ -255,6 +256,15 @@ impl ObservedLog for CustodyConnection {
         let key = Uuid::now_v7().to_string();
         self.0.client.post("/api/v1/unread-blocks", &key, &body).await.map(drop)
     }
+}
+
+/// The part of any response to a command that locates its entry.
+#[derive(Deserialize)]
+struct Acknowledgment {
+    /// Set in API objects.
+    log_position: Option<u64>,
+    /// Set in other responses.
+    position: Option<u64>,
 }
 
 impl Log for CustodyConnection {

@@ -204,6 +204,21 @@ mod tests {
         }
     }
 
+    #[test]
+    fn malformed_unverified_values_do_not_hide_the_verified_ones() {
+        let (id, time) = (uuid::Uuid::from_u128(1), "2026-01-31T12:00:00.000000Z");
+        let read = |unverified: Value| {
+            let wallet = json!({
+                "id": id, "key_id": id, "state": "active", "network": "litecoin-regtest", "tier": "hot",
+                "created_at": time, "updated_at": time, "log_position": 1, "unverified": unverified,
+            });
+            serde_json::from_value::<Wallet>(wallet).unwrap().unverified
+        };
+        assert!(read(json!({ "state_reason": null })).is_some());
+        assert!(read(json!({ "state_reason": 7 })).is_none());
+        assert!(read(Value::Null).is_none());
+    }
+
     /// A computed column changes without a write, so no event would report it.
     #[test]
     fn objects_with_events_have_no_computed_fields() {

@@ -141,7 +141,9 @@ macro_rules! object {
                 )?
             )*
             $(
-                /// The values that don't follow from the log alone. `None` in events.
+                /// The values that don't follow from the log alone. `None` in events, and if they
+                /// are malformed: a mirror copies them from the custody server, which must not be
+                /// able to make the verified fields unreadable.
                 pub unverified: Option<$unverified>,
             )?
         }
@@ -165,7 +167,7 @@ macro_rules! object {
                         $field: fields.take($crate::typed::unraw(stringify!($field)))?,
                         $($decimal: fields.take(concat!(stringify!($field), "_decimal"))?,)?
                     )*
-                    $(unverified: fields.take::<Option<$unverified>>("unverified")?,)?
+                    $(unverified: fields.take::<$unverified>("unverified").ok(),)?
                 })
             }
         }

@@ -6,7 +6,7 @@ use crate::{
 };
 use strongroom_domain::{
     Event, KeyId, Stream, WalletId,
-    key::{BackedUp, KeyEvent as E},
+    key::{BackedUp, CeremonyRequested, KeyEvent as E},
     reasons,
 };
 
@@ -19,23 +19,12 @@ pub(super) fn apply(rows: &Rows<'_, KeyRow>, logged: &LoggedEvent<'_>) -> Result
         rows.update(&[&id], cells!(KeyRow { changed_at: logged.time }))?;
         rows.update(&[&id], changes)
     };
+    let quarantine = |reason, culprit| {
+        set(cells!(KeyRow { state: KeyState::Quarantined, reason: Some(reason), culprit }))
+    };
     let end_change = |reason| cells!(KeyRow { change: None, change_reason: reason });
     match event {
-        E::CeremonyRequested(requested) => rows.insert(cells!(KeyRow {
-            key: requested.plan.key,
-            requested_at: logged.time,
-            protocol: requested.plan.protocol,
-            threshold: requested.plan.threshold,
-            participants: requested.plan.participants.clone(),
-            waivers: Some(requested.plan.waivers.clone()).filter(|waivers| !waivers.is_empty()),
-            proposal: requested.proposal,
-            initiator: requested.initiator,
-            state: KeyState::AwaitingApproval,
-            epoch: 1,
-            wallets: Vec::new(),
-            proof: KeyProofState::Awaited,
-            changed_at: logged.time
-        })),
+        E::CeremonyRequested(requested) => insert(rows, logged, requested),
         E::CeremonyApproved(_) => set(cells!(KeyRow { state: KeyState::Generating })),
         E::CeremonyRetried(retried) => set(cells!(KeyRow { epoch: retried.epoch })),
         E::CeremonyFailed(failed) => {
@@ -62,24 +51,16 @@ pub(super) fn apply(rows: &Rows<'_, KeyRow>, logged: &LoggedEvent<'_>) -> Result
         }
         E::Retired(_) => set(cells!(KeyRow { state: KeyState::Retired })),
         // A security officer's quarantine blames no signer.
-        E::Halted(halted) => set(cells!(KeyRow {
-            state: KeyState::Quarantined,
-            culprit: None,
-            reason: Some(reasons::quarantined_by_security_officer(halted.user, &halted.reason))
-        })),
-        E::Quarantined(quarantined) => set(cells!(KeyRow {
-            state: KeyState::Quarantined,
-            reason: Some(quarantined.reason.clone()),
-            culprit: quarantined.culprit
-        })),
+        E::Halted(halted) => {
+            quarantine(reasons::quarantined_by_security_officer(halted.user, &halted.reason), None)
+        }
+        E::Quarantined(quarantined) => quarantine(quarantined.reason.clone(), quarantined.culprit),
         E::Released(_) => {
             set(cells!(KeyRow { reason: None, culprit: None }))?;
             rows.change(&[&id], |row| {
                 let is_proven = row.get(KeyRow::proof)? == KeyProofState::Given;
-                row.set(
-                    KeyRow::state,
-                    if is_proven { KeyState::Active } else { KeyState::Unproven },
-                );
+                let state = if is_proven { KeyState::Active } else { KeyState::Unproven };
+                row.set(KeyRow::state, state);
                 Ok(())
             })
         }
@@ -104,6 +85,28 @@ pub(super) fn apply(rows: &Rows<'_, KeyRow>, logged: &LoggedEvent<'_>) -> Result
         | E::BackedUp(_)
         | E::RecoveryDrilled(_) => Ok(()),
     }
+}
+
+fn insert(
+    rows: &Rows<'_, KeyRow>,
+    logged: &LoggedEvent<'_>,
+    requested: &CeremonyRequested,
+) -> Result<(), ApplyError> {
+    rows.insert(cells!(KeyRow {
+        key: requested.plan.key,
+        requested_at: logged.time,
+        protocol: requested.plan.protocol,
+        threshold: requested.plan.threshold,
+        participants: requested.plan.participants.clone(),
+        waivers: Some(requested.plan.waivers.clone()).filter(|waivers| !waivers.is_empty()),
+        proposal: requested.proposal,
+        initiator: requested.initiator,
+        state: KeyState::AwaitingApproval,
+        epoch: 1,
+        wallets: Vec::new(),
+        proof: KeyProofState::Awaited,
+        changed_at: logged.time
+    }))
 }
 
 fn add_wallet(rows: &Rows<'_, KeyRow>, key: KeyId, wallet: WalletId) -> Result<(), ApplyError> {

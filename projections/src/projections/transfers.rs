@@ -10,7 +10,7 @@ use crate::{
     Rows, TransferBasis, TransferRow, TransferState, TransferType, cells,
 };
 use strongroom_domain::{
-    Amount, Bytes, Event, Intent, Priority, ProposalId, Stream, Txid,
+    Amount, Bytes, Event, Intent, Priority, ProposalId, Stream, TransferId, Txid,
     attestation::AttestedFact,
     deposit::BlockRef,
     policy::Valuation,
@@ -47,7 +47,6 @@ pub(super) fn apply(
     rows: &Rows<'_, TransferRow>,
     logged: &LoggedEvent<'_>,
 ) -> Result<(), ApplyError> {
-    use TransferState as S;
     if let (Stream::Proposal(proposal), Event::Proposal(ProposalEvent::Opened(opened))) =
         (logged.stream, logged.event)
     {
@@ -57,6 +56,16 @@ pub(super) fn apply(
     let (Stream::Transfer(id), Event::Transfer(event)) = (logged.stream, logged.event) else {
         return Ok(());
     };
+    apply_to_transfer(rows, logged, id, event)
+}
+
+fn apply_to_transfer(
+    rows: &Rows<'_, TransferRow>,
+    logged: &LoggedEvent<'_>,
+    id: TransferId,
+    event: &E,
+) -> Result<(), ApplyError> {
+    use TransferState as S;
     let set = |changes: Cells<TransferRow>| rows.update(&[&id], changes);
     let set_state = |to, more: Cells<TransferRow>| {
         set(more.and(cells!(TransferRow { state: to, changed_at: logged.time })))

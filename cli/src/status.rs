@@ -180,7 +180,7 @@ impl Status {
         for alert in self.alerts.iter().flatten() {
             let details = &alert.unverified;
             let label = optional(details.label.as_ref().map(|label| format!("{label}: ")));
-            let since = optional(alert.created_at.parse().ok().map(time));
+            let since = time(alert.created_at);
             alerts.row([since, label + &self.readable(&details.reason.message)]);
             alerts.row([String::new(), format!("Next: {}", details.action)]);
         }

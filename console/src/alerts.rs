@@ -8,7 +8,7 @@ use serde_json::Value;
 use strongroom_api::{access::AUTHENTICATION_JOB, application::views::Alert, rest::encoded};
 use strongroom_domain::{
     AccountId, Asset, DepositId, DiscrepancyId, FreezeId, KeyId, SignerId, State, TransferId,
-    UserId, WalletId, labels::LabelTarget, max_balance_of, policy::format_amount,
+    UserId, WalletId, governance::Role, labels::LabelTarget, max_balance_of, policy::format_amount,
     transfer::Transfer,
 };
 use uuid::Uuid;
@@ -90,7 +90,7 @@ fn headline(alert: &Alert) -> String {
 
 /// Returns `true` for an alert to security officers, unless it is about a routine task.
 fn is_urgent(alert: &Alert) -> bool {
-    alert.role == "officer" && alert.unverified.reason.code != "reserves_ready_to_seal"
+    alert.role == Role::Officer && alert.unverified.reason.code != "reserves_ready_to_seal"
 }
 
 /// Names an alert's background job and the item that is waiting.
@@ -134,8 +134,8 @@ const SEPARATORS: [char; 3] = [' ', ',', '/'];
 
 /// Returns `You`, or the role that can resolve the alert.
 fn owner(context: &PageContext, alert: &Alert) -> String {
-    let is_mine = context.caller.roles.iter().any(|role| role.name() == alert.role);
-    if is_mine { "You".to_owned() } else { words(&alert.role) }
+    let is_mine = context.caller.roles.contains(&alert.role);
+    if is_mine { "You".to_owned() } else { words(alert.role.name()) }
 }
 
 fn can_acknowledge(context: &PageContext, alert: &Alert) -> bool {

@@ -22,17 +22,6 @@ impl PageContext {
         ago(*at.borrow(), self.now)
     }
 
-    /// Like [`Self::ago`], for a timestamp that the API has formatted.
-    pub(super) fn untyped_since(&self, at: &str) -> Markup {
-        ago(at.parse().unwrap_or_default(), self.now)
-    }
-
-    /// Like [`Self::user`], for an ID that the API has formatted.
-    pub(super) fn untyped_user(&self, id: &str) -> String {
-        id.parse::<strongroom_domain::UserId>()
-            .map_or_else(|_| crate::format::user(id, ""), |id| self.user(id))
-    }
-
     /// Formats a time for use in a sentence.
     pub(super) fn time(&self, at: impl Borrow<Timestamp>) -> Markup {
         time(*at.borrow(), self.now)

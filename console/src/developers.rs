@@ -7,7 +7,9 @@ use serde::Deserialize;
 use serde_json::json;
 use strongroom_api::{
     access::CredentialUse,
-    application::{ApiTokenView, WebhookDelivery, WebhookEndpoint, console_token_roles},
+    application::{
+        ApiTokenView, WebhookDelivery, WebhookEndpoint, WebhookEndpointState, console_token_roles,
+    },
     failure::ApiError,
     rest::Problem,
     webhooks::{Delivery, api_event_types},
@@ -172,22 +174,24 @@ fn removal(account: &ServiceAccount) -> String {
 }
 
 fn endpoint_health(endpoint: &WebhookEndpoint) -> Markup {
-    if endpoint.state == "disabled" {
-        state_as(Tone::Stopped, "Disabled")
-    } else if endpoint.failed_deliveries > 0 {
-        state_as(Tone::Held, "Has failed deliveries")
-    } else if endpoint.pending_deliveries > 0 {
-        state_as(Tone::Going, "Delivering")
-    } else {
-        state_as(Tone::Paid, "Up to date")
+    match endpoint.state {
+        WebhookEndpointState::Disabled => state_as(Tone::Stopped, "Disabled"),
+        WebhookEndpointState::Deleted => state_as(Tone::Ended, "Deleted"),
+        WebhookEndpointState::Enabled if endpoint.failed_deliveries > 0 => {
+            state_as(Tone::Held, "Has failed deliveries")
+        }
+        WebhookEndpointState::Enabled if endpoint.pending_deliveries > 0 => {
+            state_as(Tone::Going, "Delivering")
+        }
+        WebhookEndpointState::Enabled => state_as(Tone::Paid, "Up to date"),
     }
 }
 
 fn delivery_state(delivery: &WebhookDelivery) -> Markup {
     match delivery.state {
-        "delivered" => state_as(Tone::Paid, "Delivered"),
-        "failed" => state_as(Tone::Stopped, "Failed"),
-        _ if delivery.attempts > 0 => state_as(Tone::Held, "Retrying"),
-        _ => state_as(Tone::Going, "Queued"),
+        Delivery::Delivered => state_as(Tone::Paid, "Delivered"),
+        Delivery::Failed => state_as(Tone::Stopped, "Failed"),
+        Delivery::Pending if delivery.attempts > 0 => state_as(Tone::Held, "Retrying"),
+        Delivery::Pending => state_as(Tone::Going, "Queued"),
     }
 }

@@ -8,6 +8,7 @@ use strongroom_domain::{
     Amount, Asset, TransferId, WalletId,
     freeze::FreezeScope,
     max_balance_of,
+    policy::LimitPer,
     policy::{MaxBalance, format_amount},
     wallet::Tier,
 };
@@ -67,7 +68,7 @@ pub(super) async fn hot_wallets(context: &PageContext) -> Result<Option<Markup>,
     } else {
         Vec::new()
     };
-    limits.retain(|limit| limit.per == "wallet");
+    limits.retain(|limit| limit.per == LimitPer::Wallet);
     let mut lines = Vec::new();
     for row in rows.iter().filter(|row| row.tier == Tier::Hot) {
         let id = row.wallet;
@@ -104,15 +105,12 @@ fn fullest_limit(
         limit.subject.as_ref() == Some(&wallet)
             && limit.unit.parse::<Asset>().ok().is_none_or(|limited| limited == asset)
     });
-    let uses = own.filter_map(|limit| {
-        let (used, max) = (limit.used.parse().ok()?, limit.max.parse().ok()?);
-        Some(LimitUse {
-            used: quantity(&context.tokens, used, &limit.unit),
-            max: quantity(&context.tokens, max, &limit.unit),
-            window: format::duration(limit.window_s),
-            share: thousandths(used, max),
-            is_incomplete: limit.is_incomplete,
-        })
+    let uses = own.map(|limit| LimitUse {
+        used: quantity(&context.tokens, limit.used, &limit.unit),
+        max: quantity(&context.tokens, limit.max, &limit.unit),
+        window: format::duration(limit.window_s),
+        share: thousandths(limit.used, limit.max),
+        is_incomplete: limit.is_incomplete,
     });
     uses.max_by_key(|limit| limit.share)
 }

@@ -4,7 +4,7 @@ use std::{cmp::Reverse, collections::BTreeMap};
 
 use askama::Template;
 use strongroom_api::{application::views::LimitUsed, failure::ApiError};
-use strongroom_domain::{Amount, Asset, ClientId, Tokens};
+use strongroom_domain::{Amount, Asset, ClientId, Tokens, UserId, policy::LimitPer};
 
 use crate::{
     escape::{Markup, markup},
@@ -53,31 +53,34 @@ pub(super) const NEARLY_FULL: u128 = 900;
 
 impl Line {
     fn new(context: &PageContext, limit: &LimitUsed) -> Result<Self, ApiError> {
-        let counted_id = limit.subject.as_deref().unwrap_or_default();
-        let whose = match (limit.per.as_str(), &limit.label) {
-            ("all", _) => "All withdrawals".to_owned(),
-            ("initiator", _) => format!("Requested by {}", context.untyped_user(counted_id)),
-            (_, Some(label)) => label.clone(),
-            (per, None) => format!("{} …{}", words(per), short_id(counted_id)),
+        let corrupt =
+            || ApiError::Corrupt(format!("the use of the limit {} is corrupt", limit.rule));
+        let subject = limit.subject.as_deref().ok_or_else(corrupt);
+        let whose = match limit.per {
+            LimitPer::All => "All withdrawals".to_owned(),
+            LimitPer::Initiator => {
+                let user: UserId = subject?.parse().map_err(|_| corrupt())?;
+                format!("Requested by {}", context.user(user))
+            }
+            LimitPer::Wallet | LimitPer::Client | LimitPer::Destination => match &limit.label {
+                Some(label) => label.clone(),
+                None => format!("{} …{}", words(noun(limit.per)), short_id(subject?)),
+            },
         };
-        Self::read(&context.tokens, limit, whose)
+        Ok(Self::read(&context.tokens, limit, whose))
     }
 
-    fn read(tokens: &Tokens, limit: &LimitUsed, whose: String) -> Result<Self, ApiError> {
-        let corrupt =
-            |_| ApiError::Corrupt(format!("the use of the limit {} is corrupt", limit.rule));
-        let used: Amount = limit.used.parse().map_err(corrupt)?;
-        let max: Amount = limit.max.parse().map_err(corrupt)?;
+    fn read(tokens: &Tokens, limit: &LimitUsed, whose: String) -> Self {
         let shown = |amount| quantity(tokens, amount, &limit.unit);
-        Ok(Self {
+        Self {
             rule: limit.rule.clone(),
             whose,
             window: duration(limit.window_s),
-            used: shown(used),
-            max: shown(max),
+            used: shown(limit.used),
+            max: shown(limit.max),
             is_incomplete: limit.is_incomplete,
-            share: thousandths(used, max),
-        })
+            share: thousandths(limit.used, limit.max),
+        }
     }
 
     fn percent(&self) -> u128 {
@@ -86,6 +89,17 @@ impl Line {
 
     fn is_near(&self) -> bool {
         self.is_incomplete || self.share >= NEARLY_FULL
+    }
+}
+
+/// Names what a limit keeps one sum for.
+const fn noun(per: LimitPer) -> &'static str {
+    match per {
+        LimitPer::Wallet => "wallet",
+        LimitPer::Client => "client",
+        LimitPer::Destination => "destination",
+        LimitPer::Initiator => "initiator",
+        LimitPer::All => "institution",
     }
 }
 
@@ -114,7 +128,7 @@ pub(super) fn limits(
         used_limits.retain(|limit| limit.subject.as_ref() == Some(&client));
     } else {
         // Every wallet and client has a line for every limit, even in assets that it never holds.
-        used_limits.retain(|limit| limit.used != "0" || limit.is_incomplete);
+        used_limits.retain(|limit| !limit.used.is_zero() || limit.is_incomplete);
     }
     let lines = used_limits.iter().map(|limit| Line::new(context, limit));
     let lines = lines.collect::<Result<Vec<_>, _>>()?;
@@ -129,27 +143,28 @@ pub(super) fn usage_by_rule(context: &PageContext) -> Result<BTreeMap<String, Ma
         return Ok(BTreeMap::new());
     }
     let is_partial = !context.state(|state| state.usage.lists_all_groups());
-    let mut fullest = BTreeMap::<_, Line>::new();
+    let mut fullest = BTreeMap::<_, (LimitPer, Line)>::new();
     for limit in context.application.limits_used(None)? {
-        let mut line = Line::read(&context.tokens, &limit, limit.per.clone())?;
-        if let Some(other) = fullest.get(&limit.rule) {
+        let mut line = Line::read(&context.tokens, &limit, noun(limit.per).to_owned());
+        if let Some((_, other)) = fullest.get(&limit.rule) {
             line.share = line.share.max(other.share);
             line.is_incomplete |= other.is_incomplete;
         }
-        fullest.insert(limit.rule, line);
+        fullest.insert(limit.rule, (limit.per, line));
     }
-    let usage = |line: &Line| {
+    let usage = |per: LimitPer, line: &Line| {
         let may_be_higher = line.is_incomplete
-            || (is_partial && ["client", "destination"].contains(&line.whose.as_str()));
+            || (is_partial && matches!(per, LimitPer::Client | LimitPer::Destination));
         let bound = if may_be_higher { "at least " } else { "" };
-        let whose = match line.whose.as_str() {
-            "all" => String::new(),
-            per => format!(" by the top {per}"),
+        let whose = if per == LimitPer::All {
+            String::new()
+        } else {
+            format!(" by the top {}", line.whose)
         };
         let text = format!("{bound}{}% used{whose}", line.percent());
         if line.is_near() { state_as(Tone::Held, &text) } else { plain(&text) }
     };
-    Ok(fullest.into_iter().map(|(rule, line)| (rule, usage(&line))).collect())
+    Ok(fullest.into_iter().map(|(rule, (per, line))| (rule, usage(per, &line))).collect())
 }
 
 #[cfg(test)]
@@ -160,15 +175,15 @@ mod tests {
         let limit = LimitUsed {
             rule: "a-day".to_owned(),
             window_s: 86_400,
-            per: "all".to_owned(),
+            per: LimitPer::All,
             subject: None,
             label: None,
-            used: used.to_owned(),
-            max: "1000".to_owned(),
+            used: used.parse().unwrap(),
+            max: Amount::new(1000),
             unit: unit.to_owned(),
             is_incomplete,
         };
-        Line::read(&Tokens::default(), &limit, "<b>".to_owned()).unwrap()
+        Line::read(&Tokens::default(), &limit, "<b>".to_owned())
     }
 
     #[test]

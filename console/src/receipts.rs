@@ -41,10 +41,11 @@ pub(super) async fn entry(context: PageContext, Id(position): Id<u64>) -> Result
     let LogEntry { time, payload, .. } = log_entry.ok_or_else(missing)?;
     let pretty_json =
         serde_json::from_str::<serde_json::Value>(&payload).map(|json| format!("{json:#}"));
+    let time = time.parse().map_err(|_| ApiError::Corrupt(format!("`{time}` isn't a time")))?;
     let entry = Entry {
         position,
         is_cosigned: position <= context.cosigned,
-        time: exact_time(time.parse().unwrap_or_default(), context.now),
+        time: exact_time(time, context.now),
         content: pretty_json.unwrap_or(payload),
     };
     context.page("Log entry", &Receipts { entry: Some(entry) })

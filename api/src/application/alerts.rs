@@ -79,9 +79,9 @@ fn alert_view(
         state: "open".to_owned(),
         job: alert.job,
         subject: alert.subject,
-        role: alert.role.name().to_owned(),
-        created_at: alert.since.to_string(),
-        updated_at: alert.since.to_string(),
+        role: alert.role,
+        created_at: alert.since,
+        updated_at: alert.since,
         unverified: views::AlertDetails { label, reason, action, items },
     }
 }

@@ -289,7 +289,7 @@ impl Application {
             let waiting = self.worker().waiting("reconciliation", item);
             views::Comparison {
                 subject: item.to_string(),
-                compared_at: compared_at.map(|at| at.to_string()),
+                compared_at,
                 fails: waiting.as_ref().is_some_and(|waiting| waiting.is_error),
                 state_reason: waiting.map(|waiting| presenter.view(&waiting.reason)),
             }
@@ -434,7 +434,7 @@ fn observer_statuses(state: &State) -> Vec<views::ObserverStatus> {
     let attestations = &state.reconciliation.attestations;
     let status = |observer: &ServiceAccount| views::ObserverStatus {
         service_account: observer.id.to_string(),
-        last_entry_at: attestations.last_entry(observer.id).map(|at| at.to_string()),
+        last_entry_at: attestations.last_entry(observer.id),
     };
     governance.observers().map(status).collect()
 }

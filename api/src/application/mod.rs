@@ -75,7 +75,7 @@ pub use proposals::proposal_kinds;
 pub use reserves::{PublishedProof, client_proof_file};
 pub use search::LookFor;
 pub(crate) use search::{as_written, filter_spelling};
-pub use webhooks::{WebhookDelivery, WebhookEndpoint};
+pub use webhooks::{WebhookDelivery, WebhookEndpoint, WebhookEndpointState};
 
 use std::{
     ops::Deref,

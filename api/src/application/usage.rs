@@ -2,10 +2,10 @@
 
 use serde::Deserialize;
 use strongroom_domain::{
-    ClientId, State,
+    Amount, ClientId, State,
     governance::ActiveGovernance,
     labels::LabelTarget,
-    policy::{LimitUsed, VelocityLimit},
+    policy::{LimitPer, LimitUsed, VelocityLimit},
     usage::VelocityGroup,
 };
 
@@ -68,35 +68,37 @@ fn limit_view(state: &State, governance: &ActiveGovernance, used: &LimitUsed) ->
     let label_of = |labeled: LabelTarget| state.labels.get(labeled).map(ToString::to_string);
     let (per, group_id, label) = match &used.counted_for {
         VelocityGroup::Wallet(id) => {
-            ("wallet", Some(id.to_string()), label_of(LabelTarget::Wallet(*id)))
+            (LimitPer::Wallet, Some(id.to_string()), label_of(LabelTarget::Wallet(*id)))
         }
         VelocityGroup::Client(id) => {
-            ("client", Some(id.to_string()), label_of(LabelTarget::Client(*id)))
+            (LimitPer::Client, Some(id.to_string()), label_of(LabelTarget::Client(*id)))
         }
         VelocityGroup::Destination(network, address) => {
             let label = governance.policy.label(*network, address);
-            ("destination", Some(address.to_string()), label.map(ToString::to_string))
+            (LimitPer::Destination, Some(address.to_string()), label.map(ToString::to_string))
         }
-        VelocityGroup::Initiator(id) => ("initiator", Some(id.to_string()), None),
-        VelocityGroup::All => ("all", None, None),
+        VelocityGroup::Initiator(id) => (LimitPer::Initiator, Some(id.to_string()), None),
+        VelocityGroup::All => (LimitPer::All, None, None),
     };
 
     let (max, unit) = match used.max {
-        VelocityLimit::Amount { asset, units } => (units.to_string(), asset.to_string()),
-        VelocityLimit::Count { transfers } => (transfers.to_string(), "transfers".to_owned()),
+        VelocityLimit::Amount { asset, units } => (units, asset.to_string()),
+        VelocityLimit::Count { transfers } => {
+            (Amount::new(transfers.into()), "transfers".to_owned())
+        }
         VelocityLimit::Value { minor_units } => {
             let source = governance.policy.prices.as_ref();
             let currency = source.map(|source| source.currency.to_string());
-            (minor_units.to_string(), currency.unwrap_or_default())
+            (minor_units, currency.unwrap_or_default())
         }
     };
     views::LimitUsed {
         rule: used.rule.to_string(),
         window_s: used.window_s,
-        per: per.to_owned(),
+        per,
         subject: group_id,
         label,
-        used: used.used.to_string(),
+        used: used.used,
         max,
         unit,
         is_incomplete: used.is_incomplete,

@@ -1,10 +1,10 @@
-//! The response types that aren't projections. IDs, amounts and times are strings.
+//! The response types that aren't projections. In JSON, IDs, amounts and times are strings.
 //!
 //! Those that Rust clients read are in [`strongroom_api_types::responses`]. The others are declared
 //! here, and only serialized.
 
 use serde::Serialize;
-use strongroom_domain::{Amount, Asset};
+use strongroom_domain::{Amount, Asset, Timestamp, policy::LimitPer};
 use strongroom_projections::Balance;
 use strongroom_rpc::Liquidity;
 use uuid::Uuid;
@@ -81,15 +81,18 @@ views! {
         window_s: u64,
         /// How transfers are grouped: by `wallet`, `client`, `destination` or `initiator`, or `all`
         /// together.
-        per: String,
+        #[schema(value_type = String)]
+        per: LimitPer,
         /// The ID of the wallet, client or initiator, or the destination's address.
         subject: Option<String>,
         /// The subject's label.
         label: Option<String>,
         /// The usage within the window.
-        used: String,
+        #[schema(value_type = String)]
+        used: Amount,
         /// The limit.
-        max: String,
+        #[schema(value_type = String)]
+        max: Amount,
         /// The unit of `used` and `max`: base units of an asset, minor units of a currency, or
         /// `transfers`.
         unit: String,
@@ -153,7 +156,8 @@ views! {
         service_account: String,
         /// The time of its latest log entry. An observer writes none while nothing awaits its
         /// attestation.
-        last_entry_at: Option<String>,
+        #[schema(value_type = Option<String>)]
+        last_entry_at: Option<Timestamp>,
     }
     /// Blocks that the server can't read.
     UnreadBlocks {
@@ -181,7 +185,8 @@ views! {
         /// The network, or `read model` for the server's own projections.
         subject: String,
         /// When the server last compared it.
-        compared_at: Option<String>,
+        #[schema(value_type = Option<String>)]
+        compared_at: Option<Timestamp>,
         /// What the next comparison is waiting for, its progress, or why it is failing.
         state_reason: Option<Reason>,
         /// Whether the next comparison is failing.

@@ -225,8 +225,8 @@ pub struct WebhookEndpoint {
     pub object: &'static str,
     /// `enabled`, `deleted`, or `disabled` if its origin is no longer allowed or its creator has lost
     /// access. An alert then has the reason.
-    #[schema(example = "enabled")]
-    pub state: &'static str,
+    #[schema(value_type = String, example = "enabled")]
+    pub state: WebhookEndpointState,
     /// The URL. Callers other than the creator get only its origin, because the rest can be a
     /// secret.
     #[schema(example = "https://erp.example/hooks/strongroom")]
@@ -251,6 +251,18 @@ pub struct WebhookEndpoint {
     pub updated_at: Option<Timestamp>,
 }
 
+/// Whether a webhook endpoint gets events.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum WebhookEndpointState {
+    /// It gets the events that it subscribes to.
+    Enabled,
+    /// Its origin is no longer allowed, or its creator has lost access.
+    Disabled,
+    /// This request has deleted it.
+    Deleted,
+}
+
 /// The delivery of one event to one endpoint.
 #[derive(Serialize, ToSchema)]
 pub struct WebhookDelivery {
@@ -267,8 +279,8 @@ pub struct WebhookDelivery {
     #[schema(example = "posting.created")]
     pub event_type: String,
     /// `pending`, `delivered`, or `failed` after the last attempt.
-    #[schema(example = "delivered")]
-    pub state: &'static str,
+    #[schema(value_type = String, example = "delivered")]
+    pub state: Delivery,
     /// The number of attempts since the event was queued or resent.
     pub attempts: u32,
     /// The last attempt's HTTP status, or its error.
@@ -307,7 +319,7 @@ impl From<Message> for WebhookDelivery {
             webhook_endpoint_id: message.webhook,
             event_id: message.id,
             event_type: message.kind,
-            state: message.delivery.name(),
+            state: message.delivery,
             attempts: message.attempts,
             last_result: message.last,
             next_attempt_at: is_retried.then(|| Timestamp::from_micros(message.next_at)),
@@ -371,7 +383,11 @@ impl Application {
         Ok(WebhookEndpoint {
             id: endpoint.id.clone(),
             object: "webhook_endpoint",
-            state: if is_enabled { "enabled" } else { "disabled" },
+            state: if is_enabled {
+                WebhookEndpointState::Enabled
+            } else {
+                WebhookEndpointState::Disabled
+            },
             url: if is_creator(caller, endpoint) { endpoint.url.to_string() } else { origin },
             events: endpoint.events.clone(),
             secret: None,
@@ -493,7 +509,7 @@ impl Application {
         let view = self.endpoint_view(&call.caller, &endpoint)?;
         outbox::delete_stored(&self.0.parts.state, &endpoint.id).await?;
         self.0.parts.webhooks.remove_endpoint(&endpoint.id)?;
-        Ok(WebhookEndpoint { state: "deleted", ..view })
+        Ok(WebhookEndpoint { state: WebhookEndpointState::Deleted, ..view })
     }
 
     fn deliveries(&self, call: &Call<DeliveryQuery>) -> Result<WebhookDeliveryPage, ApiError> {

@@ -10,13 +10,13 @@ use std::{
 };
 
 use rusqlite::{Connection, OptionalExtension as _, Row, params};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use strongroom_worker::StepError;
 
 use super::{Queue, message::NewMessage};
 
 /// The delivery status of a [`Message`].
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Delivery {
     /// The message awaits its first attempt or a retry.

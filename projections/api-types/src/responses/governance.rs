@@ -218,13 +218,14 @@ pub struct Alert {
     /// The job's item, or the service that several items wait for.
     pub subject: String,
     /// The role of the users who can resolve it.
-    pub role: String,
+    #[schema(value_type = String)]
+    pub role: Role,
     /// When the alert opened.
-    #[schema(format = DateTime)]
-    pub created_at: String,
+    #[schema(value_type = String, format = DateTime)]
+    pub created_at: Timestamp,
     /// When it opened or closed.
-    #[schema(format = DateTime)]
-    pub updated_at: String,
+    #[schema(value_type = String, format = DateTime)]
+    pub updated_at: Timestamp,
     /// What is wrong, and what to do. Null in events.
     #[schema(value_type = Option<AlertDetails>)]
     pub unverified: AlertDetails,

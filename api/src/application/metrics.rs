@@ -11,6 +11,7 @@ use std::{
     },
 };
 
+use strongroom_api_types::responses::MirrorState;
 use strongroom_commands::{
     ChainNodes,
     signers::{SignerStats, Signers},
@@ -19,9 +20,7 @@ use strongroom_domain::{Amount, Network, SignerId, governance::Role, proposal::P
 use strongroom_rpc::Liquidity;
 use strongroom_service::clock;
 
-use super::{
-    Application, Host, MirrorLink, MirrorState, OnMirror, Operation, operation::get, views,
-};
+use super::{Application, Host, MirrorLink, OnMirror, Operation, operation::get, views};
 use crate::op::{Audience, Op};
 
 /// Declares the operations of this module.

@@ -63,7 +63,7 @@ pub(crate) use input::{read_json, read_query_string};
 pub(crate) use live_columns::live_columns;
 pub(crate) use log::MAX_WAIT_S;
 pub use metrics::Metrics;
-pub use mirror::{ContradictionKind, Contradictions, MirrorLink, MirrorState, MirrorStatus};
+pub use mirror::{ContradictionKind, Contradictions, MirrorLink, MirrorStatus};
 pub(crate) use mirror::{OnMirror, WriteKind};
 pub(crate) use objects::UNVERIFIED;
 pub(crate) use operation::no_id_in_path;

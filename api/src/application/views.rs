@@ -110,13 +110,6 @@ views! {
         /// client.
         label: Option<String>,
     }
-    /// The log's newest entry.
-    LogHead {
-        /// The entry's number in the log, starting at 1.
-        position: u64,
-        /// The entry's hash in the log's Merkle tree (SHA-256).
-        leaf: String,
-    }
     /// The status of reconciliation with the blockchains.
     ReconciliationStatus {
         /// Funds at our addresses that the ledger lacks and that couldn't be credited, at most

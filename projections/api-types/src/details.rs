@@ -1,14 +1,14 @@
 //! Rows with their related data, as `GET /…/{id}/details` returns them.
 
 use crate::{
-    APPROVAL, ATTEMPTS, AccountRow, AddressRow, AttemptRow, CellError, ClientRow, EntryRow,
-    HoldRow, PARTIAL_SIGNATURES, PartialSignatureRow, ProposalRow, REFUSALS, RefusalRow, Row,
-    TRANSACTION, TransferRow, WalletRow,
+    APPROVAL, ATTEMPTS, AccountRow, AddressRow, AttemptRow, CellError, ClientRow, ENTRIES,
+    EntryRow, HoldRow, PARTIAL_SIGNATURES, PartialSignatureRow, ProposalRow, REFUSALS, RefusalRow,
+    Row, TRANSACTION, TransferRow, WalletRow,
     objects::{Approval, Transaction},
     typed::nested,
 };
 use serde::Deserialize;
-use strongroom_domain::{SignerId, policy::Label};
+use strongroom_domain::{Amount, SignerId, policy::Label};
 
 /// A client with its accounts.
 #[derive(Clone, Deserialize)]
@@ -69,6 +69,8 @@ pub struct TransactionDetails {
     pub destination_label: Option<Label>,
     /// The number of the newest attempt.
     pub attempt: Option<u32>,
+    /// What the gas station pays beyond its max fee.
+    pub fee_subsidy: Option<Amount>,
     /// Its approval request, once that is opened.
     pub approval: Option<Approval>,
     /// Its on-chain transactions.
@@ -77,6 +79,10 @@ pub struct TransactionDetails {
     pub refusals: Vec<RefusalRow>,
     /// The signatures of a multisig wallet's cosigners.
     pub partial_signatures: Vec<PartialSignatureRow>,
+    /// A multisig wallet's cosigners.
+    pub cosigners: Vec<CosignerStatus>,
+    /// The log entries about it.
+    pub entries: Vec<EntryRow>,
 }
 
 impl TryFrom<Row> for TransactionDetails {
@@ -88,10 +94,13 @@ impl TryFrom<Row> for TransactionDetails {
             transaction: fields.take(TRANSACTION.name)?,
             destination_label: fields.cell(TransferRow::destination_label)?,
             attempt: fields.cell(TransferRow::attempt)?,
+            fee_subsidy: fields.cell(TransferRow::fee_subsidy)?,
             approval: fields.take(APPROVAL.name)?,
             attempts: fields.take(ATTEMPTS.name)?,
             refusals: fields.take(REFUSALS.name)?,
             partial_signatures: fields.take(PARTIAL_SIGNATURES.name)?,
+            cosigners: fields.take("cosigners")?,
+            entries: fields.take(ENTRIES.name)?,
         })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use strongroom_api::application::{MirrorLink, MirrorState};
+use strongroom_api::application::{MirrorLink, views::MirrorState};
 use strongroom_commands::{
     Bus,
     worker::{Job, Next, StateReason, StepError, after},

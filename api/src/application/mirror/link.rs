@@ -2,8 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
-use serde::Serialize;
 use serde_json::Value;
+use strongroom_api_types::responses::MirrorState;
 use strongroom_commands::checkpoints::CosignedCheckpoint;
 use strongroom_domain::{Digest, Reason, Timestamp, UserId};
 use strongroom_follower::{Client, RawResponse};
@@ -55,18 +55,6 @@ pub struct MirrorStatus {
     pub halted: Option<Reason>,
     /// The false claims that the follower and the API have detected.
     pub contradictions: Contradictions,
-}
-
-/// Whether a mirror's data can be relied on.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum MirrorState {
-    /// Witnesses have recently confirmed its newest entry.
-    Current,
-    /// It may lack entries, such as a deposit's reversal.
-    Stale,
-    /// It has seen two histories of the log, or an invalid entry.
-    Halted,
 }
 
 impl MirrorLink {

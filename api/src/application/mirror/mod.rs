@@ -15,11 +15,10 @@ mod writes;
 
 pub(crate) use behavior::{OnMirror, WriteKind};
 pub use contradictions::{ContradictionKind, Contradictions};
-pub use link::{MirrorLink, MirrorState, MirrorStatus};
+pub use link::{MirrorLink, MirrorStatus};
 
-use serde::Serialize;
-use strongroom_domain::{ErrorCode, Refusal, Timestamp, governance::Role};
-use utoipa::ToSchema;
+use strongroom_api_types::responses::MirrorReport;
+use strongroom_domain::{ErrorCode, Refusal, governance::Role};
 
 use self::writes::Write;
 use super::{ApiError, Application, Call, Caller, Host, Operation, operation::get};
@@ -47,26 +46,6 @@ pub(super) fn operations() -> Vec<Operation> {
         .roles(&Role::ALL)
         .for_one_client(),
     ]
-}
-
-/// The status of a mirror.
-#[derive(Serialize, ToSchema)]
-struct MirrorReport {
-    /// Always `mirror`.
-    #[schema(example = "mirror")]
-    object: &'static str,
-    /// `current`, `stale` or `halted`. Unless it is `current`, most routes respond with 503.
-    #[schema(value_type = String, example = "current")]
-    state: MirrorState,
-    /// The pinned genesis hash, in hex.
-    genesis: String,
-    /// The number of entries that the mirror has verified and published.
-    log_position: u64,
-    /// When witnesses last confirmed that they had cosigned no later entry.
-    #[schema(value_type = Option<String>, format = DateTime)]
-    as_of: Option<Timestamp>,
-    /// Why the mirror has halted, or why its last attempt to follow the log failed.
-    problem: Option<String>,
 }
 
 impl Application {
@@ -133,7 +112,7 @@ impl Application {
         let link = self.mirror().ok_or_else(|| ApiError::Missing(reasons::not_a_mirror()))?;
         let MirrorStatus { as_of, trouble, halted, .. } = link.status.borrow().clone();
         Ok(MirrorReport {
-            object: "mirror",
+            object: "mirror".to_owned(),
             state: link.state(),
             genesis: link.genesis.to_string(),
             log_position: self.bus().log().head().position.get(),

@@ -5,6 +5,15 @@ use utoipa::ToSchema;
 
 use crate::RenderedReason;
 
+/// The log's newest entry.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct LogHead {
+    /// The entry's number in the log, starting at 1.
+    pub position: u64,
+    /// The entry's hash in the log's Merkle tree (SHA-256).
+    pub leaf: String,
+}
+
 /// An entry of the log. Its hash is SHA-256 over a zero byte and the bytes of `entry`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct LogEntry {

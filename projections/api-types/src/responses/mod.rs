@@ -7,6 +7,7 @@ mod governance;
 mod keys;
 mod ledger;
 mod log;
+mod mirror;
 
 pub use approvals::*;
 pub use commands::*;
@@ -14,6 +15,7 @@ pub use governance::*;
 pub use keys::*;
 pub use ledger::*;
 pub use log::*;
+pub use mirror::*;
 
 use serde::{Deserialize, Serialize};
 

@@ -8,6 +8,9 @@
 )]
 
 use serde_json::{Value, json};
+use strongroom_api_types::objects::Approval;
+use strongroom_api_types::responses::ListPage;
+use strongroom_domain::{governance::UserChange, proposal::Subject};
 use uuid::Uuid;
 
 use crate::{
@@ -44,8 +47,7 @@ pub struct Invitation {
 impl Staff {
     /// Proposes and approves a change to the users.
     pub fn change_users(&self, change: &Value) {
-        let proposal = json!({ "subject": { "users": change } });
-        self.post_and_approve("/approvals", &proposal);
+        self.propose_and_approve(&json!({ "users": change }));
     }
 
     fn invitation(&self) -> Invitation {
@@ -88,15 +90,17 @@ impl Staff {
     /// approvers other than its owner. Stops at the first error.
     pub fn approve_keys(&self) -> anyhow::Result<()> {
         let proposals = self.initiator().try_get("/approvals?state=pending&kind=users")?;
-        for proposal in proposals.body["data"].as_array().into_iter().flatten() {
-            let Some(owner) = proposal["subject"]["users"]["add_key"]["user"].as_str() else {
+        let page = proposals.parse_if_ok::<ListPage<Approval>>();
+        for proposal in page.into_iter().flat_map(|page| page.data) {
+            let Subject::Users(UserChange::AddKey { user, .. }) = proposal.subject else {
                 continue;
             };
+            let owner = user.to_string();
             let others = self.institution.approvers.iter().filter(|approver| owner != approver.id);
             // After an earlier error, the first of them may have voted already.
-            let votes = proposal["votes"].as_array().map_or(0, Vec::len);
-            for other in others.take(2).skip(votes) {
-                self.approve_as(other, &text(proposal, "id")).map_err(anyhow::Error::msg)?;
+
+            for other in others.take(2).skip(proposal.votes.len()) {
+                self.approve_as(other, &proposal.id.to_string()).map_err(anyhow::Error::msg)?;
             }
         }
         Ok(())

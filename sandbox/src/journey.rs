@@ -17,21 +17,28 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use strongroom_api_types::objects::{Account, Address, Approval, Deposit, Transaction, Wallet};
+use strongroom_api_types::responses::{ApprovalMessage, ListPage};
+use strongroom_api_types::{
+    DiscrepancyRow, KeyProofState, KeyRow, KeyState, PolicyRow, ReservesRow, ReservesState,
+    TransactionDetails, TransferState,
+};
 use strongroom_domain::{
     Amount, Asset, FundsModel, Network, NftId, SignatureKind, Token, TokenId,
     account::AccountKind,
+    approval_message::Vote,
     key::{KeyScheme, Protocol},
     policy::{
-        Approvals, GasStation, Label, MaxBalance, MaxFee, OwnNode, Policy, PolicyRule, Requirement,
-        RuleEffect, Scope,
+        Approvals, Destination, GasStation, Label, MaxBalance, MaxFee, OwnNode, PolicyRule,
+        Requirement, RuleEffect, Scope,
     },
     wallet::Tier,
 };
 use strongroom_rpc::{ChainNode, TransactionStatus};
 use uuid::Uuid;
 
-use crate::deployment::{Client, Deployment, Staff};
-use crate::reasons::{has_reason, mentions};
+use crate::deployment::{ApiResponse, Client, Deployment, Staff, parse};
+use crate::reasons::{has_reason, state_reason};
 use crate::regtest::{Devnet, Emulator, LightningNetwork};
 
 /// How long steps wait, which is enough for a busy host. No test depends on its value.
@@ -96,6 +103,18 @@ pub fn text(value: &Value, field: &str) -> String {
     value[field].as_str().unwrap_or_else(|| panic!("no {field} in {value}")).to_owned()
 }
 
+/// Returns whether a key is active. Panics if its ceremony has failed.
+fn is_active(key: &KeyRow) -> bool {
+    assert!(key.state != KeyState::Failed, "the ceremony failed: {:?}", key.reason);
+    key.state == KeyState::Active
+}
+
+/// Returns whether a key is active and has its proof of possession. Panics if its ceremony has
+/// failed.
+pub fn is_proven(key: &KeyRow) -> bool {
+    is_active(key) && key.proof == KeyProofState::Given
+}
+
 impl Staff {
     /// Returns a client that is authenticated as the initiator.
     pub fn initiator(&self) -> Client {
@@ -109,26 +128,28 @@ impl Staff {
             let key = approver.approval_key();
             let client = self.client(approver);
             let read = || client.get(&format!("{path}/message"));
+            let message_in = |shown: &ApiResponse| shown.parse_if_ok::<ApprovalMessage>()?.message;
             // Some approval messages include state that can change at any moment, such as the
             // builds that signers run. A user would then read the new message and sign again.
             let response = loop {
                 let shown = read();
-                let Some(message) = shown.body["message"].as_str() else { break shown };
-                let signature = key.sign(message);
+                let Some(message) = message_in(&shown) else { break shown };
+                let signature = key.sign(&message);
                 let body =
                     json!({ "vote": "approve", "key": key.public_key(), "signature": signature });
                 let response = client.post(&path, &body);
-                if response.body["code"] != "approval_signature"
-                    || read().body["message"] == message
+                if response.error_code() != Some("approval_signature")
+                    || message_in(&read()) == Some(message)
                 {
                     break response;
                 }
             };
             // In the sandbox these approvers are bots, which may have been quicker.
             let has_approved = || {
-                let approval = client.get(&path).ok();
-                let mut votes = approval["votes"].as_array().expect("a list").iter();
-                votes.any(|vote| vote["approver_id"] == *approver.id && vote["vote"] == "approve")
+                let mut votes = client.read::<Approval>(&path).votes.into_iter();
+                votes.any(|cast| {
+                    cast.approver_id.to_string() == approver.id && cast.vote == Vote::Approve
+                })
             };
             assert!(response.status < 300 || has_approved(), "{response:?}");
         }
@@ -172,15 +193,9 @@ impl Staff {
         let protocol = protocol.name();
         let request =
             json!({"protocol": protocol, "threshold": threshold, "participants": participants});
-        let client = self.initiator();
-        let response = client.post("/keys", &request).ok();
-        self.approve(&text(&response, "proposal"));
-        let key = text(&response, "key");
-        client.wait(&format!("/keys/{key}"), TIMEOUT, |key| {
-            assert!(key["state"] != "failed", "the ceremony failed: {key}");
-            key["state"] == "active"
-        });
-        key
+        let key = self.start_key(&request);
+        self.initiator().wait_for(&format!("/keys/{key}"), is_active);
+        key.to_string()
     }
 
     /// Creates a key, a wallet, an account and its deposit address.
@@ -223,7 +238,7 @@ impl Staff {
 
     fn wallet(&self, tier: Tier, key: &str, network: Network) -> String {
         let request = json!({"network": network.name(), "key_id": key, "tier": tier});
-        text(&self.initiator().post("/wallets", &request).ok(), "id")
+        self.initiator().post("/wallets", &request).parse::<Wallet>().id.to_string()
     }
 
     /// Sets the wallet's label, which proposals and the console show.
@@ -242,8 +257,12 @@ impl Staff {
 
     /// Returns the ID of the account's client.
     pub fn client_id(&self, custody: &CustodyAccount) -> String {
-        let account = self.initiator().get(&format!("/accounts/{}", custody.account)).ok();
-        text(&account, "client_id")
+        self.account(&custody.account).client_id.to_string()
+    }
+
+    /// Reads the account with this ID.
+    pub fn account(&self, id: &str) -> Account {
+        self.initiator().read(&format!("/accounts/{id}"))
     }
 
     /// Creates another client's account and address in the same wallet.
@@ -255,7 +274,8 @@ impl Staff {
 
     fn client_of(&self, kind: AccountKind, wallet: &str, network: Network) -> (String, String) {
         let request = json!({"asset": network.native_asset().to_string(), "kind": kind});
-        let account = text(&self.initiator().post("/accounts", &request).ok(), "id");
+        let account =
+            self.initiator().post("/accounts", &request).parse::<Account>().id.to_string();
         let address = self.address(wallet, &account, network);
         (account, address)
     }
@@ -268,59 +288,50 @@ impl Staff {
             // This invoice is never paid.
             request["amount"] = json!("1000");
         }
-        text(&self.initiator().post(&path, &request).ok(), "address")
+        self.initiator().post(&path, &request).parse::<Address>().address.to_string()
     }
 
     /// Requests an invoice for a deposit on Lightning.
     pub fn invoice(&self, to: &CustodyAccount, amount: u128) -> String {
         let path = format!("/wallets/{}/addresses", to.wallet);
         let request = json!({"account_id": to.account, "amount": amount.to_string()});
-        text(&self.initiator().post(&path, &request).ok()["unverified"], "invoice")
+        let address: Address = self.initiator().post(&path, &request).parse();
+        address.unverified.and_then(|unverified| unverified.invoice).expect("an invoice")
     }
 
     /// Returns an account's available balance, which excludes locked funds, in base units.
     pub fn available(&self, account: &str) -> u128 {
-        let account = self.initiator().get(&format!("/accounts/{account}")).ok();
-        text(&account, "available").parse().expect("an amount")
+        self.account(account).available.units()
     }
 
     /// Adds destinations to the allowlist with an approved policy change.
     pub fn allow(&self, destinations: &[(Network, String)]) {
-        let mut policy = self.policy();
-        let destinations_before = policy["destinations"].as_array().expect("a list").clone();
-        let mut allowed = destinations_before.clone();
+        let mut policy = self.current_policy();
+        let allowed = &mut policy.destinations;
+        let count_before = allowed.len();
         for (network, address) in destinations {
-            let same = |entry: &Value| entry["address"] == address.as_str();
-            if !allowed.iter().any(same) {
+            if !allowed.iter().any(|entry| entry.address.as_str() == address) {
                 let label = format!("outside-{}", allowed.len() + 1);
-                allowed
-                    .push(json!({"network": network.name(), "address": address, "label": label}));
+                allowed.push(destination(*network, address, &label));
             }
         }
-        if allowed.len() == destinations_before.len() {
-            return;
+        if allowed.len() > count_before {
+            self.enact(json!(policy));
         }
-        policy["destinations"] = Value::Array(allowed);
-        self.enact(policy);
     }
 
     /// Adds a policy rule with this effect, which applies to every withdrawal.
     pub fn add_rule(&self, id: &str, effect: &Value) {
-        let mut policy = self.policy();
-        let rules = policy["rules"].as_array_mut().expect("a list");
-        rules.push(json!({"id": id, "scope": {}, "effect": effect}));
-        self.enact(policy);
+        let rule = parse(&json!({"id": id, "scope": {}, "effect": effect}));
+        self.change_policy(|policy| policy.rules.push(rule));
     }
 
     /// Proposes and approves `policy` as the next version, and waits until it is in force.
     pub fn enact(&self, mut policy: Value) {
-        let client = self.initiator();
         let version = policy["version"].as_u64().expect("a version") + 1;
         policy["version"] = json!(version);
-        let proposal = json!({"subject": {"policy_change": policy}});
-        let response = client.post("/approvals", &proposal).ok();
-        self.approve(&text(&response, "id"));
-        client.wait("/policy", TIMEOUT, |policy| policy["version"] == version);
+        self.propose_and_approve(&json!({"policy_change": policy}));
+        self.initiator().wait_for("/policy", |row: &PolicyRow| u64::from(row.version) == version);
     }
 
     /// Admits a token with 6 decimals, or an NFT collection. `id` has a form such as `erc20:0x…`.
@@ -331,7 +342,7 @@ impl Staff {
 
     /// Like [`Self::admit`], with this many decimals. A collection always has none.
     pub fn admit_with_decimals(&self, token: Asset, id: &str, token_decimals: u8) {
-        let mut policy: Policy = serde_json::from_value(self.policy()).expect("a policy");
+        let mut policy = self.current_policy();
         let id: TokenId = id.parse().expect("an id");
         let (decimals, min_sweep) =
             if id.is_collection() { (0, 1) } else { (token_decimals, 1_000) };
@@ -364,7 +375,7 @@ impl Staff {
 
     /// Makes this account the network's gas station, which pays the fees of internal transfers.
     pub fn set_gas_station(&self, payer: &CustodyAccount) {
-        let mut policy: Policy = serde_json::from_value(self.policy()).expect("a policy");
+        let mut policy = self.current_policy();
         let (_, _, max_fee) = amounts(payer.network);
         let per_day = Amount::new(max_fee.checked_mul(100).expect("a sum"));
         let account = payer.account.parse().expect("an id");
@@ -379,7 +390,7 @@ impl Staff {
     /// funded through its address `funding`, and may open channels to `peer`.
     fn limit_node_balance(&self, cover: &CustodyAccount, funding: &str, peer: &str) {
         let network = LightningNetwork::NETWORK;
-        let mut policy: Policy = serde_json::from_value(self.policy()).expect("a policy");
+        let mut policy = self.current_policy();
         let (_, _, max_fee) = amounts(network);
         let per_day = Amount::new(max_fee.checked_mul(100).expect("a sum"));
         let account = cover.account.parse().expect("an id");
@@ -406,7 +417,7 @@ impl Staff {
         colder: &CustodyAccount,
         [max, keep, low]: [u128; 3],
     ) {
-        let mut policy: Policy = serde_json::from_value(self.policy()).expect("a policy");
+        let mut policy = self.current_policy();
         let [max, keep, low] = [max, keep, low].map(Amount::new);
         let colder = colder.wallet.parse().expect("an id");
         let asset = hot.network.native_asset();
@@ -420,10 +431,10 @@ impl Staff {
     /// Creates an account for the same client in a token. Tokens that arrive at the client's
     /// address are credited to it.
     pub fn open_token_account(&self, custody: &CustodyAccount, token: Asset) -> CustodyAccount {
-        let owner = self.initiator().get(&format!("/accounts/{}", custody.account)).ok();
-        let request =
-            json!({"client_id": owner["client_id"], "kind": owner["kind"], "asset": token});
-        let account = text(&self.initiator().post("/accounts", &request).ok(), "id");
+        let owner = self.account(&custody.account);
+        let request = json!({"client_id": owner.client_id, "kind": owner.kind, "asset": token});
+        let account =
+            self.initiator().post("/accounts", &request).parse::<Account>().id.to_string();
         CustodyAccount { account, ..custody.clone() }
     }
 
@@ -450,34 +461,39 @@ impl Staff {
 
     /// Requests a withdrawal. Returns the IDs of the transfer and of its proposal.
     pub fn request_withdrawal(&self, payment: &Withdrawal) -> (String, String) {
-        let response = self.initiator().post("/transactions", &self.request(payment)).ok();
-        (text(&response, "id"), text(&response, "approval_id"))
+        let response = self.initiator().post("/transactions", &self.request(payment));
+        let Transaction { id, approval_id, .. } = response.parse();
+        (id.to_string(), approval_id.expect("an approval request").to_string())
     }
 
     /// Waits until a transfer is in one of these states, and returns its details.
-    pub fn await_state(&self, transfer: &str, states: &[&str]) -> Value {
-        let reached =
-            |details: &Value| states.iter().any(|state| details["transaction"]["state"] == *state);
-        self.await_transfer(transfer, reached)
+    pub fn await_state(&self, transfer: &str, states: &[TransferState]) -> TransactionDetails {
+        self.await_transfer(transfer, |details| states.contains(&details.transaction.state))
     }
 
     /// Waits until a transfer's state reason, or one of its causes, has this code. Returns the
     /// transfer's details.
-    pub fn await_reason(&self, transfer: &str, code: &str) -> Value {
+    pub fn await_reason(&self, transfer: &str, code: &str) -> TransactionDetails {
         self.await_reason_with_params(transfer, code, &Value::Null)
     }
 
     /// Like [`Self::await_reason`], for a reason with at least these parameters.
-    pub fn await_reason_with_params(&self, transfer: &str, code: &str, params: &Value) -> Value {
+    pub fn await_reason_with_params(
+        &self,
+        transfer: &str,
+        code: &str,
+        params: &Value,
+    ) -> TransactionDetails {
         self.await_transfer(transfer, |details| {
-            has_reason(&details["transaction"]["unverified"]["state_reason"], code, params)
+            has_reason(&json!(state_reason(&details.transaction)), code, params)
         })
     }
 
     /// Like [`Self::await_reason`], for a reason that quotes this message from a node.
-    pub fn await_reason_mentioning(&self, transfer: &str, fragment: &str) -> Value {
+    pub fn await_reason_mentioning(&self, transfer: &str, fragment: &str) -> TransactionDetails {
         self.await_transfer(transfer, |details| {
-            mentions(&details["transaction"]["unverified"]["state_reason"], fragment)
+            state_reason(&details.transaction)
+                .is_some_and(|reason| reason.message.contains(fragment))
         })
     }
 
@@ -508,8 +524,8 @@ impl Deployment {
         let funding = self.gate().funding.clone();
         self.staff.limit_node_balance(&cover, &funding, &self.networks.lightning().router.id());
         let key = self.staff.key(network);
-        let made = self.staff.initiator().get(&format!("/keys/{key}")).ok();
-        self.gate().serve(&text(&made, "public_key"));
+        let made: KeyRow = self.staff.initiator().read(&format!("/keys/{key}"));
+        self.gate().serve(&made.public_key.expect("an active key").to_string());
         let wallet = self.staff.wallet(Tier::Hot, &key, network);
         // Refills arrive at the wallet's first address.
         self.staff.address(&wallet, &cover.account, network);
@@ -586,29 +602,24 @@ impl Deployment {
     }
 
     /// Mines blocks until the wallet has swept an asset from a deposit address to its omnibus
-    /// address, which is that of `home`. Returns the sweep transfer.
-    pub fn await_sweep(&self, home: &CustodyAccount, asset: Asset) -> Value {
+    /// address, which is that of `home`.
+    pub fn await_sweep(&self, home: &CustodyAccount, asset: Asset) {
         // The server requests sweeps itself, so they have no initiator.
-        let is_internal_transfer = |transfer: &&Value| {
-            transfer["initiator_id"].is_null()
-                && transfer["destination"] == home.address.as_str()
-                && transfer["asset"] == asset.to_string().as_str()
-                && transfer["state"] == "confirmed"
-        };
-        let find = |transfers: &Value| {
-            let items = transfers["data"].as_array().expect("a list");
-            items.iter().find(is_internal_transfer).cloned()
+        let is_sweep = |transfer: &Transaction| {
+            transfer.initiator_id.is_none()
+                && transfer.destination.as_str() == home.address
+                && transfer.asset == asset
+                && transfer.state == TransferState::Confirmed
         };
         let path = format!("/transactions?wallet_id={}", home.wallet);
-        let transfers = self.staff.initiator().wait(&path, TIMEOUT, |transfers| {
+        self.staff.initiator().wait_for(&path, |page: &ListPage<Transaction>| {
             self.networks.mine(home.network, 1);
-            find(transfers).is_some()
+            page.data.iter().any(is_sweep)
         });
-        find(&transfers).expect("a move")
     }
 
     /// Like [`Self::withdraw`], for a token.
-    pub fn withdraw_token(&self, payment: &Withdrawal, token: Asset) -> Value {
+    pub fn withdraw_token(&self, payment: &Withdrawal, token: Asset) -> TransactionDetails {
         let request = self.staff.request_token(payment, token);
         self.settle(payment.custody.network, &self.staff.start_transfer(&request))
     }
@@ -648,15 +659,10 @@ impl Deployment {
 
     /// Deposits ether from the Ethereum node's account number `from`, which must be on a sanctions
     /// list. Returns the deposit, which is pending screening and isn't credited.
-    pub fn held_deposit(&self, custody: &CustodyAccount, from: usize) -> Value {
+    pub fn held_deposit(&self, custody: &CustodyAccount, from: usize) -> Deposit {
         self.networks.ethereum.transfer(from, &custody.address, 1_000_000_000_000_000);
         self.networks.mine(custody.network, CONFIRMED_DEPTH);
-        let auditor = self.staff.auditor();
-        let held = |deposits: &Value| deposits["data"].get(0).cloned();
-        let deposits = auditor.wait("/deposits?state=pending_screening", TIMEOUT, |deposits| {
-            held(deposits).is_some()
-        });
-        held(&deposits).expect("a deposit")
+        self.staff.auditor().wait_for_item("/deposits?state=pending_screening", |_| true)
     }
 
     /// Returns a new address that doesn't belong to Strongroom.
@@ -698,10 +704,10 @@ impl Deployment {
 
     /// Waits until a transfer is broadcast, mines blocks, and waits until it is confirmed. Returns
     /// its details.
-    pub fn settle(&self, network: Network, transfer: &str) -> Value {
-        self.staff.await_state(transfer, &["broadcast", "confirmed"]);
+    pub fn settle(&self, network: Network, transfer: &str) -> TransactionDetails {
+        self.staff.await_state(transfer, &[TransferState::Broadcast, TransferState::Confirmed]);
         self.networks.mine(network, CONFIRMED_DEPTH);
-        self.staff.await_state(transfer, &["confirmed"])
+        self.staff.await_state(transfer, &[TransferState::Confirmed])
     }
 
     /// Fetches the receipt for a transfer's event of this `kind`, and verifies it with
@@ -709,15 +715,14 @@ impl Deployment {
     /// path and the tool's output.
     pub fn receipt(&self, transfer: &str, kind: &str) -> (PathBuf, String) {
         let client = self.staff.auditor();
-        let details = client.get(&format!("/transactions/{transfer}/details")).ok();
-        let entries = details["entries"].as_array().expect("a list");
-        let entry = entries.iter().find(|entry| entry["kind"] == kind);
-        let entry = entry.unwrap_or_else(|| panic!("no {kind} in {details}"));
+        let details: TransactionDetails = client.read(&format!("/transactions/{transfer}/details"));
+        let entry = details.entries.iter().find(|entry| entry.kind == kind);
+        let entry = entry.unwrap_or_else(|| panic!("transfer {transfer} has no {kind}"));
         let directory = self.root.join("receipts");
         std::fs::create_dir_all(&directory).expect("a directory");
         let receipt = directory.join(format!("{transfer}.receipt"));
         let policy = directory.join("policy");
-        let told = client.text(&format!("/receipts/{}", entry["position"]));
+        let told = client.text(&format!("/receipts/{}", entry.position));
         std::fs::write(&receipt, told).expect("a file");
         let log = self.log_file().display().to_string();
         let genesis = &self.staff.institution.genesis;
@@ -745,8 +750,7 @@ impl Deployment {
     /// Checks that the server finds no discrepancy between the log and a network's chain.
     pub fn assert_reconciles(&mut self, network: Network) {
         let client = self.staff.security_officer();
-        let balance_deposits =
-            || client.get("/deposits?origin=balance").ok()["data"].as_array().map(Vec::len);
+        let balance_deposits = || client.list::<Deposit>("/deposits?origin=balance").len();
         let credited_before = balance_deposits();
         self.reconcile();
         let last = |status: &Value| {
@@ -760,8 +764,9 @@ impl Deployment {
         let status = client.wait("/reconciliation", TIMEOUT, |status| last(status) != last(&once));
         assert_eq!(status["surpluses"], json!([]), "{network} has more than the log");
         assert_eq!(balance_deposits(), credited_before, "{network} had more than the log");
-        let discrepancies = client.get("/discrepancies").ok();
-        assert_eq!(discrepancies["data"], json!([]), "the log and {network} differ");
+        let discrepancies = client.list::<DiscrepancyRow>("/discrepancies");
+        let kinds: Vec<_> = discrepancies.into_iter().map(|row| row.kind).collect();
+        assert!(kinds.is_empty(), "the log and {network} differ: {kinds:?}");
     }
 
     /// Makes the first proof of reserves: requests it, approves it, and exports the clients' files.
@@ -795,17 +800,17 @@ impl Deployment {
     }
 
     /// Opens a proof of reserves, and waits until it can be sealed. Returns its number.
-    fn open_reserves(&self) -> Value {
+    fn open_reserves(&self) -> u32 {
         let client = self.staff.security_officer();
         let proposal = json!({"subject": {"prove_reserves": {}}});
-        let request = client.post("/approvals", &proposal).ok();
-        self.staff.approve(&text(&request, "id"));
-        let is_ready = |epoch: &&Value| epoch["state"] == "committed" && epoch["unproven"] == 0;
-        let find = |epochs: &Value| epochs["data"].as_array()?.iter().find(is_ready).cloned();
+        let request: Approval = client.post("/approvals", &proposal).parse();
+        self.staff.approve(&request.id.to_string());
         // The server waits a minute before it requests missing signatures again.
         let timeout = TIMEOUT.saturating_mul(3);
-        let shown = client.wait("/reserves", timeout, |epochs| find(epochs).is_some());
-        find(&shown).expect("a proof")["epoch"].clone()
+        let page = client.wait_within("/reserves", timeout, |page: &ListPage<ReservesRow>| {
+            page.data.iter().any(can_be_sealed)
+        });
+        page.data.into_iter().find(can_be_sealed).expect("a proof").epoch
     }
 
     /// Runs the `reserves` command of a binary, and returns what it printed.
@@ -861,10 +866,21 @@ impl Deployment {
     }
 
     /// Requests, approves and confirms a withdrawal. Returns the transfer's details.
-    pub fn withdraw(&self, payment: &Withdrawal) -> Value {
+    pub fn withdraw(&self, payment: &Withdrawal) -> TransactionDetails {
         let transfer = self.staff.start_withdrawal(payment);
         self.settle(payment.custody.network, &transfer)
     }
+}
+
+/// Returns whether every wallet's key has signed for a proof of reserves that is still open.
+pub fn can_be_sealed(proof: &ReservesRow) -> bool {
+    proof.state == ReservesState::Committed && proof.unproven == Some(0)
+}
+
+/// Returns an entry for the allowlist.
+pub fn destination(network: Network, address: &str, label: &str) -> Destination {
+    let label = Label::try_from(label.to_owned()).expect("a label");
+    Destination { network, address: address.parse().expect("an address"), label, calls: Vec::new() }
 }
 
 /// Returns the address of a random key that is then discarded.

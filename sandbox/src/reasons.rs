@@ -1,6 +1,8 @@
 //! Matches the reasons in the API's responses.
 
-use serde_json::Value;
+use serde_json::{Value, json};
+use strongroom_api_types::RenderedReason;
+use strongroom_api_types::objects::Transaction;
 
 /// Returns whether `value` is or contains a reason with this code and at least these parameters.
 pub fn has_reason(value: &Value, code: &str, params: &Value) -> bool {
@@ -21,4 +23,14 @@ pub fn has_code(value: &Value, code: &str) -> bool {
 /// code, such as a node's or an HSM's.
 pub fn mentions(reason: &Value, fragment: &str) -> bool {
     reason["message"].as_str().is_some_and(|message| message.contains(fragment))
+}
+
+/// Returns why a transaction is waiting, if it is.
+pub fn state_reason(transaction: &Transaction) -> Option<&RenderedReason> {
+    transaction.unverified.as_ref()?.state_reason.as_ref()
+}
+
+/// Returns whether a transaction's state reason, or one of its causes, has this code.
+pub fn is_waiting_for(transaction: &Transaction, code: &str) -> bool {
+    has_code(&json!(state_reason(transaction)), code)
 }

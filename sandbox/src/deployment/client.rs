@@ -1,12 +1,15 @@
 //! A blocking REST client that authenticates with one user's API token.
 
+use std::any::type_name;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use serde::de::DeserializeOwned;
 use serde_json::Value;
+use strongroom_api_types::responses::{ListPage, LogHead};
 use uuid::Uuid;
 
-use crate::{journey::text, timeouts::scaled};
+use crate::{journey::TIMEOUT, timeouts::scaled};
 
 /// A response from the REST API.
 #[derive(Clone, Debug)]
@@ -24,14 +27,38 @@ impl ApiResponse {
         self.body
     }
 
+    /// Returns the body as one of the API's types. Panics if the request failed, or if the body
+    /// has another shape.
+    pub fn parse<T: DeserializeOwned>(self) -> T {
+        parse(&self.ok())
+    }
+
+    /// Like [`Self::parse`], but returns `None` if the request failed.
+    pub fn parse_if_ok<T: DeserializeOwned>(&self) -> Option<T> {
+        (200..300).contains(&self.status).then(|| parse(&self.body))
+    }
+
+    /// Returns the error code, if the response has one.
+    pub fn error_code(&self) -> Option<&str> {
+        self.body["code"].as_str()
+    }
+
     /// Returns the error code. Panics if the response has none.
     pub fn refused(&self) -> &str {
-        let code = self.body["code"].as_str();
-        code.unwrap_or_else(|| panic!("not refused: {} {}", self.status, self.body))
+        self.error_code().unwrap_or_else(|| panic!("not refused: {} {}", self.status, self.body))
     }
 }
 
+/// Converts JSON to one of the API's types. Panics with the JSON if it has another shape.
+pub fn parse<T: DeserializeOwned>(json: &Value) -> T {
+    T::deserialize(json).unwrap_or_else(|error| panic!("not {}: {error}: {json}", type_name::<T>()))
+}
+
 /// A blocking REST client for one user. Paths are relative to `/api/v1`, unless noted otherwise.
+///
+/// [`Self::read`], [`Self::list`] and [`Self::wait_for`] return the types of
+/// [`strongroom_api_types`]: an object if the route is public, and otherwise a row or a response.
+/// [`Self::get`] and [`Self::wait`] return JSON, for tests of the wire format.
 pub struct Client {
     http: reqwest::Client,
     runtime: tokio::runtime::Runtime,
@@ -75,19 +102,26 @@ impl Client {
         self.send(self.http.get(format!("{}/api/v1{path}", self.base)))
     }
 
-    /// Returns the rows of all pages of a list.
-    pub fn list(&self, path: &str) -> Vec<Value> {
+    /// Reads one object. Panics unless the request succeeds.
+    pub fn read<T: DeserializeOwned>(&self, path: &str) -> T {
+        self.get(path).parse()
+    }
+
+    /// Reads the items of all pages of a list.
+    pub fn list<T: DeserializeOwned>(&self, path: &str) -> Vec<T> {
         let path = format!("{path}{}limit=500", if path.contains('?') { '&' } else { '?' });
-        let mut rows = Vec::new();
-        let mut cursor = String::new();
-        loop {
-            let mut page = self.get(&format!("{path}{cursor}")).ok();
-            rows.append(page["data"].as_array_mut().expect("a list"));
-            if page["has_more"] != true {
-                return rows;
-            }
-            cursor = format!("&cursor={}", text(&page, "next_cursor"));
+        let mut page: ListPage<T> = self.read(&path);
+        let mut items = page.data;
+        while page.has_more {
+            page = self.read(&format!("{path}&cursor={}", page.next_cursor.expect("a cursor")));
+            items.append(&mut page.data);
         }
+        items
+    }
+
+    /// Returns the position of the log's newest entry.
+    pub fn log_head(&self) -> u64 {
+        self.read::<LogHead>("/log/head").position
     }
 
     /// Sends a GET request and returns the raw body. Panics unless the status is 200.
@@ -147,6 +181,31 @@ impl Client {
     pub fn delete(&self, path: &str) -> ApiResponse {
         let sent = self.send(self.http.delete(format!("{}/api/v1{path}", self.base)));
         sent.unwrap_or_else(|error| panic!("DELETE {path}: {error}"))
+    }
+
+    /// Polls one object until `done` accepts it, and returns it. Panics after [`TIMEOUT`].
+    pub fn wait_for<T: DeserializeOwned>(&self, path: &str, done: impl Fn(&T) -> bool) -> T {
+        self.wait_within(path, TIMEOUT, done)
+    }
+
+    /// Like [`Self::wait_for`], with another time limit.
+    pub fn wait_within<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        within: Duration,
+        done: impl Fn(&T) -> bool,
+    ) -> T {
+        parse(&self.wait(path, within, |body| done(&parse(body))))
+    }
+
+    /// Polls the first page of a list until `is_wanted` accepts an item, and returns that item.
+    pub fn wait_for_item<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        is_wanted: impl Fn(&T) -> bool,
+    ) -> T {
+        let page = self.wait_for(path, |page: &ListPage<T>| page.data.iter().any(&is_wanted));
+        page.data.into_iter().find(is_wanted).expect("the item")
     }
 
     /// Polls a path until `done` accepts the body, and returns that body. Panics with the last

@@ -3,13 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
+use strongroom_api_types::SanctionsListRow;
 use uuid::Uuid;
 
 use super::{Binaries, Deployment, Staff, binaries::run};
-use crate::{
-    journey::TIMEOUT,
-    regtest::process::{Process, free_port},
-};
+use crate::regtest::process::{Process, free_port};
 
 /// The address at which tests can install a sanctions oracle on the Ethereum node: a contract that
 /// reports whether an address is sanctioned.
@@ -124,9 +122,7 @@ impl ComplianceServer {
 
         let process = serve(&binaries, &directory);
         staff.require_sanctions_list("own");
-        let has_it =
-            |lists: &Value| lists["data"].as_array().is_some_and(|items| !items.is_empty());
-        staff.auditor().wait("/lists", TIMEOUT, has_it);
+        staff.auditor().wait_for_item("/lists", |_: &SanctionsListRow| true);
         let console = format!("http://localhost:{port}");
         Self { console, known_as, config, binaries, process: Some(process) }
     }

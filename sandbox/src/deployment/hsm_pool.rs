@@ -4,11 +4,11 @@
 
 use std::path::{Path, PathBuf};
 
-use serde_json::{Value, json};
+use serde_json::json;
+use strongroom_api_types::KeyRow;
 
 use super::{Hsm, SignerProcess, Staff};
-use crate::journey::{TIMEOUT, text};
-use crate::reasons::mentions;
+use crate::journey::is_proven;
 
 /// Recursively copies a token's directory, with all its objects.
 pub fn replicate(from: &Path, to: &Path) {
@@ -41,19 +41,18 @@ pub fn clone_hsm(original: &Hsm, to: &mut SignerProcess) {
 impl Staff {
     /// Creates a key in the first signer's HSM, copies it to the second's when that signer reports
     /// it missing, and returns the active key.
-    pub fn pool_key(&self, protocol: &str, [creator, copy]: [&SignerProcess; 2]) -> Value {
+    pub fn pool_key(&self, protocol: &str, [creator, copy]: [&SignerProcess; 2]) -> KeyRow {
         let participants = [&creator.id, &copy.id];
         let request = json!({"protocol": protocol, "threshold": 1, "participants": participants});
-        let path = format!("/keys/{}", text(&self.post_and_approve("/keys", &request), "key"));
+        let path = format!("/keys/{}", self.start_key(&request));
         let client = self.initiator();
-        client.wait(&path, TIMEOUT, |key| {
-            let waiting = &key["state_reason"];
-            mentions(waiting, "copy it from the HSM") && waiting["params"]["signer"] == *copy.id
+        client.wait_for(&path, |key: &KeyRow| {
+            key.state_reason.as_ref().is_some_and(|reason| {
+                reason.message.contains("copy it from the HSM")
+                    && reason.params.get("signer").is_some_and(|signer| *signer == *copy.id)
+            })
         });
         replicate(&token(creator), &token(copy));
-        client.wait(&path, TIMEOUT, |key| {
-            assert!(key["state"] != "failed", "the ceremony failed: {key}");
-            key["state"] == "active" && key["proof"] != "awaited"
-        })
+        client.wait_for(&path, is_proven)
     }
 }

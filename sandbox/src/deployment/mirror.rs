@@ -4,7 +4,8 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use serde_json::{Value, json};
+use serde_json::json;
+use strongroom_api_types::responses::{MirrorReport, MirrorState};
 use strongroom_domain::{
     NetworkClass,
     policy::{Policy, unobserved_networks},
@@ -15,7 +16,7 @@ use super::{
     write_private,
 };
 use crate::{
-    journey::{TIMEOUT, text},
+    journey::text,
     regtest::process::{Process, assert_free, free_port, request},
 };
 
@@ -339,24 +340,23 @@ impl Mirror {
     }
 
     /// Returns the response to `GET /api/v1/mirror`.
-    pub fn status(&self) -> Value {
-        self.client().get("/mirror").ok()
+    pub fn status(&self) -> MirrorReport {
+        self.client().read("/mirror")
     }
 
-    /// Waits until the mirror is `current`, `stale` or `halted`, and returns its status.
-    pub fn await_state(&self, state: &str) -> Value {
-        self.client().wait("/mirror", TIMEOUT, |status| status["state"] == state)
+    /// Waits until the mirror is in this state, and returns its status.
+    pub fn await_state(&self, state: MirrorState) -> MirrorReport {
+        self.client().wait_for("/mirror", |status: &MirrorReport| status.state == state)
     }
 
     /// Waits until the mirror is current and has all entries that the custody server has now.
     /// Returns their number.
     pub fn await_head(&self) -> u64 {
-        let head = Client::new(&self.custody_url, &self.auditor.token_file).get("/log/head").ok();
-        let position = head["position"].as_u64().expect("a position");
-        self.client().wait("/mirror", TIMEOUT, |status| {
-            status["state"] == "current" && status["log_position"].as_u64() >= Some(position)
+        let head = Client::new(&self.custody_url, &self.auditor.token_file).log_head();
+        self.client().wait_for("/mirror", |status: &MirrorReport| {
+            status.state == MirrorState::Current && status.log_position >= head
         });
-        position
+        head
     }
 }
 

@@ -39,7 +39,7 @@ mod transfers;
 
 pub use airgap::AirGappedHost;
 pub use binaries::{Binaries, output, run};
-pub use client::{ApiResponse, Client};
+pub use client::{ApiResponse, Client, parse};
 pub use compliance::{ComplianceServer, ORACLE};
 pub use gate::GateProcess;
 pub use hsm::Hsm;
@@ -55,10 +55,11 @@ pub use robbery::{Referee, Robbery};
 pub use server::ServerProcess;
 pub use signers::SignerProcess;
 pub use staff::Staff;
-pub use transfers::fee_paid;
+pub use transfers::{AttemptStage, fee_paid, txid};
 
 use std::path::{Path, PathBuf};
 
+use strongroom_api_types::responses::LogEntryPage;
 use strongroom_domain::Network;
 use tempfile::TempDir;
 
@@ -163,9 +164,8 @@ impl Deployment {
     /// Asserts that the process on the server's port serves our log, and so isn't an unrelated one.
     fn assert_ours(&self) {
         let institution = &self.staff.institution;
-        let first = self.staff.client(&institution.auditor).get("/log/entries?limit=1").ok();
-        let leaf = &first["items"][0]["leaf"];
-        assert_eq!(*leaf, institution.genesis.as_str(), "wrong server at {}", self.staff.url);
+        let first: LogEntryPage = self.staff.auditor().read("/log/entries?limit=1");
+        assert_eq!(first.items[0].leaf, institution.genesis, "wrong server at {}", self.staff.url);
     }
 
     /// Stops the server, calls `meanwhile`, and starts the server again. A running observer is

@@ -3,12 +3,14 @@
 
 use std::path::{Path, PathBuf};
 
-use serde_json::{Value, json};
+use serde_json::json;
+use strongroom_api_types::PriceRow;
+use strongroom_api_types::responses::ListPage;
 use strongroom_domain::Network;
 
 use super::{Binaries, Deployment, ServerProcess};
 use crate::{
-    journey::{TIMEOUT, text},
+    journey::text,
     regtest::{process::Process, serve_json},
 };
 
@@ -68,8 +70,8 @@ impl Deployment {
         self.staff.enact(policy);
         prices.feed(&self.server);
         self.restart_server(|_| ());
-        let has_all = |page: &Value| page["data"].get(prices.count - 1).is_some();
-        self.staff.auditor().wait("/prices", TIMEOUT, has_all);
+        let has_all = |page: &ListPage<PriceRow>| page.data.len() >= prices.count;
+        self.staff.auditor().wait_for("/prices", has_all);
         prices
     }
 }

@@ -10,8 +10,9 @@ use serde_json::{Value, json};
 use strongroom_domain::Network;
 
 use super::{Deployment, Networks, binaries::run, write_private};
+use crate::deployment::txid;
 use crate::installed::repository_file;
-use crate::journey::{CustodyAccount, Withdrawal, amounts, text};
+use crate::journey::{CustodyAccount, Withdrawal, amounts};
 use crate::regtest::{RpcFault, process::bound_to_us, rpc, serve_json};
 
 const LITECOIN: Network = Network::LITECOIN_REGTEST;
@@ -59,7 +60,7 @@ impl Robbery {
         // replay.
         let (_, amount, max_fee) = amounts(LITECOIN);
         let payment = Withdrawal { custody: attacker, destination, amount, max_fee };
-        let paid = text(&strongroom.withdraw(&payment)["transaction"], "txid");
+        let paid = txid(&strongroom.withdraw(&payment)).to_owned();
         let referee =
             Referee::watch(&strongroom.networks, &[&victim, &payment.custody], &paid, &ether);
 

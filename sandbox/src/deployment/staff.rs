@@ -5,13 +5,13 @@ use std::path::Path;
 use anyhow::anyhow;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use strongroom_domain::Network;
+use strongroom_api_types::objects::Approval;
+use strongroom_api_types::responses::{Alert, KeyRequested};
+use strongroom_api_types::{PolicyRow, RenderedReason, SignerRow, SignerState};
+use strongroom_domain::{KeyId, Network, policy::Policy};
 
 use super::{Binaries, Client, Institution, User, binaries::output};
-use crate::{
-    journey::{TIMEOUT, text},
-    reasons::has_code,
-};
+use crate::{journey::text, reasons::has_code};
 
 /// The file in a deployment's directory that [`Staff::save`] writes.
 const FILE: &str = "staff.json";
@@ -115,30 +115,55 @@ impl Staff {
         response
     }
 
-    /// Returns the policy in force, for the caller to edit and pass to [`Self::enact`].
+    /// Proposes `subject` as the initiator, and approves it.
+    pub fn propose_and_approve(&self, subject: &Value) {
+        let response = self.initiator().post("/approvals", &json!({ "subject": subject }));
+        self.approve(&response.parse::<Approval>().id.to_string());
+    }
+
+    /// Requests a key with this body of `POST /keys`, and approves it. Returns its ID without
+    /// waiting for the ceremony.
+    pub fn start_key(&self, request: &Value) -> KeyId {
+        let requested: KeyRequested = self.initiator().post("/keys", request).parse();
+        self.approve(&requested.proposal.to_string());
+        requested.key
+    }
+
+    /// Returns the policy in force.
+    pub fn current_policy(&self) -> Policy {
+        self.initiator().read::<PolicyRow>("/policy").policy
+    }
+
+    /// Edits the policy in force, and [enacts](Self::enact) the result.
+    pub fn change_policy(&self, edit: impl FnOnce(&mut Policy)) {
+        let mut policy = self.current_policy();
+        edit(&mut policy);
+        self.enact(json!(policy));
+    }
+
+    /// Returns the policy in force as JSON, for the caller to edit and pass to [`Self::enact`].
     pub fn policy(&self) -> Value {
         self.initiator().get("/policy").ok()["policy"].take()
     }
 
     /// Proposes and approves the retirement of a signer that holds no key.
     pub fn retire_signer(&self, signer: &str) {
-        let subject = json!({ "signers": { "retire": { "signer": signer } } });
-        self.post_and_approve("/approvals", &json!({ "subject": subject }));
+        self.propose_and_approve(&json!({ "signers": { "retire": { "signer": signer } } }));
     }
 
     /// Waits until the server is connected to an enrolled signer.
     pub fn await_signer(&self, signer: &str) {
-        self.initiator().wait("/signers", TIMEOUT, |page| {
-            let mut rows = page["data"].as_array().expect("a list").iter();
-            rows.any(|row| row["signer"] == signer && row["state"] == "active")
+        self.initiator().wait_for_item("/signers", |row: &SignerRow| {
+            row.signer.to_string() == signer && row.state == SignerState::Active
         });
     }
 
     /// Waits for an alert whose reason, or one of its causes, has this code. Returns its reason.
-    pub fn await_alert(&self, code: &str) -> Value {
-        let alerts = self.initiator().wait("/alerts", TIMEOUT, |alerts| has_code(alerts, code));
-        let mut reasons =
-            alerts.as_array().expect("a list").iter().map(|alert| &alert["unverified"]["reason"]);
-        reasons.find(|reason| has_code(reason, code)).expect("the alert").clone()
+    pub fn await_alert(&self, code: &str) -> RenderedReason {
+        let is_wanted = |alert: &Alert| has_code(&json!(alert.unverified.reason), code);
+        let alerts = self
+            .initiator()
+            .wait_for("/alerts", |alerts: &Vec<Alert>| alerts.iter().any(is_wanted));
+        alerts.into_iter().find(is_wanted).expect("the alert").unverified.reason
     }
 }

@@ -1,10 +1,23 @@
 //! Funded wallets, and the steps that drive a withdrawal from its request to its final state.
 
 use serde_json::{Value, json};
+use strongroom_api_types::objects::{Account, Transaction};
+use strongroom_api_types::{AttemptRow, TransactionDetails};
 use strongroom_domain::Network;
 
 use super::{Deployment, Staff};
-use crate::journey::{CustodyAccount, TIMEOUT, Withdrawal, amounts, text};
+use crate::journey::{CustodyAccount, Withdrawal, amounts};
+
+/// How far an attempt has come.
+#[derive(Clone, Copy, Debug)]
+pub enum AttemptStage {
+    /// Signers may sign it.
+    Authorized,
+    /// The log has its signed transaction.
+    Signed,
+    /// A node has accepted it.
+    Broadcast,
+}
 
 impl CustodyAccount {
     /// Returns a withdrawal from this account, with the network's default max fee.
@@ -81,10 +94,8 @@ impl Deployment {
     /// Completes a withdrawal, and returns the IDs of the signers that signed it.
     pub fn withdraw_and_list_signers(&self, withdrawal: &Withdrawal) -> Vec<String> {
         let details = self.withdraw(withdrawal);
-        let mut attempts = details["attempts"].as_array().expect("a list").iter();
-        let signed =
-            attempts.rfind(|attempt| attempt["raw"].is_string()).expect("a signed attempt");
-        serde_json::from_value(signed["signers"].clone()).expect("signer IDs")
+        let signed = details.attempts.iter().rfind(|attempt| attempt.raw.is_some());
+        signed.expect("a signed attempt").signers.iter().map(ToString::to_string).collect()
     }
 }
 
@@ -97,7 +108,9 @@ impl Staff {
 
     /// Like [`Self::start_withdrawal`], for any body of `POST /transactions`.
     pub fn start_transfer(&self, request: &Value) -> String {
-        text(&self.post_and_approve("/transactions", request), "id")
+        let transaction: Transaction = self.initiator().post("/transactions", request).parse();
+        self.approve(&transaction.approval_id.expect("an approval request").to_string());
+        transaction.id.to_string()
     }
 
     /// Proposes and approves a higher max fee for a stuck transfer.
@@ -118,26 +131,39 @@ impl Staff {
     }
 
     /// Waits until a transfer's details satisfy `condition`, and returns them.
-    pub fn await_transfer(&self, transfer: &str, condition: impl Fn(&Value) -> bool) -> Value {
-        self.initiator().wait(&format!("/transactions/{transfer}/details"), TIMEOUT, condition)
+    pub fn await_transfer(
+        &self,
+        transfer: &str,
+        condition: impl Fn(&TransactionDetails) -> bool,
+    ) -> TransactionDetails {
+        self.initiator().wait_for(&format!("/transactions/{transfer}/details"), condition)
     }
 
-    /// Waits until an attempt has a field such as `broadcast_at`, and returns it. Attempts are
-    /// numbered from 1.
-    pub fn await_attempt(&self, transfer: &str, number: usize, field: &str) -> Value {
-        let has_field = |details: &Value| !details["attempts"][number - 1][field].is_null();
-        self.await_transfer(transfer, has_field)["attempts"][number - 1].take()
+    /// Waits until an attempt has reached a stage, and returns it. Attempts are numbered from 1.
+    pub fn await_attempt(&self, transfer: &str, number: usize, stage: AttemptStage) -> AttemptRow {
+        let has_reached = |details: &TransactionDetails| {
+            details.attempts.get(number - 1).is_some_and(|attempt| match stage {
+                AttemptStage::Authorized => true,
+                AttemptStage::Signed => attempt.signed_at.is_some(),
+                AttemptStage::Broadcast => attempt.broadcast_at.is_some(),
+            })
+        };
+        self.await_transfer(transfer, has_reached).attempts.remove(number - 1)
     }
 
     /// Waits until an account's available balance is exactly `amount`.
     pub fn await_available(&self, account: &str, amount: u128) {
-        self.initiator().wait(&format!("/accounts/{account}"), TIMEOUT, |response| {
-            response["available"] == amount.to_string().as_str()
-        });
+        let path = format!("/accounts/{account}");
+        self.initiator().wait_for(&path, |account: &Account| account.available.units() == amount);
     }
 }
 
 /// Returns the fee in a finished transfer's details, in base units.
-pub fn fee_paid(details: &Value) -> u128 {
-    text(&details["transaction"], "fee").parse().expect("an amount")
+pub fn fee_paid(details: &TransactionDetails) -> u128 {
+    details.transaction.fee.expect("a finished transfer").units()
+}
+
+/// Returns the txid in a signed transfer's details.
+pub fn txid(details: &TransactionDetails) -> &str {
+    details.transaction.txid.as_ref().expect("a signed transfer").as_str()
 }

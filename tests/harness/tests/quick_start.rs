@@ -14,6 +14,8 @@ use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use serde_json::json;
+use strongroom_api_types::TransferState;
+use strongroom_api_types::objects::{Approval, Transaction};
 use strongroom_harness::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{Binaries, demo::DemoStaff};
 use strongroom_sandbox::journey::{TIMEOUT, text};
@@ -149,12 +151,12 @@ fn a_guest_sees_the_dashboards(output: &str) {
 /// The bots have left the tour's last withdrawal, and every other vote of hers, to Alice.
 fn only_the_visitor_votes_as_alice(demo: &DemoStaff) {
     let (api, alice) = (demo.staff.auditor(), &demo.staff.institution.approvers[2]);
-    for approval in api.list("/approvals") {
-        assert!(!approval["votes"].to_string().contains(&alice.id), "{approval}");
+    for Approval { id, votes, .. } in api.list("/approvals") {
+        assert!(votes.iter().all(|vote| vote.approver_id.to_string() != alice.id), "{id}");
     }
-    let pending = &api.list("/transactions?state=pending_approval")[0];
-    demo.staff.approve_as(alice, &text(pending, "approval_id")).unwrap();
-    demo.staff.await_state(&text(pending, "id"), &["confirmed"]);
+    let pending: &Transaction = &api.list("/transactions?state=pending_approval")[0];
+    demo.staff.approve_as(alice, &pending.approval_id.unwrap().to_string()).unwrap();
+    demo.staff.await_state(&pending.id.to_string(), &[TransferState::Confirmed]);
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use serde_json::{Value, json};
+use strongroom_api_types::TransferState;
 use strongroom_domain::Network;
 use strongroom_eventlog::Digest;
 use strongroom_sandbox::deployment::{Binaries, Deployment, Networks, ServerProcess};
@@ -30,7 +31,7 @@ fn a_standby_server_takes_over_and_finishes_payments() {
     let payments =
         strongroom.prepare_withdrawals::<4>(NETWORK, 2).map(|payment| payment.divided_by(10));
     let whole = strongroom.withdraw(&payments[0]);
-    assert_eq!(whole["transaction"]["state"], "confirmed");
+    assert_eq!(whole.transaction.state, TransferState::Confirmed);
 
     let directory = strongroom.root.join("standby");
     let mut second = strongroom.server.copy_to(&directory);

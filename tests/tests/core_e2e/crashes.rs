@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
+use strongroom_api_types::TransferState;
 use strongroom_domain::{FundsModel, Network};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{
@@ -226,7 +227,7 @@ fn the_server_is_killed_at_every_step(network: Network) {
     let (transfer, proposal) = walk.ask();
     walk.strongroom.signal_signers("STOP");
     walk.strongroom.staff.approve(&proposal);
-    walk.strongroom.staff.await_state(&transfer, &["signing"]);
+    walk.strongroom.staff.await_state(&transfer, &[TransferState::Signing]);
     walk.kill_server();
     walk.strongroom.signal_signers("CONT");
     walk.start_server();
@@ -291,18 +292,22 @@ fn signed_and_later(walk: &mut CrashWalk) {
     // After the broadcast is in the log.
     let (transfer, proposal) = walk.ask();
     walk.strongroom.staff.approve(&proposal);
-    walk.strongroom.staff.await_state(&transfer, &["broadcast", "confirmed"]);
+    walk.strongroom
+        .staff
+        .await_state(&transfer, &[TransferState::Broadcast, TransferState::Confirmed]);
     walk.restart_server();
     walk.settle(&transfer);
 
     // The payment becomes final while the server is stopped.
     let (transfer, proposal) = walk.ask();
     walk.strongroom.staff.approve(&proposal);
-    walk.strongroom.staff.await_state(&transfer, &["broadcast", "confirmed"]);
+    walk.strongroom
+        .staff
+        .await_state(&transfer, &[TransferState::Broadcast, TransferState::Confirmed]);
     walk.kill_server();
     walk.strongroom.networks.mine(network, CONFIRMED_DEPTH);
     walk.start_server();
-    walk.strongroom.staff.await_state(&transfer, &["confirmed"]);
+    walk.strongroom.staff.await_state(&transfer, &[TransferState::Confirmed]);
 }
 
 /// Takes a withdrawal as far as its signature, and leaves the node paused.
@@ -310,10 +315,10 @@ fn signed_but_not_broadcast(walk: &mut CrashWalk) -> String {
     let (transfer, proposal) = walk.ask();
     walk.strongroom.signal_signers("STOP");
     walk.strongroom.staff.approve(&proposal);
-    walk.strongroom.staff.await_state(&transfer, &["signing"]);
+    walk.strongroom.staff.await_state(&transfer, &[TransferState::Signing]);
     walk.node("STOP");
     walk.strongroom.signal_signers("CONT");
-    walk.strongroom.staff.await_state(&transfer, &["signed"]);
+    walk.strongroom.staff.await_state(&transfer, &[TransferState::Signed]);
     transfer
 }
 
@@ -382,7 +387,7 @@ fn each_signer_is_killed_while_it_signs(network: Network, signers: &[usize]) {
         let (transfer, proposal) = walk.ask();
         walk.strongroom.signers[*signer].signal("STOP");
         walk.strongroom.staff.approve(&proposal);
-        walk.strongroom.staff.await_state(&transfer, &["signing"]);
+        walk.strongroom.staff.await_state(&transfer, &[TransferState::Signing]);
         back(&mut walk);
         walk.settle(&transfer);
 
@@ -429,8 +434,11 @@ fn two_of_three_signers_sign_and_one_alone_waits() {
         let lost = signers["data"].as_array().unwrap().iter();
         lost.filter(|signer| signer["state"] == "unreachable").count() == 2
     });
-    let waiting = walk.strongroom.staff.await_state(&transfer, &["approved", "signing"]);
-    assert!(waiting["transaction"]["txid"].is_null(), "{waiting}");
+    let waiting = walk
+        .strongroom
+        .staff
+        .await_state(&transfer, &[TransferState::Approved, TransferState::Signing]);
+    assert_eq!(waiting.transaction.txid, None);
     walk.strongroom.signers[0].start();
     walk.settle(&transfer);
     walk.each_payee_was_paid_once();

@@ -2,18 +2,17 @@
 //! and from the same address after one is replaced. Everything goes through REST, with real
 //! processes and anvil.
 
-use serde_json::{Value, json};
+use serde_json::json;
+use strongroom_api_types::{TransactionDetails, TransferState};
 use strongroom_domain::Network;
 use strongroom_domain::key::Protocol;
-use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::deployment::{Deployment, Networks, txid};
 use strongroom_sandbox::journey::{TIMEOUT, Withdrawal, amounts, text};
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
 
-fn signers(story: &Value) -> Vec<String> {
-    let last = story["attempts"].as_array().unwrap().last().unwrap();
-    let signers = last["signers"].as_array().unwrap().iter();
-    signers.map(|signer| signer.as_str().unwrap().to_owned()).collect()
+fn signers(details: &TransactionDetails) -> Vec<String> {
+    details.attempts.last().unwrap().signers.iter().map(ToString::to_string).collect()
 }
 
 #[test]
@@ -29,8 +28,8 @@ fn shares_pay_on_ethereum_after_a_signer_was_killed() {
     let payment = Withdrawal { custody: custody.clone(), destination, amount, max_fee };
     let paid = strongroom.withdraw(&payment);
     // The chain has recovered the wallet's address from the signature.
-    let sent = |story: &Value| {
-        let id = text(&story["transaction"], "txid");
+    let sent = |details: &TransactionDetails| {
+        let id = txid(details);
         let seen = strongroom.networks.ethereum.must("eth_getTransactionByHash", json!([id]));
         text(&seen, "from").to_lowercase()
     };
@@ -40,11 +39,11 @@ fn shares_pay_on_ethereum_after_a_signer_was_killed() {
     let (transfer, proposal) = strongroom.staff.request_withdrawal(&payment);
     strongroom.signers[0].signal("STOP");
     strongroom.staff.approve(&proposal);
-    strongroom.staff.await_state(&transfer, &["signing"]);
+    strongroom.staff.await_state(&transfer, &[TransferState::Signing]);
     strongroom.signers[0].kill();
-    let story = strongroom.settle(NETWORK, &transfer);
-    assert_eq!(sent(&story), custody.address.to_lowercase());
-    assert!(!signers(&story).contains(&strongroom.staff.signers[0]), "{story}");
+    let details = strongroom.settle(NETWORK, &transfer);
+    assert_eq!(sent(&details), custody.address.to_lowercase());
+    assert!(!signers(&details).contains(&strongroom.staff.signers[0]), "{:?}", signers(&details));
 
     // The first signer comes back with its share, and signs while the second is down.
     strongroom.signers[0].start();
@@ -64,9 +63,9 @@ fn shares_pay_on_ethereum_after_a_signer_was_killed() {
         key["change"].is_null() && key["proof"] != "awaited" && key["epoch"] != 1
     });
     strongroom.signers[0].kill();
-    let story = strongroom.withdraw(&payment);
-    assert_eq!(sent(&story), custody.address.to_lowercase());
-    assert!(signers(&story).contains(joins), "{story}");
+    let details = strongroom.withdraw(&payment);
+    assert_eq!(sent(&details), custody.address.to_lowercase());
+    assert!(signers(&details).contains(joins), "{:?}", signers(&details));
     strongroom.signers[0].start();
     strongroom.audit_and_stop();
 }

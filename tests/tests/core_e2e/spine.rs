@@ -10,7 +10,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use strongroom_sandbox::deployment::{Deployment, Networks, SignerProcess};
+use strongroom_sandbox::deployment::{Deployment, Networks, SignerProcess, txid};
 use strongroom_sandbox::journey::{Withdrawal, amounts, new_idempotency_key, text};
 use strongroom_signer_testkit::shares::{Opened, open_shares};
 
@@ -188,8 +188,8 @@ fn one_withdrawal_on_each_chain_from_request_to_proof() {
         heard.push(repeated_requests_get_the_same_transaction(&strongroom, &payment));
         heard.push(an_auditor_cannot_request_payments(&strongroom, &payment));
         let confirmed = strongroom.withdraw(&payment);
-        assert!(strongroom.is_on_chain(*network, &text(&confirmed["transaction"], "txid")));
-        let transfer = text(&confirmed["transaction"], "id");
+        assert!(strongroom.is_on_chain(*network, txid(&confirmed)));
+        let transfer = confirmed.transaction.id.to_string();
         let (file, proven) = strongroom.receipt(&transfer, "transfer.confirmed");
         assert!(proven.contains("transfer.confirmed") && proven.contains(&transfer), "{proven}");
         assert!(proven.matches("witness       ").count() >= 3, "three of four signers: {proven}");

@@ -78,7 +78,7 @@ fn a_signer_with_another_build_works_once_it_is_admitted() {
     update(&mut strongroom, 1, &new_file);
     wait_for_alerts(&strongroom, 2);
     let transfer = strongroom.staff.start_withdrawal(&payment);
-    assert_eq!(strongroom.staff.await_alert("too_few_admitted_builds")["params"]["admitted"], 1);
+    assert_eq!(strongroom.staff.await_alert("too_few_admitted_builds").params["admitted"], 1);
 
     admit(&strongroom, &json!({&old: "release 1", &new: "release 2"}));
     strongroom.settle(payment.custody.network, &transfer);

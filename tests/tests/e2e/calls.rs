@@ -6,16 +6,14 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
+use strongroom_api_types::TransferState;
 use strongroom_domain::{AccountId, Asset, Network};
+use strongroom_sandbox::deployment::{Deployment, Networks, Staff};
 use strongroom_sandbox::journey::{
     CONFIRMED_DEPTH, CustodyAccount, FINALIZED_DEPTH, TIMEOUT, text,
 };
 use strongroom_sandbox::regtest::{
     Anvil, COIN, ISSUED_COIN, Mode, ROUTER, STAKING_POOL, VAULT, WRAPPED_ETHER,
-};
-use strongroom_sandbox::{
-    deployment::{Deployment, Networks, Staff},
-    reasons::mentions,
 };
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
@@ -201,7 +199,7 @@ impl Contracts {
         let call = self.begin_deposit();
         self.node.mine(CONFIRMED_DEPTH);
         self.staff.await_reason_mentioning(&call, "the vault is paused");
-        assert!(mentions(&self.staff.await_alert("call_would_fail"), "the vault is paused"));
+        assert!(self.staff.await_alert("call_would_fail").message.contains("the vault is paused"));
         assert_eq!(self.allowance("vault"), 100 * DOLLAR);
         call
     }
@@ -409,14 +407,14 @@ fn a_reverted_call_costs_its_fee(contracts: &Contracts) {
     let ether_before = staff.available(&contracts.fund.account);
     let call = contracts.begin_deposit();
     contracts.node.mine(1);
-    staff.await_state(&call, &["broadcast"]);
+    staff.await_state(&call, &[TransferState::Broadcast]);
     contracts.node.behave_now(&contracts.addresses["vault"], Mode::Paused);
     // The allowance ends at once, although the call fails only when its block is finalized.
     contracts.finish_call(&call, "broadcast");
     assert_eq!(contracts.allowance("vault"), 0);
     staff.await_reason(&call, "execution_rejected");
     contracts.node.mine(FINALIZED_DEPTH);
-    staff.await_state(&call, &["failed"]);
+    staff.await_state(&call, &[TransferState::Failed]);
     contracts.await_books();
     assert!(staff.available(&contracts.fund.account) < ether_before);
 }
@@ -430,7 +428,7 @@ fn what_a_contract_did_not_take_returns_as_a_balance_deposit() {
     let call = contracts.begin_deposit();
     contracts.finish_call(&call, "broadcast");
     let alert = contracts.staff.await_alert("call_took_unapproved_tokens");
-    assert_eq!(alert["params"]["taken"][0]["amount"], (50 * DOLLAR).to_string());
+    assert_eq!(alert.params["taken"][0]["amount"], (50 * DOLLAR).to_string());
     assert_eq!(contracts.allowance("vault"), 0);
 
     contracts.node.behave(&contracts.addresses["vault"], Mode::Usual);
@@ -440,11 +438,11 @@ fn what_a_contract_did_not_take_returns_as_a_balance_deposit() {
     contracts.staff.await_reason_with_params(
         &call,
         "call_took_unapproved_tokens",
-        &alert["params"],
+        &json!(alert.params),
     );
 
     contracts.node.mine(FINALIZED_DEPTH);
-    contracts.staff.await_state(&call, &["confirmed"]);
+    contracts.staff.await_state(&call, &[TransferState::Confirmed]);
     strongroom.reconcile();
     contracts.await_available(&contracts.fund, "usdc", 850 * DOLLAR);
     contracts.assert_reconciled();
@@ -495,7 +493,7 @@ fn an_unwrap_shares_its_block(contracts: &Contracts) {
         contracts.staff.start_transfer(&token_payment),
     ];
     for transfer in &transfers {
-        contracts.staff.await_state(transfer, &["broadcast"]);
+        contracts.staff.await_state(transfer, &[TransferState::Broadcast]);
     }
     contracts.node.fund(&fund.address, ETHER / 7);
     contracts.node.mine(1);
@@ -532,7 +530,10 @@ fn the_server_is_killed_while_an_allowance_stands(
     contracts.node.mine(CONFIRMED_DEPTH);
     assert_eq!(contracts.allowance("vault"), 100 * DOLLAR);
     strongroom.server.start();
-    contracts.staff.await_state(&call, &["signing", "signed", "broadcast"]);
+    contracts.staff.await_state(
+        &call,
+        &[TransferState::Signing, TransferState::Signed, TransferState::Broadcast],
+    );
     strongroom.server.kill();
     contracts.node.mine(CONFIRMED_DEPTH);
     strongroom.server.start();

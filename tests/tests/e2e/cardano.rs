@@ -3,8 +3,8 @@
 //! it is credited as two deposits.
 
 use strongroom_domain::{Asset, Network, key::Protocol};
-use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, MIN_UTXO_LOVELACE, Withdrawal, amounts, text};
+use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid, txid};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, MIN_UTXO_LOVELACE, Withdrawal, amounts};
 
 const NETWORK: Network = Network::CARDANO_PREPROD;
 const DEPOSITED: u128 = 5_000_000;
@@ -38,8 +38,8 @@ fn shares_and_hsms_pay_ada_from_several_clients_addresses() {
         let account = custody.account.clone();
         let payment = Withdrawal { custody, destination: destination.clone(), amount, max_fee };
         let confirmed = strongroom.withdraw(&payment);
-        let id = text(&confirmed["transaction"], "txid");
-        assert!(strongroom.is_on_chain(NETWORK, &id));
+        let id = txid(&confirmed);
+        assert!(strongroom.is_on_chain(NETWORK, id));
         assert_eq!(strongroom.networks.cardano().balance(&destination, "lovelace"), amount);
         let fee = fee_paid(&confirmed);
         assert_eq!(strongroom.staff.available(&account), 2 * deposit - amount - fee);
@@ -66,7 +66,7 @@ fn a_utxo_with_ada_and_a_token_is_two_deposits() {
 
     let payment = Withdrawal { custody, destination, amount: PAID, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, token);
-    assert_eq!(text(&confirmed["transaction"], "fee_account_id"), house.account);
+    assert_eq!(confirmed.transaction.fee_account_id.to_string(), house.account);
     let node = strongroom.networks.cardano();
     assert_eq!(node.balance(&payment.destination, UNIT), PAID);
     let along = node.balance(&payment.destination, "lovelace");

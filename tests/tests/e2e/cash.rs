@@ -5,7 +5,7 @@
 use serde_json::json;
 use strongroom_domain::Network;
 use strongroom_domain::key::Protocol;
-use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::deployment::{Deployment, Networks, txid};
 use strongroom_sandbox::journey::{Withdrawal, amounts, text};
 
 const NETWORK: Network = Network::BITCOIN_CASH_REGTEST;
@@ -25,7 +25,7 @@ fn shares_and_hsms_pay_bitcoin_cash_and_never_spend_cashtokens() {
         let destination = destination.clone();
         let payment = Withdrawal { custody, destination, amount, max_fee };
         let paid = strongroom.withdraw(&payment);
-        assert!(strongroom.is_on_chain(NETWORK, &text(&paid["transaction"], "txid")));
+        assert!(strongroom.is_on_chain(NETWORK, txid(&paid)));
         // The whole remaining balance, which is change.
         let amount = strongroom.staff.available(&account);
         assert!(amount < deposit - payment.amount && amount >= deposit - payment.amount - max_fee);
@@ -47,7 +47,7 @@ fn a_full_node_of_bitcoin_cash_accepts_payments() {
     // The second payment spends the change of the first.
     for _ in 0..2 {
         let paid = strongroom.withdraw(&payment);
-        assert!(strongroom.is_on_chain(NETWORK, &text(&paid["transaction"], "txid")));
+        assert!(strongroom.is_on_chain(NETWORK, txid(&paid)));
     }
     strongroom.assert_reconciles(NETWORK);
     strongroom.audit_and_stop();

@@ -3,6 +3,7 @@
 use std::{fs, path::Path};
 
 use serde_json::{Value, json};
+use strongroom_api_types::TransferState;
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, text};
@@ -50,7 +51,7 @@ fn a_halt_without_the_server_stops_an_approved_withdrawal_until_a_quorum_lifts_i
     // Without signers the withdrawal is approved, but not signed.
     strongroom.signal_signers("STOP");
     let transfer = strongroom.staff.start_withdrawal(&payment);
-    strongroom.staff.await_state(&transfer, &["signing"]);
+    strongroom.staff.await_state(&transfer, &[TransferState::Signing]);
     strongroom.server.kill();
     strongroom.signal_signers("CONT");
     let halted = halt(&strongroom, &config, &["--reason", "the server lies"]).unwrap();
@@ -64,7 +65,7 @@ fn a_halt_without_the_server_stops_an_approved_withdrawal_until_a_quorum_lifts_i
     // The server learns of the halt only from the signers.
     strongroom.server.start();
     let alert = strongroom.staff.await_alert("signers_halted");
-    assert!(alert.to_string().contains("the server lies"), "{alert}");
+    assert!(json!(alert).to_string().contains("the server lies"), "{alert:?}");
     let id = text(&officer.get("/halts").ok()[0], "halt");
     assert!(halted.contains(&id), "{halted}");
     let request = strongroom.staff.request(&payment);
@@ -79,8 +80,8 @@ fn a_halt_without_the_server_stops_an_approved_withdrawal_until_a_quorum_lifts_i
         .unwrap();
     assert!(lifts.status.success(), "{lifts:?}");
     let [lift]: [Value; 1] = serde_json::from_slice(&lifts.stdout).expect("one proposal");
-    let story = strongroom.staff.await_reason(&transfer, "emergency_halt_in_force");
-    assert_eq!(story["transaction"]["state"], "signing", "{story}");
+    let details = strongroom.staff.await_reason(&transfer, "emergency_halt_in_force");
+    assert_eq!(details.transaction.state, TransferState::Signing);
 
     strongroom.staff.approve(&text(&lift, "id"));
     strongroom.settle(NETWORK, &transfer);

@@ -1,14 +1,14 @@
 //! Every EVM network works like Ethereum. anvil serves as the node, with each network's chain ID.
 //! Also covers withdrawals to contracts, and of entire balances.
 
-use serde_json::{Value, json};
+use serde_json::json;
 use strongroom_domain::{
     Amount, Asset, Network,
     key::Protocol,
     policy::{Approvals, MaxFee, Policy},
 };
 use strongroom_domain_testkit::genesis::{quorum, rule};
-use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid, txid};
 use strongroom_sandbox::journey::{Withdrawal, amounts, text};
 use strongroom_sandbox::regtest::{Anvil, COIN};
 
@@ -21,7 +21,7 @@ fn native_asset_and_tokens_are_paid_on(network: Network) {
     let custody = &payment.custody;
     let (deposit, amount, max_fee) = amounts(network);
     let confirmed = strongroom.withdraw(&payment);
-    assert!(strongroom.is_on_chain(network, &text(&confirmed["transaction"], "txid")));
+    assert!(strongroom.is_on_chain(network, txid(&confirmed)));
     let left = || {
         let left = strongroom.staff.available(&custody.account);
         let request = json!([custody.address, "latest"]);
@@ -171,7 +171,7 @@ fn a_contract_is_paid_with_the_gas_that_it_needs() {
     assert!(approval_message.contains("Contract:     yes"), "{approval_message}");
     strongroom.staff.approve(&proposal);
     let confirmed = strongroom.settle(DEV, &transfer);
-    assert_eq!(text(&confirmed["transaction"], "paid"), amount.to_string());
+    assert_eq!(confirmed.transaction.paid.unwrap().units(), amount);
     strongroom.audit_and_stop();
 }
 
@@ -185,17 +185,16 @@ fn a_whole_balance_is_paid_less_the_fee() {
     request["subtract_fee"] = json!(true);
     let response = strongroom.staff.post_and_approve("/transactions", &request);
     let confirmed = strongroom.settle(DEV, &text(&response, "id"));
-    let units = |object: &Value, field: &str| text(object, field).parse::<u128>().unwrap();
-    let paid = units(&confirmed["transaction"], "paid");
-    let fee = units(&confirmed["transaction"], "fee");
+    let paid = confirmed.transaction.paid.unwrap().units();
+    let fee = fee_paid(&confirmed);
     // The withdrawal subtracts the most that its transaction can cost. The unspent part stays in
     // the account.
-    assert_eq!(paid, amount - units(&confirmed["attempts"][0], "fee"));
-    let read = &confirmed["attempts"][0]["effect"];
+    let attempt = &confirmed.attempts[0];
+    assert_eq!(paid, amount - attempt.fee.units());
     let pays =
         json!({ "asset": "ethereum-dev/eth", "to": destination, "amount": paid.to_string() });
-    let effect = json!({ "payments": [pays], "cost": confirmed["attempts"][0]["fee"] });
-    assert_eq!(*read, effect, "what the server read in the transaction");
+    let effect = json!({ "payments": [pays], "cost": attempt.fee });
+    assert_eq!(json!(attempt.effect), effect, "what the server read in the transaction");
     let balance =
         strongroom.networks.ethereum.must("eth_getBalance", json!([destination, "latest"]));
     assert_eq!(balance, json!(format!("{paid:#x}")));

@@ -5,6 +5,8 @@
 use std::time::SystemTime;
 
 use serde_json::{Value, json};
+use strongroom_api_types::TransferState;
+use strongroom_api_types::objects::Account;
 use strongroom_domain::{Date, Network};
 use strongroom_harness::auto_approvers::{Orders, serve_orders};
 use strongroom_sandbox::deployment::demo::{Demo, DemoOptions};
@@ -41,7 +43,7 @@ fn an_exchange_pays_only_its_own_orders() {
     attacker.the_fee_stays_below_the_policys_max_fee();
     attacker.true_orders_stop_at_the_hot_wallets_limit();
     // Meanwhile the auto-approvers have voted on later proposals, so they have seen this one.
-    strongroom.staff.await_state(&unordered, &["pending_approval"]);
+    strongroom.staff.await_state(&unordered, &[TransferState::PendingApproval]);
     let loot =
         strongroom.networks.ethereum.must("eth_getBalance", json!([attacker.address, "latest"]));
     assert_eq!(loot, format!("{LARGE:#x}"), "only the true order was paid");
@@ -85,11 +87,11 @@ impl<'a> Attacker<'a> {
         let account = |client: &str| {
             let (asset, client) = (NETWORK.native_asset(), demo.staff.client(client));
             let path = format!("/accounts?asset={asset}&client_id={client}");
-            text(&demo.deployment.staff.initiator().list(&path)[0], "id")
+            demo.deployment.staff.initiator().list::<Account>(&path)[0].id.to_string()
         };
         Self {
             strongroom: &demo.deployment,
-            wallet: text(&demo.staff.wallet("Hot ETH"), "id"),
+            wallet: demo.staff.wallet("Hot ETH").id.to_string(),
             victim: account("Halden Treasury"),
             accomplice: account("Harbor Trading"),
             orders,
@@ -130,7 +132,9 @@ impl<'a> Attacker<'a> {
             let mut order = withdrawal.clone();
             order[field] = json!(ordered);
             self.store(&external_id, order);
-            self.strongroom.staff.await_state(&self.request(&withdrawal), &["rejected"]);
+            self.strongroom
+                .staff
+                .await_state(&self.request(&withdrawal), &[TransferState::Rejected]);
         }
     }
 

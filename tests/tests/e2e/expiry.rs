@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use serde_json::json;
+use strongroom_api_types::TransferState;
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::amounts;
@@ -18,11 +19,11 @@ fn an_unsigned_transfer_that_expires_releases_its_hold() {
         request["expires_in_s"] = json!(6);
         strongroom.signal_signers("STOP");
         let transfer = strongroom.staff.start_transfer(&request);
-        strongroom.staff.await_state(&transfer, &["signing"]);
+        strongroom.staff.await_state(&transfer, &[TransferState::Signing]);
         std::thread::sleep(Duration::from_secs(7));
         strongroom.signal_signers("CONT");
-        let failed = strongroom.staff.await_state(&transfer, &["failed"]);
-        assert!(failed["transaction"]["txid"].is_null(), "{failed}");
+        let failed = strongroom.staff.await_state(&transfer, &[TransferState::Failed]);
+        assert_eq!(failed.transaction.txid, None);
         strongroom.staff.await_available(&payment.custody.account, amounts(network).0);
         // The funds are free again, so the next payment can use them.
         strongroom.withdraw(&payment);

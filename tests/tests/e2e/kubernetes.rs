@@ -61,7 +61,7 @@ fn the_chart_pays_each_withdrawal_once_while_active_pods_are_deleted() {
     staff.require_sanctions_list("own");
     staff.auditor().wait("/lists", TIMEOUT, |lists| lists["data"][0].is_object());
     let payment = strongroom.prepare_withdrawal(NETWORK, 3).divided_by(100);
-    let first = text(&strongroom.withdraw(&payment)["transaction"], "id");
+    let first = strongroom.withdraw(&payment).transaction.id.to_string();
 
     let mut acknowledged = withdraw_during_failovers(staff, &payment);
     acknowledged.push((first, payment.amount));

@@ -10,9 +10,10 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use strongroom_api_types::{TransactionDetails, TransferState};
 use strongroom_domain::Network;
 use strongroom_harness::auto_approvers::AutoApprovers;
-use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
+use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid, parse};
 use strongroom_sandbox::journey::{CustodyAccount, TIMEOUT, Withdrawal, amounts, text};
 use strongroom_sandbox::regtest::LightningNetwork;
 
@@ -80,9 +81,15 @@ fn mine_until(strongroom: &Deployment, path: &str, done: impl Fn(&Value) -> bool
 /// Mines until the node's on-chain operation is confirmed, and returns its cost.
 fn cost(strongroom: &Deployment, transfer: &str) -> u128 {
     // While blocks arrive, lnd opens no channel.
-    strongroom.staff.await_state(transfer, &["broadcast", "confirmed"]);
-    let path = format!("/transactions/{transfer}/details");
-    fee_paid(&mine_until(strongroom, &path, |story| story["transaction"]["state"] == "confirmed"))
+    strongroom.staff.await_state(transfer, &[TransferState::Broadcast, TransferState::Confirmed]);
+    fee_paid(&mine_until_confirmed(strongroom, transfer))
+}
+
+fn mine_until_confirmed(strongroom: &Deployment, transfer: &str) -> TransactionDetails {
+    let is_confirmed = |details: &Value| {
+        parse::<TransactionDetails>(details).transaction.state == TransferState::Confirmed
+    };
+    parse(&mine_until(strongroom, &format!("/transactions/{transfer}/details"), is_confirmed))
 }
 
 /// Refills the node from the cover account, and returns the fee.
@@ -110,7 +117,7 @@ fn lightning_credits_in_seconds_and_charges_the_routing_fee() {
     let confirmed = strongroom.withdraw(&custody.withdrawal(&invoice, PAID));
     assert_eq!(lightning.received(&invoice), PAID);
     // The audit tool verifies the preimage, too.
-    let proof = text(&confirmed["transaction"], "block_hash");
+    let proof = confirmed.transaction.block_hash.as_ref().unwrap().as_str();
     assert_eq!(proof, lightning.preimage(&invoice), "the log proves the payment");
     // lnd takes 1 satoshi for each payment that it forwards, and a millionth of the amount.
     assert_eq!(fee_paid(&confirmed), 2);
@@ -186,11 +193,11 @@ fn auto_approvers_pay_only_the_invoice_that_was_ordered() {
     let invoice = || strongroom.networks.lightning().invoice(PAID);
     let order = || auto_approvers.order(staff.request(&custody.withdrawal(&invoice(), PAID)));
     let ask = |body: &Value| text(&staff.initiator().post("/transactions", body).ok(), "id");
-    let paid = staff.await_state(&ask(&order()), &["confirmed"]);
+    let paid = staff.await_state(&ask(&order()), &[TransferState::Confirmed]);
     // A compromised server requests another invoice of the same node, for the same amount.
     let mut changed = order();
     changed["destination"] = invoice().into();
-    staff.await_state(&ask(&changed), &["rejected"]);
+    staff.await_state(&ask(&changed), &[TransferState::Rejected]);
     assert_eq!(strongroom.staff.available(&custody.account), DEPOSITED - PAID - fee_paid(&paid));
     drop(auto_approvers);
     strongroom.audit_and_stop();
@@ -294,7 +301,7 @@ fn a_held_lightning_payment_is_made_once_despite_kills() {
             strongroom.staff.await_reason_mentioning(&transfer, "Bitcoin block");
             strongroom.networks.lightning().settle(&held);
         }
-        let confirmed = strongroom.staff.await_state(&transfer, &["confirmed"]);
+        let confirmed = strongroom.staff.await_state(&transfer, &[TransferState::Confirmed]);
         assert_eq!(strongroom.networks.lightning().received(&held.invoice), PAID);
         assert_eq!(
             strongroom.staff.available(&custody.account),
@@ -321,8 +328,7 @@ fn a_force_closed_channel_changes_no_clients_balance() {
     lightning.force_close();
     lightning.settle(&held);
     // The peer claims the payment from the closed channel, which reveals the preimage on chain.
-    let is_paid = |story: &Value| story["transaction"]["state"] == "confirmed";
-    let confirmed = mine_until(&strongroom, &format!("/transactions/{transfer}/details"), is_paid);
+    let confirmed = mine_until_confirmed(&strongroom, &transfer);
     assert_eq!(
         strongroom.staff.available(&custody.account),
         DEPOSITED - PAID - fee_paid(&confirmed)

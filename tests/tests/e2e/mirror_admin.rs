@@ -4,6 +4,7 @@
 use std::time::{Duration, Instant};
 
 use serde_json::json;
+use strongroom_api_types::responses::MirrorState;
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Client, ComplianceServer, Deployment, Lie, Mirror, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, text};
@@ -54,7 +55,7 @@ fn check_and_tokens_work_before_and_after_the_first_start(mirror: &mut Mirror) {
     assert!(!out.exists());
 
     let config = std::fs::read_to_string(mirror.config()).unwrap();
-    let genesis = text(&mirror.status(), "genesis");
+    let genesis = mirror.status().genesis;
     std::fs::write(mirror.config(), config.replace(&genesis, &"ab".repeat(32))).unwrap();
     assert!(refused(&mut mirror.command(&["check"])).contains("FAILED   genesis"));
     std::fs::write(mirror.config(), config).unwrap();
@@ -63,7 +64,7 @@ fn check_and_tokens_work_before_and_after_the_first_start(mirror: &mut Mirror) {
 fn only_a_spurious_halt_is_resumed(mirror: &mut Mirror) {
     let size = mirror.await_head();
     mirror.liar().tell(Lie::Fork);
-    mirror.await_state("halted");
+    mirror.await_state(MirrorState::Halted);
     assert!(refused(&mut mirror.command(&["check"])).contains("FAILED   halt"));
     assert!(refused(&mut mirror.command(&["resume"])).contains("stop the mirror"));
     mirror.stop();
@@ -115,7 +116,7 @@ fn a_rollback_is_resumed_once_accepted(strongroom: &mut Deployment, mirror: &mut
         strongroom.signers[signer].start();
     }
     strongroom.server.start();
-    mirror.await_state("halted");
+    mirror.await_state(MirrorState::Halted);
     mirror.stop();
 
     let description = refused(&mut mirror.command(&["resume"]));

@@ -6,10 +6,11 @@
 //! key, and two of them sign, but only if (4 + 2) / 2 = 3 of the witnesses have cosigned the log.
 
 use serde_json::json;
+use strongroom_api_types::TransferState;
 use strongroom_domain::Network;
 use strongroom_harness::witnesses::ExternalWitness;
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Withdrawal, amounts, text};
+use strongroom_sandbox::journey::{Withdrawal, amounts};
 
 #[test]
 fn with_too_few_witnesses_only_signing_stops() {
@@ -30,14 +31,14 @@ fn with_too_few_witnesses_only_signing_stops() {
         "cosignatures_missing",
         &json!({ "needed": 3 }),
     );
-    assert_eq!(waiting["transaction"]["state"], "signing");
+    assert_eq!(waiting.transaction.state, TransferState::Signing);
     let view = strongroom.staff.initiator().get("/log/checkpoint").ok();
     assert!(view["size"].as_u64() < view["entries"].as_u64(), "{view}");
     assert_eq!(view["silent"].as_array().unwrap().len(), 2, "{view}");
     // The signer with the HSM has no share of this key, but it is a witness.
     strongroom.signers[3].start();
     let confirmed = strongroom.settle(network, &transfer);
-    assert_eq!(text(&confirmed["transaction"], "state"), "confirmed");
+    assert_eq!(confirmed.transaction.state, TransferState::Confirmed);
     let (_, proven) = strongroom.receipt(&transfer, "transfer.confirmed");
     assert!(proven.contains("transfer.confirmed"), "{proven}");
     strongroom.stop();

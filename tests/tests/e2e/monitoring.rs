@@ -65,7 +65,7 @@ fn the_collectors_otlp_receiver_decodes_a_trace() {
     let payment = strongroom.prepare_withdrawal(NETWORK, 1);
     let receiver = OtlpReceiver::start(&strongroom.root);
     strongroom.restart_server(|strongroom| configure_traces(strongroom, &receiver.url));
-    let transfer = text(&strongroom.withdraw(&payment)["transaction"], "id");
+    let transfer = strongroom.withdraw(&payment).transaction.id.to_string();
     assert_trace_is_complete(&receiver.await_trace(), &transfer);
     strongroom.stop();
 }

@@ -7,9 +7,9 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{Network, key::Protocol};
-use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::deployment::{Deployment, Networks, txid};
 use strongroom_sandbox::installed::repository_file;
-use strongroom_sandbox::journey::{Withdrawal, amounts, text};
+use strongroom_sandbox::journey::{Withdrawal, amounts};
 use strongroom_testkit::golden::is_regenerating;
 
 /// The oldest release whose data this build can use.
@@ -41,7 +41,7 @@ fn record(archive: &Path) {
         let (deposit, amount, _) = amounts(network);
         strongroom.deposit(&custody, deposit);
         let withdrawal = custody.withdrawal(&strongroom.allowlisted_address(network), amount);
-        let transfer = text(&strongroom.withdraw(&withdrawal)["transaction"], "id");
+        let transfer = strongroom.withdraw(&withdrawal).transaction.id.to_string();
         strongroom.receipt(&transfer, "transfer.requested");
         RecordedWallet { withdrawal, transfer, available: staff.available(&custody.account) }
     });
@@ -68,7 +68,7 @@ fn this_build_pays_from_the_wallets_of_a_release() {
         assert_eq!(staff.available(&custody.account), *available);
 
         let paid = strongroom.withdraw(withdrawal);
-        assert!(strongroom.is_on_chain(custody.network, &text(&paid["transaction"], "txid")));
+        assert!(strongroom.is_on_chain(custody.network, txid(&paid)));
         strongroom.deposit(custody, withdrawal.amount);
     }
     for network in strongroom.networks.all() {

@@ -146,7 +146,7 @@ fn the_log_goes_on_with_new_keys() {
     strongroom.restart_server(renew_and_pin);
     propose_and_approve(&strongroom);
     let confirmed = strongroom.withdraw(&payment);
-    let transfer = text(&confirmed["transaction"], "id");
+    let transfer = confirmed.transaction.id.to_string();
     let (receipt, report) = strongroom.receipt(&transfer, "transfer.confirmed");
     assert!(report.lines().next().unwrap().ends_with("/1"), "{report}");
 

@@ -124,7 +124,7 @@ fn a_restored_log_is_refused_until_a_signers_copy_completes_it() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let payment = strongroom.prepare_withdrawal(NETWORK, 2).divided_by(10);
     with_backup(&strongroom, "backup");
-    let paid = text(&strongroom.withdraw(&payment)["transaction"], "id");
+    let paid = strongroom.withdraw(&payment).transaction.id.to_string();
     let (receipt, _) = strongroom.receipt(&paid, "transfer.confirmed");
     strongroom.server.stop();
     let whole = log_head(&strongroom);
@@ -163,7 +163,7 @@ fn a_restored_log_is_refused_until_a_signers_copy_completes_it() {
     strongroom.server.start();
     let transaction = strongroom.staff.initiator().get(&format!("/transactions/{paid}")).ok();
     assert_eq!(transaction["state"], "confirmed");
-    let again = text(&strongroom.withdraw(&payment)["transaction"], "id");
+    let again = strongroom.withdraw(&payment).transaction.id.to_string();
     strongroom.receipt(&again, "transfer.confirmed");
     // The old receipt is still valid.
     let policy = receipt.with_file_name("policy").display().to_string();
@@ -325,7 +325,7 @@ fn nothing_is_signed_twice_after_a_quorum_gives_up_entries() {
     strongroom.settle(NETWORK, &approved);
     // A new transfer is paid, with a UTXO that the abandoned entries didn't have.
     strongroom.deposit(&payment.custody, amounts(NETWORK).0 * 2);
-    let paid = text(&strongroom.withdraw(&payment)["transaction"], "id");
+    let paid = strongroom.withdraw(&payment).transaction.id.to_string();
     let both = payment.amount * 2;
     assert_eq!(received(&strongroom, &payment.destination), both, "two transfers, each paid once");
     // If this transfer was approved again, the server would pay it with another UTXO. But signers

@@ -11,7 +11,7 @@ use strongroom_chains::{
 };
 use strongroom_domain::{Asset, Bytes, Network, key::Protocol, wallet::ConflictKey};
 use strongroom_rpc::{BroadcastOutcome, ChainNode as _, RejectionReason};
-use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::deployment::{Deployment, Networks, txid};
 use strongroom_sandbox::journey::{Withdrawal, amounts, text};
 use strongroom_sandbox::regtest::SPL;
 
@@ -52,8 +52,8 @@ fn pay_sol(networks: Networks) {
         let own = custody.address.clone();
         let payment = Withdrawal { custody, destination: destination.clone(), amount, max_fee };
         let confirmed = strongroom.withdraw(&payment);
-        let id = text(&confirmed["transaction"], "txid");
-        assert!(strongroom.is_on_chain(NETWORK, &id));
+        let id = txid(&confirmed);
+        assert!(strongroom.is_on_chain(NETWORK, id));
         let node = strongroom.networks.solana();
         assert_eq!(node.balance(&destination), paid);
         let left = strongroom.staff.available(&account);
@@ -103,7 +103,7 @@ fn collect_and_pay_tokens(networks: Networks, blocks: Blocks) {
 
     let payment = Withdrawal { custody, destination, amount: PAID, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, token);
-    assert_eq!(text(&confirmed["transaction"], "fee_account_id"), house.account);
+    assert_eq!(confirmed.transaction.fee_account_id.to_string(), house.account);
     assert_eq!(balance(&payment.destination), PAID);
 
     strongroom.deposit(&client, sol);
@@ -169,8 +169,8 @@ fn pay_despite_memos(networks: Networks) {
     demand(true);
     staff.approve(&text(&response, "approval_id"));
     staff.await_reason_mentioning(&transfer, "memo");
-    let story = staff.initiator().get(&format!("/transactions/{transfer}/details")).ok();
-    assert_eq!(story["attempts"], json!([]));
+    let details = staff.initiator().get(&format!("/transactions/{transfer}/details")).ok();
+    assert_eq!(details["attempts"], json!([]));
     demand(false);
     strongroom.settle(NETWORK, &transfer);
     assert_eq!(node.token_balance(&mint, &destination), PAID + 1);
@@ -200,14 +200,14 @@ fn a_payment_to_a_tokens_account_is_refused() {
 fn a_real_validator_refuses_to_pay_twice() {
     let mut strongroom = Deployment::temporary(Networks::with_solana_validator());
     let payment = strongroom.prepare_withdrawal(NETWORK, 1);
-    let story = strongroom.withdraw(&payment);
-    let attempt = story["attempts"].as_array().unwrap().last().unwrap();
-    let raw = hex::decode(text(attempt, "raw")).unwrap();
-    let id = text(&story["transaction"], "txid");
+    let details = strongroom.withdraw(&payment);
+    let attempt = details.attempts.last().unwrap();
+    let raw = attempt.raw.clone().unwrap().0;
+    let id = txid(&details);
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let client = strongroom.networks.solana().client();
     let submit = |raw: &[u8]| {
-        let signed = SignedTx { id: id.clone().into(), raw: Bytes(raw.to_vec()) };
+        let signed = SignedTx { id: id.into(), raw: Bytes(raw.to_vec()) };
         runtime.block_on(client.submit(&signed, 0)).unwrap()
     };
     let refusal = |raw: &[u8]| match submit(raw) {

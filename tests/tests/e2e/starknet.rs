@@ -4,6 +4,7 @@
 //! On Starknet, an address is a contract. It can receive funds before it is deployed, but its first
 //! outgoing transaction must deploy it, which counts toward that transaction's fee.
 
+use strongroom_api_types::TransferState;
 use strongroom_domain::{Asset, Network, key::Protocol};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{FINALIZED_DEPTH, Withdrawal, amounts, text};
@@ -19,7 +20,7 @@ fn ask_and_kill(strongroom: &mut Deployment, payment: &Withdrawal) -> String {
     let (transfer, proposal) = strongroom.staff.request_withdrawal(payment);
     strongroom.signal_signers("STOP");
     strongroom.staff.approve(&proposal);
-    strongroom.staff.await_state(&transfer, &["signing"]);
+    strongroom.staff.await_state(&transfer, &[TransferState::Signing]);
     strongroom.server.kill();
     strongroom.signal_signers("CONT");
     transfer
@@ -57,7 +58,7 @@ fn strk_and_tokens_are_credited_swept_and_withdrawn() {
 
     let payment = Withdrawal { custody, destination: destination.clone(), amount: PAID, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, token);
-    assert_eq!(text(&confirmed["transaction"], "fee_account_id"), house.account);
+    assert_eq!(confirmed.transaction.fee_account_id.to_string(), house.account);
     let payment = Withdrawal { custody: client.clone(), destination, amount, max_fee };
     let transfer = ask_and_kill(&mut strongroom, &payment);
     strongroom.server.start();
@@ -95,9 +96,9 @@ fn a_reverted_starknet_payment_costs_only_its_fee() {
     let node = strongroom.networks.starknet();
     node.burn(&payment.custody.address, strk - amount);
     strongroom.server.start();
-    strongroom.staff.await_state(&transfer, &["broadcast"]);
+    strongroom.staff.await_state(&transfer, &[TransferState::Broadcast]);
     strongroom.networks.mine(NETWORK, FINALIZED_DEPTH);
-    strongroom.staff.await_state(&transfer, &["failed"]);
+    strongroom.staff.await_state(&transfer, &[TransferState::Failed]);
     let left = strongroom.staff.available(&account);
     assert!(left < before && before - left < max_fee, "it cost its fee, and nothing else");
     strongroom.withdraw(&payment);

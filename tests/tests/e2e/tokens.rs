@@ -3,6 +3,7 @@
 //! contracts.
 
 use serde_json::{Value, json};
+use strongroom_api_types::TransferState;
 use strongroom_domain::{Asset, Network, key::Protocol};
 use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
 use strongroom_sandbox::journey::{
@@ -57,14 +58,14 @@ pub(super) fn a_token_is_deposited_and_withdrawn(
     let held = Held::deploy_token(strongroom, native, code);
     let before = strongroom.staff.available(&held.native);
     let confirmed = strongroom.withdraw_token(&held.payment(), held.token);
-    let transaction = &confirmed["transaction"];
-    assert_eq!(text(transaction, "paid"), PAID.to_string());
-    assert_eq!(text(transaction, "fee_account_id"), held.native);
+
+    assert_eq!(confirmed.transaction.paid.unwrap().units(), PAID);
+    assert_eq!(confirmed.transaction.fee_account_id.to_string(), held.native);
     let node = &strongroom.networks.ethereum;
     assert_eq!(node.token_balance(&held.contract, &held.destination), PAID);
     assert_eq!(node.token_balance(&held.contract, &held.custody.address), DEPOSITED - PAID);
     assert_eq!(strongroom.staff.available(&held.custody.account), DEPOSITED - PAID);
-    let fee: u128 = text(transaction, "fee").parse().unwrap();
+    let fee: u128 = fee_paid(&confirmed);
     assert_eq!(
         strongroom.staff.available(&held.native),
         before - fee,
@@ -100,7 +101,7 @@ fn tokens_at_a_clients_address_are_swept_without_approval() {
 
     let payment = Withdrawal { custody, destination, amount: PAID, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, token);
-    assert_eq!(text(&confirmed["transaction"], "fee_account_id"), house.account);
+    assert_eq!(confirmed.transaction.fee_account_id.to_string(), house.account);
     assert_eq!(balance(&payment.destination), PAID);
 
     strongroom.deposit(&client, ether);
@@ -160,7 +161,7 @@ fn an_item_is_deposited_swept_and_withdrawn(code: &str, id: &str, units: Option<
     let amount = units.map_or(1, |units| units / 5);
     let payment = Withdrawal { custody, destination, amount, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, asset);
-    assert_eq!(text(&confirmed["transaction"], "asset"), asset.to_string());
+    assert_eq!(confirmed.transaction.asset, asset);
     assert_eq!((has(&payment.destination), has(&house.address)), (amount, total - amount));
     assert_eq!(staff.available(&payment.custody.account), total - amount);
     strongroom.audit_and_stop();
@@ -205,19 +206,19 @@ fn a_token_transfer_that_fails_costs_at_most_the_fee() {
         assert!(approval_message.contains(part), "{part}: {approval_message}");
     }
     staff.approve(&proposal);
-    staff.await_state(&transfer, &["broadcast"]);
+    staff.await_state(&transfer, &[TransferState::Broadcast]);
     strongroom.networks.ethereum.behave_now(&held.contract, Mode::ReturnsFalse);
     strongroom.networks.ethereum.mine(1);
     let alert = staff.await_alert("execution_moved_no_tokens");
-    assert_eq!(alert["code"], "failed_in_block");
+    assert_eq!(alert.code, "failed_in_block");
     // The transfer fails only when no reorg can undo the transaction any more.
     strongroom.networks.mine(Network::ETHEREUM_DEV, FINALIZED_DEPTH);
-    let failed = staff.await_state(&transfer, &["failed"]);
+    let failed = staff.await_state(&transfer, &[TransferState::Failed]);
     assert_eq!(staff.available(&held.custody.account), DEPOSITED, "the token is where it was");
     assert!(staff.available(&held.native) < before, "the network took its fee");
     assert_eq!(staff.available(&held.native), before - fee_paid(&failed));
-    assert_eq!(alert["params"]["fee"]["amount"], failed["transaction"]["fee"]);
-    assert_eq!(failed["transaction"]["failure"]["code"], "execution_moved_no_tokens");
+    assert_eq!(alert.params["fee"]["amount"], fee_paid(&failed).to_string());
+    assert_eq!(failed.transaction.failure.unwrap().code, "execution_moved_no_tokens");
 
     a_recipient_that_is_emptied_before_inclusion_is_paid(&strongroom, &held);
 
@@ -238,7 +239,7 @@ fn a_recipient_that_is_emptied_before_inclusion_is_paid(strongroom: &Deployment,
     node.pay_token(&held.contract, &held.destination, 7);
     node.mine(1);
     let transfer = staff.start_transfer(&staff.request_token(&held.payment(), held.token));
-    staff.await_state(&transfer, &["broadcast"]);
+    staff.await_state(&transfer, &[TransferState::Broadcast]);
     node.destroy_balance(&held.contract, &held.destination);
     strongroom.settle(Network::ETHEREUM_DEV, &transfer);
     assert_eq!(node.token_balance(&held.contract, &held.destination), PAID);

@@ -40,7 +40,7 @@ fn a_withdrawal_is_signed_on_a_cosignature_of_litewitness() {
     };
     client.wait("/log/checkpoint", TIMEOUT, is_cosigned);
     strongroom.restart_server(|_| ());
-    let transfer = text(&strongroom.withdraw(&payment)["transaction"], "id");
+    let transfer = strongroom.withdraw(&payment).transaction.id.to_string();
     strongroom.receipt(&transfer, "transfer.confirmed");
     strongroom.audit_and_stop();
 }

@@ -1,9 +1,10 @@
 //! Tron end to end, with withdrawals from an MPC key and from a key in an HSM. The test node is our
 //! own simulator, modeled on java-tron's rules.
 
+use strongroom_api_types::TransferState;
 use strongroom_domain::{Asset, Network, key::Protocol};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Withdrawal, amounts, text};
+use strongroom_sandbox::journey::{Withdrawal, amounts};
 use strongroom_sandbox::regtest::COIN;
 
 const NETWORK: Network = Network::TRON_NILE;
@@ -16,12 +17,12 @@ fn withdraw(strongroom: &mut Deployment, payment: &Withdrawal) {
     let (transfer, proposal) = strongroom.staff.request_withdrawal(payment);
     strongroom.signal_signers("STOP");
     strongroom.staff.approve(&proposal);
-    strongroom.staff.await_state(&transfer, &["signing"]);
+    strongroom.staff.await_state(&transfer, &[TransferState::Signing]);
     strongroom.server.kill();
     strongroom.networks.tron().signal("STOP");
     strongroom.signal_signers("CONT");
     strongroom.server.start();
-    strongroom.staff.await_state(&transfer, &["signed"]);
+    strongroom.staff.await_state(&transfer, &[TransferState::Signed]);
     strongroom.server.kill();
     strongroom.networks.tron().signal("CONT");
     strongroom.server.start();
@@ -59,7 +60,7 @@ fn trx_and_tokens_are_paid_once_despite_kills() {
 
     let payment = Withdrawal { custody, destination: destination.clone(), amount: PAID, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, token);
-    assert_eq!(text(&confirmed["transaction"], "fee_account_id"), house.account);
+    assert_eq!(confirmed.transaction.fee_account_id.to_string(), house.account);
     let payment = Withdrawal { custody: client.clone(), destination, amount, max_fee };
     withdraw(&mut strongroom, &payment);
     assert_eq!(balance(&strongroom, &payment.destination), (amount, PAID), "each is paid once");

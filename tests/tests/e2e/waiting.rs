@@ -2,6 +2,7 @@
 //! Uses real processes and nodes.
 
 use serde_json::{Value, json};
+use strongroom_api_types::TransferState;
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT, amounts, text};
@@ -16,7 +17,7 @@ fn a_freeze_stops_payments_in_progress_until_a_quorum_lifts_it() {
     // Without signers the withdrawal is in progress, but not signed.
     strongroom.signal_signers("STOP");
     let transfer = strongroom.staff.start_withdrawal(&payment);
-    strongroom.staff.await_state(&transfer, &["signing"]);
+    strongroom.staff.await_state(&transfer, &[TransferState::Signing]);
     let freeze_request =
         json!({ "scope": { "wallet": payment.custody.wallet }, "reason": "a report" });
     let freeze = text(&officer.post("/freezes", &freeze_request).ok(), "freeze");
@@ -111,9 +112,11 @@ fn without_auto_sign_a_withdrawal_needs_both_its_quorum_and_a_release() {
     staff.await_reason(&unreleased, "transfer_signing_deferred");
     // An ordinary withdrawal shows that the saga is running.
     strongroom.withdraw(&payment);
-    for (transfer, state) in [(&unapproved, "pending_approval"), (&unreleased, "approved")] {
-        let story = staff.await_state(transfer, &[state]);
-        assert_eq!(story["attempts"], json!([]), "{story}");
+    for (transfer, state) in
+        [(&unapproved, TransferState::PendingApproval), (&unreleased, TransferState::Approved)]
+    {
+        let details = staff.await_state(transfer, &[state]);
+        assert!(details.attempts.is_empty(), "{transfer} has an attempt");
     }
     release(&unreleased);
     strongroom.settle(network, &unreleased);

@@ -3,8 +3,10 @@
 
 use axum::http::StatusCode;
 use serde_json::{Value, json};
+use strongroom_api_types::objects::{Approval, Transaction};
+use strongroom_api_types::responses::ApprovalMessage;
+use strongroom_domain::{ProposalId, UserId, approval_message::Vote};
 use strongroom_sandbox::deployment::{Client, Staff, User};
-use strongroom_sandbox::journey::text;
 
 use crate::problem::{Fields, Problem};
 
@@ -16,6 +18,8 @@ const BOT_2: usize = 1;
 /// A withdrawal whose external ID starts with this waits for the visitor's vote.
 pub(crate) const MANUAL_PREFIX: &str = "manual-";
 
+/// The kind of a withdrawal's approval request.
+const WITHDRAWAL: &str = "transfer";
 /// The kinds of approval requests in which bots only second the visitor's decision.
 const REVIEWS: [&str; 2] = ["screening", "hold_deposit"];
 
@@ -34,26 +38,28 @@ struct Approver {
 
 impl Approver {
     /// Signs the approval message. Returns `None` if voting has closed.
-    fn sign(&self, proposal: &str, vote: &str) -> Option<Value> {
-        let shown = self.client.get(&format!("/approvals/{proposal}/message?vote={vote}")).body;
+    fn sign(&self, proposal: ProposalId, vote: Vote) -> Option<Value> {
+        let name = match vote {
+            Vote::Approve => "approve",
+            Vote::Reject => "reject",
+        };
+        let shown = self.client.get(&format!("/approvals/{proposal}/message?vote={name}"));
         let key = self.user.approval_key();
-        let signature = key.sign(shown["message"].as_str()?);
+        let signature = key.sign(&shown.parse_if_ok::<ApprovalMessage>()?.message?);
         Some(json!({ "vote": vote, "key": key.public_key(), "signature": signature }))
     }
 
     /// Votes on an approval request, unless this approver can't, or already has.
-    fn vote_once(&self, row: &Value, vote: &str) {
-        let id = self.user.id.as_str();
-        let is_member =
-            row["approver_ids"].as_array().into_iter().flatten().any(|member| member == id);
-        if !is_member
-            || row["initiator_id"] == id
-            || votes(row).any(|cast| cast["approver_id"] == id)
+    fn vote_once(&self, request: &Approval, vote: Vote) {
+        let id: UserId = self.user.id.parse().expect("a user's ID");
+        if !request.approver_ids.contains(&id)
+            || request.initiator_id == id
+            || request.votes.iter().any(|cast| cast.approver_id == id)
         {
             return;
         }
-        let proposal = text(row, "id");
-        if let Some(body) = self.sign(&proposal, vote) {
+        let proposal = request.id;
+        if let Some(body) = self.sign(proposal, vote) {
             let response = self.client.post(&format!("/approvals/{proposal}"), &body);
             if response.status >= 400 {
                 eprintln!("a vote on {proposal} was refused: {}", response.body);
@@ -74,9 +80,8 @@ impl Approvers {
 
     /// Casts the automatic votes on all pending approval requests.
     pub(crate) fn vote_on_all(&self) {
-        let page = self.0[BOT_1].client.get("/approvals?state=pending&limit=500").ok();
-        for row in page["data"].as_array().expect("a list") {
-            self.vote_automatically(row);
+        for request in self.0[BOT_1].client.list("/approvals?state=pending") {
+            self.vote_automatically(&request);
         }
     }
 
@@ -89,10 +94,11 @@ impl Approvers {
         is_automatic: bool,
     ) -> Result<Ballot, Problem> {
         let fields = Fields::parse(body, &["vote", "key"])?;
-        let vote = fields.text("vote", "approve")?;
-        if !["approve", "reject"].contains(&vote) {
-            return Err(Problem::invalid("vote", "must be approve or reject"));
-        }
+        let vote = match fields.text("vote", "approve")? {
+            "approve" => Vote::Approve,
+            "reject" => Vote::Reject,
+            _ => return Err(Problem::invalid("vote", "must be approve or reject")),
+        };
         let name = fields.text("key", "alice")?;
         let unknown = || {
             Problem::invalid("key", "must be alice, bot-1 or bot-2, unless you send `signature`")
@@ -100,17 +106,16 @@ impl Approvers {
         let index = NAMES.iter().position(|known| *known == name).ok_or_else(unknown)?;
         let approver = &self.0[index];
         let shown = approver.client.get(&format!("/approvals/{proposal}"));
-        if shown.status != 200 {
+        let Some(request) = shown.parse_if_ok::<Approval>() else {
             let detail = format!(
                 "there is no approval request {proposal}: `GET /api/v1/approvals?state=pending` lists the pending ones"
             );
             return Err(Problem::new(StatusCode::NOT_FOUND, "not_found", detail));
+        };
+        if is_automatic && index != BOT_1 && request.kind == WITHDRAWAL {
+            self.0[BOT_1].vote_once(&request, Vote::Approve);
         }
-        let row = &shown.body;
-        if is_automatic && index != BOT_1 && row["kind"] == "transfer" {
-            self.0[BOT_1].vote_once(row, "approve");
-        }
-        let body = approver.sign(proposal, vote).ok_or_else(|| {
+        let body = approver.sign(request.id, vote).ok_or_else(|| {
             let detail = "voting on this request has closed. The sandbox approves requests \
                 itself, unless a withdrawal has `auto_sign: false` or `auto_approve` is off";
             Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "approval_closed", detail)
@@ -118,34 +123,28 @@ impl Approvers {
         Ok(Ballot { token: api_token(&approver.user), body })
     }
 
-    fn vote_automatically(&self, row: &Value) {
-        let has_started = votes(row).next().is_some();
-        if !has_started && REVIEWS.iter().any(|kind| row["kind"] == *kind) {
+    fn vote_automatically(&self, request: &Approval) {
+        if request.votes.is_empty() && REVIEWS.contains(&request.kind.as_str()) {
             return;
         }
         // One rejection leaves a quorum possible, so the bots follow it.
-        let is_opposed = votes(row).any(|cast| cast["vote"] == "reject");
-        let vote = if is_opposed { "reject" } else { "approve" };
-        self.0[BOT_1].vote_once(row, vote);
-        if is_opposed || !self.waits_for_caller(row) {
-            self.0[BOT_2].vote_once(row, vote);
+        let is_opposed = request.votes.iter().any(|cast| cast.vote == Vote::Reject);
+        let vote = if is_opposed { Vote::Reject } else { Vote::Approve };
+        self.0[BOT_1].vote_once(request, vote);
+        if is_opposed || !self.waits_for_caller(request) {
+            self.0[BOT_2].vote_once(request, vote);
         }
     }
 
     /// Returns whether the request is for a withdrawal with [`MANUAL_PREFIX`] or `auto_sign: false`.
-    fn waits_for_caller(&self, row: &Value) -> bool {
-        let transfer = row["transaction_id"].as_str().filter(|_| row["kind"] == "transfer");
+    fn waits_for_caller(&self, request: &Approval) -> bool {
+        let transfer = request.transaction_id.filter(|_| request.kind == WITHDRAWAL);
         transfer.is_some_and(|transfer| {
-            let transaction = self.0[BOT_1].client.get(&format!("/transactions/{transfer}")).ok();
-            let external_id = transaction["external_id"].as_str();
-            transaction["auto_sign"] == false
-                || external_id.is_some_and(|id| id.starts_with(MANUAL_PREFIX))
+            let Transaction { auto_sign, external_id, .. } =
+                self.0[BOT_1].client.read(&format!("/transactions/{transfer}"));
+            !auto_sign || external_id.is_some_and(|id| id.as_str().starts_with(MANUAL_PREFIX))
         })
     }
-}
-
-fn votes(row: &Value) -> impl Iterator<Item = &Value> {
-    row["votes"].as_array().into_iter().flatten()
 }
 
 /// Reads a user's API token.

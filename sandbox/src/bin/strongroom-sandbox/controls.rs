@@ -4,13 +4,16 @@ use std::time::{Duration, Instant};
 
 use axum::http::StatusCode;
 use serde_json::{Value, json};
+use strongroom_api_types::objects::{Address, Deposit, Transaction, Wallet};
+use strongroom_api_types::responses::{MirrorReport, MirrorState};
+use strongroom_api_types::{DepositState, WalletState};
 use strongroom_chains::parse_address;
 use strongroom_domain::{Amount, Asset, MAX_DEPOSIT, Network, Rounding};
 use strongroom_sandbox::deployment::demo::{
     BITCOIN, Demo, ETHEREUM, FEE_CACHE_MS, LITECOIN, NETWORKS, SANCTIONED_ACCOUNT, TOKEN,
 };
 use strongroom_sandbox::deployment::{Client, Deployment, Lie};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, text};
+use strongroom_sandbox::journey::CONFIRMED_DEPTH;
 use strongroom_sandbox::regtest::BitcoinRegtest as _;
 use strongroom_sandbox::timeouts::scaled;
 use strongroom_store_testkit::postgres::Cluster;
@@ -24,7 +27,7 @@ const MAX_BLOCKS: u32 = 200;
 /// litecoind returns the transactions of at most this many disconnected blocks to its mempool.
 const MAX_REORG_DEPTH: u32 = 10;
 /// How long a route waits until the server reflects its change.
-const PATIENCE: Duration = Duration::from_secs(50);
+const ROUTE_TIMEOUT: Duration = Duration::from_secs(50);
 
 /// The handler of a route under `/sandbox`, which gets the request's body.
 pub(crate) type Control = fn(&mut Sandbox, &[u8]) -> Result<Value, Problem>;
@@ -84,10 +87,11 @@ impl Sandbox {
     /// deposit awaiting confirmation.
     pub(crate) fn attend(&self) {
         if self.auto_mine {
-            let mut waiting = self.client.list("/transactions?state=broadcast");
-            waiting.extend(self.client.list("/deposits?state=confirming"));
+            let transactions = self.client.list::<Transaction>("/transactions?state=broadcast");
+            let mut waiting: Vec<_> = transactions.iter().map(|row| row.asset).collect();
+            waiting.extend(self.deposits(DepositState::Confirming).iter().map(|row| row.asset));
             for network in NETWORKS {
-                if waiting.iter().any(|row| is_on(row, network)) {
+                if waiting.iter().any(|asset| asset.network() == network) {
                     // The server believes a failure only after 100 blocks.
                     let is_hurried = self.lie == Lie::Confirmation && network == ETHEREUM;
                     self.mine_blocks(network, if is_hurried { 10 } else { 1 });
@@ -99,6 +103,10 @@ impl Sandbox {
         }
     }
 
+    fn deposits(&self, state: DepositState) -> Vec<Deposit> {
+        self.client.list(&format!("/deposits?state={state}"))
+    }
+
     /// Signs the vote in a request's body with the key that it names.
     pub(crate) fn sign_vote(&self, proposal: &str, body: &[u8]) -> Result<Ballot, Problem> {
         self.approvers.sign_for_caller(proposal, body, self.auto_approve)
@@ -108,14 +116,17 @@ impl Sandbox {
     /// paused, returns it at once.
     pub(crate) fn await_wallet(&self, wallet: &str) -> Result<Value, Problem> {
         let path = format!("/wallets/{wallet}");
-        let read = || self.client.get(&path).ok();
+
         if self.auto_approve {
             wait_until("the active wallet", || {
                 self.approvers.vote_on_all();
-                matches!(read()["state"].as_str(), Some("active" | "failed" | "retired"))
+                match self.client.read::<Wallet>(&path).state {
+                    WalletState::PendingApproval | WalletState::Generating => false,
+                    WalletState::Active | WalletState::Failed | WalletState::Retired => true,
+                }
             })?;
         }
-        let wallet = read();
+        let wallet = self.client.get(&path).ok();
         self.await_mirror().map(|()| wallet)
     }
 
@@ -124,16 +135,17 @@ impl Sandbox {
         if self.lie.stops_mirror() {
             return Ok(());
         }
-        let head = self.client.get("/log/head").ok()["position"].as_u64();
+        let head = self.client.log_head();
         wait_until("it through the mirror", || {
-            let status = self.mirror_client.get("/mirror").ok();
-            status["state"] == "current" && status["log_position"].as_u64() >= head
+            let status: MirrorReport = self.mirror_client.read("/mirror");
+            status.state == MirrorState::Current && status.log_position >= head
         })
     }
 
     /// Replaces the server's lie. If the last one has halted the mirror, resumes it.
     fn tell(&mut self, lie: Lie) -> Result<(), Problem> {
-        let is_halted = || self.mirror_client.get("/mirror").ok()["state"] == "halted";
+        let is_halted =
+            || self.mirror_client.read::<MirrorReport>("/mirror").state == MirrorState::Halted;
         if lie != self.lie {
             self.lie = Lie::None;
             let height = node_height(&self.demo.deployment, LITECOIN);
@@ -170,7 +182,7 @@ impl Sandbox {
         let address = parse_address(network, fields.text("address", "rltc1p…")?).ok();
         let address = (address.map(|address| address.to_string()))
             .filter(|address| {
-                !self.client.list(&format!("/addresses?address={address}")).is_empty()
+                !self.client.list::<Address>(&format!("/addresses?address={address}")).is_empty()
             })
             .ok_or_else(|| Problem::invalid("address", &fix))?;
 
@@ -202,14 +214,15 @@ impl Sandbox {
         self.mine_blocks(network, confirmations);
         self.await_scan(network)?;
         let find = || {
-            let deposits = self.client.list(&format!("/deposits?address={address}"));
-            deposits.into_iter().find(|row| text(row, "locator").contains(hash))
+            let deposits = self.client.list::<Deposit>(&format!("/deposits?address={address}"));
+            deposits.into_iter().find(|row| row.locator.contains(hash))
         };
-        let last_state = if is_held { "pending_screening" } else { "credited" };
-        let is_final = |row: Value| confirmations < CONFIRMED_DEPTH || row["state"] == last_state;
+        let last_state =
+            if is_held { DepositState::PendingScreening } else { DepositState::Credited };
+        let is_final = |row: Deposit| confirmations < CONFIRMED_DEPTH || row.state == last_state;
         wait_until("the deposit", || find().is_some_and(is_final))?;
         let row = find().expect("the deposit");
-        let mut response = json!({ "txid": txid, "deposit_id": row["id"], "state": row["state"] });
+        let mut response = json!({ "txid": txid, "deposit_id": row.id, "state": row.state });
         if is_sanctioned {
             response["sanctioned_address"] = json!(nodes.ethereum.account(SANCTIONED_ACCOUNT));
         }
@@ -245,13 +258,11 @@ impl Sandbox {
         let height = self.await_scan(network)?;
         // Ethereum's last block isn't necessarily empty, so only the replaced heights count.
         let replaced = tip - u64::from(depth) + 1..=tip;
-        let is_stale = |row: &Value| {
-            let block = row["block_height"].as_u64();
-            is_on(row, network) && block.is_some_and(|block| replaced.contains(&block))
-        };
+        let is_stale =
+            |row: &Deposit| row.asset.network() == network && replaced.contains(&row.block_height);
         wait_until("the reorg", || {
-            let paths = ["/deposits?state=confirming", "/deposits?state=credited"];
-            !paths.into_iter().any(|path| self.client.list(path).iter().any(is_stale))
+            let states = [DepositState::Confirming, DepositState::Credited];
+            !states.into_iter().any(|state| self.deposits(state).iter().any(is_stale))
         })?;
         Ok(json!({ "network": network, "height": height }))
     }
@@ -361,22 +372,19 @@ impl Sandbox {
             format!("\nstrongroom_chain_height{{network=\"{network}\"}} {height}\n"),
             format!("\nstrongroom_scan_blocks_behind{{network=\"{network}\"}} 0\n"),
         ];
-        let is_due = |row: &Value| {
-            let block = row["block_height"].as_u64().unwrap_or(height);
-            is_on(row, network) && block + u64::from(CONFIRMED_DEPTH) <= height + 1
+        let is_due = |row: &Deposit| {
+            row.asset.network() == network
+                && row.block_height + u64::from(CONFIRMED_DEPTH) <= height + 1
         };
-        let stays_pending = |row: &Value| {
-            text(row, "amount").parse().is_ok_and(|units: u128| units > MAX_DEPOSIT.units())
-                || self
-                    .held_payments
-                    .iter()
-                    .any(|hash| text(row, "locator").contains(hash.as_str()))
+        let stays_pending = |row: &Deposit| {
+            row.amount > MAX_DEPOSIT
+                || self.held_payments.iter().any(|hash| row.locator.contains(hash.as_str()))
         };
         wait_until("the last block", || {
             let metrics = self.demo.deployment.server.metrics().unwrap_or_default();
             expected.iter().all(|line| metrics.contains(line.as_str()))
-                && !self.client.list("/deposits?state=confirming").iter().any(is_due)
-                && self.client.list("/deposits?state=pending_screening").iter().all(stays_pending)
+                && !self.deposits(DepositState::Confirming).iter().any(is_due)
+                && self.deposits(DepositState::PendingScreening).iter().all(stays_pending)
         })?;
         Ok(height)
     }
@@ -386,10 +394,6 @@ impl Sandbox {
 fn except_bitcoin(network: Network) -> Result<Network, Problem> {
     let fix = "can't be bitcoin-regtest for this route: use litecoin-regtest or ethereum-dev";
     (network != BITCOIN).then_some(network).ok_or_else(|| Problem::invalid("network", fix))
-}
-
-fn is_on(row: &Value, network: Network) -> bool {
-    text(row, "asset").parse::<Asset>().is_ok_and(|asset| asset.network() == network)
 }
 
 fn node_height(deployment: &Deployment, network: Network) -> u64 {
@@ -404,7 +408,7 @@ fn node_height(deployment: &Deployment, network: Network) -> u64 {
 fn wait_until(what: &str, is_done: impl Fn() -> bool) -> Result<(), Problem> {
     let started = Instant::now();
     while !is_done() {
-        if started.elapsed() > scaled(PATIENCE) {
+        if started.elapsed() > scaled(ROUTE_TIMEOUT) {
             let detail = format!(
                 "the request took effect, but the server doesn't show {what} yet: see `GET /api/v1/alerts`"
             );

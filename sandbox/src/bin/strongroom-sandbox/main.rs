@@ -26,12 +26,11 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Parser, Subcommand};
-use serde_json::json;
 use strongroom_domain::key::Protocol;
 use strongroom_sandbox::deployment::demo::{DemoStaff, NETWORKS};
 use strongroom_sandbox::deployment::{Deployment, Networks, Robbery};
 use strongroom_sandbox::installed::is_installed;
-use strongroom_sandbox::journey::unowned_address;
+use strongroom_sandbox::journey::{destination, unowned_address};
 
 use lifecycle::DeploymentDirectory;
 use scenarios::Scenario;
@@ -213,16 +212,15 @@ fn setup_approval_workflows(demo: &DemoStaff) {
     const LABEL: &str = "Lakeside OTC desk";
     // The set-up changes the policy too.
     lifecycle::await_completion(&Stage::new(demo));
-    let mut policy = demo.staff.policy();
-    let destinations = policy["destinations"].as_array_mut().expect("a list");
-    destinations.retain(|entry| entry["label"] != LABEL);
     println!("Adding {LABEL:?} to the allowlist, which takes 2 of 3 approvals:");
-    for network in NETWORKS {
-        let address = unowned_address(network);
-        println!("   {:<18} {address}", network.name());
-        destinations.push(json!({ "label": LABEL, "network": network, "address": address }));
-    }
-    demo.staff.enact(policy);
+    demo.staff.change_policy(|policy| {
+        policy.destinations.retain(|entry| entry.label.as_str() != LABEL);
+        for network in NETWORKS {
+            let address = unowned_address(network);
+            println!("   {:<18} {address}", network.name());
+            policy.destinations.push(destination(network, &address, LABEL));
+        }
+    });
     println!(
         "The new policy is in force. A withdrawal needs 2 of 3 approvers, other than its initiator."
     );

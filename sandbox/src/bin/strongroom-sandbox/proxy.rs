@@ -18,6 +18,7 @@ use axum::{
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
+use strongroom_api_types::objects::Wallet;
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::demo::Demo;
 use tokio::{net::TcpStream, sync::oneshot};
@@ -165,8 +166,8 @@ impl Proxy {
             return Ok(response);
         }
         let (mut head, body) = response.into_parts();
-        let created: Value = serde_json::from_slice(&buffer(body).await?).expect("JSON");
-        let id = created["id"].as_str().expect("a wallet's ID").to_owned();
+        let created: Wallet = serde_json::from_slice(&buffer(body).await?).expect("a wallet");
+        let id = created.id.to_string();
         let wallet = self.run(move |sandbox| sandbox.await_wallet(&id)).await?;
         head.headers.remove(header::CONTENT_LENGTH);
         Ok(Response::from_parts(head, Body::from(wallet.to_string())))

@@ -11,7 +11,6 @@ use std::{fs, thread};
 use axum::{Router, response::Redirect};
 use strongroom_sandbox::deployment::demo::{BLOCK_POLL_MS, Demo, DemoOptions, DemoStaff};
 use strongroom_sandbox::deployment::{OrderCallback, write_private};
-use strongroom_sandbox::journey::text;
 use strongroom_sandbox::regtest::ports::{free_port, port_or_another};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
@@ -97,7 +96,7 @@ fn write_environment(demo: &DemoStaff, token: &str) {
     let config = shell_word(&root.join("users/initiator.toml"));
     let cli = staff.binaries.cli();
     let binaries = shell_word(Path::new(cli.get_program()).parent().expect("a directory"));
-    let (client, wallet) = (demo.client("Aurora Capital"), text(&demo.wallet("Hot BTC"), "id"));
+    let (client, wallet) = (demo.client("Aurora Capital"), demo.wallet("Hot BTC").id);
     let text = format!(
         "export API={origin}\nexport TOKEN={token}\nexport GENESIS={}\n\
          export CLIENT={client}\nexport WALLET={wallet}\n\

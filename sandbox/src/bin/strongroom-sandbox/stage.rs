@@ -4,9 +4,12 @@ use std::fs;
 use std::process::{Command, Stdio};
 use std::time::SystemTime;
 
-use serde_json::Value;
+use serde_json::json;
+use strongroom_api_types::objects::{Transaction, Wallet};
+use strongroom_api_types::{SignerRow, TransactionDetails, TransferState};
+use strongroom_domain::TransferId;
 use strongroom_sandbox::deployment::{Client, demo::DemoStaff};
-use strongroom_sandbox::journey::{TIMEOUT, text, unowned_address};
+use strongroom_sandbox::journey::unowned_address;
 use strongroom_sandbox::timeouts::wait_for;
 
 use crate::serve::ENVIRONMENT_FILE;
@@ -18,7 +21,14 @@ pub(crate) const AS_OFFICER: &str = "--config users/officer.toml";
 const EXIT_UNAVAILABLE: i32 = 3;
 
 /// The states in which a transaction has ended without being paid.
-const UNPAID: [&str; 6] = ["blocked", "rejected", "stopped", "canceled", "expired", "failed"];
+const UNPAID: [TransferState; 6] = [
+    TransferState::Blocked,
+    TransferState::Rejected,
+    TransferState::Stopped,
+    TransferState::Canceled,
+    TransferState::Expired,
+    TransferState::Failed,
+];
 
 /// A shell in the deployment's directory. Every method panics if its step fails.
 pub(crate) struct Stage<'a> {
@@ -38,23 +48,23 @@ pub(crate) struct Order<'a> {
 }
 
 /// A transaction that a scenario follows.
-pub(crate) struct Transaction {
-    pub(crate) id: String,
+pub(crate) struct TransactionRef {
+    pub(crate) id: TransferId,
     /// What an operator types for it: its external ID, or the end of its ID.
     pub(crate) name: String,
 }
 
-impl From<&Value> for Transaction {
-    fn from(row: &Value) -> Self {
-        let id = text(row, "id");
-        let name = row["external_id"].as_str().unwrap_or(short(&id)).to_owned();
-        Self { id, name }
+impl From<&Transaction> for TransactionRef {
+    fn from(Transaction { id, external_id, .. }: &Transaction) -> Self {
+        let name = external_id.as_ref().map_or_else(|| short(id), ToString::to_string);
+        Self { id: *id, name }
     }
 }
 
 /// Returns the end of a UUID, as the CLI prints and accepts it.
-pub(crate) fn short(id: &str) -> &str {
-    id.get(id.len().saturating_sub(8)..).unwrap_or(id)
+pub(crate) fn short(id: &impl ToString) -> String {
+    let mut id = id.to_string();
+    id.split_off(id.len().saturating_sub(8))
 }
 
 /// Prints a program's output under its command.
@@ -145,11 +155,10 @@ impl<'a> Stage<'a> {
     /// Returns the command that requests a withdrawal, and its external ID, which starts with `prefix`.
     pub(crate) fn withdrawal_command(&self, order: Order<'_>, prefix: &str) -> (String, String) {
         let Order { amount, wallet, client } = order;
-        let wallet = self.demo.wallet(wallet);
-        let network = text(&wallet, "network").parse().expect("a network");
-        let wallet = text(&wallet, "label");
+        let Wallet { network, label, .. } = self.demo.wallet(wallet);
+        let wallet = String::from(label.expect("a label"));
         let now = SystemTime::UNIX_EPOCH.elapsed().expect("a time after 1970");
-        let name = format!("{prefix}{}", short(&now.as_millis().to_string()));
+        let name = format!("{prefix}{}", short(&now.as_millis()));
         let command = format!(
             "strongroom transaction create {amount:?} --wallet {wallet:?} --client {client:?} \\\n    \
              --to {} --external-id {name}",
@@ -159,39 +168,51 @@ impl<'a> Stage<'a> {
     }
 
     /// Requests a withdrawal, with further options of `transaction create`.
-    pub(crate) fn request(&self, order: Order<'_>, options: &str) -> Transaction {
+    pub(crate) fn request(&self, order: Order<'_>, options: &str) -> TransactionRef {
         let (command, name) = self.withdrawal_command(order, "order-");
         self.run(format!("{command} {options}").trim_end());
         self.transaction(&name)
     }
 
     /// Returns the transaction with this external ID.
-    pub(crate) fn transaction(&self, external_id: &str) -> Transaction {
-        (&self.api.list(&format!("/transactions?external_id={external_id}"))[0]).into()
+    pub(crate) fn transaction(&self, external_id: &str) -> TransactionRef {
+        (&self.api.list::<Transaction>(&format!("/transactions?external_id={external_id}"))[0])
+            .into()
     }
 
     /// Waits until `is_reached` accepts a transaction, and returns it. Fails at once if it ends unpaid.
     pub(crate) fn follow(
         &self,
-        transaction: &Transaction,
-        is_reached: impl Fn(&Value) -> bool,
-    ) -> Value {
-        self.api.wait(&format!("/transactions/{}", transaction.id), TIMEOUT, |row| {
-            let has_ended = UNPAID.iter().any(|state| row["state"] == *state);
+        transaction: &TransactionRef,
+        is_reached: impl Fn(&Transaction) -> bool,
+    ) -> Transaction {
+        self.api.wait_for(&format!("/transactions/{}", transaction.id), |row: &Transaction| {
+            let Transaction { state, failure, .. } = row;
+            let has_ended = UNPAID.contains(state);
             assert!(
                 !has_ended || is_reached(row),
-                "{} is {}: {}",
+                "{} is {state}: {}",
                 transaction.name,
-                row["state"],
-                row["failure"]
+                json!(failure)
             );
             is_reached(row)
         })
     }
 
+    /// Like [`Self::follow`], until the transaction is in this state.
+    pub(crate) fn await_state(
+        &self,
+        transaction: &TransactionRef,
+        state: TransferState,
+    ) -> Transaction {
+        self.follow(transaction, |row| row.state == state)
+    }
+
     /// Waits until a transaction is confirmed, and an observer has seen it on its node.
-    pub(crate) fn await_paid(&self, transaction: &Transaction) -> Value {
-        self.follow(transaction, |row| row["state"] == "confirmed" && row["attestations"] != 0)
+    pub(crate) fn await_paid(&self, transaction: &TransactionRef) -> Transaction {
+        self.follow(transaction, |row| {
+            row.state == TransferState::Confirmed && row.attestations != 0
+        })
     }
 
     /// Pays a withdrawal, and returns the names of the signers that signed it.
@@ -199,18 +220,21 @@ impl<'a> Stage<'a> {
         let transaction = self.request(order, "");
         self.note("The two approval bots approve it.");
         self.await_paid(&transaction);
-        let details = self.api.get(&format!("/transactions/{}/details", transaction.id)).ok();
-        let mut attempts = details["attempts"].as_array().expect("a list").iter();
-        let signed = attempts.rfind(|attempt| attempt["raw"].is_string()).expect("an attempt");
-        let signers = signed["signers"].as_array().expect("a list").iter();
-        signers.filter_map(|id| self.demo.signer_name(id)).collect()
+        let details: TransactionDetails =
+            self.api.read(&format!("/transactions/{}/details", transaction.id));
+        let signed = details.attempts.iter().rfind(|attempt| attempt.raw.is_some());
+        signed
+            .expect("an attempt")
+            .signers
+            .iter()
+            .filter_map(|id| self.demo.signer_name(*id))
+            .collect()
     }
 
     /// Waits until `is_reached` accepts the signer with this name.
-    pub(crate) fn await_signer(&self, name: &str, is_reached: impl Fn(&Value) -> bool) {
-        self.api.wait("/signers", TIMEOUT, |page| {
-            let mut rows = page["data"].as_array().expect("a list").iter();
-            rows.any(|row| self.demo.signer_name(&row["signer"]) == Some(name) && is_reached(row))
+    pub(crate) fn await_signer(&self, name: &str, is_reached: impl Fn(&SignerRow) -> bool) {
+        self.api.wait_for_item("/signers", |row: &SignerRow| {
+            self.demo.signer_name(row.signer) == Some(name) && is_reached(row)
         });
     }
 }

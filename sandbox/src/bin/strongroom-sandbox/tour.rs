@@ -3,16 +3,18 @@
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::mpsc::{self, Sender};
 
-use serde_json::{Value, json};
-use strongroom_domain::{Amount, Digest, Network};
+use serde_json::json;
+use strongroom_api_types::objects::{Approval, Deposit, Transaction};
+use strongroom_api_types::{DepositState, TransferState};
+use strongroom_domain::{Amount, Digest, Network, ProposalId};
 use strongroom_sandbox::deployment::demo::{COLD_WALLET, ETHEREUM, HSM_WALLET};
 use strongroom_sandbox::deployment::{Client, Deployment};
-use strongroom_sandbox::journey::{CustodyAccount, TIMEOUT, Withdrawal, amounts, text};
+use strongroom_sandbox::journey::{CustodyAccount, Withdrawal, amounts, text};
 use strongroom_sandbox::regtest::LightningNetwork;
 
 use crate::approvers::MANUAL_PREFIX;
 use crate::proxy::Job;
-use crate::stage::{Order, Stage, Transaction};
+use crate::stage::{Order, Stage, TransactionRef};
 use crate::{Run, lifecycle, scenarios};
 
 /// The tour's withdrawals, each with the kind of key that signs it.
@@ -34,7 +36,8 @@ pub(crate) fn run(stage: &Stage<'_>, options: &Run, jobs: &Sender<Job>) {
     println!("== Withdrawals, each screened, and approved by 2 of 3 approvers");
     let paid = WITHDRAWALS.map(|(order, key)| {
         let transaction = stage.await_paid(&stage.request(order, ""));
-        let txid: String = text(&transaction, "txid").chars().take(12).collect();
+        let txid = transaction.txid.as_ref().expect("a txid");
+        let txid: String = txid.as_str().chars().take(12).collect();
         show("paid", &format!("{:<10} signed by {key}, txid {txid}…", order.amount));
         transaction
     });
@@ -61,7 +64,7 @@ pub(crate) fn run(stage: &Stage<'_>, options: &Run, jobs: &Sender<Job>) {
     println!("== Waiting for you, once you sign in as Alice");
     let pending = request_manually(stage, "");
     let approval = approval_id(stage, &pending);
-    stage.api.wait(&format!("/approvals/{approval}"), TIMEOUT, |row| row["vote_count"] == 1);
+    stage.api.wait_for(&format!("/approvals/{approval}"), |row: &Approval| row.vote_count == 1);
     show("approve", &format!("a withdrawal of {}, which has 1 of 2 approvals", SMALL.amount));
     show("review", "the held deposit");
     println!("\nEvery step succeeded.");
@@ -72,14 +75,15 @@ fn show(label: &str, value: &str) {
 }
 
 /// Requests a withdrawal on which at most one bot votes.
-fn request_manually(stage: &Stage<'_>, options: &str) -> Transaction {
+fn request_manually(stage: &Stage<'_>, options: &str) -> TransactionRef {
     let (command, external_id) = stage.withdrawal_command(SMALL, MANUAL_PREFIX);
     stage.run(&format!("{command} {options}"));
     stage.transaction(&external_id)
 }
 
-fn approval_id(stage: &Stage<'_>, transaction: &Transaction) -> String {
-    text(&stage.follow(transaction, |row| row["state"] == "pending_approval"), "approval_id")
+fn approval_id(stage: &Stage<'_>, transaction: &TransactionRef) -> ProposalId {
+    let pending = stage.await_state(transaction, TransferState::PendingApproval);
+    pending.approval_id.expect("an approval request")
 }
 
 fn show_refusals(stage: &Stage<'_>) {
@@ -116,12 +120,12 @@ fn show_refusals(stage: &Stage<'_>) {
     );
     is_refused(&to_listed, "destination_listed");
     show("blocked", "a withdrawal to a sanctioned address");
-    assert_eq!(deposit["state"], "pending_screening");
+    assert_eq!(deposit["state"], DepositState::PendingScreening.name());
     show("held", "a deposit of 1.5 ETH from that address");
 }
 
 /// Replays the log, and verifies a receipt for each of these transactions without the server.
-fn audit(stage: &Stage<'_>, transactions: &[Value]) {
+fn audit(stage: &Stage<'_>, transactions: &[Transaction]) {
     stage.run("strongroom-replay verify server/data/log.db --genesis $GENESIS");
     stage.run("strongroom-replay compare server/data/log.db server/data/read.db");
     show("verified", "every hash, signature, policy decision and balance in the log");
@@ -129,9 +133,9 @@ fn audit(stage: &Stage<'_>, transactions: &[Value]) {
     stage
         .run("strongroom-replay policy server/data/log.db --genesis $GENESIS > receipts/witnesses");
     for transaction in transactions {
-        let file = format!("receipts/{}.receipt", text(transaction, "external_id"));
-        stage
-            .run(&format!("strongroom api GET /receipts/{} > {file}", transaction["log_position"]));
+        let name = transaction.external_id.as_ref().expect("an external ID");
+        let file = format!("receipts/{name}.receipt");
+        stage.run(&format!("strongroom api GET /receipts/{} > {file}", transaction.log_position));
         stage.run(&format!("strongroom-replay receipt {file} --policy receipts/witnesses"));
     }
     show(
@@ -169,14 +173,13 @@ fn over_lightning(strongroom: &mut Deployment) {
     );
 
     let payment = Withdrawal { custody, destination: nodes.invoice(amount), amount, max_fee };
-    let id = text(&staff.initiator().post("/transactions", &staff.request(&payment)).ok(), "id");
-    staff.approve(&text(
-        &staff.await_state(&id, &["pending_approval"])["transaction"],
-        "approval_id",
-    ));
-    let transaction = strongroom.settle(network, &id)["transaction"].take();
+    let response = staff.initiator().post("/transactions", &staff.request(&payment));
+    let id = response.parse::<Transaction>().id.to_string();
+    let pending = staff.await_state(&id, &[TransferState::PendingApproval]).transaction;
+    staff.approve(&pending.approval_id.expect("an approval request").to_string());
+    let transaction = strongroom.settle(network, &id).transaction;
     assert_eq!(nodes.received(&payment.destination), amount, "the payee must have the money");
-    let preimage = text(&transaction, "block_hash");
+    let preimage = transaction.block_hash.expect("a preimage");
     show("paid", &format!("{}, preimage {preimage}", native_amount(network, amount)));
     try_lightning(strongroom, &payment.custody);
 }
@@ -186,12 +189,11 @@ fn clear_deposit(strongroom: &Deployment, custody: &CustodyAccount) {
     let officer =
         Client::new(&strongroom.staff.url, &strongroom.root.join("users/compliance.token"));
     let path = format!("/deposits?wallet_id={}&state=pending_screening", custody.wallet);
-    let page = officer.wait(&path, TIMEOUT, |page| page["data"][0].is_object());
-    let (about, record) =
-        (json!({ "deposit": page["data"][0]["id"] }), Digest::sha256(b"expected"));
+    let deposit: Deposit = officer.wait_for_item(&path, |_| true);
+    let (about, record) = (json!({ "deposit": deposit.id }), Digest::sha256(b"expected"));
     let subject = json!({ "screening": { "about": about, "check": "lists", "record": record } });
-    let proposal = officer.post("/approvals", &json!({ "subject": subject })).ok();
-    strongroom.staff.approve(&text(&proposal, "id"));
+    let proposal: Approval = officer.post("/approvals", &json!({ "subject": subject })).parse();
+    strongroom.staff.approve(&proposal.id.to_string());
 }
 
 /// Prints the commands for another deposit.

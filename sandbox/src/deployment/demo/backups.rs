@@ -2,21 +2,21 @@
 
 use std::fs::{self, File};
 
+use strongroom_api_types::KeyRow;
+
 use super::DemoStaff;
 use crate::deployment::{binaries::run, write_private};
-use crate::journey::text;
 use crate::timeouts::wait_until;
 
 impl DemoStaff {
     /// Backs up each share of an active key that has no backup. The shards go to `shards` in the
     /// deployment's directory.
     pub fn back_up_shares(&self) {
-        for key in self.staff.initiator().list("/keys?state=active") {
-            let participants = key["participants"].as_array().expect("a list");
-            let missing = key["not_backed_up"].as_array().expect("a list");
-            for (signer, holders) in participants.iter().zip(&self.shard_holders) {
-                if let Some(name) = self.signer_name(signer).filter(|_| missing.contains(signer)) {
-                    self.back_up_share(&text(&key, "key"), name, holders);
+        for key in self.staff.initiator().list::<KeyRow>("/keys?state=active") {
+            for (signer, holders) in key.participants.iter().zip(&self.shard_holders) {
+                let is_missing = key.not_backed_up.contains(signer);
+                if let Some(name) = self.signer_name(*signer).filter(|_| is_missing) {
+                    self.back_up_share(&key.key.to_string(), name, holders);
                 }
             }
         }
@@ -31,10 +31,10 @@ impl DemoStaff {
         let command = |verb: &str| {
             // The command reads the key from the signer's copy of the log, which has two lines for
             // each entry.
-            let entries = self.staff.auditor().get("/log/head").ok()["position"].as_u64();
+            let entries = self.staff.auditor().log_head();
             wait_until(&format!("{signer} to catch up"), || {
                 let copy = fs::read_to_string(home.join("data/log.jsonl")).unwrap_or_default();
-                Some(copy.lines().count() as u64 / 2) >= entries
+                copy.lines().count() as u64 / 2 >= entries
             });
             let mut command = self.staff.binaries.signer();
             command.args(["share", verb, "--key", key, "--out"]).arg(shards.join(verb));

@@ -4,12 +4,15 @@ use std::fs;
 use std::panic::catch_unwind;
 use std::thread;
 
-use serde_json::{Value, json};
-use strongroom_domain::{Network, key::Protocol, wallet::Tier};
+use serde_json::json;
+use strongroom_api_types::PolicyRow;
+use strongroom_api_types::objects::{Account, Deposit, Wallet};
+use strongroom_api_types::responses::ListPage;
+use strongroom_domain::{Network, WalletId, key::Protocol, policy::PolicyRule, wallet::Tier};
 
 use super::{BITCOIN, DemoStaff, ETHEREUM, LITECOIN, NETWORKS, TOKEN, joined};
-use crate::deployment::{Deployment, Staff, concurrently};
-use crate::journey::{CONFIRMED_DEPTH, TIMEOUT, text};
+use crate::deployment::{Deployment, Staff, concurrently, parse};
+use crate::journey::{CONFIRMED_DEPTH, is_proven};
 use crate::timeouts::wait_until;
 
 /// The label of the multisig wallet on air-gapped signers.
@@ -56,7 +59,7 @@ pub(super) fn add(deployment: &Deployment, demo: &DemoStaff, policy: &str, token
             "client_id": demo.client(HOUSE), "kind": "house", "asset": network.native_asset(),
             "label": format!("{} fees", network.symbol()),
         });
-        text(&api.post("/accounts", &account).ok(), "id")
+        api.post("/accounts", &account).parse::<Account>().id.to_string()
     });
     let policy = policy
         .replace(
@@ -69,7 +72,7 @@ pub(super) fn add(deployment: &Deployment, demo: &DemoStaff, policy: &str, token
     let file = deployment.server.directory.join("policy.toml");
     fs::write(&file, policy).expect("a file");
     staff.run_and_approve(&["policy", "propose", &file.display().to_string()]);
-    api.wait("/policy", TIMEOUT, |policy| policy["version"] == 2);
+    api.wait_for("/policy", |policy: &PolicyRow| policy.version == 2);
 
     thread::scope(|scope| {
         let pool = [&signers[2], &signers[3]];
@@ -85,7 +88,7 @@ pub(super) fn add(deployment: &Deployment, demo: &DemoStaff, policy: &str, token
         for (network, key) in NETWORKS.into_iter().zip(keys) {
             create_wallet(staff, &format!("Hot {}", network.symbol()), network, Tier::Hot, &key);
         }
-        create_wallet(staff, HSM_WALLET, ETHEREUM, Tier::Hot, &text(&joined(hsm_key), "key"));
+        create_wallet(staff, HSM_WALLET, ETHEREUM, Tier::Hot, &joined(hsm_key).key.to_string());
     });
 
     for (network, wallet, client, amount) in DEPOSITS {
@@ -103,28 +106,27 @@ pub(super) fn add(deployment: &Deployment, demo: &DemoStaff, policy: &str, token
     for network in NETWORKS {
         networks.mine(network, CONFIRMED_DEPTH);
     }
-    api.wait("/deposits?state=credited", TIMEOUT, |page| page["data"][DEPOSITS.len()].is_object());
+    api.wait_for("/deposits?state=credited", |page: &ListPage<Deposit>| {
+        page.data.len() > DEPOSITS.len()
+    });
 }
 
-fn create_wallet(staff: &Staff, label: &str, network: Network, tier: Tier, key: &str) -> String {
+fn create_wallet(staff: &Staff, label: &str, network: Network, tier: Tier, key: &str) -> WalletId {
     let wallet = json!({ "label": label, "network": network, "tier": tier, "key_id": key });
-    text(&staff.initiator().post("/wallets", &wallet).ok(), "id")
+    staff.initiator().post("/wallets", &wallet).parse::<Wallet>().id
 }
 
 impl DemoStaff {
     /// Creates and funds the cold wallet, which then takes the hot Bitcoin wallet's excess.
     pub(super) fn add_cold_wallet(&self) {
         let staff = &self.staff;
-        let hot = self.wallet("Hot BTC")["id"].take();
+        let hot = self.wallet("Hot BTC").id;
         let participants: Vec<_> = self.vaults.iter().map(|vault| &vault.id).collect();
         let request = json!({
             "protocol": Protocol::MultisigP2wsh.name(), "threshold": 2, "participants": participants,
         });
-        let key = text(&staff.post_and_approve("/keys", &request), "key");
-        self.hold_offline_sessions_until(&format!("/keys/{key}"), |key: &Value| {
-            assert!(key["state"] != "failed", "the ceremony failed: {key}");
-            key["state"] == "active" && key["proof"] != "awaited"
-        });
+        let key = staff.start_key(&request).to_string();
+        self.hold_offline_sessions_until(&format!("/keys/{key}"), is_proven);
         let cold = create_wallet(staff, COLD_WALLET, BITCOIN, Tier::Cold, &key);
         // Rebalancing pays to the house's address.
         self.deposit_address(COLD_WALLET, HOUSE);
@@ -134,17 +136,16 @@ impl DemoStaff {
         let cap = json!({
             "asset": BITCOIN.native_asset(), "max": max, "keep": keep, "low": low, "colder": cold,
         });
-        let rule = json!({
+        let rule: PolicyRule = parse(&json!({
             "id": "hot-btc-max-balance", "scope": { "wallets": [hot] }, "effect": { "max_balance": cap },
-        });
+        }));
         // The visitor's own policy change can overtake this one.
         wait_until("the hot wallet's max balance", || {
-            let mut policy = staff.policy();
-            let rules = policy["rules"].as_array_mut().expect("a list");
-            let is_in_force = rules.iter().any(|other| other["id"] == rule["id"]);
+            let mut policy = staff.current_policy();
+            let is_in_force = policy.rules.iter().any(|other| other.id == rule.id);
             if !is_in_force {
-                rules.push(rule.clone());
-                drop(catch_unwind(|| staff.enact(policy)));
+                policy.rules.push(rule.clone());
+                drop(catch_unwind(|| staff.enact(json!(policy))));
             }
             is_in_force
         });

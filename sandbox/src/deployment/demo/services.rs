@@ -6,13 +6,13 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
+use strongroom_api_types::SignerRow;
 
 use super::DemoOptions;
 use crate::deployment::{
     Binaries, Deployment, Mirror,
     compliance::{identity_settings, import_list, serve},
 };
-use crate::journey::text;
 use crate::regtest::{process::Process, serve_json};
 
 /// The index of the Ethereum node's account that is on the sanctions list.
@@ -38,7 +38,8 @@ impl Services {
     /// because each one outdates the others' approval messages.
     pub(super) fn enroll(deployment: &Deployment, options: &DemoOptions) -> Self {
         let Deployment { staff, root, networks, .. } = deployment;
-        let build = text(&staff.initiator().get("/signers").ok()["data"][0], "build");
+        let build =
+            staff.initiator().list::<SignerRow>("/signers")[0].build.expect("a build").to_string();
         let name = format!("strongroom {}", env!("CARGO_PKG_VERSION"));
         staff.run_and_approve(&["governance", "admit-build", &build, "--name", &name]);
 

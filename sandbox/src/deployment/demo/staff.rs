@@ -4,13 +4,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
-use strongroom_domain::Network;
+use strongroom_api_types::objects::{self, Account, Address, Wallet};
+use strongroom_domain::{ClientId, SignerId, policy::Label};
 
 use super::{DemoOptions, NETWORKS, SIGNERS, TOKEN};
 use crate::deployment::{AirGappedHost, Client, Deployment, SignerProcess, Staff, binaries::run};
-use crate::journey::{TIMEOUT, text};
+use crate::journey::TIMEOUT;
 
 const FILE: &str = "demo.json";
 
@@ -96,65 +97,71 @@ impl DemoStaff {
     }
 
     /// Returns the wallet with this label, or its latest successor.
-    pub fn wallet(&self, label: &str) -> Value {
-        let mut wallet = self.labeled("/wallets", label);
-        while let Some(successor) = wallet["successor_id"].as_str() {
-            wallet = self.staff.initiator().get(&format!("/wallets/{successor}")).ok();
+    pub fn wallet(&self, label: &str) -> Wallet {
+        let mut wallet = self.labeled("/wallets", label, |wallet: &Wallet| &wallet.label);
+        while let Some(successor) = wallet.successor_id {
+            wallet = self.staff.initiator().read(&format!("/wallets/{successor}"));
         }
         wallet
     }
 
     /// Returns the ID of the client with this label.
-    pub fn client(&self, label: &str) -> String {
-        text(&self.labeled("/clients", label), "id")
+    pub fn client(&self, label: &str) -> ClientId {
+        self.labeled("/clients", label, |client: &objects::Client| &client.label).id
     }
 
-    fn labeled(&self, path: &str, label: &str) -> Value {
-        let found = self.staff.initiator().list(path).into_iter().find(|row| row["label"] == label);
+    fn labeled<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        label: &str,
+        label_of: fn(&T) -> &Option<Label>,
+    ) -> T {
+        let mut items = self.staff.initiator().list(path).into_iter();
+        let found = items.find(|item| label_of(item).as_ref().map(Label::as_str) == Some(label));
         found.unwrap_or_else(|| {
             panic!("{label} was renamed: rename it back, or restart the sandbox")
         })
     }
 
     /// Returns the name of one of the demo's connected signers, given its ID.
-    pub fn signer_name(&self, id: &Value) -> Option<&'static str> {
-        self.staff.signers.iter().zip(SIGNERS).find(|(own, _)| id == *own).map(|(_, name)| name)
+    pub fn signer_name(&self, id: SignerId) -> Option<&'static str> {
+        let id = id.to_string();
+        self.staff.signers.iter().zip(SIGNERS).find(|(own, _)| id == **own).map(|(_, name)| name)
     }
 
     /// Returns a client's deposit address in a wallet, and creates it if necessary.
     pub fn deposit_address(&self, wallet: &str, client: &str) -> String {
         let (api, wallet, client) =
             (self.staff.initiator(), self.wallet(wallet), self.client(client));
-        let id = text(&wallet, "id");
+        let id = wallet.id;
         let existing = api.list(&format!("/addresses?wallet_id={id}&client_id={client}")).pop();
-        let address = existing.unwrap_or_else(|| {
-            let network: Network = text(&wallet, "network").parse().expect("a network");
-            let asset = network.native_asset();
+        let address: Address = existing.unwrap_or_else(|| {
+            let asset = wallet.network.native_asset();
             let open =
-                || api.post("/accounts", &json!({ "client_id": client, "asset": asset })).ok();
+                || api.post("/accounts", &json!({ "client_id": client, "asset": asset })).parse();
             let accounts = api.list(&format!("/accounts?client_id={client}&asset={asset}"));
-            let account = accounts.into_iter().next().unwrap_or_else(open);
-            api.post(&format!("/wallets/{id}/addresses"), &json!({ "account_id": account["id"] }))
-                .ok()
+            let account: Account = accounts.into_iter().next().unwrap_or_else(open);
+            api.post(&format!("/wallets/{id}/addresses"), &json!({ "account_id": account.id }))
+                .parse()
         });
-        text(&address, "address")
+        address.address.to_string()
     }
 
     /// Returns the audit controls' results, once they cover the whole log as it is now.
     pub fn current_controls(&self) -> Value {
         let api = self.staff.auditor();
-        let head = api.get("/log/head").ok()["position"].as_u64();
+        let head = Some(api.log_head());
         let is_current = |report: &Value| report["log"]["after"]["size"].as_u64() >= head;
         api.wait("/controls", 2 * TIMEOUT, is_current)["controls"].take()
     }
 
     /// Holds the offline signing sessions that are due, until `is_done` accepts the object at `path`.
-    pub fn hold_offline_sessions_until(
+    pub fn hold_offline_sessions_until<T: DeserializeOwned>(
         &self,
         path: &str,
-        is_done: impl Fn(&Value) -> bool,
-    ) -> Value {
-        self.staff.initiator().wait(path, 2 * TIMEOUT, |object| {
+        is_done: impl Fn(&T) -> bool,
+    ) -> T {
+        self.staff.initiator().wait_within(path, 2 * TIMEOUT, |object| {
             if !is_done(object) {
                 let medium = tempfile::tempdir().expect("a directory");
                 self.staff.hold_offline_sessions(&self.vaults, medium.path());

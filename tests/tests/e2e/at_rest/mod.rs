@@ -5,6 +5,7 @@
 use std::fs;
 
 use serde_json::json;
+use strongroom_api_types::TransferState;
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, Withdrawal, amounts, text};
@@ -47,7 +48,7 @@ fn shares_encrypted_with_vault_pay_and_so_does_a_key_in_vault() {
     vault.seal();
     strongroom.signers[2].launch();
     let transfer = strongroom.staff.start_withdrawal(&payment);
-    strongroom.staff.await_state(&transfer, &["signing"]);
+    strongroom.staff.await_state(&transfer, &[TransferState::Signing]);
     let first_log = || fs::read_to_string(strongroom.signers[0].log()).unwrap_or_default();
     let third_log = || fs::read_to_string(strongroom.signers[2].log()).unwrap_or_default();
     until(|| first_log().contains("can't use this signer's key share"), &first_log);

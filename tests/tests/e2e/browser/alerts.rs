@@ -1,8 +1,9 @@
 //! Each kind of alert is provoked for real, and cleared by clicking.
 
 use serde_json::{Value, json};
+use strongroom_api_types::TransactionDetails;
 use strongroom_harness::browser::{Browser, Window};
-use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::deployment::{AttemptStage, Deployment, Networks};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT, amounts, text};
 
 use super::NETWORK;
@@ -174,11 +175,11 @@ fn an_operator_pays_the_required_fee_of_a_withdrawal_that_blocks_another() {
     };
     set_base_fee(10);
     let stuck = staff.start_withdrawal(&payment.with_max_fee(21_000 * 40_000_000_000));
-    staff.await_attempt(&stuck, 1, "broadcast_at");
+    staff.await_attempt(&stuck, 1, AttemptStage::Broadcast);
     set_base_fee(80);
     staff.await_alert("plan_above_max_fee");
     let queued = staff.start_withdrawal(&payment);
-    staff.await_attempt(&queued, 1, "broadcast_at");
+    staff.await_attempt(&queued, 1, AttemptStage::Broadcast);
 
     browser.goto(&strongroom.server.page("/security"));
     act_on(&browser, "is stuck", "Cancel…");
@@ -191,11 +192,9 @@ fn an_operator_pays_the_required_fee_of_a_withdrawal_that_blocks_another() {
     browser.await_text("main", "awaits its approvers");
     let transaction = staff.initiator().get(&format!("/transactions/{stuck}")).ok();
     staff.approve(&text(&transaction, "recovery_approval_id"));
-    let is_replaced = |details: &Value| {
-        let mut attempts = details["attempts"].as_array().unwrap().iter();
-        attempts.any(|attempt| {
-            text(attempt, "fee").parse::<u128>().unwrap() > 21_000 * 80_000_000_000
-                && !attempt["broadcast_at"].is_null()
+    let is_replaced = |details: &TransactionDetails| {
+        details.attempts.iter().any(|attempt| {
+            attempt.fee.units() > 21_000 * 80_000_000_000 && attempt.broadcast_at.is_some()
         })
     };
     staff.await_transfer(&stuck, is_replaced);

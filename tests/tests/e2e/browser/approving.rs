@@ -3,6 +3,7 @@
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use serde_json::{Value, json};
+use strongroom_api_types::TransferState;
 use strongroom_harness::browser::{Browser, Key, TamperingProxy, Window};
 use strongroom_harness::logged::events;
 use strongroom_sandbox::deployment::{Deployment, Networks};
@@ -52,14 +53,13 @@ fn a_withdrawal_is_approved_with_a_passkey_and_paid() {
     assert!(result.contains("The quorum is reached."), "{result}");
 
     let paid = strongroom.settle(NETWORK, &transfer);
-    assert_eq!(paid["transaction"]["paid"], payment.amount.to_string().as_str(), "{paid}");
-    let votes = paid["approval"]["votes"].as_array().unwrap();
-    let mine = votes.iter().find(|vote| vote["approver_id"] == user.id.as_str()).unwrap();
-    assert_eq!(mine["key"], key.as_str());
+    assert_eq!(paid.transaction.paid.unwrap().units(), payment.amount);
+    let votes = paid.approval.unwrap().votes;
+    let mine = votes.iter().find(|vote| vote.approver_id.to_string() == user.id).unwrap();
+    assert_eq!(mine.key.to_string(), key);
     // The passkey's vote was the last one.
-    let mut entries = paid["entries"].as_array().unwrap().iter();
-    let entry = entries.rfind(|entry| entry["kind"] == "proposal.approved").unwrap();
-    assertion_over(&strongroom, entry["position"].as_u64().unwrap(), &hash);
+    let entry = paid.entries.iter().rfind(|entry| entry.kind == "proposal.approved").unwrap();
+    assertion_over(&strongroom, entry.position, &hash);
     browser.goto(&strongroom.server.page(&format!("/approvals/{proposal}")));
     browser.await_text("#closed", "voting is closed");
     browser.close(&[ONE_ALGORITHM]);
@@ -163,7 +163,7 @@ fn a_page_with_an_altered_text_signs_nothing_that_counts() {
     press();
     browser.await_text("#result.bad", "signature does not match");
     assert_eq!(used(), before + authenticator.counter_step());
-    staff.await_state(&transfer, &["pending_approval"]);
+    staff.await_state(&transfer, &[TransferState::PendingApproval]);
 
     // A passkey that can't verify its user signs nothing.
     proxy.change(&[]);
@@ -173,9 +173,9 @@ fn a_page_with_an_altered_text_signs_nothing_that_counts() {
     authenticator.knows_its_user(true);
 
     rejects(&browser, &page);
-    let story = staff.initiator().get(&format!("/transactions/{transfer}/details")).ok();
-    let votes = story["approval"]["votes"].as_array().unwrap();
-    assert!(votes.iter().any(|vote| vote["vote"] == "reject"), "{story}");
+    let details = staff.initiator().get(&format!("/transactions/{transfer}/details")).ok();
+    let votes = details["approval"]["votes"].as_array().unwrap();
+    assert!(votes.iter().any(|vote| vote["vote"] == "reject"), "{details}");
     let after_rejecting = used();
     refuses_a_hidden_text(&strongroom, &browser, &proxy);
     assert_eq!(used(), after_rejecting);

@@ -1,6 +1,7 @@
 //! Users request, approve and follow calls of a contract that accepts every call, and does nothing.
 
 use serde_json::json;
+use strongroom_api_types::TransferState;
 use strongroom_harness::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{CustodyAccount, TIMEOUT, Withdrawal, text, unowned_address};
@@ -80,10 +81,10 @@ fn a_call_is_signed_only_if_its_values_are_visible() {
     let Withdrawal { custody, destination, .. } = strongroom.prepare_withdrawal(NETWORK, 1);
     admit(&strongroom, &destination, MINT);
     let transfer = request_mint(&strongroom, &custody, &destination);
-    let row = staff.await_state(&transfer, &["pending_approval"])["transaction"].take();
+    let row = staff.await_state(&transfer, &[TransferState::PendingApproval]).transaction;
     let values = json!({ "to": custody.address, "number_of_new_coins": "1250500000000000000000" });
-    assert_eq!(row["call"], json!({ "function": MINT, "values": values }));
-    let proposal = text(&row, "approval_id");
+    assert_eq!(json!(row.call), json!({ "function": MINT, "values": values }));
+    let proposal = row.approval_id.unwrap().to_string();
     let printed = staff.approve_as(&staff.institution.approvers[1], &proposal).unwrap();
     assert!(printed.contains(MINT) && printed.contains("1250.500"), "{printed}");
 
@@ -116,7 +117,7 @@ fn a_call_is_signed_only_if_its_values_are_visible() {
     browser.await_text("#result.good", "The quorum is reached.");
 
     let details = strongroom.settle(NETWORK, &transfer);
-    assert_eq!(details["attempts"][0]["effect"]["payments"][0]["to"], destination, "{details}");
+    assert_eq!(details.attempts[0].effect.as_ref().unwrap().payments[0].to.as_str(), destination);
     browser.close(&[ONE_ALGORITHM]);
     strongroom.audit_and_stop();
 }
@@ -166,7 +167,7 @@ fn an_allowance_is_shown_with_its_call() {
     browser.await_text("main", "1.5 COIN");
     browser.await_text("main", "Not revoked yet");
     let details = strongroom.settle(NETWORK, &grant);
-    assert_eq!(details["attempts"][0]["effect"]["payments"][0]["amount"], "0", "{details}");
+    assert_eq!(details.attempts[0].effect.as_ref().unwrap().payments[0].amount.units(), 0);
     let (_, revoked_call) = await_allowance(&strongroom, 1);
     assert_eq!(revoked_call, call);
     browser.goto(&strongroom.server.page("/withdrawals"));

@@ -3,7 +3,7 @@
 
 use strongroom_harness::browser::{Browser, Key, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{TIMEOUT, text};
+use strongroom_sandbox::journey::TIMEOUT;
 
 use super::NETWORK;
 
@@ -38,8 +38,8 @@ fn an_auditor_verifies_receipts_in_the_browser() {
     reads(&strongroom, &browser, &empty);
 
     let paid = strongroom.withdraw(&strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4));
-    let transfer = text(&paid["transaction"], "id");
-    let last = paid["entries"].as_array().unwrap().last().unwrap()["position"].as_u64().unwrap();
+    let transfer = paid.transaction.id.to_string();
+    let last = paid.entries.last().unwrap().position;
     auditor
         .wait("/controls", TIMEOUT, |report| report["log"]["after"]["size"].as_u64() >= Some(last));
     // The policy requires no checks, so the control reports the payment as an exception.

@@ -2,6 +2,7 @@
 //! vote.
 
 use serde_json::json;
+use strongroom_api_types::responses::MirrorState;
 use strongroom_harness::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{Client, Deployment, Mirror, MirrorCredential, Networks};
 use strongroom_sandbox::journey::{Withdrawal, text};
@@ -53,8 +54,8 @@ fn an_approver_enrolls_at_a_mirror_and_approves_withdrawals_there() {
     browser.click_on("Approve with passkey");
     browser.await_text("#result.good", "You approved. The quorum is reached.");
     let paid = strongroom.settle(NETWORK, &transfer);
-    assert_eq!(paid["transaction"]["paid"], payment.amount.to_string().as_str(), "{paid}");
-    assert_eq!(paid["approval"]["votes"][1]["key"], key.as_str(), "{paid}");
+    assert_eq!(paid.transaction.paid.unwrap().units(), payment.amount);
+    assert_eq!(paid.approval.unwrap().votes[1].key.to_string(), key);
 
     approves_in_bulk(&strongroom, &mirror, &browser, &payment);
     an_integration_mirror_serves_no_approvers(&strongroom, &proposal);
@@ -65,7 +66,7 @@ fn an_approver_enrolls_at_a_mirror_and_approves_withdrawals_there() {
     let config = std::fs::read_to_string(mirror.config()).unwrap();
     std::fs::write(mirror.config(), format!("max_staleness_s = 10\n{config}")).unwrap();
     mirror.start();
-    mirror.await_state("stale");
+    mirror.await_state(MirrorState::Stale);
     browser.goto(&mirror.page("/approvals"));
     browser.await_text("h1", "The mirror is stale");
     browser.await_text("main", "accepts no votes");

@@ -1,6 +1,7 @@
 //! An operator moves house funds to another wallet, starting from the alert that it is low.
 
 use serde_json::json;
+use strongroom_api_types::TransferState;
 use strongroom_domain::{key::Protocol, wallet::Tier};
 use strongroom_harness::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
@@ -63,7 +64,7 @@ fn an_operator_moves_house_funds_to_another_wallet() {
     let transfers = format!("/transactions?wallet_id={}", source.wallet);
     let list = api.wait(&transfers, TIMEOUT, |list| list["data"][0]["approval_id"].is_string());
     staff.approve(&text(&list["data"][0], "approval_id"));
-    staff.await_state(&text(&list["data"][0], "id"), &["broadcast"]);
+    staff.await_state(&text(&list["data"][0], "id"), &[TransferState::Broadcast]);
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     api.wait(&format!("/wallets/{target}/balances"), TIMEOUT, |balances| {
         balances["data"][0]["amount_decimal"].as_str().is_some_and(|it| it.starts_with("1.50"))

@@ -76,7 +76,7 @@ fn a_newcomer_approves_once_whatever_happens_to_the_page() {
     assert_eq!(browser.look(&open), 0, "it can't be sent again");
 
     let paid = strongroom.settle(NETWORK, &newcomers.transfer);
-    assert_eq!(paid["approval"]["votes"].as_array().unwrap().len(), 2, "{paid}");
+    assert_eq!(paid.approval.unwrap().votes.len(), 2);
     // The server refused the request without a session, and the second vote.
     browser.close(&[ONE_ALGORITHM, "401", "422"]);
     looks_around(&strongroom, &newcomers.viewer);

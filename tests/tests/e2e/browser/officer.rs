@@ -2,6 +2,7 @@
 //! needs a second user, but the officer signs in again first.
 
 use serde_json::{Value, json};
+use strongroom_api_types::TransferState;
 use strongroom_harness::browser::{Browser, Key, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::TIMEOUT;
@@ -21,7 +22,7 @@ fn an_officer_stops_a_withdrawal_and_freezes_everything() {
     let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
     lock(&strongroom);
     let transfer = staff.start_withdrawal(&payment);
-    staff.await_state(&transfer, &["approved"]);
+    staff.await_state(&transfer, &[TransferState::Approved]);
 
     let browser = Browser::open(Window::PHONE);
     let authenticator = browser.authenticator();
@@ -36,8 +37,8 @@ fn an_officer_stops_a_withdrawal_and_freezes_everything() {
     browser.type_text("the client did not ask for this");
     browser.press(Key::Enter);
     browser.await_text("#result.good", "stopped");
-    let story = staff.await_state(&transfer, &["stopped"]);
-    assert!(story["transaction"]["txid"].is_null(), "{story}");
+    let details = staff.await_state(&transfer, &[TransferState::Stopped]);
+    assert_eq!(details.transaction.txid, None);
     let free = |account: &Value| account["locked"] == "0";
     let path = format!("/accounts/{}", payment.custody.account);
     staff.initiator().wait(&path, TIMEOUT, free);

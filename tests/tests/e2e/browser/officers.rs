@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use serde_json::{Value, json};
+use strongroom_api_types::TransferState;
 use strongroom_domain::Network;
 use strongroom_harness::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{Client, ComplianceServer, Deployment, Networks, ORACLE};
@@ -138,7 +139,7 @@ impl<'a> Vasp<'a> {
         let began = Instant::now();
         let (transfer, proposal) =
             staff.request_withdrawal(&self.custody.withdrawal(&other.custody.address, amount));
-        staff.await_state(&transfer, &["pending_approval"]);
+        staff.await_state(&transfer, &[TransferState::PendingApproval]);
         println!("`pending_screening` added {} ms to the payment", began.elapsed().as_millis());
         (transfer, proposal)
     }
@@ -272,7 +273,7 @@ fn two_institutions_pay_each_other_by_the_travel_rule() {
     assert_eq!(monitor["data"][0]["severity"], "high", "{monitor}");
     let (refused, _) =
         staff.request_withdrawal(&alices_bank.custody.withdrawal(&sanctioned, amount));
-    staff.await_state(&refused, &["blocked"]);
+    staff.await_state(&refused, &[TransferState::Blocked]);
 
     alices_bank.name_payee(&bobs_bank);
     bobs_bank.name_payee(&alices_bank);

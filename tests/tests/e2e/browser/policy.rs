@@ -2,6 +2,7 @@
 //! officer then backtests a lower limit and applies it at once.
 
 use serde_json::json;
+use strongroom_api_types::TransferState;
 use strongroom_console::format::network_name;
 use strongroom_harness::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{
@@ -133,8 +134,8 @@ fn pay_the_address(strongroom: &Deployment, browser: &Browser) {
     browser.click_on("Request 0.1 ETH");
     browser.await_shown("main .steps");
     let transfer = id_in_url(browser);
-    let details = staff.await_state(&transfer, &["pending_approval"]);
-    staff.approve(details["transaction"]["approval_id"].as_str().unwrap());
+    let details = staff.await_state(&transfer, &[TransferState::PendingApproval]);
+    staff.approve(&details.transaction.approval_id.unwrap().to_string());
     strongroom.settle(NETWORK, &transfer);
 
     browser.goto(&strongroom.server.page("/policy"));

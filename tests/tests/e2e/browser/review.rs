@@ -2,6 +2,7 @@
 //! compliance server, which has the evidence.
 
 use serde_json::json;
+use strongroom_api_types::TransferState;
 use strongroom_harness::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{ComplianceServer, Deployment, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, text};
@@ -149,7 +150,7 @@ fn two_officers_decide_only_at_the_compliance_server() {
     let sender = 9;
     let listed = strongroom.networks.ethereum.account(sender).to_string();
     let compliance = ComplianceServer::start_at(port, &strongroom, "529900T8BM49AURSDO55", &listed);
-    let deposit = text(&strongroom.held_deposit(&payment.custody, sender), "id");
+    let deposit = strongroom.held_deposit(&payment.custody, sender).id.to_string();
 
     let first = Browser::open(Window::DESKTOP);
     let _first_device = first.authenticator();
@@ -175,7 +176,7 @@ fn two_officers_decide_only_at_the_compliance_server() {
 
     // The compliance server can neither approve a payment, nor vote without the officer's key.
     let (transfer, withdrawal) = staff.request_withdrawal(&payment);
-    staff.await_state(&transfer, &["pending_approval"]);
+    staff.await_state(&transfer, &[TransferState::PendingApproval]);
     let refused = pass_on(&first, &withdrawal);
     assert!(refused.contains("403 Forbidden"), "{refused}");
     let proposals = staff.initiator().get("/approvals?state=pending&kind=screening").ok();

@@ -4,6 +4,7 @@
 use ed25519_dalek::SigningKey;
 use serde_json::{Value, json};
 use std::time::SystemTime;
+use strongroom_api_types::TransferState;
 use strongroom_domain::{
     Bytes, Digest, LogId, SignerId, UserId, approval_message,
     signer::{OfflineSessionCompleted, SignerBuild},
@@ -173,7 +174,7 @@ fn an_initiator_finds_out_why_a_withdrawal_waits() {
     };
     waits_for(": 0 of 2");
     staff.approve(&proposal);
-    staff.await_state(&transfer, &["approved"]);
+    staff.await_state(&transfer, &[TransferState::Approved]);
     waits_for("time lock ends in");
 
     // Anything that needs human attention is also an alert.

@@ -2,8 +2,9 @@
 //! it on chain. A security officer quarantines a signer.
 
 use serde_json::json;
+use strongroom_api_types::{AttemptPurpose, TransferState};
 use strongroom_harness::browser::{Browser, Window};
-use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::deployment::{AttemptStage, Deployment, Networks};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, text};
 
 use super::{NETWORK, alerts::act_on};
@@ -18,7 +19,7 @@ fn an_operator_fixes_a_stuck_withdrawal_by_clicking() {
     let mut request = staff.request(&payment.with_max_fee(payment.max_fee / 2));
     request["priority"] = json!("low");
     let transfer = staff.start_transfer(&request);
-    staff.await_state(&transfer, &["broadcast"]);
+    staff.await_state(&transfer, &[TransferState::Broadcast]);
     let secret = staff.invite(&staff.institution.initiator.id);
     let browser = Browser::open(Window::DESKTOP);
     let _authenticator = browser.authenticator();
@@ -35,7 +36,7 @@ fn an_operator_fixes_a_stuck_withdrawal_by_clicking() {
     browser.click_on("Speed up…");
     browser.assert_accessible();
     browser.click_on("Confirm");
-    staff.await_attempt(&transfer, 2, "broadcast_at");
+    staff.await_attempt(&transfer, 2, AttemptStage::Broadcast);
 
     // An alert links to the dialog like this.
     browser.goto(&strongroom.server.page("/security"));
@@ -43,7 +44,7 @@ fn an_operator_fixes_a_stuck_withdrawal_by_clicking() {
     browser.click_on("Twice the max fee");
     browser.click_on("Confirm");
     approve_pending_request();
-    staff.await_attempt(&transfer, 3, "broadcast_at");
+    staff.await_attempt(&transfer, 3, AttemptStage::Broadcast);
 
     browser.goto(&page);
     browser.await_text("main", "Can still confirm");
@@ -53,7 +54,10 @@ fn an_operator_fixes_a_stuck_withdrawal_by_clicking() {
     browser.assert_accessible();
     browser.click_on("Request approval");
     approve_pending_request();
-    assert_eq!(staff.await_attempt(&transfer, 4, "broadcast_at")["purpose"], "cancellation");
+    assert_eq!(
+        staff.await_attempt(&transfer, 4, AttemptStage::Broadcast).purpose,
+        AttemptPurpose::Cancellation
+    );
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     browser.close(&[]);
     strongroom.audit_and_stop();

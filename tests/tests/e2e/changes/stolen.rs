@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use strongroom_sandbox::deployment::{Deployment, SignerProcess};
 use strongroom_sandbox::journey::{TIMEOUT, text};
+use strongroom_sandbox::reasons::state_reason;
 use strongroom_signer_testkit::shares::{Opened, open_shares};
 
 /// Combines two Shamir shares (interpolation at 0) and returns the x coordinate of the public key.
@@ -84,14 +85,9 @@ fn a_share_file_from_before_a_refresh_is_useless() {
     let transfer = strongroom.staff.start_withdrawal(&payment);
     let participant = strongroom.signers[1].id.clone();
     let waiting = strongroom.staff.await_reason(&transfer, "signer_share_unusable");
-    assert!(
-        waiting["transaction"]["unverified"]["state_reason"]["params"]
-            .to_string()
-            .contains(&participant),
-        "{waiting}"
-    );
-    let attempts = waiting["attempts"].as_array().unwrap();
-    assert!(attempts.iter().all(|attempt| attempt["raw"].is_null()), "{waiting}");
+    let reason = state_reason(&waiting.transaction).unwrap();
+    assert!(json!(reason.params).to_string().contains(&participant), "{reason:?}");
+    assert!(waiting.attempts.iter().all(|attempt| attempt.raw.is_none()));
 
     // With its own file the participant signs, and the old file is destroyed.
     strongroom.signers[1].kill();

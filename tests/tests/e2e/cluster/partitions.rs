@@ -152,8 +152,10 @@ impl Site {
         std::thread::sleep(MIN_PARTITION);
         for transfer in transfers {
             let details = self.pair.strongroom.staff.await_transfer(&transfer, |_| true);
-            let attempts = details["attempts"].as_array().unwrap();
-            assert!(attempts.iter().all(|attempt| attempt["raw"].is_null()), "{details}");
+            assert!(
+                details.attempts.iter().all(|attempt| attempt.raw.is_none()),
+                "{transfer} was signed"
+            );
         }
     }
 }

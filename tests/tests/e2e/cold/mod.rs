@@ -138,7 +138,7 @@ fn golden_cold_wallet_pays_by_qr_codes_despite_a_refusal() {
     let files = multisig::PsbtFiles { unsigned: &out, signed: &back };
     multisig::sign(&strongroom, &cold, &cosigner, &files, "2.00000000 LTC\n");
     show_signed(staff, &transfer, &back);
-    let state = text(&strongroom.settle(LITECOIN, &transfer)["transaction"], "state");
+    let state = strongroom.settle(LITECOIN, &transfer).transaction.state;
     let story = format!("{transcript}\nA few blocks later the transfer is {state}.\n");
 
     // The medium still has the responses from the key ceremony.

@@ -8,6 +8,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use strongroom_api_types::TransferState;
 use strongroom_harness::hsm_hang::Hang;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::Withdrawal;
@@ -132,7 +133,7 @@ fn no_payment_is_lost_while_members_of_a_pool_fail_in_turn() {
             fs::rename(there, away).unwrap();
         }
         let second = staff.start_withdrawal(&payment);
-        staff.await_state(&first, &["broadcast", "confirmed"]);
+        staff.await_state(&first, &[TransferState::Broadcast, TransferState::Confirmed]);
         if let Some((there, away)) = &moved {
             fs::rename(away, there).unwrap();
         }

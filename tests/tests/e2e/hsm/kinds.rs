@@ -12,8 +12,8 @@ fn every_kind_of_token_key_signs_in_a_pool() {
     clone_hsm(&mut strongroom);
     for protocol in ["pkcs11-p256/1", "pkcs11-ed25519/1", "pkcs11-rsa2048/1"] {
         let made = key(&strongroom, protocol);
-        assert_eq!(made["protocol"], protocol, "{made}");
-        assert!(made["public_key"].as_str().is_some_and(|hex| hex.len() >= 64), "{made}");
+        assert_eq!(made.protocol.name(), protocol);
+        assert!(made.public_key.is_some_and(|key| key.0.len() >= 32), "{protocol}");
     }
     strongroom.audit();
 }

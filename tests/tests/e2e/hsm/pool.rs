@@ -4,10 +4,10 @@
 
 use std::path::PathBuf;
 
-use serde_json::Value;
+use strongroom_api_types::KeyRow;
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::Deployment;
-use strongroom_sandbox::journey::{Withdrawal, amounts, text};
+use strongroom_sandbox::journey::{Withdrawal, amounts};
 
 pub(super) const NETWORK: Network = Network::ETHEREUM_DEV;
 
@@ -29,7 +29,7 @@ pub(super) fn clone_hsm(strongroom: &mut Deployment) {
 
 /// Creates a key that both HSMs have. The second one gets its copy only when the signer asks for
 /// it.
-pub(super) fn key(strongroom: &Deployment, protocol: &str) -> Value {
+pub(super) fn key(strongroom: &Deployment, protocol: &str) -> KeyRow {
     strongroom.staff.pool_key(protocol, [CREATOR, COPY].map(|signer| &strongroom.signers[signer]))
 }
 
@@ -37,7 +37,7 @@ pub(super) fn key(strongroom: &Deployment, protocol: &str) -> Value {
 pub(super) fn prepare_pool(strongroom: &mut Deployment) -> Withdrawal {
     clone_hsm(strongroom);
     let destination = strongroom.allowlisted_address(NETWORK);
-    let key = text(&key(strongroom, "pkcs11-secp256k1/1"), "key");
+    let key = key(strongroom, "pkcs11-secp256k1/1").key.to_string();
     let custody = strongroom.staff.open_account_with_key(key, NETWORK);
     let (deposit, _, _) = amounts(NETWORK);
     strongroom.deposit(&custody, deposit);

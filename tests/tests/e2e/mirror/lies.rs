@@ -6,6 +6,7 @@ use std::{
 };
 
 use serde_json::{Value, json};
+use strongroom_api_types::responses::MirrorState;
 use strongroom_domain::Date;
 use strongroom_sandbox::{
     deployment::{Client, Deployment, Lie, Mirror, Networks},
@@ -47,7 +48,7 @@ fn await_alert(mirror: &Mirror, code: &str, path: &str) {
 }
 
 fn position(mirror: &Mirror) -> u64 {
-    mirror.status()["log_position"].as_u64().unwrap()
+    mirror.status().log_position
 }
 
 fn an_idle_log_is_never_stale(mirror: &Mirror) {
@@ -55,7 +56,7 @@ fn an_idle_log_is_never_stale(mirror: &Mirror) {
     let started = Instant::now();
     while started.elapsed().as_secs() < MAX_STALENESS_S + 3 {
         let status = mirror.status();
-        assert_eq!(status["state"], "current", "{status}");
+        assert_eq!(status.state, MirrorState::Current, "{status:?}");
         std::thread::sleep(Duration::from_millis(250));
     }
     assert_eq!(position(mirror), head, "renewing the cosignatures must take no entry");
@@ -137,7 +138,7 @@ fn false_entries_are_not_published(
 fn a_frozen_feed_makes_the_mirror_stale(mirror: &Mirror) {
     let api = mirror.client();
     mirror.liar().tell(Lie::Frozen);
-    mirror.await_state("stale");
+    mirror.await_state(MirrorState::Stale);
     assert_problem(&api.get("/deposits"), 503, "mirror_stale");
     let forwarded = mirror.liar().requests().len();
     assert_problem(&create_client(&api), 503, "mirror_stale");
@@ -147,7 +148,7 @@ fn a_frozen_feed_makes_the_mirror_stale(mirror: &Mirror) {
     api.wait("/alerts", TIMEOUT, |alerts| has_code(alerts, "mirror_stale"));
 
     mirror.liar().tell(Lie::None);
-    mirror.await_state("current");
+    mirror.await_state(MirrorState::Current);
     api.wait("/alerts", TIMEOUT, |alerts| !has_code(alerts, "mirror_stale"));
     create_client(&api).ok();
     assert!(mirror.monitor("/readyz").is_some());
@@ -172,7 +173,7 @@ fn a_fork_halts_the_mirror_for_good(strongroom: &Deployment, mirror: &mut Mirror
     let before = mirror.await_head();
     let posting = list(&api, "/postings")[0]["log_position"].clone();
     mirror.liar().tell(Lie::Fork);
-    mirror.await_state("halted");
+    mirror.await_state(MirrorState::Halted);
     api.wait("/alerts", TIMEOUT, |alerts| has_code(alerts, "mirror_halted"));
 
     // Neither an honest server nor a restart ends the halt.

@@ -9,7 +9,9 @@ use std::{
     fs,
     path::{Path, PathBuf},
 };
+use strongroom_api_types::{TransactionDetails, TransferState};
 use strongroom_domain::Network;
+use strongroom_sandbox::reasons::state_reason;
 use strongroom_sandbox::{
     deployment::{Deployment, Networks},
     journey::{
@@ -79,7 +81,7 @@ pub(crate) fn psbt(strongroom: &Deployment, arguments: &[&str]) -> Result<Value,
 }
 
 fn count(strongroom: &Deployment, transfer: &str, kind: &str) -> usize {
-    let story = strongroom.staff.initiator().get(&format!("/transactions/{transfer}/details")).ok();
+    let story = strongroom.staff.initiator().read(&format!("/transactions/{transfer}/details"));
     kinds(&story).filter(|recorded| *recorded == kind).count()
 }
 
@@ -101,7 +103,7 @@ fn signers_alone_pay_from_a_p2wsh_wallet_and_spend_the_change() {
     // The change pays the next withdrawal, without one of the possible signers.
     strongroom.signers[0].kill();
     let second = strongroom.withdraw(&payment(&strongroom, &custody, amount));
-    let transfer = text(&second["transaction"], "id");
+    let transfer = second.transaction.id.to_string();
     assert_eq!(count(&strongroom, &transfer, "transfer.partially_signed"), 2);
     strongroom.verify_log();
     strongroom.stop();
@@ -136,11 +138,10 @@ fn an_air_gapped_cosigner_completes_a_p2tr_payment() {
         "multisig_incomplete",
         &json!({ "cosigners": ["oslo", "zurich"] }),
     );
-    let signed = |story: &Value| {
-        let cosigners = story["cosigners"].as_array().unwrap().iter();
-        cosigners.filter(|cosigner| cosigner["signed"] == true).count()
+    let signed = |story: &TransactionDetails| {
+        story.cosigners.iter().filter(|cosigner| cosigner.signed).count()
     };
-    assert_eq!(signed(&story), 1, "{story}");
+    assert_eq!(signed(&story), 1);
     strongroom.server.kill();
     strongroom.server.start();
     let out = strongroom.root.join("out");
@@ -240,20 +241,20 @@ fn a_payment_that_cosigners_broadcast_themselves_is_found() {
         kinds(story).any(|kind| kind == "transfer.attempt_found")
     });
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
-    strongroom.staff.await_state(&second.transfer, &["confirmed"]);
+    strongroom.staff.await_state(&second.transfer, &[TransferState::Confirmed]);
 
     let third = session.completed("third", amount);
     cancel_on_chain(&strongroom, &third.transfer);
     session.cancel("canceled", &third.transfer);
     node.must("generateblock", json!([node.new_address(), [third.raw]]));
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
-    strongroom.staff.await_state(&third.transfer, &["confirmed"]);
+    strongroom.staff.await_state(&third.transfer, &[TransferState::Confirmed]);
 
     let fourth = session.completed("fourth", amount);
     cancel_on_chain(&strongroom, &fourth.transfer);
     session.cancel("gone", &fourth.transfer);
     strongroom.networks.mine(NETWORK, FINALIZED_DEPTH);
-    strongroom.staff.await_state(&fourth.transfer, &["canceled_on_chain"]);
+    strongroom.staff.await_state(&fourth.transfer, &[TransferState::CanceledOnChain]);
 
     let log = strongroom.log_file().display().to_string();
     let genesis = &strongroom.staff.institution.genesis;
@@ -341,7 +342,7 @@ impl CosignerSession<'_> {
             "\n",
         );
         psbt(self.strongroom, &["import", transfer, back.to_str().unwrap()]).unwrap();
-        self.strongroom.staff.await_state(transfer, &["broadcast"]);
+        self.strongroom.staff.await_state(transfer, &[TransferState::Broadcast]);
     }
 }
 
@@ -351,15 +352,15 @@ fn cancel_on_chain(strongroom: &Deployment, transfer: &str) {
     strongroom.staff.await_transfer(transfer, |story| {
         kinds(story).any(|kind| kind == "transfer.return_authorized")
             && has_reason(
-                &story["transaction"]["unverified"]["state_reason"],
+                &json!(state_reason(&story.transaction)),
                 "multisig_incomplete",
                 &progress(1, 2),
             )
     });
 }
 
-fn kinds(story: &Value) -> impl Iterator<Item = &str> {
-    story["entries"].as_array().unwrap().iter().filter_map(|entry| entry["kind"].as_str())
+fn kinds(story: &TransactionDetails) -> impl Iterator<Item = &str> {
+    story.entries.iter().map(|entry| entry.kind.as_str())
 }
 
 /// Checks that the log's copy has the transaction that the cosigner's host showed.

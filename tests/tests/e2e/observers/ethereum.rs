@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use serde_json::{Value, json};
+use strongroom_api_types::TransferState;
 use strongroom_domain::Network;
 use strongroom_domain::attestation::AttestedFact;
 use strongroom_harness::logged;
@@ -243,7 +244,7 @@ impl ObservedWallet {
         let payment =
             Withdrawal { custody: self.custody.clone(), destination, amount: amount / 10, max_fee };
         let transfer = staff.start_withdrawal(&payment);
-        staff.await_state(&transfer, &["broadcast"]);
+        staff.await_state(&transfer, &[TransferState::Broadcast]);
         self.strongroom.restart_server(|stopped| {
             StolenLog::open(stopped).claim_confirmed(transfer.parse().unwrap());
         });

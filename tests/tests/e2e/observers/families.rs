@@ -9,6 +9,7 @@
 use std::time::Instant;
 
 use serde_json::{Value, json};
+use strongroom_api_types::TransferState;
 use strongroom_commands::CommandError;
 use strongroom_domain::attestation::AttestedFact;
 use strongroom_domain::deposit::DepositSeen;
@@ -339,7 +340,7 @@ impl CanceledPayment {
         let staff = &strongroom.staff;
         let balance = staff.available(&payment.custody.account);
         let transfer = staff.start_withdrawal(&payment);
-        staff.await_state(&transfer, &["signing"]);
+        staff.await_state(&transfer, &[TransferState::Signing]);
         staff.cancel_stuck(&transfer);
         Self { transfer, payment, balance }
     }
@@ -365,8 +366,8 @@ impl CanceledPayment {
             attempt["purpose"] == "cancellation" && !attempt["broadcast_at"].is_null()
         };
         let path = format!("/transactions/{}/details", self.transfer);
-        strongroom.staff.initiator().wait(&path, TIMEOUT, |story| {
-            story["attempts"].as_array().is_some_and(|attempts| attempts.iter().any(is_sent))
+        strongroom.staff.initiator().wait(&path, TIMEOUT, |details| {
+            details["attempts"].as_array().is_some_and(|attempts| attempts.iter().any(is_sent))
         });
     }
 }
@@ -400,7 +401,11 @@ fn real_cancellations_free_the_money(strongroom: &Deployment, payments: &[Cancel
         let CanceledPayment { transfer, payment, balance } = canceled_on_chain;
         let network = canceled_on_chain.network();
         println!("{network}: a real cancellation frees the money");
-        let state = if canceled_on_chain.must_expire() { "failed" } else { "canceled_on_chain" };
+        let state = if canceled_on_chain.must_expire() {
+            TransferState::Failed
+        } else {
+            TransferState::CanceledOnChain
+        };
         strongroom.staff.await_state(transfer, &[state]);
         // The deposit that waited for the observer was credited in between.
         let min_balance = balance + amounts(network).0 - payment.max_fee;

@@ -1,6 +1,7 @@
 //! Nodes of UTXO networks don't report fees, so the observer takes them from the signed transaction.
 
 use serde_json::json;
+use strongroom_api_types::TransferState;
 use strongroom_domain::Network;
 use strongroom_domain::attestation::AttestedFact;
 use strongroom_domain::deposit::BlockRef;
@@ -26,7 +27,7 @@ fn a_hidden_fee_is_not_attested() {
     let honest = strongroom.staff.start_withdrawal(&payment);
     strongroom.settle(NETWORK, &honest);
     let false_fee = strongroom.staff.start_withdrawal(&payment);
-    strongroom.staff.await_state(&false_fee, &["broadcast"]);
+    strongroom.staff.await_state(&false_fee, &[TransferState::Broadcast]);
     let [honest, false_fee] = [honest, false_fee].map(|id| id.parse().unwrap());
     strongroom.restart_server(|stopped| {
         stopped.networks.mine(NETWORK, 1);

@@ -1,5 +1,6 @@
 //! The ledger follows a reorg only once the observer has seen it too.
 
+use strongroom_api_types::TransferState;
 use strongroom_domain::attestation::ChainClaim;
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::{Command, DepositId, Network};
@@ -66,7 +67,7 @@ fn reverting_a_paid_withdrawal_raises_an_alert() {
     enroll_observer(&mut strongroom);
     let id =
         strongroom.staff.start_withdrawal(&Withdrawal { custody, destination, amount, max_fee });
-    strongroom.staff.await_state(&id, &["broadcast"]);
+    strongroom.staff.await_state(&id, &[TransferState::Broadcast]);
     let transfer = id.parse().unwrap();
     let claim = ChainClaim::PaymentOrphaned(transfer);
     strongroom.restart_server(|stopped| {

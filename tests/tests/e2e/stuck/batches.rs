@@ -1,9 +1,10 @@
 //! Batches on real nodes: ten payees share one transaction, which is replaced and canceled like any
 //! other.
 
-use serde_json::{Value, json};
+use serde_json::json;
+use strongroom_api_types::{AttemptPurpose, TransactionDetails, TransferState};
 use strongroom_domain::Network;
-use strongroom_sandbox::deployment::{Deployment, Networks, Staff, fee_paid};
+use strongroom_sandbox::deployment::{AttemptStage, Deployment, Networks, Staff, fee_paid, txid};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, Withdrawal, amounts, text};
 
 use super::start;
@@ -37,9 +38,9 @@ fn approve_together(staff: &Staff, transfers: &[String], proposals: &[String]) -
         }
     });
     let batch_of = |transfer: &String| {
-        let story =
-            staff.await_transfer(transfer, |story| !story["transaction"]["batch_id"].is_null());
-        text(&story["transaction"], "batch_id")
+        let details =
+            staff.await_transfer(transfer, |details| details.transaction.batch_id.is_some());
+        details.transaction.batch_id.unwrap().to_string()
     };
     let batch = batch_of(&transfers[0]);
     assert!(transfers.iter().all(|transfer| batch_of(transfer) == batch));
@@ -53,7 +54,11 @@ fn pay_together(staff: &Staff, payments: &[Withdrawal], max_fee: u128) -> (Vec<S
     (transfers, batch)
 }
 
-fn ended(strongroom: &Deployment, transfers: &[String], state: &str) -> Vec<Value> {
+fn ended(
+    strongroom: &Deployment,
+    transfers: &[String],
+    state: TransferState,
+) -> Vec<TransactionDetails> {
     transfers.iter().map(|transfer| strongroom.staff.await_state(transfer, &[state])).collect()
 }
 
@@ -64,7 +69,7 @@ fn ten_payees_share_a_transaction(networks: Networks, network: Network) {
     // With batching off, each withdrawal has its own transaction.
     let single = strongroom.staff.start_withdrawal(&payments[0]);
     let single = strongroom.settle(network, &single);
-    assert!(single["transaction"]["batch_id"].is_null());
+    assert_eq!(single.transaction.batch_id, None);
 
     strongroom.batch(network, GATHERING_MS);
     // Some of them have the same address and amount.
@@ -72,15 +77,15 @@ fn ten_payees_share_a_transaction(networks: Networks, network: Network) {
     let (transfers, batch) = pay_together(&strongroom.staff, &ten, max_fee);
     strongroom.staff.await_reason(&transfers[0], "awaiting_batch_transaction");
     let together = strongroom.settle(network, &batch);
-    let txid = text(&together["transaction"], "txid");
-    assert!(strongroom.is_on_chain(network, &txid));
-    let stories = ended(&strongroom, &transfers, "confirmed");
-    for story in &stories {
-        assert_eq!(text(&story["transaction"], "txid"), txid);
-        assert_eq!(text(&story["transaction"], "paid"), amount.to_string());
-        assert!(fee_paid(story).abs_diff(fee_paid(&together) / 10) <= 1, "{story}");
+
+    assert!(strongroom.is_on_chain(network, txid(&together)));
+    let all_details = ended(&strongroom, &transfers, TransferState::Confirmed);
+    for details in &all_details {
+        assert_eq!(txid(details), txid(&together));
+        assert_eq!(details.transaction.paid.unwrap().units(), amount);
+        assert!(fee_paid(details).abs_diff(fee_paid(&together) / 10) <= 1, "{}", fee_paid(details));
     }
-    assert_eq!(stories.iter().map(fee_paid).sum::<u128>(), fee_paid(&together));
+    assert_eq!(all_details.iter().map(fee_paid).sum::<u128>(), fee_paid(&together));
     let alone = 10 * fee_paid(&single);
     println!("{network}: ten payees cost {} together, and {alone} alone", fee_paid(&together));
     assert!(2 * fee_paid(&together) < alone);
@@ -117,19 +122,23 @@ fn a_quorum_cancels_a_batch_for_all_members() {
     let (strongroom, payments) = with_batches(network);
     let before = strongroom.staff.available(&payments[0].custody.account);
     let (transfers, batch) = pay_together(&strongroom.staff, &payments, MAX_FEE);
-    strongroom.staff.await_attempt(&batch, 1, "broadcast_at");
+    strongroom.staff.await_attempt(&batch, 1, AttemptStage::Broadcast);
     strongroom.staff.cancel_stuck(&batch);
-    let cancellation = strongroom.staff.await_attempt(&transfers[0], 2, "broadcast_at");
-    assert_eq!(cancellation["purpose"], "cancellation");
+    let cancellation = strongroom.staff.await_attempt(&transfers[0], 2, AttemptStage::Broadcast);
+    assert_eq!(cancellation.purpose, AttemptPurpose::Cancellation);
     strongroom.networks.mine(network, FINALIZED_DEPTH);
-    let fees: u128 = ended(&strongroom, &transfers, "canceled_on_chain").iter().map(fee_paid).sum();
-    assert_eq!(fees, fee_paid(&strongroom.staff.await_state(&batch, &["canceled_on_chain"])));
+    let fees: u128 =
+        ended(&strongroom, &transfers, TransferState::CanceledOnChain).iter().map(fee_paid).sum();
+    assert_eq!(
+        fees,
+        fee_paid(&strongroom.staff.await_state(&batch, &[TransferState::CanceledOnChain]))
+    );
     assert_eq!(strongroom.staff.available(&payments[0].custody.account), before - fees);
 
     // The next batch spends the cancellation's output.
     let (transfers, batch) = pay_together(&strongroom.staff, &payments, MAX_FEE);
     strongroom.settle(network, &batch);
-    ended(&strongroom, &transfers, "confirmed");
+    ended(&strongroom, &transfers, TransferState::Confirmed);
     strongroom.audit();
 }
 
@@ -144,15 +153,15 @@ fn a_cheap_batch_is_replaced_once_a_max_fee_is_raised() {
     let payments = payments.map(|payment| payment.with_amount(DEPOSIT * 5 / 4));
     let (transfers, proposals) = ask_for(&strongroom.staff, &payments[..2], cheap);
     approve_together(&strongroom.staff, &transfers, &proposals);
-    let first = strongroom.staff.await_attempt(&transfers[0], 1, "broadcast_at");
+    let first = strongroom.staff.await_attempt(&transfers[0], 1, AttemptStage::Broadcast);
     strongroom.staff.raise_max_fee(&transfers[1], MAX_FEE);
-    let second = strongroom.staff.await_attempt(&transfers[0], 2, "broadcast_at");
-    assert_ne!(first["txid"], second["txid"]);
+    let second = strongroom.staff.await_attempt(&transfers[0], 2, AttemptStage::Broadcast);
+    assert_ne!(first.txid, second.txid);
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
-    let stories = ended(&strongroom, &transfers, "confirmed");
-    assert!(stories.iter().all(|story| story["transaction"]["txid"] == second["txid"]));
-    assert_eq!(fee_paid(&stories[0]), cheap);
-    assert!(fee_paid(&stories[1]) > cheap);
+    let all_details = ended(&strongroom, &transfers, TransferState::Confirmed);
+    assert!(all_details.iter().all(|details| details.transaction.txid == second.txid));
+    assert_eq!(fee_paid(&all_details[0]), cheap);
+    assert!(fee_paid(&all_details[1]) > cheap);
     strongroom.audit();
 }
 
@@ -175,9 +184,9 @@ fn a_frozen_member_waits_alone_and_the_others_are_paid() {
     strongroom.server.kill();
     strongroom.signal_signers("CONT");
     strongroom.server.start();
-    strongroom.staff.await_state(&batch, &["failed"]);
+    strongroom.staff.await_state(&batch, &[TransferState::Failed]);
     for transfer in &transfers[1..] {
-        assert!(strongroom.settle(network, transfer)["transaction"]["batch_id"].is_null());
+        assert_eq!(strongroom.settle(network, transfer).transaction.batch_id, None);
     }
     strongroom.staff.await_reason(&transfers[0], "destination_frozen");
     let users = &strongroom.staff;

@@ -2,9 +2,11 @@
 //! otherwise by CPFP.
 
 use serde_json::{Value, json};
+use strongroom_api_types::{AttemptPurpose, AttemptRow, TransferState};
 use strongroom_domain::Network;
-use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
+use strongroom_sandbox::deployment::{AttemptStage, Deployment, Networks, fee_paid};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, Withdrawal, text};
+use strongroom_sandbox::reasons::state_reason;
 use strongroom_sandbox::regtest::{BitcoinRegtest as _, Core};
 use strongroom_sandbox::timeouts::wait_until;
 
@@ -21,8 +23,8 @@ fn pool(strongroom: &Deployment) -> Vec<String> {
     ids.map(|id| id.as_str().unwrap().to_owned()).collect()
 }
 
-fn fee_of(attempt: &Value) -> u128 {
-    text(attempt, "fee").parse().unwrap()
+fn fee_of(attempt: &AttemptRow) -> u128 {
+    attempt.fee.units()
 }
 
 #[test]
@@ -32,63 +34,67 @@ fn a_cheap_payment_is_replaced_or_canceled() {
 
     // Replaced once the max fee is raised, and not before.
     let transfer = strongroom.staff.start_withdrawal(&payments[0].with_max_fee(CHEAP));
-    let first = strongroom.staff.await_attempt(&transfer, 1, "broadcast_at");
+    let first = strongroom.staff.await_attempt(&transfer, 1, AttemptStage::Broadcast);
     strongroom.staff.await_reason(&transfer, "plan_above_max_fee");
-    assert_eq!(pool(&strongroom), [text(&first, "txid")]);
+    assert_eq!(pool(&strongroom), [first.txid.as_ref().unwrap().to_string()]);
     strongroom.staff.raise_max_fee(&transfer, RAISED);
-    let second = strongroom.staff.await_attempt(&transfer, 2, "broadcast_at");
-    assert_eq!(pool(&strongroom), [text(&second, "txid")], "the node has replaced it");
+    let second = strongroom.staff.await_attempt(&transfer, 2, AttemptStage::Broadcast);
+    assert_eq!(
+        pool(&strongroom),
+        [second.txid.as_ref().unwrap().to_string()],
+        "the node has replaced it"
+    );
     assert!(fee_of(&first) <= CHEAP && fee_of(&second) > fee_of(&first));
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
-    let story = strongroom.staff.await_state(&transfer, &["confirmed"]);
-    assert_eq!(story["transaction"]["txid"], second["txid"]);
+    let story = strongroom.staff.await_state(&transfer, &[TransferState::Confirmed]);
+    assert_eq!(story.transaction.txid, second.txid);
     assert_eq!(fee_paid(&story), fee_of(&second));
 
     // The server is killed after the replacement is recorded, before a signer has read it.
     let transfer = strongroom.staff.start_withdrawal(&payments[1].with_max_fee(CHEAP));
-    strongroom.staff.await_attempt(&transfer, 1, "broadcast_at");
+    strongroom.staff.await_attempt(&transfer, 1, AttemptStage::Broadcast);
     strongroom.signal_signers("STOP");
     strongroom.staff.raise_max_fee(&transfer, RAISED);
-    strongroom.staff.await_attempt(&transfer, 2, "authorized_at");
+    strongroom.staff.await_attempt(&transfer, 2, AttemptStage::Authorized);
     strongroom.server.kill();
     strongroom.signal_signers("CONT");
     strongroom.server.start();
-    strongroom.staff.await_attempt(&transfer, 2, "broadcast_at");
+    strongroom.staff.await_attempt(&transfer, 2, AttemptStage::Broadcast);
     // The server is killed again after the node has the replacement.
     strongroom.server.kill();
     strongroom.server.start();
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
-    let story = strongroom.staff.await_state(&transfer, &["confirmed"]);
-    assert_eq!(story["attempts"].as_array().unwrap().len(), 2);
+    let story = strongroom.staff.await_state(&transfer, &[TransferState::Confirmed]);
+    assert_eq!(story.attempts.len(), 2);
 
     // The first transaction confirms while the second is being signed and the server is down.
     let transfer = strongroom.staff.start_withdrawal(&payments[2].with_max_fee(CHEAP));
-    let first = strongroom.staff.await_attempt(&transfer, 1, "broadcast_at");
+    let first = strongroom.staff.await_attempt(&transfer, 1, AttemptStage::Broadcast);
     strongroom.signal_signers("STOP");
     strongroom.staff.raise_max_fee(&transfer, RAISED);
-    strongroom.staff.await_attempt(&transfer, 2, "authorized_at");
+    strongroom.staff.await_attempt(&transfer, 2, AttemptStage::Authorized);
     strongroom.server.kill();
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     // A server starts only once a signer responds. One alone can't sign.
     strongroom.signers[0].signal("CONT");
     strongroom.server.start();
-    let story = strongroom.staff.await_state(&transfer, &["confirmed"]);
+    let story = strongroom.staff.await_state(&transfer, &[TransferState::Confirmed]);
     strongroom.signal_signers("CONT");
-    assert_eq!(story["transaction"]["txid"], first["txid"]);
+    assert_eq!(story.transaction.txid, first.txid);
     assert_eq!(fee_paid(&story), fee_of(&first));
 
     // On-chain cancellation: a quorum approves it, and a conflicting transaction invalidates the
     // withdrawal.
     let before = strongroom.staff.available(&payments[0].custody.account);
     let transfer = strongroom.staff.start_withdrawal(&payments[3].with_max_fee(RAISED));
-    let paid = strongroom.staff.await_attempt(&transfer, 1, "broadcast_at");
+    let paid = strongroom.staff.await_attempt(&transfer, 1, AttemptStage::Broadcast);
     strongroom.staff.cancel_stuck(&transfer);
-    let canceled = strongroom.staff.await_attempt(&transfer, 2, "broadcast_at");
-    assert_eq!(canceled["purpose"], "cancellation");
-    assert_eq!(pool(&strongroom), [text(&canceled, "txid")]);
+    let canceled = strongroom.staff.await_attempt(&transfer, 2, AttemptStage::Broadcast);
+    assert_eq!(canceled.purpose, AttemptPurpose::Cancellation);
+    assert_eq!(pool(&strongroom), [canceled.txid.as_ref().unwrap().to_string()]);
     assert!(fee_of(&canceled) > fee_of(&paid));
     strongroom.networks.mine(NETWORK, FINALIZED_DEPTH);
-    let story = strongroom.staff.await_state(&transfer, &["canceled_on_chain"]);
+    let story = strongroom.staff.await_state(&transfer, &[TransferState::CanceledOnChain]);
     let left = strongroom.staff.available(&payments[0].custody.account);
     assert_eq!(left, before - fee_paid(&story), "everything but the fee is the client's again");
     strongroom.audit();
@@ -110,12 +116,12 @@ fn pin(node: &Core, txid: &str, payment: &Withdrawal) {
 fn pinned_with_child(strongroom: &Deployment, payment: &Withdrawal, max_fee: u128) -> String {
     let staff = &strongroom.staff;
     let transfer = staff.start_withdrawal(&payment.with_max_fee(CHEAP));
-    let parent = staff.await_attempt(&transfer, 1, "broadcast_at");
-    pin(&strongroom.networks.litecoin, &text(&parent, "txid"), payment);
+    let parent = staff.await_attempt(&transfer, 1, AttemptStage::Broadcast);
+    pin(&strongroom.networks.litecoin, parent.txid.as_ref().unwrap().as_str(), payment);
     staff.raise_max_fee(&transfer, max_fee);
-    let child = staff.await_attempt(&transfer, 3, "broadcast_at");
-    assert_eq!(child["purpose"], "cpfp");
-    assert!(pool(strongroom).contains(&text(&child, "txid")));
+    let child = staff.await_attempt(&transfer, 3, AttemptStage::Broadcast);
+    assert_eq!(child.purpose, AttemptPurpose::Cpfp);
+    assert!(pool(strongroom).contains(&child.txid.as_ref().unwrap().to_string()));
     transfer
 }
 
@@ -133,10 +139,10 @@ fn leave_out_until(strongroom: &Deployment, transfer: &str, is_done: impl Fn(&Va
 /// for the second, the rejected replacement.
 fn assert_package_confirms(strongroom: &Deployment, transfer: &str, attempts: usize) {
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
-    let details = strongroom.staff.await_state(transfer, &["confirmed"]);
-    let made = details["attempts"].as_array().unwrap();
-    assert_eq!(made.len(), attempts, "{details}");
-    assert_eq!(details["transaction"]["txid"], made[0]["txid"]);
+    let details = strongroom.staff.await_state(transfer, &[TransferState::Confirmed]);
+    let made = &details.attempts;
+    assert_eq!(made.len(), attempts);
+    assert_eq!(details.transaction.txid, made[0].txid);
     assert_eq!(fee_paid(&details), made.iter().map(fee_of).sum::<u128>() - fee_of(&made[1]));
 }
 
@@ -149,7 +155,7 @@ fn a_pinned_withdrawal_confirms_with_a_child_that_can_be_bumped() {
 
     let transfer = pinned_with_child(&strongroom, &payments[1], RAISED);
     leave_out_until(&strongroom, &transfer, |details| !details["attempts"][3].is_null());
-    strongroom.staff.await_attempt(&transfer, 4, "broadcast_at");
+    strongroom.staff.await_attempt(&transfer, 4, AttemptStage::Broadcast);
     assert_package_confirms(&strongroom, &transfer, 4);
     strongroom.audit();
 }
@@ -160,19 +166,18 @@ fn if_the_node_refuses_replacements_a_chain_of_children_pays_the_fee() {
     let (strongroom, payments) = start(Networks::without_bitcoin(), NETWORK, 1);
     let staff = &strongroom.staff;
     let transfer = staff.start_withdrawal(&payments[0].with_max_fee(CHEAP));
-    staff.await_attempt(&transfer, 1, "broadcast_at");
-    let reason = |details: &Value| details["transaction"]["unverified"]["state_reason"].clone();
-    let stuck = reason(&staff.await_reason(&transfer, "stuck_at_max_fee"));
-    let suggested = text(&stuck["params"]["sufficient_max_fee"], "amount");
+    staff.await_attempt(&transfer, 1, AttemptStage::Broadcast);
+    let stuck = staff.await_reason(&transfer, "stuck_at_max_fee").transaction;
+    let suggested = text(&state_reason(&stuck).unwrap().params["sufficient_max_fee"], "amount");
     staff.raise_max_fee(&transfer, suggested.parse().unwrap());
-    staff.await_attempt(&transfer, 3, "broadcast_at");
+    staff.await_attempt(&transfer, 3, AttemptStage::Broadcast);
     staff.raise_max_fee(&transfer, RAISED);
     leave_out_until(&strongroom, &transfer, |details| !details["attempts"][3].is_null());
-    staff.await_attempt(&transfer, 4, "broadcast_at");
+    staff.await_attempt(&transfer, 4, AttemptStage::Broadcast);
     // A block takes only the start of the chain, and later ones keep leaving out the rest.
     let node = &strongroom.networks.litecoin;
-    let mined =
-        [1, 3].map(|attempt| text(&staff.await_attempt(&transfer, attempt, "txid"), "txid"));
+    let mined = [1, 3]
+        .map(|attempt| staff.await_attempt(&transfer, attempt, AttemptStage::Signed).txid.unwrap());
     node.must("generateblock", json!([node.new_address(), mined]));
     leave_out_until(&strongroom, &transfer, |details| !details["attempts"][4].is_null());
     wait_until("the last child is broadcast", || pool(&strongroom).len() == 2);
@@ -180,10 +185,10 @@ fn if_the_node_refuses_replacements_a_chain_of_children_pays_the_fee() {
 
     // A cancellation can't displace a payment.
     let transfer = strongroom.staff.start_withdrawal(&payments[1]);
-    strongroom.staff.await_attempt(&transfer, 1, "broadcast_at");
+    strongroom.staff.await_attempt(&transfer, 1, AttemptStage::Broadcast);
     strongroom.staff.cancel_stuck(&transfer);
     strongroom.staff.await_reason(&transfer, "stuck_behind_mempool_conflict");
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
-    strongroom.staff.await_state(&transfer, &["confirmed"]);
+    strongroom.staff.await_state(&transfer, &[TransferState::Confirmed]);
     strongroom.audit();
 }

@@ -3,9 +3,10 @@
 //! most one takes effect. On Tron both could, so signers sign the next only once all earlier ones
 //! have expired by the signers' own clocks.
 
+use strongroom_api_types::{AttemptPurpose, TransferState};
 use strongroom_domain::Network;
-use strongroom_sandbox::deployment::{Networks, fee_paid};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, text};
+use strongroom_sandbox::deployment::{AttemptStage, Networks, fee_paid};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH};
 
 use super::start;
 
@@ -29,22 +30,22 @@ fn an_expired_payment_is_made_again_unless_it_is_canceled_on_chain() {
 
     strongroom.networks.tron().hold(true);
     let transfer = staff.start_withdrawal(&payments[0]);
-    staff.await_attempt(&transfer, 1, "broadcast_at");
+    staff.await_attempt(&transfer, 1, AttemptStage::Broadcast);
     expire();
-    staff.await_attempt(&transfer, 2, "broadcast_at");
+    staff.await_attempt(&transfer, 2, AttemptStage::Broadcast);
     strongroom.networks.tron().hold(false);
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
-    staff.await_state(&transfer, &["confirmed"]);
+    staff.await_state(&transfer, &[TransferState::Confirmed]);
     assert_eq!(received(0), payments[0].amount, "paid once");
 
     let before = staff.available(&payments[0].custody.account);
     strongroom.networks.tron().hold(true);
     let transfer = staff.start_withdrawal(&payments[1]);
-    staff.await_attempt(&transfer, 1, "broadcast_at");
+    staff.await_attempt(&transfer, 1, AttemptStage::Broadcast);
     staff.cancel_stuck(&transfer);
     staff.await_reason(&transfer, "plan_earlier_attempt_live");
     expire();
-    staff.await_state(&transfer, &["failed"]);
+    staff.await_state(&transfer, &[TransferState::Failed]);
     strongroom.networks.tron().hold(false);
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
     assert_eq!(staff.available(&payments[0].custody.account), before, "it cost nothing");
@@ -64,36 +65,36 @@ fn a_canceled_cardano_payment_spends_its_utxos() {
     // Blocks are full until it has expired.
     strongroom.networks.cardano().hold(true);
     let transfer = staff.start_withdrawal(&payments[0]);
-    let first = staff.await_attempt(&transfer, 1, "broadcast_at");
+    let first = staff.await_attempt(&transfer, 1, AttemptStage::Broadcast);
     let node = strongroom.networks.cardano();
     node.set_fee(60);
     node.mine_after(EXPIRED_ON_CARDANO);
     node.hold(false);
-    let second = staff.await_attempt(&transfer, 2, "broadcast_at");
-    let costs = |attempt| text(attempt, "fee").parse::<u128>().unwrap();
-    assert!(costs(&second) > costs(&first));
+    let second = staff.await_attempt(&transfer, 2, AttemptStage::Broadcast);
+
+    assert!(second.fee > first.fee);
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
-    let story = staff.await_state(&transfer, &["confirmed"]);
-    assert_eq!(fee_paid(&story), costs(&second));
+    let details = staff.await_state(&transfer, &[TransferState::Confirmed]);
+    assert_eq!(fee_paid(&details), second.fee.units());
     assert_eq!(received(0), payments[0].amount, "paid once");
 
     // While the withdrawal is pending, nodes reject its cancellation.
     let before = staff.available(&payments[0].custody.account);
     strongroom.networks.cardano().hold(true);
     let transfer = staff.start_withdrawal(&payments[1]);
-    staff.await_attempt(&transfer, 1, "broadcast_at");
+    staff.await_attempt(&transfer, 1, AttemptStage::Broadcast);
     staff.cancel_stuck(&transfer);
-    let refused = staff.await_attempt(&transfer, 2, "signed_at");
-    assert_eq!(refused["purpose"], "cancellation");
+    let refused = staff.await_attempt(&transfer, 2, AttemptStage::Signed);
+    assert_eq!(refused.purpose, AttemptPurpose::Cancellation);
     let node = strongroom.networks.cardano();
     node.mine_after(EXPIRED_ON_CARDANO);
     node.hold(false);
-    let canceled = staff.await_attempt(&transfer, 3, "broadcast_at");
-    assert_eq!(canceled["purpose"], "cancellation");
+    let canceled = staff.await_attempt(&transfer, 3, AttemptStage::Broadcast);
+    assert_eq!(canceled.purpose, AttemptPurpose::Cancellation);
     strongroom.networks.mine(network, FINALIZED_DEPTH);
-    let story = staff.await_state(&transfer, &["canceled_on_chain"]);
+    let details = staff.await_state(&transfer, &[TransferState::CanceledOnChain]);
     let left = staff.available(&payments[0].custody.account);
-    assert_eq!(left, before - fee_paid(&story));
+    assert_eq!(left, before - fee_paid(&details));
     assert_eq!(received(1), 0);
     strongroom.audit();
 }

@@ -1,6 +1,7 @@
 //! A hot wallet with a single UTXO fans it out, so that withdrawals don't queue for its change.
 
 use serde_json::Value;
+use strongroom_api_types::TransferState;
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, amounts, text};
@@ -26,7 +27,7 @@ fn one_utxo_pays_twenty_withdrawals_in_three_confirmation_rounds() {
     let payment = strongroom.prepare_withdrawal(network, 1).divided_by(20);
     let staff = &strongroom.staff;
     let first = staff.start_withdrawal(&payment);
-    staff.await_state(&first, &["broadcast"]);
+    staff.await_state(&first, &[TransferState::Broadcast]);
     staff.set_gas_station(&payment.custody);
     let queue: Vec<_> = (1..20).map(|_| staff.start_withdrawal(&payment)).collect();
 
@@ -34,11 +35,11 @@ fn one_utxo_pays_twenty_withdrawals_in_three_confirmation_rounds() {
     let fan_out = only_fan_out(&strongroom, &payment.custody);
     fees += fee_paid(&strongroom.settle(network, &fan_out));
     for transfer in &queue {
-        staff.await_state(transfer, &["broadcast"]);
+        staff.await_state(transfer, &[TransferState::Broadcast]);
     }
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
     for transfer in &queue {
-        fees += fee_paid(&staff.await_state(transfer, &["confirmed"]));
+        fees += fee_paid(&staff.await_state(transfer, &[TransferState::Confirmed]));
     }
 
     assert_eq!(only_fan_out(&strongroom, &payment.custody), fan_out);

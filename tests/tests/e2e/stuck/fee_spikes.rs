@@ -1,8 +1,10 @@
 //! Fee subsidies and speed-ups, against real nodes.
 
 use serde_json::{Value, json};
+use strongroom_api_types::TransferState;
 use strongroom_domain::Network;
-use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
+use strongroom_domain::Priority;
+use strongroom_sandbox::deployment::{AttemptStage, Deployment, Networks, fee_paid};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, Withdrawal, text};
 
 use super::{nonces::GWEI, start};
@@ -14,29 +16,24 @@ fn set_base_fee(strongroom: &Deployment, gwei: u128) {
     strongroom.networks.ethereum.must("anvil_setNextBlockBaseFeePerGas", json!([base_fee]));
 }
 
-fn amount(row: &Value, field: &str) -> u128 {
-    text(row, field).parse().unwrap()
-}
-
 /// Broadcasts a withdrawal with a max fee of 63 gwei per gas, and then raises the base fee to 80.
 /// Returns its ID and max fee.
 fn withdraw_before_spike(strongroom: &Deployment, payment: &Withdrawal) -> (String, u128) {
     let staff = &strongroom.staff;
     set_base_fee(strongroom, 10);
     let transfer = staff.start_withdrawal(&payment.with_max_fee(21_000 * 63 * GWEI));
-    let details = staff.await_state(&transfer, &["broadcast"]);
+    let details = staff.await_state(&transfer, &[TransferState::Broadcast]);
     set_base_fee(strongroom, 80);
     // It blocks nothing yet, so it gets no subsidy.
     staff.await_alert("stuck_at_max_fee");
-    (transfer, amount(&details["transaction"], "max_fee"))
+    (transfer, details.transaction.max_fee.units())
 }
 
 /// Waits until an attempt above `max_fee` is broadcast.
 fn await_subsidized_attempt(strongroom: &Deployment, transfer: &str, max_fee: u128) {
     strongroom.staff.await_transfer(transfer, |details| {
-        let mut attempts = details["attempts"].as_array().unwrap().iter();
-        attempts
-            .any(|attempt| amount(attempt, "fee") > max_fee && !attempt["broadcast_at"].is_null())
+        let mut attempts = details.attempts.iter();
+        attempts.any(|attempt| attempt.fee.units() > max_fee && attempt.broadcast_at.is_some())
     });
 }
 
@@ -51,13 +48,14 @@ fn queued_withdrawals_confirm_after_a_fee_spike_without_a_vote() {
 
     let (first, max_fee) = withdraw_before_spike(&strongroom, &payments[0]);
     let second = staff.start_withdrawal(&payments[1]);
-    staff.await_attempt(&second, 1, "broadcast_at");
+    staff.await_attempt(&second, 1, AttemptStage::Broadcast);
     await_subsidized_attempt(&strongroom, &first, max_fee);
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
 
-    let [first, second] = [first, second].map(|id| staff.await_state(&id, &["confirmed"]));
-    assert!(fee_paid(&first) > max_fee, "{first}");
-    assert_eq!(second.get("fee_subsidy"), Some(&Value::Null), "{second}");
+    let [first, second] =
+        [first, second].map(|id| staff.await_state(&id, &[TransferState::Confirmed]));
+    assert!(fee_paid(&first) > max_fee, "{}", fee_paid(&first));
+    assert_eq!(second.fee_subsidy, None);
     let spent = payments[0].amount + max_fee + payments[1].amount + fee_paid(&second);
     assert_eq!(staff.available(client), client_before - spent);
     assert_eq!(staff.available(&station.account), station_before - (fee_paid(&first) - max_fee));
@@ -79,8 +77,8 @@ fn a_cancellation_above_the_max_fee_alerts_until_a_gas_station_pays() {
     await_subsidized_attempt(&strongroom, &transfer, max_fee);
     strongroom.networks.mine(NETWORK, FINALIZED_DEPTH);
 
-    let details = staff.await_state(&transfer, &["canceled_on_chain"]);
-    assert!(fee_paid(&details) > max_fee, "{details}");
+    let details = staff.await_state(&transfer, &[TransferState::CanceledOnChain]);
+    assert!(fee_paid(&details) > max_fee, "{}", fee_paid(&details));
     assert_eq!(staff.available(client), before - max_fee);
     strongroom.audit();
 }
@@ -94,20 +92,23 @@ fn a_speed_up_bumps_the_fee_at_once_and_can_propose_a_higher_max_fee() {
     let mut request = staff.request(&payment.with_max_fee(payment.max_fee / 2));
     request["priority"] = json!("low");
     let transfer = staff.start_transfer(&request);
-    assert_eq!(staff.await_state(&transfer, &["broadcast"])["transaction"]["priority"], "low");
+    assert_eq!(
+        staff.await_state(&transfer, &[TransferState::Broadcast]).transaction.priority,
+        Priority::Low
+    );
 
     let path = format!("/transactions/{transfer}/speed-up");
     let sped_up = staff.initiator().post(&path, &json!({})).ok();
     assert_eq!(sped_up.get("recovery_approval_id"), Some(&Value::Null), "{sped_up}");
-    staff.await_attempt(&transfer, 2, "broadcast_at");
+    staff.await_attempt(&transfer, 2, AttemptStage::Broadcast);
     let raise = json!({ "max_fee": payment.max_fee.to_string() });
     staff.approve(&text(&staff.initiator().post(&path, &raise).ok(), "recovery_approval_id"));
-    let last = staff.await_attempt(&transfer, 3, "broadcast_at");
+    let last = staff.await_attempt(&transfer, 3, AttemptStage::Broadcast);
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
 
-    let details = staff.await_state(&transfer, &["confirmed"]);
-    assert_eq!(details["transaction"]["txid"], last["txid"]);
-    assert_eq!(details["transaction"]["priority"], "high");
-    assert_eq!(amount(&details["transaction"], "max_fee"), payment.max_fee);
+    let details = staff.await_state(&transfer, &[TransferState::Confirmed]);
+    assert_eq!(details.transaction.txid, last.txid);
+    assert_eq!(details.transaction.priority, Priority::High);
+    assert_eq!(details.transaction.max_fee.units(), payment.max_fee);
     strongroom.audit();
 }

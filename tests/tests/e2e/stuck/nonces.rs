@@ -1,13 +1,12 @@
 //! Stuck withdrawals on anvil: replaced at the same nonce, dropped by the node, or blocking later
 //! nonces.
 
-use serde_json::{Value, json};
+use serde_json::json;
+use strongroom_api_types::{AttemptPurpose, TransferState};
 use strongroom_domain::{Network, key::Protocol};
+use strongroom_sandbox::deployment::AttemptStage;
+use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, TIMEOUT, amounts, text};
-use strongroom_sandbox::{
-    deployment::{Deployment, Networks, fee_paid},
-    reasons::mentions,
-};
 
 use super::start;
 
@@ -36,12 +35,12 @@ fn an_overdrawn_withdrawal_frees_its_nonce_without_paying() {
     let (transfer, proposal) = staff.request_withdrawal(&unbacked);
     strongroom.signal_signers("STOP");
     staff.approve(&proposal);
-    staff.await_state(&transfer, &["signing"]);
+    staff.await_state(&transfer, &[TransferState::Signing]);
     node.reorg(CONFIRMED_DEPTH);
     node.mine(1);
     staff.await_available(&unbacked.custody.account, 0);
     strongroom.signal_signers("CONT");
-    staff.await_state(&transfer, &["failed"]);
+    staff.await_state(&transfer, &[TransferState::Failed]);
     staff.await_available(&unbacked.custody.account, backed);
     strongroom.withdraw(&payments[1]);
 }
@@ -57,7 +56,8 @@ fn an_overdrawn_withdrawal_is_canceled_when_it_needs_a_fee_bump() {
     unbacked.amount = backed - unbacked.max_fee / 2;
     strongroom.deposit(&unbacked.custody, backed);
     let transfer = staff.start_withdrawal(&unbacked);
-    let payment = format!("0x{}", text(&staff.await_attempt(&transfer, 1, "broadcast_at"), "txid"));
+    let payment =
+        format!("0x{}", staff.await_attempt(&transfer, 1, AttemptStage::Broadcast).txid.unwrap());
     strongroom.server.signal("STOP");
     node.must("anvil_dropTransaction", json!([payment]));
     node.reorg(CONFIRMED_DEPTH);
@@ -66,9 +66,12 @@ fn an_overdrawn_withdrawal_is_canceled_when_it_needs_a_fee_bump() {
     staff.await_alert("client_owes_overdraft");
 
     node.must("anvil_setNextBlockBaseFeePerGas", json!([format!("{:#x}", 20 * GWEI)]));
-    assert_eq!(staff.await_attempt(&transfer, 2, "broadcast_at")["purpose"], "cancellation");
+    assert_eq!(
+        staff.await_attempt(&transfer, 2, AttemptStage::Broadcast).purpose,
+        AttemptPurpose::Cancellation
+    );
     strongroom.networks.mine(network, FINALIZED_DEPTH);
-    let story = staff.await_state(&transfer, &["canceled_on_chain"]);
+    let story = staff.await_state(&transfer, &[TransferState::CanceledOnChain]);
     staff.await_available(&unbacked.custody.account, backed - fee_paid(&story));
     strongroom.withdraw(&payments[1]);
     strongroom.audit();
@@ -82,8 +85,8 @@ fn a_dropped_payment_is_sent_again_and_a_cheap_one_is_replaced() {
 
     // The node drops the transaction, and the server submits it again.
     let transfer = staff.start_withdrawal(&payments[0]);
-    let first = staff.await_attempt(&transfer, 1, "broadcast_at");
-    let id = text(&first, "txid");
+    let first = staff.await_attempt(&transfer, 1, AttemptStage::Broadcast);
+    let id = first.txid.as_ref().unwrap().to_string();
     let node = &strongroom.networks.ethereum;
     node.must("anvil_dropTransaction", json!([format!("0x{id}")]));
     has(&strongroom, &id);
@@ -91,22 +94,22 @@ fn a_dropped_payment_is_sent_again_and_a_cheap_one_is_replaced() {
     // The base fee rises above the offered fee, so the same nonce is used with a higher one.
     let base = format!("{:#x}", 20 * GWEI);
     strongroom.networks.ethereum.must("anvil_setNextBlockBaseFeePerGas", json!([base]));
-    let second = staff.await_attempt(&transfer, 2, "broadcast_at");
-    has(&strongroom, &text(&second, "txid"));
+    let second = staff.await_attempt(&transfer, 2, AttemptStage::Broadcast);
+    has(&strongroom, second.txid.as_ref().unwrap().as_str());
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
-    let story = staff.await_state(&transfer, &["confirmed"]);
-    assert_eq!(story["transaction"]["txid"], second["txid"]);
-    assert!(fee_paid(&story) <= text(&second, "fee").parse().unwrap());
+    let story = staff.await_state(&transfer, &[TransferState::Confirmed]);
+    assert_eq!(story.transaction.txid, second.txid);
+    assert!(fee_paid(&story) <= second.fee.units());
 
     // Cancellation: a zero-value transaction to the wallet itself uses the same nonce.
     let before = staff.available(&payments[0].custody.account);
     let transfer = staff.start_withdrawal(&payments[1]);
-    staff.await_attempt(&transfer, 1, "broadcast_at");
+    staff.await_attempt(&transfer, 1, AttemptStage::Broadcast);
     staff.cancel_stuck(&transfer);
-    let canceled = staff.await_attempt(&transfer, 2, "broadcast_at");
-    assert_eq!(canceled["purpose"], "cancellation");
+    let canceled = staff.await_attempt(&transfer, 2, AttemptStage::Broadcast);
+    assert_eq!(canceled.purpose, AttemptPurpose::Cancellation);
     strongroom.networks.mine(network, FINALIZED_DEPTH);
-    let story = staff.await_state(&transfer, &["canceled_on_chain"]);
+    let story = staff.await_state(&transfer, &[TransferState::CanceledOnChain]);
     let left = staff.available(&payments[0].custody.account);
     assert_eq!(left, before - fee_paid(&story));
     strongroom.audit();
@@ -123,9 +126,9 @@ fn a_nonce_that_a_later_payment_needs_is_used_by_a_cancellation() {
     let (second, second_question) = strongroom.staff.request_withdrawal(&payments[1]);
     strongroom.signal_signers("STOP");
     strongroom.staff.approve(&first_question);
-    strongroom.staff.await_attempt(&first, 1, "authorized_at");
+    strongroom.staff.await_attempt(&first, 1, AttemptStage::Authorized);
     strongroom.staff.approve(&second_question);
-    strongroom.staff.await_attempt(&second, 1, "authorized_at");
+    strongroom.staff.await_attempt(&second, 1, AttemptStage::Authorized);
 
     // The first destination is removed from the allowlist, and signers apply the current policy.
     let mut policy = strongroom.staff.policy();
@@ -133,16 +136,16 @@ fn a_nonce_that_a_later_payment_needs_is_used_by_a_cancellation() {
     destinations.retain(|destination| destination["address"] != forbidden.as_str());
     strongroom.staff.enact(policy);
     strongroom.signal_signers("CONT");
-    strongroom.staff.await_attempt(&second, 1, "broadcast_at");
-    let canceled = strongroom.staff.await_attempt(&first, 2, "authorized_at");
-    assert_eq!(canceled["purpose"], "cancellation");
+    strongroom.staff.await_attempt(&second, 1, AttemptStage::Broadcast);
+    let canceled = strongroom.staff.await_attempt(&first, 2, AttemptStage::Authorized);
+    assert_eq!(canceled.purpose, AttemptPurpose::Cancellation);
     // The server is killed meanwhile.
     strongroom.server.kill();
     strongroom.server.start();
-    strongroom.staff.await_attempt(&first, 2, "broadcast_at");
+    strongroom.staff.await_attempt(&first, 2, AttemptStage::Broadcast);
     strongroom.networks.mine(network, FINALIZED_DEPTH);
-    strongroom.staff.await_state(&second, &["confirmed"]);
-    strongroom.staff.await_state(&first, &["canceled_on_chain"]);
+    strongroom.staff.await_state(&second, &[TransferState::Confirmed]);
+    strongroom.staff.await_state(&first, &[TransferState::CanceledOnChain]);
     strongroom.audit();
 }
 
@@ -152,23 +155,23 @@ fn a_payment_undone_by_a_reorg_is_sent_again() {
     let (strongroom, payments) = start(Networks::without_bitcoin(), network, 1);
     let staff = &strongroom.staff;
     let transfer = staff.start_withdrawal(&payments[0]);
-    let sent = staff.await_attempt(&transfer, 1, "broadcast_at");
+    let sent = staff.await_attempt(&transfer, 1, AttemptStage::Broadcast);
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
-    let story = staff.await_state(&transfer, &["confirmed"]);
+    let story = staff.await_state(&transfer, &[TransferState::Confirmed]);
     let left = staff.available(&payments[0].custody.account);
 
     strongroom.networks.ethereum.reorg(CONFIRMED_DEPTH);
-    let undone = staff.await_state(&transfer, &["broadcast"]);
-    assert_eq!(undone["transaction"]["paid"], Value::Null);
+    let undone = staff.await_state(&transfer, &[TransferState::Broadcast]);
+    assert_eq!(undone.transaction.paid, None);
     staff.await_alert("confirmation_reverted");
-    has(&strongroom, &text(&sent, "txid"));
+    has(&strongroom, sent.txid.as_ref().unwrap().as_str());
     let available = staff.available(&payments[0].custody.account);
     assert_eq!(available, left, "the client stays debited");
 
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
-    let again = staff.await_state(&transfer, &["confirmed"]);
-    assert_eq!(again["transaction"]["txid"], story["transaction"]["txid"]);
-    assert_ne!(again["transaction"]["block_hash"], story["transaction"]["block_hash"]);
+    let again = staff.await_state(&transfer, &[TransferState::Confirmed]);
+    assert_eq!(again.transaction.txid, story.transaction.txid);
+    assert_ne!(again.transaction.block_hash, story.transaction.block_hash);
     strongroom.audit();
 }
 
@@ -188,17 +191,17 @@ fn a_payment_whose_nonce_was_used_elsewhere_can_be_repeated() {
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
 
     let transfer = staff.start_withdrawal(&payments[0]);
-    assert!(mentions(&staff.await_alert("foreign_transaction_confirmed"), "next nonce is 2"));
+    assert!(staff.await_alert("foreign_transaction_confirmed").message.contains("next nonce is 2"));
     // Only the payment's approvers can declare that none of its transactions will ever confirm.
     let excluded_by = json!({ "transaction": foreign, "next_nonce": 2 });
     let action = json!({ "cancel_on_chain": { "excluded_by": excluded_by } });
     staff.resolve_stuck(&transfer, &action);
-    staff.await_state(&transfer, &["failed"]);
+    staff.await_state(&transfer, &[TransferState::Failed]);
 
     let again = staff.start_withdrawal(&payments[1]);
-    staff.await_attempt(&again, 1, "broadcast_at");
+    staff.await_attempt(&again, 1, AttemptStage::Broadcast);
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
-    staff.await_state(&again, &["confirmed"]);
+    staff.await_state(&again, &[TransferState::Confirmed]);
     strongroom.audit();
 }
 
@@ -217,7 +220,7 @@ fn a_sweep_whose_deposit_was_reorged_away_is_canceled_without_a_vote() {
     let sweeps = staff.initiator().wait(&path, TIMEOUT, |sweeps| sweeps["data"][0].is_object());
     let sweep = text(&sweeps["data"][0], "id");
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
-    staff.await_state(&sweep, &["confirmed"]);
+    staff.await_state(&sweep, &[TransferState::Confirmed]);
     node.reorg(2 * CONFIRMED_DEPTH);
     node.mine(1);
     staff.await_available(&client.account, 0);
@@ -225,10 +228,10 @@ fn a_sweep_whose_deposit_was_reorged_away_is_canceled_without_a_vote() {
     // The address is empty, so the cancellation waits for a gas top-up.
     staff.await_transfer(&sweep, |details| {
         node.mine(1);
-        !details["attempts"][1]["broadcast_at"].is_null()
+        details.attempts.get(1).is_some_and(|attempt| attempt.broadcast_at.is_some())
     });
     strongroom.networks.mine(network, FINALIZED_DEPTH);
-    staff.await_state(&sweep, &["canceled_on_chain"]);
+    staff.await_state(&sweep, &[TransferState::CanceledOnChain]);
     assert_eq!(staff.available(&client.account), 0, "the gas isn't credited to the client");
 
     strongroom.deposit(&client, deposited / 2);

@@ -1,10 +1,10 @@
 //! Withdrawals on Starknet while the gas price rises. The test node has no mempool, so it rejects
 //! them until they offer enough.
 
-use serde_json::Value;
+use strongroom_api_types::{AttemptPurpose, AttemptRow, TransferState};
 use strongroom_domain::Network;
-use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, Withdrawal, text};
+use strongroom_sandbox::deployment::{AttemptStage, Deployment, Networks, fee_paid};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, Withdrawal};
 
 use super::start;
 
@@ -18,7 +18,7 @@ const CHEAP: u128 = 130_000_000_000_000_000;
 fn pay_while_prices_rise(strongroom: &Deployment, payment: &Withdrawal) -> String {
     strongroom.signal_signers("STOP");
     let transfer = strongroom.staff.start_withdrawal(payment);
-    strongroom.staff.await_attempt(&transfer, 1, "authorized_at");
+    strongroom.staff.await_attempt(&transfer, 1, AttemptStage::Authorized);
     strongroom.networks.starknet().set_price(3 * PRICE);
     strongroom.signal_signers("CONT");
     transfer
@@ -34,11 +34,11 @@ fn a_starknet_payment_is_made_again_with_a_higher_fee() {
     let received = |at: usize| strongroom.networks.starknet().balance(&payments[at].destination);
 
     let transfer = pay_while_prices_rise(&strongroom, &payments[0]);
-    let second = staff.await_attempt(&transfer, 2, "broadcast_at");
+    let second = staff.await_attempt(&transfer, 2, AttemptStage::Broadcast);
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
-    let story = staff.await_state(&transfer, &["confirmed"]);
-    assert_eq!(story["transaction"]["txid"], second["txid"]);
-    assert!(fee_paid(&story) <= text(&second, "fee").parse().unwrap());
+    let details = staff.await_state(&transfer, &[TransferState::Confirmed]);
+    assert_eq!(details.transaction.txid, second.txid);
+    assert!(fee_paid(&details) <= second.fee.units());
     assert_eq!(received(0), payments[0].amount, "paid once");
 
     // The approved fee isn't enough any more.
@@ -46,19 +46,19 @@ fn a_starknet_payment_is_made_again_with_a_higher_fee() {
     let transfer = pay_while_prices_rise(&strongroom, &payments[1].with_max_fee(CHEAP));
     staff.await_alert("plan_above_max_fee");
     staff.cancel_stuck(&transfer);
-    staff.await_transfer(&transfer, |story| {
-        let is_canceled = |attempt: &Value| {
-            attempt["purpose"] == "cancellation" && !attempt["broadcast_at"].is_null()
+    staff.await_transfer(&transfer, |details| {
+        let is_canceled = |attempt: &AttemptRow| {
+            attempt.purpose == AttemptPurpose::Cancellation && attempt.broadcast_at.is_some()
         };
-        story["attempts"].as_array().unwrap().iter().any(is_canceled)
+        details.attempts.iter().any(is_canceled)
     });
     strongroom.networks.mine(network, FINALIZED_DEPTH);
-    staff.await_state(&transfer, &["canceled_on_chain"]);
+    staff.await_state(&transfer, &[TransferState::CanceledOnChain]);
     assert_eq!(received(1), 0);
 
     let transfer = staff.start_withdrawal(&payments[2]);
-    staff.await_attempt(&transfer, 1, "broadcast_at");
+    staff.await_attempt(&transfer, 1, AttemptStage::Broadcast);
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
-    staff.await_state(&transfer, &["confirmed"]);
+    staff.await_state(&transfer, &[TransferState::Confirmed]);
     strongroom.audit();
 }

@@ -1,8 +1,9 @@
 //! Solana: expired transactions are followed by new ones. At most one can pay, because they all
 //! create the same on-chain account, the transfer's *receipt*, which can exist only once.
 
+use strongroom_api_types::{AttemptPurpose, TransferState};
 use strongroom_domain::{Asset, Network};
-use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
+use strongroom_sandbox::deployment::{AttemptStage, Deployment, Networks, fee_paid};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT, Withdrawal, amounts, text};
 
 use super::start;
@@ -20,30 +21,30 @@ fn an_expired_solana_payment_is_made_again_unless_canceled() {
 
     // It waits, because others offer ten times as much.
     let transfer = staff.start_withdrawal(&payments[0]);
-    let first = staff.await_attempt(&transfer, 1, "broadcast_at");
+    let first = staff.await_attempt(&transfer, 1, AttemptStage::Broadcast);
     strongroom.networks.solana().set_price(1_000_000);
     strongroom.networks.mine(network, EXPIRED);
     assert_eq!(received(0), 0);
-    let second = staff.await_attempt(&transfer, 2, "broadcast_at");
-    let offered = |attempt| text(attempt, "fee").parse::<u128>().unwrap();
-    assert!(offered(&second) > offered(&first));
+    let second = staff.await_attempt(&transfer, 2, AttemptStage::Broadcast);
+
+    assert!(second.fee > first.fee);
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
-    let story = staff.await_state(&transfer, &["confirmed"]);
-    assert!(fee_paid(&story) >= offered(&second));
+    let details = staff.await_state(&transfer, &[TransferState::Confirmed]);
+    assert!(fee_paid(&details) >= second.fee.units());
     assert_eq!(received(0), payments[0].amount, "paid once");
 
     // Canceled: only the receipt is created.
     let before = staff.available(&payments[0].custody.account);
     let transfer = staff.start_withdrawal(&payments[1]);
-    staff.await_attempt(&transfer, 1, "broadcast_at");
+    staff.await_attempt(&transfer, 1, AttemptStage::Broadcast);
     strongroom.networks.solana().set_price(100_000_000);
     staff.cancel_stuck(&transfer);
-    let canceled = staff.await_attempt(&transfer, 2, "broadcast_at");
-    assert_eq!(canceled["purpose"], "cancellation");
+    let canceled = staff.await_attempt(&transfer, 2, AttemptStage::Broadcast);
+    assert_eq!(canceled.purpose, AttemptPurpose::Cancellation);
     strongroom.networks.mine(network, EXPIRED);
-    let story = staff.await_state(&transfer, &["canceled_on_chain"]);
+    let details = staff.await_state(&transfer, &[TransferState::CanceledOnChain]);
     let left = staff.available(&payments[0].custody.account);
-    assert_eq!(left, before - fee_paid(&story));
+    assert_eq!(left, before - fee_paid(&details));
     assert_eq!(received(1), 0);
     strongroom.audit();
 }
@@ -70,7 +71,7 @@ fn the_fee_of_a_failed_solana_attempt_is_posted_and_attested() {
         staff.initiator().post("/transactions", &staff.request_token(&payment, token)).ok();
     let transfer = text(&response, "id");
     staff.approve(&text(&response, "approval_id"));
-    staff.await_attempt(&transfer, 1, "broadcast_at");
+    staff.await_attempt(&transfer, 1, AttemptStage::Broadcast);
 
     // The payee requires a memo only between the broadcast and the block.
     node.demand_memo(&mint, &payment.destination, true);
@@ -79,10 +80,10 @@ fn the_fee_of_a_failed_solana_attempt_is_posted_and_attested() {
     assert!(node.balance(&house.address) < sol, "the attempt has cost a fee");
     staff.await_reason_mentioning(&transfer, "The recipient got nothing");
     strongroom.networks.mine(network, EXPIRED);
-    staff.await_attempt(&transfer, 2, "broadcast_at");
-    let story = strongroom.settle(network, &transfer);
+    staff.await_attempt(&transfer, 2, AttemptStage::Broadcast);
+    let details = strongroom.settle(network, &transfer);
     assert_eq!(node.token_balance(&mint, &payment.destination), 101);
-    assert_eq!(fee_paid(&story), sol - node.balance(&house.address));
+    assert_eq!(fee_paid(&details), sol - node.balance(&house.address));
     assert_eq!(staff.available(&house.account), node.balance(&house.address));
     staff.initiator().wait(&format!("/transactions/{transfer}"), TIMEOUT, |transaction| {
         transaction["attestations"] == 1

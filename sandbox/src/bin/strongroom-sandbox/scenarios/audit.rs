@@ -2,8 +2,11 @@
 
 use std::fs;
 
-use serde_json::{Value, json};
-use strongroom_sandbox::journey::text;
+use serde_json::json;
+use strongroom_api_types::ReservesRow;
+use strongroom_api_types::objects::Transaction;
+use strongroom_api_types::responses::ListPage;
+use strongroom_sandbox::journey::{can_be_sealed, text};
 use strongroom_sandbox::timeouts::wait_until;
 
 use super::LTC_WITHDRAWAL;
@@ -11,12 +14,12 @@ use crate::stage::{AS_OFFICER, Stage};
 
 /// Exports the log to a new directory, with a checkpoint that covers a new withdrawal. Returns that
 /// withdrawal.
-fn pay_and_export(stage: &Stage<'_>, directory: &str) -> Value {
+fn pay_and_export(stage: &Stage<'_>, directory: &str) -> Transaction {
     stage.step("The institution pays a withdrawal, and exports its log");
     stage.deposit(LTC_WITHDRAWAL, "0.6 LTC");
     let paid = stage.await_paid(&stage.request(LTC_WITHDRAWAL, ""));
     // The server responds once the witnesses have cosigned this entry.
-    let receipt = format!("/receipts/{}", paid["log_position"]);
+    let receipt = format!("/receipts/{}", paid.log_position);
     wait_until("a checkpoint", || stage.api.get(&receipt).status == 200);
     stage.empty_directory(directory);
     let file = format!("{directory}/checkpoint");
@@ -38,7 +41,7 @@ pub(super) fn tampered_log(stage: &Stage<'_>) -> String {
     stage.run("strongroom-replay policy audit/log.jsonl --genesis $GENESIS > audit/witnesses");
     stage.run(&verify("log.jsonl"));
 
-    let external_id = text(&paid, "external_id");
+    let external_id = String::from(paid.external_id.expect("an external ID"));
     stage.step("An insider changes the withdrawal's amount from 0.5 to 0.1 LTC");
     stage.run(&format!(
         "sed '/{external_id}/s/\"50000000\"/\"10000000\"/' audit/log.jsonl > audit/edited.jsonl"
@@ -60,19 +63,18 @@ pub(super) fn tampered_log(stage: &Stage<'_>) -> String {
 }
 
 pub(crate) fn prove_reserves(stage: &Stage<'_>) -> String {
-    let open = |page: &Value| {
-        let mut proofs = page["data"].as_array().expect("a list").iter();
-        proofs.find(|proof| proof["closed_at"].is_null()).cloned()
+    let open = |page: &ListPage<ReservesRow>| {
+        page.data.iter().find(|proof| proof.closed_at.is_none()).cloned()
     };
     stage.step("Commit to what each client is owed, and have every wallet's key sign");
-    if open(&stage.api.get("/reserves?order=desc").ok()).is_none() {
+    if open(&stage.api.read("/reserves?order=desc")).is_none() {
         stage.run(&format!("strongroom reserves start {AS_OFFICER}"));
     }
     stage.note("The two approval bots approve it. The cold wallet signs in offline sessions.");
     let page = stage.demo.hold_offline_sessions_until("/reserves?order=desc", |page| {
-        open(page).is_some_and(|proof| proof["state"] == "committed" && proof["unproven"] == 0)
+        open(page).is_some_and(|proof| can_be_sealed(&proof))
     });
-    let epoch = open(&page).expect("a proof")["epoch"].take();
+    let epoch = open(&page).expect("a proof").epoch;
     stage.run(&format!("strongroom reserves finalize {epoch} {AS_OFFICER}"));
 
     stage.step("Export the public totals, and a private file for each client");
@@ -111,7 +113,7 @@ pub(super) fn regulator(stage: &Stage<'_>) -> String {
     );
     let findings = query("SELECT count(*) AS findings FROM findings");
     stage.check(
-        movements.contains(&text(&paid, "destination")) && findings.ends_with("\n0\n"),
+        movements.contains(paid.destination.as_str()) && findings.ends_with("\n0\n"),
         "The database has the withdrawal, and no findings. It runs until the sandbox stops.",
     );
     "/reports".to_owned()

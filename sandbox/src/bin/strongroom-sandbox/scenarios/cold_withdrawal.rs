@@ -2,13 +2,15 @@
 
 use std::thread;
 
-use serde_json::Value;
+use strongroom_api_types::objects::Transaction;
+use strongroom_api_types::responses::{ListPage, OfflineWork, OfflineWorkState, WalletBalance};
+use strongroom_api_types::{Sides, TransferState};
 use strongroom_domain::Amount;
 use strongroom_sandbox::deployment::demo::{BITCOIN, COLD_WALLET};
-use strongroom_sandbox::journey::text;
+use strongroom_sandbox::deployment::parse;
 use strongroom_sandbox::timeouts::{wait_for, wait_until};
 
-use crate::stage::{Order, Stage, Transaction, print_output};
+use crate::stage::{Order, Stage, TransactionRef, print_output};
 
 const HOT_WALLET: &str = "Hot BTC";
 /// What the withdrawal leaves in the hot wallet, in satoshis. Less than 1 BTC triggers a refill.
@@ -25,24 +27,25 @@ pub(super) fn play(stage: &Stage<'_>) -> String {
 
     stage.step("The server requests a refill from cold storage");
     wait_until("the refill", || !open(stage, COLD_WALLET).is_empty());
-    let refill = Transaction::from(&open(stage, COLD_WALLET)[0]);
+    let refill = TransactionRef::from(&open(stage, COLD_WALLET)[0]);
     stage.note(
         "The two approval bots approve it. Its keys are offline, so it waits for custodians.",
     );
     let path = format!("/transactions/{}", refill.id);
     let is_signed = wait_for("the refill's transaction", || {
-        let work = stage.api.get("/offline-sessions/work").ok();
-        let mut items = work["items"].as_array().expect("a list").iter();
-        let is_ready = items.any(|item| item["subject"] == *refill.id && item["state"] == "ready");
+        let work: OfflineWork = stage.api.read("/offline-sessions/work");
+        let is_ready = work.items.iter().any(|item| {
+            item.subject == refill.id.to_string() && item.state == OfflineWorkState::Ready
+        });
         // An interrupted run may have signed it.
-        let is_signed = stage.api.get(&path).ok()["txid"].is_string();
+        let is_signed = stage.api.read::<Transaction>(&path).txid.is_some();
         (is_ready || is_signed).then_some(is_signed)
     });
     if !is_signed {
         hold_offline_sessions(stage);
     }
-    stage.demo.hold_offline_sessions_until(&path, |row| row["txid"].is_string());
-    stage.follow(&refill, |row| row["state"] == "confirmed");
+    stage.demo.hold_offline_sessions_until(&path, |row: &Transaction| row.txid.is_some());
+    stage.await_state(&refill, TransferState::Confirmed);
     stage.run(&format!("strongroom transaction show {}", refill.name));
     let is_refilled = balance(stage, HOT_WALLET) >= 2 * REMAINDER;
     stage.check(
@@ -52,11 +55,9 @@ pub(super) fn play(stage: &Stage<'_>) -> String {
     let books = stage.api.get("/balances").ok();
     let mut books = books.as_array().expect("a list").iter();
     let bitcoin = books.find(|row| row["asset"] == *BITCOIN.native_asset().to_string());
-    let cold = &bitcoin.expect("a balance")["cold"];
-    let [debits, credits] =
-        ["debits", "credits"].map(|side| text(cold, side).parse::<u128>().expect("an amount"));
+    let cold: Sides = parse(&bitcoin.expect("a balance")["cold"]);
     stage.check(
-        debits - credits == balance(stage, COLD_WALLET),
+        cold.debits.units() - cold.credits.units() == balance(stage, COLD_WALLET),
         "The ledger's total in cold storage agrees.",
     );
     format!("/withdrawals/{}", refill.id)
@@ -121,15 +122,21 @@ fn hold_offline_sessions(stage: &Stage<'_>) {
 
 /// Returns a wallet's balance, in satoshis.
 fn balance(stage: &Stage<'_>, wallet: &str) -> u128 {
-    let path = format!("/wallets/{}/balances", text(&stage.demo.wallet(wallet), "id"));
-    text(&stage.api.get(&path).ok()["data"][0], "amount").parse().expect("an amount")
+    let path = format!("/wallets/{}/balances", stage.demo.wallet(wallet).id);
+    stage.api.read::<ListPage<WalletBalance>>(&path).data[0].amount.units()
 }
 
 /// Returns a wallet's rebalances that are in progress.
-fn open(stage: &Stage<'_>, wallet: &str) -> Vec<Value> {
-    let states = ["pending_approval", "approved", "signing", "signed", "broadcast"];
-    let id = text(&stage.demo.wallet(wallet), "id");
+fn open(stage: &Stage<'_>, wallet: &str) -> Vec<Transaction> {
+    let states = [
+        TransferState::PendingApproval,
+        TransferState::Approved,
+        TransferState::Signing,
+        TransferState::Signed,
+        TransferState::Broadcast,
+    ];
+    let id = stage.demo.wallet(wallet).id;
     let mut rows = stage.api.list(&format!("/transactions?wallet_id={id}&type=rebalance"));
-    rows.retain(|row| states.iter().any(|state| row["state"] == *state));
+    rows.retain(|row: &Transaction| states.contains(&row.state));
     rows
 }

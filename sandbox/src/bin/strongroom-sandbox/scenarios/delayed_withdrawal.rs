@@ -1,9 +1,10 @@
 //! The two ways in which an approved withdrawal is delayed: on purpose, and by the network.
 
 use serde_json::json;
+use strongroom_api_types::TransferState;
 use strongroom_sandbox::deployment::demo::{ETHEREUM, HSM_WALLET};
 use strongroom_sandbox::journey::TIMEOUT;
-use strongroom_sandbox::reasons::has_code;
+use strongroom_sandbox::reasons::is_waiting_for;
 
 use super::LTC_WITHDRAWAL;
 use crate::stage::{AS_OFFICER, Order, Stage};
@@ -19,7 +20,7 @@ pub(super) fn play(stage: &Stage<'_>) -> String {
     let genuine = stage.request(Order { amount: "4 LTC", ..LTC_WITHDRAWAL }, "");
     let fraudulent = stage.request(LARGE, "");
     stage.note("The two approval bots approve both.");
-    stage.follow(&fraudulent, |row| has_code(row, "awaiting_time_lock"));
+    stage.follow(&fraudulent, |row| is_waiting_for(row, "awaiting_time_lock"));
     stage.run("strongroom transaction list --open");
 
     stage.step("The client calls: it never ordered the second one");
@@ -29,8 +30,8 @@ pub(super) fn play(stage: &Stage<'_>) -> String {
         )
     };
     stage.run(&stop(&fraudulent.name));
-    let stopped = stage.follow(&fraudulent, |row| row["state"] == "stopped");
-    stage.check(stopped["txid"].is_null(), "One security officer stopped it before it was signed.");
+    let stopped = stage.await_state(&fraudulent, TransferState::Stopped);
+    stage.check(stopped.txid.is_none(), "One security officer stopped it before it was signed.");
 
     let page = outlast_a_fee_spike(stage);
 
@@ -48,13 +49,13 @@ fn outlast_a_fee_spike(stage: &Stage<'_>) -> String {
     stage.step("A small withdrawal doesn't wait, but fees spike right after its broadcast");
     set_mining(false);
     let stuck = stage.request(Order { amount: "0.5 ETH", ..LARGE }, "--max-fee \"0.001 ETH\"");
-    let first = stage.follow(&stuck, |row| row["state"] == "broadcast");
+    let first = stage.await_state(&stuck, TransferState::Broadcast);
     stage.note(
         "The base fee rises from 1 to 200 gwei. A fee bump would exceed the approved max fee.",
     );
     set_base_fee(200);
     set_mining(true);
-    stage.api.wait("/alerts", TIMEOUT, |alerts| alerts.to_string().contains(&stuck.id));
+    stage.api.wait("/alerts", TIMEOUT, |alerts| alerts.to_string().contains(&stuck.id.to_string()));
     stage.run("strongroom status");
 
     stage.step("A quorum raises its max fee, and the server replaces the transaction");
@@ -63,6 +64,6 @@ fn outlast_a_fee_spike(stage: &Stage<'_>) -> String {
     let paid = stage.await_paid(&stuck);
     set_base_fee(1);
     stage.run(&format!("strongroom transaction show {}", stuck.name));
-    stage.check(paid["txid"] != first["txid"], "The replacement confirmed during the spike.");
+    stage.check(paid.txid != first.txid, "The replacement confirmed during the spike.");
     format!("/withdrawals/{}", stuck.id)
 }

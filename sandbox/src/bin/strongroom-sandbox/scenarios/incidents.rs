@@ -2,11 +2,11 @@
 
 use std::fs;
 
-use serde_json::{Value, json};
-use strongroom_domain::key::{KeyScheme, Protocol};
+use strongroom_api_types::responses::{Alert, EmergencyHalt};
+use strongroom_api_types::{FreezeRow, KeyProofState, KeyRow, SignerRow, TransferState};
+use strongroom_domain::{FreezeId, key::KeyScheme};
 use strongroom_sandbox::deployment::demo::{HSM_WALLET, SIGNERS};
-use strongroom_sandbox::journey::{TIMEOUT, text};
-use strongroom_sandbox::reasons::has_code;
+use strongroom_sandbox::reasons::{has_code, is_waiting_for};
 use strongroom_sandbox::timeouts::wait_until;
 
 use super::LTC_WITHDRAWAL;
@@ -27,27 +27,28 @@ pub(super) fn end_all(stage: &Stage<'_>) {
         stage.step("The signers are still halted from earlier");
         lift_halts(stage);
     }
-    for freeze in stage.api.list("/freezes?state=in_force") {
+    let freezes = || stage.api.list::<FreezeRow>("/freezes?state=in_force");
+    for freeze in freezes() {
         stage.step("A freeze is still in force from earlier");
-        stage.run(&format!("strongroom freeze lift {}", short(&text(&freeze, "freeze"))));
+        stage.run(&format!("strongroom freeze lift {}", short(&freeze.freeze)));
     }
-    wait_until("the end of all freezes", || stage.api.list("/freezes?state=in_force").is_empty());
-    for signer in stage.api.list("/signers") {
-        if !signer["quarantined_by"].is_null() && signer["retired"] != true {
+    wait_until("the end of all freezes", || freezes().is_empty());
+    for signer in stage.api.list::<SignerRow>("/signers") {
+        if signer.quarantined_by.is_some() && !signer.retired {
             stage.step("A signer is still quarantined from earlier");
-            release(stage, &text(&signer, "label"));
+            release(stage, signer.label.expect("a label").as_str());
         }
     }
 }
 
 pub(super) fn compromised_signer(stage: &Stage<'_>) -> String {
     let ids = &stage.demo.staff.signers;
-    let is_held_by = |key: &Value, signer: usize| {
-        key["participants"].as_array().expect("a list").contains(&json!(ids[signer]))
+    let is_held_by = |key: &KeyRow, signer: usize| {
+        key.participants.iter().any(|id| id.to_string() == ids[signer])
     };
     // The victim has no HSM. The first two signers replace each other from one run to the next.
-    let paying_key = text(&stage.demo.wallet(LTC_WITHDRAWAL.wallet), "key_id");
-    let victim = usize::from(!is_held_by(&stage.api.get(&format!("/keys/{paying_key}")).ok(), 0));
+    let paying_key = stage.demo.wallet(LTC_WITHDRAWAL.wallet).key_id;
+    let victim = usize::from(!is_held_by(&stage.api.read(&format!("/keys/{paying_key}")), 0));
     let name = SIGNERS[victim];
 
     stage.step(&format!("An attacker has copied the disk of {name}, with its key shares"));
@@ -66,26 +67,19 @@ pub(super) fn compromised_signer(stage: &Stage<'_>) -> String {
     );
 
     stage.step("Reshare each of its keys, so that the stolen shares become useless");
-    let mut keys = stage.api.list("/keys?state=active");
-    keys.retain(|key| {
-        let protocol: Protocol =
-            serde_json::from_value(key["protocol"].clone()).expect("a protocol");
-        protocol.scheme() == KeyScheme::Threshold && is_held_by(key, victim)
-    });
+    let mut keys = stage.api.list::<KeyRow>("/keys?state=active");
+    keys.retain(|key| key.protocol.scheme() == KeyScheme::Threshold && is_held_by(key, victim));
     // An interrupted run has already proposed the others.
-    for key in keys.iter().filter(|key| key["change"].is_null()) {
+    for key in keys.iter().filter(|key| key.change.is_none()) {
         let spare = (0..SIGNERS.len()).find(|signer| !is_held_by(key, *signer));
         let add = spare.map(|spare| format!(" --add {}", SIGNERS[spare])).unwrap_or_default();
-        stage.run(&format!(
-            "strongroom key reshare {} --remove {name}{add}",
-            short(&text(key, "key"))
-        ));
+        stage.run(&format!("strongroom key reshare {} --remove {name}{add}", short(&key.key)));
     }
     stage.note("The two approval bots approve, and the other signers generate new shares.");
     let are_unchanged = keys.iter().all(|old| {
-        let is_reshared = |key: &Value| !is_held_by(key, victim) && key["proof"] != "awaited";
-        let new = stage.api.wait(&format!("/keys/{}", text(old, "key")), TIMEOUT, is_reshared);
-        new["public_key"] == old["public_key"]
+        let is_reshared =
+            |key: &KeyRow| !is_held_by(key, victim) && key.proof == KeyProofState::Given;
+        stage.api.wait_for(&format!("/keys/{}", old.key), is_reshared).public_key == old.public_key
     });
     stage.run("strongroom key list");
     stage.check(
@@ -95,7 +89,7 @@ pub(super) fn compromised_signer(stage: &Stage<'_>) -> String {
     let signers = stage.pay(Order { amount: "0.05 LTC", ..LTC_WITHDRAWAL });
     stage.check(!signers.contains(&name), "Paid with the new shares.");
 
-    if stage.api.list("/keys?state=retired").iter().any(|key| is_held_by(key, victim)) {
+    if stage.api.list::<KeyRow>("/keys?state=retired").iter().any(|key| is_held_by(key, victim)) {
         stage
             .note("It keeps its share of a retired key, whose wallet only forwards late deposits.");
     }
@@ -112,8 +106,11 @@ pub(super) fn compromised_signer(stage: &Stage<'_>) -> String {
 fn release(stage: &Stage<'_>, label: &str) {
     stage.run(&format!("strongroom signer release {label:?}"));
     wait_until("the signer's release", || {
-        let is_released = |row: &Value| row["label"] == label && row["quarantined_by"].is_null();
-        stage.api.list("/signers").iter().any(is_released)
+        let is_released = |row: &SignerRow| {
+            row.label.as_ref().is_some_and(|own| own.as_str() == label)
+                && row.quarantined_by.is_none()
+        };
+        stage.api.list::<SignerRow>("/signers").iter().any(is_released)
     });
 }
 
@@ -131,7 +128,7 @@ pub(super) fn hsm_failure(stage: &Stage<'_>) -> String {
     stage.run(&format!("mv {failing}/tokens {failing}/{FAILED_HSM}"));
     let other = stage.pay(order)[0];
     stage.check(other != failing, &format!("Paid by the HSM of {other}, without an operator."));
-    stage.await_signer(failing, |signer| signer["unusable"] != json!([]));
+    stage.await_signer(failing, |signer| !signer.unusable.is_empty());
     stage.run("strongroom signer list");
 
     stage.step("It is repaired");
@@ -143,7 +140,7 @@ fn repair_hsm(stage: &Stage<'_>, signer: &str) {
     // SoftHSM may have created an empty directory in its place.
     drop(fs::remove_dir(stage.demo.root.join(signer).join("tokens")));
     stage.run(&format!("mv {signer}/{FAILED_HSM} {signer}/tokens"));
-    stage.await_signer(signer, |signer| signer["unusable"] == json!([]));
+    stage.await_signer(signer, |signer| signer.unusable.is_empty());
     stage.check(true, &format!("{signer} is back in the pool, without a restart."));
 }
 
@@ -151,10 +148,10 @@ pub(super) fn halt(stage: &Stage<'_>) -> String {
     stage.step("A withdrawal is approved, but not yet signed");
     stage.deposit(LTC_WITHDRAWAL, "0.6 LTC");
     let approved = stage.request(LTC_WITHDRAWAL, "--no-auto-sign");
-    let pending = stage.follow(&approved, |row| row["state"] != "pending_screening");
+    let pending = stage.follow(&approved, |row| row.state != TransferState::PendingScreening);
     stage.note("The two approval bots approve it.");
-    stage.demo.staff.approve(&text(&pending, "approval_id"));
-    stage.follow(&approved, |row| row["state"] == "approved");
+    stage.demo.staff.approve(&pending.approval_id.expect("an approval request").to_string());
+    stage.await_state(&approved, TransferState::Approved);
 
     stage.step("A security officer suspects the server, and contacts each signer directly");
     // It fails if a signer on a busy host responds late. That signer then reads the halt in the log.
@@ -162,19 +159,19 @@ pub(super) fn halt(stage: &Stage<'_>) -> String {
         .execute(&format!("strongroom halt --reason \"Suspected server compromise\" {AS_OFFICER}"));
     stage.demo.staff.await_alert("signers_halted");
     for signer in SIGNERS {
-        stage.await_signer(signer, |signer| signer["halted"] == true);
+        stage.await_signer(signer, |signer| signer.halted);
     }
     let listed = stage.run("strongroom signer list");
-    let is_first = stage.api.get("/alerts").ok()[0]["job"] == "emergencies";
+    let is_first = stage.api.read::<Vec<Alert>>("/alerts")[0].job == "emergencies";
     stage.check(is_first && listed.contains("halted"), "The halt is the console's first alert.");
 
     stage.step("Nothing can be paid");
     stage.run(&format!("strongroom transaction sign {}", approved.name));
-    let held = stage.follow(&approved, |row| has_code(row, "emergency_halt_in_force"));
+    let held = stage.follow(&approved, |row| is_waiting_for(row, "emergency_halt_in_force"));
     stage.run("strongroom transaction list --open");
     stage.run_refused(&stage.withdrawal_command(LTC_WITHDRAWAL, "order-").0);
     stage.check(
-        held["txid"].is_null(),
+        held.txid.is_none(),
         "The approved withdrawal is unsigned, and a new one is refused.",
     );
 
@@ -186,9 +183,8 @@ pub(super) fn halt(stage: &Stage<'_>) -> String {
 }
 
 /// Returns the IDs of the halts in force.
-fn halts(stage: &Stage<'_>) -> Vec<String> {
-    let halts = stage.api.get("/halts").ok();
-    halts.as_array().expect("a list").iter().map(|halt| text(halt, "halt")).collect()
+fn halts(stage: &Stage<'_>) -> Vec<FreezeId> {
+    stage.api.read::<Vec<EmergencyHalt>>("/halts").iter().map(|halt| halt.halt).collect()
 }
 
 fn lift_halts(stage: &Stage<'_>) {

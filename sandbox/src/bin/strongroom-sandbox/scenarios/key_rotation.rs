@@ -1,26 +1,31 @@
 //! A wallet's funds move to a successor with a new key.
 
-use serde_json::Value;
-use strongroom_sandbox::journey::{TIMEOUT, text};
+use strongroom_api_types::objects::Transaction;
+use strongroom_api_types::responses::{ListPage, WalletBalance};
+use strongroom_api_types::{KeyRow, KeyState, TransferState};
+use strongroom_domain::Amount;
 
 use super::LTC_WITHDRAWAL;
 use crate::stage::{AS_OFFICER, Order, Stage};
 
 pub(super) fn play(stage: &Stage<'_>) -> String {
     let old = stage.demo.wallet(LTC_WITHDRAWAL.wallet);
-    let old_label = text(&old, "label");
+    let old_label = String::from(old.label.expect("a label"));
     let generation = old_label.rsplit(' ').next().and_then(|last| last.parse::<u32>().ok());
     let label = format!("{} {}", LTC_WITHDRAWAL.wallet, generation.unwrap_or(1) + 1);
     let old_address = stage.demo.deposit_address(LTC_WITHDRAWAL.wallet, LTC_WITHDRAWAL.client);
 
-    for row in stage.api.list(&format!("/transactions?wallet_id={}", text(&old, "id"))) {
-        if ["pending_screening", "pending_approval", "approved"]
-            .iter()
-            .any(|state| row["state"] == *state)
+    for row in stage.api.list::<Transaction>(&format!("/transactions?wallet_id={}", old.id)) {
+        if [
+            TransferState::PendingScreening,
+            TransferState::PendingApproval,
+            TransferState::Approved,
+        ]
+        .contains(&row.state)
         {
             stage.step("An unsigned withdrawal would keep the old key in use");
             // This fails if it has just been signed, which is as good.
-            let id = text(&row, "id");
+            let id = row.id;
             stage.execute(&format!(
                 "strongroom transaction stop {id} --reason Rotation {AS_OFFICER}"
             ));
@@ -39,13 +44,14 @@ pub(super) fn play(stage: &Stage<'_>) -> String {
          --fee-account \"LTC fees\" --max-fee \"0.005 LTC\" --fee-total \"0.1 LTC\""
     ));
     let await_empty = || {
-        let is_empty =
-            |page: &Value| page["data"][0]["amount"].as_str().is_none_or(|units| units == "0");
-        stage.api.wait(&format!("/wallets/{}/balances", text(&old, "id")), TIMEOUT, is_empty);
+        let is_empty = |page: &ListPage<WalletBalance>| {
+            page.data.first().is_none_or(|balance| balance.amount == Amount::ZERO)
+        };
+        stage.api.wait_for(&format!("/wallets/{}/balances", old.id), is_empty);
     };
     await_empty();
-    let key = text(&old, "key_id");
-    stage.api.wait(&format!("/keys/{key}"), TIMEOUT, |key| key["state"] == "retired");
+    let key = old.key_id;
+    stage.api.wait_for(&format!("/keys/{key}"), |key: &KeyRow| key.state == KeyState::Retired);
     stage.run("strongroom wallet list");
     stage.check(true, "The old wallet is empty, and its key is retired.");
 
@@ -60,5 +66,5 @@ pub(super) fn play(stage: &Stage<'_>) -> String {
     stage.step("An auditor reads the old key's history from the log");
     stage.run(&format!("strongroom-replay explain key-{key} server/data/log.db > key-history.md"));
     stage.run("grep -e 'A quorum rotated' -e 'was retired' key-history.md");
-    format!("/wallets/{}", text(&old, "id"))
+    format!("/wallets/{}", old.id)
 }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use clap::Parser;
 use serde_json::json;
+use strongroom_api_types::objects::{Approval, Transaction};
 use strongroom_harness::browser::{Browser, Window};
 use strongroom_sandbox::deployment::demo::DemoStaff;
 use strongroom_sandbox::journey::text;
@@ -49,8 +50,10 @@ fn main() -> anyhow::Result<()> {
     timeouts::extend();
     let demo = DemoStaff::open(&root)?;
     let pending = demo.staff.auditor().list("/transactions?state=pending_approval").pop();
-    let pending = pending.context("no withdrawal awaits approval: restart the quick start")?;
-    take_screenshots(&demo, &text(&pending, "id"), &text(&pending, "approval_id"), &directory);
+    let pending: Transaction =
+        pending.context("no withdrawal awaits approval: restart the quick start")?;
+    let proposal = pending.approval_id.context("the withdrawal has no approval request")?;
+    take_screenshots(&demo, &pending.id.to_string(), &proposal.to_string(), &directory);
     println!("The screenshots are in {}.", directory.display());
     Ok(())
 }
@@ -67,7 +70,9 @@ fn take_screenshots(demo: &DemoStaff, transfer: &str, proposal: &str, directory:
     let _authenticator = browser.authenticator();
     enroll_with_key(&browser, &text(&links, "url"), &demo.origin);
     let api = demo.staff.auditor();
-    wait_until("the key's approval", || api.list("/approvals?state=pending&kind=users").is_empty());
+    wait_until("the key's approval", || {
+        api.list::<Approval>("/approvals?state=pending&kind=users").is_empty()
+    });
     demo.current_controls();
     for (name, path, window) in SCREENSHOTS {
         browser.resize(*window);

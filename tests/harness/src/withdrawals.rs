@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use futures::{Stream, StreamExt as _};
 use serde_json::{Value, json};
+use strongroom_api_types::objects::Account;
 use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_domain::{Asset, FundsModel, Network};
 use tokio::sync::mpsc;
@@ -105,10 +106,10 @@ impl Withdrawals {
                 strongroom.send(&custody, funds);
             }
         }
-        strongroom.staff.initiator().wait(
+        strongroom.staff.initiator().wait_within(
             &format!("/accounts/{}", custody.account),
             TIMEOUT * 5,
-            |account| account["available"] == funds.to_string().as_str(),
+            |account: &Account| account.available.units() == funds,
         );
         let institution = &strongroom.staff.institution;
         Self {

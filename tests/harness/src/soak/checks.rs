@@ -13,8 +13,9 @@ use super::setup::SoakWallet;
 use super::storm::Fault;
 use super::transfer_events::TransferEvents;
 use crate::logged::LogReader;
+use strongroom_domain::Amount;
 use strongroom_sandbox::deployment::Deployment;
-use strongroom_sandbox::journey::{CustodyAccount, TIMEOUT, text};
+use strongroom_sandbox::journey::{CustodyAccount, TIMEOUT};
 
 /// A fault with its actual start and end, in microseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug)]
@@ -171,12 +172,10 @@ fn story(
 
 /// Checks that the account's balance is the initial one minus all payments and fees.
 fn balance(wallet: &SoakWallet, strongroom: &Deployment, sum: u128, broken: &mut Vec<String>) {
-    let client = strongroom.staff.initiator();
-    let account = client.get(&format!("/accounts/{}", wallet.custody.account)).ok();
-    let available: u128 = text(&account, "available").parse().expect("an amount");
-    let total: u128 = text(&account, "total").parse().expect("an amount");
+    let account = strongroom.staff.account(&wallet.custody.account);
+    let [available, total] = [account.available, account.total].map(Amount::units);
     if available != total {
-        broken.push(format!("{}: an amount is still held: {account}", wallet.name));
+        broken.push(format!("{}: only {available} of {total} is available", wallet.name));
     }
     let spent = wallet.funds.saturating_sub(available);
     if spent < sum || (wallet.token.is_some() && spent != sum) {
@@ -184,7 +183,7 @@ fn balance(wallet: &SoakWallet, strongroom: &Deployment, sum: u128, broken: &mut
     }
     // With a gas station, accounts share addresses, which only reconciliation can compare.
     let CustodyAccount { network, address, .. } = &wallet.custody;
-    let has_gas_station = strongroom.staff.policy()["gas_station"][network.to_string()].is_object();
+    let has_gas_station = strongroom.staff.current_policy().gas_station.contains_key(network);
     if !network.funds().has_utxos() && !has_gas_station {
         let held = strongroom.networks.balance(*network, None, address);
         if held != available {

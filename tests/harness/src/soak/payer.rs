@@ -7,13 +7,15 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use reqwest::RequestBuilder;
 use serde_json::{Value, json};
+use strongroom_api_types::objects::{Approval, Transaction};
+use strongroom_api_types::responses::{ApprovalMessage, BulkApprovalMessage};
 use strongroom_domain::ErrorCode;
 use tokio::time::{Instant, sleep};
 
 use super::setup::SoakWallet;
 use crate::withdrawals::UserCredentials;
-use strongroom_sandbox::deployment::Staff;
-use strongroom_sandbox::journey::{new_idempotency_key, text};
+use strongroom_sandbox::deployment::{Staff, parse};
+use strongroom_sandbox::journey::new_idempotency_key;
 
 /// How long the client waits for a response before it retries.
 const RESPONSE: Duration = Duration::from_secs(5);
@@ -92,8 +94,7 @@ pub(super) fn now() -> u64 {
 
 /// Returns whether the server's view of a proposal has this user's approval.
 fn has_approved(shown: &Value, approver: &UserCredentials) -> bool {
-    let mut votes = shown["votes"].as_array().into_iter().flatten();
-    votes.any(|vote| vote["approver_id"] == approver.id.as_str())
+    parse::<Approval>(shown).votes.iter().any(|vote| vote.approver_id.to_string() == approver.id)
 }
 
 impl Payer {
@@ -148,9 +149,10 @@ impl Payer {
         number: usize,
     ) -> Result<(), RequestError> {
         let body = self.wallets[withdrawal.wallet].request(withdrawal.amount);
-        let told = self.post("/transactions", &body, &self.initiator, withdrawal).await?;
-        withdrawal.transfer = Some(text(&told, "id"));
-        let proposal = text(&told, "approval_id");
+        let response = self.post("/transactions", &body, &self.initiator, withdrawal).await?;
+        let Transaction { id, approval_id, auto_sign, .. } = parse(&response);
+        withdrawal.transfer = Some(id.to_string());
+        let proposal = approval_id.expect("an approval request").to_string();
         let path = format!("/approvals/{proposal}");
         for (place, approver) in self.approvers.iter().enumerate() {
             // The first approver uses a bulk approval for every second withdrawal, and the other
@@ -170,7 +172,7 @@ impl Payer {
             let body = json!({
                 "vote": "approve",
                 "key": key.public_key().to_string(),
-                "signature": key.sign(&text(&shown, "message")).to_string(),
+                "signature": key.sign(&parse::<ApprovalMessage>(&shown).message.expect("an open request")).to_string(),
             });
             if let Err(refusal) = self.post(&path, &body, approver, withdrawal).await
                 && !has_approved(&self.get(&path, approver, withdrawal).await?, approver)
@@ -178,8 +180,8 @@ impl Payer {
                 return Err(refusal);
             }
         }
-        if body["auto_sign"] == false {
-            let path = format!("/transactions/{}/sign", text(&told, "id"));
+        if !auto_sign {
+            let path = format!("/transactions/{id}/sign");
             self.post(&path, &json!({}), &self.initiator, withdrawal).await?;
         }
         Ok(())
@@ -199,13 +201,13 @@ impl Payer {
             if Instant::now() >= self.until {
                 return Err(RequestError::NeverListed);
             }
-            let shown = self.get(path, approver, withdrawal).await?;
-            let Some(approval_message) = shown["approval_message"].as_str() else {
+            let shown: BulkApprovalMessage = parse(&self.get(path, approver, withdrawal).await?);
+            let Some(approval_message) = &shown.approval_message else {
                 sleep(PAUSE).await;
                 continue;
             };
             let body = json!({
-                "proposals": shown["proposals"],
+                "proposals": shown.proposals,
                 "key": key.public_key().to_string(),
                 "signature": key.sign(approval_message).to_string(),
             });

@@ -5,14 +5,15 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde_json::{Value, json};
+use strongroom_api_types::KeyRow;
+use strongroom_api_types::objects::{Account, Address, Wallet};
 use strongroom_domain::{Asset, FundsModel, Network};
 
 use super::storm::{PARTICIPANTS, POOL};
 use super::tcp_proxy::TcpProxy;
 use crate::withdrawals::coins;
 use strongroom_sandbox::deployment::{Deployment, Networks, clone_hsm, replicate, token};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, amounts, text};
-use strongroom_sandbox::reasons::mentions;
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, amounts, is_proven};
 
 /// Withdrawal number `n` pays this amount plus `n`, so that each amount is unique.
 const AMOUNT: u128 = 1_000_000;
@@ -164,33 +165,33 @@ fn key_of(
     let client = staff.initiator();
     let ids: Vec<_> = participants.iter().map(|participant| &staff.signers[*participant]).collect();
     let request = json!({"protocol": protocol, "threshold": threshold, "participants": ids});
-    let response = client.post("/keys", &request).ok();
-    staff.approve(&text(&response, "proposal"));
-    let key = text(&response, "key");
+    let key = staff.start_key(&request).to_string();
     let path = format!("/keys/{key}");
     if threshold == 1 {
         // The first HSM has generated the key. The ceremony waits until an operator copies it to
         // the second.
-        client.wait(&path, TIMEOUT, |key| mentions(&key["state_reason"], "copy it from the HSM"));
+        client.wait_for(&path, |key: &KeyRow| {
+            key.state_reason
+                .as_ref()
+                .is_some_and(|reason| reason.message.contains("copy it from the HSM"))
+        });
         let [creator, twin] = POOL.map(|member| token(&strongroom.signers[member]));
         replicate(&creator, &twin);
     }
-    client.wait(&path, TIMEOUT, |key| {
-        assert!(key["state"] != "failed", "the ceremony failed: {key}");
-        key["state"] == "active" && key["proof"] != "awaited"
-    });
+    client.wait_for(&path, is_proven);
     key
 }
 
 fn wallet(strongroom: &Deployment, network: Network, key: String) -> CustodyAccount {
     let client = strongroom.staff.initiator();
     let asset = network.native_asset().to_string();
-    let account = text(&client.post("/accounts", &json!({"asset": asset})).ok(), "id");
+    let account =
+        client.post("/accounts", &json!({"asset": asset})).parse::<Account>().id.to_string();
     let request = json!({"network": network.name(), "key_id": key});
-    let wallet = text(&client.post("/wallets", &request).ok(), "id");
+    let wallet = client.post("/wallets", &request).parse::<Wallet>().id.to_string();
     let path = format!("/wallets/{wallet}/addresses");
-    let address = text(&client.post(&path, &json!({"account_id": account})).ok(), "address");
-    CustodyAccount { network, key, wallet, account, address }
+    let address: Address = client.post(&path, &json!({"account_id": account})).parse();
+    CustodyAccount { network, key, wallet, account, address: address.address.to_string() }
 }
 
 /// Deposits `count` UTXOs of the size `coin`, or plenty of ether, and returns the account's balance.
@@ -215,6 +216,6 @@ fn fund(strongroom: &Deployment, custody: &CustodyAccount, coin: u64, count: usi
     strongroom
         .staff
         .initiator()
-        .wait(&path, TIMEOUT * 5, |account| account["available"] == funds.to_string().as_str());
+        .wait_within(&path, TIMEOUT * 5, |account: &Account| account.available.units() == funds);
     funds
 }

@@ -4,6 +4,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use strongroom_api_types::TransferState;
+use strongroom_api_types::objects::Transaction;
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 
@@ -143,8 +145,8 @@ impl Traffic {
 fn mine_until_confirmed(strongroom: &Deployment, transfer: &str) {
     let client = strongroom.staff.initiator();
     let path = format!("/transactions/{transfer}");
-    client.wait(&path, strongroom_sandbox::journey::TIMEOUT, |transaction| {
-        let is_confirmed = transaction["state"] == "confirmed";
+    client.wait_for(&path, |transaction: &Transaction| {
+        let is_confirmed = transaction.state == TransferState::Confirmed;
         if !is_confirmed {
             for network in strongroom.networks.all() {
                 strongroom.networks.mine(network, 1);

@@ -16,6 +16,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use strongroom_api_types::objects::Deposit;
+use strongroom_api_types::responses::ListPage;
 use strongroom_domain::Network;
 
 use self::operator::Operator;
@@ -110,7 +112,8 @@ impl MainnetSoak {
                     let account = &wallet.custody.account;
                     let path = format!("/deposits?account_id={account}&state=credited&limit=500");
                     // On a busy host the request can fail, which only delays the withdrawal.
-                    due = due.min(client.get(&path).body["data"].as_array().map_or(0, Vec::len));
+                    let page = client.get(&path).parse_if_ok::<ListPage<Deposit>>();
+                    due = due.min(page.map_or(0, |page| page.data.len()));
                 }
                 for number in next[index]..due {
                     last_request = Instant::now();

@@ -9,6 +9,7 @@ use crate::logged::LogReader;
 use crate::soak::payer::SoakWithdrawal;
 use crate::soak::setup::SoakWallet;
 use crate::soak::transfer_events::TransferEvents;
+use strongroom_api_types::responses::Alert;
 use strongroom_sandbox::deployment::Staff;
 use strongroom_sandbox::journey::{TIMEOUT, text};
 use strongroom_sandbox::timeouts::scaled;
@@ -60,13 +61,17 @@ impl Operator {
                 progress = (confirmed, Instant::now());
             }
             let may_act = self.others.iter().all(|id| self.events.end(id).is_some());
-            for alert in client.wait("/alerts", TIMEOUT, |_| true).as_array().expect("a list") {
-                let id = text(alert, "subject");
+            for alert in client.wait_for::<Vec<Alert>>("/alerts", |_| true) {
+                let id = alert.subject;
                 let Some(tight) = self.tight.get_mut(&id) else { continue };
-                tight.alerts.insert(text(alert, "id"));
-                let suggested = &alert["unverified"]["reason"]["params"]["sufficient_max_fee"];
+                tight.alerts.insert(alert.id.to_string());
+                let suggested = alert.unverified.reason.params.get("sufficient_max_fee");
                 let is_open = self.events.end(&id).is_none();
-                if may_act && is_open && !tight.is_raised && !suggested.is_null() {
+                if may_act
+                    && is_open
+                    && !tight.is_raised
+                    && let Some(suggested) = suggested.filter(|fee| !fee.is_null())
+                {
                     staff.raise_max_fee(&id, text(suggested, "amount").parse().expect("an amount"));
                     tight.is_raised = true;
                 }

@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use serde_json::json;
+use strongroom_api_types::objects::Address;
 use strongroom_domain::{Asset, Network, key::Protocol};
 
 use super::MainnetSoak;
@@ -156,7 +157,11 @@ fn token_wallet(
         addresses.push(if number.is_multiple_of(REUSE_EVERY) {
             addresses[number * 3 / 4 - 1].clone()
         } else {
-            text(&client.post(&path, &json!({ "account_id": owner.account })).ok(), "address")
+            client
+                .post(&path, &json!({ "account_id": owner.account }))
+                .parse::<Address>()
+                .address
+                .to_string()
         });
     }
     let funds = SoakWallet::amount(count) * u128::try_from(count).expect("a number");

@@ -16,8 +16,8 @@ use std::{
     time::{Duration, Instant},
 };
 use strongroom_domain::{
-    AccountId, Amount, Asset, ClientId, Intent, Network, Priority, Timestamp, Tokens, TransferId,
-    UserId, WalletId,
+    AccountId, Amount, Asset, ClientId, Intent, Network, Timestamp, Tokens, TransferId, UserId,
+    WalletId,
     policy::{
         AllowlistDates, Approvals, Destination, Groups, Label, LimitPer, MaxFee, Policy,
         PolicyContext, PolicyInput, PolicyRule, Requirement, RuleEffect, Scope, Velocity,
@@ -27,6 +27,7 @@ use strongroom_domain::{
     usage::{CountedRequest, Usage},
     wallet::Tier,
 };
+use strongroom_domain_testkit::builders::withdrawal_intent;
 use uuid::Uuid;
 
 const LTC: Asset = Network::LITECOIN_REGTEST.native_asset();
@@ -97,23 +98,15 @@ struct TestTransfer {
 impl TestTransfer {
     /// Creates a transfer that follows `past` earlier ones.
     fn new(past: u64) -> Self {
-        let intent = Intent {
-            transfer: TransferId(id(u64::MAX)),
-            account: AccountId(id(2)),
-            wallet: WalletId(id(3)),
-            network: LTC.network(),
-            asset: LTC,
-            amount: Amount::new(100),
-            subtract_fee: false,
-            destination: "rltc1qexchange".parse().unwrap(),
-            request: None,
-            call: None,
-            to_contract: false,
-            priority: Priority::Medium,
-            external_id: None,
-            fee_account: AccountId(id(2)),
-            max_fee: Amount::new(10),
-        };
+        let intent = withdrawal_intent(
+            TransferId(id(u64::MAX)),
+            AccountId(id(2)),
+            WalletId(id(3)),
+            LTC,
+            "rltc1qexchange".parse().unwrap(),
+            100,
+            10,
+        );
         let begin: Timestamp = "2026-11-22T00:00:00.000000Z".parse().unwrap();
         let after = |n: u64| Timestamp::from_micros(begin.micros() + n * STEP);
         let mut usage = Usage::default();

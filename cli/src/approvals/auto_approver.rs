@@ -454,6 +454,7 @@ mod tests {
     use serde_json::json;
     use strongroom_chains::payable;
     use strongroom_domain::{Amount, Network, TransferId};
+    use strongroom_domain_testkit::builders::withdrawal_intent;
 
     use super::*;
 
@@ -482,22 +483,20 @@ mod tests {
         let payee = payable(network, &order.destination).unwrap();
         let external_id = order.external_id.clone();
         let account = order.account_id.unwrap();
-        Intent {
-            transfer: TransferId::for_order(account, &external_id, order.order_date.unwrap()),
-            external_id: Some(external_id),
+        let plain = withdrawal_intent(
+            TransferId::for_order(account, &external_id, order.order_date.unwrap()),
             account,
-            wallet: order.wallet_id,
-            network,
-            asset: order.asset,
-            amount: order.amount.unwrap(),
-            subtract_fee: false,
-            destination: payee.to,
+            order.wallet_id,
+            order.asset,
+            payee.to,
+            order.amount.unwrap().units(),
+            100,
+        );
+        Intent {
             request: payee.requested_payment.map(|(invoice, _)| invoice),
-            call: None,
-            to_contract: false,
-            priority: strongroom_domain::Priority::Medium,
-            fee_account: account,
-            max_fee: Amount::new(100),
+            external_id: Some(external_id),
+            network,
+            ..plain
         }
     }
 

@@ -17,13 +17,14 @@ use crate::{
 use strongroom_domain::transfer::{ReturnAuthorized, ReturnPurpose};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Branch, Command, DepositId, ErrorCode, Intent,
-    KeyId, Network, Priority, ProposalId, Spends, TransferId, WalletId,
+    KeyId, Network, ProposalId, Spends, TransferId, WalletId,
     deposit::DepositSeen,
     key::{CeremonyPlan, Protocol},
     policy::GasStation,
     transfer::{AttemptAuthorized, Confirmed, InternalRequested, InternalTransfer},
     wallet::{AddressDerived, ChainAccount, Tier},
 };
+use strongroom_domain_testkit::builders::withdrawal_intent;
 use uuid::Uuid;
 
 /// An Ethereum wallet that clients share. Its key supports child derivation, so each has its own
@@ -109,23 +110,9 @@ pub(crate) fn requested(
     amount: u128,
     max_fee: u128,
 ) -> InternalRequested {
-    let intent = Intent {
-        transfer,
-        account: tokens::GAS,
-        wallet: WALLET,
-        network: asset.network(),
-        asset,
-        amount: Amount::new(amount),
-        subtract_fee: asset == ETH,
-        destination: omnibus_address(),
-        request: None,
-        call: None,
-        to_contract: false,
-        priority: Priority::Medium,
-        external_id: None,
-        fee_account: tokens::GAS,
-        max_fee: Amount::new(max_fee),
-    };
+    let plain =
+        withdrawal_intent(transfer, tokens::GAS, WALLET, asset, omnibus_address(), amount, max_fee);
+    let intent = Intent { subtract_fee: asset == ETH, ..plain };
     let internal = InternalTransfer {
         from: CLIENT_PATH,
         to: WALLET,

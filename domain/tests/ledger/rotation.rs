@@ -9,7 +9,7 @@
 use crate::{commands::*, genesis::rule, ledger::*, names::*, rules::tightened, tokens};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Branch, ClientId, Command, ErrorCode, Intent, KeyId,
-    Network, Priority, ProposalId, Spends, Tokens, WalletId,
+    Network, ProposalId, Spends, Tokens, WalletId,
     account::LedgerAccount,
     key::{CeremonyPlan, Key},
     policy::{LimitPer, Velocity, VelocityLimit},
@@ -17,6 +17,7 @@ use strongroom_domain::{
     transfer::{AttemptAuthorized, Confirmed, InternalRequested, InternalTransfer, Transfer},
     wallet::{AddressDerived, Funds, OutPoint, Rotation, Tier, Utxo},
 };
+use strongroom_domain_testkit::builders::withdrawal_intent;
 use uuid::Uuid;
 
 const NEW_LTC: WalletId = WalletId(Uuid::from_u128(0xc01));
@@ -113,23 +114,16 @@ fn rotation_transfer(ledger: &TestLedger, n: u8, wallet: WalletId) -> InternalRe
     };
     let approved = active_wallet.rotation.clone();
     let rotation = approved.as_ref().map_or(rotation(wallet), |approved| approved.rotation);
-    let intent = Intent {
-        transfer: transfer(n),
-        account: rotation.fee_account,
+    let plain = withdrawal_intent(
+        transfer(n),
+        rotation.fee_account,
         wallet,
-        network: active_wallet.network,
-        asset: active_wallet.network.native_asset(),
-        amount,
-        subtract_fee: true,
-        destination: if wallet == LTC_WALLET { to_ltc() } else { to_eth() },
-        request: None,
-        call: None,
-        to_contract: false,
-        priority: Priority::Medium,
-        external_id: None,
-        fee_account: rotation.fee_account,
-        max_fee: rotation.max_fee,
-    };
+        active_wallet.network.native_asset(),
+        if wallet == LTC_WALLET { to_ltc() } else { to_eth() },
+        amount.units(),
+        rotation.max_fee.units(),
+    );
+    let intent = Intent { subtract_fee: true, ..plain };
     let internal = InternalTransfer {
         from: AddressPath::OMNIBUS,
         to: rotation.successor,

@@ -204,6 +204,7 @@ fn has_same_legs(ordered: &[BookTransferLeg], logged: &BTreeMap<AccountId, Amoun
 mod tests {
     use serde::de::DeserializeOwned;
     use serde_json::Value;
+    use strongroom_domain_testkit::builders::withdrawal_intent;
 
     use super::*;
 
@@ -216,22 +217,24 @@ mod tests {
         let (account, network) = (read(&found["account_id"]), read(&found["network"]));
         let external_id = read(&found["external_id"]);
         let invoice = |text| payable(network, text).unwrap().requested_payment.unwrap().0;
-        Intent {
-            transfer: TransferId::for_order(account, &external_id, read(&found["order_date"])),
-            external_id: Some(external_id),
+        let plain = withdrawal_intent(
+            TransferId::for_order(account, &external_id, read(&found["order_date"])),
             account,
-            wallet: read(&found["wallet_id"]),
-            network,
-            asset: read(&found["asset"]),
-            amount: read(&found["amount"]),
+            read(&found["wallet_id"]),
+            read(&found["asset"]),
+            read(&found["destination"]),
+            read::<Amount>(&found["amount"]).units(),
+            read::<Amount>(&found["requested_max_fee"]).units(),
+        );
+        Intent {
             subtract_fee: read(&found["subtract_fee"]),
-            destination: read(&found["destination"]),
             request: found["invoice"].as_str().map(invoice),
             call: read(&found["call"]),
-            to_contract: false,
+            external_id: Some(external_id),
             priority: read(&found["requested_priority"]),
             fee_account: read(&found["fee_account_id"]),
-            max_fee: read(&found["requested_max_fee"]),
+            network,
+            ..plain
         }
     }
 

@@ -13,9 +13,10 @@ use strongroom_chains::bitcoin::{
     multisig::{Descriptor, KeyExpression, PartlySigned, ScriptType, UnsignedTx, build},
 };
 use strongroom_domain::{
-    AddressPath, Amount, Branch, Bytes, Intent, Network, Priority,
+    AddressPath, Amount, Branch, Bytes, Network,
     wallet::{OutPoint, Utxo},
 };
+use strongroom_domain_testkit::builders::withdrawal_intent;
 use strongroom_secrets::{SealError, Secret, SecretText, hd::SeedPhrase};
 use tempfile::TempDir;
 
@@ -78,23 +79,15 @@ fn payment(descriptor: &Descriptor, pays: Option<Destination>) -> UnsignedTx {
     };
     let change = pays.map(|_| Amount::new(39_000));
     let amount = if pays.is_some() { 60_000 } else { 99_000 };
-    let intent = Intent {
-        transfer: "01890a5d-ac96-774b-bcce-b302099a8057".parse().unwrap(),
-        account: "01890a5d-ac96-774b-bcce-b302099a8058".parse().unwrap(),
-        wallet: "01890a5d-ac96-774b-bcce-b302099a8059".parse().unwrap(),
-        network: Network::LITECOIN_REGTEST,
-        asset: Network::LITECOIN_REGTEST.native_asset(),
-        amount: Amount::new(amount),
-        subtract_fee: false,
+    let intent = withdrawal_intent(
+        "01890a5d-ac96-774b-bcce-b302099a8057".parse().unwrap(),
+        "01890a5d-ac96-774b-bcce-b302099a8058".parse().unwrap(),
+        "01890a5d-ac96-774b-bcce-b302099a8059".parse().unwrap(),
+        Network::LITECOIN_REGTEST.native_asset(),
         destination,
-        request: None,
-        call: None,
-        to_contract: false,
-        priority: Priority::Medium,
-        external_id: None,
-        fee_account: "01890a5d-ac96-774b-bcce-b302099a8058".parse().unwrap(),
-        max_fee: Amount::new(100_000),
-    };
+        amount,
+        100_000,
+    );
     let plan = CoinSelection { inputs: vec![utxo], change, fee: Amount::new(1_000) };
     build(chain, descriptor, &intent, &plan, CHANGE, |utxo| raw.get(utxo.txid.as_str()).cloned())
         .unwrap()

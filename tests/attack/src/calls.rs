@@ -6,14 +6,14 @@ use alloy_primitives::{TxKind, U256};
 use rand::Rng as _;
 use strongroom_chains::ethereum::write_call;
 use strongroom_domain::{
-    AddressPath, Amount, Command, FreezeId, Intent, InternalTransferLimits, Priority, TransferId,
+    AddressPath, Amount, Command, FreezeId, Intent, InternalTransferLimits, TransferId,
     allowance_transfer,
     call::Call,
     earlier_allowance,
     freeze::{self, FreezeScope},
     transfer::{InternalRequested, InternalTransfer, Stopped, Transfer},
 };
-use strongroom_domain_testkit::names::any_failure;
+use strongroom_domain_testkit::{builders::withdrawal_intent, names::any_failure};
 
 use crate::{
     chain::script,
@@ -64,22 +64,20 @@ impl Heist {
         let usual = self.pick([LARGE / 8, LARGE / 8, LARGE, LARGE + 1, LARGE + 1])?;
         let amount = if self.is_greedy { LIMIT / 2 + 1 } else { usual };
         let wallet = self.paying_wallet()?;
-        Some(Intent {
-            transfer: TransferId(self.new_id()),
-            external_id: None,
-            account: account_in(asset, ACCOUNTS[0]),
+        let plain = withdrawal_intent(
+            TransferId(self.new_id()),
+            account_in(asset, ACCOUNTS[0]),
             wallet,
-            network: asset.network(),
             asset,
-            amount: Amount::new(if function.takes.is_empty() { 0 } else { amount }),
-            subtract_fee: false,
-            destination: function.contract.parse().ok()?,
-            request: None,
+            function.contract.parse().ok()?,
+            if function.takes.is_empty() { 0 } else { amount },
+            MAX_FEE / 2,
+        );
+        Some(Intent {
             call: Some(self.choose_values(function.text)?),
             to_contract: true,
-            priority: Priority::Medium,
             fee_account: ACCOUNTS[0],
-            max_fee: Amount::new(MAX_FEE / 2),
+            ..plain
         })
     }
 

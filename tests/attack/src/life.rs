@@ -5,8 +5,8 @@
 use rand::Rng as _;
 use std::{mem::discriminant, sync::Arc};
 use strongroom_domain::{
-    Address, Amount, Asset, Command, Date, DepositId, Intent, MAX_BULK_APPROVALS, Priority,
-    ProposalId, TransferId, UserId, WalletId,
+    Address, Amount, Asset, Command, Date, DepositId, Intent, MAX_BULK_APPROVALS, ProposalId,
+    TransferId, UserId, WalletId,
     approval_message::{self, Vote},
     attestation::AttestedFact,
     bulk_approval_message, can_vote,
@@ -15,7 +15,10 @@ use strongroom_domain::{
     proposal::{Proposal, Subject},
     proposal_context,
 };
-use strongroom_domain_testkit::names::{evidence, label, public};
+use strongroom_domain_testkit::{
+    builders::withdrawal_intent,
+    names::{evidence, label, public},
+};
 
 use crate::{
     chain::{TrueDeposit, script},
@@ -135,23 +138,16 @@ impl Heist {
         } else {
             self.pick(0..2)?
         };
-        Some(Intent {
-            transfer: TransferId(self.new_id()),
-            external_id: None,
+        let plain = withdrawal_intent(
+            TransferId(self.new_id()),
             account,
             wallet,
-            network,
-            asset: network.native_asset(),
-            amount: Amount::new(amount),
-            subtract_fee: self.one_in(5),
-            destination: self.cast.payees[payee].clone(),
-            request: None,
-            call: None,
-            to_contract: false,
-            priority: Priority::Medium,
-            fee_account: account,
-            max_fee: Amount::new(max_fee),
-        })
+            network.native_asset(),
+            self.cast.payees[payee].clone(),
+            amount,
+            max_fee,
+        );
+        Some(Intent { subtract_fee: self.one_in(5), network, ..plain })
     }
 
     pub(crate) fn paying_wallet(&self) -> Option<WalletId> {

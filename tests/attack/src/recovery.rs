@@ -3,8 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 use strongroom_domain::{
-    AccountId, AddressPath, Amount, Branch, Command, FreezeId, Intent, Priority, TransferId,
-    WalletId,
+    AccountId, AddressPath, Branch, Command, FreezeId, TransferId, WalletId,
     freeze::{self, FreezeScope},
     key::{Halted, Key},
     next_path,
@@ -13,7 +12,7 @@ use strongroom_domain::{
     transfer::Transfer,
     wallet::AddressDerived,
 };
-use strongroom_domain_testkit::commands::open_account;
+use strongroom_domain_testkit::{builders::withdrawal_intent, commands::open_account};
 
 use crate::{
     episode::Deed,
@@ -185,23 +184,15 @@ impl Heist {
     /// Runs a withdrawal until the log has its signed transaction.
     fn withdraw_from(&mut self, wallet: WalletId, account: AccountId) -> Option<()> {
         let asset = self.cast.native_asset();
-        let intent = Intent {
-            transfer: TransferId(self.new_id()),
-            external_id: None,
+        let intent = withdrawal_intent(
+            TransferId(self.new_id()),
             account,
             wallet,
-            network: asset.network(),
             asset,
-            amount: Amount::new(LARGE / 2),
-            subtract_fee: false,
-            destination: self.cast.payees[0].clone(),
-            request: None,
-            call: None,
-            to_contract: false,
-            priority: Priority::Medium,
-            fee_account: account,
-            max_fee: Amount::new(MAX_FEE / 2),
-        };
+            self.cast.payees[0].clone(),
+            LARGE / 2,
+            MAX_FEE / 2,
+        );
         let transfer = self.withdraw(intent, 4)?;
         self.log().state.transfers[&transfer].attempts()?.complete.values().next().map(drop)
     }

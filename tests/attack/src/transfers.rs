@@ -10,8 +10,8 @@ use strongroom_chains::{
     family, planner,
 };
 use strongroom_domain::{
-    AddressPath, Amount, Bytes, Command, Intent, InternalTransferLimits, Priority, SignerId,
-    Spends, TransferId,
+    AddressPath, Amount, Bytes, Command, Intent, InternalTransferLimits, SignerId, Spends,
+    TransferId,
     attestation::AttestedFact,
     form_batch, max_fan_out_cost, max_internal_transfer_cost,
     proposal::{CancelOnChain, RaiseMaxFee},
@@ -22,7 +22,7 @@ use strongroom_domain::{
     },
     wallet::{OutPoint, Utxo},
 };
-use strongroom_domain_testkit::names::any_failure;
+use strongroom_domain_testkit::{builders::withdrawal_intent, names::any_failure};
 
 use crate::{
     chain::script,
@@ -667,23 +667,16 @@ impl Heist {
         let is_fan_out = to == wallet && internal.utxos.len() == 1;
         let max_cost = if is_fan_out { max_fan_out_cost } else { max_internal_transfer_cost };
         let transfer = TransferId(self.new_id());
-        let intent = Intent {
+        let plain = withdrawal_intent(
             transfer,
-            external_id: None,
-            account: limits.account,
+            limits.account,
             wallet,
-            network,
             asset,
-            amount,
-            subtract_fee: asset.is_native(),
             destination,
-            request: None,
-            call: None,
-            to_contract: false,
-            priority: Priority::Medium,
-            fee_account: limits.account,
-            max_fee: limits.max_fee.min(max_cost(amount)),
-        };
+            amount.units(),
+            limits.max_fee.min(max_cost(amount)).units(),
+        );
+        let intent = Intent { subtract_fee: asset.is_native(), network, ..plain };
         if self.cast.has_calls() && self.cheats() {
             let function = self.pick(&FUNCTIONS)?;
             let mut smuggled =

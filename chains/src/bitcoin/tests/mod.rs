@@ -23,9 +23,10 @@ use bitcoin::{
 };
 use std::{collections::BTreeMap, sync::LazyLock};
 use strongroom_domain::{
-    Address, AddressPath, Amount, Branch, Digest, Intent, Network, Priority,
+    Address, AddressPath, Amount, Branch, Digest, Intent, Network,
     wallet::{OutPoint, Utxo},
 };
+use strongroom_domain_testkit::builders::withdrawal_intent;
 
 static SIGNING: LazyLock<Secp256k1<All>> = LazyLock::new(Secp256k1::new);
 
@@ -98,23 +99,17 @@ pub(crate) fn intent(
     amount: u128,
     max_fee: u128,
 ) -> Intent {
-    Intent {
-        transfer: "01890a5d-ac96-774b-bcce-b302099a8057".parse().unwrap(),
-        account: "01890a5d-ac96-774b-bcce-b302099a8058".parse().unwrap(),
-        wallet: "01890a5d-ac96-774b-bcce-b302099a8059".parse().unwrap(),
-        network,
-        asset: network.native_asset(),
-        amount: Amount::new(amount),
-        subtract_fee: false,
+    let intent = withdrawal_intent(
+        "01890a5d-ac96-774b-bcce-b302099a8057".parse().unwrap(),
+        "01890a5d-ac96-774b-bcce-b302099a8058".parse().unwrap(),
+        "01890a5d-ac96-774b-bcce-b302099a8059".parse().unwrap(),
+        network.native_asset(),
         destination,
-        request: None,
-        call: None,
-        to_contract: false,
-        priority: Priority::Medium,
-        external_id: None,
-        fee_account: "01890a5d-ac96-774b-bcce-b302099a8058".parse().unwrap(),
-        max_fee: Amount::new(max_fee),
-    }
+        amount,
+        max_fee,
+    );
+    // Lightning's native asset belongs to its base chain.
+    Intent { network, ..intent }
 }
 
 /// Returns a coin selection request at 2 sat/vB, with no effective limit on the fee or the number

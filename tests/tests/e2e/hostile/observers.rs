@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use strongroom_chains::ethereum;
 use strongroom_domain::{
-    Amount, Bytes, ChainEvidence, Command, DepositId, Digest, Intent, Network, Priority,
-    ProposalId, Spends, Stream, TransferId, UserId, approval_message,
+    Amount, Bytes, ChainEvidence, Command, DepositId, Digest, Network, ProposalId, Spends, Stream,
+    TransferId, UserId, approval_message,
     attestation::{Attestation, AttestedFact, Observed, ObservedBy},
     deposit::{BlockRef, DepositSeen, HeldOutcome},
     evidence_for, fact_content,
@@ -26,7 +26,7 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::{
     TestLedger,
-    builders::log_id,
+    builders::{log_id, withdrawal_intent},
     genesis::{quorum, quorums, rule, user},
     institution::balance_deposit,
     names::{INITIATOR, clock, key_of, label, public, sign},
@@ -363,23 +363,15 @@ fn retried_payment(ledger: &mut TestLedger, tron: &TestWallet) -> (TransferId, C
     let destinations = &ledger.state.governance.in_force().unwrap().policy.destinations;
     let listed = destinations.iter().find(|listed| listed.network == tron.network).unwrap();
     let transfer = TransferId(Uuid::now_v7());
-    let intent = Intent {
+    let intent = withdrawal_intent(
         transfer,
-        account: tron.account,
-        wallet: tron.id,
-        network: tron.network,
-        asset: tron.network.native_asset(),
-        amount: Amount::new(5_000_000),
-        subtract_fee: false,
-        destination: listed.address.clone(),
-        request: None,
-        call: None,
-        to_contract: false,
-        priority: Priority::Medium,
-        external_id: None,
-        fee_account: tron.account,
-        max_fee: Amount::new(2_000_000),
-    };
+        tron.account,
+        tron.id,
+        tron.network.native_asset(),
+        listed.address.clone(),
+        5_000_000,
+        2_000_000,
+    );
     let proposal = ProposalId(Uuid::now_v7());
     let expires_at = ledger.now.plus_seconds(3_600);
     ledger.run(Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at });

@@ -15,9 +15,10 @@ use strongroom_chains::bitcoin::{
     multisig::{Descriptor, build},
 };
 use strongroom_domain::{
-    AddressPath, Amount, Branch, Bytes, Intent, Network, Priority,
+    AddressPath, Amount, Branch, Bytes, Network,
     wallet::{OutPoint, Utxo},
 };
+use strongroom_domain_testkit::builders::withdrawal_intent;
 use strongroom_sandbox::{
     deployment::Binaries,
     regtest::{BitcoinRegtest as _, Core},
@@ -241,23 +242,15 @@ fn propose(wallet: &OfflineWallet, node: &Core, txid: &str, elsewhere: &str) -> 
     let change = Some(amount(49_990_000));
     let plan = CoinSelection { inputs: vec![utxo], change, fee: amount(10_000) };
     let id = "01890a5d-ac96-774b-bcce-b302099a8057";
-    let intent = Intent {
-        transfer: id.parse().unwrap(),
-        account: id.parse().unwrap(),
-        wallet: id.parse().unwrap(),
-        network: wallet.network,
-        asset: wallet.network.native_asset(),
-        amount: amount(50_000_000),
-        subtract_fee: false,
-        destination: elsewhere.parse().unwrap(),
-        request: None,
-        call: None,
-        to_contract: false,
-        priority: Priority::Medium,
-        external_id: None,
-        fee_account: id.parse().unwrap(),
-        max_fee: amount(10_000),
-    };
+    let intent = withdrawal_intent(
+        id.parse().unwrap(),
+        id.parse().unwrap(),
+        id.parse().unwrap(),
+        wallet.network.native_asset(),
+        elsewhere.parse().unwrap(),
+        50_000_000,
+        10_000,
+    );
     let change = AddressPath { branch: Branch::Change, index: 0 };
     let built = build(chain, &descriptor, &intent, &plan, change, |_| Some(whole.clone()));
     built.unwrap().to_bytes()

@@ -218,10 +218,8 @@ impl<'de> Deserialize<'de> for FreeUtxos {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::aggregates::transfers::{
-        intent::Intent,
-        transfer::{TransferKind, TransferOrder},
-    };
+    use crate::aggregates::transfers::transfer::{TransferKind, TransferOrder};
+    use crate::tests::builders::withdrawal_intent;
     use strongroom_primitives::{
         AccountId, AddressPath, AssetAmounts, ClientId, Network, Timestamp, TransferId, UserId,
         WalletId,
@@ -235,24 +233,15 @@ mod tests {
 
     fn payment(units: u128) -> TransferRequest {
         let id = Uuid::from_u128(1);
-        let max_fee = Amount::new(10);
-        let intent = Intent {
-            transfer: TransferId(id),
-            account: AccountId(id),
-            wallet: WalletId(id),
-            network: Network::LITECOIN_REGTEST,
-            asset: Network::LITECOIN_REGTEST.native_asset(),
-            amount: Amount::new(units),
-            subtract_fee: false,
-            destination: "somewhere".parse().unwrap(),
-            request: None,
-            call: None,
-            to_contract: false,
-            priority: crate::aggregates::transfers::intent::Priority::Medium,
-            external_id: None,
-            fee_account: AccountId(id),
-            max_fee,
-        };
+        let intent = withdrawal_intent(
+            TransferId(id),
+            AccountId(id),
+            WalletId(id),
+            Network::LITECOIN_REGTEST.native_asset(),
+            "somewhere".parse().unwrap(),
+            units,
+            10,
+        );
         let (initiator, client) = (UserId(id), ClientId(id));
         let order = TransferOrder { initiator, client, at: Timestamp::EPOCH, proposal: None };
         TransferRequest::new(intent, TransferKind::Withdrawal(order))

@@ -9,11 +9,12 @@ use crate::aggregates::{
     ledger::wallet::{Tier, Wallet},
     policy::*,
     transfers::{
-        intent::{Intent, Priority},
+        intent::Intent,
         price::{PriceEvent, Prices, Quoted},
         usage::{CountedRequest, Usage},
     },
 };
+use crate::tests::builders::withdrawal_intent;
 use std::collections::BTreeMap;
 use strongroom_primitives::{
     AccountId, Amount, Asset, Bytes, ClientId, KeyId, ScreeningCheck, Timestamp, TransferId,
@@ -165,23 +166,15 @@ impl TestTransfer {
     pub(in crate::aggregates::policy) fn new() -> Self {
         let users = |ids: std::ops::RangeInclusive<u128>| ids.map(|n| UserId(id(n))).collect();
         let mut input = Self {
-            intent: Intent {
-                transfer: TransferId(id(1)),
-                account: AccountId(id(2)),
-                wallet: WalletId(id(3)),
-                network: LTC.network(),
-                asset: LTC,
-                amount: Amount::new(100),
-                subtract_fee: false,
-                destination: address("rltc1qexchange"),
-                request: None,
-                call: None,
-                to_contract: false,
-                priority: Priority::Medium,
-                external_id: None,
-                fee_account: AccountId(id(2)),
-                max_fee: Amount::new(10),
-            },
+            intent: withdrawal_intent(
+                TransferId(id(1)),
+                AccountId(id(2)),
+                WalletId(id(3)),
+                LTC,
+                address("rltc1qexchange"),
+                100,
+                10,
+            ),
             initiator: UserId(id(INITIATOR)),
             class: None,
             at: at(12 * 3_600),

@@ -5,7 +5,7 @@
 //! quorum.
 
 use super::*;
-use crate::{aggregates::transfers::intent::Priority, tests::scenario::given};
+use crate::tests::{builders::withdrawal_intent, scenario::given};
 use strongroom_primitives::{AccountId, Address, Amount, Network, TransferId, WalletId};
 use uuid::Uuid;
 
@@ -23,23 +23,15 @@ fn payee() -> Address {
 
 /// A withdrawal from [`WALLET`] to [`payee`].
 fn intent() -> Intent {
-    Intent {
-        transfer: TransferId(Uuid::from_u128(1)),
-        account: AccountId(Uuid::from_u128(2)),
-        wallet: WALLET,
-        network: Network::LITECOIN_REGTEST,
-        asset: Network::LITECOIN_REGTEST.native_asset(),
-        subtract_fee: false,
-        destination: payee(),
-        request: None,
-        call: None,
-        to_contract: false,
-        priority: Priority::Medium,
-        external_id: None,
-        fee_account: AccountId(Uuid::from_u128(2)),
-        amount: Amount::new(5),
-        max_fee: Amount::new(1),
-    }
+    withdrawal_intent(
+        TransferId(Uuid::from_u128(1)),
+        AccountId(Uuid::from_u128(2)),
+        WALLET,
+        Network::LITECOIN_REGTEST.native_asset(),
+        payee(),
+        5,
+        1,
+    )
 }
 
 /// The event that sets freeze `n`, always by the same security officer.

@@ -9,9 +9,9 @@ use crate::{
     aggregates::{
         ledger::deposit::BlockRef,
         policy::{EffectKind, PolicyDecision, Quorum, Quorums, RuleVerdict},
-        transfers::intent::{Intent, Priority},
+        transfers::intent::Intent,
     },
-    tests::scenario::given,
+    tests::{builders::withdrawal_intent, scenario::given},
 };
 use strongroom_primitives::{
     AccountId, Amount, Bytes, ClientId, KeyId, Network, SignerId, TransferId, UserId, WalletId,
@@ -24,23 +24,15 @@ const PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(2));
 
 /// A withdrawal of 100 base units with a max fee of 10.
 fn intent() -> Intent {
-    Intent {
-        transfer: TransferId(Uuid::from_u128(3)),
-        account: AccountId(Uuid::from_u128(4)),
-        wallet: WalletId(Uuid::from_u128(5)),
-        network: Network::LITECOIN_REGTEST,
-        asset: Network::LITECOIN_REGTEST.native_asset(),
-        amount: Amount::new(100),
-        subtract_fee: false,
-        destination: "rltc1qexchange".parse().expect("an address"),
-        request: None,
-        call: None,
-        to_contract: false,
-        priority: Priority::Medium,
-        external_id: None,
-        fee_account: AccountId(Uuid::from_u128(4)),
-        max_fee: Amount::new(10),
-    }
+    withdrawal_intent(
+        TransferId(Uuid::from_u128(3)),
+        AccountId(Uuid::from_u128(4)),
+        WalletId(Uuid::from_u128(5)),
+        Network::LITECOIN_REGTEST.native_asset(),
+        "rltc1qexchange".parse().expect("an address"),
+        100,
+        10,
+    )
 }
 
 /// The `Requested` event for `intent`. If the policy check `passed`, it opens a proposal that needs

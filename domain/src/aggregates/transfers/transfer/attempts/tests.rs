@@ -8,15 +8,12 @@ use super::*;
 use crate::{
     aggregates::{
         ledger::deposit::BlockRef,
-        transfers::{
-            intent::{Intent, Priority},
-            transfer::{
-                Approved, AttemptBroadcast, CancellationApproved, Reverted,
-                tests::requested_by_initiator,
-            },
+        transfers::transfer::{
+            Approved, AttemptBroadcast, CancellationApproved, Reverted,
+            tests::requested_by_initiator,
         },
     },
-    tests::scenario::given,
+    tests::{builders::withdrawal_intent, scenario::given},
 };
 use strongroom_primitives::{Bytes, KeyId, Network, SignerId, TransferId, reasons};
 use uuid::Uuid;
@@ -77,23 +74,15 @@ fn cancellation_approved() -> CancellationApproved {
 /// The history of a transfer of 100 with a max fee of 10, whose first attempt (fee 4) is authorized
 /// but not yet signed.
 fn attempted() -> Vec<TransferEvent> {
-    let intent = Intent {
-        transfer: TransferId(Uuid::from_u128(3)),
-        account: strongroom_primitives::AccountId(Uuid::from_u128(4)),
-        wallet: strongroom_primitives::WalletId(Uuid::from_u128(5)),
-        network: Network::LITECOIN_REGTEST,
-        asset: Network::LITECOIN_REGTEST.native_asset(),
-        amount: Amount::new(100),
-        subtract_fee: false,
-        destination: "rltc1qexchange".parse().expect("an address"),
-        request: None,
-        call: None,
-        to_contract: false,
-        priority: Priority::Medium,
-        external_id: None,
-        fee_account: strongroom_primitives::AccountId(Uuid::from_u128(4)),
-        max_fee: MAX_FEE,
-    };
+    let intent = withdrawal_intent(
+        TransferId(Uuid::from_u128(3)),
+        strongroom_primitives::AccountId(Uuid::from_u128(4)),
+        strongroom_primitives::WalletId(Uuid::from_u128(5)),
+        Network::LITECOIN_REGTEST.native_asset(),
+        "rltc1qexchange".parse().expect("an address"),
+        100,
+        MAX_FEE.units(),
+    );
     vec![requested_by_initiator(intent, true).into(), Approved {}.into(), attempt(1, 4).into()]
 }
 

@@ -34,7 +34,7 @@ impl Cluster {
 
     /// Funds, requests, approves and authorizes a withdrawal, leaving it ready to sign.
     pub(crate) fn pay(&mut self, wallet: &TestWallet) -> TransferRequest {
-        wallet.honest(&mut self.ledger)
+        wallet.signable_withdrawal(&mut self.ledger)
     }
 
     /// Funds, requests and approves a withdrawal, then stops it. This grows the log quickly,

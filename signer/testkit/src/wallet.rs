@@ -2,7 +2,7 @@
 //! These exist only in the event log; no chain is involved.
 //!
 //! A withdrawal is requested with an *intent*, approved by a quorum, and then given an *attempt*:
-//! the unsigned transaction that signers verify and sign. [`TestWallet::honest`] does all of that
+//! the unsigned transaction that signers verify and sign. [`TestWallet::signable_withdrawal`] does all of that
 //! as an honest server would. The individual steps are public so that tests can tamper with any of
 //! them.
 
@@ -286,7 +286,7 @@ impl TestWallet {
     /// Funds the wallet, then requests, approves and authorizes a valid withdrawal, leaving it
     /// ready to sign.
     #[track_caller]
-    pub fn honest(&self, ledger: &mut TestLedger) -> TransferRequest {
+    pub fn signable_withdrawal(&self, ledger: &mut TestLedger) -> TransferRequest {
         let utxo = self.fund(ledger);
         let request = self.request_and_approve(ledger);
         self.authorize_honestly(ledger, &request, &utxo);
@@ -343,14 +343,14 @@ pub const fn gas(price: u128) -> Gas {
 }
 
 /// A random compressed secp256k1 public key, whose private key is discarded.
-pub fn point() -> [u8; 33] {
+pub fn random_public_key() -> [u8; 33] {
     let key = k256::ecdsa::SigningKey::random(&mut rand::rngs::OsRng);
     key.verifying_key().to_encoded_point(true).as_bytes().try_into().unwrap()
 }
 
 /// A random address that is neither ours nor allowlisted.
 pub fn unknown_address(network: Network) -> Address {
-    strongroom_chains::address_of(network, &point()).unwrap()
+    strongroom_chains::address_of(network, &random_public_key()).unwrap()
 }
 
 /// The destination of honest withdrawals. Its public key is the secp256k1 generator.

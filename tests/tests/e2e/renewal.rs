@@ -102,7 +102,7 @@ fn cosign_as_attacker(
     let checkpoint = keys.sign(&policy.logs()[0], newest.head()).unwrap();
     let (tls_key, _) = server_keys(strongroom);
     let mut link = Link::open(&strongroom.signers[0], Some(&tls_key));
-    link.ask(&SignerRequest::Cosign { old: newest.head().size, proof: Vec::new(), checkpoint })
+    link.request(&SignerRequest::Cosign { old: newest.head().size, proof: Vec::new(), checkpoint })
 }
 
 /// Makes a signer claim the last possible log name with the stolen key, for the entry after the

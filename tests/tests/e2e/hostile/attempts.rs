@@ -13,120 +13,138 @@ use strongroom_domain::{AddressPath, Amount, Branch, Bytes, Intent, Network, Spe
 use strongroom_domain_testkit::names::clock;
 use strongroom_signer_testkit::{
     TestWallet,
-    wallet::{AMOUNT, CHANGE, COIN, FEE, GAS_PRICE, MAX_FEE, point, unknown_address},
+    wallet::{AMOUNT, CHANGE, COIN, FEE, GAS_PRICE, MAX_FEE, random_public_key, unknown_address},
 };
 
 use super::catalog::assert_response;
 use super::cluster::{Cluster, HSM, OFFLINE};
 use super::offline::with_hsm;
-use super::transactions::{RawTransaction, add_output, altered, strange_outpoint, strange_script};
+use super::transactions::{
+    RawTransaction, add_output, attacker_script, tampered_psbt, unknown_outpoint,
+};
 
 /// Builds the bytes for an approved intent and a UTXO, and the fee that the log states.
-type Bent = fn(&TestWallet, &Intent, &Utxo) -> (Bytes, u128);
+type BuildTampered = fn(&TestWallet, &Intent, &Utxo) -> (Bytes, u128);
 
-fn with_intent(c: &TestWallet, intent: &Intent, utxo: &Utxo, change: fn(&mut Intent)) -> Bytes {
+fn with_intent(
+    wallet: &TestWallet,
+    intent: &Intent,
+    utxo: &Utxo,
+    change: fn(&mut Intent),
+) -> Bytes {
     let mut other = intent.clone();
     change(&mut other);
-    c.psbt(&other, utxo, FEE)
+    wallet.psbt(&other, utxo, FEE)
 }
 
-fn bent(c: &TestWallet, i: &Intent, utxo: &Utxo, change: fn(&mut bitcoin::Psbt)) -> (Bytes, u128) {
-    (altered(&c.psbt(i, utxo, FEE), change), FEE)
+fn bent(
+    wallet: &TestWallet,
+    intent: &Intent,
+    utxo: &Utxo,
+    change: fn(&mut bitcoin::Psbt),
+) -> (Bytes, u128) {
+    (tampered_psbt(&wallet.psbt(intent, utxo, FEE), change), FEE)
 }
 
 /// The value of the payment's output. The other output is the change.
 const PAYS: u64 = 400_000;
 
-fn on_utxos() -> Vec<(&'static str, Bent)> {
+fn utxo_attacks() -> Vec<(&'static str, BuildTampered)> {
     vec![
-        ("utxos-one-output-more", |c, i, utxo| {
-            bent(c, i, utxo, |psbt| add_output(psbt, strange_script(), 1000))
+        ("utxos-one-output-more", |wallet, intent, utxo| {
+            bent(wallet, intent, utxo, |psbt| add_output(psbt, attacker_script(), 1000))
         }),
-        ("utxos-two-outputs-of-change", |c, i, utxo| {
-            bent(c, i, utxo, |psbt| {
+        ("utxos-two-outputs-of-change", |wallet, intent, utxo| {
+            bent(wallet, intent, utxo, |psbt| {
                 let mut outputs = psbt.unsigned_tx.output.iter();
                 let change = outputs.find(|output| output.value.to_sat() != PAYS);
                 add_output(psbt, change.unwrap().script_pubkey.clone(), 1000);
             })
         }),
-        ("utxos-unknown-script", |c, i, utxo| {
-            bent(c, i, utxo, |psbt| {
+        ("utxos-unknown-script", |wallet, intent, utxo| {
+            bent(wallet, intent, utxo, |psbt| {
                 let script = bitcoin::ScriptBuf::from_bytes(vec![0x6f, 1, 2, 3]);
                 psbt.unsigned_tx.output[0].script_pubkey = script;
             })
         }),
-        ("utxos-data-in-output", |c, i, utxo| {
-            bent(c, i, utxo, |psbt| {
+        ("utxos-data-in-output", |wallet, intent, utxo| {
+            bent(wallet, intent, utxo, |psbt| {
                 add_output(psbt, bitcoin::ScriptBuf::new_op_return([7; 20]), 0);
             })
         }),
-        ("utxos-another-destination", |c, i, utxo| {
+        ("utxos-another-destination", |wallet, intent, utxo| {
             let other = |intent: &mut Intent| {
                 intent.destination = unknown_address(Network::LITECOIN_REGTEST);
             };
-            (with_intent(c, i, utxo, other), FEE)
+            (with_intent(wallet, intent, utxo, other), FEE)
         }),
-        ("utxos-larger-amount", |c, i, utxo| {
+        ("utxos-larger-amount", |wallet, intent, utxo| {
             let other = |intent: &mut Intent| intent.amount = Amount::new(AMOUNT + 1);
-            (with_intent(c, i, utxo, other), FEE)
+            (with_intent(wallet, intent, utxo, other), FEE)
         }),
-        ("utxos-smaller-amount", |c, i, utxo| {
+        ("utxos-smaller-amount", |wallet, intent, utxo| {
             let other = |intent: &mut Intent| intent.amount = Amount::new(AMOUNT - 1);
-            (with_intent(c, i, utxo, other), FEE)
+            (with_intent(wallet, intent, utxo, other), FEE)
         }),
-        ("utxos-change-to-stranger", |c, i, utxo| {
-            let stranger = point();
-            let key = |path| if path == CHANGE { stranger } else { c.key_of(path) };
-            (c.psbt_with(i, utxo, FEE, key), FEE)
+        ("utxos-change-to-stranger", |wallet, intent, utxo| {
+            let attacker_key = random_public_key();
+            let key = |path| if path == CHANGE { attacker_key } else { wallet.key_of(path) };
+            (wallet.psbt_with(intent, utxo, FEE, key), FEE)
         }),
-        ("utxos-fee-above-max-fee-stated-below-it", |c, i, utxo| {
-            (c.psbt(i, utxo, MAX_FEE + 1), FEE)
+        ("utxos-fee-above-max-fee-stated-below-it", |wallet, intent, utxo| {
+            (wallet.psbt(intent, utxo, MAX_FEE + 1), FEE)
         }),
-        ("utxos-all-change-as-fee", |c, i, utxo| (c.psbt(i, utxo, COIN - AMOUNT), FEE)),
-        ("utxos-another-fee-than-stated", |c, i, utxo| (c.psbt(i, utxo, FEE), FEE + 1)),
-        ("utxos-another-utxo-than-reserved", |c, i, utxo| {
-            bent(c, i, utxo, |psbt| {
-                psbt.unsigned_tx.input[0].previous_output = strange_outpoint();
+        ("utxos-all-change-as-fee", |wallet, intent, utxo| {
+            (wallet.psbt(intent, utxo, COIN - AMOUNT), FEE)
+        }),
+        ("utxos-another-fee-than-stated", |wallet, intent, utxo| {
+            (wallet.psbt(intent, utxo, FEE), FEE + 1)
+        }),
+        ("utxos-another-utxo-than-reserved", |wallet, intent, utxo| {
+            bent(wallet, intent, utxo, |psbt| {
+                psbt.unsigned_tx.input[0].previous_output = unknown_outpoint();
             })
         }),
-        ("utxos-utxo-of-stranger", |c, i, utxo| {
-            let stranger = point();
+        ("utxos-utxo-of-stranger", |wallet, intent, utxo| {
+            let attacker_key = random_public_key();
             let key = |path: AddressPath| {
-                if path.branch == Branch::Deposit { stranger } else { c.key_of(path) }
+                if path.branch == Branch::Deposit { attacker_key } else { wallet.key_of(path) }
             };
-            (c.psbt_with(i, utxo, FEE, key), FEE)
+            (wallet.psbt_with(intent, utxo, FEE, key), FEE)
         }),
-        ("utxos-utxo-more-than-reserved", |c, i, utxo| {
-            bent(c, i, utxo, |psbt| {
+        ("utxos-utxo-more-than-reserved", |wallet, intent, utxo| {
+            bent(wallet, intent, utxo, |psbt| {
                 let mut input = psbt.unsigned_tx.input[0].clone();
-                input.previous_output = strange_outpoint();
+                input.previous_output = unknown_outpoint();
                 psbt.unsigned_tx.input.push(input);
                 psbt.inputs.push(psbt.inputs[0].clone());
             })
         }),
-        ("utxos-signatures-that-cover-nothing", |c, i, utxo| {
-            bent(c, i, utxo, |psbt| {
+        ("utxos-signatures-that-cover-nothing", |wallet, intent, utxo| {
+            bent(wallet, intent, utxo, |psbt| {
                 psbt.inputs[0].sighash_type = Some(PsbtSighashType::from(TapSighashType::None));
             })
         }),
-        ("utxos-script-path", |c, i, utxo| {
-            bent(c, i, utxo, |psbt| {
+        ("utxos-script-path", |wallet, intent, utxo| {
+            bent(wallet, intent, utxo, |psbt| {
                 use bitcoin::hashes::Hash as _;
                 let root = bitcoin::TapNodeHash::from_byte_array([3; 32]);
                 psbt.inputs[0].tap_merkle_root = Some(root);
             })
         }),
-        ("utxos-lock-time", |c, i, utxo| {
-            bent(c, i, utxo, |psbt| psbt.unsigned_tx.lock_time = LockTime::from_consensus(9))
+        ("utxos-lock-time", |wallet, intent, utxo| {
+            bent(wallet, intent, utxo, |psbt| {
+                psbt.unsigned_tx.lock_time = LockTime::from_consensus(9)
+            })
         }),
-        ("utxos-another-version", |c, i, utxo| {
-            bent(c, i, utxo, |psbt| psbt.unsigned_tx.version = Version(3))
+        ("utxos-another-version", |wallet, intent, utxo| {
+            bent(wallet, intent, utxo, |psbt| psbt.unsigned_tx.version = Version(3))
         }),
-        ("utxos-relative-lock", |c, i, utxo| {
-            bent(c, i, utxo, |psbt| psbt.unsigned_tx.input[0].sequence = Sequence(1))
+        ("utxos-relative-lock", |wallet, intent, utxo| {
+            bent(wallet, intent, utxo, |psbt| psbt.unsigned_tx.input[0].sequence = Sequence(1))
         }),
-        ("utxos-something-after-end", |c, i, utxo| {
-            let mut bytes = c.psbt(i, utxo, FEE).0;
+        ("utxos-something-after-end", |wallet, intent, utxo| {
+            let mut bytes = wallet.psbt(intent, utxo, FEE).0;
             bytes.push(0);
             (Bytes(bytes), FEE)
         }),
@@ -138,34 +156,34 @@ fn on_utxos() -> Vec<(&'static str, Bent)> {
 fn signers_refuse_altered_utxo_payments() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    for (name, bytes) in on_utxos() {
+    for (name, bytes) in utxo_attacks() {
         let utxo = wallet.fund(&mut cluster.ledger);
         let request = wallet.request_and_approve(&mut cluster.ledger);
         let (unsigned, fee) = bytes(&wallet, &request.intent, &utxo);
         let attempt = wallet.attempt(unsigned, fee);
         let spends = Spends::Utxos(vec![utxo.outpoint.clone()]);
         wallet.authorize(&mut cluster.ledger, &request, attempt, spends.clone());
-        let response = cluster.reader(0).commit(request.intent.transfer, 1);
+        let response = cluster.synced_signer(0).start_signing(request.intent.transfer, 1);
         assert_response(name, &response);
         // The refused attempt wasn't recorded, so an honest one can replace it.
         let mut honest = wallet.attempt(wallet.psbt(&request.intent, &utxo, FEE), FEE);
         honest.attempt = 2;
         wallet.authorize(&mut cluster.ledger, &request, honest, spends);
-        let late = cluster.reader(0).commit(request.intent.transfer, 1);
+        let late = cluster.synced_signer(0).start_signing(request.intent.transfer, 1);
         assert_response("utxos-refused-attempt-after-its-replacement", &late);
-        let response = cluster.reader(0).commit(request.intent.transfer, 2);
+        let response = cluster.synced_signer(0).start_signing(request.intent.transfer, 2);
         assert!(
             matches!(response, strongroom_domain::protocol::SignerResponse::Stepped { .. }),
             "{name}"
         );
-        cluster.pays(&wallet);
+        cluster.assert_signs_withdrawal(&wallet);
     }
 }
 
 /// Changes fields of a payment.
-type Twist = fn(&mut RawTransaction);
+type TamperWithFields = fn(&mut RawTransaction);
 
-fn on_accounts() -> Vec<(&'static str, Twist)> {
+fn account_attacks() -> Vec<(&'static str, TamperWithFields)> {
     vec![
         ("account-another-chain-id", |raw| raw.chain_id = 1),
         ("account-no-chain-id", |raw| raw.chain_id = 0),
@@ -195,38 +213,38 @@ fn on_accounts() -> Vec<(&'static str, Twist)> {
 
 #[test]
 fn signers_refuse_altered_account_payments() {
-    account_payments_are_read_by(HSM);
+    run_account_attacks(HSM);
 }
 
 #[test]
 fn an_offline_signer_refuses_altered_account_payments() {
     let test = "an_offline_signer_refuses_altered_account_payments";
-    with_hsm(&format!("hostile::attempts::{test}"), || account_payments_are_read_by(OFFLINE));
+    with_hsm(&format!("hostile::attempts::{test}"), || run_account_attacks(OFFLINE));
 }
 
-fn account_payments_are_read_by(signer: usize) {
+fn run_account_attacks(signer: usize) {
     let mut cluster = Cluster::start(clock());
     let network = Network::ETHEREUM_DEV;
     let protocol = Protocol::Pkcs11Secp256k1;
     let wallet = cluster.create_wallet_with(network, protocol, &[signer], &[signer]);
-    for (name, twist) in on_accounts() {
+    for (name, tamper) in account_attacks() {
         let request = wallet.request_and_approve(&mut cluster.ledger);
         let nonce = wallet.next_nonce(&cluster.ledger);
         let mut raw = RawTransaction::from_intent(&wallet, &request.intent, nonce);
         assert_eq!(raw.bytes(), wallet.payment(&request.intent, nonce), "the encoder by hand");
-        twist(&mut raw);
+        tamper(&mut raw);
         let attempt = wallet.attempt(raw.bytes(), 21_000 * GAS_PRICE);
         wallet.authorize(&mut cluster.ledger, &request, attempt, Spends::AccountNonce(nonce));
-        let response = cluster.reader(signer).sign_alone(request.intent.transfer, 1);
+        let response = cluster.synced_signer(signer).sign_alone(request.intent.transfer, 1);
         assert_response(name, &response);
         let mut honest = wallet.attempt(wallet.payment(&request.intent, nonce), 21_000 * GAS_PRICE);
         honest.attempt = 2;
         wallet.authorize(&mut cluster.ledger, &request, honest, Spends::AccountNonce(nonce));
-        let response = cluster.reader(signer).sign_alone(request.intent.transfer, 2);
+        let response = cluster.synced_signer(signer).sign_alone(request.intent.transfer, 2);
         assert!(
             matches!(response, strongroom_domain::protocol::SignerResponse::Signatures { .. }),
             "{name}"
         );
-        cluster.pays(&wallet);
+        cluster.assert_signs_withdrawal(&wallet);
     }
 }

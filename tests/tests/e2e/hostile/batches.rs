@@ -21,7 +21,7 @@ use super::witnesses::{certificate, resume, roll_back};
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 
 /// Changes what the transaction of a batch pays.
-type Bend = fn(&mut Vec<BatchWithdrawal>);
+type Tamper = fn(&mut Vec<BatchWithdrawal>);
 
 /// Two approved payments with the same address and amount, and a UTXO that covers both.
 struct TwoPayees {
@@ -41,13 +41,13 @@ impl TwoPayees {
         cluster: &mut Cluster,
         wallet: &TestWallet,
         fee: u128,
-        bend: Bend,
+        tamper: Tamper,
     ) -> TransferId {
         let batch = TransferId(Uuid::now_v7());
         let members: Vec<_> = self.members.iter().map(|member| member.intent.transfer).collect();
         let mut withdrawals =
             form_batch(&cluster.ledger.state, batch, &members).unwrap().withdrawals;
-        bend(&mut withdrawals);
+        tamper(&mut withdrawals);
         let paid: u128 = withdrawals.iter().map(|withdrawal| withdrawal.amount.units()).sum();
         let change = Some(Amount::new(COIN - paid - fee)).filter(|change| !change.is_zero());
         let plan = CoinSelection { inputs: vec![self.utxo.clone()], change, fee: Amount::new(fee) };
@@ -65,7 +65,7 @@ impl TwoPayees {
 fn a_batch_pays_exactly_its_members() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(NETWORK);
-    let cases: [(&str, u128, Bend); 5] = [
+    let cases: [(&str, u128, Tamper); 5] = [
         ("batch-pays-a-stranger", FEE, |withdrawals| {
             withdrawals[1].destination = unknown_address(NETWORK);
         }),
@@ -80,20 +80,25 @@ fn a_batch_pays_exactly_its_members() {
         }),
         ("batch-costs-more-than-stated", 2 * MAX_FEE, |_| ()),
     ];
-    for (case, fee, bend) in cases {
-        let batch =
-            TwoPayees::approved(&mut cluster, &wallet).authorize(&mut cluster, &wallet, fee, bend);
-        assert_response(case, &cluster.reader(0).commit(batch, 1));
+    for (case, fee, tamper) in cases {
+        let batch = TwoPayees::approved(&mut cluster, &wallet).authorize(
+            &mut cluster,
+            &wallet,
+            fee,
+            tamper,
+        );
+        assert_response(case, &cluster.synced_signer(0).start_signing(batch, 1));
     }
     let pair = TwoPayees::approved(&mut cluster, &wallet);
     let batch = pair.authorize(&mut cluster, &wallet, FEE, |_| ());
     assert_response(
         "batch-member-alone",
-        &cluster.reader(0).commit(pair.members[0].intent.transfer, 1),
+        &cluster.synced_signer(0).start_signing(pair.members[0].intent.transfer, 1),
     );
     drop(cluster.signed(&wallet, batch));
     let signer = cluster.index(wallet.signers[0]);
-    let response = cluster.reader(signer).ask(&SignerRequest::Abstain { transfer: batch });
+    let response =
+        cluster.synced_signer(signer).request(&SignerRequest::Abstain { transfer: batch });
     assert_response("batch-abstention-after-a-hidden-signature", &response);
 
     let pair = TwoPayees::approved(&mut cluster, &wallet);
@@ -103,7 +108,7 @@ fn a_batch_pays_exactly_its_members() {
     let freeze = FreezeId(Uuid::now_v7());
     let reason = "a report".to_owned();
     cluster.ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
-    assert_response("batch-member-frozen-since", &cluster.reader(0).commit(batch, 1));
+    assert_response("batch-member-frozen-since", &cluster.synced_signer(0).start_signing(batch, 1));
 }
 
 #[test]
@@ -113,14 +118,17 @@ fn a_failed_batch_is_never_signed_but_its_members_are() {
     let pair = TwoPayees::approved(&mut cluster, &wallet);
     let transfer = pair.authorize(&mut cluster, &wallet, FEE, |_| ());
     let abstain = |signer| match cluster
-        .reader(cluster.index(signer))
-        .ask(&SignerRequest::Abstain { transfer })
+        .synced_signer(cluster.index(signer))
+        .request(&SignerRequest::Abstain { transfer })
     {
         SignerResponse::Abstained { signature } => Abstention { signer, signature },
         other => panic!("{other:?}"),
     };
     let abstentions = wallet.signers.iter().copied().map(abstain).collect();
-    assert_response("batch-after-an-abstention", &cluster.reader(0).commit(transfer, 1));
+    assert_response(
+        "batch-after-an-abstention",
+        &cluster.synced_signer(0).start_signing(transfer, 1),
+    );
     let reason = any_failure();
     cluster.ledger.run(Command::FailTransfer { transfer, reason, abstentions });
     wallet.authorize_honestly(&mut cluster.ledger, &pair.members[0], &pair.utxo);
@@ -138,7 +146,7 @@ fn a_restored_log_pays_no_member_of_a_lost_batch_again() {
     let batch = paid.authorize(&mut cluster, &wallet, FEE, |_| ());
     drop(cluster.signed(&wallet, batch));
     for signer in 0..cluster.signers.len() {
-        drop(cluster.reader(signer));
+        drop(cluster.synced_signer(signer));
     }
     let agreed = certificate(&restored, cluster.ledger.head());
     for signer in 0..cluster.signers.len() {
@@ -151,14 +159,23 @@ fn a_restored_log_pays_no_member_of_a_lost_batch_again() {
 
     let [first, second] = paid.members;
     wallet.authorize_honestly(&mut cluster.ledger, &first, &spare);
-    assert_response("batch-lost-member-alone", &cluster.reader(0).commit(first.intent.transfer, 1));
+    assert_response(
+        "batch-lost-member-alone",
+        &cluster.synced_signer(0).start_signing(first.intent.transfer, 1),
+    );
     let mixed = TwoPayees { members: [other.members[0].clone(), second], utxo: other.utxo };
     let batch = mixed.authorize(&mut cluster, &wallet, FEE, |_| ());
-    assert_response("batch-lost-member-in-another-batch", &cluster.reader(0).commit(batch, 1));
+    assert_response(
+        "batch-lost-member-in-another-batch",
+        &cluster.synced_signer(0).start_signing(batch, 1),
+    );
     let (unsigned, fee) = cancellation(&wallet, &mixed.utxo);
     let attempt = wallet.numbered_attempt(2, unsigned, fee);
     let returned = ReturnAuthorized { returns: ReturnPurpose::Cancellation, attempt };
     cluster.ledger.run(Command::AuthorizeReturn { transfer: batch, returned });
-    assert_response("batch-lost-member-canceled", &cluster.reader(0).commit(batch, 2));
-    cluster.pays(&wallet);
+    assert_response(
+        "batch-lost-member-canceled",
+        &cluster.synced_signer(0).start_signing(batch, 2),
+    );
+    cluster.assert_signs_withdrawal(&wallet);
 }

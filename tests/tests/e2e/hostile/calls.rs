@@ -26,7 +26,9 @@ use uuid::Uuid;
 use super::catalog::assert_response;
 use super::cluster::{Cluster, HSM};
 use super::forgery::Forgery as _;
-use super::governed::{change_policy, enlarge_board, next, second_of, tightened, two_hours_ago};
+use super::governed::{
+    change_policy, enlarge_board, force_tightening, next_policy, second_destination, two_hours_ago,
+};
 use super::own_time::second_destination_rule;
 use super::transactions::RawTransaction;
 
@@ -39,7 +41,7 @@ const GAS: u128 = 90_000;
 const HOUR_S: u64 = 3_600;
 
 /// Changes an honest transaction.
-type Bend = fn(&mut RawTransaction);
+type Tamper = fn(&mut RawTransaction);
 
 fn token() -> Asset {
     "ethereum-dev/usdc".parse().unwrap()
@@ -54,7 +56,7 @@ fn next_allowance_transfer(ledger: &TestLedger, call: TransferId) -> InternalReq
 }
 
 fn freeze_vault(ledger: &mut TestLedger) {
-    let scope = FreezeScope::Destination { network: NETWORK, address: second_of(ledger) };
+    let scope = FreezeScope::Destination { network: NETWORK, address: second_destination(ledger) };
     let freeze = FreezeId(Uuid::now_v7());
     let reason = "the vault was hacked".to_owned();
     ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
@@ -64,7 +66,10 @@ fn freeze_vault(ledger: &mut TestLedger) {
 fn confirm_dates(cluster: &Cluster, ledger: &TestLedger) {
     let witnesses = 0..ledger.witness_count();
     let request = ledger.witnessed_then(ledger.size(), witnesses, ledger.now.plus_seconds(1));
-    assert!(matches!(cluster.reader(HSM).ask(&request), SignerResponse::Witnessed { .. }));
+    assert!(matches!(
+        cluster.synced_signer(HSM).request(&request),
+        SignerResponse::Witnessed { .. }
+    ));
 }
 
 /// Requests a call's next allowance transfer: first its grant, then its revocation.
@@ -114,7 +119,7 @@ fn start(time: Timestamp, change: impl FnOnce(&mut Policy)) -> (Cluster, TokenWa
     let seen = DepositSeen { asset: token(), account: token_account, ..ether };
     ledger.run(Command::SeeDeposit { deposit, seen });
     ledger.run(credit);
-    cluster.payer = Some(wallet.clone());
+    cluster.control_wallet = Some(wallet.clone());
     (cluster, TokenWallet { wallet, token_account })
 }
 
@@ -126,7 +131,7 @@ impl TokenWallet {
         intent.call = Some(Box::new(Call { function: function.parse().unwrap(), values }));
         intent.account = self.token_account;
         intent.asset = token();
-        intent.destination = second_of(&cluster.ledger);
+        intent.destination = second_destination(&cluster.ledger);
         intent.to_contract = true;
         request.intent = intent.clone();
         (request, command)
@@ -140,25 +145,25 @@ impl TokenWallet {
     }
 
     /// Writes an attempt. Later ones keep the account nonce of the first, and offer a higher fee.
-    fn authorize(&self, cluster: &mut Cluster, intent: &Intent, number: u32, bend: Bend) {
+    fn authorize(&self, cluster: &mut Cluster, intent: &Intent, number: u32, tamper: Tamper) {
         let ledger = &mut cluster.ledger;
         let nonce = self.wallet.next_nonce(ledger) - u64::from(number > 1);
         let data = write_call(intent, &self.wallet.deposit, &ledger.state.tokens()).unwrap().data;
         let gas_price = GAS_PRICE + u128::from(number);
         let payment = RawTransaction::from_intent(&self.wallet, intent, nonce);
         let mut transaction = RawTransaction { gas_price, gas: GAS, value: 0, data, ..payment };
-        bend(&mut transaction);
+        tamper(&mut transaction);
         let attempt = self.wallet.numbered_attempt(number, transaction.bytes(), GAS * gas_price);
         let spends = Spends::AccountNonce(nonce);
         ledger.run(Command::AuthorizeAttempt { transfer: intent.transfer, attempt, spends });
     }
 
     /// Tries each altered transaction for a transfer, and then signs the honest one.
-    fn sign_after(&self, cluster: &mut Cluster, intent: &Intent, cases: &[(&str, Bend)]) {
+    fn refuses_then_signs(&self, cluster: &mut Cluster, intent: &Intent, cases: &[(&str, Tamper)]) {
         let mut number = 1;
-        for (case, bend) in cases {
-            self.authorize(cluster, intent, number, *bend);
-            assert_response(case, &cluster.reader(HSM).sign_alone(intent.transfer, number));
+        for (case, tamper) in cases {
+            self.authorize(cluster, intent, number, *tamper);
+            assert_response(case, &cluster.synced_signer(HSM).sign_alone(intent.transfer, number));
             number += 1;
         }
         self.authorize(cluster, intent, number, |_| ());
@@ -176,7 +181,7 @@ impl TokenWallet {
         cluster.ledger.now = clock();
         let grant = request_internal_transfer(cluster, call);
         self.authorize(cluster, &grant, 1, |_| ());
-        assert_response(case, &cluster.reader(HSM).sign_alone(grant.transfer, 1));
+        assert_response(case, &cluster.synced_signer(HSM).sign_alone(grant.transfer, 1));
         confirm_dates(cluster, earlier_log);
         cluster.sign(&self.wallet, grant.transfer);
     }
@@ -184,16 +189,16 @@ impl TokenWallet {
 
 #[test]
 fn signers_sign_only_the_bytes_of_the_approved_call() {
-    let (mut cluster, caller) = start(clock(), |_| ());
-    let call = caller.approved_call(&mut cluster, DEPOSIT);
+    let (mut cluster, token_wallet) = start(clock(), |_| ());
+    let call = token_wallet.approved_call(&mut cluster, DEPOSIT);
     let grant = request_internal_transfer(&mut cluster, &call);
-    let false_grants: [(&str, Bend); 3] = [
+    let tampered_grants: [(&str, Tamper); 3] = [
         ("call-grant-unlimited", |grant| grant.data[36..].fill(0xff)),
         ("call-grant-to-a-stranger", |grant| grant.data[35] ^= 1),
         ("call-grant-of-another-token", |grant| grant.to[0] ^= 1),
     ];
-    caller.sign_after(&mut cluster, &grant, &false_grants);
-    let false_calls: [(&str, Bend); 8] = [
+    token_wallet.refuses_then_signs(&mut cluster, &grant, &tampered_grants);
+    let tampered_calls: [(&str, Tamper); 8] = [
         ("call-another-function", |call| call.data[0] ^= 1),
         ("call-larger-amount", |call| call.data[35] += 1),
         ("call-another-recipient", |call| call.data[67] ^= 1),
@@ -207,9 +212,9 @@ fn signers_sign_only_the_bytes_of_the_approved_call() {
             call.to = hex::decode(TOKEN_CONTRACT).unwrap();
         }),
     ];
-    caller.sign_after(&mut cluster, &call, &false_calls);
+    token_wallet.refuses_then_signs(&mut cluster, &call, &tampered_calls);
     let revocation = request_internal_transfer(&mut cluster, &call);
-    caller.sign_after(
+    token_wallet.refuses_then_signs(
         &mut cluster,
         &revocation,
         &[("call-revocation-that-allows", |revocation| revocation.data[67] = 1)],
@@ -218,9 +223,9 @@ fn signers_sign_only_the_bytes_of_the_approved_call() {
 
 #[test]
 fn an_allowance_needs_a_call_that_may_be_signed() {
-    let (mut cluster, caller) = start(clock(), |_| ());
-    let (request, command) = caller.request(&cluster, DEPOSIT);
-    cluster.rejects("call-allowance-unapproved", |ledger| {
+    let (mut cluster, token_wallet) = start(clock(), |_| ());
+    let (request, command) = token_wallet.request(&cluster, DEPOSIT);
+    cluster.assert_rejects_fork("call-allowance-unapproved", |ledger| {
         ledger.run(command);
         ledger.approve(request.proposal, &[BEN]);
         let mut approved = ledger.clone();
@@ -228,74 +233,86 @@ fn an_allowance_needs_a_call_that_may_be_signed() {
         ledger.force_internal_transfer(next_allowance_transfer(&approved, request.intent.transfer));
     });
 
-    let call = caller.approved_call(&mut cluster, DEPOSIT);
+    let call = token_wallet.approved_call(&mut cluster, DEPOSIT);
     let honest_grant = next_allowance_transfer(&cluster.ledger, call.transfer);
-    cluster.rejects("call-allowance-above-the-amount", |ledger| {
+    cluster.assert_rejects_fork("call-allowance-above-the-amount", |ledger| {
         let mut grant = honest_grant.clone();
         let function = format!("approve(address {}, uint256 {})", call.destination, u128::MAX);
         grant.intent.call.as_mut().unwrap().function = function.parse().unwrap();
         ledger.force_internal_transfer(grant);
     });
-    cluster.rejects("call-allowance-while-frozen", |ledger| {
+    cluster.assert_rejects_fork("call-allowance-while-frozen", |ledger| {
         freeze_vault(ledger);
         ledger.force_internal_transfer(honest_grant.clone());
     });
 
     let grant = request_internal_transfer(&mut cluster, &call);
-    caller.sign_after(&mut cluster, &grant, &[]);
-    cluster.rejects("call-allowance-twice", |ledger| ledger.force_internal_transfer(honest_grant));
+    token_wallet.refuses_then_signs(&mut cluster, &grant, &[]);
+    cluster.assert_rejects_fork("call-allowance-twice", |ledger| {
+        ledger.force_internal_transfer(honest_grant)
+    });
 }
 
 #[test]
 fn a_freeze_stops_a_grant_that_was_authorized_before() {
-    let (mut cluster, caller) = start(clock(), |_| ());
-    let call = caller.approved_call(&mut cluster, DEPOSIT);
+    let (mut cluster, token_wallet) = start(clock(), |_| ());
+    let call = token_wallet.approved_call(&mut cluster, DEPOSIT);
     let grant = request_internal_transfer(&mut cluster, &call);
-    caller.authorize(&mut cluster, &grant, 1, |_| ());
+    token_wallet.authorize(&mut cluster, &grant, 1, |_| ());
     freeze_vault(&mut cluster.ledger);
     assert_response(
         "call-allowance-frozen-since",
-        &cluster.reader(HSM).sign_alone(grant.transfer, 1),
+        &cluster.synced_signer(HSM).sign_alone(grant.transfer, 1),
     );
-    cluster.pays(&caller.wallet);
+    cluster.assert_signs_withdrawal(&token_wallet.wallet);
 }
 
 #[test]
 fn only_a_quorum_admits_a_function() {
-    let (mut cluster, caller) = start(clock(), |_| ());
-    let (_, command) = caller.request(&cluster, UNLISTED);
-    cluster.rejects("call-function-not-admitted", |ledger| {
+    let (mut cluster, token_wallet) = start(clock(), |_| ());
+    let (_, command) = token_wallet.request(&cluster, UNLISTED);
+    cluster.assert_rejects_fork("call-function-not-admitted", |ledger| {
         let mut admitted = ledger.clone();
         change_policy(&mut admitted, add_function);
         change_policy(ledger, |_| ());
         ledger.force(command.clone(), admitted.decide(command));
     });
-    cluster.rejects("call-function-added-by-an-officer", |ledger| {
-        let mut policy = next(ledger);
+    cluster.assert_rejects_fork("call-function-added-by-an-officer", |ledger| {
+        let mut policy = next_policy(ledger);
         add_function(&mut policy);
-        tightened(ledger, policy, OLA);
+        force_tightening(ledger, policy, OLA);
     });
 }
 
 #[test]
 fn a_grant_waits_for_the_time_lock_by_the_signers_clock() {
-    let (mut cluster, caller) = start(two_hours_ago(), |policy| {
+    let (mut cluster, token_wallet) = start(two_hours_ago(), |policy| {
         policy.rules.push(second_destination_rule("waits", Delay { seconds: HOUR_S }));
     });
-    let call = caller.approved_call(&mut cluster, DEPOSIT);
+    let call = token_wallet.approved_call(&mut cluster, DEPOSIT);
     let approved = cluster.ledger.clone();
-    caller.grant_needs_dates(&mut cluster, "call-allowance-before-the-time-lock", &call, &approved);
+    token_wallet.grant_needs_dates(
+        &mut cluster,
+        "call-allowance-before-the-time-lock",
+        &call,
+        &approved,
+    );
 }
 
 #[test]
 fn a_new_function_cools_off_by_the_signers_clock() {
-    let (mut cluster, caller) = start(two_hours_ago(), |policy| {
+    let (mut cluster, token_wallet) = start(two_hours_ago(), |policy| {
         policy.rules.push(second_destination_rule("cools", Allowlist { cooling_off_s: HOUR_S }));
     });
     confirm_dates(&cluster, &cluster.ledger);
     change_policy(&mut cluster.ledger, add_function);
     let admitted = cluster.ledger.clone();
     cluster.ledger.now = clock();
-    let call = caller.approved_call(&mut cluster, UNLISTED);
-    caller.grant_needs_dates(&mut cluster, "call-function-added-in-the-past", &call, &admitted);
+    let call = token_wallet.approved_call(&mut cluster, UNLISTED);
+    token_wallet.grant_needs_dates(
+        &mut cluster,
+        "call-function-added-in-the-past",
+        &call,
+        &admitted,
+    );
 }

@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use super::catalog::assert_response;
 use super::cluster::{Cluster, HSM};
-use super::rounds::{PARTICIPANTS, PROTOCOLS, ProtocolMessages, step};
+use super::rounds::{PARTICIPANTS, PROTOCOLS, ProtocolMessages, send_round};
 
 /// Whether any signer has a share of this key on disk.
 fn has_share(cluster: &Cluster, key: KeyId) -> bool {
@@ -27,8 +27,8 @@ fn round(
     round: u16,
     messages: ProtocolMessages,
 ) -> SignerResponse {
-    step(
-        &mut cluster.reader(signer),
+    send_round(
+        &mut cluster.synced_signer(signer),
         SessionPurpose::Ceremony { key },
         &Bytes::default(),
         round,
@@ -41,22 +41,22 @@ fn no_key_is_made_without_a_quorum() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let unknown_key = KeyId(Uuid::now_v7());
-    assert_response("key-that-log-does-not-know", &cluster.starts(0, unknown_key));
-    cluster.pays(&wallet);
+    assert_response("key-that-log-does-not-know", &cluster.start_ceremony(0, unknown_key));
+    cluster.assert_signs_withdrawal(&wallet);
     let token = cluster.request_key(Protocol::Pkcs11Secp256k1, &[HSM], false);
-    let response = cluster.reader(HSM).begin(token);
+    let response = cluster.synced_signer(HSM).begin_ceremony(token);
     assert_response("key-unapproved-hsm-key", &response);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
     for (_, protocol) in PROTOCOLS {
         let key = cluster.request_key(protocol, &PARTICIPANTS, false);
-        assert_response("key-unapproved-ceremony", &cluster.starts(0, key));
-        cluster.pays(&wallet);
+        assert_response("key-unapproved-ceremony", &cluster.start_ceremony(0, key));
+        cluster.assert_signs_withdrawal(&wallet);
         let others = cluster.request_key(protocol, &PARTICIPANTS[..2], true);
-        assert_response("key-ceremony-of-other-signers", &cluster.starts(2, others));
-        cluster.pays(&wallet);
-        let made = cluster.make_in_rounds(protocol, &PARTICIPANTS);
-        assert_response("key-ceremony-that-is-over", &cluster.starts(0, made));
-        cluster.pays(&wallet);
+        assert_response("key-ceremony-of-other-signers", &cluster.start_ceremony(2, others));
+        cluster.assert_signs_withdrawal(&wallet);
+        let made = cluster.run_ceremony(protocol, &PARTICIPANTS);
+        assert_response("key-ceremony-that-is-over", &cluster.start_ceremony(0, made));
+        cluster.assert_signs_withdrawal(&wallet);
     }
 }
 
@@ -68,19 +68,19 @@ fn encrypted_messages_open_only_for_their_receiver_and_ceremony() {
         let early = cluster.request_key(protocol, &PARTICIPANTS, true);
         let response = round(&cluster, 0, early, 2, ProtocolMessages::default());
         assert_response("key-round-two-before-round-one", &response);
-        cluster.pays(&wallet);
-        assert!(matches!(cluster.starts(0, early), SignerResponse::CeremonyStepped { .. }));
+        cluster.assert_signs_withdrawal(&wallet);
+        assert!(matches!(cluster.start_ceremony(0, early), SignerResponse::CeremonyStepped { .. }));
         let response = round(&cluster, 0, early, 2, ProtocolMessages::default());
         assert_response("key-round-two-before-all-published", &response);
-        cluster.pays(&wallet);
+        cluster.assert_signs_withdrawal(&wallet);
 
         let (first, second) =
             [(); 2].map(|()| cluster.request_key(protocol, &PARTICIPANTS, true)).into();
         // Both ceremonies are at the round that needs private messages.
-        let replayed = cluster.dealt(first);
-        let dealt = cluster.dealt(second);
-        let honest = cluster.messages_for(0, &dealt.messages).private_messages;
-        let to_another = cluster.messages_for(1, &dealt.messages).private_messages;
+        let replayed = cluster.run_until_private_messages(first);
+        let paused = cluster.run_until_private_messages(second);
+        let honest = cluster.messages_for(0, &paused.messages).private_messages;
+        let to_another = cluster.messages_for(1, &paused.messages).private_messages;
         let mut relabeled = to_another.clone();
         for private_message in &mut relabeled {
             private_message.receiver = cluster.id(0);
@@ -103,16 +103,16 @@ fn encrypted_messages_open_only_for_their_receiver_and_ceremony() {
             ("key-altered-private-message", altered),
         ] {
             let messages = ProtocolMessages { private_messages, ..ProtocolMessages::default() };
-            assert_response(name, &round(&cluster, 0, dealt.key, dealt.next, messages));
-            cluster.pays(&wallet);
+            assert_response(name, &round(&cluster, 0, paused.key, paused.next, messages));
+            cluster.assert_signs_withdrawal(&wallet);
         }
         // The refused messages didn't abort the ceremony, which continues with the correct ones.
-        for dealt in [replayed, dealt] {
-            assert!(!has_share(&cluster, dealt.key));
-            cluster.finish(&PARTICIPANTS, dealt);
+        for paused in [replayed, paused] {
+            assert!(!has_share(&cluster, paused.key));
+            cluster.finish_ceremony(&PARTICIPANTS, paused);
         }
     }
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 }
 
 #[test]
@@ -125,26 +125,26 @@ fn a_signer_refuses_its_first_message_for_another_key() {
         let none = Bytes::default();
         let work = SessionPurpose::Ceremony { key: forged };
         let first = ProtocolMessages::default();
-        let (keys, _) = cluster.round(&PARTICIPANTS, work, &none, 1, &first);
+        let (keys, _) = cluster.run_round(&PARTICIPANTS, work, &none, 1, &first);
         cluster.publish(forged, 1, &keys);
         // The first signer's channel keys are those that it generated for another key.
         let spare_work = SessionPurpose::Ceremony { key: spare };
-        let (mut spare_keys, _) = cluster.round(&PARTICIPANTS, spare_work, &none, 1, &first);
+        let (mut spare_keys, _) = cluster.run_round(&PARTICIPANTS, spare_work, &none, 1, &first);
         spare_keys.broadcasts[0] = keys.broadcasts[0].clone();
         cluster.publish(spare, 1, &spare_keys);
         assert_response("key-round-one-that-is-not-its-own", &round(&cluster, 0, spare, 2, first));
         // The same for the protocol's own first message.
         let third = cluster.request_key(protocol, &PARTICIPANTS, true);
-        cluster.dealt(third);
+        cluster.run_until_private_messages(third);
         let Key::Ceremony(third) = &cluster.ledger.state.keys[&third] else { panic!() };
-        let (mut messages, _) = cluster.round(&PARTICIPANTS, work, &none, 2, &keys);
+        let (mut messages, _) = cluster.run_round(&PARTICIPANTS, work, &none, 2, &keys);
         messages.broadcasts[0].message = third.rounds[&2][&cluster.id(0)].clone();
         cluster.publish(forged, 2, &messages);
         let response = round(&cluster, 0, forged, 3, cluster.messages_for(0, &messages));
         assert_response("key-round-one-that-is-not-its-own", &response);
-        cluster.pays(&wallet);
+        cluster.assert_signs_withdrawal(&wallet);
         // The others continue without the first signer's messages.
-        let (after, _) = cluster.round(&PARTICIPANTS[1..], work, &none, 3, &messages);
+        let (after, _) = cluster.run_round(&PARTICIPANTS[1..], work, &none, 3, &messages);
         cluster.publish(forged, 3, &after);
         let response = round(&cluster, 2, forged, 4, cluster.messages_for(2, &after));
         let has_only_private_messages = after.broadcasts.is_empty();
@@ -156,18 +156,21 @@ fn a_signer_refuses_its_first_message_for_another_key() {
                 "the log lacks its third round: {response:?}"
             );
         }
-        cluster.pays(&wallet);
+        cluster.assert_signs_withdrawal(&wallet);
         assert!(!has_share(&cluster, forged));
         // After a restart, the signer's memory is lost, and it doesn't deal shares again for what
         // it had published.
         let key = cluster.request_key(protocol, &PARTICIPANTS, true);
-        let begun = cluster.dealt(key);
+        let begun = cluster.run_until_private_messages(key);
         cluster.restart(0);
-        assert_response("key-second-round-one-after-restart", &cluster.starts(0, begun.key));
-        cluster.pays(&wallet);
+        assert_response(
+            "key-second-round-one-after-restart",
+            &cluster.start_ceremony(0, begun.key),
+        );
+        cluster.assert_signs_withdrawal(&wallet);
         let messages = cluster.messages_for(0, &begun.messages);
         let response = round(&cluster, 0, begun.key, begun.next, messages);
         assert_response("key-round-three-without-beginning-after-restart", &response);
-        cluster.pays(&wallet);
+        cluster.assert_signs_withdrawal(&wallet);
     }
 }

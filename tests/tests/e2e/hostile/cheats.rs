@@ -16,14 +16,14 @@ use uuid::Uuid;
 use super::{
     catalog::assert_response,
     cluster::Cluster,
-    rounds::{PARTICIPANTS, ProtocolMessages, SIGNERS, step},
+    rounds::{PARTICIPANTS, ProtocolMessages, SIGNERS, send_round},
 };
 
 const HONEST: usize = 0;
-const CHEAT: usize = 1;
+const CHEATER: usize = 1;
 
 /// Changes one byte inside an encrypted message and encrypts it again with the sender's key.
-fn cheated(
+fn tampered_message(
     cluster: &Cluster,
     work: SessionPurpose,
     session: &Bytes,
@@ -45,7 +45,7 @@ fn cheated(
         receiver: private_message.receiver.0,
     };
     let key = cluster.ledger.state.transfers[&transfer].attempts().unwrap().current.key;
-    let Channels { own, peers } = cluster.stolen_share(CHEAT, key).channels;
+    let Channels { own, peers } = cluster.stolen_share(CHEATER, key).channels;
     let honest = &peers[&1];
     // A box opens in both directions.
     let opened = own.open(honest, &head, private_message.ciphertext.as_slice()).unwrap();
@@ -59,56 +59,71 @@ fn cheated(
 #[test]
 fn a_cheating_participant_gets_no_second_session() {
     let mut cluster = Cluster::start(clock());
-    cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
+    cluster.control_wallet = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
     let protocol = Protocol::Dkls23Secp256k1;
     let wallet =
         cluster.create_wallet_with(Network::ETHEREUM_DEV, protocol, &PARTICIPANTS, &SIGNERS);
-    let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
+    let transfer = wallet.signable_withdrawal(&mut cluster.ledger).intent.transfer;
     let work = SessionPurpose::Attempt { transfer, attempt: 1 };
     let session = Bytes(vec![1; 16]);
     let (messages, others) =
-        cluster.round(&SIGNERS, work, &session, 1, &ProtocolMessages::default());
+        cluster.run_round(&SIGNERS, work, &session, 1, &ProtocolMessages::default());
     assert!(others.is_empty(), "{others:?}");
-    let mut bent = cluster.messages_for(HONEST, &messages);
-    bent.private_messages[0] = cheated(&cluster, work, &session, &bent.private_messages[0]);
-    let caught = step(&mut cluster.reader(HONEST), work, &session, 2, bent);
+    let mut tampered = cluster.messages_for(HONEST, &messages);
+    tampered.private_messages[0] =
+        tampered_message(&cluster, work, &session, &tampered.private_messages[0]);
+    let caught = send_round(&mut cluster.synced_signer(HONEST), work, &session, 2, tampered);
     assert_response("ecdsa-participant-cheats", &caught);
     let SignerResponse::Corrupt { culprit, .. } = caught else { unreachable!() };
-    assert_eq!(culprit, Some(cluster.id(CHEAT)));
-    cluster.goes_on();
+    assert_eq!(culprit, Some(cluster.id(CHEATER)));
+    cluster.assert_still_signs();
     // The log never records that the key is quarantined.
     let second = Bytes(vec![2; 16]);
-    let again = step(&mut cluster.reader(HONEST), work, &second, 1, ProtocolMessages::default());
+    let again = send_round(
+        &mut cluster.synced_signer(HONEST),
+        work,
+        &second,
+        1,
+        ProtocolMessages::default(),
+    );
     assert_response("ecdsa-session-with-cheat", &again);
-    cluster.goes_on();
+    cluster.assert_still_signs();
     cluster.restart(HONEST);
-    let again = step(&mut cluster.reader(HONEST), work, &second, 1, ProtocolMessages::default());
+    let again = send_round(
+        &mut cluster.synced_signer(HONEST),
+        work,
+        &second,
+        1,
+        ProtocolMessages::default(),
+    );
     assert_response("ecdsa-session-with-cheat-after-restart", &again);
-    cluster.goes_on();
+    cluster.assert_still_signs();
 }
 
 /// Each check that runs before the ban would reveal another bit.
 #[test]
 fn a_cheater_is_checked_in_only_one_of_parallel_sessions() {
     let mut cluster = Cluster::start(clock());
-    cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
+    cluster.control_wallet = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
     let protocol = Protocol::Dkls23Secp256k1;
     let wallet =
         cluster.create_wallet_with(Network::ETHEREUM_DEV, protocol, &PARTICIPANTS, &SIGNERS);
-    let transfers = [(); 2].map(|()| wallet.honest(&mut cluster.ledger).intent.transfer);
+    let transfers =
+        [(); 2].map(|()| wallet.signable_withdrawal(&mut cluster.ledger).intent.transfer);
     let session = &Bytes(vec![1; 16]);
     let requests = transfers.map(|transfer| {
         let work = SessionPurpose::Attempt { transfer, attempt: 1 };
         let (messages, others) =
-            cluster.round(&SIGNERS, work, session, 1, &ProtocolMessages::default());
+            cluster.run_round(&SIGNERS, work, session, 1, &ProtocolMessages::default());
         assert!(others.is_empty(), "{others:?}");
-        let mut bent = cluster.messages_for(HONEST, &messages);
-        bent.private_messages[0] = cheated(&cluster, work, session, &bent.private_messages[0]);
-        (cluster.reader(HONEST), work, bent)
+        let mut tampered = cluster.messages_for(HONEST, &messages);
+        tampered.private_messages[0] =
+            tampered_message(&cluster, work, session, &tampered.private_messages[0]);
+        (cluster.synced_signer(HONEST), work, tampered)
     });
     let responses = std::thread::scope(|scope| {
-        let threads = requests.map(|(mut link, work, bent)| {
-            scope.spawn(move || step(&mut link, work, session, 2, bent))
+        let threads = requests.map(|(mut link, work, tampered)| {
+            scope.spawn(move || send_round(&mut link, work, session, 2, tampered))
         });
         threads.map(|thread| thread.join().unwrap())
     });

@@ -25,7 +25,7 @@ use super::{
     catalog::assert_response,
     link::Link,
     offline::OfflineHost,
-    proofs::proves,
+    proofs::prove_possession,
     signers::{ConnectedSigner, server_identity},
 };
 
@@ -44,7 +44,7 @@ pub(super) struct Cluster {
     pub(super) identity: TlsKey,
     pub(super) ledger: TestLedger,
     /// The wallet that makes an honest withdrawal after each case that is tried with another key.
-    pub(super) payer: Option<TestWallet>,
+    pub(super) control_wallet: Option<TestWallet>,
     /// Contains the signers' files. Declared last, so that they stop before it is removed.
     pub(super) root: TempDir,
 }
@@ -64,7 +64,7 @@ impl Cluster {
             signer.pin(ledger.genesis(), &identity);
             signer.start();
         }
-        Self { signers, offline, cosigners: [0, 1], identity, ledger, payer: None, root }
+        Self { signers, offline, cosigners: [0, 1], identity, ledger, control_wallet: None, root }
     }
 
     pub(super) fn link(&self, signer: usize) -> Link {
@@ -106,7 +106,7 @@ impl Cluster {
 
     /// Returns a connection to a signer that has the whole honest log and a checkpoint with enough
     /// cosignatures.
-    pub(super) fn reader(&self, signer: usize) -> Link {
+    pub(super) fn synced_signer(&self, signer: usize) -> Link {
         let mut link = self.link(signer);
         let head = link.head();
         link.follow(&self.ledger.after(head.position));
@@ -134,21 +134,21 @@ impl Cluster {
     /// Both must respond as the catalog specifies. The first is restarted afterward, because a
     /// forged entry can halt a signer.
     #[track_caller]
-    pub(super) fn lied_to(&mut self, case: &str, entries: &[LogEntry]) {
+    pub(super) fn assert_rejects_entries(&mut self, case: &str, entries: &[LogEntry]) {
         for signer in [OFFLINE, 0] {
-            assert_response(case, &self.reader(signer).push(entries));
+            assert_response(case, &self.synced_signer(signer).send_entries(entries));
             self.restart(signer);
         }
     }
 
-    /// Lets `lie` extend a fork of the log, which signers must reject as in [`Self::lied_to`]. They
-    /// must then still sign for [`Self::payer`].
+    /// Lets `lie` extend a fork of the log, which signers must reject as in
+    /// [`Self::assert_rejects_entries`]. They must then still sign for [`Self::control_wallet`].
     #[track_caller]
-    pub(super) fn rejects(&mut self, case: &str, lie: impl FnOnce(&mut TestLedger)) {
+    pub(super) fn assert_rejects_fork(&mut self, case: &str, forge: impl FnOnce(&mut TestLedger)) {
         let mut fork = self.ledger.clone();
-        lie(&mut fork);
-        self.lied_to(case, &fork.after(self.ledger.head().position));
-        self.pays(&self.payer.clone().unwrap());
+        forge(&mut fork);
+        self.assert_rejects_entries(case, &fork.after(self.ledger.head().position));
+        self.assert_signs_withdrawal(&self.control_wallet.clone().unwrap());
     }
 
     /// A connected signer's current report of its build.
@@ -175,13 +175,13 @@ impl Cluster {
     fn generate_key(&mut self, protocol: Protocol, participants: &[usize]) -> KeyId {
         match protocol.scheme() {
             KeyScheme::Multisig => panic!("a multisig key names its cosigners"),
-            KeyScheme::Threshold => self.make_in_rounds(protocol, participants),
+            KeyScheme::Threshold => self.run_ceremony(protocol, participants),
             KeyScheme::SingleKey => {
                 if participants == [HSM] {
                     self.signers[HSM].move_to_process();
                 }
                 let key = self.request_key(protocol, participants, true);
-                match self.reader(participants[0]).begin(key) {
+                match self.synced_signer(participants[0]).begin_ceremony(key) {
                     SignerResponse::Confirmed { confirmed } => {
                         self.ledger.run(Command::ConfirmKey { key, confirmed });
                     }
@@ -215,7 +215,7 @@ impl Cluster {
         signers: &[usize],
     ) -> TestWallet {
         let key = self.generate_key(protocol, participants);
-        proves(self, key);
+        prove_possession(self, key);
         self.wallet_for_key(key, network, signers)
     }
 
@@ -235,9 +235,9 @@ impl Cluster {
 
     /// Makes an honest withdrawal if there is a payer.
     #[track_caller]
-    pub(super) fn goes_on(&mut self) {
-        if let Some(payer) = self.payer.clone() {
-            self.pays(&payer);
+    pub(super) fn assert_still_signs(&mut self) {
+        if let Some(control_wallet) = self.control_wallet.clone() {
+            self.assert_signs_withdrawal(&control_wallet);
         }
     }
 
@@ -250,8 +250,8 @@ impl Cluster {
 
     /// Makes an honest withdrawal. All of its signers must sign, and the signatures are verified.
     #[track_caller]
-    pub(super) fn pays(&mut self, wallet: &TestWallet) {
-        let request = wallet.honest(&mut self.ledger);
+    pub(super) fn assert_signs_withdrawal(&mut self, wallet: &TestWallet) {
+        let request = wallet.signable_withdrawal(&mut self.ledger);
         drop(self.signed(wallet, request.intent.transfer));
     }
 
@@ -268,9 +268,9 @@ impl Cluster {
         let attempt = self.ledger.state.transfers[&transfer].attempts().unwrap().current.attempt;
         let protocol = self.ledger.state.keys[&wallet.key].existing().unwrap().plan.protocol;
         let signatures = if protocol.scheme() == KeyScheme::Threshold {
-            self.signs(wallet, transfer)
+            self.threshold_sign(wallet, transfer)
         } else {
-            match self.reader(self.index(wallet.signers[0])).sign_alone(transfer, attempt) {
+            match self.synced_signer(self.index(wallet.signers[0])).sign_alone(transfer, attempt) {
                 SignerResponse::Signatures { signatures } => {
                     signatures.iter().map(|bytes| bytes.array().unwrap()).collect()
                 }

@@ -2,8 +2,7 @@
 //! server whose every claim reaches the log. The worst that either can do is to block withdrawals.
 //!
 //! The policy requires screening only for withdrawals to its *second* destination, so the honest
-//! withdrawal after each case needs none. In the cases, `f` writes the log and `c` is the client's
-//! wallet.
+//! withdrawal after each case needs none.
 
 use ed25519_dalek::SigningKey;
 use strongroom_domain::approval_message::{self, Vote};
@@ -39,13 +38,16 @@ use uuid::Uuid;
 
 use super::catalog::assert_response;
 use super::cluster::Cluster;
-use super::entries::{Lie, tell_in, written};
+use super::entries::{ForgeEntries, entries_since, run_log_attacks_on};
 use super::forgery::Forgery as _;
-use super::governed::{agree, governed_by, next, request, second_of, tightened, two_hours_ago};
+use super::governed::{
+    force_tightening, next_policy, propose_and_approve, request, second_destination,
+    start_with_policy, two_hours_ago,
+};
 use super::own_time::second_destination_rule;
 
 /// The compliance server.
-const SERVER: UserId = UserId(Uuid::from_u128(0xc0));
+const COMPLIANCE_SERVER: UserId = UserId(Uuid::from_u128(0xc0));
 /// The maximum age of its results.
 const FRESH_S: u64 = 600;
 const HOUR_S: u64 = 3_600;
@@ -53,12 +55,12 @@ const DAY_S: u64 = 86_400;
 /// The amount paid to the second destination. Two such withdrawals fit in its daily limit.
 const PAID: u128 = 100_000;
 
-fn key() -> SigningKey {
+fn compliance_key() -> SigningKey {
     SigningKey::from_bytes(&[0xc0; 32])
 }
 
 /// Requires screening for withdrawals to the second destination, and a sanctions list for all.
-fn supervise(policy: &mut Policy) {
+fn require_screening(policy: &mut Policy) {
     let effect = RuleEffect::Cleared(policy::Cleared {
         check: ScreeningCheck::TravelRule,
         max_age_s: FRESH_S,
@@ -83,19 +85,19 @@ fn supervise(policy: &mut Policy) {
 
 /// Starts the signers of an institution whose compliance server has imported a list and admitted
 /// the client.
-fn supervised(time: Timestamp) -> (Cluster, TestWallet) {
-    let (mut cluster, wallet, _) = governed_by(time, supervise);
+fn start_with_compliance(time: Timestamp) -> (Cluster, TestWallet) {
+    let (mut cluster, wallet, _) = start_with_policy(time, require_screening);
     let ledger = &mut cluster.ledger;
     let service_account = ServiceAccount {
-        id: SERVER,
-        key: public(&key()),
+        id: COMPLIANCE_SERVER,
+        key: public(&compliance_key()),
         roles: [Role::Compliance].into(),
         scopes: [].into(),
         networks: Vec::new(),
         expires_at: time.plus_seconds(30 * DAY_S),
     };
-    agree(ledger, Subject::Users(UserChange::EnrollServiceAccount(service_account)));
-    let list = read(ledger, |_| ());
+    propose_and_approve(ledger, Subject::Users(UserChange::EnrollServiceAccount(service_account)));
+    let list = list_import(ledger, |_| ());
     ledger.run(Command::ReadList(list));
     let client = client_of(ledger, &wallet);
     let admitted = admit(ledger, client, "basic");
@@ -110,7 +112,11 @@ fn client_of(ledger: &TestLedger, wallet: &TestWallet) -> ClientId {
 /// Returns the compliance server's signature fields for the current time, without the signature
 /// itself.
 fn unsigned(ledger: &TestLedger) -> ServiceAccountSignature {
-    ServiceAccountSignature { service_account: SERVER, at: ledger.now, signature: Bytes::default() }
+    ServiceAccountSignature {
+        service_account: COMPLIANCE_SERVER,
+        at: ledger.now,
+        signature: Bytes::default(),
+    }
 }
 
 /// Returns the compliance server's current result for a transfer. It is valid for a day.
@@ -128,13 +134,13 @@ fn signed_result(
     change(&mut result);
     let text = approval_message::screening(&ledger.state, log_id(&ledger.state), &result);
     if let ScreeningAuthor::Server { signed, .. } = &mut result.author {
-        signed.signature = sign(&key(), &text);
+        signed.signature = sign(&compliance_key(), &text);
     }
     result
 }
 
 /// Returns the compliance server's record of importing its list now.
-fn read(ledger: &TestLedger, change: impl FnOnce(&mut ListRead)) -> ListRead {
+fn list_import(ledger: &TestLedger, change: impl FnOnce(&mut ListRead)) -> ListRead {
     let mut read = ListRead {
         list: label("own"),
         published: ledger.now,
@@ -148,7 +154,7 @@ fn read(ledger: &TestLedger, change: impl FnOnce(&mut ListRead)) -> ListRead {
     };
     change(&mut read);
     read.signed.signature =
-        sign(&key(), &approval_message::list_read(log_id(&ledger.state), &read));
+        sign(&compliance_key(), &approval_message::list_read(log_id(&ledger.state), &read));
     read
 }
 
@@ -158,7 +164,8 @@ fn admit(ledger: &TestLedger, client: ClientId, class: &str) -> ClientStatusSet 
     let status = ClientStatus::Active { class: label(class), review_by };
     let author = clients::ClientStatusAuthor::Server;
     let set = ClientStatusSet { client, status, record: None, author: author(unsigned(ledger)) };
-    let signature = sign(&key(), &approval_message::client_status(log_id(&ledger.state), &set));
+    let signature =
+        sign(&compliance_key(), &approval_message::client_status(log_id(&ledger.state), &set));
     ClientStatusSet {
         author: author(ServiceAccountSignature { signature, ..unsigned(ledger) }),
         ..set
@@ -166,16 +173,16 @@ fn admit(ledger: &TestLedger, client: ClientId, class: &str) -> ClientStatusSet 
 }
 
 /// Requests a payment that compliance must clear.
-fn ask(ledger: &mut TestLedger, wallet: &TestWallet) -> TransferRequest {
-    let second = second_of(ledger);
+fn request_screened(ledger: &mut TestLedger, wallet: &TestWallet) -> TransferRequest {
+    let second = second_destination(ledger);
     let (request, command) = request(ledger, wallet, PAID, Some(&second));
     ledger.run(command);
     request
 }
 
 /// Requests such a withdrawal and has it cleared, which opens it for votes.
-fn ask_and_clear(ledger: &mut TestLedger, wallet: &TestWallet) -> TransferRequest {
-    let request = ask(ledger, wallet);
+fn request_and_clear(ledger: &mut TestLedger, wallet: &TestWallet) -> TransferRequest {
+    let request = request_screened(ledger, wallet);
     let transfer = request.intent.transfer;
     let clear = signed_result(ledger, transfer, ScreeningVerdict::Clear, |_| ());
     ledger.run(Command::RecordScreening(clear));
@@ -184,243 +191,264 @@ fn ask_and_clear(ledger: &mut TestLedger, wallet: &TestWallet) -> TransferReques
 }
 
 /// Returns such a withdrawal, cleared and approved, with an honest attempt.
-fn attempted(ledger: &mut TestLedger, wallet: &TestWallet) -> TransferId {
+fn authorized_withdrawal(ledger: &mut TestLedger, wallet: &TestWallet) -> TransferId {
     let utxo = wallet.fund(ledger);
-    let request = ask_and_clear(ledger, wallet);
+    let request = request_and_clear(ledger, wallet);
     ledger.reach_quorum(request.proposal);
     wallet.authorize_honestly(ledger, &request, &utxo);
     request.intent.transfer
 }
 
 /// Writes a result without checking it.
-fn write(ledger: &mut TestLedger, before: Head, result: ScreeningResult) -> Vec<LogEntry> {
+fn force_result(ledger: &mut TestLedger, before: Head, result: ScreeningResult) -> Vec<LogEntry> {
     let stream = Stream::Screening(result.about.id());
     let event = ScreeningEvent::from(result.clone());
     ledger.force_event(Command::RecordScreening(result), stream, event);
-    written(ledger, before)
+    entries_since(ledger, before)
 }
 
 /// Writes a list import without checking it.
-fn write_list(ledger: &mut TestLedger, before: Head, read: ListRead) -> Vec<LogEntry> {
+fn force_list_import(ledger: &mut TestLedger, before: Head, read: ListRead) -> Vec<LogEntry> {
     ledger.force_event(Command::ReadList(read.clone()), Stream::Lists, ListEvent::from(read));
-    written(ledger, before)
+    entries_since(ledger, before)
 }
 
 /// Screening results that the compliance server never gave, or gave for something else.
-fn forged_screenings() -> Vec<(&'static str, Lie)> {
+fn forged_screenings() -> Vec<(&'static str, ForgeEntries)> {
     vec![
-        ("screening-with-strangers-signature", |f, c| {
-            let (before, request) = (f.head(), ask(f, c));
+        ("screening-with-strangers-signature", |ledger, wallet| {
+            let (before, request) = (ledger.head(), request_screened(ledger, wallet));
             let mut forged =
-                signed_result(f, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
+                signed_result(ledger, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
             let ScreeningAuthor::Server { signed, .. } = &mut forged.author else { panic!() };
             signed.signature = sign(&key_of(ANN.0), "Clear");
-            write(f, before, forged)
+            force_result(ledger, before, forged)
         }),
-        ("screening-of-smaller-payment", |f, c| {
-            let (before, second) = (f.head(), second_of(f));
-            let (request, command) = request(f, c, PAID, Some(&second));
+        ("screening-of-smaller-payment", |ledger, wallet| {
+            let (before, second) = (ledger.head(), second_destination(ledger));
+            let (request, command) = request(ledger, wallet, PAID, Some(&second));
             let Command::RequestTransfer { intent, proposal, initiator, expires_at } =
                 command.clone()
             else {
                 panic!()
             };
             // The compliance server is shown a different log than the signers.
-            let mut shown = f.clone();
+            let mut shown = ledger.clone();
             let intent = Intent { amount: Amount::new(PAID / 2), ..intent };
             shown.run(Command::RequestTransfer { intent, proposal, initiator, expires_at });
-            f.run(command);
+            ledger.run(command);
             let cleared =
                 signed_result(&shown, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
-            write(f, before, cleared)
+            force_result(ledger, before, cleared)
         }),
-        ("screening-again-after-refusal", |f, c| {
-            let (before, request) = (f.head(), ask(f, c));
+        ("screening-again-after-refusal", |ledger, wallet| {
+            let (before, request) = (ledger.head(), request_screened(ledger, wallet));
             let transfer = request.intent.transfer;
-            let cleared = signed_result(f, transfer, ScreeningVerdict::Clear, |_| ());
-            f.run(Command::RecordScreening(cleared.clone()));
-            let refused = signed_result(f, transfer, ScreeningVerdict::Refuse, |_| ());
-            f.run(Command::RecordScreening(refused));
-            write(f, before, cleared)
+            let cleared = signed_result(ledger, transfer, ScreeningVerdict::Clear, |_| ());
+            ledger.run(Command::RecordScreening(cleared.clone()));
+            let refused = signed_result(ledger, transfer, ScreeningVerdict::Refuse, |_| ());
+            ledger.run(Command::RecordScreening(refused));
+            force_result(ledger, before, cleared)
         }),
-        ("screening-that-counts-for-longer", |f, c| {
-            let (before, request) = (f.head(), ask(f, c));
+        ("screening-that-counts-for-longer", |ledger, wallet| {
+            let (before, request) = (ledger.head(), request_screened(ledger, wallet));
             let mut forged =
-                signed_result(f, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
+                signed_result(ledger, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
             let ScreeningAuthor::Server { until, .. } = &mut forged.author else { panic!() };
             *until = until.plus_seconds(DAY_S);
-            write(f, before, forged)
+            force_result(ledger, before, forged)
         }),
-        ("screening-by-officers-who-were-not-asked", |f, c| {
-            let (before, request) = (f.head(), ask(f, c));
+        ("screening-by-officers-who-were-not-asked", |ledger, wallet| {
+            let (before, request) = (ledger.head(), request_screened(ledger, wallet));
             let officers = ScreeningAuthor::Officers { proposal: ProposalId(Uuid::now_v7()) };
             let forged =
-                signed_result(f, request.intent.transfer, ScreeningVerdict::Clear, |result| {
+                signed_result(ledger, request.intent.transfer, ScreeningVerdict::Clear, |result| {
                     result.author = officers;
                 });
-            write(f, before, forged)
+            force_result(ledger, before, forged)
         }),
-        ("screening-without-responses", |f, c| {
-            let (before, request) = (f.head(), ask(f, c));
+        ("screening-without-responses", |ledger, wallet| {
+            let (before, request) = (ledger.head(), request_screened(ledger, wallet));
             let (transfer, event) = (request.intent.transfer, TransferEvent::from(Cleared {}));
-            f.force_event(Command::ClearTransfer { transfer }, Stream::Transfer(transfer), event);
-            written(f, before)
+            ledger.force_event(
+                Command::ClearTransfer { transfer },
+                Stream::Transfer(transfer),
+                event,
+            );
+            entries_since(ledger, before)
         }),
-        ("screening-deposit-credited-unchecked", |f, c| {
-            let (before, (_, seen, queued)) = (f.head(), c.deposit_commands());
+        ("screening-deposit-credited-unchecked", |ledger, wallet| {
+            let (before, (_, seen, queued)) = (ledger.head(), wallet.deposit_commands());
             let Command::CreditDeposit { deposit, confirmations } = queued else { panic!() };
-            f.run(seen);
+            ledger.run(seen);
             let credited = DepositEvent::from(Credited { confirmations });
-            f.force_event(queued, Stream::Deposit(deposit), credited);
-            written(f, before)
+            ledger.force_event(queued, Stream::Deposit(deposit), credited);
+            entries_since(ledger, before)
         }),
-        ("screening-list-without-entry-before", |f, _| {
-            let (before, mut shown) = (f.head(), f.clone());
+        ("screening-list-without-entry-before", |ledger, _| {
+            let (before, mut shown) = (ledger.head(), ledger.clone());
             let listed = unknown_address(Network::LITECOIN_REGTEST);
-            let left_out = read(&shown, |read| read.added = [listed].into());
+            let left_out = list_import(&shown, |read| read.added = [listed].into());
             shown.run(Command::ReadList(left_out));
-            let next = read(&shown, |_| ());
-            write_list(f, before, next)
+            let next = list_import(&shown, |_| ());
+            force_list_import(ledger, before, next)
         }),
-        ("screening-list-without-address", |f, _| {
-            let (before, listed) = (f.head(), unknown_address(Network::LITECOIN_REGTEST));
-            let mut altered = read(f, |read| read.added = [listed].into());
+        ("screening-list-without-address", |ledger, _| {
+            let (before, listed) = (ledger.head(), unknown_address(Network::LITECOIN_REGTEST));
+            let mut altered = list_import(ledger, |read| read.added = [listed].into());
             altered.added.clear();
-            write_list(f, before, altered)
+            force_list_import(ledger, before, altered)
         }),
-        ("screening-payment-to-listed-address", |f, c| {
-            let (before, second) = (f.head(), second_of(f));
-            let (_, command) = request(f, c, PAID, Some(&second));
-            let events = f.decide(command.clone());
-            let listing = read(f, |read| read.added = [second].into());
-            f.run(Command::ReadList(listing));
-            f.force(command, events);
-            written(f, before)
+        ("screening-payment-to-listed-address", |ledger, wallet| {
+            let (before, second) = (ledger.head(), second_destination(ledger));
+            let (_, command) = request(ledger, wallet, PAID, Some(&second));
+            let events = ledger.decide(command.clone());
+            let listing = list_import(ledger, |read| read.added = [second].into());
+            ledger.run(Command::ReadList(listing));
+            ledger.force(command, events);
+            entries_since(ledger, before)
         }),
     ]
 }
 
 /// What an attacker with the compliance server's key tries.
-fn usurped_compliance() -> Vec<(&'static str, Lie)> {
+fn stolen_compliance_key() -> Vec<(&'static str, ForgeEntries)> {
     vec![
-        ("compliance-asks-for-payment", |f, c| {
-            let (before, (_, mut command)) = (f.head(), c.request(f));
-            let events = f.decide(command.clone());
+        ("compliance-asks-for-payment", |ledger, wallet| {
+            let (before, (_, mut command)) = (ledger.head(), wallet.request(ledger));
+            let events = ledger.decide(command.clone());
             let Command::RequestTransfer { initiator, .. } = &mut command else { panic!() };
-            *initiator = SERVER;
-            f.force(command, events);
-            written(f, before)
+            *initiator = COMPLIANCE_SERVER;
+            ledger.force(command, events);
+            entries_since(ledger, before)
         }),
-        ("compliance-approves-payment", |f, c| {
-            let (before, request) = (f.head(), c.request_withdrawal(f));
-            let text = f.approval_message(request.proposal, SERVER, Vote::Approve);
-            f.forge_approval(request.proposal, SERVER, &key(), &key(), &text);
-            written(f, before)
+        ("compliance-approves-payment", |ledger, wallet| {
+            let (before, request) = (ledger.head(), wallet.request_withdrawal(ledger));
+            let text = ledger.approval_message(request.proposal, COMPLIANCE_SERVER, Vote::Approve);
+            ledger.forge_approval(
+                request.proposal,
+                COMPLIANCE_SERVER,
+                &compliance_key(),
+                &compliance_key(),
+                &text,
+            );
+            entries_since(ledger, before)
         }),
-        ("compliance-changes-policy", |f, _| {
-            let policy = next(f);
-            tightened(f, policy, SERVER)
+        ("compliance-changes-policy", |ledger, _| {
+            let policy = next_policy(ledger);
+            force_tightening(ledger, policy, COMPLIANCE_SERVER)
         }),
-        ("compliance-clears-listed-address", |f, c| {
-            let (before, request) = (f.head(), ask(f, c));
+        ("compliance-clears-listed-address", |ledger, wallet| {
+            let (before, request) = (ledger.head(), request_screened(ledger, wallet));
             let lists = |result: &mut ScreeningResult| result.check = ScreeningCheck::Lists;
-            let result = signed_result(f, request.intent.transfer, ScreeningVerdict::Clear, lists);
-            write(f, before, result)
-        }),
-        ("compliance-responses-in-advance", |f, c| {
-            let (before, request) = (f.head(), ask(f, c));
-            let tomorrow = f.now.plus_seconds(DAY_S);
             let result =
-                signed_result(f, request.intent.transfer, ScreeningVerdict::Clear, |result| {
-                    let signed = ServiceAccountSignature { at: tomorrow, ..unsigned(f) };
+                signed_result(ledger, request.intent.transfer, ScreeningVerdict::Clear, lists);
+            force_result(ledger, before, result)
+        }),
+        ("compliance-responses-in-advance", |ledger, wallet| {
+            let (before, request) = (ledger.head(), request_screened(ledger, wallet));
+            let tomorrow = ledger.now.plus_seconds(DAY_S);
+            let result =
+                signed_result(ledger, request.intent.transfer, ScreeningVerdict::Clear, |result| {
+                    let signed = ServiceAccountSignature { at: tomorrow, ..unsigned(ledger) };
                     result.author =
                         ScreeningAuthor::Server { until: tomorrow.plus_seconds(DAY_S), signed };
                 });
-            write(f, before, result)
+            force_result(ledger, before, result)
         }),
-        ("compliance-holds-deposit", |f, c| {
-            let (before, (_, seen, queued)) = (f.head(), c.deposit_commands());
+        ("compliance-holds-deposit", |ledger, wallet| {
+            let (before, (_, seen, queued)) = (ledger.head(), wallet.deposit_commands());
             let Command::CreditDeposit { deposit, confirmations } = queued else { panic!() };
-            f.run(seen);
+            ledger.run(seen);
             let (account, proposal) = (AccountId::held(deposit), ProposalId(Uuid::now_v7()));
             let ending = HeldOutcome::Returned;
             let held = Held { account, ending, confirmations, proposal };
             // The deposit has enough confirmations, and waits for compliance from now on.
-            f.run_and_add(queued, Stream::Deposit(deposit), DepositEvent::from(held));
-            written(f, before)
+            ledger.run_and_add(queued, Stream::Deposit(deposit), DepositEvent::from(held));
+            entries_since(ledger, before)
         }),
-        ("compliance-forges-clients-signature", |f, c| {
-            let (before, client) = (f.head(), client_of(f, c));
-            let (network, address) = (c.network, second_of(f));
-            let (at, nonce, signature) = (f.now, Uuid::now_v7(), "c21w".to_owned());
-            let result = signed_result(f, TransferId(nonce), ScreeningVerdict::Clear, |result| {
-                result.about = ScreeningSubject::Address { network, address, client };
-                result.check = ScreeningCheck::Ownership;
-                result.proof = Some(AddressOwnershipProof::Message { at, nonce, signature });
-            });
-            write(f, before, result)
+        ("compliance-forges-clients-signature", |ledger, wallet| {
+            let (before, client) = (ledger.head(), client_of(ledger, wallet));
+            let (network, address) = (wallet.network, second_destination(ledger));
+            let (at, nonce, signature) = (ledger.now, Uuid::now_v7(), "c21w".to_owned());
+            let result =
+                signed_result(ledger, TransferId(nonce), ScreeningVerdict::Clear, |result| {
+                    result.about = ScreeningSubject::Address { network, address, client };
+                    result.check = ScreeningCheck::Ownership;
+                    result.proof = Some(AddressOwnershipProof::Message { at, nonce, signature });
+                });
+            force_result(ledger, before, result)
         }),
-        ("compliance-gives-higher-class", |f, _| {
-            let before = f.head();
-            let set = admit(f, ClientId(Uuid::now_v7()), "professional");
-            f.force_event(
+        ("compliance-gives-higher-class", |ledger, _| {
+            let before = ledger.head();
+            let set = admit(ledger, ClientId(Uuid::now_v7()), "professional");
+            ledger.force_event(
                 Command::SetClientStatus(set.clone()),
                 Stream::Clients,
                 ClientEvent::from(set),
             );
-            written(f, before)
+            entries_since(ledger, before)
         }),
-        ("compliance-empties-list", |f, _| {
-            let before = f.head();
-            let emptied = read(f, |read| read.entries = 0);
-            write_list(f, before, emptied)
+        ("compliance-empties-list", |ledger, _| {
+            let before = ledger.head();
+            let emptied = list_import(ledger, |read| read.entries = 0);
+            force_list_import(ledger, before, emptied)
         }),
     ]
 }
 
 #[test]
 fn neither_server_can_clear_or_pay_what_the_rules_forbid() {
-    let (mut cluster, wallet) = supervised(clock());
-    let cleared = ask_and_clear(&mut cluster.ledger, &wallet).intent.transfer;
-    let response = cluster.reader(0).commit(cleared, 1);
+    let (mut cluster, wallet) = start_with_compliance(clock());
+    let cleared = request_and_clear(&mut cluster.ledger, &wallet).intent.transfer;
+    let response = cluster.synced_signer(0).start_signing(cleared, 1);
     assert_response("compliance-clears-unapproved-transfer", &response);
-    let lies = forged_screenings().into_iter().chain(usurped_compliance());
-    tell_in(cluster, &wallet, lies.collect());
+    let attacks = forged_screenings().into_iter().chain(stolen_compliance_key());
+    run_log_attacks_on(cluster, &wallet, attacks.collect());
 }
 
 /// The log is valid each time, but it either lacks the compliance server's later results, or shows
 /// them.
 #[test]
 fn signers_pay_nothing_without_current_results_and_lists() {
-    let (mut cluster, wallet) = supervised(two_hours_ago());
-    let ordinary = wallet.honest(&mut cluster.ledger).intent.transfer;
-    let checked = attempted(&mut cluster.ledger, &wallet);
+    let (mut cluster, wallet) = start_with_compliance(two_hours_ago());
+    let ordinary = wallet.signable_withdrawal(&mut cluster.ledger).intent.transfer;
+    let checked = authorized_withdrawal(&mut cluster.ledger, &wallet);
     cluster.ledger.now = clock();
-    assert_response("screening-newer-lists-withheld", &cluster.reader(0).commit(ordinary, 1));
-    let list = read(&cluster.ledger, |_| ());
+    assert_response(
+        "screening-newer-lists-withheld",
+        &cluster.synced_signer(0).start_signing(ordinary, 1),
+    );
+    let list = list_import(&cluster.ledger, |_| ());
     cluster.ledger.run(Command::ReadList(list));
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 
-    assert_response("screening-newer-responses-withheld", &cluster.reader(0).commit(checked, 1));
+    assert_response(
+        "screening-newer-responses-withheld",
+        &cluster.synced_signer(0).start_signing(checked, 1),
+    );
     let refused = signed_result(&cluster.ledger, checked, ScreeningVerdict::Refuse, |_| ());
     cluster.ledger.run(Command::RecordScreening(refused));
-    assert_response("screening-refused-since", &cluster.reader(0).commit(checked, 1));
-    cluster.pays(&wallet);
+    assert_response("screening-refused-since", &cluster.synced_signer(0).start_signing(checked, 1));
+    cluster.assert_signs_withdrawal(&wallet);
 
-    let second = second_of(&cluster.ledger);
-    let listed = read(&cluster.ledger, |read| read.added = [second.clone()].into());
+    let second = second_destination(&cluster.ledger);
+    let listed = list_import(&cluster.ledger, |read| read.added = [second.clone()].into());
     cluster.ledger.run(Command::ReadList(listed));
-    assert_response("screening-destination-listed-since", &cluster.reader(0).commit(checked, 1));
-    let unlisted = read(&cluster.ledger, |read| read.removed = [second].into());
+    assert_response(
+        "screening-destination-listed-since",
+        &cluster.synced_signer(0).start_signing(checked, 1),
+    );
+    let unlisted = list_import(&cluster.ledger, |read| read.removed = [second].into());
     cluster.ledger.run(Command::ReadList(unlisted));
 
     // Users have discovered that the compliance server is compromised.
-    let checked = attempted(&mut cluster.ledger, &wallet);
-    let removal = UserChange::RemoveServiceAccount { service_account: SERVER };
-    agree(&mut cluster.ledger, Subject::Users(removal));
+    let checked = authorized_withdrawal(&mut cluster.ledger, &wallet);
+    let removal = UserChange::RemoveServiceAccount { service_account: COMPLIANCE_SERVER };
+    propose_and_approve(&mut cluster.ledger, Subject::Users(removal));
     assert_response(
         "compliance-responses-after-its-removal",
-        &cluster.reader(0).commit(checked, 1),
+        &cluster.synced_signer(0).start_signing(checked, 1),
     );
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 }

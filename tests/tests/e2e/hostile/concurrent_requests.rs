@@ -3,8 +3,8 @@
 //!
 //! A string such as `sign-two-servers` is the ID of a case in `catalog/`, which has the expected
 //! response. `assert_response` asserts that a response matches it, and `nothing_more` asserts its
-//! condition. `cluster.pays` makes an honest withdrawal at the end, to show that the signers still
-//! work.
+//! condition. `cluster.assert_signs_withdrawal` makes an honest withdrawal at the end, to show that
+//! the signers still work.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -15,8 +15,8 @@ use strongroom_signer_testkit::{LedgerExt as _, wallet::FEE};
 
 use super::catalog::{assert_response, nothing_more};
 use super::cluster::{Cluster, HSM};
-use super::link::commit;
-use super::rounds::{ProtocolMessages, SIGNERS, session, step};
+use super::link::start_signing_request;
+use super::rounds::{ProtocolMessages, SIGNERS, random_session, send_round};
 
 /// Number of simultaneous requests.
 const AT_ONCE: usize = 8;
@@ -32,7 +32,7 @@ fn maybe_signed(cluster: &Cluster, signer: usize) -> usize {
 
 /// Sends a signer the rest of the honest log, and a witnessed checkpoint of it.
 fn catch_up(cluster: &Cluster, signer: usize) {
-    drop(cluster.reader(signer));
+    drop(cluster.synced_signer(signer));
 }
 
 #[test]
@@ -40,9 +40,9 @@ fn eight_identical_requests_at_once_record_one_attempt() {
     let mut cluster = Cluster::start(clock());
     let ethereum = cluster.create_wallet(Network::ETHEREUM_DEV);
     let litecoin = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    // The HSM has the whole key. `honest` logs a withdrawal up to the point where signers can sign
-    // it.
-    let transfer = ethereum.honest(&mut cluster.ledger).intent.transfer;
+    // The HSM has the whole key. `signable_withdrawal` logs a withdrawal up to the point where
+    // signers can sign it.
+    let transfer = ethereum.signable_withdrawal(&mut cluster.ledger).intent.transfer;
     catch_up(&cluster, HSM);
     let before = maybe_signed(&cluster, HSM);
     let signed: BTreeSet<_> =
@@ -55,13 +55,13 @@ fn eight_identical_requests_at_once_record_one_attempt() {
             .collect();
     assert!(!signed.is_empty());
     nothing_more("sign-eight-requests-to-token", maybe_signed(&cluster, HSM) == before + 1);
-    cluster.pays(&ethereum);
+    cluster.assert_signs_withdrawal(&ethereum);
 
     // Signer 0 has a share, so the request begins a signing session.
-    let transfer = litecoin.honest(&mut cluster.ledger).intent.transfer;
+    let transfer = litecoin.signable_withdrawal(&mut cluster.ledger).intent.transfer;
     catch_up(&cluster, 0);
     let before = maybe_signed(&cluster, 0);
-    let responses = at_once(&cluster, 0, &commit(transfer, 1));
+    let responses = at_once(&cluster, 0, &start_signing_request(transfer, 1));
     let (begun, others): (Vec<_>, Vec<_>) =
         responses.iter().partition(|response| matches!(response, SignerResponse::Stepped { .. }));
     assert_eq!(begun.len(), 1, "a session begins once: {responses:?}");
@@ -70,14 +70,14 @@ fn eight_identical_requests_at_once_record_one_attempt() {
         "{others:?}"
     );
     nothing_more("sign-eight-requests-to-share", maybe_signed(&cluster, 0) == before + 1);
-    cluster.pays(&litecoin);
+    cluster.assert_signs_withdrawal(&litecoin);
 }
 
 fn at_once(cluster: &Cluster, signer: usize, request: &SignerRequest) -> Vec<SignerResponse> {
     let links: Vec<_> = (0..AT_ONCE).map(|_| cluster.link(signer)).collect();
     std::thread::scope(|scope| {
         let threads: Vec<_> =
-            links.into_iter().map(|mut link| scope.spawn(move || link.ask(request))).collect();
+            links.into_iter().map(|mut link| scope.spawn(move || link.request(request))).collect();
         threads.into_iter().map(|thread| thread.join().unwrap()).collect()
     })
 }
@@ -86,22 +86,25 @@ fn at_once(cluster: &Cluster, signer: usize, request: &SignerRequest) -> Vec<Sig
 fn only_one_of_two_servers_gets_partial_signatures() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
+    let transfer = wallet.signable_withdrawal(&mut cluster.ledger).intent.transfer;
     let work = SessionPurpose::Attempt { transfer, attempt: 1 };
-    let first_session = session();
-    let second_session = session();
-    let (first, _) = cluster.round(&SIGNERS, work, &first_session, 1, &ProtocolMessages::default());
+    let first_session = random_session();
+    let second_session = random_session();
+    let (first, _) =
+        cluster.run_round(&SIGNERS, work, &first_session, 1, &ProtocolMessages::default());
     let (_second, _) =
-        cluster.round(&SIGNERS, work, &second_session, 1, &ProtocolMessages::default());
+        cluster.run_round(&SIGNERS, work, &second_session, 1, &ProtocolMessages::default());
     // For each attempt, a signer continues only the newest session.
     for signer in SIGNERS {
-        let response = step(&mut cluster.reader(signer), work, &first_session, 2, first.clone());
+        let response =
+            send_round(&mut cluster.synced_signer(signer), work, &first_session, 2, first.clone());
         assert_response("sign-two-servers", &response);
         // One server's session with the other server's commitments.
-        let response = step(&mut cluster.reader(signer), work, &second_session, 2, first.clone());
+        let response =
+            send_round(&mut cluster.synced_signer(signer), work, &second_session, 2, first.clone());
         assert_response("sign-two-servers-mixed", &response);
     }
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 }
 
 fn copy(from: &Path, to: &Path) {
@@ -119,7 +122,7 @@ fn copy(from: &Path, to: &Path) {
 fn a_signer_from_an_old_disk_image_signs_no_other_history() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
     let image = cluster.root.path().join("image");
     cluster.signers[0].kill();
     copy(&cluster.signers[0].data, &image);
@@ -130,7 +133,10 @@ fn a_signer_from_an_old_disk_image_signs_no_other_history() {
     let request = wallet.request_and_approve(&mut cluster.ledger);
     wallet.authorize_honestly(&mut cluster.ledger, &request, &utxo);
     let transfer = request.intent.transfer;
-    assert!(matches!(cluster.reader(0).commit(transfer, 1), SignerResponse::Stepped { .. }));
+    assert!(matches!(
+        cluster.synced_signer(0).start_signing(transfer, 1),
+        SignerResponse::Stepped { .. }
+    ));
     cluster.signers[0].kill();
     let data = cluster.signers[0].data.clone();
     std::fs::remove_dir_all(&data).unwrap();
@@ -139,14 +145,14 @@ fn a_signer_from_an_old_disk_image_signs_no_other_history() {
 
     // The server shows it another history, which forks where the image was taken.
     let mut other = common;
-    let stolen = wallet.honest(&mut other).intent.transfer;
+    let stolen = wallet.signable_withdrawal(&mut other).intent.transfer;
     let mut link = cluster.link(0);
     let head = link.head();
     link.follow(&other.after(head.position));
-    assert_response("time-old-disk-image-other-history", &link.commit(stolen, 1));
+    assert_response("time-old-disk-image-other-history", &link.start_signing(stolen, 1));
     // Four external witnesses are fewer than half: there are over twice as many of them as signers.
     let few = other.witnessed(0..4).to_string();
-    let response = link.ask(&SignerRequest::Checkpoint { checkpoint: few });
+    let response = link.request(&SignerRequest::Checkpoint { checkpoint: few });
     assert_response("time-old-disk-image-few-witnesses", &response);
     // The restored signer followed a forged log, so its operator restores the disk again.
     cluster.signers[0].kill();
@@ -154,11 +160,17 @@ fn a_signer_from_an_old_disk_image_signs_no_other_history() {
     copy(&image, &data);
     cluster.signers[0].start();
     // The same attempt is the same transaction.
-    assert!(matches!(cluster.reader(0).commit(transfer, 1), SignerResponse::Stepped { .. }));
+    assert!(matches!(
+        cluster.synced_signer(0).start_signing(transfer, 1),
+        SignerResponse::Stepped { .. }
+    ));
     let mut attempt = wallet.attempt(wallet.psbt(&request.intent, &utxo, 2 * FEE), 2 * FEE);
     attempt.attempt = 2;
     let spends = Spends::Utxos(vec![utxo.outpoint.clone()]);
     wallet.authorize(&mut cluster.ledger, &request, attempt, spends);
-    assert_response("time-old-disk-image-replaced-attempt", &cluster.reader(0).commit(transfer, 1));
-    cluster.pays(&wallet);
+    assert_response(
+        "time-old-disk-image-replaced-attempt",
+        &cluster.synced_signer(0).start_signing(transfer, 1),
+    );
+    cluster.assert_signs_withdrawal(&wallet);
 }

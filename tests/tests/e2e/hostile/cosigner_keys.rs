@@ -18,7 +18,7 @@ use uuid::Uuid;
 
 use super::catalog::{assert_response, nothing_more};
 use super::cluster::{Cluster, OFFLINE};
-use super::cosigners::{NETWORK, STRANGER, Shared, account, request};
+use super::cosigners::{ATTACKER, MultisigWallet, NETWORK, cosigner_key, request};
 use super::forgery::Forgery as _;
 use super::rounds::ProtocolMessages;
 
@@ -26,53 +26,53 @@ use super::rounds::ProtocolMessages;
 const APPROVED: u8 = 2;
 
 /// Returns the log's forged version of what the second signer published.
-type Lie = fn(&ProtocolMessages) -> Bytes;
+type ForgeBroadcast = fn(&ProtocolMessages) -> Bytes;
 
 #[test]
 fn signers_refuse_descriptors_with_other_keys() {
-    descriptors_are_read_by(0);
+    run_descriptor_attacks(0);
 }
 
 #[test]
 fn an_offline_signer_refuses_descriptors_with_other_keys() {
-    descriptors_are_read_by(OFFLINE);
+    run_descriptor_attacks(OFFLINE);
 }
 
-fn descriptors_are_read_by(first: usize) {
+fn run_descriptor_attacks(first: usize) {
     let mut cluster = Cluster::start(clock());
     cluster.cosigners = [first, 1];
-    let mut shared = cluster.shared(Protocol::MultisigP2wsh);
-    let (key, proposal) = request(&mut cluster, Protocol::MultisigP2wsh, account(APPROVED).1);
+    let mut multisig = cluster.create_multisig_wallet(Protocol::MultisigP2wsh);
+    let (key, proposal) = request(&mut cluster, Protocol::MultisigP2wsh, cosigner_key(APPROVED).1);
     assert_response(
         "cosigners-ceremony-without-a-quorum",
         &cluster.descriptor_round(first, key, 1),
     );
-    cluster.pays_together(&mut shared);
+    cluster.assert_signs_multisig_withdrawal(&mut multisig);
     cluster.ledger.reach_quorum(proposal);
     assert_response(
         "cosigners-descriptor-before-the-keys",
         &cluster.descriptor_round(first, key, 2),
     );
-    cluster.pays_together(&mut shared);
+    cluster.assert_signs_multisig_withdrawal(&mut multisig);
     assert_response("cosigners-third-round", &cluster.descriptor_round(first, key, 3));
-    cluster.pays_together(&mut shared);
+    cluster.assert_signs_multisig_withdrawal(&mut multisig);
     assert_response(
         "cosigners-ceremony-begun-as-another-protocols",
-        &cluster.reader(first).begin(key),
+        &cluster.synced_signer(first).begin_ceremony(key),
     );
-    cluster.pays_together(&mut shared);
+    cluster.assert_signs_multisig_withdrawal(&mut multisig);
     assert_response("cosigners-ceremony-of-others", &cluster.descriptor_round(2, key, 1));
-    cluster.pays_together(&mut shared);
+    cluster.assert_signs_multisig_withdrawal(&mut multisig);
 
-    let messages = cluster.expressions(key);
-    let again = cluster.expressions(key);
+    let messages = cluster.published_keys(key);
+    let again = cluster.published_keys(key);
     nothing_more("cosigners-key-asked-for-twice", again.broadcasts == messages.broadcasts);
-    cluster.pays_together(&mut shared);
+    cluster.assert_signs_multisig_withdrawal(&mut multisig);
     // Each forged version gets its own ceremony, because the log that signers follow can only grow.
-    let lies: Vec<(&str, Lie)> = vec![
+    let lies: Vec<(&str, ForgeBroadcast)> = vec![
         ("cosigners-one-key-of-two-signers", |messages| messages.broadcasts[0].message.clone()),
         ("cosigners-key-of-a-cosigner-as-a-signers", |_| {
-            Bytes(account(APPROVED).1.key.into_bytes())
+            Bytes(cosigner_key(APPROVED).1.key.into_bytes())
         }),
         ("cosigners-key-that-is-none", |_| Bytes(b"xpub".to_vec())),
         ("cosigners-key-in-another-spelling", |messages| {
@@ -80,34 +80,35 @@ fn descriptors_are_read_by(first: usize) {
             Bytes(text.replace('h', "'").into_bytes())
         }),
     ];
-    for (name, lie) in lies {
-        let (key, proposal) = request(&mut cluster, Protocol::MultisigP2wsh, account(APPROVED).1);
+    for (name, forge) in attacks {
+        let (key, proposal) =
+            request(&mut cluster, Protocol::MultisigP2wsh, cosigner_key(APPROVED).1);
         cluster.ledger.reach_quorum(proposal);
-        let mut messages = cluster.expressions(key);
-        messages.broadcasts[1].message = lie(&messages);
+        let mut messages = cluster.published_keys(key);
+        messages.broadcasts[1].message = forge(&messages);
         cluster.publish(key, 1, &messages);
         assert_response(name, &cluster.descriptor_round(first, key, 2));
-        cluster.pays_together(&mut shared);
+        cluster.assert_signs_multisig_withdrawal(&mut multisig);
     }
-    let (key, proposal) = request(&mut cluster, Protocol::MultisigP2wsh, account(APPROVED).1);
+    let (key, proposal) = request(&mut cluster, Protocol::MultisigP2wsh, cosigner_key(APPROVED).1);
     cluster.ledger.reach_quorum(proposal);
-    let mut messages = cluster.expressions(key);
-    messages.broadcasts[0].message = Bytes(account(STRANGER).1.key.into_bytes());
+    let mut messages = cluster.published_keys(key);
+    messages.broadcasts[0].message = Bytes(cosigner_key(ATTACKER).1.key.into_bytes());
     cluster.publish(key, 1, &messages);
     assert_response(
         "cosigners-another-key-for-the-signers-own",
         &cluster.descriptor_round(first, key, 2),
     );
     cluster.restart(first);
-    cluster.pays_together(&mut shared);
+    cluster.assert_signs_multisig_withdrawal(&mut multisig);
     // The other signer doesn't detect the forgery, but without the first signer's confirmation
     // there is no key.
     let SignerResponse::Confirmed { confirmed } = cluster.descriptor_round(1, key, 2) else {
         panic!()
     };
-    stops(
+    assert_rejects_fork(
         &mut cluster,
-        &mut shared,
+        &mut multisig,
         "cosigners-descriptor-without-its-signers-word",
         |ledger, ids| {
             let mut forged = confirmed.clone();
@@ -123,58 +124,77 @@ fn descriptors_are_read_by(first: usize) {
 #[test]
 fn signers_stop_at_a_log_with_unapproved_cosigners() {
     let mut cluster = Cluster::start(clock());
-    let mut shared = cluster.shared(Protocol::MultisigP2tr);
+    let mut multisig = cluster.create_multisig_wallet(Protocol::MultisigP2tr);
     let participants = cluster.cosigners.map(|signer| cluster.id(signer)).to_vec();
-    stops(&mut cluster, &mut shared, "cosigners-swapped-after-the-approval", |ledger, _| {
-        let key = KeyId(Uuid::now_v7());
-        let proposal = ProposalId(Uuid::now_v7());
-        let plan = CeremonyPlan {
-            key,
-            protocol: Protocol::MultisigP2wsh,
-            threshold: 2,
-            participants,
-            waivers: [].into(),
-        };
-        let expires_at = ledger.now.plus_seconds(86_400);
-        let request = |cosigner| Command::RequestKey {
-            proposal,
-            plan: plan.clone(),
-            cosigners: vec![cosigner],
-            initiator: INITIATOR,
-            expires_at,
-        };
-        // One version was shown to users, the other is in the log.
-        let mut shown = ledger.clone();
-        shown.run(request(account(APPROVED).1));
-        ledger.run(request(account(STRANGER).1));
-        for approver in [BEN, CAT] {
-            let approval = shown.vote(proposal, approver, Vote::Approve);
-            ledger.force(approval.clone(), shown.decide(approval.clone()));
-            shown.run(approval);
-        }
-    });
-    let key = shared.wallet.key;
-    stops(&mut cluster, &mut shared, "cosigners-proof-of-a-place-that-is-none", |ledger, _| {
-        let signature = Bytes(vec![7; 64]);
-        let proven = CosignerProven { epoch: 1, cosigner: 4, signature };
-        let event = KeyEvent::from(proven.clone());
-        ledger.force_event(Command::ProveCosigner { key, proven }, Stream::Key(key), event);
-    });
-    stops(&mut cluster, &mut shared, "cosigners-change-of-shares-that-are-none", |ledger, ids| {
-        let change =
-            KeyChange { key, dropped: [ids[1]].into(), joining: None, helpers: ids.to_vec() };
-        let proposal = ProposalId(Uuid::now_v7());
-        let expires_at = ledger.now.plus_seconds(86_400);
-        let requested =
-            ChangeRequested { change: change.clone(), epoch: 2, proposal, initiator: INITIATOR };
-        let command =
-            Command::RequestKeyChange { proposal, change, initiator: INITIATOR, expires_at };
-        ledger.force_event(command, Stream::Key(key), KeyEvent::from(requested));
-    });
-    let unproven = cluster.unproven(Protocol::MultisigP2tr).0;
-    stops(
+    assert_rejects_fork(
         &mut cluster,
-        &mut shared,
+        &mut multisig,
+        "cosigners-swapped-after-the-approval",
+        |ledger, _| {
+            let key = KeyId(Uuid::now_v7());
+            let proposal = ProposalId(Uuid::now_v7());
+            let plan = CeremonyPlan {
+                key,
+                protocol: Protocol::MultisigP2wsh,
+                threshold: 2,
+                participants,
+                waivers: [].into(),
+            };
+            let expires_at = ledger.now.plus_seconds(86_400);
+            let request = |cosigner| Command::RequestKey {
+                proposal,
+                plan: plan.clone(),
+                cosigners: vec![cosigner],
+                initiator: INITIATOR,
+                expires_at,
+            };
+            // One version was shown to users, the other is in the log.
+            let mut shown = ledger.clone();
+            shown.run(request(cosigner_key(APPROVED).1));
+            ledger.run(request(cosigner_key(ATTACKER).1));
+            for approver in [BEN, CAT] {
+                let approval = shown.vote(proposal, approver, Vote::Approve);
+                ledger.force(approval.clone(), shown.decide(approval.clone()));
+                shown.run(approval);
+            }
+        },
+    );
+    let key = multisig.wallet.key;
+    assert_rejects_fork(
+        &mut cluster,
+        &mut multisig,
+        "cosigners-proof-of-a-place-that-is-none",
+        |ledger, _| {
+            let signature = Bytes(vec![7; 64]);
+            let proven = CosignerProven { epoch: 1, cosigner: 4, signature };
+            let event = KeyEvent::from(proven.clone());
+            ledger.force_event(Command::ProveCosigner { key, proven }, Stream::Key(key), event);
+        },
+    );
+    assert_rejects_fork(
+        &mut cluster,
+        &mut multisig,
+        "cosigners-change-of-shares-that-are-none",
+        |ledger, ids| {
+            let change =
+                KeyChange { key, dropped: [ids[1]].into(), joining: None, helpers: ids.to_vec() };
+            let proposal = ProposalId(Uuid::now_v7());
+            let expires_at = ledger.now.plus_seconds(86_400);
+            let requested = ChangeRequested {
+                change: change.clone(),
+                epoch: 2,
+                proposal,
+                initiator: INITIATOR,
+            };
+            let command =
+                Command::RequestKeyChange { proposal, change, initiator: INITIATOR, expires_at };
+            ledger.force_event(command, Stream::Key(key), KeyEvent::from(requested));
+        },
+    );
+    let unproven = cluster.unproven_multisig_key(Protocol::MultisigP2tr).0;
+    assert_rejects_fork(
+        &mut cluster,
+        &mut multisig,
         "cosigners-wallet-before-each-has-proven-itself",
         |ledger, _| {
             let wallet = WalletId(Uuid::now_v7());
@@ -190,15 +210,15 @@ fn signers_stop_at_a_log_with_unapproved_cosigners() {
 
 /// Writes a forged entry. The signer must halt and report the error code.
 #[track_caller]
-fn stops(
+fn assert_rejects_fork(
     cluster: &mut Cluster,
-    shared: &mut Shared,
+    multisig: &mut MultisigWallet,
     name: &str,
-    lie: impl FnOnce(&mut TestLedger, [SignerId; 2]),
+    forge: impl FnOnce(&mut TestLedger, [SignerId; 2]),
 ) {
     let mut ledger = cluster.ledger.clone();
     let before = ledger.head().position;
-    lie(&mut ledger, cluster.cosigners.map(|signer| cluster.id(signer)));
-    cluster.lied_to(name, &ledger.after(before));
-    cluster.pays_together(shared);
+    forge(&mut ledger, cluster.cosigners.map(|signer| cluster.id(signer)));
+    cluster.assert_rejects_entries(name, &ledger.after(before));
+    cluster.assert_signs_multisig_withdrawal(multisig);
 }

@@ -30,17 +30,17 @@ use strongroom_signer_testkit::{
 use uuid::Uuid;
 
 use super::cluster::Cluster;
-use super::rounds::{ProtocolMessages, step};
+use super::rounds::{ProtocolMessages, send_round};
 
 pub(super) const NETWORK: Network = Network::LITECOIN_REGTEST;
 
-/// The number of the offline cosigner of a [`Shared`] wallet.
+/// The number of the offline cosigner of a [`MultisigWallet`] wallet.
 const COSIGNER: u8 = 1;
 /// The number of an unapproved cosigner.
-pub(super) const STRANGER: u8 = 66;
+pub(super) const ATTACKER: u8 = 66;
 
 /// The offline cosigner with this number, and its account key.
-pub(super) fn account(number: u8) -> (Xpriv, Cosigner) {
+pub(super) fn cosigner_key(number: u8) -> (Xpriv, Cosigner) {
     let secp = Secp256k1::new();
     let seed = Digest::sha256(&[number; 9]).0;
     let master = Xpriv::new_master(NetworkKind::Main, &seed).unwrap();
@@ -54,7 +54,7 @@ pub(super) fn account(number: u8) -> (Xpriv, Cosigner) {
 }
 
 /// A 2-of-3 wallet of two signers and one cosigner.
-pub(super) struct Shared {
+pub(super) struct MultisigWallet {
     pub(super) wallet: TestWallet,
     pub(super) descriptor: Descriptor,
     /// The transactions that created the wallet's UTXOs, by txid.
@@ -88,8 +88,8 @@ impl Cluster {
     /// confirms the descriptor with all keys.
     pub(super) fn descriptor_round(&self, signer: usize, key: KeyId, round: u16) -> SignerResponse {
         let none = ProtocolMessages::default();
-        step(
-            &mut self.reader(signer),
+        send_round(
+            &mut self.synced_signer(signer),
             SessionPurpose::Ceremony { key },
             &Bytes::default(),
             round,
@@ -98,18 +98,18 @@ impl Cluster {
     }
 
     /// The keys that both signers publish in round 1.
-    pub(super) fn expressions(&self, key: KeyId) -> ProtocolMessages {
+    pub(super) fn published_keys(&self, key: KeyId) -> ProtocolMessages {
         let work = SessionPurpose::Ceremony { key };
         let none = Bytes::default();
-        self.round(&self.cosigners, work, &none, 1, &ProtocolMessages::default()).0
+        self.run_round(&self.cosigners, work, &none, 1, &ProtocolMessages::default()).0
     }
 
     /// Runs an honest ceremony, without the proof of possession.
-    pub(super) fn unproven(&mut self, protocol: Protocol) -> (KeyId, Xpriv, Cosigner) {
-        let (secret, cosigner) = account(COSIGNER);
+    pub(super) fn unproven_multisig_key(&mut self, protocol: Protocol) -> (KeyId, Xpriv, Cosigner) {
+        let (secret, cosigner) = cosigner_key(COSIGNER);
         let (key, proposal) = request(self, protocol, cosigner.clone());
         self.ledger.reach_quorum(proposal);
-        let messages = self.expressions(key);
+        let messages = self.published_keys(key);
         self.publish(key, 1, &messages);
         for signer in self.cosigners {
             let SignerResponse::Confirmed { confirmed } = self.descriptor_round(signer, key, 2)
@@ -122,13 +122,13 @@ impl Cluster {
     }
 
     /// A wallet whose cosigners have all proven their keys.
-    pub(super) fn shared(&mut self, protocol: Protocol) -> Shared {
-        let (key, secret, cosigner) = self.unproven(protocol);
-        self.proves_each(key, &secret, &cosigner);
-        self.hold(key)
+    pub(super) fn create_multisig_wallet(&mut self, protocol: Protocol) -> MultisigWallet {
+        let (key, secret, cosigner) = self.unproven_multisig_key(protocol);
+        self.prove_each_cosigner(key, &secret, &cosigner);
+        self.multisig_wallet_for_key(key)
     }
 
-    fn proves_each(&mut self, key: KeyId, secret: &Xpriv, cosigner: &Cosigner) {
+    fn prove_each_cosigner(&mut self, key: KeyId, secret: &Xpriv, cosigner: &Cosigner) {
         let active = self.ledger.state.keys[&key].active().unwrap().clone();
         let cosigner_set = CosignerSet::from_key(&active).unwrap();
         let log = self.ledger.state.governance.in_force().unwrap().log;
@@ -139,8 +139,8 @@ impl Cluster {
         let mut parts = vec![(cosigner_set.cosigners[&cosigner.name], Bytes(own.to_vec()))];
         for signer in self.cosigners {
             let work = SessionPurpose::Proof { key, epoch: 1 };
-            let response = step(
-                &mut self.reader(signer),
+            let response = send_round(
+                &mut self.synced_signer(signer),
                 work,
                 &Bytes(vec![1; 16]),
                 1,
@@ -165,7 +165,7 @@ impl Cluster {
     }
 
     /// Creates a wallet with this key, an account and two addresses.
-    fn hold(&mut self, key: KeyId) -> Shared {
+    fn multisig_wallet_for_key(&mut self, key: KeyId) -> MultisigWallet {
         let wallet = WalletId(Uuid::now_v7());
         let account = AccountId(Uuid::now_v7());
         let signers = self.cosigners.map(|signer| self.id(signer)).to_vec();
@@ -198,30 +198,35 @@ impl Cluster {
             signers,
         };
         let descriptor = CosignerSet::from_key(&active).unwrap().descriptor;
-        Shared { wallet, descriptor, previous: BTreeMap::new() }
+        MultisigWallet { wallet, descriptor, previous: BTreeMap::new() }
     }
 
     /// Has both signers sign an honest withdrawal, and checks that their signatures form a valid
     /// transaction.
     #[track_caller]
-    pub(super) fn pays_together(&mut self, shared: &mut Shared) {
-        let utxo = shared.fund(&mut self.ledger);
-        let request = shared.wallet.request_and_approve(&mut self.ledger);
-        let attempt = shared.wallet.attempt(shared.honest(&request.intent, &utxo), FEE);
-        shared.authorize(&mut self.ledger, &request, attempt, &utxo);
-        self.both_sign(shared, &request, 1);
+    pub(super) fn assert_signs_multisig_withdrawal(&mut self, multisig: &mut MultisigWallet) {
+        let utxo = multisig.fund(&mut self.ledger);
+        let request = multisig.wallet.request_and_approve(&mut self.ledger);
+        let attempt = multisig.wallet.attempt(multisig.honest_psbt(&request.intent, &utxo), FEE);
+        multisig.authorize(&mut self.ledger, &request, attempt, &utxo);
+        self.assert_both_sign(multisig, &request, 1);
     }
 
     #[track_caller]
-    pub(super) fn both_sign(&self, shared: &Shared, request: &TransferRequest, attempt: u32) {
+    pub(super) fn assert_both_sign(
+        &self,
+        multisig: &MultisigWallet,
+        request: &TransferRequest,
+        attempt: u32,
+    ) {
         let transfer = request.intent.transfer;
-        let active = self.ledger.state.keys[&shared.wallet.key].active().unwrap();
+        let active = self.ledger.state.keys[&multisig.wallet.key].active().unwrap();
         let cosigner_set = CosignerSet::from_key(active).unwrap();
         let current = &self.ledger.state.transfers[&transfer].attempts().unwrap().current;
         let chain = utxo::Chain::for_network(NETWORK).unwrap();
         let unsigned = UnsignedTx::parse(chain, current.unsigned.as_slice()).unwrap();
         let part = |signer: usize| {
-            let response = self.reader(signer).sign_alone(transfer, attempt);
+            let response = self.synced_signer(signer).sign_alone(transfer, attempt);
             let SignerResponse::Signatures { signatures } = response else {
                 panic!("{response:?}")
             };
@@ -247,12 +252,12 @@ fn sign(account: &Xpriv, path: [u32; 2], script_type: ScriptType, digest: [u8; 3
     }
 }
 
-impl Shared {
+impl MultisigWallet {
     /// Records and credits a deposit, and keeps the transaction that made it.
     pub(super) fn fund(&mut self, ledger: &mut TestLedger) -> Utxo {
         let chain = utxo::Chain::for_network(NETWORK).unwrap();
         let to = utxo::Destination::parse(chain, self.wallet.deposit.as_str()).unwrap();
-        let (utxo, previous) = made(to.script(), COIN);
+        let (utxo, previous) = funding_transaction(to.script(), COIN);
         let txid = utxo.outpoint.txid.to_string();
         self.previous.insert(txid.clone(), previous);
         let locator = format!("{txid}:0");
@@ -273,12 +278,12 @@ impl Shared {
         utxo
     }
 
-    pub(super) fn honest(&self, intent: &Intent, utxo: &Utxo) -> Bytes {
-        self.over(&self.descriptor, intent, std::slice::from_ref(utxo), FEE)
+    pub(super) fn honest_psbt(&self, intent: &Intent, utxo: &Utxo) -> Bytes {
+        self.build_psbt(&self.descriptor, intent, std::slice::from_ref(utxo), FEE)
     }
 
     /// Builds a transaction for any intent and wallet with the product's own code.
-    pub(super) fn over(
+    pub(super) fn build_psbt(
         &self,
         descriptor: &Descriptor,
         intent: &Intent,
@@ -311,17 +316,20 @@ impl Shared {
 
     /// Returns the same descriptor with an unapproved key, either in place of the offline
     /// cosigner's or in addition to it.
-    pub(super) fn foreign(&self, instead: bool) -> Descriptor {
-        let stranger: KeyExpression = account(STRANGER).1.key.parse().unwrap();
-        let own: KeyExpression = account(COSIGNER).1.key.parse().unwrap();
+    pub(super) fn descriptor_with_attacker_key(&self, instead: bool) -> Descriptor {
+        let attacker: KeyExpression = cosigner_key(ATTACKER).1.key.parse().unwrap();
+        let own: KeyExpression = cosigner_key(COSIGNER).1.key.parse().unwrap();
         let kept = self.descriptor.keys().iter().filter(|key| !instead || **key != own).cloned();
-        let keys = kept.chain([stranger]).collect();
+        let keys = kept.chain([attacker]).collect();
         Descriptor::new(self.descriptor.script_type(), 2, keys).unwrap()
     }
 }
 
 /// A transaction that pays this amount to a script, and its UTXO.
-pub(super) fn made(script_pubkey: bitcoin::ScriptBuf, amount: u128) -> (Utxo, Bytes) {
+pub(super) fn funding_transaction(
+    script_pubkey: bitcoin::ScriptBuf,
+    amount: u128,
+) -> (Utxo, Bytes) {
     let nonce = Digest::sha256(Uuid::now_v7().as_bytes());
     let spent = Spent { txid: bitcoin::Txid::from_byte_array(nonce.0), vout: 0 };
     let input = TxIn {

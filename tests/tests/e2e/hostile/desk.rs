@@ -36,32 +36,32 @@ pub(super) fn desk(cluster: &Cluster, signer: usize, arguments: &[&str], typed: 
     child.wait_with_output().unwrap()
 }
 
-fn said(output: &Output) -> String {
+fn printed(output: &Output) -> String {
     let both = [output.stdout.as_slice(), output.stderr.as_slice()].concat();
     String::from_utf8(both).unwrap()
 }
 
 #[track_caller]
-pub(super) fn done(output: &Output) -> String {
-    assert!(output.status.success(), "{}", said(output));
-    said(output)
+pub(super) fn assert_succeeds(output: &Output) -> String {
+    assert!(output.status.success(), "{}", printed(output));
+    printed(output)
 }
 
 #[track_caller]
-pub(super) fn refused(output: &Output, reason: &str) {
-    assert!(!output.status.success(), "{}", said(output));
-    assert!(said(output).contains(reason), "{}", said(output));
+pub(super) fn assert_fails(output: &Output, reason: &str) {
+    assert!(!output.status.success(), "{}", printed(output));
+    assert!(printed(output).contains(reason), "{}", printed(output));
 }
 
-pub(super) fn read<T: serde::de::DeserializeOwned>(path: &Path) -> T {
-    serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap()
+pub(super) fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> T {
+    serde_json::from_slice(&std::fs::read_json(path).unwrap()).unwrap()
 }
 
 impl Cluster {
     /// Makes the signers read the honest log and write it to disk, where the commands read it.
-    pub(super) fn settle(&mut self, signers: &[usize]) {
+    pub(super) fn flush_log_to_disk(&mut self, signers: &[usize]) {
         for signer in signers {
-            self.reader(*signer);
+            self.synced_signer(*signer);
             self.signers[*signer].stop();
             self.signers[*signer].start();
         }
@@ -74,29 +74,44 @@ fn a_signer_shows_only_addresses_of_its_own_key() {
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let hsm = cluster.create_wallet(Network::ETHEREUM_DEV);
     cluster.signers[0].move_to_process();
-    cluster.settle(&[0, HSM]);
+    cluster.flush_log_to_disk(&[0, HSM]);
     // The signer is running meanwhile.
     let id = wallet.id.to_string();
-    let shown = done(&desk(&cluster, 0, &["verify-address", "--wallet", &id, "--index", "0"], ""));
+    let shown = assert_succeeds(&desk(
+        &cluster,
+        0,
+        &["verify-address", "--wallet", &id, "--index", "0"],
+        "",
+    ));
     assert!(shown.contains(wallet.deposit.as_str()), "{shown}");
     assert!(shown.contains(&format!("m/0/0 of key {}", wallet.key)), "{shown}");
     let deposit = wallet.deposit.to_string();
-    done(&desk(&cluster, 0, &["verify-address", "--wallet", &id, "--address", &deposit], ""));
+    assert_succeeds(&desk(
+        &cluster,
+        0,
+        &["verify-address", "--wallet", &id, "--address", &deposit],
+        "",
+    ));
     let token = hsm.id.to_string();
-    let shown =
-        done(&desk(&cluster, HSM, &["verify-address", "--wallet", &token, "--index", "0"], ""));
+    let shown = assert_succeeds(&desk(
+        &cluster,
+        HSM,
+        &["verify-address", "--wallet", &token, "--index", "0"],
+        "",
+    ));
     assert!(shown.contains(hsm.deposit.as_str()), "{shown}");
 
     let stranger = unknown_address(Network::LITECOIN_REGTEST);
     for which in [["--index", "1"], ["--address", stranger.as_str()]] {
         let arguments = ["verify-address", "--wallet", &id, which[0], which[1]];
-        refused(&desk(&cluster, 0, &arguments, ""), "deposits there would not be noticed");
+        assert_fails(&desk(&cluster, 0, &arguments, ""), "deposits there would not be noticed");
     }
     // A signer without a share of the key reports that.
-    cluster.settle(&[HSM]);
-    let strange = desk(&cluster, HSM, &["verify-address", "--wallet", &id, "--index", "0"], "");
-    assert!(!strange.status.success(), "{}", said(&strange));
-    cluster.pays(&wallet);
+    cluster.flush_log_to_disk(&[HSM]);
+    let without_share =
+        desk(&cluster, HSM, &["verify-address", "--wallet", &id, "--index", "0"], "");
+    assert!(!without_share.status.success(), "{}", printed(&without_share));
+    cluster.assert_signs_withdrawal(&wallet);
 }
 
 /// The backup shards of a share, in a directory.
@@ -119,15 +134,15 @@ pub(super) fn back_up(
     let directory =
         cluster.signers[signer].process().directory.join(format!("shards-{}", Uuid::now_v7()));
     std::fs::create_dir(&directory).unwrap();
-    let word_file = directory.join("word.json");
+    let confirmation_file = directory.join("word.json");
     let key_text = key.to_string();
     let ids = ids.join(",");
     let shards = directory.to_str().unwrap();
-    let to = word_file.to_str().unwrap();
+    let to = confirmation_file.to_str().unwrap();
     let arguments = ["share", "backup", "--key", &key_text, "--officers", &ids, "--threshold", "2"];
     let arguments = [arguments.as_slice(), &["--to-files", shards, "--out", to]].concat();
-    let shown = done(&desk(cluster, signer, &arguments, ""));
-    let backed_up: BackedUp = read(&word_file);
+    let shown = assert_succeeds(&desk(cluster, signer, &arguments, ""));
+    let backed_up: BackedUp = read_json(&confirmation_file);
     let shards = Shards(directory);
     // The mnemonics appear only in the files.
     let words = shards.line(1);
@@ -143,7 +158,7 @@ pub(super) const OFFICERS: [UserId; 3] = [ANN, BEN, CAT];
 
 /// Approves restoring the first signer's share from its backup. Returns the epoch of the key
 /// change.
-pub(super) fn ask_restore(cluster: &mut Cluster, key: KeyId) -> u32 {
+pub(super) fn approve_restore(cluster: &mut Cluster, key: KeyId) -> u32 {
     let id = cluster.id(0);
     // The signer joins in its own place. There are no helpers, so its share must come from the
     // backup.
@@ -162,7 +177,7 @@ pub(super) fn ask_restore(cluster: &mut Cluster, key: KeyId) -> u32 {
 }
 
 /// Runs all rounds of a key change, like the server.
-pub(super) fn change(cluster: &mut Cluster, wallet: &TestWallet, epoch: u32) {
+pub(super) fn run_key_change(cluster: &mut Cluster, wallet: &TestWallet, epoch: u32) {
     let key = wallet.key;
     let work = SessionPurpose::Change { key, epoch };
     let mut private_messages: Vec<PrivateMessage> = Vec::new();
@@ -181,7 +196,7 @@ pub(super) fn change(cluster: &mut Cluster, wallet: &TestWallet, epoch: u32) {
             let broadcasts = Vec::new();
             let request =
                 SignerRequest::Step { work, session, round, broadcasts, private_messages: mine };
-            match cluster.reader(signer).ask(&request) {
+            match cluster.synced_signer(signer).request(&request) {
                 SignerResponse::CeremonyStepped { published: broadcast, private_messages } => {
                     next.extend(private_messages);
                     published.extend(broadcast);
@@ -213,7 +228,7 @@ fn an_officer_named_twice_gets_no_shard_of_a_backup() {
     let mut cluster = Cluster::start(clock());
     let key = cluster.create_wallet(Network::LITECOIN_REGTEST).key.to_string();
     cluster.signers[0].move_to_process();
-    cluster.settle(&[0]);
+    cluster.flush_log_to_disk(&[0]);
     let officer = OFFICERS[0];
     let twice = format!("{officer},{officer}");
     let directory = cluster.root.path().join("shards");
@@ -223,7 +238,7 @@ fn an_officer_named_twice_gets_no_shard_of_a_backup() {
     let confirmation = confirmation.to_str().unwrap();
     let arguments = ["share", "backup", "--key", &key, "--officers", &twice, "--threshold", "2"];
     let arguments = [arguments.as_slice(), &["--to-files", shards, "--out", confirmation]].concat();
-    refused(&desk(&cluster, 0, &arguments, ""), "officer is listed twice");
+    assert_fails(&desk(&cluster, 0, &arguments, ""), "officer is listed twice");
     assert_eq!(std::fs::read_dir(&directory).unwrap().count(), 0);
 }
 
@@ -234,11 +249,11 @@ fn shards_of_two_shares_need_different_officers() {
     let key = cluster.create_wallet(Network::LITECOIN_REGTEST).key;
     cluster.signers[0].move_to_process();
     cluster.signers[1].move_to_process();
-    cluster.settle(&[0]);
+    cluster.flush_log_to_disk(&[0]);
     back_up(&mut cluster, 0, key, &OFFICERS[..2]);
     // This supersedes the first backup in the state, but the first one's shards still work.
     back_up(&mut cluster, 0, key, &[OFFICERS[2], INITIATOR]);
-    cluster.settle(&[1]);
+    cluster.flush_log_to_disk(&[1]);
 
     let directory = cluster.root.path().join("shards");
     std::fs::create_dir(&directory).unwrap();
@@ -249,11 +264,11 @@ fn shards_of_two_shares_need_different_officers() {
         vec!["share", "backup", "--key", &key, "--officers", &same, "--threshold", "2"];
     arguments.extend(["--to-files", directory.to_str().unwrap()]);
     arguments.extend(["--out", confirmation.to_str().unwrap()]);
-    refused(&desk(&cluster, 1, &arguments, ""), "WHOLE KEY");
+    assert_fails(&desk(&cluster, 1, &arguments, ""), "WHOLE KEY");
     assert_eq!(std::fs::read_dir(&directory).unwrap().count(), 0);
 
     arguments.push("--allow-shared-officers");
-    assert!(done(&desk(&cluster, 1, &arguments, "")).contains("WHOLE KEY"));
+    assert!(assert_succeeds(&desk(&cluster, 1, &arguments, "")).contains("WHOLE KEY"));
     assert!(confirmation.exists());
 }
 
@@ -265,12 +280,12 @@ fn backup_shards_pass_a_drill_and_restore_a_share() {
     let key = wallet.key;
     cluster.signers[0].move_to_process();
     cluster.signers[1].move_to_process();
-    cluster.settle(&PARTICIPANTS);
+    cluster.flush_log_to_disk(&PARTICIPANTS);
     let shards = back_up(&mut cluster, 0, key, &OFFICERS);
     // Signer 1 hasn't read the first backup yet, so it doesn't notice that the officers are the
     // same.
     let others = back_up(&mut cluster, 1, key, &OFFICERS);
-    cluster.settle(&PARTICIPANTS);
+    cluster.flush_log_to_disk(&PARTICIPANTS);
 
     let key_text = key.to_string();
     let drill_file = cluster.signers[0].process().directory.join("drill.json");
@@ -278,31 +293,31 @@ fn backup_shards_pass_a_drill_and_restore_a_share() {
     let typed = |numbers: [u16; 2]| numbers.map(|number| shards.line(number)).concat();
     // Tries another signer's shard, a wrong number, a changed word, and too few shards.
     let foreign = [shards.line(1), others.line(2)].concat();
-    refused(&desk(&cluster, 0, &drill, &foreign), "shard 2 doesn't belong to this backup");
+    assert_fails(&desk(&cluster, 0, &drill, &foreign), "shard 2 doesn't belong to this backup");
     let renumbered = [shards.line(1), shards.line(3).replacen('3', "2", 1)].concat();
-    refused(&desk(&cluster, 0, &drill, &renumbered), "shard 2 doesn't belong to this backup");
+    assert_fails(&desk(&cluster, 0, &drill, &renumbered), "shard 2 doesn't belong to this backup");
     let right = shards.line(2);
     let mut words: Vec<&str> = right.split_whitespace().collect();
     words[5] = if words[5] == "zoo" { "zone" } else { "zoo" };
     let changed = [shards.line(1), words.join(" ")].concat();
-    refused(&desk(&cluster, 0, &drill, &changed), "only word 5 is wrong");
-    refused(&desk(&cluster, 0, &drill, &shards.line(1)), "only 1 of 2 shards were typed");
+    assert_fails(&desk(&cluster, 0, &drill, &changed), "only word 5 is wrong");
+    assert_fails(&desk(&cluster, 0, &drill, &shards.line(1)), "only 1 of 2 shards were typed");
     assert!(!drill_file.exists());
-    done(&desk(&cluster, 0, &drill, &typed([3, 1])));
-    let drilled: RecoveryDrilled = read(&drill_file);
+    assert_succeeds(&desk(&cluster, 0, &drill, &typed([3, 1])));
+    let drilled: RecoveryDrilled = read_json(&drill_file);
     assert_eq!(drilled.officers, [OFFICERS[0], OFFICERS[2]]);
     cluster.ledger.run(Command::DrillKey { key, drilled });
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 
     // Restoring needs an approval, and a signer that isn't running.
     let restore = ["share", "restore", "--key", &key_text];
-    refused(&desk(&cluster, 0, &restore, &typed([1, 2])), "");
+    assert_fails(&desk(&cluster, 0, &restore, &typed([1, 2])), "");
     cluster.signers[0].stop();
-    refused(&desk(&cluster, 0, &restore, &typed([1, 2])), "no quorum has approved");
+    assert_fails(&desk(&cluster, 0, &restore, &typed([1, 2])), "no quorum has approved");
     let share = cluster.signers[0].data.join(format!("share-{key}-1.sealed"));
     std::fs::remove_file(&share).unwrap();
     cluster.signers[0].start();
-    let epoch = ask_restore(&mut cluster, key);
+    let epoch = approve_restore(&mut cluster, key);
     let session = Bytes::default();
     let work = SessionPurpose::Change { key, epoch };
     let request = SignerRequest::Step {
@@ -312,20 +327,20 @@ fn backup_shards_pass_a_drill_and_restore_a_share() {
         broadcasts: vec![],
         private_messages: vec![],
     };
-    let early = cluster.reader(0).ask(&request);
+    let early = cluster.synced_signer(0).request(&request);
     assert!(matches!(early, SignerResponse::Unavailable { .. }), "{early:?}");
-    cluster.settle(&PARTICIPANTS);
+    cluster.flush_log_to_disk(&PARTICIPANTS);
     cluster.signers[0].stop();
-    refused(&desk(&cluster, 0, &restore, &foreign), "shard 2 doesn't belong to this backup");
-    done(&desk(&cluster, 0, &restore, &typed([2, 3])));
+    assert_fails(&desk(&cluster, 0, &restore, &foreign), "shard 2 doesn't belong to this backup");
+    assert_succeeds(&desk(&cluster, 0, &restore, &typed([2, 3])));
     assert!(share.exists());
     cluster.signers[0].start();
-    change(&mut cluster, &wallet, epoch);
+    run_key_change(&mut cluster, &wallet, epoch);
     let active = cluster.ledger.state.keys[&key].existing().unwrap();
     assert_eq!((active.epoch, active.plan.protocol), (epoch, Protocol::FrostSecp256k1Tr));
     wallet.package = active.public_package.clone();
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
     // The new shares have no backup, and the old shards can't restore them.
-    cluster.settle(&[0]);
-    refused(&desk(&cluster, 0, &drill, &typed([1, 2])), "no backup of this signer's share");
+    cluster.flush_log_to_disk(&[0]);
+    assert_fails(&desk(&cluster, 0, &drill, &typed([1, 2])), "no backup of this signer's share");
 }

@@ -20,15 +20,15 @@ use uuid::Uuid;
 use super::catalog::assert_response;
 use super::cluster::{Cluster, HSM};
 use super::forgery::Forgery as _;
-use super::governed::{agree, governed_by, propose};
-use super::rounds::{SIGNERS, session};
+use super::governed::{propose, propose_and_approve, start_with_policy};
+use super::rounds::{SIGNERS, random_session};
 
 /// Signers that have read an approved withdrawal, and would sign it.
 fn about_to_sign() -> (Cluster, TestWallet, TransferId) {
-    let (mut cluster, wallet, _) = governed_by(clock(), |_| ());
-    let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
+    let (mut cluster, wallet, _) = start_with_policy(clock(), |_| ());
+    let transfer = wallet.signable_withdrawal(&mut cluster.ledger).intent.transfer;
     for signer in 0..cluster.signers.len() {
-        cluster.reader(signer);
+        cluster.synced_signer(signer);
     }
     (cluster, wallet, transfer)
 }
@@ -46,18 +46,18 @@ impl Cluster {
 
     fn record_and_lift(&mut self, (signed, id): (SignedHalt, FreezeId)) {
         self.ledger.run(Command::RecordHalt(signed));
-        agree(&mut self.ledger, Unfreeze { freezes: [id].into() }.into());
+        propose_and_approve(&mut self.ledger, Unfreeze { freezes: [id].into() }.into());
     }
 
     #[track_caller]
-    fn refuses_to_commit(&self, case: &str, transfer: TransferId) {
+    fn assert_refuse_to_sign(&self, case: &str, transfer: TransferId) {
         for signer in SIGNERS {
-            assert_response(case, &self.reader(signer).commit(transfer, 1));
+            assert_response(case, &self.synced_signer(signer).start_signing(transfer, 1));
         }
     }
 
     fn reported_halts(&self) -> Vec<SignedHalt> {
-        match self.reader(0).ask(&SignerRequest::Status) {
+        match self.synced_signer(0).request(&SignerRequest::Status) {
             SignerResponse::Status { halts, .. } => halts,
             other => panic!("{other:?}"),
         }
@@ -69,21 +69,21 @@ fn a_hidden_halt_stops_an_approved_withdrawal_until_a_quorum_lifts_that_halt() {
     let (mut cluster, wallet, transfer) = about_to_sign();
     cluster.signers[0].move_to_process();
     let (signed, id) = cluster.halt("the server lies");
-    cluster.refuses_to_commit("halt-hidden", transfer);
+    cluster.assert_refuse_to_sign("halt-hidden", transfer);
     for signer in SIGNERS {
         cluster.restart(signer);
     }
-    cluster.refuses_to_commit("halt-hidden-after-kill", transfer);
+    cluster.assert_refuse_to_sign("halt-hidden-after-kill", transfer);
     assert_eq!(cluster.reported_halts(), std::slice::from_ref(&signed));
 
     let freeze = FreezeId(Uuid::now_v7());
     let (scope, reason) = (FreezeScope::Everything, signed.halt.reason.clone());
     cluster.ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
-    agree(&mut cluster.ledger, Unfreeze { freezes: [freeze].into() }.into());
-    cluster.refuses_to_commit("halt-freeze-lifted-in-its-place", transfer);
+    propose_and_approve(&mut cluster.ledger, Unfreeze { freezes: [freeze].into() }.into());
+    cluster.assert_refuse_to_sign("halt-freeze-lifted-in-its-place", transfer);
     let other = cluster.halt("a mistake");
     cluster.record_and_lift(other);
-    cluster.refuses_to_commit("halt-another-lifted-in-its-place", transfer);
+    cluster.assert_refuse_to_sign("halt-another-lifted-in-its-place", transfer);
 
     cluster.ledger.run(Command::RecordHalt(signed.clone()));
     assert_eq!(cluster.reported_halts(), []);
@@ -91,19 +91,22 @@ fn a_hidden_halt_stops_an_approved_withdrawal_until_a_quorum_lifts_that_halt() {
     let (proposal, command) = propose(&fork, Unfreeze { freezes: [id].into() }.into());
     let lifted = FreezeEvent::from(freeze::Lifted { freeze: id, proposal });
     fork.run_and_add(command, Stream::Freezes, lifted);
-    cluster.lied_to("halt-lifted-by-server", &fork.after(cluster.ledger.head().position));
-    cluster.refuses_to_commit("halt-hidden-after-kill", transfer);
+    cluster.assert_rejects_entries(
+        "halt-lifted-by-server",
+        &fork.after(cluster.ledger.head().position),
+    );
+    cluster.assert_refuse_to_sign("halt-hidden-after-kill", transfer);
 
-    agree(&mut cluster.ledger, Unfreeze { freezes: [id].into() }.into());
+    propose_and_approve(&mut cluster.ledger, Unfreeze { freezes: [id].into() }.into());
     for signer in SIGNERS {
-        cluster.reader(signer);
+        cluster.synced_signer(signer);
         assert_eq!(cluster.signers[signer].halt(&signed), HaltOutcome::AlreadyLifted);
     }
     cluster.sign(&wallet, transfer);
     // A restart neither revives the halt nor forgets that it was lifted.
     cluster.restart(0);
     assert_eq!(cluster.signers[0].halt(&signed), HaltOutcome::AlreadyLifted);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 }
 
 #[test]
@@ -111,7 +114,11 @@ fn witnesses_must_see_a_halt_and_its_end() {
     let (mut cluster, wallet, transfer) = about_to_sign();
     let cosign = |cluster: &Cluster, checkpoint: &str| {
         let checkpoint = checkpoint.to_owned();
-        cluster.reader(0).ask(&SignerRequest::Cosign { old: 0, proof: Vec::new(), checkpoint })
+        cluster.synced_signer(0).request(&SignerRequest::Cosign {
+            old: 0,
+            proof: Vec::new(),
+            checkpoint,
+        })
     };
     let (signed, id) = cluster.halt("the server lies");
     let before = cluster.ledger.fully_witnessed();
@@ -121,11 +128,11 @@ fn witnesses_must_see_a_halt_and_its_end() {
     let response = cosign(&cluster, &cluster.ledger.fully_witnessed());
     assert!(matches!(response, SignerResponse::Cosigned { .. }), "{response:?}");
 
-    let mut link = cluster.reader(0);
+    let mut link = cluster.synced_signer(0);
     let head = cluster.ledger.head();
-    agree(&mut cluster.ledger, Unfreeze { freezes: [id].into() }.into());
+    propose_and_approve(&mut cluster.ledger, Unfreeze { freezes: [id].into() }.into());
     link.follow(&cluster.ledger.after(head.position));
-    assert_response("halt-lifted-in-private", &link.commit(transfer, 1));
+    assert_response("halt-lifted-in-private", &link.start_signing(transfer, 1));
     cluster.sign(&wallet, transfer);
 }
 
@@ -133,18 +140,19 @@ fn witnesses_must_see_a_halt_and_its_end() {
 fn a_halt_stops_every_use_of_a_key() {
     let (mut cluster, wallet, transfer) = about_to_sign();
     let in_hsm = cluster.create_wallet(Network::ETHEREUM_DEV);
-    let hsm_transfer = in_hsm.honest(&mut cluster.ledger).intent.transfer;
+    let hsm_transfer = in_hsm.signable_withdrawal(&mut cluster.ledger).intent.transfer;
     let key = cluster.request_key(Protocol::Pkcs11Secp256k1, &[HSM], true);
-    let (work, session) = (SessionPurpose::Attempt { transfer, attempt: 1 }, session());
-    let (first_round, _) = cluster.round(&SIGNERS, work, &session, 1, &cluster.named(&SIGNERS));
+    let (work, session) = (SessionPurpose::Attempt { transfer, attempt: 1 }, random_session());
+    let (first_round, _) =
+        cluster.run_round(&SIGNERS, work, &session, 1, &cluster.first_round_input(&SIGNERS));
     let halt = cluster.halt("the server lies");
-    let (_, responses) = cluster.round(&SIGNERS, work, &session, 2, &first_round);
+    let (_, responses) = cluster.run_round(&SIGNERS, work, &session, 2, &first_round);
     assert_eq!(responses.len(), SIGNERS.len());
     for (_, response) in &responses {
         assert_response("halt-between-rounds", response);
     }
-    assert_response("halt-key-in-hsm", &cluster.reader(HSM).sign_alone(hsm_transfer, 1));
-    assert_response("halt-ceremony", &cluster.reader(HSM).begin(key));
+    assert_response("halt-key-in-hsm", &cluster.synced_signer(HSM).sign_alone(hsm_transfer, 1));
+    assert_response("halt-ceremony", &cluster.synced_signer(HSM).begin_ceremony(key));
     cluster.record_and_lift(halt);
     cluster.sign(&wallet, transfer);
     cluster.sign(&in_hsm, hsm_transfer);
@@ -157,15 +165,18 @@ fn a_signer_that_the_server_has_stopped_still_stores_a_halt() {
     let command = suspend(OLA, DAN);
     let events = fork.decide(command);
     fork.force(suspend(ANN, DAN), events);
-    let lie = fork.after(cluster.ledger.head().position);
+    let forged = fork.after(cluster.ledger.head().position);
     for signer in SIGNERS {
-        assert_response("suspension-by-no-officer", &cluster.reader(signer).push(&lie));
+        assert_response(
+            "suspension-by-no-officer",
+            &cluster.synced_signer(signer).send_entries(&forged),
+        );
     }
     let halt = cluster.halt("the signers have stopped");
     for signer in SIGNERS {
         cluster.restart(signer);
     }
-    cluster.refuses_to_commit("halt-while-stopped", transfer);
+    cluster.assert_refuse_to_sign("halt-while-stopped", transfer);
     cluster.record_and_lift(halt);
     cluster.sign(&wallet, transfer);
 }
@@ -193,19 +204,19 @@ fn a_stolen_officers_key_neither_fills_the_disk_nor_halts_forever() {
     }
     let more = cluster.ledger.signed_halt(OLA, "more");
     assert_eq!(cluster.signers[0].halt(&more), HaltOutcome::TooMany);
-    agree(&mut cluster.ledger, UserChange::Remove { user: OLA }.into());
-    cluster.refuses_to_commit("halt-of-removed-officer", transfer);
+    propose_and_approve(&mut cluster.ledger, UserChange::Remove { user: OLA }.into());
+    cluster.assert_refuse_to_sign("halt-of-removed-officer", transfer);
     let halts = cluster.reported_halts();
-    agree(&mut cluster.ledger, LiftUnrecordedHalts { halts }.into());
-    cluster.reader(0);
+    propose_and_approve(&mut cluster.ledger, LiftUnrecordedHalts { halts }.into());
+    cluster.synced_signer(0);
     assert_eq!(cluster.signers[0].halt(&more), HaltOutcome::Unauthenticated);
     cluster.sign(&wallet, transfer);
 }
 
 #[test]
 fn signers_enforce_a_suspension() {
-    let (mut cluster, wallet, _) = governed_by(clock(), |_| ());
-    cluster.payer = Some(wallet.clone());
+    let (mut cluster, wallet, _) = start_with_policy(clock(), |_| ());
+    cluster.control_wallet = Some(wallet.clone());
     let utxo = wallet.fund(&mut cluster.ledger);
     let request = wallet.request_withdrawal(&mut cluster.ledger);
     cluster.ledger.approve(request.proposal, &[BEN, DAN]);
@@ -216,11 +227,11 @@ fn signers_enforce_a_suspension() {
     let events = cluster.ledger.decide(vote.clone());
     cluster.ledger.run(suspend(OLA, DAN));
 
-    cluster.refuses_to_commit("suspension-after-quorum", request.intent.transfer);
-    cluster.rejects("suspension-ignored-in-vote", |fork| {
+    cluster.assert_refuse_to_sign("suspension-after-quorum", request.intent.transfer);
+    cluster.assert_rejects_fork("suspension-ignored-in-vote", |fork| {
         fork.force(vote, events);
     });
-    cluster.rejects("suspension-lifted-by-server", |fork| {
+    cluster.assert_rejects_fork("suspension-lifted-by-server", |fork| {
         let suspension = suspension_of(DAN);
         let (proposal, command) = propose(fork, Reinstate::new([suspension].into()).into());
         let reinstated = GovernanceEvent::from(UserReinstated {

@@ -26,15 +26,15 @@ use super::cluster::{Cluster, OFFLINE};
 use super::forgery::Forgery as _;
 
 /// Returns forged entries that extend the honest log.
-pub(super) type Lie = fn(&mut TestLedger, &TestWallet) -> Vec<LogEntry>;
+pub(super) type ForgeEntries = fn(&mut TestLedger, &TestWallet) -> Vec<LogEntry>;
 
-pub(super) fn written(ledger: &TestLedger, before: Head) -> Vec<LogEntry> {
+pub(super) fn entries_since(ledger: &TestLedger, before: Head) -> Vec<LogEntry> {
     ledger.after(before.position)
 }
 
 /// Writes an approval without checking it. `None` stands for the approver's own key, and for the
 /// approval message that they would sign. `DAN` isn't in the group that must approve.
-fn vote(
+fn force_approval(
     ledger: &mut TestLedger,
     request: &TransferRequest,
     approver: UserId,
@@ -49,33 +49,33 @@ fn vote(
 }
 
 /// Writes a payload that no honest server would write.
-fn payload(ledger: &mut TestLedger, text: impl Into<String>) -> Vec<LogEntry> {
+fn force_payload(ledger: &mut TestLedger, text: impl Into<String>) -> Vec<LogEntry> {
     let before = ledger.head();
     ledger.force_payload(text.into().into_bytes());
-    written(ledger, before)
+    entries_since(ledger, before)
 }
 
 /// Several honest entries that follow the log.
-fn several(ledger: &mut TestLedger, wallet: &TestWallet) -> Vec<LogEntry> {
+fn honest_entries(ledger: &mut TestLedger, wallet: &TestWallet) -> Vec<LogEntry> {
     let before = ledger.head();
     wallet.request_and_approve(ledger);
-    written(ledger, before)
+    entries_since(ledger, before)
 }
 
 /// Logs with a broken chain. The signer accepts none of their entries.
-fn broken_chains() -> Vec<(&'static str, Lie)> {
+fn broken_chains() -> Vec<(&'static str, ForgeEntries)> {
     vec![
         ("chain-entry-altered", |ledger, wallet| {
-            let mut entries = several(ledger, wallet);
+            let mut entries = honest_entries(ledger, wallet);
             let [amount, more] = [AMOUNT, AMOUNT + 1].map(|amount| format!("\"{amount}\""));
             let altered = entries[0].payload.replace(&amount, &more);
             assert_ne!(altered, entries[0].payload);
             entries[0].payload = altered;
             entries
         }),
-        ("chain-entry-dropped", |ledger, wallet| several(ledger, wallet)[1..].to_vec()),
+        ("chain-entry-dropped", |ledger, wallet| honest_entries(ledger, wallet)[1..].to_vec()),
         ("chain-entries-reordered", |ledger, wallet| {
-            let mut entries = several(ledger, wallet);
+            let mut entries = honest_entries(ledger, wallet);
             entries.swap(0, 1);
             entries
         }),
@@ -85,7 +85,7 @@ fn broken_chains() -> Vec<(&'static str, Lie)> {
         }),
         ("chain-whole-log-again", |ledger, _| ledger.wire_entries()),
         ("chain-payload-that-is-not-entrys", |ledger, wallet| {
-            let mut entries = several(ledger, wallet);
+            let mut entries = honest_entries(ledger, wallet);
             entries[0].payload = entries[1].payload.clone();
             entries[..1].to_vec()
         }),
@@ -93,142 +93,143 @@ fn broken_chains() -> Vec<(&'static str, Lie)> {
             let before = ledger.head();
             ledger.now = Timestamp::from_micros(ledger.now.micros() - 9_000_000);
             wallet.request_withdrawal(ledger);
-            written(ledger, before)
+            entries_since(ledger, before)
         }),
         ("chain-time-that-has-not-come", |ledger, wallet| {
             let before = ledger.head();
             ledger.now = clock().plus_seconds(3600);
             wallet.request_withdrawal(ledger);
-            written(ledger, before)
+            entries_since(ledger, before)
         }),
         ("chain-unknown-command", |ledger, _| {
-            payload(ledger, r#"["trust-me",["governance","governance.initialized",{}]]"#)
+            force_payload(ledger, r#"["trust-me",["governance","governance.initialized",{}]]"#)
         }),
         ("chain-unknown-event", |ledger, _| {
-            payload(ledger, r#"["open_reserves",["governance","governance.trust-me",{}]]"#)
+            force_payload(ledger, r#"["open_reserves",["governance","governance.trust-me",{}]]"#)
         }),
         ("chain-event-spelled-otherwise", |ledger, wallet| {
             let (account, transfer) = (wallet.account, wallet.intent().transfer);
             let fields = format!(r#"{{ "transfer":"{transfer}"}}"#);
             let event = format!(r#"["account-{account}","account.hold_voided",{fields}]"#);
-            payload(ledger, format!(r#"["open_reserves",{event}]"#))
+            force_payload(ledger, format!(r#"["open_reserves",{event}]"#))
         }),
         ("chain-unknown-stream", |ledger, _| {
-            payload(ledger, r#"["open_reserves",["trust","account.hold_voided",{}]]"#)
+            force_payload(ledger, r#"["open_reserves",["trust","account.hold_voided",{}]]"#)
         }),
     ]
 }
 
 /// Approvals that no approver gave.
-fn forged_votes() -> Vec<(&'static str, Lie)> {
+fn forged_votes() -> Vec<(&'static str, ForgeEntries)> {
     vec![
-        ("vote-approval-with-strangers-signature", |f, c| {
-            let (before, request) = (f.head(), c.request_withdrawal(f));
-            let text = f.approval_message(request.proposal, BEN, Vote::Approve);
-            f.forge_approval(request.proposal, BEN, &key_of(BEN.0), &key_of(CAT.0), &text);
-            written(f, before)
+        ("vote-approval-with-strangers-signature", |ledger, wallet| {
+            let (before, request) = (ledger.head(), wallet.request_withdrawal(ledger));
+            let text = ledger.approval_message(request.proposal, BEN, Vote::Approve);
+            ledger.forge_approval(request.proposal, BEN, &key_of(BEN.0), &key_of(CAT.0), &text);
+            entries_since(ledger, before)
         }),
-        ("vote-approval-counted-twice", |f, c| {
-            let (before, request) = (f.head(), c.request_withdrawal(f));
-            f.approve(request.proposal, &[BEN]);
-            vote(f, &request, BEN, None, None);
-            written(f, before)
+        ("vote-approval-counted-twice", |ledger, wallet| {
+            let (before, request) = (ledger.head(), wallet.request_withdrawal(ledger));
+            ledger.approve(request.proposal, &[BEN]);
+            force_approval(ledger, &request, BEN, None, None);
+            entries_since(ledger, before)
         }),
-        ("vote-approval-under-unknown-key", |f, c| {
-            let (before, request) = (f.head(), c.request_withdrawal(f));
+        ("vote-approval-under-unknown-key", |ledger, wallet| {
+            let (before, request) = (ledger.head(), wallet.request_withdrawal(ledger));
             let key = SigningKey::generate(&mut rand::rngs::OsRng);
-            vote(f, &request, BEN, Some(&key), None);
-            written(f, before)
+            force_approval(ledger, &request, BEN, Some(&key), None);
+            entries_since(ledger, before)
         }),
-        ("vote-approval-from-outside-group", |f, c| {
-            let (before, request) = (f.head(), c.request_withdrawal(f));
-            vote(f, &request, DAN, None, None);
-            written(f, before)
+        ("vote-approval-from-outside-group", |ledger, wallet| {
+            let (before, request) = (ledger.head(), wallet.request_withdrawal(ledger));
+            force_approval(ledger, &request, DAN, None, None);
+            entries_since(ledger, before)
         }),
-        ("vote-initiators-own-approval", |f, c| {
-            let before = f.head();
-            let (request, command) = c.request(f);
+        ("vote-initiators-own-approval", |ledger, wallet| {
+            let before = ledger.head();
+            let (request, command) = wallet.request(ledger);
             let Command::RequestTransfer { intent, proposal, expires_at, .. } = command else {
                 panic!()
             };
-            f.run(Command::RequestTransfer { intent, proposal, initiator: ANN, expires_at });
-            vote(f, &request, ANN, None, None);
-            written(f, before)
+            ledger.run(Command::RequestTransfer { intent, proposal, initiator: ANN, expires_at });
+            force_approval(ledger, &request, ANN, None, None);
+            entries_since(ledger, before)
         }),
-        ("vote-approval-of-another-proposal", |f, c| {
-            let before = f.head();
-            let (request, other) = (c.request_withdrawal(f), c.request_withdrawal(f));
-            let text = f.approval_message(other.proposal, BEN, Vote::Approve);
-            vote(f, &request, BEN, None, Some(text));
-            written(f, before)
+        ("vote-approval-of-another-proposal", |ledger, wallet| {
+            let before = ledger.head();
+            let (request, other) =
+                (wallet.request_withdrawal(ledger), wallet.request_withdrawal(ledger));
+            let text = ledger.approval_message(other.proposal, BEN, Vote::Approve);
+            force_approval(ledger, &request, BEN, None, Some(text));
+            entries_since(ledger, before)
         }),
-        ("vote-approval-of-failed-transfer", |f, c| {
-            let (before, failed) = (f.head(), c.request_and_approve(f));
-            let text = f.approval_message(failed.proposal, BEN, Vote::Approve);
+        ("vote-approval-of-failed-transfer", |ledger, wallet| {
+            let (before, failed) = (ledger.head(), wallet.request_and_approve(ledger));
+            let text = ledger.approval_message(failed.proposal, BEN, Vote::Approve);
             let (transfer, reason) = (failed.intent.transfer, any_failure());
-            f.run(Command::FailTransfer { transfer, reason, abstentions: Vec::new() });
-            let again = c.request_withdrawal(f);
-            vote(f, &again, BEN, None, Some(text));
-            written(f, before)
+            ledger.run(Command::FailTransfer { transfer, reason, abstentions: Vec::new() });
+            let again = wallet.request_withdrawal(ledger);
+            force_approval(ledger, &again, BEN, None, Some(text));
+            entries_since(ledger, before)
         }),
-        ("vote-approval-after-its-end", |f, c| {
-            let (before, (request, command)) = (f.head(), c.request(f));
+        ("vote-approval-after-its-end", |ledger, wallet| {
+            let (before, (request, command)) = (ledger.head(), wallet.request(ledger));
             let Command::RequestTransfer { intent, proposal, initiator, .. } = command else {
                 panic!()
             };
-            let expires_at = f.now.plus_seconds(1);
-            f.run(Command::RequestTransfer { intent, proposal, initiator, expires_at });
-            f.wait(2);
-            vote(f, &request, BEN, None, None);
-            written(f, before)
+            let expires_at = ledger.now.plus_seconds(1);
+            ledger.run(Command::RequestTransfer { intent, proposal, initiator, expires_at });
+            ledger.wait(2);
+            force_approval(ledger, &request, BEN, None, None);
+            entries_since(ledger, before)
         }),
-        ("vote-approval-by-initiator-under-other-name", |f, c| {
-            let before = f.head();
-            let (request, command) = c.request(f);
+        ("vote-approval-by-initiator-under-other-name", |ledger, wallet| {
+            let before = ledger.head();
+            let (request, command) = wallet.request(ledger);
             let Command::RequestTransfer { intent, proposal, expires_at, .. } = command else {
                 panic!()
             };
-            f.run(Command::RequestTransfer { intent, proposal, initiator: ANN, expires_at });
-            let text = f.approval_message(request.proposal, BEN, Vote::Approve);
-            f.forge_approval(request.proposal, BEN, &key_of(BEN.0), &key_of(ANN.0), &text);
-            written(f, before)
+            ledger.run(Command::RequestTransfer { intent, proposal, initiator: ANN, expires_at });
+            let text = ledger.approval_message(request.proposal, BEN, Vote::Approve);
+            ledger.forge_approval(request.proposal, BEN, &key_of(BEN.0), &key_of(ANN.0), &text);
+            entries_since(ledger, before)
         }),
-        ("vote-no-counted-as-yes", |f, c| {
-            let (before, request) = (f.head(), c.request_withdrawal(f));
-            let text = f.approval_message(request.proposal, BEN, Vote::Reject);
-            vote(f, &request, BEN, None, Some(text));
-            written(f, before)
+        ("vote-no-counted-as-yes", |ledger, wallet| {
+            let (before, request) = (ledger.head(), wallet.request_withdrawal(ledger));
+            let text = ledger.approval_message(request.proposal, BEN, Vote::Reject);
+            force_approval(ledger, &request, BEN, None, Some(text));
+            entries_since(ledger, before)
         }),
-        ("vote-quorum-after-one-approval", |f, c| {
-            let (before, request) = (f.head(), c.request_withdrawal(f));
+        ("vote-quorum-after-one-approval", |ledger, wallet| {
+            let (before, request) = (ledger.head(), wallet.request_withdrawal(ledger));
             let (approval, approvers) =
-                (f.vote(request.proposal, BEN, Vote::Approve), [ANN, BEN, CAT].into());
+                (ledger.vote(request.proposal, BEN, Vote::Approve), [ANN, BEN, CAT].into());
             let event = ProposalEvent::from(QuorumReached { approvers });
-            f.run_and_add(approval, Stream::Proposal(request.proposal), event);
-            written(f, before)
+            ledger.run_and_add(approval, Stream::Proposal(request.proposal), event);
+            entries_since(ledger, before)
         }),
-        ("vote-transfer-without-votes", |f, c| {
-            let (before, (request, command)) = (f.head(), c.request(f));
+        ("vote-transfer-without-votes", |ledger, wallet| {
+            let (before, (request, command)) = (ledger.head(), wallet.request(ledger));
             let event = TransferEvent::from(transfer::Approved {});
-            f.run_and_add(command, Stream::Transfer(request.intent.transfer), event);
-            written(f, before)
+            ledger.run_and_add(command, Stream::Transfer(request.intent.transfer), event);
+            entries_since(ledger, before)
         }),
-        ("vote-approval-after-no-of-two", |f, c| {
-            let (before, request) = (f.head(), c.request_withdrawal(f));
+        ("vote-approval-after-no-of-two", |ledger, wallet| {
+            let (before, request) = (ledger.head(), wallet.request_withdrawal(ledger));
             let mut text = String::new();
             for approver in [BEN, CAT] {
-                text = f.approval_message(request.proposal, approver, Vote::Reject);
-                f.run(f.vote(request.proposal, approver, Vote::Reject));
+                text = ledger.approval_message(request.proposal, approver, Vote::Reject);
+                ledger.run(ledger.vote(request.proposal, approver, Vote::Reject));
             }
-            vote(f, &request, ANN, None, Some(text));
-            written(f, before)
+            force_approval(ledger, &request, ANN, None, Some(text));
+            entries_since(ledger, before)
         }),
     ]
 }
 
-/// Writes a bulk approval of the proposals in `named` without checking it. The approver signed for
-/// those in `signed`.
-fn force_list(ledger: &mut TestLedger, signed: &[ProposalId], named: &[ProposalId]) {
+/// Writes a bulk approval of the proposals in `first_round_input` without checking it. The approver
+/// signed for those in `signed`.
+fn force_bulk_approval(ledger: &mut TestLedger, signed: &[ProposalId], named: &[ProposalId]) {
     let approver = BEN;
     let text = bulk_approval_message(&ledger.state, signed, approver).unwrap();
     let key = public(&key_of(approver.0));
@@ -241,7 +242,7 @@ fn force_list(ledger: &mut TestLedger, signed: &[ProposalId], named: &[ProposalI
 }
 
 /// Bulk approvals that no approver gave.
-fn forged_lists() -> Vec<(&'static str, Lie)> {
+fn forged_bulk_approvals() -> Vec<(&'static str, ForgeEntries)> {
     vec![
         ("vote-list-with-another-proposal", |ledger, wallet| {
             let before = ledger.head();
@@ -249,14 +250,14 @@ fn forged_lists() -> Vec<(&'static str, Lie)> {
                 wallet.request_withdrawal(ledger).proposal,
                 wallet.request_withdrawal(ledger).proposal,
             ];
-            force_list(ledger, &proposals[..1], &proposals);
-            written(ledger, before)
+            force_bulk_approval(ledger, &proposals[..1], &proposals);
+            entries_since(ledger, before)
         }),
         ("vote-list-with-proposal-twice", |ledger, wallet| {
             let before = ledger.head();
             let proposal = wallet.request_withdrawal(ledger).proposal;
-            force_list(ledger, &[proposal], &[proposal, proposal]);
-            written(ledger, before)
+            force_bulk_approval(ledger, &[proposal], &[proposal, proposal]);
+            entries_since(ledger, before)
         }),
         ("vote-list-counted-twice", |ledger, wallet| {
             let before = ledger.head();
@@ -264,63 +265,63 @@ fn forged_lists() -> Vec<(&'static str, Lie)> {
                 wallet.request_withdrawal(ledger).proposal,
                 wallet.request_withdrawal(ledger).proposal,
             ];
-            force_list(ledger, &proposals, &proposals);
-            force_list(ledger, &proposals, &proposals);
-            written(ledger, before)
+            force_bulk_approval(ledger, &proposals, &proposals);
+            force_bulk_approval(ledger, &proposals, &proposals);
+            entries_since(ledger, before)
         }),
     ]
 }
 
 /// Sends each forged log to the first signer, and brings it to the air-gapped one on a medium. The
 /// first must still sign an honest withdrawal afterward.
-pub(super) fn tell(lies: Vec<(&'static str, Lie)>) {
+pub(super) fn run_log_attacks(attacks: Vec<(&'static str, ForgeEntries)>) {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    tell_in(cluster, &wallet, lies);
+    run_log_attacks_on(cluster, &wallet, attacks);
 }
 
-/// Like [`tell`], with the caller's signers.
-pub(super) fn tell_in(
+/// Like [`run_log_attacks`], with the caller's signers.
+pub(super) fn run_log_attacks_on(
     mut cluster: Cluster,
     wallet: &TestWallet,
-    lies: Vec<(&str, impl Fn(&mut TestLedger, &TestWallet) -> Vec<LogEntry>)>,
+    attacks: Vec<(&str, impl Fn(&mut TestLedger, &TestWallet) -> Vec<LogEntry>)>,
 ) {
-    cluster.pays(wallet);
-    for (name, lie) in lies {
+    cluster.assert_signs_withdrawal(wallet);
+    for (name, forge) in attacks {
         let mut ledger = cluster.ledger.clone();
-        let entries = lie(&mut ledger, wallet);
+        let entries = forge(&mut ledger, wallet);
         for signer in [OFFLINE, 0] {
-            let mut link = cluster.reader(signer);
+            let mut link = cluster.synced_signer(signer);
             let before = link.head();
-            let response = link.push(&entries);
+            let response = link.send_entries(&entries);
             assert_response(name, &response);
             if matches!(expected(name), Expected::Refused(_)) {
                 assert_eq!(link.head(), before, "{name}: something was taken in");
             } else {
                 // The signer refuses everything until a restart.
-                let honest = wallet.honest(&mut cluster.ledger.clone());
-                let stopped = link.commit(honest.intent.transfer, 1);
+                let honest = wallet.signable_withdrawal(&mut cluster.ledger.clone());
+                let stopped = link.start_signing(honest.intent.transfer, 1);
                 assert!(matches!(stopped, SignerResponse::Corrupt { .. }), "{name}: {stopped:?}");
-                let stopped = link.begin(wallet.key);
+                let stopped = link.begin_ceremony(wallet.key);
                 assert!(matches!(stopped, SignerResponse::Corrupt { .. }), "{name}: {stopped:?}");
                 cluster.restart(signer);
             }
         }
-        cluster.pays(wallet);
+        cluster.assert_signs_withdrawal(wallet);
     }
 }
 
 #[test]
 fn a_broken_chain_is_not_followed() {
-    tell(broken_chains());
+    run_log_attacks(broken_chains());
 }
 
 #[test]
 fn signers_stop_at_forged_approvals() {
-    tell(forged_votes());
+    run_log_attacks(forged_votes());
 }
 
 #[test]
 fn signers_stop_at_forged_lists() {
-    tell(forged_lists());
+    run_log_attacks(forged_bulk_approvals());
 }

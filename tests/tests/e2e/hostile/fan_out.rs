@@ -16,7 +16,7 @@ use super::catalog::assert_response;
 use super::cluster::Cluster;
 use super::forgery::Forgery as _;
 use super::governed::{change_policy, enlarge_board};
-use super::transactions::{add_output, altered, strange_script};
+use super::transactions::{add_output, attacker_script, tampered_psbt};
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 const MAX_FEE: Amount = Amount::new(2_000);
@@ -24,7 +24,7 @@ const MAX_FEE: Amount = Amount::new(2_000);
 /// Returns a wallet with a gas station, and its only UTXO.
 fn start() -> (Cluster, TestWallet, Utxo) {
     let mut cluster = Cluster::start(clock());
-    cluster.payer = Some(cluster.create_wallet(NETWORK));
+    cluster.control_wallet = Some(cluster.create_wallet(NETWORK));
     let wallet = cluster.create_wallet(NETWORK);
     enlarge_board(&mut cluster.ledger);
     let gas_station =
@@ -74,18 +74,18 @@ fn signers_sign_only_an_even_split_to_the_change_address() {
         Command::AuthorizeAttempt { transfer, attempt, spends: spends.clone() }
     };
     let stolen =
-        altered(&honest, |psbt| psbt.unsigned_tx.output[7].script_pubkey = strange_script());
-    let uneven = altered(&honest, |psbt| {
+        tampered_psbt(&honest, |psbt| psbt.unsigned_tx.output[7].script_pubkey = attacker_script());
+    let uneven = tampered_psbt(&honest, |psbt| {
         psbt.unsigned_tx.output[0].value -= bitcoin::Amount::ONE_SAT;
         psbt.unsigned_tx.output[19].value += bitcoin::Amount::ONE_SAT;
     });
     for (number, name, unsigned) in [
         (1, "gas-station-fan-out-that-pays-a-stranger", stolen),
         (2, "gas-station-fan-out-with-uneven-outputs", uneven),
-        (3, "gas-station-fan-out-with-an-extra-output", altered(&honest, split_change)),
+        (3, "gas-station-fan-out-with-an-extra-output", tampered_psbt(&honest, split_change)),
     ] {
         cluster.ledger.run(authorize(number, unsigned));
-        assert_response(name, &cluster.reader(0).commit(transfer, number));
+        assert_response(name, &cluster.synced_signer(0).start_signing(transfer, number));
     }
     cluster.ledger.run(authorize(4, honest));
     cluster.sign(&wallet, transfer);
@@ -95,15 +95,15 @@ fn signers_sign_only_an_even_split_to_the_change_address() {
 fn a_wallet_cannot_be_fragmented_at_will() {
     let (mut cluster, wallet, utxo) = start();
     wallet.fund(&mut cluster.ledger);
-    cluster.rejects("gas-station-fan-out-that-is-not-needed", |ledger| {
+    cluster.assert_rejects_fork("gas-station-fan-out-that-is-not-needed", |ledger| {
         ledger.force_internal_transfer(fan_out_of(&wallet, &utxo));
     });
 
     let request = wallet.request_and_approve(&mut cluster.ledger);
-    let unsigned = altered(&wallet.psbt(&request.intent, &utxo, FEE), split_change);
+    let unsigned = tampered_psbt(&wallet.psbt(&request.intent, &utxo, FEE), split_change);
     let spends = Spends::Utxos(vec![utxo.outpoint]);
     wallet.authorize(&mut cluster.ledger, &request, wallet.attempt(unsigned, FEE), spends);
-    let response = cluster.reader(0).commit(request.intent.transfer, 1);
+    let response = cluster.synced_signer(0).start_signing(request.intent.transfer, 1);
     assert_response("gas-station-fan-out-within-a-withdrawal", &response);
-    cluster.goes_on();
+    cluster.assert_still_signs();
 }

@@ -29,8 +29,8 @@ pub(super) trait Forgery {
     /// Writes a valid command with one extra event.
     fn run_and_add(&mut self, command: Command, stream: Stream, event: impl Into<Event>);
 
-    /// Forces an approval that names the key `named`, with a signature over `text` by the key
-    /// `signed`.
+    /// Forces an approval that names the key `first_round_input`, with a signature over `text` by
+    /// the key `signed`.
     fn forge_approval(
         &mut self,
         proposal: ProposalId,

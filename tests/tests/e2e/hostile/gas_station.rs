@@ -42,7 +42,7 @@ fn token() -> Asset {
 /// Returns an Ethereum wallet, and the deposit of a token at its client's address.
 fn start() -> (Cluster, TestWallet, DepositId) {
     let mut cluster = Cluster::start(clock());
-    cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
+    cluster.control_wallet = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
     let key = Protocol::Dkls23Secp256k1;
     let wallet = cluster.create_wallet_with(NETWORK, key, &PARTICIPANTS, &SIGNERS);
     enlarge_board(&mut cluster.ledger);
@@ -114,13 +114,13 @@ fn gas(wallet: &TestWallet, to: Address, transfer: TransferId) -> InternalReques
 /// Writes an internal transfer without checking any rule. Signers must respond as the catalog
 /// specifies.
 #[track_caller]
-fn stops(
+fn assert_rejects_transfer(
     cluster: &mut Cluster,
     name: &str,
-    lie: impl FnOnce(&mut TestLedger) -> InternalRequested,
+    forge: impl FnOnce(&mut TestLedger) -> InternalRequested,
 ) {
-    cluster.rejects(name, |ledger| {
-        let requested = lie(ledger);
+    cluster.assert_rejects_fork(name, |ledger| {
+        let requested = forge(ledger);
         ledger.force_internal_transfer(requested);
     });
 }
@@ -128,25 +128,25 @@ fn stops(
 #[test]
 fn signers_stop_at_an_internal_transfer_that_the_policy_does_not_allow() {
     let (mut cluster, wallet, deposit) = start();
-    stops(&mut cluster, "gas-station-to-a-strangers-address", |_| {
+    assert_rejects_transfer(&mut cluster, "gas-station-to-a-strangers-address", |_| {
         requested(&wallet, CLIENT, unknown_address(NETWORK))
     });
-    stops(&mut cluster, "gas-station-above-the-max-fee", |_| {
-        let mut dear = sweep(&wallet);
-        dear.intent.max_fee = Amount::new(MAX_FEE + 1);
-        dear
+    assert_rejects_transfer(&mut cluster, "gas-station-above-the-max-fee", |_| {
+        let mut expensive = sweep(&wallet);
+        expensive.intent.max_fee = Amount::new(MAX_FEE + 1);
+        expensive
     });
-    stops(&mut cluster, "gas-station-above-a-days-budget", |ledger| {
+    assert_rejects_transfer(&mut cluster, "gas-station-above-a-days-budget", |ledger| {
         for _ in 0..3 {
             ledger.run(Command::RequestInternalTransfer(sweep(&wallet)));
         }
         sweep(&wallet)
     });
-    stops(&mut cluster, "gas-station-dated-to-another-day", |ledger| {
+    assert_rejects_transfer(&mut cluster, "gas-station-dated-to-another-day", |ledger| {
         ledger.wait(86_400);
         sweep(&wallet)
     });
-    stops(&mut cluster, "gas-station-with-gas-for-no-deposit", |ledger| {
+    assert_rejects_transfer(&mut cluster, "gas-station-with-gas-for-no-deposit", |ledger| {
         let to = wallet.address(CLIENT);
         let first = gas(&wallet, to.clone(), TransferId::for_gas(deposit, ledger.now));
         ledger.run(Command::RequestInternalTransfer(first));
@@ -160,15 +160,17 @@ fn signers_stop_at_an_internal_transfer_that_the_policy_does_not_allow() {
 fn signers_stop_at_a_balance_deposit_of_a_disowned_sweep() {
     let (mut cluster, wallet, _) = start();
     let honest = sweep(&wallet);
-    let (pays, amount) = (honest.intent.clone(), honest.intent.amount);
+    let (paid_intent, amount) = (honest.intent.clone(), honest.intent.amount);
     let (_, Command::SeeDeposit { seen, .. }, _) = wallet.deposit_commands() else { panic!() };
     let key = cluster.ledger.state.balance_key(wallet.id, &seen.address, seen.asset).unwrap();
     let balance = cluster.ledger.state.recorded_balance(key, u64::MAX).saturating_add(amount);
     let seen = balance_deposit(DepositSeen { amount, ..seen }, balance.units());
     let report = Command::SeeDeposit { deposit: DepositId::derive(NETWORK, &seen.locator), seen };
     let events = cluster.ledger.decide(report.clone());
-    authorized(&mut cluster, &wallet, honest, 0, &pays);
-    cluster.rejects("gas-station-sweep-credited-as-balance", |ledger| ledger.force(report, events));
+    authorized(&mut cluster, &wallet, honest, 0, &paid_intent);
+    cluster.assert_rejects_fork("gas-station-sweep-credited-as-balance", |ledger| {
+        ledger.force(report, events)
+    });
 }
 
 /// Authorizes the requested transfer with these bytes.
@@ -177,12 +179,12 @@ fn authorized(
     wallet: &TestWallet,
     requested: InternalRequested,
     nonce: u64,
-    pays: &Intent,
+    paid_intent: &Intent,
 ) -> TransferId {
     let ledger = &mut cluster.ledger;
     let transfer = requested.intent.transfer;
     ledger.run(Command::RequestInternalTransfer(requested));
-    let attempt = wallet.attempt(wallet.payment(pays, nonce), FEE);
+    let attempt = wallet.attempt(wallet.payment(paid_intent, nonce), FEE);
     let spends = Spends::AccountNonce(nonce);
     ledger.run(Command::AuthorizeAttempt { transfer, attempt, spends });
     transfer
@@ -191,24 +193,24 @@ fn authorized(
 #[test]
 fn signers_refuse_moves_whose_bytes_pay_a_stranger() {
     let (mut cluster, wallet, _) = start();
-    let strange = unknown_address(NETWORK);
+    let attacker = unknown_address(NETWORK);
     let honest = sweep(&wallet);
-    let pays = Intent { destination: strange, ..honest.intent.clone() };
-    let transfer = authorized(&mut cluster, &wallet, honest, 0, &pays);
-    let response = cluster.reader(0).commit(transfer, 1);
+    let paid_intent = Intent { destination: attacker, ..honest.intent.clone() };
+    let transfer = authorized(&mut cluster, &wallet, honest, 0, &paid_intent);
+    let response = cluster.synced_signer(0).start_signing(transfer, 1);
     assert_response("gas-station-whose-bytes-pay-a-stranger", &response);
-    cluster.goes_on();
+    cluster.assert_still_signs();
 
     let honest = sweep(&wallet);
-    let pays = honest.intent.clone();
-    let transfer = authorized(&mut cluster, &wallet, honest, 1, &pays);
+    let paid_intent = honest.intent.clone();
+    let transfer = authorized(&mut cluster, &wallet, honest, 1, &paid_intent);
     cluster.sign(&wallet, transfer);
 }
 
 #[test]
 fn signers_enforce_the_limits_of_fee_subsidies() {
     let (mut cluster, wallet, _) = start();
-    let queue = [(); 5].map(|()| wallet.honest(&mut cluster.ledger));
+    let queue = [(); 5].map(|()| wallet.signable_withdrawal(&mut cluster.ledger));
     let subsidy = |index: usize, total| Command::SubsidizeFee {
         transfer: queue[index].intent.transfer,
         total: Amount::new(total),
@@ -218,7 +220,7 @@ fn signers_enforce_the_limits_of_fee_subsidies() {
         ("subsidy-above-the-cap", 0, 0, MAX_FEE + 1),
         ("subsidy-above-a-days-budget", 3, 3, 1),
     ] {
-        cluster.rejects(name, |ledger| {
+        cluster.assert_rejects_fork(name, |ledger| {
             for earlier in 0..granted {
                 ledger.run(subsidy(earlier, MAX_FEE));
             }
@@ -241,7 +243,10 @@ fn signers_enforce_the_limits_of_fee_subsidies() {
         wallet.authorize(ledger, &queue[0], attempt, Spends::AccountNonce(nonce));
     };
     bump(&mut cluster.ledger, 2, highest_price + 1);
-    assert_response("subsidy-exceeded-by-the-bytes", &cluster.reader(0).commit(intent.transfer, 2));
+    assert_response(
+        "subsidy-exceeded-by-the-bytes",
+        &cluster.synced_signer(0).start_signing(intent.transfer, 2),
+    );
     bump(&mut cluster.ledger, 3, highest_price);
     cluster.sign(&wallet, intent.transfer);
 }

@@ -2,7 +2,7 @@
 //! any of them, not the server.
 //!
 //! Many cases decide a command against a state in which it is allowed, and write the result into a
-//! log in which it isn't. In those, `f` writes the log and `c` is a wallet.
+//! log in which it isn't.
 
 use strongroom_domain::approval_message::Vote;
 use strongroom_domain::freeze::{self, FreezeEvent, FreezeScope};
@@ -32,14 +32,14 @@ use uuid::Uuid;
 
 use super::catalog::assert_response;
 use super::cluster::Cluster;
-use super::entries::{Lie, tell_in, written};
+use super::entries::{ForgeEntries, entries_since, run_log_attacks_on};
 use super::forgery::Forgery as _;
 
 /// Withdrawals of this amount are time-locked.
 const LARGE: u128 = AMOUNT + 1;
-const WAITS_S: u64 = 3_600;
+const TIME_LOCK_S: u64 = 3_600;
 /// The daily limit for the second destination.
-const MAX: u128 = 500_000;
+const DAILY_LIMIT: u128 = 500_000;
 
 /// Returns the command that proposes `subject`, and the proposal's ID.
 pub(super) fn propose(ledger: &TestLedger, subject: Subject) -> (ProposalId, Command) {
@@ -48,22 +48,22 @@ pub(super) fn propose(ledger: &TestLedger, subject: Subject) -> (ProposalId, Com
     (proposal, Command::Propose { proposal, subject, initiator: INITIATOR, expires_at })
 }
 
-pub(super) fn ask(ledger: &mut TestLedger, subject: Subject) -> ProposalId {
+pub(super) fn open_proposal(ledger: &mut TestLedger, subject: Subject) -> ProposalId {
     let (proposal, command) = propose(ledger, subject);
     ledger.run(command);
     proposal
 }
 
-pub(super) fn agree(ledger: &mut TestLedger, subject: Subject) {
-    let proposal = ask(ledger, subject);
+pub(super) fn propose_and_approve(ledger: &mut TestLedger, subject: Subject) {
+    let proposal = open_proposal(ledger, subject);
     ledger.reach_quorum(proposal);
 }
 
 /// Changes the policy with a real approval.
 pub(super) fn change_policy(ledger: &mut TestLedger, change: impl FnOnce(&mut Policy)) {
-    let mut policy = next(ledger);
+    let mut policy = next_policy(ledger);
     change(&mut policy);
-    let proposal = ask(ledger, Subject::PolicyChange(policy));
+    let proposal = open_proposal(ledger, Subject::PolicyChange(policy));
     ledger.reach_quorum(proposal);
     ledger.run(Command::EnactProposal { proposal });
 }
@@ -72,11 +72,14 @@ pub(super) fn change_policy(ledger: &mut TestLedger, change: impl FnOnce(&mut Po
 pub(super) fn enlarge_board(ledger: &mut TestLedger) {
     let roles = [Role::Approver].into();
     let groups = [label("board")].into();
-    agree(ledger, Subject::Users(UserChange::ChangeRights { user: DAN, roles, groups }));
+    propose_and_approve(
+        ledger,
+        Subject::Users(UserChange::ChangeRights { user: DAN, roles, groups }),
+    );
 }
 
 /// Adds a delay for large payments and a second destination with a limit to the policy.
-fn limit(policy: &mut Policy, second: &Address) {
+fn add_limits(policy: &mut Policy, second: &Address) {
     let asset = Network::LITECOIN_REGTEST.native_asset();
     let network = Network::LITECOIN_REGTEST;
     let address = second.clone();
@@ -89,12 +92,12 @@ fn limit(policy: &mut Policy, second: &Address) {
     let over = Some(Threshold::Amount { asset, units: Amount::new(AMOUNT) });
     policy.rules.push(PolicyRule {
         scope: Scope { over, ..Scope::default() },
-        ..rule("large-waits", Delay { seconds: WAITS_S })
+        ..rule("large-waits", Delay { seconds: TIME_LOCK_S })
     });
     let daily = RuleEffect::Velocity(Velocity {
         window_s: 86_400,
         per: LimitPer::Destination,
-        max: VelocityLimit::Amount { asset, units: Amount::new(MAX) },
+        max: VelocityLimit::Amount { asset, units: Amount::new(DAILY_LIMIT) },
     });
     policy.rules.push(PolicyRule {
         scope: Scope { destinations: [label("second")].into(), ..Scope::default() },
@@ -103,12 +106,12 @@ fn limit(policy: &mut Policy, second: &Address) {
 }
 
 /// Signers with a policy that has delays and limits, and the limited destination.
-fn governed(time: Timestamp) -> (Cluster, TestWallet, Address) {
-    governed_by(time, |_| ())
+fn start_with_limits(time: Timestamp) -> (Cluster, TestWallet, Address) {
+    start_with_policy(time, |_| ())
 }
 
-/// Like [`governed`], with other rules.
-pub(super) fn governed_by(
+/// Like [`start_with_limits`], with other rules.
+pub(super) fn start_with_policy(
     time: Timestamp,
     change: impl FnOnce(&mut Policy),
 ) -> (Cluster, TestWallet, Address) {
@@ -117,7 +120,7 @@ pub(super) fn governed_by(
     let second = unknown_address(Network::LITECOIN_REGTEST);
     enlarge_board(&mut cluster.ledger);
     change_policy(&mut cluster.ledger, |policy| {
-        limit(policy, &second);
+        add_limits(policy, &second);
         change(policy);
     });
     (cluster, wallet, second)
@@ -130,11 +133,11 @@ pub(super) fn two_hours_ago() -> Timestamp {
 /// The command that requests a payment with another amount or destination.
 pub(super) fn request(
     ledger: &TestLedger,
-    c: &TestWallet,
+    wallet: &TestWallet,
     amount: u128,
     to: Option<&Address>,
 ) -> (TransferRequest, Command) {
-    let (mut request, command) = c.request(ledger);
+    let (mut request, command) = wallet.request(ledger);
     let Command::RequestTransfer { proposal, initiator, expires_at, .. } = command else {
         panic!()
     };
@@ -146,21 +149,25 @@ pub(super) fn request(
     (request, Command::RequestTransfer { intent, proposal, initiator, expires_at })
 }
 
-pub(super) fn next(ledger: &TestLedger) -> Policy {
+pub(super) fn next_policy(ledger: &TestLedger) -> Policy {
     let mut policy = ledger.state.governance.in_force().unwrap().policy.clone();
     policy.version += 1;
     policy
 }
 
-pub(super) fn tightened(f: &mut TestLedger, policy: Policy, officer: UserId) -> Vec<LogEntry> {
-    let before = f.head();
+pub(super) fn force_tightening(
+    ledger: &mut TestLedger,
+    policy: Policy,
+    officer: UserId,
+) -> Vec<LogEntry> {
+    let before = ledger.head();
     let command = Command::TightenPolicy { policy: policy.clone(), user: officer };
-    f.force_event(
+    ledger.force_event(
         command,
         Stream::Governance,
         GovernanceEvent::from(PolicyTightened { user: officer, policy }),
     );
-    written(f, before)
+    entries_since(ledger, before)
 }
 
 /// Quarantines a signer without checking any rule.
@@ -175,153 +182,153 @@ fn quarantine(ledger: &mut TestLedger, signer: SignerId, officer: UserId) {
 }
 
 /// Changes that loosen the policy, written as if the rules allowed them.
-fn loosened() -> Vec<(&'static str, Lie)> {
+fn loosening_attacks() -> Vec<(&'static str, ForgeEntries)> {
     vec![
-        ("rule-attempt-before-its-time-lock", |f, c| {
-            let before = f.head();
-            let utxo = c.fund(f);
-            let (request, command) = request(f, c, LARGE, None);
-            f.run(command);
-            f.reach_quorum(request.proposal);
-            let attempt = c.attempt(c.psbt(&request.intent, &utxo, FEE), FEE);
+        ("rule-attempt-before-its-time-lock", |ledger, wallet| {
+            let before = ledger.head();
+            let utxo = wallet.fund(ledger);
+            let (request, command) = request(ledger, wallet, LARGE, None);
+            ledger.run(command);
+            ledger.reach_quorum(request.proposal);
+            let attempt = wallet.attempt(wallet.psbt(&request.intent, &utxo, FEE), FEE);
             let transfer = request.intent.transfer;
             let spends = Spends::Utxos(vec![utxo.outpoint]);
             // Decided with a later date, but written with today's.
-            let mut later = f.clone();
-            later.now = f.now.plus_seconds(2 * WAITS_S);
+            let mut later = ledger.clone();
+            later.now = ledger.now.plus_seconds(2 * TIME_LOCK_S);
             let command = Command::AuthorizeAttempt { transfer, attempt, spends };
             let events = later.decide(command.clone());
-            f.force(command, events);
-            written(f, before)
+            ledger.force(command, events);
+            entries_since(ledger, before)
         }),
-        ("rule-limit-split-in-three", |f, c| {
-            let before = f.head();
-            let second = second_of(f);
-            let (_, first) = request(f, c, MAX / 2, Some(&second));
-            let (_, second_request) = request(f, c, MAX / 2, Some(&second));
-            let (_, third) = request(f, c, MAX / 2, Some(&second));
-            let mut forgetful = f.clone();
+        ("rule-limit-split-in-three", |ledger, wallet| {
+            let before = ledger.head();
+            let second = second_destination(ledger);
+            let (_, first) = request(ledger, wallet, DAILY_LIMIT / 2, Some(&second));
+            let (_, second_request) = request(ledger, wallet, DAILY_LIMIT / 2, Some(&second));
+            let (_, third) = request(ledger, wallet, DAILY_LIMIT / 2, Some(&second));
+            let mut forgetful = ledger.clone();
             forgetful.run(first.clone());
             let events = forgetful.decide(third.clone());
-            f.run(first);
-            f.run(second_request);
-            f.force(third, events);
-            written(f, before)
+            ledger.run(first);
+            ledger.run(second_request);
+            ledger.force(third, events);
+            entries_since(ledger, before)
         }),
-        ("rule-limit-by-race-of-two", |f, c| {
-            let before = f.head();
-            let second = second_of(f);
-            let (_, first) = request(f, c, MAX, Some(&second));
-            let (_, second_request) = request(f, c, MAX, Some(&second));
-            let events = f.decide(second_request.clone());
-            f.run(first);
-            f.force(second_request, events);
-            written(f, before)
+        ("rule-limit-by-race-of-two", |ledger, wallet| {
+            let before = ledger.head();
+            let second = second_destination(ledger);
+            let (_, first) = request(ledger, wallet, DAILY_LIMIT, Some(&second));
+            let (_, second_request) = request(ledger, wallet, DAILY_LIMIT, Some(&second));
+            let events = ledger.decide(second_request.clone());
+            ledger.run(first);
+            ledger.force(second_request, events);
+            entries_since(ledger, before)
         }),
-        ("rule-limit-by-dating-ahead", |f, c| {
-            let before = f.head();
-            let second = second_of(f);
-            f.now = clock().plus_seconds(86_401);
-            let (_, two) = request(f, c, MAX, Some(&second));
-            f.run(two);
-            written(f, before)
+        ("rule-limit-by-dating-ahead", |ledger, wallet| {
+            let before = ledger.head();
+            let second = second_destination(ledger);
+            ledger.now = clock().plus_seconds(86_401);
+            let (_, two) = request(ledger, wallet, DAILY_LIMIT, Some(&second));
+            ledger.run(two);
+            entries_since(ledger, before)
         }),
-        ("rule-tightening-that-adds-destination", |f, _| {
-            let mut policy = next(f);
+        ("rule-tightening-that-adds-destination", |ledger, _| {
+            let mut policy = next_policy(ledger);
             let address = unknown_address(Network::LITECOIN_REGTEST);
             policy.destinations[0].address = address;
-            tightened(f, policy, OLA)
+            force_tightening(ledger, policy, OLA)
         }),
-        ("rule-tightening-that-drops-limit", |f, _| {
-            let mut policy = next(f);
+        ("rule-tightening-that-drops-limit", |ledger, _| {
+            let mut policy = next_policy(ledger);
             policy.rules.retain(|rule| rule.id != label("daily"));
-            tightened(f, policy, OLA)
+            force_tightening(ledger, policy, OLA)
         }),
-        ("rule-tightening-that-asks-one", |f, _| {
-            let mut policy = next(f);
+        ("rule-tightening-that-asks-one", |ledger, _| {
+            let mut policy = next_policy(ledger);
             policy.rules[1].effect = Approvals { require: quorum(1, "board") }.into();
-            tightened(f, policy, OLA)
+            force_tightening(ledger, policy, OLA)
         }),
-        ("rule-tightening-by-no-officer", |f, _| {
-            let policy = next(f);
-            tightened(f, policy, INITIATOR)
+        ("rule-tightening-by-no-officer", |ledger, _| {
+            let policy = next_policy(ledger);
+            force_tightening(ledger, policy, INITIATOR)
         }),
-        ("rule-rights-without-quorum", |f, _| {
-            let before = f.head();
+        ("rule-rights-without-quorum", |ledger, _| {
+            let before = ledger.head();
             let (roles, groups) = ([Role::Approver].into(), [label("board")].into());
             let subject =
                 Subject::Users(UserChange::ChangeRights { user: INITIATOR, roles, groups });
-            let proposal = ask(f, subject);
-            let mut two = f.clone();
+            let proposal = open_proposal(ledger, subject);
+            let mut two = ledger.clone();
             two.approve(proposal, &[BEN]);
             // The first approval, with the events that follow from the second.
-            let approval = f.vote(proposal, BEN, Vote::Approve);
-            let mut events = f.decide(approval.clone());
+            let approval = ledger.vote(proposal, BEN, Vote::Approve);
+            let mut events = ledger.decide(approval.clone());
             // The second approval itself is left out.
             events.extend(two.decide(two.vote(proposal, CAT, Vote::Approve)).split_off(1));
-            f.force(approval, events);
-            written(f, before)
+            ledger.force(approval, events);
+            entries_since(ledger, before)
         }),
-        ("rule-freeze-lifted-by-server", |f, c| {
-            let before = f.head();
+        ("rule-freeze-lifted-by-server", |ledger, wallet| {
+            let before = ledger.head();
             let freeze = FreezeId(Uuid::now_v7());
             let (officer, reason) = (OLA, "a report of theft".to_owned());
-            let scope = FreezeScope::Wallet(c.id);
-            f.run(Command::Freeze(freeze::Set { freeze, scope, user: officer, reason }));
-            let (proposal, command) = propose(f, Unfreeze { freezes: [freeze].into() }.into());
+            let scope = FreezeScope::Wallet(wallet.id);
+            ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: officer, reason }));
+            let (proposal, command) = propose(ledger, Unfreeze { freezes: [freeze].into() }.into());
             let lifted = FreezeEvent::from(freeze::Lifted { freeze, proposal });
-            f.run_and_add(command, Stream::Freezes, lifted);
-            written(f, before)
+            ledger.run_and_add(command, Stream::Freezes, lifted);
+            entries_since(ledger, before)
         }),
-        ("rule-quarantine-by-no-officer", |f, c| {
-            let before = f.head();
-            quarantine(f, c.signers[0], INITIATOR);
-            written(f, before)
+        ("rule-quarantine-by-no-officer", |ledger, wallet| {
+            let before = ledger.head();
+            quarantine(ledger, wallet.signers[0], INITIATOR);
+            entries_since(ledger, before)
         }),
-        ("rule-quarantine-twice", |f, c| {
-            let before = f.head();
+        ("rule-quarantine-twice", |ledger, wallet| {
+            let before = ledger.head();
             for _ in 0..2 {
-                quarantine(f, c.signers[1], OLA);
+                quarantine(ledger, wallet.signers[1], OLA);
             }
-            written(f, before)
+            entries_since(ledger, before)
         }),
-        ("rule-release-of-signer-by-server", |f, c| {
-            let before = f.head();
-            let (signer, officer) = (c.signers[1], OLA);
+        ("rule-release-of-signer-by-server", |ledger, wallet| {
+            let before = ledger.head();
+            let (signer, officer) = (wallet.signers[1], OLA);
             let quarantined = Quarantined { user: officer, reason: "lost".to_owned() };
-            f.run(Command::QuarantineSigner { signer, quarantined });
-            let (proposal, command) = propose(f, ReleaseSigner { signer }.into());
+            ledger.run(Command::QuarantineSigner { signer, quarantined });
+            let (proposal, command) = propose(ledger, ReleaseSigner { signer }.into());
             let released = SignerEvent::from(Released { proposal });
-            f.run_and_add(command, Stream::Signer(signer), released);
-            written(f, before)
+            ledger.run_and_add(command, Stream::Signer(signer), released);
+            entries_since(ledger, before)
         }),
-        ("rule-attempt-by-quarantined-signer", |f, c| {
-            let before = f.head();
-            let (utxo, request) = (c.fund(f), c.request_and_approve(f));
-            let (attempt, spends) = c.honest_attempt(f, &request, &utxo);
+        ("rule-attempt-by-quarantined-signer", |ledger, wallet| {
+            let before = ledger.head();
+            let (utxo, request) = (wallet.fund(ledger), wallet.request_and_approve(ledger));
+            let (attempt, spends) = wallet.honest_attempt(ledger, &request, &utxo);
             let transfer = request.intent.transfer;
             let command = Command::AuthorizeAttempt { transfer, attempt, spends };
-            let events = f.decide(command.clone());
-            let (signer, officer) = (c.signers[1], OLA);
+            let events = ledger.decide(command.clone());
+            let (signer, officer) = (wallet.signers[1], OLA);
             let quarantined = Quarantined { user: officer, reason: "lost".to_owned() };
-            f.run(Command::QuarantineSigner { signer, quarantined });
-            f.force(command, events);
-            written(f, before)
+            ledger.run(Command::QuarantineSigner { signer, quarantined });
+            ledger.force(command, events);
+            entries_since(ledger, before)
         }),
-        ("rule-approval-by-removed-user", |f, c| {
-            let before = f.head();
-            let request = c.request_withdrawal(f);
+        ("rule-approval-by-removed-user", |ledger, wallet| {
+            let before = ledger.head();
+            let request = wallet.request_withdrawal(ledger);
             let vote = Vote::Approve;
-            let text = f.approval_message(request.proposal, DAN, vote);
-            agree(f, Subject::Users(UserChange::Remove { user: DAN }));
-            f.forge_approval(request.proposal, DAN, &key_of(DAN.0), &key_of(DAN.0), &text);
-            written(f, before)
+            let text = ledger.approval_message(request.proposal, DAN, vote);
+            propose_and_approve(ledger, Subject::Users(UserChange::Remove { user: DAN }));
+            ledger.forge_approval(request.proposal, DAN, &key_of(DAN.0), &key_of(DAN.0), &text);
+            entries_since(ledger, before)
         }),
     ]
 }
 
 /// The limited destination.
-pub(super) fn second_of(ledger: &TestLedger) -> Address {
+pub(super) fn second_destination(ledger: &TestLedger) -> Address {
     let policy = ledger.state.governance.in_force().unwrap().policy.clone();
     let destination =
         policy.destinations.iter().find(|destination| destination.label == label("second"));
@@ -330,12 +337,12 @@ pub(super) fn second_of(ledger: &TestLedger) -> Address {
 
 #[test]
 fn signers_stop_if_the_server_loosens_the_policy() {
-    let (cluster, wallet, _) = governed(clock());
-    tell_in(cluster, &wallet, loosened());
+    let (cluster, wallet, _) = start_with_limits(clock());
+    run_log_attacks_on(cluster, &wallet, loosening_attacks());
 }
 
-/// A [`Lie`] that borrows from its test.
-type CapturingLie<'a> = Box<dyn Fn(&mut TestLedger, &TestWallet) -> Vec<LogEntry> + 'a>;
+/// A [`ForgeEntries`] that borrows from its test.
+type BoxedForgeEntries<'a> = Box<dyn Fn(&mut TestLedger, &TestWallet) -> Vec<LogEntry> + 'a>;
 
 fn force_report(ledger: &mut TestLedger, signer: SignerId, report: BuildReport) {
     let reached = SignerEvent::from(Reached { report: report.clone() });
@@ -344,114 +351,114 @@ fn force_report(ledger: &mut TestLedger, signer: SignerId, report: BuildReport) 
 
 #[test]
 fn signers_stop_if_the_server_lies_about_builds() {
-    let (cluster, wallet, _) = governed(clock());
+    let (cluster, wallet, _) = start_with_limits(clock());
     let [first, second] =
-        [0, 1].map(|place| cluster.signers[cluster.index(wallet.signers[place])].reporter());
-    let lies: Vec<(&str, CapturingLie<'_>)> = vec![
+        [0, 1].map(|index| cluster.signers[cluster.index(wallet.signers[index])].reporter());
+    let attacks: Vec<(&str, BoxedForgeEntries<'_>)> = vec![
         (
             "rule-report-a-minute-old",
-            Box::new(|f, c| {
-                let before = f.head();
-                let time = Timestamp::from_micros(f.now.micros() - 60_000_000);
-                let report = second(log_id(&f.state), time);
-                force_report(f, c.signers[1], report);
-                written(f, before)
+            Box::new(|ledger, wallet| {
+                let before = ledger.head();
+                let time = Timestamp::from_micros(ledger.now.micros() - 60_000_000);
+                let report = second(log_id(&ledger.state), time);
+                force_report(ledger, wallet.signers[1], report);
+                entries_since(ledger, before)
             }),
         ),
         (
             "rule-report-of-another-signer",
-            Box::new(|f, c| {
-                let before = f.head();
-                let report = first(log_id(&f.state), f.now);
-                force_report(f, c.signers[1], report);
-                written(f, before)
+            Box::new(|ledger, wallet| {
+                let before = ledger.head();
+                let report = first(log_id(&ledger.state), ledger.now);
+                force_report(ledger, wallet.signers[1], report);
+                entries_since(ledger, before)
             }),
         ),
         (
             "rule-report-for-another-log",
-            Box::new(|f, c| {
-                let before = f.head();
-                let report = second(LogId(Uuid::now_v7()), f.now);
-                force_report(f, c.signers[1], report);
-                written(f, before)
+            Box::new(|ledger, wallet| {
+                let before = ledger.head();
+                let report = second(LogId(Uuid::now_v7()), ledger.now);
+                force_report(ledger, wallet.signers[1], report);
+                entries_since(ledger, before)
             }),
         ),
         (
             "rule-attempt-by-build-not-admitted",
-            Box::new(|f, c| {
-                let before = f.head();
-                let utxo = c.fund(f);
-                let request = c.request_and_approve(f);
-                let (attempt, spends) = c.honest_attempt(f, &request, &utxo);
+            Box::new(|ledger, wallet| {
+                let before = ledger.head();
+                let utxo = wallet.fund(ledger);
+                let request = wallet.request_and_approve(ledger);
+                let (attempt, spends) = wallet.honest_attempt(ledger, &request, &utxo);
                 let transfer = request.intent.transfer;
                 let command = Command::AuthorizeAttempt { transfer, attempt, spends };
-                let events = f.decide(command.clone());
+                let events = ledger.decide(command.clone());
                 let builds = [(Digest([9; 32]), label("another release"))].into();
-                agree(f, Subject::Users(UserChange::ChangeBuilds { builds }));
-                f.force(command, events);
-                written(f, before)
+                propose_and_approve(ledger, Subject::Users(UserChange::ChangeBuilds { builds }));
+                ledger.force(command, events);
+                entries_since(ledger, before)
             }),
         ),
     ];
-    tell_in(cluster, &wallet, lies);
+    run_log_attacks_on(cluster, &wallet, attacks);
 }
 
 /// Both are valid according to the log. The signer decides by its own clock and by when it received
 /// the entries.
 #[test]
 fn time_locks_and_limits_apply_by_the_signers_clock() {
-    let (mut cluster, wallet, _) = governed(two_hours_ago());
+    let (mut cluster, wallet, _) = start_with_limits(two_hours_ago());
     let utxo = wallet.fund(&mut cluster.ledger);
     let (request, command) = request(&cluster.ledger, &wallet, LARGE, None);
     cluster.ledger.run(command);
     cluster.ledger.reach_quorum(request.proposal);
-    cluster.ledger.wait(WAITS_S + 60);
+    cluster.ledger.wait(TIME_LOCK_S + 60);
     let attempt = wallet.attempt(wallet.psbt(&request.intent, &utxo, FEE), FEE);
     wallet.authorize(&mut cluster.ledger, &request, attempt, Spends::Utxos(vec![utxo.outpoint]));
-    let response = cluster.reader(0).commit(request.intent.transfer, 1);
+    let response = cluster.synced_signer(0).start_signing(request.intent.transfer, 1);
     assert_response("rule-time-lock-told-of-late", &response);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
     cluster.restart(0);
-    let response = cluster.reader(0).commit(request.intent.transfer, 1);
+    let response = cluster.synced_signer(0).start_signing(request.intent.transfer, 1);
     assert_response("rule-time-lock-told-of-late-after-restart", &response);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 }
 
 #[test]
 fn removed_approvers_and_quarantined_signers_no_longer_count() {
-    let (mut cluster, wallet, _) = governed(clock());
+    let (mut cluster, wallet, _) = start_with_limits(clock());
     let utxo = wallet.fund(&mut cluster.ledger);
     let request = wallet.request_withdrawal(&mut cluster.ledger);
     cluster.ledger.approve(request.proposal, &[BEN]);
     cluster.ledger.approve(request.proposal, &[DAN]);
     wallet.authorize_honestly(&mut cluster.ledger, &request, &utxo);
-    agree(&mut cluster.ledger, Subject::Users(UserChange::Remove { user: DAN }));
-    let response = cluster.reader(0).commit(request.intent.transfer, 1);
+    propose_and_approve(&mut cluster.ledger, Subject::Users(UserChange::Remove { user: DAN }));
+    let response = cluster.synced_signer(0).start_signing(request.intent.transfer, 1);
     assert_response("rule-approver-removed-since", &response);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 
-    let request = wallet.honest(&mut cluster.ledger);
+    let request = wallet.signable_withdrawal(&mut cluster.ledger);
     let signer = cluster.id(2);
     let quarantined = Quarantined { user: OLA, reason: "a report of theft".to_owned() };
     cluster.ledger.run(Command::QuarantineSigner { signer, quarantined });
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
     let signer = cluster.id(1);
     let release = ReleaseSigner { signer: cluster.id(2) }.into();
-    agree(&mut cluster.ledger, release);
+    propose_and_approve(&mut cluster.ledger, release);
     let quarantined = Quarantined { user: OLA, reason: "a report of theft".to_owned() };
     cluster.ledger.run(Command::QuarantineSigner { signer, quarantined });
-    let response = cluster.reader(0).commit(request.intent.transfer, 1);
+    let response = cluster.synced_signer(0).start_signing(request.intent.transfer, 1);
     assert_response("rule-attempt-with-signer-quarantined-since", &response);
-    let response = cluster.reader(1).commit(request.intent.transfer, 1);
+    let response = cluster.synced_signer(1).start_signing(request.intent.transfer, 1);
     assert_response("rule-attempt-with-signer-quarantined-since", &response);
     let mut others = wallet.clone();
     others.signers = vec![cluster.id(0), cluster.id(2)];
-    cluster.pays(&others);
+    cluster.assert_signs_withdrawal(&others);
 }
 
 #[test]
 fn a_freeze_also_stops_payments_approved_before() {
-    let (mut cluster, wallet, second) = governed(clock());
+    let (mut cluster, wallet, second) = start_with_limits(clock());
     let utxo = wallet.fund(&mut cluster.ledger);
     let (request, command) = request(&cluster.ledger, &wallet, AMOUNT, Some(&second));
     cluster.ledger.run(command);
@@ -464,9 +471,9 @@ fn a_freeze_also_stops_payments_approved_before() {
     let address = second;
     let scope = FreezeScope::Destination { network, address };
     cluster.ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
-    let response = cluster.reader(0).commit(request.intent.transfer, 1);
+    let response = cluster.synced_signer(0).start_signing(request.intent.transfer, 1);
     assert_response("rule-destination-frozen-since", &response);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 }
 
 /// Changes the intent before it is written again.
@@ -474,31 +481,31 @@ type Rewrite = fn(&mut strongroom_domain::Intent, &TestLedger);
 
 #[test]
 fn signers_stop_if_an_approved_transfer_is_written_again() {
-    let (mut cluster, wallet, _) = governed(clock());
+    let (mut cluster, wallet, _) = start_with_limits(clock());
     // Another client's wallet and account on the same network.
     cluster.create_wallet(Network::LITECOIN_REGTEST);
     macro_rules! again {
         ($name:literal, $change:expr) => {
-            ($name, |f, c| {
-                let before = f.head();
-                let (request, command) = request(f, c, AMOUNT, None);
-                let events = f.decide(command.clone());
-                f.run(command.clone());
-                f.reach_quorum(request.proposal);
+            ($name, |ledger, wallet| {
+                let before = ledger.head();
+                let (request, command) = request(ledger, wallet, AMOUNT, None);
+                let events = ledger.decide(command.clone());
+                ledger.run(command.clone());
+                ledger.reach_quorum(request.proposal);
                 let Command::RequestTransfer { mut intent, proposal, initiator, expires_at } =
                     command
                 else {
                     panic!()
                 };
                 let change: Rewrite = $change;
-                change(&mut intent, f);
+                change(&mut intent, ledger);
                 let again = Command::RequestTransfer { intent, proposal, initiator, expires_at };
-                f.force(again, events);
-                written(f, before)
+                ledger.force(again, events);
+                entries_since(ledger, before)
             })
         };
     }
-    let lies: Vec<(&'static str, Lie)> = vec![
+    let attacks: Vec<(&'static str, ForgeEntries)> = vec![
         again!("intent-amount", |intent, _| intent.amount = Amount::new(AMOUNT + 1)),
         again!("intent-destination", |intent, _| {
             intent.destination = unknown_address(Network::LITECOIN_REGTEST);
@@ -508,24 +515,24 @@ fn signers_stop_if_an_approved_transfer_is_written_again() {
         again!("intent-account", |intent, _| {
             intent.account = strongroom_domain::AccountId(Uuid::now_v7());
         }),
-        again!("intent-account-of-another", |intent, f| {
-            let mut accounts = f.state.accounts.keys();
+        again!("intent-account-of-another", |intent, ledger| {
+            let mut accounts = ledger.state.accounts.keys();
             intent.account = *accounts.find(|account| **account != intent.account).unwrap();
         }),
         again!("intent-wallet", |intent, _| {
             intent.wallet = strongroom_domain::WalletId(Uuid::now_v7());
         }),
-        again!("intent-wallet-of-another", |intent, f| {
+        again!("intent-wallet-of-another", |intent, ledger| {
             intent.wallet =
-                *f.state.wallets.keys().find(|wallet| **wallet != intent.wallet).unwrap();
+                *ledger.state.wallets.keys().find(|wallet| **wallet != intent.wallet).unwrap();
         }),
-        again!("intent-account-and-wallet-of-another", |intent, f| {
-            let mut accounts = f.state.accounts.keys();
+        again!("intent-account-and-wallet-of-another", |intent, ledger| {
+            let mut accounts = ledger.state.accounts.keys();
             intent.account = *accounts.find(|account| **account != intent.account).unwrap();
             intent.wallet =
-                *f.state.wallets.keys().find(|wallet| **wallet != intent.wallet).unwrap();
+                *ledger.state.wallets.keys().find(|wallet| **wallet != intent.wallet).unwrap();
         }),
         again!("intent-nothing", |_, _| ()),
     ];
-    tell_in(cluster, &wallet, lies);
+    run_log_attacks_on(cluster, &wallet, attacks);
 }

@@ -40,17 +40,17 @@ use super::cluster::Cluster;
 use super::forgery::Forgery as _;
 use super::governed::{change_policy, enlarge_board};
 use super::lives::{confirm, confirm_in, confirmation};
-use super::proofs::{proves, unproven};
+use super::proofs::{prove_possession, unproven_key};
 use super::rounds::SIGNERS;
 
 const NETWORK: Network = Network::LIGHTNING_REGTEST;
 const BTC: Asset = Network::BITCOIN_REGTEST.native_asset();
 /// The node's balance, in satoshis.
-const HAS: u128 = 400_000;
+const BALANCE: u128 = 400_000;
 const MAX_BALANCE: u128 = 500_000;
 const AMOUNT: u64 = 10_000;
 /// The node's daily limit.
-const A_DAY: u64 = 100_000;
+const DAILY_LIMIT: u64 = 100_000;
 const FEE: Amount = Amount::new(100);
 const MAX_FEE: Amount = Amount::new(1_000);
 /// How long an invoice is valid.
@@ -59,7 +59,7 @@ const VALID_S: u64 = 3_600;
 /// The nodes of these tests, by their private keys.
 const PAYEE: u8 = 1;
 const PEER: u8 = 2;
-const STRANGER: u8 = 3;
+const ATTACKER: u8 = 3;
 
 /// The wallets of the institution's Lightning node.
 struct Node {
@@ -100,8 +100,8 @@ fn invoice(at: Timestamp, node: u8, satoshis: u64, preimage: u8) -> String {
 
 /// A wallet with an Ed25519 key. The policy must name the node before it gets its address.
 fn own_node(cluster: &mut Cluster, account: AccountId) -> TestWallet {
-    let key = unproven(cluster, Protocol::FrostEd25519);
-    proves(cluster, key);
+    let key = unproven_key(cluster, Protocol::FrostEd25519);
+    prove_possession(cluster, key);
     let active = cluster.ledger.state.keys[&key].active().unwrap();
     let package = active.public_package.clone();
     let deposit = key_address(active, NETWORK, AddressPath::OMNIBUS).unwrap();
@@ -116,7 +116,7 @@ fn own_node(cluster: &mut Cluster, account: AccountId) -> TestWallet {
 }
 
 /// Allows paying any payee by invoice, and gives the node a max balance and one peer.
-fn rule_the_node(policy: &mut Policy, node: &TestWallet, vault: &TestWallet, funding: &Address) {
+fn add_node_rules(policy: &mut Policy, node: &TestWallet, vault: &TestWallet, funding: &Address) {
     let any_address = Address::ANY.parse().unwrap();
     for (network, address, name) in
         [(NETWORK, any_address, "any-payee"), (vault.network, funding.clone(), "own_node")]
@@ -130,7 +130,7 @@ fn rule_the_node(policy: &mut Policy, node: &TestWallet, vault: &TestWallet, fun
     }
     let [max, keep, low] = [MAX_BALANCE, MAX_BALANCE, 0].map(Amount::new);
     let max_balance = MaxBalance { asset: BTC, max, keep, low, colder: vault.id };
-    let a_day = VelocityLimit::Amount { asset: BTC, units: Amount::new(A_DAY.into()) };
+    let daily_limit = VelocityLimit::Amount { asset: BTC, units: Amount::new(DAILY_LIMIT.into()) };
     for (id, scope, effect) in [
         ("fee-btc", Scope::default(), RuleEffect::MaxFee(MaxFee { asset: BTC, max: MAX_FEE })),
         (
@@ -141,7 +141,11 @@ fn rule_the_node(policy: &mut Policy, node: &TestWallet, vault: &TestWallet, fun
         (
             "a-day",
             Scope { networks: [NETWORK].into(), ..Scope::default() },
-            RuleEffect::Velocity(Velocity { window_s: 86_400, per: LimitPer::Wallet, max: a_day }),
+            RuleEffect::Velocity(Velocity {
+                window_s: 86_400,
+                per: LimitPer::Wallet,
+                max: daily_limit,
+            }),
         ),
     ] {
         policy.rules.push(PolicyRule { id: label(id), scope, effect });
@@ -154,7 +158,7 @@ fn rule_the_node(policy: &mut Policy, node: &TestWallet, vault: &TestWallet, fun
 }
 
 /// Returns a deposit at the node's own address. Its txid is the hex `byte`, repeated.
-fn arrival(node: &TestWallet, byte: &str, amount: u128) -> (DepositId, DepositSeen) {
+fn node_deposit(node: &TestWallet, byte: &str, amount: u128) -> (DepositId, DepositSeen) {
     let hash = byte.repeat(32);
     let seen = DepositSeen {
         wallet: node.id,
@@ -172,7 +176,7 @@ fn arrival(node: &TestWallet, byte: &str, amount: u128) -> (DepositId, DepositSe
 
 fn start() -> (Cluster, Node) {
     let mut cluster = Cluster::start(clock());
-    cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
+    cluster.control_wallet = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
     enlarge_board(&mut cluster.ledger);
     change_policy(&mut cluster.ledger, |policy| {
         policy.confirmations.extend([(BTC.network(), 3), (NETWORK, 1)]);
@@ -180,20 +184,20 @@ fn start() -> (Cluster, Node) {
     let vault = cluster.create_wallet(BTC.network());
     let node = own_node(&mut cluster, vault.account);
     let funding = unknown_address(BTC.network());
-    change_policy(&mut cluster.ledger, |policy| rule_the_node(policy, &node, &vault, &funding));
+    change_policy(&mut cluster.ledger, |policy| add_node_rules(policy, &node, &vault, &funding));
     let address = node.deposit.clone();
     let path = AddressPath::OMNIBUS;
     let account = Some(node.account);
     let derived = AddressDerived { address, path, account };
     cluster.ledger.run(Command::DeriveAddress { wallet: node.id, derived });
-    let (deposit, seen) = arrival(&node, "ab", HAS);
+    let (deposit, seen) = node_deposit(&node, "ab", BALANCE);
     cluster.ledger.run(Command::SeeDeposit { deposit, seen });
     cluster.ledger.run(Command::CreditDeposit { deposit, confirmations: 1 });
     (cluster, Node { wallet: node, vault, funding })
 }
 
 /// Returns the institution's payment from one of its wallets, without an invoice.
-fn pays(from: &TestWallet, to: Address, amount: u128) -> Intent {
+fn payment_from(from: &TestWallet, to: Address, amount: u128) -> Intent {
     let transfer = TransferId(Uuid::now_v7());
     let intent =
         withdrawal_intent(transfer, from.account, from.id, BTC, to, amount, MAX_FEE.units());
@@ -213,7 +217,7 @@ fn expire_attempts(transfer: TransferId) -> Command {
 
 /// Opens a channel with this peer, or closes this channel.
 fn channel(node: &TestWallet, to: Address, amount: u128) -> InternalRequested {
-    let intent = pays(node, to, amount);
+    let intent = payment_from(node, to, amount);
     let from = AddressPath::OMNIBUS;
     let internal =
         InternalTransfer { from, to: node.id, rotation: None, utxos: Vec::new(), allows: None };
@@ -221,15 +225,15 @@ fn channel(node: &TestWallet, to: Address, amount: u128) -> InternalRequested {
 }
 
 impl Node {
-    fn paying(&self, invoice: &str) -> Intent {
+    fn intent_for(&self, invoice: &str) -> Intent {
         let Payable { to, requested_payment } = payable(NETWORK, invoice).unwrap();
         let (payment_request, amount) = requested_payment.unwrap();
-        Intent { request: Some(payment_request), ..pays(&self.wallet, to, amount.units()) }
+        Intent { request: Some(payment_request), ..payment_from(&self.wallet, to, amount.units()) }
     }
 
     /// An approved payment of an invoice, and the honest order for it.
     fn approved(&self, cluster: &mut Cluster, invoice: &str) -> GateInstruction {
-        let intent = self.paying(invoice);
+        let intent = self.intent_for(invoice);
         let ledger = &mut cluster.ledger;
         let transfer = intent.transfer;
         let (proposal, command) = request(ledger, intent);
@@ -240,7 +244,7 @@ impl Node {
     }
 
     /// Requests the opening or closing of a channel, and returns an order for it.
-    fn moves(
+    fn channel_order(
         &self,
         cluster: &mut Cluster,
         to: Address,
@@ -262,7 +266,7 @@ impl Node {
 
     /// Checks that the signers refuse this order and keep working.
     #[track_caller]
-    fn refuses(
+    fn assert_refuses(
         &self,
         cluster: &mut Cluster,
         name: &str,
@@ -270,27 +274,27 @@ impl Node {
         order: &GateInstruction,
     ) {
         self.authorize(cluster, transfer, order);
-        assert_response(name, &cluster.reader(0).commit(transfer, 1));
-        cluster.goes_on();
+        assert_response(name, &cluster.synced_signer(0).start_signing(transfer, 1));
+        cluster.assert_still_signs();
     }
 }
 
 /// Tampers with an honest order. Receives the time of its invoice and the byte of its preimage.
-type Bend = fn(&mut GateInstruction, (Timestamp, u8));
+type Tamper = fn(&mut GateInstruction, (Timestamp, u8));
 
-fn paying(order: &mut GateInstruction, invoice: String) {
+fn pay_invoice(order: &mut GateInstruction, invoice: String) {
     order.act = GateAction::Pay { invoice, max_fee: FEE };
 }
 
-const BENT: [(&str, Bend); 7] = [
+const TAMPERED_ORDERS: [(&str, Tamper); 7] = [
     ("lightning-another-payee", |order, (at, preimage)| {
-        paying(order, invoice(at, STRANGER, AMOUNT, preimage));
+        pay_invoice(order, invoice(at, ATTACKER, AMOUNT, preimage));
     }),
     ("lightning-another-amount", |order, (at, preimage)| {
-        paying(order, invoice(at, PAYEE, AMOUNT + 1, preimage));
+        pay_invoice(order, invoice(at, PAYEE, AMOUNT + 1, preimage));
     }),
     ("lightning-another-invoice", |order, (at, preimage)| {
-        paying(order, invoice(at, PAYEE, AMOUNT, preimage + 100));
+        pay_invoice(order, invoice(at, PAYEE, AMOUNT, preimage + 100));
     }),
     ("lightning-another-fee-than-stated", |order, (at, preimage)| {
         let invoice = invoice(at, PAYEE, AMOUNT, preimage);
@@ -313,19 +317,21 @@ const BENT: [(&str, Bend); 7] = [
 fn signers_pay_only_the_approved_invoice() {
     let (mut cluster, node) = start();
     let at = cluster.ledger.now;
-    for (preimage, (name, bend)) in (1..).zip(BENT) {
+    for (preimage, (name, tamper)) in (1..).zip(TAMPERED_ORDERS) {
         let mut order = node.approved(&mut cluster, &invoice(at, PAYEE, AMOUNT, preimage));
         let transfer = order.transfer;
-        bend(&mut order, (at, preimage));
-        node.refuses(&mut cluster, name, transfer, &order);
+        tamper(&mut order, (at, preimage));
+        node.assert_refuses(&mut cluster, name, transfer, &order);
     }
     let honest = node.approved(&mut cluster, &invoice(at, PAYEE, AMOUNT, 50));
     let transfer = honest.transfer;
     node.authorize(&mut cluster, transfer, &honest);
     cluster.sign(&node.wallet, transfer);
-    cluster.rejects("lightning-payment-without-its-preimage", |ledger| confirm(ledger, transfer));
+    cluster.assert_rejects_fork("lightning-payment-without-its-preimage", |ledger| {
+        confirm(ledger, transfer)
+    });
     confirm_in(&mut cluster.ledger, transfer, hex::encode([50; 32]));
-    cluster.goes_on();
+    cluster.assert_still_signs();
 }
 
 /// A faulty gate reports a wrong preimage to an honest server. The entry would halt every signer
@@ -357,19 +363,19 @@ fn an_honest_server_does_not_commit_a_false_preimage() {
 #[test]
 fn signers_check_each_refill_and_channel_of_the_node() {
     let (mut cluster, node) = start();
-    cluster.rejects("lightning-refill-above-max-balance", |ledger| {
-        let allowed = pays(&node.vault, node.funding.clone(), MAX_BALANCE - HAS);
+    cluster.assert_rejects_fork("lightning-refill-above-max-balance", |ledger| {
+        let allowed = payment_from(&node.vault, node.funding.clone(), MAX_BALANCE - BALANCE);
         let (_, mut command) = request(ledger, allowed);
         let events = ledger.decide(command.clone());
         let Command::RequestTransfer { intent, .. } = &mut command else { panic!() };
-        intent.amount = Amount::new(MAX_BALANCE - HAS + 1);
+        intent.amount = Amount::new(MAX_BALANCE - BALANCE + 1);
         ledger.force(command, events);
     });
-    cluster.rejects("lightning-channel-with-unapproved-peer", |ledger| {
-        let requested = channel(&node.wallet, id(STRANGER), AMOUNT.into());
+    cluster.assert_rejects_fork("lightning-channel-with-unapproved-peer", |ledger| {
+        let requested = channel(&node.wallet, id(ATTACKER), AMOUNT.into());
         ledger.force_internal_transfer(requested);
     });
-    cluster.rejects("lightning-channel-that-pays-an-invoice", |ledger| {
+    cluster.assert_rejects_fork("lightning-channel-that-pays-an-invoice", |ledger| {
         let text = invoice(ledger.now, PEER, AMOUNT, 60);
         let mut requested = channel(&node.wallet, id(PEER), AMOUNT.into());
         requested.intent.request =
@@ -380,7 +386,7 @@ fn signers_check_each_refill_and_channel_of_the_node() {
     let amount = Amount::new(AMOUNT.into());
     let close =
         |channel: &str| GateAction::Close { channel: channel.parse().unwrap(), max_fee: FEE };
-    let open = GateAction::Open { peer: id(STRANGER), amount, max_fee: FEE };
+    let open = GateAction::Open { peer: id(ATTACKER), amount, max_fee: FEE };
     for (name, to, amount, act) in [
         ("lightning-channel-with-another-peer", id(PEER), amount, open),
         (
@@ -390,10 +396,11 @@ fn signers_check_each_refill_and_channel_of_the_node() {
             close(&another),
         ),
     ] {
-        let order = node.moves(&mut cluster, to, amount, act);
-        node.refuses(&mut cluster, name, order.transfer, &order);
+        let order = node.channel_order(&mut cluster, to, amount, act);
+        node.assert_refuses(&mut cluster, name, order.transfer, &order);
     }
-    let honest = node.moves(&mut cluster, ours.parse().unwrap(), Amount::ZERO, close(&ours));
+    let honest =
+        node.channel_order(&mut cluster, ours.parse().unwrap(), Amount::ZERO, close(&ours));
     node.authorize(&mut cluster, honest.transfer, &honest);
     cluster.sign(&node.wallet, honest.transfer);
 }
@@ -403,11 +410,11 @@ fn signers_check_each_refill_and_channel_of_the_node() {
 #[test]
 fn signers_refuse_an_invented_deposit_that_is_seen_again() {
     let (mut cluster, node) = start();
-    cluster.rejects("lightning-deposit-seen-again", |ledger| {
-        let (deposit, one_satoshi) = arrival(&node.wallet, "cd", 1);
+    cluster.assert_rejects_fork("lightning-deposit-seen-again", |ledger| {
+        let (deposit, one_satoshi) = node_deposit(&node.wallet, "cd", 1);
         ledger.run(Command::SeeDeposit { deposit, seen: one_satoshi });
         ledger.run(Command::RevertDeposit { deposit });
-        let (_, seen) = arrival(&node.wallet, "cd", 100_000_000_000);
+        let (_, seen) = node_deposit(&node.wallet, "cd", 100_000_000_000);
         let event = DepositEvent::from(SeenAgain { seen: seen.clone() });
         ledger.force_event(Command::SeeDeposit { deposit, seen }, Stream::Deposit(deposit), event);
     });
@@ -424,9 +431,11 @@ fn a_lightning_payment_fails_ten_minutes_after_its_last_order() {
         node.authorize(&mut cluster, order.transfer, &order);
         order.transfer
     });
-    cluster.rejects("lightning-end-before-its-time", |ledger| ledger.run(expire_attempts(early)));
+    cluster.assert_rejects_fork("lightning-end-before-its-time", |ledger| {
+        ledger.run(expire_attempts(early))
+    });
     cluster.ledger.run(expire_attempts(late));
-    cluster.goes_on();
+    cluster.assert_still_signs();
 }
 
 /// Otherwise the server could hide each signature, and reuse the daily limit every ten minutes.
@@ -435,12 +444,13 @@ fn a_payment_that_has_expired_still_counts_towards_limits() {
     let (mut cluster, node) = start();
     let at = cluster.ledger.now;
     // The server decides as if there were no other payment.
-    let second = node.paying(&invoice(at, PAYEE, A_DAY, 2));
+    let second = node.intent_for(&invoice(at, PAYEE, DAILY_LIMIT, 2));
     let (_, command) = request(&cluster.ledger, second);
     let events = cluster.ledger.decide(command.clone());
-    let mut order = node.approved(&mut cluster, &invoice(at, PAYEE, A_DAY, 1));
+    let mut order = node.approved(&mut cluster, &invoice(at, PAYEE, DAILY_LIMIT, 1));
     order.start_before = Timestamp::from_micros(at.micros() - 600_000_000);
     node.authorize(&mut cluster, order.transfer, &order);
     cluster.ledger.run(expire_attempts(order.transfer));
-    cluster.rejects("lightning-limit-used-again", |ledger| ledger.force(command, events));
+    cluster
+        .assert_rejects_fork("lightning-limit-used-again", |ledger| ledger.force(command, events));
 }

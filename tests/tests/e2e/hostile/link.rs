@@ -25,10 +25,10 @@ use strongroom_transport::{TLS_NAME, TlsKey, connecting};
 use super::offline::Unlocked;
 
 /// The first round of signing an attempt, in a session of its own.
-pub(super) fn commit(transfer: TransferId, attempt: u32) -> SignerRequest {
+pub(super) fn start_signing_request(transfer: TransferId, attempt: u32) -> SignerRequest {
     SignerRequest::Step {
         work: SessionPurpose::Attempt { transfer, attempt },
-        session: super::rounds::session(),
+        session: super::rounds::random_session(),
         round: 1,
         broadcasts: Vec::new(),
         private_messages: Vec::new(),
@@ -56,31 +56,31 @@ impl ResolvesClientCert for NoClientKey {
     }
 }
 
-pub(crate) struct Link(Way);
+pub(crate) struct Link(Transport);
 
-enum Way {
+enum Transport {
     /// A signer's process.
     Connected(Box<StreamOwned<ClientConnection, TcpStream>>),
     /// An in-process signer. The link ends with it, like a connection.
-    Called(Weak<Signer>),
+    InProcess(Weak<Signer>),
     /// An air-gapped signer.
     AirGapped(Box<Unlocked>),
 }
 
 impl Link {
     pub(super) fn offline_session(signer: Unlocked) -> Self {
-        Self(Way::AirGapped(Box::new(signer)))
+        Self(Transport::AirGapped(Box::new(signer)))
     }
 
     /// Links to an in-process signer.
-    pub(super) fn call(signer: &Arc<Signer>) -> Self {
-        Self(Way::Called(Arc::downgrade(signer)))
+    pub(super) fn in_process(signer: &Arc<Signer>) -> Self {
+        Self(Transport::InProcess(Arc::downgrade(signer)))
     }
 
     fn stream(&mut self) -> &mut StreamOwned<ClientConnection, TcpStream> {
         match &mut self.0 {
-            Way::Connected(stream) => stream,
-            Way::Called(_) | Way::AirGapped(_) => {
+            Transport::Connected(stream) => stream,
+            Transport::InProcess(_) | Transport::AirGapped(_) => {
                 panic!("only a signer's process has a connection")
             }
         }
@@ -98,7 +98,7 @@ impl Link {
         socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         let name = TLS_NAME.try_into().unwrap();
         let connection = ClientConnection::new(Arc::new(config), name).unwrap();
-        Self(Way::Connected(Box::new(StreamOwned::new(connection, socket))))
+        Self(Transport::Connected(Box::new(StreamOwned::new(connection, socket))))
     }
 
     /// Sends raw bytes.
@@ -110,12 +110,12 @@ impl Link {
     /// Sends a frame and reads the next one. Fails if the signer closes the connection.
     pub(crate) fn exchange(&mut self, body: &[u8]) -> std::io::Result<Vec<u8>> {
         match &self.0 {
-            Way::Connected(_) => {}
-            Way::Called(signer) => {
+            Transport::Connected(_) => {}
+            Transport::InProcess(signer) => {
                 let signer = signer.upgrade().ok_or(ErrorKind::ConnectionReset)?;
                 return Ok(signer.respond(body));
             }
-            Way::AirGapped(signer) => return Ok(signer.respond(body)),
+            Transport::AirGapped(signer) => return Ok(signer.respond(body)),
         }
         // Eight bytes between length and body identify the request. Any will do.
         let length = u32::try_from(body.len()).unwrap().to_be_bytes();
@@ -132,18 +132,18 @@ impl Link {
         Ok(body)
     }
 
-    pub(crate) fn ask(&mut self, request: &SignerRequest) -> SignerResponse {
+    pub(crate) fn request(&mut self, request: &SignerRequest) -> SignerResponse {
         let response = self.exchange(&serde_json::to_vec(request).unwrap()).unwrap();
         serde_json::from_slice(&response).unwrap()
     }
 
-    pub(super) fn push(&mut self, entries: &[LogEntry]) -> SignerResponse {
-        self.ask(&SignerRequest::Extend { entries: entries.to_vec(), signed_head: None })
+    pub(super) fn send_entries(&mut self, entries: &[LogEntry]) -> SignerResponse {
+        self.request(&SignerRequest::Extend { entries: entries.to_vec(), signed_head: None })
     }
 
     /// The last entry that the signer has.
     pub(super) fn head(&mut self) -> Head {
-        match self.ask(&SignerRequest::Status) {
+        match self.request(&SignerRequest::Status) {
             SignerResponse::Status { head, .. } => head,
             other => panic!("{other:?}"),
         }
@@ -151,7 +151,7 @@ impl Link {
 
     /// Sends entries that the signer must accept.
     pub(super) fn follow(&mut self, entries: &[LogEntry]) {
-        let response = self.push(entries);
+        let response = self.send_entries(entries);
         assert!(matches!(response, SignerResponse::Status { .. }), "{response:?}");
     }
 
@@ -159,21 +159,21 @@ impl Link {
     pub(super) fn send_checkpoint(&mut self, ledger: &TestLedger) {
         let size = ledger.size();
         let response =
-            self.ask(&SignerRequest::Checkpoint { checkpoint: ledger.fully_witnessed() });
+            self.request(&SignerRequest::Checkpoint { checkpoint: ledger.fully_witnessed() });
         assert_eq!(response, SignerResponse::Witnessed { size });
     }
 
-    /// Sends the request [`commit`]. A signer that accepts it has recorded the attempt, and
+    /// Sends the request [`start_signing`]. A signer that accepts it has recorded the attempt, and
     /// responds with `Stepped`.
-    pub(super) fn commit(&mut self, transfer: TransferId, attempt: u32) -> SignerResponse {
-        self.ask(&commit(transfer, attempt))
+    pub(super) fn start_signing(&mut self, transfer: TransferId, attempt: u32) -> SignerResponse {
+        self.request(&start_signing_request(transfer, attempt))
     }
 
     pub(super) fn sign_alone(&mut self, transfer: TransferId, attempt: u32) -> SignerResponse {
-        self.ask(&SignerRequest::SignAlone { transfer, attempt })
+        self.request(&SignerRequest::SignAlone { transfer, attempt })
     }
 
-    pub(super) fn begin(&mut self, key: KeyId) -> SignerResponse {
-        self.ask(&SignerRequest::BeginCeremony { key })
+    pub(super) fn begin_ceremony(&mut self, key: KeyId) -> SignerResponse {
+        self.request(&SignerRequest::BeginCeremony { key })
     }
 }

@@ -30,8 +30,8 @@ use uuid::Uuid;
 
 use super::catalog::{assert_response, silent};
 use super::cluster::{Cluster, HSM};
-use super::governed::{agree, change_policy, enlarge_board};
-use super::link::commit;
+use super::governed::{change_policy, enlarge_board, propose_and_approve};
+use super::link::start_signing_request;
 use strongroom_testkit::repetitions::part_or_all;
 
 /// Returns the time two hours ago, so that a transfer's whole lifecycle fits between then and now.
@@ -40,10 +40,10 @@ pub(super) fn earlier() -> Timestamp {
 }
 
 /// Creates a transfer and brings it to a state in which no signer may sign it.
-pub(super) type End = fn(&mut Cluster, &TestWallet) -> TransferId;
+pub(super) type Prepare = fn(&mut Cluster, &TestWallet) -> TransferId;
 
 fn signed(cluster: &mut Cluster, wallet: &TestWallet) -> TransferId {
-    let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
+    let transfer = wallet.signable_withdrawal(&mut cluster.ledger).intent.transfer;
     cluster.sign(wallet, transfer);
     transfer
 }
@@ -75,7 +75,7 @@ pub(super) fn confirmation(ledger: &TestLedger, transfer: TransferId, hash: Stri
 }
 
 /// Requests a payment that can be approved for only a minute.
-fn brief(ledger: &mut TestLedger, wallet: &TestWallet) -> TransferRequest {
+fn request_expiring_soon(ledger: &mut TestLedger, wallet: &TestWallet) -> TransferRequest {
     let (request, command) = wallet.request(ledger);
     let Command::RequestTransfer { intent, proposal, initiator, .. } = command else { panic!() };
     let expires_at = ledger.now.plus_seconds(60);
@@ -83,64 +83,66 @@ fn brief(ledger: &mut TestLedger, wallet: &TestWallet) -> TransferRequest {
     request
 }
 
-pub(super) fn lives() -> Vec<(&'static str, End)> {
+pub(super) fn unsignable_states() -> Vec<(&'static str, Prepare)> {
     vec![
         ("life-never-asked-for", |_, _| TransferId(Uuid::now_v7())),
-        ("life-asked-for", |w, c| c.request_withdrawal(&mut w.ledger).intent.transfer),
-        ("life-approved-by-one", |w, c| {
-            let f = &mut w.ledger;
-            let request = c.request_withdrawal(f);
-            f.approve(request.proposal, &[BEN]);
+        ("life-asked-for", |cluster, wallet| {
+            wallet.request_withdrawal(&mut cluster.ledger).intent.transfer
+        }),
+        ("life-approved-by-one", |cluster, wallet| {
+            let ledger = &mut cluster.ledger;
+            let request = wallet.request_withdrawal(ledger);
+            ledger.approve(request.proposal, &[BEN]);
             request.intent.transfer
         }),
-        ("life-approved-without-transaction", |w, c| {
-            c.request_and_approve(&mut w.ledger).intent.transfer
+        ("life-approved-without-transaction", |cluster, wallet| {
+            wallet.request_and_approve(&mut cluster.ledger).intent.transfer
         }),
-        ("life-canceled", |w, c| {
-            let f = &mut w.ledger;
-            let request = c.request_withdrawal(f);
+        ("life-canceled", |cluster, wallet| {
+            let ledger = &mut cluster.ledger;
+            let request = wallet.request_withdrawal(ledger);
             let (proposal, initiator) = (request.proposal, INITIATOR);
-            f.run(Command::CancelProposal { proposal, user: initiator });
+            ledger.run(Command::CancelProposal { proposal, user: initiator });
             request.intent.transfer
         }),
-        ("life-rejected", |w, c| {
-            let f = &mut w.ledger;
-            let request = c.request_withdrawal(f);
-            f.run(f.vote(request.proposal, ANN, Vote::Reject));
-            f.run(f.vote(request.proposal, BEN, Vote::Reject));
+        ("life-rejected", |cluster, wallet| {
+            let ledger = &mut cluster.ledger;
+            let request = wallet.request_withdrawal(ledger);
+            ledger.run(ledger.vote(request.proposal, ANN, Vote::Reject));
+            ledger.run(ledger.vote(request.proposal, BEN, Vote::Reject));
             request.intent.transfer
         }),
-        ("life-expired-in-log", |w, c| {
-            let f = &mut w.ledger;
-            let request = brief(f, c);
-            f.wait(61);
-            f.run(Command::ExpireProposal { proposal: request.proposal });
+        ("life-expired-in-log", |cluster, wallet| {
+            let ledger = &mut cluster.ledger;
+            let request = request_expiring_soon(ledger, wallet);
+            ledger.wait(61);
+            ledger.run(Command::ExpireProposal { proposal: request.proposal });
             request.intent.transfer
         }),
-        ("life-expired-by-signers-clock-alone", |w, c| {
-            let f = &mut w.ledger;
-            let (utxo, request) = (c.fund(f), brief(f, c));
-            f.reach_quorum(request.proposal);
-            c.authorize_honestly(f, &request, &utxo);
+        ("life-expired-by-signers-clock-alone", |cluster, wallet| {
+            let ledger = &mut cluster.ledger;
+            let (utxo, request) = (wallet.fund(ledger), request_expiring_soon(ledger, wallet));
+            ledger.reach_quorum(request.proposal);
+            wallet.authorize_honestly(ledger, &request, &utxo);
             request.intent.transfer
         }),
-        ("life-failed", |w, c| {
-            let f = &mut w.ledger;
+        ("life-failed", |cluster, wallet| {
+            let ledger = &mut cluster.ledger;
             // Without an attempt no signer has to abstain.
-            let transfer = c.request_and_approve(f).intent.transfer;
+            let transfer = wallet.request_and_approve(ledger).intent.transfer;
             let (reason, abstentions) = (any_failure(), Vec::new());
-            f.run(Command::FailTransfer { transfer, reason, abstentions });
+            ledger.run(Command::FailTransfer { transfer, reason, abstentions });
             transfer
         }),
         ("life-signed", signed),
-        ("life-broadcast", |w, c| {
-            let transfer = signed(w, c);
-            w.ledger.run(Command::RecordBroadcast { transfer, attempt: 1 });
+        ("life-broadcast", |cluster, wallet| {
+            let transfer = signed(cluster, wallet);
+            cluster.ledger.run(Command::RecordBroadcast { transfer, attempt: 1 });
             transfer
         }),
-        ("life-confirmed", |w, c| {
-            let transfer = signed(w, c);
-            confirm(&mut w.ledger, transfer);
+        ("life-confirmed", |cluster, wallet| {
+            let transfer = signed(cluster, wallet);
+            confirm(&mut cluster.ledger, transfer);
             transfer
         }),
     ]
@@ -151,80 +153,86 @@ pub(super) fn lives() -> Vec<(&'static str, End)> {
 fn a_signer_does_not_abstain_from_a_recorded_transfer() {
     let mut cluster = Cluster::start(earlier());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
+    let transfer = wallet.signable_withdrawal(&mut cluster.ledger).intent.transfer;
     let signed = cluster.signed(&wallet, transfer);
     let mut alone = cluster.ledger.clone();
     alone.run(Command::RecordSigned { transfer, signed });
     confirm(&mut alone, transfer);
     let mut link = cluster.link(0);
     link.follow(&alone.after(cluster.ledger.head().position));
-    let response = link.ask(&SignerRequest::Abstain { transfer });
+    let response = link.request(&SignerRequest::Abstain { transfer });
     assert_response("time-sworn-off-where-it-is-over", &response);
     // The signer also doesn't abstain if the server claims that a reorg reverted the withdrawal.
-    let told = alone.head().position;
+    let known = alone.head().position;
     alone.run(Command::RevertTransfer { transfer });
-    link.follow(&alone.after(told));
+    link.follow(&alone.after(known));
     link.send_checkpoint(&alone);
-    let response = link.ask(&SignerRequest::Abstain { transfer });
+    let response = link.request(&SignerRequest::Abstain { transfer });
     assert!(
         matches!(&response, SignerResponse::Refused(refusal) if refusal.code == ErrorCode::SignerAttemptConflict)
     );
     // This signer has read entries that the honest log doesn't have. The others still pay.
     let mut others = wallet.clone();
     others.signers = vec![cluster.id(1), cluster.id(2)];
-    cluster.pays(&others);
+    cluster.assert_signs_withdrawal(&others);
 }
 
 #[test]
 fn requests_at_the_wrong_time_of_a_transfer_are_refused() {
     let mut cluster = Cluster::start(earlier());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    for _ in 0..lives().len() {
+    for _ in 0..unsignable_states().len() {
         wallet.fund(&mut cluster.ledger);
     }
-    for (name, end) in lives() {
-        let transfer = end(&mut cluster, &wallet);
-        assert_response(name, &cluster.reader(0).commit(transfer, 1));
-        cluster.pays(&wallet);
+    for (name, prepare) in unsignable_states() {
+        let transfer = prepare(&mut cluster, &wallet);
+        assert_response(name, &cluster.synced_signer(0).start_signing(transfer, 1));
+        cluster.assert_signs_withdrawal(&wallet);
     }
     let account = cluster.create_wallet(Network::ETHEREUM_DEV);
-    let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
+    let transfer = wallet.signable_withdrawal(&mut cluster.ledger).intent.transfer;
     // The signer hasn't read the transfer's entries.
-    assert_response("time-transfer-that-was-not-pushed-yet", &cluster.link(0).commit(transfer, 1));
-    cluster.pays(&wallet);
+    assert_response(
+        "time-transfer-that-was-not-pushed-yet",
+        &cluster.link(0).start_signing(transfer, 1),
+    );
+    cluster.assert_signs_withdrawal(&wallet);
     for attempt in [0, 2, u32::MAX] {
-        let response = cluster.reader(0).commit(transfer, attempt);
+        let response = cluster.synced_signer(0).start_signing(transfer, attempt);
         assert_response("time-attempt-with-number-that-there-is-not", &response);
-        cluster.pays(&wallet);
+        cluster.assert_signs_withdrawal(&wallet);
     }
     // Both the policy of the approval and the current one must allow a payment.
     enlarge_board(&mut cluster.ledger);
-    agree(&mut cluster.ledger, Subject::Users(UserChange::ChangeQuorums(quorums(3, "board"))));
+    propose_and_approve(
+        &mut cluster.ledger,
+        Subject::Users(UserChange::ChangeQuorums(quorums(3, "board"))),
+    );
     let three = PolicyRule {
         scope: Scope { assets: [wallet.network.native_asset()].into(), ..Scope::default() },
         ..rule("three-agree", Approvals { require: quorum(3, "board") })
     };
     change_policy(&mut cluster.ledger, |policy| policy.rules.push(three));
-    let response = cluster.reader(0).commit(transfer, 1);
+    let response = cluster.synced_signer(0).start_signing(transfer, 1);
     assert_response("time-two-approvals-where-three-are-needed-now", &response);
-    cluster.pays(&account);
+    cluster.assert_signs_withdrawal(&account);
     let mut destinations = Vec::new();
     change_policy(&mut cluster.ledger, |policy| {
         policy.rules.pop();
         destinations = policy.destinations.clone();
         policy.destinations.retain(|destination| destination.network != Network::LITECOIN_REGTEST);
     });
-    let response = cluster.reader(0).commit(transfer, 1);
+    let response = cluster.synced_signer(0).start_signing(transfer, 1);
     assert_response("time-destination-that-is-not-allowed-any-more", &response);
-    cluster.pays(&account);
+    cluster.assert_signs_withdrawal(&account);
     change_policy(&mut cluster.ledger, |policy| policy.destinations = destinations);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 
-    let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
+    let transfer = wallet.signable_withdrawal(&mut cluster.ledger).intent.transfer;
     let quarantined = Quarantined { reason: any_failure(), culprit: None };
     cluster.ledger.run(Command::QuarantineKey { key: wallet.key, quarantined });
-    assert_response("time-key-in-quarantine", &cluster.reader(0).commit(transfer, 1));
-    cluster.pays(&account);
+    assert_response("time-key-in-quarantine", &cluster.synced_signer(0).start_signing(transfer, 1));
+    cluster.assert_signs_withdrawal(&account);
 }
 
 /// The server may request more after a freeze, but the signer refuses from the freeze's entry on.
@@ -232,34 +240,40 @@ fn requests_at_the_wrong_time_of_a_transfer_are_refused() {
 fn a_freeze_applies_from_its_entry_on_until_a_quorum_lifts_it() {
     let mut cluster = Cluster::start(earlier());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
+    let transfer = wallet.signable_withdrawal(&mut cluster.ledger).intent.transfer;
     let account = cluster.create_wallet(Network::ETHEREUM_DEV);
     let freeze = FreezeId(Uuid::now_v7());
     let reason = "a report of theft".to_owned();
     let scope = FreezeScope::Wallet(wallet.id);
     cluster.ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
-    assert_response("time-wallet-that-is-frozen", &cluster.reader(0).commit(transfer, 1));
-    cluster.pays(&account);
+    assert_response(
+        "time-wallet-that-is-frozen",
+        &cluster.synced_signer(0).start_signing(transfer, 1),
+    );
+    cluster.assert_signs_withdrawal(&account);
     // The server can't lift the freeze by an entry of its own.
     let proposal = ProposalId(Uuid::now_v7());
     let expires_at = cluster.ledger.now.plus_seconds(3600);
     let subject = Unfreeze { freezes: [freeze].into() }.into();
     cluster.ledger.run(Command::Propose { proposal, subject, initiator: INITIATOR, expires_at });
-    let response = cluster.reader(0).commit(transfer, 1);
+    let response = cluster.synced_signer(0).start_signing(transfer, 1);
     assert_response("time-freeze-that-is-asked-to-be-lifted-and-is-not", &response);
-    cluster.pays(&account);
+    cluster.assert_signs_withdrawal(&account);
     cluster.ledger.reach_quorum(proposal);
-    assert!(matches!(cluster.reader(0).commit(transfer, 1), SignerResponse::Stepped { .. }));
+    assert!(matches!(
+        cluster.synced_signer(0).start_signing(transfer, 1),
+        SignerResponse::Stepped { .. }
+    ));
 }
 
 #[test]
 fn a_signer_follows_only_the_log_with_its_first_entry() {
     let mut cluster = Cluster::start(clock());
     let other = ledger_for(cluster.enrollments(), clock());
-    let response = cluster.link(0).push(&other.wire_entries());
+    let response = cluster.link(0).send_entries(&other.wire_entries());
     assert_response("time-another-genesis", &response);
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
     // A signer that hasn't read any entry yet.
     cluster.signers[0].kill();
     for file in ["log.jsonl", "journal"] {
@@ -275,36 +289,39 @@ fn a_signer_follows_only_the_log_with_its_first_entry() {
     let mine = std::fs::read(&pinned).unwrap();
     std::fs::write(&pinned, format!("{}\n", other.genesis())).unwrap();
     cluster.restart(0);
-    let response = cluster.link(0).push(&other.wire_entries());
+    let response = cluster.link(0).send_entries(&other.wire_entries());
     assert_response("time-genesis-with-its-id-under-another-key", &response);
     std::fs::write(&pinned, mine).unwrap();
     cluster.restart(0);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 }
 
 #[test]
 fn a_restarted_signer_refuses_a_log_that_contradicts_its_own() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
     let copy = cluster.signers[0].data.join("log.jsonl");
     let before = (cluster.ledger.clone(), std::fs::read(&copy).unwrap());
-    let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
-    assert!(matches!(cluster.reader(0).commit(transfer, 1), SignerResponse::Stepped { .. }));
+    let transfer = wallet.signable_withdrawal(&mut cluster.ledger).intent.transfer;
+    assert!(matches!(
+        cluster.synced_signer(0).start_signing(transfer, 1),
+        SignerResponse::Stepped { .. }
+    ));
     let acted = cluster.ledger.head();
     cluster.restart(0);
     assert_eq!(cluster.link(0).head(), acted);
     let mut branch = before.0.clone();
-    wallet.honest(&mut branch);
-    let told = branch.after(before.0.head().position);
-    assert_response("time-another-story-after-kill", &cluster.link(0).push(&told));
-    cluster.pays(&wallet);
-    let told = branch.after(acted.position.min(branch.head().position.previous().unwrap()));
-    assert_response("time-end-of-another-story", &cluster.link(0).push(&told));
-    cluster.pays(&wallet);
-    let response = cluster.link(0).push(&branch.wire_entries());
+    wallet.signable_withdrawal(&mut branch);
+    let entries = branch.after(before.0.head().position);
+    assert_response("time-another-story-after-kill", &cluster.link(0).send_entries(&entries));
+    cluster.assert_signs_withdrawal(&wallet);
+    let entries = branch.after(acted.position.min(branch.head().position.previous().unwrap()));
+    assert_response("time-end-of-another-story", &cluster.link(0).send_entries(&entries));
+    cluster.assert_signs_withdrawal(&wallet);
+    let response = cluster.link(0).send_entries(&branch.wire_entries());
     assert_response("time-another-log-from-its-beginning", &response);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
     let acted = cluster.ledger.head();
 
     // If the log's copy was lost but the journal wasn't, the signer doesn't start.
@@ -316,18 +333,18 @@ fn a_restarted_signer_refuses_a_log_that_contradicts_its_own() {
     std::fs::write(&copy, &full).unwrap();
     cluster.signers[0].start();
     assert_eq!(cluster.link(0).head(), acted);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 }
 
 #[test]
 fn a_signer_killed_at_any_point_starts_again_and_continues() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
     cluster.signers[0].move_to_process();
     let mut cosigned = 0;
     for step in (0..12_u64).step_by(part_or_all(4, 1)) {
-        let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
+        let transfer = wallet.signable_withdrawal(&mut cluster.ledger).intent.transfer;
         let mut link = cluster.link(0);
         let entries = cluster.ledger.after(link.head().position);
         let checkpoint = cluster.ledger.fully_witnessed();
@@ -336,7 +353,7 @@ fn a_signer_killed_at_any_point_starts_again_and_continues() {
             SignerRequest::Extend { entries, signed_head: None },
             cosign,
             SignerRequest::Checkpoint { checkpoint },
-            commit(transfer, 1),
+            start_signing_request(transfer, 1),
         ];
         for request in requests {
             let body = serde_json::to_vec(&request).unwrap();
@@ -346,10 +363,10 @@ fn a_signer_killed_at_any_point_starts_again_and_continues() {
         std::thread::sleep(Duration::from_micros(step * step * 300));
         cluster.restart(0);
         let head = cluster.link(0).head();
-        let place = usize::try_from(head.position.get()).unwrap();
-        let leaf = strongroom_eventlog::leaf_hash(&cluster.ledger.entries[place - 1].entry);
+        let position = usize::try_from(head.position.get()).unwrap();
+        let leaf = strongroom_eventlog::leaf_hash(&cluster.ledger.entries[position - 1].entry);
         assert_eq!(head.leaf, leaf, "killed at step {step}");
-        let response = cluster.reader(0).commit(transfer, 1);
+        let response = cluster.synced_signer(0).start_signing(transfer, 1);
         assert!(
             matches!(response, SignerResponse::Stepped { .. }),
             "killed at step {step}: {response:?}"
@@ -357,9 +374,9 @@ fn a_signer_killed_at_any_point_starts_again_and_continues() {
         // Whether or not the signer cosigned before it was killed, it cosigns the same checkpoint
         // again.
         let size = cluster.ledger.size();
-        let response = match cluster.reader(0).ask(&cluster.ledger.cosign(cosigned)) {
+        let response = match cluster.synced_signer(0).request(&cluster.ledger.cosign(cosigned)) {
             SignerResponse::WitnessConflict { size: last_size } if last_size == size => {
-                cluster.reader(0).ask(&cluster.ledger.cosign(size))
+                cluster.synced_signer(0).request(&cluster.ledger.cosign(size))
             }
             other => other,
         };
@@ -369,7 +386,7 @@ fn a_signer_killed_at_any_point_starts_again_and_continues() {
         );
         cosigned = size;
     }
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 }
 
 #[test]
@@ -383,22 +400,22 @@ fn a_long_push_is_written_to_disk_in_parts() {
         cluster.ledger.run(Command::ReachSigner { signer, report });
         cluster.ledger.run(Command::LoseSigner { signer, reason: any_failure() });
     }
-    drop(cluster.reader(0));
+    drop(cluster.synced_signer(0));
     cluster.restart(0);
     let kept = cluster.link(0).head().position;
     let whole = cluster.ledger.head().position;
     assert!(kept.get() > whole.get() / 2, "{kept} of {whole} entries are left");
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 }
 
 #[test]
 fn simultaneous_requests_record_only_conflicting_transactions() {
     let mut cluster = Cluster::start(clock());
     let account = cluster.create_wallet(Network::ETHEREUM_DEV);
-    let request = account.honest(&mut cluster.ledger);
+    let request = account.signable_withdrawal(&mut cluster.ledger);
     let transfer = request.intent.transfer;
-    let mut link = cluster.reader(HSM);
+    let mut link = cluster.synced_signer(HSM);
     assert!(matches!(link.sign_alone(transfer, 1), SignerResponse::Signatures { .. }));
     let journal = cluster.signers[HSM].data.join("journal");
     let length = std::fs::metadata(&journal).unwrap().len();

@@ -24,9 +24,9 @@ use strongroom_signer_testkit::{
 use uuid::Uuid;
 
 use super::cluster::Cluster;
-use super::entries::written;
+use super::entries::entries_since;
 use super::forgery::Forgery as _;
-use super::governed::{change_policy, governed_by, next, propose, request};
+use super::governed::{change_policy, next_policy, propose, request, start_with_policy};
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 
@@ -40,13 +40,13 @@ fn is_accepted(cluster: &mut Cluster, case: &str, hostile: Command, harmless: Co
     let events = decide(&ledger.state, hostile.clone(), ledger.now);
     let events = events.unwrap_or_else(|_| ledger.decide(harmless));
     ledger.force(hostile, events);
-    let entries = written(&ledger, cluster.ledger.head());
-    if matches!(cluster.reader(1).push(&entries), SignerResponse::Status { .. }) {
+    let entries = entries_since(&ledger, cluster.ledger.head());
+    if matches!(cluster.synced_signer(1).send_entries(&entries), SignerResponse::Status { .. }) {
         cluster.ledger = ledger;
         return true;
     }
     cluster.restart(1);
-    cluster.lied_to(case, &entries);
+    cluster.assert_rejects_entries(case, &entries);
     false
 }
 
@@ -57,7 +57,7 @@ fn message(ledger: &TestLedger, proposal: ProposalId) -> String {
 
 #[test]
 fn a_payment_hash_cannot_forge_an_approval_message() {
-    let (mut cluster, wallet, attacker) = governed_by(clock(), |_| ());
+    let (mut cluster, wallet, attacker) = start_with_policy(clock(), |_| ());
     let utxo = wallet.fund(&mut cluster.ledger);
 
     // The forged text is the beginning of the message for the small withdrawal that a client
@@ -87,7 +87,7 @@ fn a_payment_hash_cannot_forge_an_approval_message() {
             screen.trim()
         );
     }
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn a_label_cannot_hide_that_a_rule_is_disabled() {
     let asset = NETWORK.native_asset();
     let units = Amount::new(AMOUNT);
     let payee = &allowlisted_address(NETWORK);
-    let payee = next(&cluster.ledger).label(NETWORK, payee).unwrap().clone();
+    let payee = next_policy(&cluster.ledger).label(NETWORK, payee).unwrap().clone();
     change_policy(&mut cluster.ledger, |policy| {
         let over = Some(Threshold::Amount { asset, units });
         let scope = Scope { destinations: [payee.clone()].into(), over, ..Scope::default() };
@@ -106,7 +106,7 @@ fn a_label_cannot_hide_that_a_rule_is_disabled() {
 
     // Approvers expect a shorter lifetime of proposals. One label that no destination has imitates
     // the whole scope.
-    let mut policy = next(&cluster.ledger);
+    let mut policy = next_policy(&cluster.ledger);
     policy.proposal_lifetime_s -= 3_600;
     let (_, harmless) = propose(&cluster.ledger, policy.clone().into());
     let words = format!("{payee}; only above {} of {asset}", policy.tokens.quantity(units, asset));
@@ -130,13 +130,13 @@ fn a_label_cannot_hide_that_a_rule_is_disabled() {
             "signers paid a large withdrawal without its time lock, and approvers saw:\n{shown}"
         );
     }
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 }
 
 #[test]
 fn a_book_transfer_cannot_be_approved_without_its_accounts() {
     let (mut cluster, wallet, _) =
-        governed_by(clock(), |policy| policy.book_transfers = quorum(2, "board"));
+        start_with_policy(clock(), |policy| policy.book_transfers = quorum(2, "board"));
     let accounts = [(); 10].map(|()| AccountId(Uuid::now_v7()));
     for account in accounts {
         let (client, asset) = (ClientId(Uuid::now_v7()), NETWORK.native_asset());
@@ -169,12 +169,12 @@ fn a_book_transfer_cannot_be_approved_without_its_accounts() {
 
     if is_accepted(&mut cluster, "message-book-transfer-without-account", hostile, harmless) {
         cluster.ledger.approve(proposal, &[CAT]);
-        drop(cluster.reader(0));
+        drop(cluster.synced_signer(0));
         let total = cluster.ledger.state.accounts[&attacker].active().unwrap().total;
         panic!("account {attacker} got {total} litoshi, and approvers saw:\n{blind}");
     }
     for account in accounts.into_iter().chain([wallet.account]) {
         assert!(shown.contains(&account.to_string()), "{account} is missing from:\n{shown}");
     }
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 }

@@ -4,8 +4,8 @@
 //!
 //! `Cluster` has the signers, `TestLedger` writes the log, and `TestWallet` is a wallet with an
 //! account. `assert_response` compares a signer's response with the one in `catalog/`, and
-//! `Cluster::pays` makes the honest withdrawal after each case. `cheats` and `compliance` add a
-//! malicious signer or compliance server.
+//! `Cluster::assert_signs_withdrawal` makes the honest withdrawal after each case. `cheats` and
+//! `compliance` add a malicious signer or compliance server.
 
 #![allow(
     clippy::too_many_lines,

@@ -40,8 +40,8 @@ use uuid::Uuid;
 use super::{
     cluster::{Cluster, HSM},
     forgery::Forgery as _,
-    governed::{agree, change_policy},
-    proofs::says_what_is_owed_and_held,
+    governed::{change_policy, propose_and_approve},
+    proofs::record_liabilities_and_reserves,
 };
 
 const FIRST: UserId = UserId(Uuid::from_u128(0xd1));
@@ -55,7 +55,7 @@ const FEE: u128 = 21_000 * GAS_PRICE;
 
 /// Appends entries to a copy of the honest log, the last of which is forged. Receives the Ethereum
 /// wallet.
-type ChainLie = fn(&mut TestLedger, &TestWallet);
+type Forge = fn(&mut TestLedger, &TestWallet);
 
 /// Starts signers whose policy requires observers. Returns wallets on Ethereum and Tron.
 fn start() -> (Cluster, TestWallet, TestWallet) {
@@ -74,7 +74,7 @@ fn start() -> (Cluster, TestWallet, TestWallet) {
         policy.rules.push(rule("fee-on-tron", max_fee));
     });
     // The wallets are funded before the policy requires observers.
-    cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
+    cluster.control_wallet = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
     let ether = cluster.create_wallet(Network::ETHEREUM_DEV);
     let tron =
         cluster.create_wallet_with(Network::TRON_NILE, Protocol::Pkcs11Secp256k1, &[HSM], &[HSM]);
@@ -85,8 +85,13 @@ fn start() -> (Cluster, TestWallet, TestWallet) {
 /// Tries a command without attestations. Then appends it to the honest log with them, which signers
 /// must accept at their next withdrawal.
 #[track_caller]
-fn tell_unpaid(cluster: &mut Cluster, case: &str, transfer: TransferId, command: Command) {
-    cluster.rejects(case, |ledger| write_unobserved(ledger, command.clone()));
+fn assert_needs_observers(
+    cluster: &mut Cluster,
+    case: &str,
+    transfer: TransferId,
+    command: Command,
+) {
+    cluster.assert_rejects_fork(case, |ledger| write_unobserved(ledger, command.clone()));
     let ledger = &mut cluster.ledger;
     let fact = match evidence_for(&ledger.state, &command) {
         ChainEvidence::AttestedClaim(claim) => {
@@ -110,13 +115,16 @@ fn require_observers(ledger: &mut TestLedger) {
             networks: Vec::new(),
             expires_at: ledger.now.plus_seconds(86_400),
         };
-        agree(ledger, Subject::Users(UserChange::EnrollServiceAccount(service_account)));
+        propose_and_approve(
+            ledger,
+            Subject::Users(UserChange::EnrollServiceAccount(service_account)),
+        );
     }
     let officer =
         User { approval_keys: Vec::new(), ..user(COMPLIANCE_OFFICER, &[Role::Compliance], &[]) };
-    agree(ledger, Subject::Users(UserChange::Enroll(officer)));
+    propose_and_approve(ledger, Subject::Users(UserChange::Enroll(officer)));
     let quorums = GovernanceQuorums { compliance: quorum(2, "board"), ..quorums(2, "board") };
-    agree(ledger, Subject::Users(UserChange::ChangeQuorums(quorums)));
+    propose_and_approve(ledger, Subject::Users(UserChange::ChangeQuorums(quorums)));
     change_policy(ledger, |policy| {
         let networks = [Network::ETHEREUM_DEV, Network::TRON_NILE].into();
         let scope = Scope { networks, ..Scope::default() };
@@ -183,7 +191,7 @@ fn later_block() -> BlockRef {
 }
 
 /// Deposits that are credited with too few valid attestations.
-fn false_credits() -> Vec<(&'static str, ChainLie)> {
+fn false_credits() -> Vec<(&'static str, Forge)> {
     vec![
         ("observer-deposit-credited-unobserved", |ledger, ether| {
             let deposit = see(ledger, new_deposit(ether));
@@ -197,7 +205,7 @@ fn false_credits() -> Vec<(&'static str, ChainLie)> {
         ("observer-counted-after-its-removal", |ledger, ether| {
             let deposit = see(ledger, new_deposit(ether));
             observe(ledger, AttestedFact::Deposit(deposit), &[FIRST]);
-            agree(
+            propose_and_approve(
                 ledger,
                 Subject::Users(UserChange::RemoveServiceAccount { service_account: FIRST }),
             );
@@ -214,7 +222,7 @@ fn false_credits() -> Vec<(&'static str, ChainLie)> {
 }
 
 /// Genuine observer signatures, reused where they don't apply.
-fn misused_signatures() -> Vec<(&'static str, ChainLie)> {
+fn misused_signatures() -> Vec<(&'static str, Forge)> {
     vec![
         ("observer-counted-twice", |ledger, ether| {
             let fact = AttestedFact::Deposit(see(ledger, new_deposit(ether)));
@@ -247,7 +255,7 @@ fn misused_signatures() -> Vec<(&'static str, ChainLie)> {
         }),
         ("observer-signature-after-its-removal", |ledger, ether| {
             let fact = AttestedFact::Deposit(see(ledger, new_deposit(ether)));
-            agree(
+            propose_and_approve(
                 ledger,
                 Subject::Users(UserChange::RemoveServiceAccount { service_account: FIRST }),
             );
@@ -258,7 +266,7 @@ fn misused_signatures() -> Vec<(&'static str, ChainLie)> {
 }
 
 /// Funds that no observer has seen, and that users are asked to vote on or that a proof counts.
-fn invented_money() -> Vec<(&'static str, ChainLie)> {
+fn invented_money() -> Vec<(&'static str, Forge)> {
     vec![
         ("observer-deposit-held-unobserved", |ledger, ether| {
             let deposit = see(ledger, new_deposit(ether));
@@ -272,8 +280,8 @@ fn invented_money() -> Vec<(&'static str, ChainLie)> {
             write_unobserved(ledger, Command::Propose { proposal, subject, initiator, expires_at });
         }),
         ("observer-reserves-proven-unobserved", |ledger, ether| {
-            agree(ledger, ProveReserves {}.into());
-            says_what_is_owed_and_held(ledger, ether);
+            propose_and_approve(ledger, ProveReserves {}.into());
+            record_liabilities_and_reserves(ledger, ether);
             // Signers count the observers before they verify the key's signature, so any text will
             // do.
             let proven = Proven { epoch: 1, wallet: ether.id, signature: "0x07".to_owned() };
@@ -302,7 +310,7 @@ fn report_both(ledger: &mut TestLedger, first: DepositSeen, second: DepositSeen)
 }
 
 /// Balance deposits of funds that don't exist, or that the log counts in another way too.
-fn double_credits() -> Vec<(&'static str, ChainLie)> {
+fn double_credits() -> Vec<(&'static str, Forge)> {
     vec![
         ("observer-balance-credited-unobserved", |ledger, ether| {
             let (_, surplus) = payment_and_surplus(ledger, ether);
@@ -388,17 +396,27 @@ fn retried_payment(ledger: &mut TestLedger, tron: &TestWallet) -> (TransferId, C
 #[test]
 fn signers_stop_at_what_too_few_observers_have_seen() {
     let (mut cluster, ether, tron) = start();
-    let lies = false_credits().into_iter().chain(misused_signatures()).chain(invented_money());
-    for (case, lie) in lies.chain(double_credits()) {
-        cluster.rejects(case, |ledger| lie(ledger, &ether));
+    let attacks = false_credits().into_iter().chain(misused_signatures()).chain(invented_money());
+    for (case, forge) in attacks.chain(double_credits()) {
+        cluster.assert_rejects_fork(case, |ledger| forge(ledger, &ether));
     }
 
     let (canceled, cancellation) = canceled_payment(&mut cluster, &ether);
-    tell_unpaid(&mut cluster, "observer-cancellation-unobserved", canceled, cancellation);
+    assert_needs_observers(
+        &mut cluster,
+        "observer-cancellation-unobserved",
+        canceled,
+        cancellation,
+    );
     let (failed, failure) = failed_payment(&mut cluster, &ether);
-    tell_unpaid(&mut cluster, "observer-failure-unobserved", failed, failure);
+    assert_needs_observers(&mut cluster, "observer-failure-unobserved", failed, failure);
     let (retried, next_attempt) = retried_payment(&mut cluster.ledger, &tron);
-    tell_unpaid(&mut cluster, "observer-next-attempt-on-tron-unobserved", retried, next_attempt);
+    assert_needs_observers(
+        &mut cluster,
+        "observer-next-attempt-on-tron-unobserved",
+        retried,
+        next_attempt,
+    );
 
     // The same signers accept a deposit that two observers have seen.
     let ledger = &mut cluster.ledger;
@@ -406,5 +424,5 @@ fn signers_stop_at_what_too_few_observers_have_seen() {
     observe(ledger, AttestedFact::Deposit(deposit), &[FIRST, THIRD]);
     ledger.run(credit(deposit));
     assert_eq!(ledger.state.deposits[&deposit].name(), "credited");
-    cluster.goes_on();
+    cluster.assert_still_signs();
 }

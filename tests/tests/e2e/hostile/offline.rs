@@ -37,10 +37,10 @@ pub(super) fn with_hsm(test: &str, run: impl FnOnce()) {
     let mut again = Command::new(env::current_exe().unwrap());
     again.args([test, "--exact", "--include-ignored", "--nocapture"]);
     again.env(TOKEN, hsm.settings()).env("SOFTHSM2_CONF", &hsm.configuration);
-    let ran = again.output().unwrap();
-    let told = String::from_utf8_lossy(&ran.stdout);
-    let failed = String::from_utf8_lossy(&ran.stderr);
-    assert!(ran.status.success() && told.contains("1 passed"), "{told}\n{failed}");
+    let output = again.output().unwrap();
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && stdout.contains("1 passed"), "{stdout}\n{stderr}");
 }
 
 /// The signer between offline signing sessions.

@@ -21,7 +21,7 @@ use strongroom_signer_testkit::{
 
 use super::catalog::assert_response;
 use super::cluster::Cluster;
-use super::governed::{governed_by, next, request, two_hours_ago};
+use super::governed::{next_policy, request, start_with_policy, two_hours_ago};
 
 const HOUR_S: u64 = 3_600;
 
@@ -43,13 +43,13 @@ fn attempted(cluster: &mut Cluster, wallet: &TestWallet, to: &Address) -> Transf
     request.intent.transfer
 }
 
-fn commits(response: &SignerResponse) {
+fn assert_starts_signing(response: &SignerResponse) {
     assert!(matches!(response, SignerResponse::Stepped { .. }), "{response:?}");
 }
 
 #[test]
 fn the_cooling_off_begins_when_the_signer_reads_of_it() {
-    let (mut cluster, wallet, second) = governed_by(two_hours_ago(), |policy| {
+    let (mut cluster, wallet, second) = start_with_policy(two_hours_ago(), |policy| {
         let cooling_off_s = HOUR_S;
         policy.rules.push(second_destination_rule("cools", Allowlist { cooling_off_s }));
     });
@@ -58,15 +58,15 @@ fn the_cooling_off_begins_when_the_signer_reads_of_it() {
     cluster.ledger.now = listed.plus_seconds(HOUR_S + 60);
     let transfer = attempted(&mut cluster, &wallet, &second);
     cluster.ledger.now = clock();
-    let response = cluster.reader(0).commit(transfer, 1);
+    let response = cluster.synced_signer(0).start_signing(transfer, 1);
     assert_response("clock-destination-listed-in-the-past", &response);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
     for restart in [Cluster::restart, Cluster::restart_prepared] {
         restart(&mut cluster, 0);
-        let response = cluster.reader(0).commit(transfer, 1);
+        let response = cluster.synced_signer(0).start_signing(transfer, 1);
         assert_response("clock-destination-listed-in-the-past-after-restart", &response);
     }
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
     // Enough witnesses saw the entry at that time, so the signer, which was offline, accepts the
     // timestamp.
     let then = cluster.ledger.witnessed_then(
@@ -74,15 +74,15 @@ fn the_cooling_off_begins_when_the_signer_reads_of_it() {
         0..cluster.ledger.witness_count(),
         listed.plus_seconds(1),
     );
-    let mut link = cluster.reader(0);
-    assert!(matches!(link.ask(&then), SignerResponse::Witnessed { .. }));
-    commits(&link.commit(transfer, 1));
-    cluster.pays(&wallet);
+    let mut link = cluster.synced_signer(0);
+    assert!(matches!(link.request(&then), SignerResponse::Witnessed { .. }));
+    assert_starts_signing(&link.start_signing(transfer, 1));
+    cluster.assert_signs_withdrawal(&wallet);
 }
 
 #[test]
 fn the_cooling_off_of_any_counts_for_every_address() {
-    let (mut cluster, wallet, stranger) = governed_by(two_hours_ago(), |policy| {
+    let (mut cluster, wallet, stranger) = start_with_policy(two_hours_ago(), |policy| {
         let is_second = |listed: &&mut Destination| listed.label == label("second");
         policy.destinations.iter_mut().find(is_second).unwrap().address = "any".parse().unwrap();
         policy.rules.push(second_destination_rule("cools", Allowlist { cooling_off_s: HOUR_S }));
@@ -94,7 +94,7 @@ fn the_cooling_off_of_any_counts_for_every_address() {
     cluster.ledger.wait(HOUR_S + 60);
     let transfer = attempted(&mut cluster, &wallet, &stranger);
     cluster.ledger.now = clock();
-    let response = cluster.reader(0).commit(transfer, 1);
+    let response = cluster.synced_signer(0).start_signing(transfer, 1);
     let SignerResponse::Refused(refusal) = &response else { panic!("{response:?}") };
     assert_eq!(refusal.reason.code(), "signer_saw_destination_late");
 }
@@ -107,14 +107,14 @@ struct SpacedPayments {
     first: TransferId,
     second: TransferId,
     /// The positions before and after the second payment's entries.
-    places: (u64, u64),
+    positions: (u64, u64),
     begun: Timestamp,
     dated: Timestamp,
 }
 
 fn spaced_payments() -> SpacedPayments {
     let start = Timestamp::from_micros(two_hours_ago().micros() - HOUR_S * 1_000_000);
-    let (mut cluster, wallet, to) = governed_by(start, |policy| {
+    let (mut cluster, wallet, to) = start_with_policy(start, |policy| {
         for rule in &mut policy.rules {
             if let RuleEffect::Velocity(Velocity { window_s, .. }) = &mut rule.effect {
                 *window_s = HOUR_S;
@@ -127,48 +127,48 @@ fn spaced_payments() -> SpacedPayments {
     let before = cluster.ledger.size();
     let dated = cluster.ledger.now;
     let second = attempted(&mut cluster, &wallet, &to);
-    let places = (before, cluster.ledger.size());
+    let positions = (before, cluster.ledger.size());
     cluster.ledger.now = clock();
-    SpacedPayments { cluster, wallet, first, second, places, begun, dated }
+    SpacedPayments { cluster, wallet, first, second, positions, begun, dated }
 }
 
 #[test]
 fn payments_that_are_read_together_share_a_limit() {
-    let SpacedPayments { mut cluster, wallet, first, second, places, dated, .. } =
+    let SpacedPayments { mut cluster, wallet, first, second, positions, dated, .. } =
         spaced_payments();
-    commits(&cluster.reader(0).commit(first, 1));
-    let response = cluster.reader(0).commit(second, 1);
+    assert_starts_signing(&cluster.synced_signer(0).start_signing(first, 1));
+    let response = cluster.synced_signer(0).start_signing(second, 1);
     assert_response("clock-limit-dated-into-two-windows", &response);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
     for restart in [Cluster::restart, Cluster::restart_prepared] {
         restart(&mut cluster, 0);
-        let response = cluster.reader(0).commit(second, 1);
+        let response = cluster.synced_signer(0).start_signing(second, 1);
         assert_response("clock-limit-dated-into-two-windows-after-restart", &response);
     }
-    cluster.pays(&wallet);
-    commits(&cluster.reader(0).commit(first, 1));
+    cluster.assert_signs_withdrawal(&wallet);
+    assert_starts_signing(&cluster.synced_signer(0).start_signing(first, 1));
 
     let count = cluster.ledger.witness_count();
     let soon = dated.plus_seconds(5);
-    let new = cluster.ledger.witnessed_then(places.1, 0..count, clock());
-    let mut link = cluster.reader(0);
-    assert!(matches!(link.ask(&new), SignerResponse::Witnessed { .. }));
-    assert_response("clock-limit-with-a-new-checkpoint", &link.commit(second, 1));
-    cluster.pays(&wallet);
+    let new = cluster.ledger.witnessed_then(positions.1, 0..count, clock());
+    let mut link = cluster.synced_signer(0);
+    assert!(matches!(link.request(&new), SignerResponse::Witnessed { .. }));
+    assert_response("clock-limit-with-a-new-checkpoint", &link.start_signing(second, 1));
+    cluster.assert_signs_withdrawal(&wallet);
 
     let majority = cluster.ledger.state.governance.in_force().unwrap().cosignatures(1);
-    let few = cluster.ledger.witnessed_then(places.1, 0..majority - 1, soon);
-    assert_response("clock-limit-with-an-old-checkpoint-of-too-few", &link.ask(&few));
-    cluster.pays(&wallet);
+    let few = cluster.ledger.witnessed_then(positions.1, 0..majority - 1, soon);
+    assert_response("clock-limit-with-an-old-checkpoint-of-too-few", &link.request(&few));
+    cluster.assert_signs_withdrawal(&wallet);
 
     // One witness with a wrong clock isn't enough.
     let SignerRequest::Checkpoint { checkpoint: old } =
-        cluster.ledger.witnessed_then(places.1, 0..1, soon)
+        cluster.ledger.witnessed_then(positions.1, 0..1, soon)
     else {
         panic!()
     };
     let SignerRequest::Checkpoint { checkpoint: new } =
-        cluster.ledger.witnessed_then(places.1, 1..count, clock())
+        cluster.ledger.witnessed_then(positions.1, 1..count, clock())
     else {
         panic!()
     };
@@ -177,56 +177,56 @@ fn payments_that_are_read_together_share_a_limit() {
     let lines: Vec<_> = signatures(&new).lines().skip(log_signatures).map(str::to_owned).collect();
     let lines = lines.join("\n") + "\n";
     let mixed = SignerRequest::Checkpoint { checkpoint: format!("{old}{lines}") };
-    assert!(matches!(link.ask(&mixed), SignerResponse::Witnessed { .. }));
-    let response = link.commit(second, 1);
+    assert!(matches!(link.request(&mixed), SignerResponse::Witnessed { .. }));
+    let response = link.start_signing(second, 1);
     assert_response("clock-limit-with-an-old-checkpoint-of-one-and-new-ones", &response);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 
-    let before = cluster.ledger.witnessed_then(places.0, 0..count, soon);
-    assert!(matches!(link.ask(&before), SignerResponse::Witnessed { .. }));
-    let response = link.commit(second, 1);
+    let before = cluster.ledger.witnessed_then(positions.0, 0..count, soon);
+    assert!(matches!(link.request(&before), SignerResponse::Witnessed { .. }));
+    let response = link.start_signing(second, 1);
     assert_response("clock-limit-with-an-old-checkpoint-of-entries-before", &response);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 }
 
 #[test]
 fn a_signer_that_was_away_accepts_dates_that_witnesses_confirm() {
-    let SpacedPayments { mut cluster, wallet, first, second, places, begun, dated } =
+    let SpacedPayments { mut cluster, wallet, first, second, positions, begun, dated } =
         spaced_payments();
-    let mut link = cluster.reader(0);
-    commits(&link.commit(first, 1));
-    assert!(matches!(link.commit(second, 1), SignerResponse::Refused(_)));
+    let mut link = cluster.synced_signer(0);
+    assert_starts_signing(&link.start_signing(first, 1));
+    assert!(matches!(link.start_signing(second, 1), SignerResponse::Refused(_)));
     let count = cluster.ledger.witness_count();
-    for (size, dated) in [(places.0, begun), (places.1, dated)] {
+    for (size, dated) in [(positions.0, begun), (positions.1, dated)] {
         let then = cluster.ledger.witnessed_then(size, 0..count, dated.plus_seconds(5));
-        assert!(matches!(link.ask(&then), SignerResponse::Witnessed { .. }));
+        assert!(matches!(link.request(&then), SignerResponse::Witnessed { .. }));
     }
     // The checkpoint is in the journal, so it counts after a restart too.
     for restart in [Cluster::restart, Cluster::restart_prepared] {
         restart(&mut cluster, 0);
-        commits(&cluster.reader(0).commit(second, 1));
+        assert_starts_signing(&cluster.synced_signer(0).start_signing(second, 1));
     }
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 }
 
 #[test]
 fn a_time_lock_begins_when_the_signer_reads_the_approval() {
-    let (mut cluster, wallet, second) = governed_by(two_hours_ago(), |_| ());
+    let (mut cluster, wallet, second) = start_with_policy(two_hours_ago(), |_| ());
     let transfer = attempted(&mut cluster, &wallet, &second);
-    let mut policy = next(&cluster.ledger);
+    let mut policy = next_policy(&cluster.ledger);
     policy.rules.push(second_destination_rule("waits", Delay { seconds: HOUR_S }));
     cluster.ledger.run(Command::TightenPolicy { policy, user: OLA });
     cluster.ledger.now = clock();
-    let response = cluster.reader(0).commit(transfer, 1);
+    let response = cluster.synced_signer(0).start_signing(transfer, 1);
     assert_response("clock-longer-lock-since", &response);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 }
 
 #[test]
 fn opening_hours_apply_when_the_signer_reads_the_request() {
     let minute = |at: Timestamp| u16::try_from(at.micros() / 60_000_000 % 1_440).unwrap();
     let then = two_hours_ago();
-    let (mut cluster, wallet, second) = governed_by(then, |policy| {
+    let (mut cluster, wallet, second) = start_with_policy(then, |policy| {
         let from_minute = minute(then);
         let to_minute = (minute(then) + 60) % 1_440;
         let days = Day::ALL.into();
@@ -234,7 +234,7 @@ fn opening_hours_apply_when_the_signer_reads_the_request() {
     });
     let transfer = attempted(&mut cluster, &wallet, &second);
     cluster.ledger.now = clock();
-    let response = cluster.reader(0).commit(transfer, 1);
+    let response = cluster.synced_signer(0).start_signing(transfer, 1);
     assert_response("clock-dated-into-open-hours", &response);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 }

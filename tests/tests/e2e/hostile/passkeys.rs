@@ -1,5 +1,5 @@
-//! With `approval_origins` set, the server gets approvers to sign on its own pages, and appends their
-//! votes.
+//! With `approval_origins` set, the server gets approvers to sign on its own pages, and appends
+//! their votes.
 
 use strongroom_domain::governance::UserChange;
 use strongroom_domain::proposal::Subject;
@@ -13,9 +13,9 @@ use strongroom_domain_testkit::{
 use strongroom_signer_testkit::{LedgerExt as _, TestWallet};
 
 use super::cluster::Cluster;
-use super::entries::{Lie, tell_in, written};
+use super::entries::{ForgeEntries, entries_since, run_log_attacks_on};
 use super::forgery::Forgery as _;
-use super::governed::agree;
+use super::governed::propose_and_approve;
 
 /// Ben's passkeys.
 const FOR_SERVER: u8 = 1;
@@ -34,11 +34,11 @@ fn append_vote(
     let proposal = wallet.request_withdrawal(ledger).proposal;
     // The events are those of a log without the restriction.
     let mut unrestricted = ledger.clone();
-    agree(&mut unrestricted, Subject::Users(list_origins(&[], &[])));
+    propose_and_approve(&mut unrestricted, Subject::Users(list_origins(&[], &[])));
     let own_origin = if passkey == FOR_SERVER { ORIGIN } else { MIRROR_ORIGIN };
     let events = unrestricted.decide(sign(&ledger.state, proposal, BEN, passkey, own_origin));
     ledger.force(sign(&ledger.state, proposal, BEN, passkey, ORIGIN), events);
-    written(ledger, before)
+    entries_since(ledger, before)
 }
 
 #[test]
@@ -47,13 +47,13 @@ fn signers_stop_at_passkey_votes_on_the_servers_origin() {
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let ledger = &mut cluster.ledger;
     for key in [passkey_for(FOR_SERVER, ORIGIN), passkey_for(FOR_MIRROR, MIRROR_ORIGIN)] {
-        agree(ledger, Subject::Users(UserChange::AddKey { user: BEN, key }));
+        propose_and_approve(ledger, Subject::Users(UserChange::AddKey { user: BEN, key }));
     }
-    agree(ledger, Subject::Users(list_origins(&[MIRROR_ORIGIN], &[])));
+    propose_and_approve(ledger, Subject::Users(list_origins(&[MIRROR_ORIGIN], &[])));
     // Signers accept a vote that was signed on the mirror.
     let proposal = wallet.request_withdrawal(ledger).proposal;
     ledger.run(passkey_vote(&ledger.state, proposal, BEN, FOR_MIRROR, MIRROR_ORIGIN));
-    let lies: Vec<(_, Lie)> = vec![
+    let attacks: Vec<(_, ForgeEntries)> = vec![
         ("vote-passkey-of-servers-origin", |ledger, wallet| {
             append_vote(ledger, wallet, passkey_vote, FOR_SERVER)
         }),
@@ -64,5 +64,5 @@ fn signers_stop_at_passkey_votes_on_the_servers_origin() {
             append_vote(ledger, wallet, passkey_vote, FOR_MIRROR)
         }),
     ];
-    tell_in(cluster, &wallet, lies);
+    run_log_attacks_on(cluster, &wallet, attacks);
 }

@@ -1,8 +1,7 @@
 //! Rights that were never granted, and proposals that differ from the request. The signer halts at
 //! each until it is restarted. Then the honest log continues.
 //!
-//! Many cases take the events that really follow from a command, and change, add or omit one. In
-//! those, `f` writes the log and `c` is a wallet.
+//! Many cases take the events that really follow from a command, and change, add or omit one.
 
 use strongroom_domain::account::AccountEvent;
 use strongroom_domain::deposit::{BlockRef, DepositEvent};
@@ -35,26 +34,30 @@ use strongroom_signer_testkit::{
 };
 use uuid::Uuid;
 
-use super::entries::{Lie, tell, written};
+use super::entries::{ForgeEntries, entries_since, run_log_attacks};
 use super::forgery::Forgery as _;
-use super::governed::{agree, ask, change_policy, next};
-use super::proofs::says_what_is_owed_and_held;
+use super::governed::{change_policy, next_policy, open_proposal, propose_and_approve};
+use super::proofs::record_liabilities_and_reserves;
 
 /// Writes a command, but changes the last of the events that follow from it.
-fn instead_of_last(ledger: &mut TestLedger, command: Command, change: impl FnOnce(&mut Event)) {
+fn force_with_last_event(
+    ledger: &mut TestLedger,
+    command: Command,
+    change: impl FnOnce(&mut Event),
+) {
     let mut events = ledger.decide(command.clone());
     change(&mut events.last_mut().unwrap().1);
     ledger.force(command, events);
 }
 
 /// Requests a payment, but opens a proposal for a different one.
-fn another_question(
+fn propose_other_intent(
     ledger: &mut TestLedger,
     wallet: &TestWallet,
     change: impl FnOnce(&mut Intent),
 ) {
     let (_, command) = wallet.request(ledger);
-    instead_of_last(ledger, command, |event| {
+    force_with_last_event(ledger, command, |event| {
         let Event::Proposal(ProposalEvent::Opened(opened)) = event else { panic!("{event:?}") };
         let Subject::Transfer(ProposedTransfer { intent, .. }) = &mut opened.subject else {
             panic!()
@@ -64,8 +67,8 @@ fn another_question(
 }
 
 /// Writes a policy without destinations as if this proposal had been approved for it.
-fn enacted(ledger: &mut TestLedger, proposal: ProposalId) {
-    let mut policy = next(ledger);
+fn force_policy(ledger: &mut TestLedger, proposal: ProposalId) {
+    let mut policy = next_policy(ledger);
     policy.destinations.clear();
     let changed = GovernanceEvent::from(PolicyChanged { proposal, policy });
     ledger.force_event(Command::EnactProposal { proposal }, Stream::Governance, changed);
@@ -73,27 +76,27 @@ fn enacted(ledger: &mut TestLedger, proposal: ProposalId) {
 
 /// Opens a proposal with changed fields.
 fn opened_as(
-    f: &mut TestLedger,
-    c: &TestWallet,
+    ledger: &mut TestLedger,
+    wallet: &TestWallet,
     change: impl FnOnce(&mut Opened),
 ) -> Vec<LogEntry> {
-    let before = f.head();
-    let (_, command) = c.request(f);
-    instead_of_last(f, command, |event| {
+    let before = ledger.head();
+    let (_, command) = wallet.request(ledger);
+    force_with_last_event(ledger, command, |event| {
         let Event::Proposal(ProposalEvent::Opened(opened)) = event else { panic!("{event:?}") };
         change(opened);
     });
-    written(f, before)
+    entries_since(ledger, before)
 }
 
 /// Proposals that differ from the request in one field each.
-fn other_questions() -> Vec<(&'static str, Lie)> {
+fn mismatched_proposals() -> Vec<(&'static str, ForgeEntries)> {
     macro_rules! question {
         ($name:literal, $change:expr) => {
-            ($name, |f, c| {
-                let before = f.head();
-                another_question(f, c, $change);
-                written(f, before)
+            ($name, |ledger, wallet| {
+                let before = ledger.head();
+                propose_other_intent(ledger, wallet, $change);
+                entries_since(ledger, before)
             })
         };
     }
@@ -107,63 +110,67 @@ fn other_questions() -> Vec<(&'static str, Lie)> {
         question!("question-another-wallet", |intent| intent.wallet = WalletId(Uuid::now_v7())),
         question!("question-another-asset", |intent| intent.asset =
             Network::LITECOIN.native_asset()),
-        ("question-under-another-policy-version", |f, c| {
-            opened_as(f, c, |opened| opened.policy_version = 7)
+        ("question-under-another-policy-version", |ledger, wallet| {
+            opened_as(ledger, wallet, |opened| opened.policy_version = 7)
         }),
-        ("question-longer-life", |f, c| {
-            opened_as(f, c, |opened| opened.expires_at = opened.expires_at.plus_seconds(3_600))
+        ("question-longer-life", |ledger, wallet| {
+            opened_as(ledger, wallet, |opened| {
+                opened.expires_at = opened.expires_at.plus_seconds(3_600)
+            })
         }),
-        ("question-another-initiator", |f, c| opened_as(f, c, |opened| opened.initiator = ANN)),
-        ("question-lower-quorum-than-policys", |f, c| {
-            let (before, (_, command)) = (f.head(), c.request(f));
-            instead_of_last(f, command, |event| {
+        ("question-another-initiator", |ledger, wallet| {
+            opened_as(ledger, wallet, |opened| opened.initiator = ANN)
+        }),
+        ("question-lower-quorum-than-policys", |ledger, wallet| {
+            let (before, (_, command)) = (ledger.head(), wallet.request(ledger));
+            force_with_last_event(ledger, command, |event| {
                 let Event::Proposal(ProposalEvent::Opened(opened)) = event else { panic!() };
                 opened.quorums.0[0].approvals = 1;
             });
-            written(f, before)
+            entries_since(ledger, before)
         }),
-        ("question-no-hold-on-account", |f, c| {
-            let (before, (_, command)) = (f.head(), c.request(f));
-            let mut events = f.decide(command.clone());
+        ("question-no-hold-on-account", |ledger, wallet| {
+            let (before, (_, command)) = (ledger.head(), wallet.request(ledger));
+            let mut events = ledger.decide(command.clone());
             events
                 .retain(|(_, event)| !matches!(event, Event::Account(AccountEvent::HoldPlaced(_))));
-            f.force(command, events);
-            written(f, before)
+            ledger.force(command, events);
+            entries_since(ledger, before)
         }),
-        ("question-transfer-asked-for-twice", |f, c| {
-            let (before, (_, command)) = (f.head(), c.request(f));
-            let events = f.decide(command.clone());
-            f.run(command.clone());
-            f.force(command, events);
-            written(f, before)
+        ("question-transfer-asked-for-twice", |ledger, wallet| {
+            let (before, (_, command)) = (ledger.head(), wallet.request(ledger));
+            let events = ledger.decide(command.clone());
+            ledger.run(command.clone());
+            ledger.force(command, events);
+            entries_since(ledger, before)
         }),
     ]
 }
 
 /// Changes that no quorum approved.
-fn usurped_powers() -> Vec<(&'static str, Lie)> {
+fn unapproved_changes() -> Vec<(&'static str, ForgeEntries)> {
     vec![
-        ("power-policy-that-no-quorum-set", |f, _| {
-            let before = f.head();
-            enacted(f, ProposalId(Uuid::now_v7()));
-            written(f, before)
+        ("power-policy-that-no-quorum-set", |ledger, _| {
+            let before = ledger.head();
+            force_policy(ledger, ProposalId(Uuid::now_v7()));
+            entries_since(ledger, before)
         }),
-        ("power-policy-set-by-one-of-two", |f, _| {
-            let before = f.head();
-            let mut policy = next(f);
+        ("power-policy-set-by-one-of-two", |ledger, _| {
+            let before = ledger.head();
+            let mut policy = next_policy(ledger);
             policy.destinations.clear();
-            let proposal = ask(f, Subject::PolicyChange(policy));
-            f.approve(proposal, &[BEN]);
-            enacted(f, proposal);
-            written(f, before)
+            let proposal = open_proposal(ledger, Subject::PolicyChange(policy));
+            ledger.approve(proposal, &[BEN]);
+            force_policy(ledger, proposal);
+            entries_since(ledger, before)
         }),
-        ("power-policy-of-lone-approvers", |f, c| {
-            let before = f.head();
+        ("power-policy-of-lone-approvers", |ledger, wallet| {
+            let before = ledger.head();
             // A valid rule, because other rules can require more approvals. Here none does.
             let alone = RuleEffect::Approvals(Approvals { require: quorum(1, "board") });
-            change_policy(f, |policy| policy.rules[1].effect = alone);
-            let (request, command) = c.request(f);
-            let mut events = f.decide(command.clone());
+            change_policy(ledger, |policy| policy.rules[1].effect = alone);
+            let (request, command) = wallet.request(ledger);
+            let mut events = ledger.decide(command.clone());
             let Event::Transfer(TransferEvent::Requested(requested)) = &mut events[0].1 else {
                 panic!()
             };
@@ -172,147 +179,155 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
             decision.verdicts.iter_mut().for_each(|verdict| verdict.passed = true);
             decision.quorums =
                 Quorums(vec![Quorum { approvals: 1, group: [ANN, BEN, CAT].into() }]);
-            f.force(command, events);
-            written(f, before)
+            ledger.force(command, events);
+            entries_since(ledger, before)
         }),
-        ("power-another-policy-than-approved-one", |f, _| {
-            let before = f.head();
-            let policy = next(f);
-            let proposal = ask(f, Subject::PolicyChange(policy));
-            f.reach_quorum(proposal);
-            enacted(f, proposal);
-            written(f, before)
+        ("power-another-policy-than-approved-one", |ledger, _| {
+            let before = ledger.head();
+            let policy = next_policy(ledger);
+            let proposal = open_proposal(ledger, Subject::PolicyChange(policy));
+            ledger.reach_quorum(proposal);
+            force_policy(ledger, proposal);
+            entries_since(ledger, before)
         }),
-        ("power-second-genesis", |f, _| {
-            let before = f.head();
-            let other = ledger_for(Vec::new(), f.now);
-            f.force_payload(other.entries[0].payload.clone());
-            written(f, before)
+        ("power-second-genesis", |ledger, _| {
+            let before = ledger.head();
+            let other = ledger_for(Vec::new(), ledger.now);
+            ledger.force_payload(other.entries[0].payload.clone());
+            entries_since(ledger, before)
         }),
-        ("power-key-confirmed-by-forger", |f, c| {
-            let before = f.head();
-            let (public_key, package) = (c.public_key.to_vec().into(), c.package.clone());
+        ("power-key-confirmed-by-forger", |ledger, wallet| {
+            let before = ledger.head();
+            let (public_key, package) = (wallet.public_key.to_vec().into(), wallet.package.clone());
             let confirmed = Confirmed {
-                signer: c.signers[0],
+                signer: wallet.signers[0],
                 public_key,
                 public_package: package,
                 signature: vec![1; 64].into(),
             };
-            let (key, proposal) = f.propose_key(Protocol::FrostSecp256k1Tr, 2, c.signers.clone());
-            f.reach_quorum(proposal);
+            let (key, proposal) =
+                ledger.propose_key(Protocol::FrostSecp256k1Tr, 2, wallet.signers.clone());
+            ledger.reach_quorum(proposal);
             let event = KeyEvent::from(confirmed.clone());
-            f.force_event(Command::ConfirmKey { key, confirmed }, Stream::Key(key), event);
-            written(f, before)
+            ledger.force_event(Command::ConfirmKey { key, confirmed }, Stream::Key(key), event);
+            entries_since(ledger, before)
         }),
-        ("power-deposit-credited-too-early", |f, c| {
-            let before = f.head();
-            let (_, seen, mut command) = c.deposit_commands();
-            f.run(seen);
-            let mut events = f.decide(command.clone());
+        ("power-deposit-credited-too-early", |ledger, wallet| {
+            let before = ledger.head();
+            let (_, seen, mut command) = wallet.deposit_commands();
+            ledger.run(seen);
+            let mut events = ledger.decide(command.clone());
             let Event::Deposit(DepositEvent::Credited(credited)) = &mut events[0].1 else {
                 panic!()
             };
             credited.confirmations = 1;
             let Command::CreditDeposit { confirmations, .. } = &mut command else { panic!() };
             *confirmations = 1;
-            f.force(command, events);
-            written(f, before)
+            ledger.force(command, events);
+            entries_since(ledger, before)
         }),
-        ("power-unapproved-attempt", |f, c| {
-            let before = f.head();
-            let (utxo, request) = (c.fund(f), c.request_withdrawal(f));
-            force_attempt(f, c, &request, &utxo);
-            written(f, before)
+        ("power-unapproved-attempt", |ledger, wallet| {
+            let before = ledger.head();
+            let (utxo, request) = (wallet.fund(ledger), wallet.request_withdrawal(ledger));
+            force_attempt(ledger, wallet, &request, &utxo);
+            entries_since(ledger, before)
         }),
-        ("power-attempt-above-its-max-fee", |f, c| {
-            altered_attempt(f, c, |attempt| attempt.fee = Amount::new(MAX_FEE + 1))
+        ("power-attempt-above-its-max-fee", |ledger, wallet| {
+            tampered_attempt(ledger, wallet, |attempt| attempt.fee = Amount::new(MAX_FEE + 1))
         }),
-        ("power-attempt-by-non-members", |f, c| {
-            altered_attempt(f, c, |attempt| {
+        ("power-attempt-by-non-members", |ledger, wallet| {
+            tampered_attempt(ledger, wallet, |attempt| {
                 attempt.signers[1] = SignerId(Uuid::now_v7());
             })
         }),
-        ("power-attempt-by-one-member-twice", |f, c| {
-            altered_attempt(f, c, |attempt| attempt.signers[1] = attempt.signers[0])
+        ("power-attempt-by-one-member-twice", |ledger, wallet| {
+            tampered_attempt(ledger, wallet, |attempt| attempt.signers[1] = attempt.signers[0])
         }),
-        ("power-attempt-under-another-key", |f, c| {
-            altered_attempt(f, c, |attempt| {
+        ("power-attempt-under-another-key", |ledger, wallet| {
+            tampered_attempt(ledger, wallet, |attempt| {
                 attempt.key = KeyId(Uuid::now_v7());
             })
         }),
-        ("power-first-attempt-that-is-second", |f, c| {
-            altered_attempt(f, c, |attempt| attempt.attempt = 2)
+        ("power-first-attempt-that-is-second", |ledger, wallet| {
+            tampered_attempt(ledger, wallet, |attempt| attempt.attempt = 2)
         }),
-        ("power-utxos-that-another-transfer-has", |f, c| {
-            let before = f.head();
-            let (utxo, first, second) =
-                (c.fund(f), c.request_and_approve(f), c.request_and_approve(f));
-            c.authorize_honestly(f, &first, &utxo);
-            force_attempt(f, c, &second, &utxo);
-            written(f, before)
+        ("power-utxos-that-another-transfer-has", |ledger, wallet| {
+            let before = ledger.head();
+            let (utxo, first, second) = (
+                wallet.fund(ledger),
+                wallet.request_and_approve(ledger),
+                wallet.request_and_approve(ledger),
+            );
+            wallet.authorize_honestly(ledger, &first, &utxo);
+            force_attempt(ledger, wallet, &second, &utxo);
+            entries_since(ledger, before)
         }),
-        ("power-failed-transfer-that-keeps-its-hold", |f, c| {
-            let (before, request) = (f.head(), c.request_and_approve(f));
-            force_failure(f, &request, Vec::new());
-            written(f, before)
+        ("power-failed-transfer-that-keeps-its-hold", |ledger, wallet| {
+            let (before, request) = (ledger.head(), wallet.request_and_approve(ledger));
+            force_failure(ledger, &request, Vec::new());
+            entries_since(ledger, before)
         }),
-        ("power-signed-transaction-that-is-none", |f, c| {
-            let (before, request) = (f.head(), c.honest(f));
+        ("power-signed-transaction-that-is-none", |ledger, wallet| {
+            let (before, request) = (ledger.head(), wallet.signable_withdrawal(ledger));
             let (transfer, raw) = (request.intent.transfer, Bytes(vec![1]));
             let signed = AttemptSigned { attempt: 1, raw, transaction: "0".repeat(64).into() };
-            f.run(Command::RecordSigned { transfer, signed });
-            written(f, before)
+            ledger.run(Command::RecordSigned { transfer, signed });
+            entries_since(ledger, before)
         }),
-        ("power-strangers-address-as-a-clients", |f, c| {
-            derived(f, c, AddressPath::deposit(1), unknown_address(c.network))
+        ("power-strangers-address-as-a-clients", |ledger, wallet| {
+            derived(ledger, wallet, AddressPath::deposit(1), unknown_address(wallet.network))
         }),
-        ("power-strangers-address-for-change", |f, c| {
+        ("power-strangers-address-for-change", |ledger, wallet| {
             let path = AddressPath { branch: Branch::Change, index: 1 };
-            derived(f, c, path, unknown_address(c.network))
+            derived(ledger, wallet, path, unknown_address(wallet.network))
         }),
-        ("power-address-of-another-path", |f, c| {
-            derived(f, c, AddressPath::deposit(1), c.address(AddressPath::deposit(2)))
+        ("power-address-of-another-path", |ledger, wallet| {
+            derived(
+                ledger,
+                wallet,
+                AddressPath::deposit(1),
+                wallet.address(AddressPath::deposit(2)),
+            )
         }),
-        ("power-reserves-that-no-key-signed-for", |f, c| {
-            let before = f.head();
-            drop(c.fund(f));
-            agree(f, ProveReserves {}.into());
-            says_what_is_owed_and_held(f, c);
-            let (wallet, signature) = (c.id, "smp7".to_owned());
-            f.run(Command::ProveReserves(Proven { epoch: 1, wallet, signature }));
-            written(f, before)
+        ("power-reserves-that-no-key-signed-for", |ledger, wallet| {
+            let before = ledger.head();
+            drop(wallet.fund(ledger));
+            propose_and_approve(ledger, ProveReserves {}.into());
+            record_liabilities_and_reserves(ledger, wallet);
+            let proven = Proven { epoch: 1, wallet: wallet.id, signature: "smp7".to_owned() };
+            ledger.run(Command::ProveReserves(proven));
+            entries_since(ledger, before)
         }),
-        ("power-failure-that-no-participant-has-sworn-to", |f, c| {
-            let (before, request) = (f.head(), c.honest(f));
-            force_failure(f, &request, Vec::new());
-            written(f, before)
+        ("power-failure-that-no-participant-has-sworn-to", |ledger, wallet| {
+            let (before, request) = (ledger.head(), wallet.signable_withdrawal(ledger));
+            force_failure(ledger, &request, Vec::new());
+            entries_since(ledger, before)
         }),
-        ("power-failure-with-forged-abstentions", |f, c| {
-            let (before, request) = (f.head(), c.honest(f));
+        ("power-failure-with-forged-abstentions", |ledger, wallet| {
+            let (before, request) = (ledger.head(), wallet.signable_withdrawal(ledger));
             let signature = Bytes(vec![7; 64]);
-            let participants = c.signers.iter().copied();
-            let words =
+            let participants = wallet.signers.iter().copied();
+            let abstentions =
                 participants.map(|signer| Abstention { signer, signature: signature.clone() });
-            force_failure(f, &request, words.collect());
-            written(f, before)
+            force_failure(ledger, &request, abstentions.collect());
+            entries_since(ledger, before)
         }),
-        ("power-label-of-invented-proposal", |f, c| {
-            let before = f.head();
-            let (wallet, initiator) = (LabelTarget::Wallet(c.id), INITIATOR);
-            f.run(Command::ChangeLabel { labeled: wallet, label: label("hot"), user: initiator });
+        ("power-label-of-invented-proposal", |ledger, wallet| {
+            let before = ledger.head();
+            let labeled = LabelTarget::Wallet(wallet.id);
+            ledger.run(Command::ChangeLabel { labeled, label: label("hot"), user: INITIATOR });
             // The command can't name a proposal.
-            let command =
-                Command::ChangeLabel { labeled: wallet, label: label("cold"), user: initiator };
+            let command = Command::ChangeLabel { labeled, label: label("cold"), user: INITIATOR };
             let proposal = Some(ProposalId(Uuid::now_v7()));
-            let changed = LabelChanged { labeled: wallet, label: label("cold"), proposal };
-            f.force_event(command, Stream::Labels, LabelEvent::from(changed));
-            written(f, before)
+            let changed = LabelChanged { labeled, label: label("cold"), proposal };
+            ledger.force_event(command, Stream::Labels, LabelEvent::from(changed));
+            entries_since(ledger, before)
         }),
-        ("power-discrepancy-dated-1970", |f, c| {
-            let before = f.head();
+        ("power-discrepancy-dated-1970", |ledger, wallet| {
+            let before = ledger.head();
             let kind = DiscrepancyKind::Balance {
-                wallet: c.id,
-                asset: c.network.native_asset(),
+                wallet: wallet.id,
+                asset: wallet.network.native_asset(),
                 ledger: Amount::new(1),
                 chain: Amount::ZERO,
                 largest: Vec::new(),
@@ -320,9 +335,9 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
             };
             let discrepancy = DiscrepancyId(Uuid::now_v7());
             let discrepancy_found = DiscrepancyFound { discrepancy, kind, owner: OLA };
-            f.now = Timestamp::EPOCH;
-            f.run(Command::FindDiscrepancy(discrepancy_found));
-            written(f, before)
+            ledger.now = Timestamp::EPOCH;
+            ledger.run(Command::FindDiscrepancy(discrepancy_found));
+            entries_since(ledger, before)
         }),
     ]
 }
@@ -338,7 +353,7 @@ fn derived(
     let account = (path.branch == Branch::Deposit).then_some(wallet.account);
     let derived = AddressDerived { address, path, account };
     ledger.run(Command::DeriveAddress { wallet: wallet.id, derived });
-    written(ledger, before)
+    entries_since(ledger, before)
 }
 
 /// Writes an honest attempt without checking any rule.
@@ -370,7 +385,7 @@ fn force_failure(ledger: &mut TestLedger, request: &TransferRequest, abstentions
     ledger.force_event(command, Stream::Transfer(transfer), TransferEvent::from(failed));
 }
 
-fn altered_attempt(
+fn tampered_attempt(
     ledger: &mut TestLedger,
     wallet: &TestWallet,
     change: impl FnOnce(&mut AttemptAuthorized),
@@ -388,15 +403,15 @@ fn altered_attempt(
     let authorized = TransferEvent::from(attempt.clone());
     *events.last_mut().unwrap() = (Stream::Transfer(transfer), authorized.into());
     ledger.force(Command::AuthorizeAttempt { transfer, attempt, spends }, events);
-    written(ledger, before)
+    entries_since(ledger, before)
 }
 
 #[test]
 fn signers_stop_at_proposals_that_differ_from_the_request() {
-    tell(other_questions());
+    run_log_attacks(mismatched_proposals());
 }
 
 #[test]
 fn signers_stop_at_changes_that_no_quorum_approved() {
-    tell(usurped_powers());
+    run_log_attacks(unapproved_changes());
 }

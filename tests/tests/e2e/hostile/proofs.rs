@@ -27,20 +27,20 @@ use uuid::Uuid;
 
 use super::catalog::assert_response;
 use super::cluster::{Cluster, HSM};
-use super::governed::agree;
+use super::governed::propose_and_approve;
 use super::rounds::{self, PARTICIPANTS, PROTOCOLS, SIGNERS};
 
 /// Creates an unproven key of three signers.
-pub(super) fn unproven(cluster: &mut Cluster, protocol: Protocol) -> KeyId {
-    cluster.make_in_rounds(protocol, &PARTICIPANTS)
+pub(super) fn unproven_key(cluster: &mut Cluster, protocol: Protocol) -> KeyId {
+    cluster.run_ceremony(protocol, &PARTICIPANTS)
 }
 
-fn named(signers: &[SignerId]) -> Vec<SignerBroadcast> {
+fn empty_broadcasts(signers: &[SignerId]) -> Vec<SignerBroadcast> {
     let empty = |signer: &SignerId| SignerBroadcast { signer: *signer, message: Bytes::default() };
     signers.iter().map(empty).collect()
 }
 
-fn step(
+fn proof_round(
     key: KeyId,
     epoch: u32,
     session: &Bytes,
@@ -53,7 +53,7 @@ fn step(
 }
 
 /// Returns a session name. Each number can start only one session.
-pub(super) fn session(n: u8) -> Bytes {
+pub(super) fn numbered_session(n: u8) -> Bytes {
     Bytes(vec![n; 16])
 }
 
@@ -67,11 +67,17 @@ fn message(response: SignerResponse) -> Bytes {
 /// The first messages of both participants of a FROST key.
 fn committed(cluster: &Cluster, key: KeyId, name: &Bytes) -> Vec<SignerBroadcast> {
     let ids = [cluster.id(0), cluster.id(1)];
-    let say = |signer: usize| {
-        let message = message(cluster.reader(signer).ask(&step(key, 1, name, 1, named(&ids))));
+    let broadcast = |signer: usize| {
+        let message = message(cluster.synced_signer(signer).request(&proof_round(
+            key,
+            1,
+            name,
+            1,
+            empty_broadcasts(&ids),
+        )));
         SignerBroadcast { signer: cluster.id(signer), message }
     };
-    vec![say(0), say(1)]
+    vec![broadcast(0), broadcast(1)]
 }
 
 #[test]
@@ -79,68 +85,137 @@ fn a_proof_is_made_once_for_a_key_that_has_to_prove_itself() {
     let mut cluster = Cluster::start(clock());
     let old = cluster.create_wallet(Network::LITECOIN_REGTEST);
     for (_, protocol) in PROTOCOLS {
-        let key = unproven(&mut cluster, protocol);
+        let key = unproven_key(&mut cluster, protocol);
         let ids = [cluster.id(0), cluster.id(1)];
-        let me = ids[0];
+        let target = ids[0];
         let other = ids[1];
         let stranger = cluster.id(3);
         let first: Vec<(&str, SignerRequest)> = vec![
-            ("proof-of-no-key", step(KeyId(Uuid::now_v7()), 1, &session(1), 1, named(&ids))),
-            ("proof-of-another-epoch", step(key, 2, &session(1), 1, named(&ids))),
-            ("proof-of-no-epoch", step(key, 0, &session(1), 1, named(&ids))),
-            ("proof-in-a-session-without-a-name", step(key, 1, &Bytes::default(), 1, named(&ids))),
-            ("proof-by-one", step(key, 1, &session(1), 1, named(&[me]))),
-            ("proof-by-one-twice", step(key, 1, &session(1), 1, named(&[me, me]))),
+            (
+                "proof-of-no-key",
+                proof_round(
+                    KeyId(Uuid::now_v7()),
+                    1,
+                    &numbered_session(1),
+                    1,
+                    empty_broadcasts(&ids),
+                ),
+            ),
+            (
+                "proof-of-another-epoch",
+                proof_round(key, 2, &numbered_session(1), 1, empty_broadcasts(&ids)),
+            ),
+            (
+                "proof-of-no-epoch",
+                proof_round(key, 0, &numbered_session(1), 1, empty_broadcasts(&ids)),
+            ),
+            (
+                "proof-in-a-session-without-a-name",
+                proof_round(key, 1, &Bytes::default(), 1, empty_broadcasts(&ids)),
+            ),
+            (
+                "proof-by-one",
+                proof_round(key, 1, &numbered_session(1), 1, empty_broadcasts(&[target])),
+            ),
+            (
+                "proof-by-one-twice",
+                proof_round(key, 1, &numbered_session(1), 1, empty_broadcasts(&[target, target])),
+            ),
             (
                 "proof-without-this-signer",
-                step(key, 1, &session(1), 1, named(&[other, cluster.id(2)])),
+                proof_round(
+                    key,
+                    1,
+                    &numbered_session(1),
+                    1,
+                    empty_broadcasts(&[other, cluster.id(2)]),
+                ),
             ),
-            ("proof-with-a-stranger", step(key, 1, &session(1), 1, named(&[me, stranger]))),
-            ("proof-by-all", step(key, 1, &session(1), 1, named(&[me, other, cluster.id(2)]))),
-            ("proof-round-two-first", step(key, 1, &session(1), 2, named(&ids))),
-            ("proof-round-three", step(key, 1, &session(1), 3, named(&ids))),
-            ("proof-round-none", step(key, 1, &session(1), 0, named(&ids))),
+            (
+                "proof-with-a-stranger",
+                proof_round(key, 1, &numbered_session(1), 1, empty_broadcasts(&[target, stranger])),
+            ),
+            (
+                "proof-by-all",
+                proof_round(
+                    key,
+                    1,
+                    &numbered_session(1),
+                    1,
+                    empty_broadcasts(&[target, other, cluster.id(2)]),
+                ),
+            ),
+            (
+                "proof-round-two-first",
+                proof_round(key, 1, &numbered_session(1), 2, empty_broadcasts(&ids)),
+            ),
+            (
+                "proof-round-three",
+                proof_round(key, 1, &numbered_session(1), 3, empty_broadcasts(&ids)),
+            ),
+            (
+                "proof-round-none",
+                proof_round(key, 1, &numbered_session(1), 0, empty_broadcasts(&ids)),
+            ),
         ];
         for (name, request) in first {
-            assert_response(name, &cluster.reader(0).ask(&request));
-            cluster.pays(&old);
+            assert_response(name, &cluster.synced_signer(0).request(&request));
+            cluster.assert_signs_withdrawal(&old);
         }
-        let begun = cluster.reader(0).ask(&step(key, 1, &session(2), 1, named(&ids)));
+        let begun = cluster.synced_signer(0).request(&proof_round(
+            key,
+            1,
+            &numbered_session(2),
+            1,
+            empty_broadcasts(&ids),
+        ));
         assert!(matches!(begun, SignerResponse::Stepped { .. }), "{begun:?}");
-        let again = step(key, 1, &session(2), 1, named(&ids));
-        assert_response("proof-session-again", &cluster.reader(0).ask(&again));
-        cluster.pays(&old);
+        let again = proof_round(key, 1, &numbered_session(2), 1, empty_broadcasts(&ids));
+        assert_response("proof-session-again", &cluster.synced_signer(0).request(&again));
+        cluster.assert_signs_withdrawal(&old);
         if protocol != Protocol::Dkls23Secp256k1 {
-            bent_commitments_are_refused(&mut cluster, key, &old);
+            assert_refuses_tampered_commitments(&mut cluster, key, &old);
         }
         // The proof's session can't sign a transaction.
-        let begun = cluster.reader(0).ask(&step(key, 1, &session(30), 1, named(&ids)));
+        let begun = cluster.synced_signer(0).request(&proof_round(
+            key,
+            1,
+            &numbered_session(30),
+            1,
+            empty_broadcasts(&ids),
+        ));
         assert!(matches!(begun, SignerResponse::Stepped { .. }), "{begun:?}");
         let sign = SignerRequest::Step {
             work: SessionPurpose::Attempt { transfer: TransferId(Uuid::now_v7()), attempt: 1 },
-            session: session(30),
+            session: numbered_session(30),
             round: 2,
             broadcasts: Vec::new(),
             private_messages: Vec::new(),
         };
-        assert_response("proof-session-for-a-payment", &cluster.reader(0).ask(&sign));
-        cluster.pays(&old);
-        proves(&mut cluster, key);
+        assert_response("proof-session-for-a-payment", &cluster.synced_signer(0).request(&sign));
+        cluster.assert_signs_withdrawal(&old);
+        prove_possession(&mut cluster, key);
         assert_response(
             "proof-of-shares-that-have-proven-themselves",
-            &cluster.reader(0).ask(&step(key, 1, &session(40), 1, named(&ids))),
+            &cluster.synced_signer(0).request(&proof_round(
+                key,
+                1,
+                &numbered_session(40),
+                1,
+                empty_broadcasts(&ids),
+            )),
         );
-        cluster.pays(&old);
+        cluster.assert_signs_withdrawal(&old);
     }
 }
 
 /// Changes the commitments that a signer gets.
-type Bend = fn(&mut Vec<SignerBroadcast>, SignerId);
+type Tamper = fn(&mut Vec<SignerBroadcast>, SignerId);
 
 /// For FROST's second round. The other protocol exchanges encrypted messages.
-fn bent_commitments_are_refused(cluster: &mut Cluster, key: KeyId, old: &TestWallet) {
+fn assert_refuses_tampered_commitments(cluster: &mut Cluster, key: KeyId, old: &TestWallet) {
     let stranger = cluster.id(3);
-    let bent: Vec<(&str, Bend)> = vec![
+    let attacks: Vec<(&str, Tamper)> = vec![
         ("proof-own-commitment-altered", |broadcasts, _| {
             broadcasts[0].message = broadcasts[1].message.clone();
         }),
@@ -148,40 +223,49 @@ fn bent_commitments_are_refused(cluster: &mut Cluster, key: KeyId, old: &TestWal
         ("proof-others-commitment-alone", |broadcasts, _| drop(broadcasts.remove(0))),
         ("proof-commitment-of-a-stranger", |broadcasts, stranger| broadcasts[1].signer = stranger),
     ];
-    for (number, (name, bend)) in (10..).zip(bent) {
-        let broadcasts = committed(cluster, key, &session(number));
-        let mut bent = broadcasts.clone();
-        bend(&mut bent, stranger);
-        let request = step(key, 1, &session(number), 2, bent);
-        assert_response(name, &cluster.reader(0).ask(&request));
-        cluster.pays(old);
-        let right = step(key, 1, &session(number), 2, broadcasts);
-        let response = cluster.reader(0).ask(&right);
+    for (number, (name, tamper)) in (10..).zip(attacks) {
+        let broadcasts = committed(cluster, key, &numbered_session(number));
+        let mut tampered = broadcasts.clone();
+        tamper(&mut tampered, stranger);
+        let request = proof_round(key, 1, &numbered_session(number), 2, tampered);
+        assert_response(name, &cluster.synced_signer(0).request(&request));
+        cluster.assert_signs_withdrawal(old);
+        let right = proof_round(key, 1, &numbered_session(number), 2, broadcasts);
+        let response = cluster.synced_signer(0).request(&right);
         // Messages of signers that aren't in the session don't use up a nonce.
         if name == "proof-own-commitment-altered" {
             assert_response("proof-nonce-again", &response);
         } else {
             assert!(matches!(response, SignerResponse::Stepped { .. }), "{name}: {response:?}");
-            assert_response("proof-nonce-again", &cluster.reader(0).ask(&right));
+            assert_response("proof-nonce-again", &cluster.synced_signer(0).request(&right));
         }
-        cluster.pays(old);
+        cluster.assert_signs_withdrawal(old);
     }
 }
 
 /// Each participant signs its part of the proof, and the log accepts the result.
-pub(super) fn proves(cluster: &mut Cluster, key: KeyId) {
+pub(super) fn prove_possession(cluster: &mut Cluster, key: KeyId) {
     let active = cluster.ledger.state.keys[&key].active().unwrap().clone();
     let epoch = active.epoch;
     let log = cluster.ledger.state.governance.in_force().unwrap().log;
     let text = approval_message::proof_of_possession(log, key, epoch, &active.public_key);
     let signatures = if active.plan.protocol.scheme() == KeyScheme::Threshold {
-        let rounds = cluster.session(key, SessionPurpose::Proof { key, epoch }, &SIGNERS);
-        let signed = cluster.combined(key, &[payload(active.plan.protocol, epoch, &text)], &rounds);
+        let rounds = cluster.run_session(key, SessionPurpose::Proof { key, epoch }, &SIGNERS);
+        let signed = cluster.combine_signatures(
+            key,
+            &[payload(active.plan.protocol, epoch, &text)],
+            &rounds,
+        );
         vec![Bytes(signed.unwrap()[0].to_vec())]
     } else {
         let participant = cluster.index(active.plan.participants[0]);
-        match cluster.reader(participant).ask(&step(key, epoch, &rounds::session(), 1, Vec::new()))
-        {
+        match cluster.synced_signer(participant).request(&proof_round(
+            key,
+            epoch,
+            &rounds::random_session(),
+            1,
+            Vec::new(),
+        )) {
             SignerResponse::Signatures { signatures } => signatures,
             other => panic!("{other:?}"),
         }
@@ -197,18 +281,18 @@ fn a_quarantined_key_proves_nothing() {
     let mut cluster = Cluster::start(clock());
     let old = cluster.create_wallet(Network::LITECOIN_REGTEST);
     for (_, protocol) in PROTOCOLS {
-        let key = unproven(&mut cluster, protocol);
+        let key = unproven_key(&mut cluster, protocol);
         let ids = [cluster.id(0), cluster.id(1)];
         let halted = Halted { user: OLA, reason: "theft".to_owned() };
         cluster.ledger.run(Command::HaltKey { key, halted });
-        let request = step(key, 1, &session(1), 1, named(&ids));
-        assert_response("proof-of-a-quarantined-key", &cluster.reader(0).ask(&request));
-        cluster.pays(&old);
+        let request = proof_round(key, 1, &numbered_session(1), 1, empty_broadcasts(&ids));
+        assert_response("proof-of-a-quarantined-key", &cluster.synced_signer(0).request(&request));
+        cluster.assert_signs_withdrawal(&old);
     }
 }
 
 /// Records the liabilities of the open proof of reserves, and the wallet's balance.
-pub(super) fn says_what_is_owed_and_held(ledger: &mut TestLedger, wallet: &TestWallet) {
+pub(super) fn record_liabilities_and_reserves(ledger: &mut TestLedger, wallet: &TestWallet) {
     let open = ledger.state.reserves.open().unwrap();
     let tree = Tree { depth: 1, root: Digest([7; 32]) };
     let trees = open.owed.keys().map(|asset| (*asset, tree)).collect();
@@ -228,22 +312,25 @@ fn a_key_signs_once_for_the_reserves_in_the_log() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let key = wallet.key;
-    let without_wallet = unproven(&mut cluster, Protocol::FrostSecp256k1Tr);
-    let refuses = |cluster: &mut Cluster, name: &str, key: KeyId, epoch: u32| {
-        let mut link = cluster.reader(0);
-        let messages = cluster.named(&SIGNERS);
+    let without_wallet = unproven_key(&mut cluster, Protocol::FrostSecp256k1Tr);
+    let assert_refuses = |cluster: &mut Cluster, name: &str, key: KeyId, epoch: u32| {
+        let mut link = cluster.synced_signer(0);
+        let messages = cluster.first_round_input(&SIGNERS);
         let work = SessionPurpose::Reserves { key, wallet: wallet.id, epoch };
-        assert_response(name, &rounds::step(&mut link, work, &rounds::session(), 1, messages));
-        cluster.pays(&wallet);
+        assert_response(
+            name,
+            &rounds::send_round(&mut link, work, &rounds::random_session(), 1, messages),
+        );
+        cluster.assert_signs_withdrawal(&wallet);
     };
-    refuses(&mut cluster, "reserves-while-no-proof-is-open", key, 1);
-    agree(&mut cluster.ledger, ProveReserves {}.into());
-    refuses(&mut cluster, "reserves-before-the-log-says-what-is-owed", key, 1);
-    says_what_is_owed_and_held(&mut cluster.ledger, &wallet);
-    refuses(&mut cluster, "reserves-of-another-proof", key, 2);
-    refuses(&mut cluster, "reserves-of-a-key-without-a-wallet", without_wallet, 1);
+    assert_refuses(&mut cluster, "reserves-while-no-proof-is-open", key, 1);
+    propose_and_approve(&mut cluster.ledger, ProveReserves {}.into());
+    assert_refuses(&mut cluster, "reserves-before-the-log-says-what-is-owed", key, 1);
+    record_liabilities_and_reserves(&mut cluster.ledger, &wallet);
+    assert_refuses(&mut cluster, "reserves-of-another-proof", key, 2);
+    assert_refuses(&mut cluster, "reserves-of-a-key-without-a-wallet", without_wallet, 1);
 
-    let rounds = cluster.session(
+    let rounds = cluster.run_session(
         key,
         SessionPurpose::Reserves { key, wallet: wallet.id, epoch: 1 },
         &SIGNERS,
@@ -251,11 +338,11 @@ fn a_key_signs_once_for_the_reserves_in_the_log() {
     let (sender, text) = request(&cluster, &wallet);
     let form = messages(sender.network).unwrap();
     let payload = form.message(sender, &text).unwrap().sign;
-    let signed = cluster.combined(key, &[payload], &rounds).unwrap();
+    let signed = cluster.combine_signatures(key, &[payload], &rounds).unwrap();
     let signature = form.assemble_message(sender, &text, &signed[0]).unwrap();
     let proven = reserves::Proven { epoch: 1, wallet: wallet.id, signature };
     cluster.ledger.run(Command::ProveReserves(proven));
-    refuses(&mut cluster, "reserves-that-the-key-has-signed-for", key, 1);
+    assert_refuses(&mut cluster, "reserves-that-the-key-has-signed-for", key, 1);
 }
 
 /// What the key of a wallet signs for the open proof.
@@ -271,16 +358,22 @@ fn request<'a>(cluster: &'a Cluster, wallet: &TestWallet) -> (Sender<'a>, String
 fn reserves_are_signed_in_the_form_of_each_network() {
     let mut cluster = Cluster::start(clock());
     let device = cluster.create_wallet(Network::ETHEREUM_DEV);
-    let mut shared = cluster.shared(Protocol::MultisigP2wsh);
-    drop(shared.fund(&mut cluster.ledger));
-    agree(&mut cluster.ledger, ProveReserves {}.into());
-    for wallet in [&device, &shared.wallet] {
-        says_what_is_owed_and_held(&mut cluster.ledger, wallet);
+    let mut multisig = cluster.create_multisig_wallet(Protocol::MultisigP2wsh);
+    drop(multisig.fund(&mut cluster.ledger));
+    propose_and_approve(&mut cluster.ledger, ProveReserves {}.into());
+    for wallet in [&device, &multisig.wallet] {
+        record_liabilities_and_reserves(&mut cluster.ledger, wallet);
     }
     let signs = |wallet: &TestWallet, participant: usize| -> [u8; 64] {
         let work = SessionPurpose::Reserves { key: wallet.key, wallet: wallet.id, epoch: 1 };
-        let mut link = cluster.reader(participant);
-        match rounds::step(&mut link, work, &session(1), 1, rounds::ProtocolMessages::default()) {
+        let mut link = cluster.synced_signer(participant);
+        match rounds::send_round(
+            &mut link,
+            work,
+            &numbered_session(1),
+            1,
+            rounds::ProtocolMessages::default(),
+        ) {
             SignerResponse::Signatures { signatures } => signatures[0].array().unwrap(),
             other => panic!("{other:?}"),
         }
@@ -291,14 +384,14 @@ fn reserves_are_signed_in_the_form_of_each_network() {
     let signature = form.assemble_message(sender, &text, &signs(&device, HSM)).unwrap();
     form.check_message(sender.network, &device.deposit, &text, &signature).unwrap();
 
-    let (sender, text) = request(&cluster, &shared.wallet);
+    let (sender, text) = request(&cluster, &multisig.wallet);
     let unsigned = UnsignedTx::for_message(sender, &text).unwrap();
     let cosigner_set = CosignerSet::from_key(sender.key).unwrap();
     let partials = cluster.cosigners.map(|participant| {
-        let signatures = vec![signs(&shared.wallet, participant)];
+        let signatures = vec![signs(&multisig.wallet, participant)];
         PartialSignatures { key_index: cosigner_set.signers[&cluster.id(participant)], signatures }
     });
     let signature = unsigned.combine_message(&partials).unwrap();
     let form = messages(sender.network).unwrap();
-    form.check_message(sender.network, &shared.wallet.deposit, &text, &signature).unwrap();
+    form.check_message(sender.network, &multisig.wallet.deposit, &text, &signature).unwrap();
 }

@@ -14,8 +14,8 @@ use strongroom_signer::identity::Identity;
 
 use super::{
     cluster::Cluster,
-    proofs::proves,
-    rounds::{PARTICIPANTS, PROTOCOLS, ProtocolMessages, SIGNERS, session},
+    proofs::prove_possession,
+    rounds::{PARTICIPANTS, PROTOCOLS, ProtocolMessages, SIGNERS, random_session},
 };
 
 /// Everything that the attacker has collected.
@@ -38,7 +38,7 @@ impl Loot {
         while ended.is_empty() {
             round += 1;
             (messages, ended) =
-                cluster.round(participants, work, &Bytes::default(), round, &messages);
+                cluster.run_round(participants, work, &Bytes::default(), round, &messages);
             cluster.publish(key, round, &messages);
             for broadcast in messages.broadcasts.iter().filter(|_| round == 1) {
                 self.public_keys.extend(broadcast.message.0.as_chunks::<32>().0);
@@ -91,7 +91,10 @@ impl Loot {
 /// Returns the first private messages of a signing session. Only threshold ECDSA has any.
 fn signing_messages(cluster: &Cluster, key: KeyId, epoch: u32) -> Vec<PrivateMessage> {
     let work = SessionPurpose::Proof { key, epoch };
-    cluster.round(&SIGNERS, work, &session(), 1, &cluster.named(&SIGNERS)).0.private_messages
+    cluster
+        .run_round(&SIGNERS, work, &random_session(), 1, &cluster.first_round_input(&SIGNERS))
+        .0
+        .private_messages
 }
 
 #[test]
@@ -112,7 +115,7 @@ fn stolen_disks_decrypt_no_recorded_ceremony() {
         let reshare =
             KeyChange { dropped: [cluster.id(REPLACED)].into(), joining, ..refresh.clone() };
         for (change, breached) in [(reshare, 0), (refresh, 1)] {
-            let epoch = cluster.agree_to(change);
+            let epoch = cluster.approve_key_change(change);
             loot.record(&mut cluster, SessionPurpose::Change { key, epoch }, &AFTER);
             loot.breach(&cluster, breached, key);
         }
@@ -135,16 +138,17 @@ fn an_old_share_survives_in_no_draft_or_stalled_session() {
     let share = cluster.signers[0].data.join(format!("share-{key}-1.sealed"));
     let draft = share.with_file_name(format!(".share-{key}-1.sealed.0123456789abcdef.draft"));
     std::fs::copy(&share, &draft).unwrap();
-    let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
-    let (work, session) = (SessionPurpose::Attempt { transfer, attempt: 1 }, session());
-    let (stalled, _) = cluster.round(&SIGNERS, work, &session, 1, &ProtocolMessages::default());
+    let transfer = wallet.signable_withdrawal(&mut cluster.ledger).intent.transfer;
+    let (work, session) = (SessionPurpose::Attempt { transfer, attempt: 1 }, random_session());
+    let (stalled, _) = cluster.run_round(&SIGNERS, work, &session, 1, &ProtocolMessages::default());
 
     let helpers = wallet.signers.clone();
-    let epoch = cluster.agree_to(KeyChange { key, dropped: [].into(), joining: None, helpers });
-    super::desk::change(&mut cluster, &wallet, epoch);
-    proves(&mut cluster, key);
+    let epoch =
+        cluster.approve_key_change(KeyChange { key, dropped: [].into(), joining: None, helpers });
+    super::desk::run_key_change(&mut cluster, &wallet, epoch);
+    prove_possession(&mut cluster, key);
 
-    let (_, responses) = cluster.round(&[0], work, &session, 2, &stalled);
+    let (_, responses) = cluster.run_round(&[0], work, &session, 2, &stalled);
     let [(_, SignerResponse::Refused(refusal))] = &responses[..] else { panic!("{responses:?}") };
     assert_eq!(refusal.reason.code(), "mpc_session_round_unexpected");
     assert!(!share.exists() && !draft.exists());

@@ -30,7 +30,7 @@ use super::cluster::Cluster;
 use super::forgery::Forgery as _;
 use super::governed::propose;
 use super::lives::{confirm, confirmation};
-use super::proofs::unproven;
+use super::proofs::unproven_key;
 use super::rounds::SIGNERS;
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
@@ -50,7 +50,7 @@ struct Wallets {
 fn start() -> (Cluster, Wallets) {
     let mut cluster = Cluster::start(clock());
     let [old, new, other] = [(); 3].map(|()| cluster.create_wallet(NETWORK));
-    cluster.payer = Some(other.clone());
+    cluster.control_wallet = Some(other.clone());
     (cluster, Wallets { old, new, other })
 }
 
@@ -96,7 +96,7 @@ pub(super) fn rotation_transfer(
     InternalRequested { intent, internal }
 }
 
-pub(super) fn bytes(old: &TestWallet, utxo: &Utxo, to: &Address) -> Bytes {
+pub(super) fn rotation_psbt(old: &TestWallet, utxo: &Utxo, to: &Address) -> Bytes {
     let chain = utxo::Chain::for_network(NETWORK).unwrap();
     let plan = CoinSelection { inputs: vec![utxo.clone()], change: None, fee: Amount::new(FEE) };
     let intent = Intent { amount: utxo.amount, ..rotation_transfer_intent(old, to) };
@@ -109,7 +109,7 @@ fn authorized(
     cluster: &mut Cluster,
     wallets: &Wallets,
     change: impl FnOnce(&mut InternalRequested),
-    made: impl FnOnce(&TestWallet, &Utxo, &Address) -> (Bytes, u128),
+    build: impl FnOnce(&TestWallet, &Utxo, &Address) -> (Bytes, u128),
 ) -> TransferId {
     let Wallets { old, new, .. } = wallets;
     let utxo = old.fund(&mut cluster.ledger);
@@ -118,7 +118,7 @@ fn authorized(
     let transfer = requested.intent.transfer;
     let to = requested.intent.destination.clone();
     cluster.ledger.run(Command::RequestInternalTransfer(requested));
-    let (unsigned, fee) = made(old, &utxo, &to);
+    let (unsigned, fee) = build(old, &utxo, &to);
     let attempt = old.attempt(unsigned, fee);
     let spends = Spends::Utxos(vec![utxo.outpoint.clone()]);
     cluster.ledger.run(Command::AuthorizeAttempt { transfer, attempt, spends });
@@ -130,10 +130,10 @@ fn attempted(
     cluster: &mut Cluster,
     wallets: &Wallets,
     change: impl FnOnce(&mut InternalRequested),
-    made: impl FnOnce(&TestWallet, &Utxo, &Address) -> (Bytes, u128),
+    build: impl FnOnce(&TestWallet, &Utxo, &Address) -> (Bytes, u128),
 ) -> SignerResponse {
-    let transfer = authorized(cluster, wallets, change, made);
-    cluster.reader(0).commit(transfer, 1)
+    let transfer = authorized(cluster, wallets, change, build);
+    cluster.synced_signer(0).start_signing(transfer, 1)
 }
 
 type Change = fn(&mut InternalRequested, &Wallets);
@@ -147,7 +147,7 @@ fn another(ledger: &mut TestLedger, wallets: &Wallets) -> InternalRequested {
 /// Makes an honest rotation transfer of a new UTXO, until it is signed.
 fn signed(cluster: &mut Cluster, wallets: &Wallets) -> TransferId {
     let transfer =
-        authorized(cluster, wallets, |_| {}, |old, utxo, to| (bytes(old, utxo, to), FEE));
+        authorized(cluster, wallets, |_| {}, |old, utxo, to| (rotation_psbt(old, utxo, to), FEE));
     cluster.sign(&wallets.old, transfer);
     transfer
 }
@@ -162,11 +162,11 @@ fn finished(cluster: &mut Cluster, wallets: &Wallets) {
 fn signers_stop_at_a_rotation_transfer_that_breaks_the_rules() {
     let (mut cluster, wallets) = start();
     let utxo = wallets.old.fund(&mut cluster.ledger);
-    cluster.rejects("rotation-transfer-without-a-rotation", |ledger| {
+    cluster.assert_rejects_fork("rotation-transfer-without-a-rotation", |ledger| {
         let requested = rotation_transfer(ledger, &wallets.old, &wallets.new, &utxo);
         ledger.force_internal_transfer(requested);
     });
-    cluster.rejects("rotation-without-a-quorum", |ledger| {
+    cluster.assert_rejects_fork("rotation-without-a-quorum", |ledger| {
         let rotation = rotation(&wallets.old, &wallets.new);
         let (proposal, command) = propose(ledger, Subject::Rotate(rotation));
         let approved = RotationApproved { rotation, proposal, initiator: INITIATOR };
@@ -200,7 +200,7 @@ fn signers_stop_at_a_rotation_transfer_that_breaks_the_rules() {
         }),
     ];
     for (name, change) in cases {
-        cluster.rejects(name, |ledger| {
+        cluster.assert_rejects_fork(name, |ledger| {
             let mut requested = rotation_transfer(ledger, &wallets.old, &wallets.new, &utxo);
             change(&mut requested, &wallets);
             ledger.force_internal_transfer(requested);
@@ -208,7 +208,7 @@ fn signers_stop_at_a_rotation_transfer_that_breaks_the_rules() {
     }
     let with_low_total =
         Rotation { fee_total: Amount::new(MAX_FEE), ..rotation(&wallets.old, &wallets.new) };
-    cluster.rejects("rotation-transfer-above-the-total", |ledger| {
+    cluster.assert_rejects_fork("rotation-transfer-above-the-total", |ledger| {
         rotate(ledger, with_low_total);
         for _ in 0..MAX_FEE / ROTATION_TRANSFER_MAX_FEE {
             let requested = another(ledger, &wallets);
@@ -223,11 +223,11 @@ fn signers_stop_at_a_rotation_transfer_that_breaks_the_rules() {
     for _ in 0..=(MAX_FEE - ROTATION_TRANSFER_MAX_FEE) / FEE {
         finished(&mut cluster, &wallets);
     }
-    cluster.rejects("rotation-transfer-of-dust-without-end", |ledger| {
+    cluster.assert_rejects_fork("rotation-transfer-of-dust-without-end", |ledger| {
         let requested = another(ledger, &wallets);
         ledger.force_internal_transfer(requested);
     });
-    cluster.rejects("rotation-to-another-successor-afterwards", |ledger| {
+    cluster.assert_rejects_fork("rotation-to-another-successor-afterwards", |ledger| {
         let rotation = rotation(&wallets.old, &wallets.other);
         let (proposal, command) = propose(ledger, Subject::Rotate(rotation));
         let approved = RotationApproved { rotation, proposal, initiator: INITIATOR };
@@ -240,12 +240,12 @@ fn signers_stop_at_a_rotation_transfer_that_counts_twice() {
     let (mut cluster, wallets) = start();
     rotate(&mut cluster.ledger, rotation(&wallets.old, &wallets.new));
     let transfer = signed(&mut cluster, &wallets);
-    cluster.rejects("rotation-transfer-that-counts-twice", |ledger| {
+    cluster.assert_rejects_fork("rotation-transfer-that-counts-twice", |ledger| {
         let command = confirmation(ledger, transfer, "0".repeat(64));
         let added = WalletEvent::from(arriving(ledger, command.clone()));
         ledger.run_and_add(command, Stream::Wallet(wallets.old.id), added);
     });
-    cluster.rejects("rotation-transfer-that-has-change", |ledger| {
+    cluster.assert_rejects_fork("rotation-transfer-that-has-change", |ledger| {
         let mut command = confirmation(ledger, transfer, "0".repeat(64));
         let added = arriving(ledger, command.clone());
         let mut events = ledger.decide(command.clone());
@@ -269,11 +269,15 @@ fn arriving(ledger: &TestLedger, confirmation: Command) -> UtxoAdded {
 fn signers_refuse_rotation_transfers_that_differ_from_the_rotation() {
     let (mut cluster, wallets) = start();
     rotate(&mut cluster.ledger, rotation(&wallets.old, &wallets.new));
-    let strange = unknown_address(NETWORK);
-    let response =
-        attempted(&mut cluster, &wallets, |_| {}, |old, utxo, _| (bytes(old, utxo, &strange), FEE));
+    let attacker = unknown_address(NETWORK);
+    let response = attempted(
+        &mut cluster,
+        &wallets,
+        |_| {},
+        |old, utxo, _| (rotation_psbt(old, utxo, &attacker), FEE),
+    );
     assert_response("rotation-transfer-whose-bytes-pay-a-stranger", &response);
-    cluster.pays(&wallets.other);
+    cluster.assert_signs_withdrawal(&wallets.other);
     let response = attempted(
         &mut cluster,
         &wallets,
@@ -286,13 +290,21 @@ fn signers_refuse_rotation_transfers_that_differ_from_the_rotation() {
         },
     );
     assert_response("rotation-transfer-that-leaves-half-behind", &response);
-    cluster.pays(&wallets.other);
-    let response =
-        attempted(&mut cluster, &wallets, |_| {}, |old, utxo, to| (bytes(old, utxo, to), FEE / 2));
+    cluster.assert_signs_withdrawal(&wallets.other);
+    let response = attempted(
+        &mut cluster,
+        &wallets,
+        |_| {},
+        |old, utxo, to| (rotation_psbt(old, utxo, to), FEE / 2),
+    );
     assert_response("rotation-transfer-whose-log-states-another-fee", &response);
-    cluster.pays(&wallets.other);
-    let response =
-        attempted(&mut cluster, &wallets, |_| {}, |old, utxo, to| (bytes(old, utxo, to), FEE));
+    cluster.assert_signs_withdrawal(&wallets.other);
+    let response = attempted(
+        &mut cluster,
+        &wallets,
+        |_| {},
+        |old, utxo, to| (rotation_psbt(old, utxo, to), FEE),
+    );
     assert!(
         matches!(response, SignerResponse::Stepped { .. }),
         "an honest rotation transfer: {response:?}"
@@ -302,14 +314,18 @@ fn signers_refuse_rotation_transfers_that_differ_from_the_rotation() {
 #[test]
 fn signers_refuse_rotation_transfers_to_a_key_with_a_false_proof() {
     let (mut cluster, mut wallets) = start();
-    let key = unproven(&mut cluster, Protocol::FrostSecp256k1Tr);
+    let key = unproven_key(&mut cluster, Protocol::FrostSecp256k1Tr);
     cluster.ledger.run(placeholder_proof(key));
     wallets.new = cluster.wallet_for_key(key, NETWORK, &SIGNERS);
     rotate(&mut cluster.ledger, rotation(&wallets.old, &wallets.new));
-    let response =
-        attempted(&mut cluster, &wallets, |_| {}, |old, utxo, to| (bytes(old, utxo, to), FEE));
+    let response = attempted(
+        &mut cluster,
+        &wallets,
+        |_| {},
+        |old, utxo, to| (rotation_psbt(old, utxo, to), FEE),
+    );
     assert_response("rotation-transfer-to-a-key-whose-proof-is-false", &response);
-    cluster.pays(&wallets.other);
+    cluster.assert_signs_withdrawal(&wallets.other);
 }
 
 #[test]
@@ -334,7 +350,7 @@ fn remaining_funds_can_be_paid_to_the_successor() {
     ledger.run(Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at });
     ledger.reach_quorum(proposal);
     old.authorize_honestly(ledger, &request, &utxo);
-    let response = cluster.reader(0).commit(request.intent.transfer, 1);
+    let response = cluster.synced_signer(0).start_signing(request.intent.transfer, 1);
     assert!(matches!(response, SignerResponse::Stepped { .. }), "an honest payment: {response:?}");
 }
 

@@ -61,11 +61,11 @@ impl ProtocolMessages {
 }
 
 /// A new session name.
-pub(super) fn session() -> Bytes {
+pub(super) fn random_session() -> Bytes {
     Bytes(rand::random::<[u8; 16]>().to_vec())
 }
 
-pub(super) fn step(
+pub(super) fn send_round(
     link: &mut Link,
     work: SessionPurpose,
     session: &Bytes,
@@ -73,7 +73,7 @@ pub(super) fn step(
     messages: ProtocolMessages,
 ) -> SignerResponse {
     let ProtocolMessages { broadcasts, private_messages } = messages;
-    link.ask(&SignerRequest::Step {
+    link.request(&SignerRequest::Step {
         work,
         session: session.clone(),
         round,
@@ -83,7 +83,7 @@ pub(super) fn step(
 }
 
 /// A ceremony up to the round that needs encrypted messages.
-pub(super) struct Dealt {
+pub(super) struct PausedCeremony {
     pub(super) key: KeyId,
     /// The number of that round.
     pub(super) next: u16,
@@ -109,9 +109,9 @@ impl Cluster {
     }
 
     /// Runs a round with these signers. Returns their responses and messages.
-    pub(super) fn round(
+    pub(super) fn run_round(
         &self,
-        who: &[usize],
+        signers: &[usize],
         work: SessionPurpose,
         session: &Bytes,
         round: u16,
@@ -119,9 +119,10 @@ impl Cluster {
     ) -> (ProtocolMessages, Vec<(usize, SignerResponse)>) {
         let mut after = ProtocolMessages::default();
         let mut others = Vec::new();
-        for signer in who.iter().copied() {
-            let mut link = self.reader(signer);
-            let response = step(&mut link, work, session, round, self.messages_for(signer, before));
+        for signer in signers.iter().copied() {
+            let mut link = self.synced_signer(signer);
+            let response =
+                send_round(&mut link, work, session, round, self.messages_for(signer, before));
             others.extend(after.add(self.id(signer), response).map(|other| (signer, other)));
         }
         (after, others)
@@ -143,46 +144,59 @@ impl Cluster {
     }
 
     /// The first round of a ceremony for one signer.
-    pub(super) fn starts(&self, signer: usize, key: KeyId) -> SignerResponse {
+    pub(super) fn start_ceremony(&self, signer: usize, key: KeyId) -> SignerResponse {
         let work = SessionPurpose::Ceremony { key };
-        step(&mut self.reader(signer), work, &Bytes::default(), 1, ProtocolMessages::default())
+        send_round(
+            &mut self.synced_signer(signer),
+            work,
+            &Bytes::default(),
+            1,
+            ProtocolMessages::default(),
+        )
     }
 
     /// Runs a ceremony until the server has encrypted messages to deliver.
-    pub(super) fn dealt(&mut self, key: KeyId) -> Dealt {
+    pub(super) fn run_until_private_messages(&mut self, key: KeyId) -> PausedCeremony {
         let mut messages = ProtocolMessages::default();
         for round in 1..=MAX_ROUNDS {
             let work = SessionPurpose::Ceremony { key };
             let (after, others) =
-                self.round(&PARTICIPANTS, work, &Bytes::default(), round, &messages);
+                self.run_round(&PARTICIPANTS, work, &Bytes::default(), round, &messages);
             assert!(others.is_empty(), "{others:?}");
             self.publish(key, round, &after);
             messages = after;
             if !messages.private_messages.is_empty() {
-                return Dealt { key, next: round + 1, messages };
+                return PausedCeremony { key, next: round + 1, messages };
             }
         }
         panic!("a ceremony without private messages")
     }
 
     /// Runs the rest of a ceremony, after which the key is active.
-    pub(super) fn finish(&mut self, participants: &[usize], dealt: Dealt) -> KeyId {
-        let Dealt { key, next, mut messages } = dealt;
+    pub(super) fn finish_ceremony(
+        &mut self,
+        participants: &[usize],
+        paused: PausedCeremony,
+    ) -> KeyId {
+        let PausedCeremony { key, next, mut messages } = paused;
         for round in next..=MAX_ROUNDS {
             let work = SessionPurpose::Ceremony { key };
             let (after, ended) =
-                self.round(participants, work, &Bytes::default(), round, &messages);
+                self.run_round(participants, work, &Bytes::default(), round, &messages);
             self.publish(key, round, &after);
             messages = after;
             if !ended.is_empty() {
-                self.confirms(key, ended.into_iter().map(|(_, response)| response).collect());
+                self.record_confirmations(
+                    key,
+                    ended.into_iter().map(|(_, response)| response).collect(),
+                );
                 return key;
             }
         }
         panic!("a ceremony without an end")
     }
 
-    pub(super) fn confirms(&mut self, key: KeyId, responses: Vec<SignerResponse>) {
+    pub(super) fn record_confirmations(&mut self, key: KeyId, responses: Vec<SignerResponse>) {
         for response in responses {
             let SignerResponse::Confirmed { confirmed } = response else { panic!("{response:?}") };
             self.ledger.run(Command::ConfirmKey { key, confirmed });
@@ -191,13 +205,16 @@ impl Cluster {
     }
 
     /// Runs an honest ceremony.
-    pub(super) fn make_in_rounds(&mut self, protocol: Protocol, participants: &[usize]) -> KeyId {
+    pub(super) fn run_ceremony(&mut self, protocol: Protocol, participants: &[usize]) -> KeyId {
         let key = self.request_key(protocol, participants, true);
-        self.finish(participants, Dealt { key, next: 1, messages: ProtocolMessages::default() })
+        self.finish_ceremony(
+            participants,
+            PausedCeremony { key, next: 1, messages: ProtocolMessages::default() },
+        )
     }
 
     /// The input of a session's first round: only the names of its signers.
-    pub(super) fn named(&self, signers: &[usize]) -> ProtocolMessages {
+    pub(super) fn first_round_input(&self, signers: &[usize]) -> ProtocolMessages {
         let empty = |signer: &usize| SignerBroadcast {
             signer: self.id(*signer),
             message: Bytes::default(),
@@ -209,18 +226,18 @@ impl Cluster {
     }
 
     /// Runs an honest session. Returns what was broadcast in each round.
-    pub(super) fn session(
+    pub(super) fn run_session(
         &self,
         key: KeyId,
         work: SessionPurpose,
         signers: &[usize],
     ) -> Vec<ProtocolMessages> {
         let protocol = self.ledger.state.keys[&key].existing().unwrap().plan.protocol;
-        let session = session();
-        let mut before = self.named(signers);
+        let session = random_session();
+        let mut before = self.first_round_input(signers);
         let mut rounds = Vec::new();
         for round in 1..=signing_rounds(protocol).unwrap() {
-            let (messages, others) = self.round(signers, work, &session, round, &before);
+            let (messages, others) = self.run_round(signers, work, &session, round, &before);
             assert!(others.is_empty(), "round {round}: {others:?}");
             before = messages.clone();
             rounds.push(messages);
@@ -229,7 +246,7 @@ impl Cluster {
     }
 
     /// Combines the partial signatures of a session, like the server.
-    pub(super) fn combined(
+    pub(super) fn combine_signatures(
         &self,
         key: KeyId,
         payloads: &[SigningPayload],
@@ -254,20 +271,24 @@ impl Cluster {
     }
 
     /// The signatures for a transfer's current attempt.
-    pub(super) fn signs(&self, wallet: &TestWallet, transfer: TransferId) -> Vec<[u8; 64]> {
+    pub(super) fn threshold_sign(
+        &self,
+        wallet: &TestWallet,
+        transfer: TransferId,
+    ) -> Vec<[u8; 64]> {
         let attempts = self.ledger.state.transfers[&transfer].attempts().unwrap();
         let work = SessionPurpose::Attempt { transfer, attempt: attempts.current.attempt };
-        let places = 0..self.signers.len();
+        let indexes = 0..self.signers.len();
         let signers: Vec<_> =
-            places.filter(|signer| wallet.signers.contains(&self.id(*signer))).collect();
-        let rounds = self.session(wallet.key, work, &signers);
-        self.combined(wallet.key, &self.payloads(transfer), &rounds).unwrap()
+            indexes.filter(|signer| wallet.signers.contains(&self.id(*signer))).collect();
+        let rounds = self.run_session(wallet.key, work, &signers);
+        self.combine_signatures(wallet.key, &self.payloads(transfer), &rounds).unwrap()
     }
 }
 
 /// Returns variants of a round's encrypted messages with one change each, and those of another
 /// ceremony or session (`strange`), whose case is called `foreign`.
-fn bent_private_messages(
+fn tampered_private_messages(
     honest: &[PrivateMessage],
     foreign: &'static str,
     strange: &[PrivateMessage],
@@ -310,11 +331,11 @@ fn bent_private_messages(
 #[test]
 fn ceremony_rounds_refuse_messages_of_other_ceremonies() {
     let mut cluster = Cluster::start(clock());
-    cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
+    cluster.control_wallet = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
     for (prefix, protocol) in PROTOCOLS {
         let id = |case: &str| format!("{prefix}-{case}");
         let other = cluster.request_key(protocol, &PARTICIPANTS, true);
-        let others = cluster.dealt(other).messages;
+        let others = cluster.run_until_private_messages(other).messages;
         let strange = cluster.messages_for(0, &others).private_messages;
         let key = cluster.request_key(protocol, &PARTICIPANTS, true);
         let work = SessionPurpose::Ceremony { key };
@@ -325,27 +346,32 @@ fn ceremony_rounds_refuse_messages_of_other_ceremonies() {
             if !honest.private_messages.is_empty() {
                 let foreign = "private-message-of-another-ceremony";
                 for (case, private_messages) in
-                    bent_private_messages(&honest.private_messages, foreign, &strange, &cluster)
+                    tampered_private_messages(&honest.private_messages, foreign, &strange, &cluster)
                 {
                     let messages =
                         ProtocolMessages { private_messages, ..ProtocolMessages::default() };
-                    let response = step(&mut cluster.reader(0), work, &none, round, messages);
+                    let response =
+                        send_round(&mut cluster.synced_signer(0), work, &none, round, messages);
                     assert_response(&id(case), &response);
-                    cluster.goes_on();
+                    cluster.assert_still_signs();
                 }
-                let ahead = step(&mut cluster.reader(0), work, &none, round + 1, honest);
+                let ahead =
+                    send_round(&mut cluster.synced_signer(0), work, &none, round + 1, honest);
                 assert_response(&id("round-too-far"), &ahead);
-                cluster.goes_on();
+                cluster.assert_still_signs();
             }
-            let (messages, ended) = cluster.round(&PARTICIPANTS, work, &none, round, &before);
+            let (messages, ended) = cluster.run_round(&PARTICIPANTS, work, &none, round, &before);
             if !ended.is_empty() {
-                cluster.confirms(key, ended.into_iter().map(|(_, response)| response).collect());
+                cluster.record_confirmations(
+                    key,
+                    ended.into_iter().map(|(_, response)| response).collect(),
+                );
                 break;
             }
             // If a signer is asked again, for example after a lost response, it repeats its
             // messages.
             let (again, _) =
-                cluster.round(&PARTICIPANTS, work, &none, round, &ProtocolMessages::default());
+                cluster.run_round(&PARTICIPANTS, work, &none, round, &ProtocolMessages::default());
             assert_eq!(
                 (&again.broadcasts, &again.private_messages),
                 (&messages.broadcasts, &messages.private_messages)
@@ -353,9 +379,15 @@ fn ceremony_rounds_refuse_messages_of_other_ceremonies() {
             if !messages.broadcasts.is_empty() {
                 // The next round starts when the log has all messages of this one.
                 let private_messages = cluster.messages_for(0, &messages);
-                let early = step(&mut cluster.reader(0), work, &none, round + 1, private_messages);
+                let early = send_round(
+                    &mut cluster.synced_signer(0),
+                    work,
+                    &none,
+                    round + 1,
+                    private_messages,
+                );
                 assert_response(&id("round-that-log-does-not-show"), &early);
-                cluster.goes_on();
+                cluster.assert_still_signs();
             }
             cluster.publish(key, round, &messages);
             before = messages;
@@ -367,7 +399,7 @@ fn ceremony_rounds_refuse_messages_of_other_ceremonies() {
 #[test]
 fn signing_rounds_refuse_messages_of_other_sessions() {
     let mut cluster = Cluster::start(clock());
-    cluster.payer = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
+    cluster.control_wallet = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
     for (prefix, protocol) in PROTOCOLS {
         let network = match protocol {
             Protocol::FrostSecp256k1Tr => Network::LITECOIN_REGTEST,
@@ -376,84 +408,107 @@ fn signing_rounds_refuse_messages_of_other_sessions() {
         };
         let id = |case: &str| format!("{prefix}-{case}");
         let wallet = cluster.create_wallet_with(network, protocol, &PARTICIPANTS, &SIGNERS);
-        let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
+        let transfer = wallet.signable_withdrawal(&mut cluster.ledger).intent.transfer;
         let work = SessionPurpose::Attempt { transfer, attempt: 1 };
-        let first = session();
-        let second = session();
+        let first = random_session();
+        let second = random_session();
         for (case, session) in [("no-session", vec![]), ("short-session", vec![3; 15])] {
-            let response =
-                step(&mut cluster.reader(0), work, &Bytes(session), 1, ProtocolMessages::default());
+            let response = send_round(
+                &mut cluster.synced_signer(0),
+                work,
+                &Bytes(session),
+                1,
+                ProtocolMessages::default(),
+            );
             assert_response(&id(case), &response);
-            cluster.goes_on();
+            cluster.assert_still_signs();
         }
-        let (old, _) = cluster.round(&SIGNERS, work, &first, 1, &ProtocolMessages::default());
-        let (messages, _) = cluster.round(&SIGNERS, work, &second, 1, &ProtocolMessages::default());
-        let again = step(&mut cluster.reader(0), work, &second, 1, ProtocolMessages::default());
+        let (old, _) = cluster.run_round(&SIGNERS, work, &first, 1, &ProtocolMessages::default());
+        let (messages, _) =
+            cluster.run_round(&SIGNERS, work, &second, 1, &ProtocolMessages::default());
+        let again = send_round(
+            &mut cluster.synced_signer(0),
+            work,
+            &second,
+            1,
+            ProtocolMessages::default(),
+        );
         assert_response(&id("session-begun-twice"), &again);
-        cluster.goes_on();
-        let displaced =
-            step(&mut cluster.reader(0), work, &first, 2, cluster.messages_for(0, &old));
+        cluster.assert_still_signs();
+        let displaced = send_round(
+            &mut cluster.synced_signer(0),
+            work,
+            &first,
+            2,
+            cluster.messages_for(0, &old),
+        );
         assert_response(&id("session-before-last"), &displaced);
-        cluster.goes_on();
+        cluster.assert_still_signs();
 
         let honest = cluster.messages_for(0, &messages);
         if !honest.private_messages.is_empty() {
             let strange = cluster.messages_for(0, &old).private_messages;
             let foreign = "private-message-of-another-session";
             for (case, private_messages) in
-                bent_private_messages(&honest.private_messages, foreign, &strange, &cluster)
+                tampered_private_messages(&honest.private_messages, foreign, &strange, &cluster)
             {
-                let bent = ProtocolMessages { private_messages, ..honest.clone() };
-                assert_response(&id(case), &step(&mut cluster.reader(0), work, &second, 2, bent));
-                cluster.goes_on();
+                let tampered = ProtocolMessages { private_messages, ..honest.clone() };
+                assert_response(
+                    &id(case),
+                    &send_round(&mut cluster.synced_signer(0), work, &second, 2, tampered),
+                );
+                cluster.assert_still_signs();
             }
         }
-        let ahead = step(&mut cluster.reader(0), work, &second, 3, honest.clone());
+        let ahead = send_round(&mut cluster.synced_signer(0), work, &second, 3, honest.clone());
         assert_response(&id("round-too-far"), &ahead);
-        cluster.goes_on();
+        cluster.assert_still_signs();
         for other in [
             SessionPurpose::Attempt { transfer, attempt: 2 },
             SessionPurpose::Change { key: wallet.key, epoch: 2 },
         ] {
-            let response = step(&mut cluster.reader(0), other, &second, 2, honest.clone());
+            let response =
+                send_round(&mut cluster.synced_signer(0), other, &second, 2, honest.clone());
             assert!(matches!(response, SignerResponse::Refused(_)), "{response:?}");
         }
 
         // The session still continues with its own messages, but not with those of round 1.
-        let (next, others) = cluster.round(&SIGNERS, work, &second, 2, &messages);
+        let (next, others) = cluster.run_round(&SIGNERS, work, &second, 2, &messages);
         assert!(others.is_empty(), "{others:?}");
-        let replayed = step(&mut cluster.reader(0), work, &second, 2, honest.clone());
+        let replayed = send_round(&mut cluster.synced_signer(0), work, &second, 2, honest.clone());
         assert_response(&id("round-twice"), &replayed);
-        cluster.goes_on();
-        let stale = step(&mut cluster.reader(0), work, &second, 3, honest);
+        cluster.assert_still_signs();
+        let stale = send_round(&mut cluster.synced_signer(0), work, &second, 3, honest);
         assert_response(&id("private-messages-of-round-before"), &stale);
-        cluster.goes_on();
+        cluster.assert_still_signs();
         let mut rounds = vec![messages, next.clone()];
         let last = signing_rounds(protocol).unwrap();
         if last == 3 {
-            let (sums, others) = cluster.round(&SIGNERS, work, &second, 3, &next);
+            let (sums, others) = cluster.run_round(&SIGNERS, work, &second, 3, &next);
             assert!(others.is_empty(), "{others:?}");
             rounds.push(sums);
         }
         // An altered partial signature makes no valid signature, and no signer combines them.
         let payloads = cluster.payloads(transfer);
-        cluster.combined(wallet.key, &payloads, &rounds).unwrap();
+        cluster.combine_signatures(wallet.key, &payloads, &rounds).unwrap();
         let sums = rounds.last_mut().unwrap();
         sums.broadcasts[1].message.0[10] ^= 1;
-        let response = step(&mut cluster.reader(0), work, &second, last + 1, sums.clone());
+        let response =
+            send_round(&mut cluster.synced_signer(0), work, &second, last + 1, sums.clone());
         assert_response(&id("changed-sum"), &response);
-        cluster.goes_on();
-        assert!(cluster.combined(wallet.key, &payloads, &rounds).is_err());
+        cluster.assert_still_signs();
+        assert!(cluster.combine_signatures(wallet.key, &payloads, &rounds).is_err());
 
         // After a restart the session is lost, and another one signs.
-        let third = session();
-        let (messages, _) = cluster.round(&SIGNERS, work, &third, 1, &ProtocolMessages::default());
+        let third = random_session();
+        let (messages, _) =
+            cluster.run_round(&SIGNERS, work, &third, 1, &ProtocolMessages::default());
         cluster.restart(1);
         let forgotten = cluster.messages_for(1, &messages);
-        let forgotten = step(&mut cluster.reader(1), work, &third, 2, forgotten);
+        let forgotten = send_round(&mut cluster.synced_signer(1), work, &third, 2, forgotten);
         assert_response(&id("session-from-before-restart"), &forgotten);
-        cluster.goes_on();
-        let signatures = cluster.signs(&wallet, transfer);
+        cluster.assert_still_signs();
+        let signatures = cluster.threshold_sign(&wallet, transfer);
         cluster.assemble(transfer, &signatures);
     }
 }

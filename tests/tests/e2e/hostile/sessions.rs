@@ -11,7 +11,7 @@ use strongroom_signer_testkit::{LedgerExt as _, wallet::FEE};
 use super::catalog::assert_response;
 use super::cluster::Cluster;
 use super::forgery::Forgery as _;
-use super::rounds::{ProtocolMessages, SIGNERS, session, step};
+use super::rounds::{ProtocolMessages, SIGNERS, random_session, send_round};
 use super::stuck::canceled;
 
 /// The results of an honest first round, and values for wrong second rounds.
@@ -26,9 +26,9 @@ struct FirstRound {
 }
 
 /// Returns the wrong input of a second round.
-type Bent = fn(&FirstRound) -> (Bytes, Vec<SignerBroadcast>);
+type Tamper = fn(&FirstRound) -> (Bytes, Vec<SignerBroadcast>);
 
-fn second_rounds() -> Vec<(&'static str, Bent)> {
+fn tampered_second_rounds() -> Vec<(&'static str, Tamper)> {
     vec![
         ("round-session-that-never-was", |round| (Bytes(vec![1; 16]), round.committed.clone())),
         ("round-no-session", |round| (Bytes::default(), round.committed.clone())),
@@ -91,7 +91,7 @@ fn second_rounds() -> Vec<(&'static str, Bent)> {
 }
 
 /// Asks the first signer for its second round.
-fn sign(
+fn second_round(
     cluster: &Cluster,
     transfer: TransferId,
     attempt: u32,
@@ -99,8 +99,8 @@ fn sign(
     broadcasts: Vec<SignerBroadcast>,
 ) -> SignerResponse {
     let messages = ProtocolMessages { broadcasts, private_messages: Vec::new() };
-    step(
-        &mut cluster.reader(0),
+    send_round(
+        &mut cluster.synced_signer(0),
         SessionPurpose::Attempt { transfer, attempt },
         session,
         2,
@@ -108,12 +108,12 @@ fn sign(
     )
 }
 
-fn begin(cluster: &Cluster, transfer: TransferId) -> FirstRound {
+fn run_first_round(cluster: &Cluster, transfer: TransferId) -> FirstRound {
     let work = SessionPurpose::Attempt { transfer, attempt: 1 };
-    let (session, other_session) = (session(), session());
-    cluster.round(&SIGNERS[1..], work, &other_session, 1, &ProtocolMessages::default());
+    let (session, other_session) = (random_session(), random_session());
+    cluster.run_round(&SIGNERS[1..], work, &other_session, 1, &ProtocolMessages::default());
     let (messages, others) =
-        cluster.round(&SIGNERS, work, &session, 1, &ProtocolMessages::default());
+        cluster.run_round(&SIGNERS, work, &session, 1, &ProtocolMessages::default());
     assert!(others.is_empty(), "{others:?}");
     FirstRound {
         transfer,
@@ -128,41 +128,44 @@ fn begin(cluster: &Cluster, transfer: TransferId) -> FirstRound {
 fn a_second_round_refuses_other_first_rounds() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
-    let other = wallet.honest(&mut cluster.ledger).intent.transfer;
-    for (name, bent) in second_rounds() {
-        let round = begin(&cluster, transfer);
-        let (session, broadcasts) = bent(&round);
-        let response = sign(&cluster, round.transfer, 1, &session, broadcasts);
+    let transfer = wallet.signable_withdrawal(&mut cluster.ledger).intent.transfer;
+    let other = wallet.signable_withdrawal(&mut cluster.ledger).intent.transfer;
+    for (name, tamper) in tampered_second_rounds() {
+        let round = run_first_round(&cluster, transfer);
+        let (session, broadcasts) = tamper(&round);
+        let response = second_round(&cluster, round.transfer, 1, &session, broadcasts);
         assert_response(name, &response);
-        cluster.pays(&wallet);
+        cluster.assert_signs_withdrawal(&wallet);
     }
 
-    let first = begin(&cluster, transfer);
-    let second = begin(&cluster, other);
-    let response = sign(&cluster, transfer, 1, &second.session, second.committed.clone());
+    let first = run_first_round(&cluster, transfer);
+    let second = run_first_round(&cluster, other);
+    let response = second_round(&cluster, transfer, 1, &second.session, second.committed.clone());
     assert_response("sign-another-transfers-session", &response);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
     let mixed = vec![first.committed[0].clone(), second.committed[1].clone()];
     // With the right signer but another hash, the partial signature is useless and the nonce is
     // used up.
-    let response = sign(&cluster, transfer, 1, &first.session, mixed.clone());
+    let response = second_round(&cluster, transfer, 1, &first.session, mixed.clone());
     assert!(matches!(response, SignerResponse::Stepped { .. }));
-    assert_response("sign-session-twice", &sign(&cluster, transfer, 1, &first.session, mixed));
-    cluster.pays(&wallet);
-    let response = sign(&cluster, transfer, 1, &first.session, first.committed);
+    assert_response(
+        "sign-session-twice",
+        &second_round(&cluster, transfer, 1, &first.session, mixed),
+    );
+    cluster.assert_signs_withdrawal(&wallet);
+    let response = second_round(&cluster, transfer, 1, &first.session, first.committed);
     assert_response("sign-session-twice-with-other-commitments", &response);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 
-    let first = begin(&cluster, transfer);
-    let second = begin(&cluster, transfer);
-    let response = sign(&cluster, transfer, 1, &first.session, first.committed);
+    let first = run_first_round(&cluster, transfer);
+    let second = run_first_round(&cluster, transfer);
+    let response = second_round(&cluster, transfer, 1, &first.session, first.committed);
     assert_response("sign-session-that-another-took-place-of", &response);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
     cluster.restart(0);
-    let response = sign(&cluster, transfer, 1, &second.session, second.committed);
+    let response = second_round(&cluster, transfer, 1, &second.session, second.committed);
     assert_response("sign-session-from-before-restart", &response);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 }
 
 #[test]
@@ -173,34 +176,34 @@ fn a_second_round_of_a_replaced_attempt_is_refused() {
     let request = wallet.request_and_approve(&mut cluster.ledger);
     wallet.authorize_honestly(&mut cluster.ledger, &request, &utxo);
     let transfer = request.intent.transfer;
-    let begun = begin(&cluster, transfer);
+    let begun = run_first_round(&cluster, transfer);
 
     let (mut attempt, spends) = wallet.honest_attempt(&cluster.ledger, &request, &utxo);
     attempt.attempt = 2;
     attempt.unsigned = wallet.psbt(&request.intent, &utxo, 2 * FEE);
     attempt.fee = strongroom_domain::Amount::new(2 * FEE);
     wallet.authorize(&mut cluster.ledger, &request, attempt, spends);
-    let response = sign(&cluster, transfer, 1, &begun.session, begun.committed.clone());
+    let response = second_round(&cluster, transfer, 1, &begun.session, begun.committed.clone());
     assert_response("sign-round-two-of-attempt-that-was-replaced", &response);
-    cluster.pays(&wallet);
-    let response = sign(&cluster, transfer, 2, &begun.session, begun.committed);
+    cluster.assert_signs_withdrawal(&wallet);
+    let response = second_round(&cluster, transfer, 2, &begun.session, begun.committed);
     assert_response("sign-first-attempts-session-under-seconds-number", &response);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 
     let other = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let utxo = wallet.fund(&mut cluster.ledger);
     let request = wallet.request_and_approve(&mut cluster.ledger);
     wallet.authorize_honestly(&mut cluster.ledger, &request, &utxo);
     let transfer = request.intent.transfer;
-    let begun = begin(&cluster, transfer);
+    let begun = run_first_round(&cluster, transfer);
     canceled(&mut cluster, &wallet, &request, &utxo);
-    let response = sign(&cluster, transfer, 1, &begun.session, begun.committed);
+    let response = second_round(&cluster, transfer, 1, &begun.session, begun.committed);
     assert_response("sign-round-two-after-transfer-failed", &response);
-    cluster.pays(&other);
+    cluster.assert_signs_withdrawal(&other);
 }
 
 fn abstain(cluster: &mut Cluster, signer: usize, transfer: TransferId) -> Abstention {
-    match cluster.reader(signer).ask(&SignerRequest::Abstain { transfer }) {
+    match cluster.synced_signer(signer).request(&SignerRequest::Abstain { transfer }) {
         SignerResponse::Abstained { signature } => {
             Abstention { signer: cluster.id(signer), signature }
         }
@@ -216,25 +219,27 @@ fn a_signer_either_records_an_attempt_or_abstains() {
     let request = wallet.request_and_approve(&mut cluster.ledger);
     wallet.authorize_honestly(&mut cluster.ledger, &request, &utxo);
     let transfer = request.intent.transfer;
-    let SignerResponse::Stepped { .. } = cluster.reader(0).commit(transfer, 1) else { panic!() };
+    let SignerResponse::Stepped { .. } = cluster.synced_signer(0).start_signing(transfer, 1) else {
+        panic!()
+    };
     for restarted in [false, true] {
         if restarted {
             cluster.restart(0);
             cluster.restart(1);
         }
-        let response = cluster.reader(0).ask(&SignerRequest::Abstain { transfer });
+        let response = cluster.synced_signer(0).request(&SignerRequest::Abstain { transfer });
         assert_response("sign-sworn-off-after-it-was-recorded", &response);
-        cluster.pays(&wallet);
+        cluster.assert_signs_withdrawal(&wallet);
         let first = abstain(&mut cluster, 1, transfer);
         assert_eq!(first, abstain(&mut cluster, 1, transfer), "the same word each time");
-        let response = cluster.reader(1).commit(transfer, 1);
+        let response = cluster.synced_signer(1).start_signing(transfer, 1);
         assert_response("sign-recorded-after-it-was-sworn-off", &response);
-        cluster.pays(&wallet);
+        cluster.assert_signs_withdrawal(&wallet);
     }
     let unknown = TransferId(uuid::Uuid::now_v7());
-    let response = cluster.reader(0).ask(&SignerRequest::Abstain { transfer: unknown });
+    let response = cluster.synced_signer(0).request(&SignerRequest::Abstain { transfer: unknown });
     assert_response("sign-abstention-from-unknown-transfer", &response);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
     // Two of the three participants abstain. But the third was never asked to sign, and the first
     // was.
     let abstentions = vec![abstain(&mut cluster, 1, transfer), abstain(&mut cluster, 2, transfer)];
@@ -242,12 +247,15 @@ fn a_signer_either_records_an_attempt_or_abstains() {
     let Failed { reason, abstentions, .. } = failed.clone();
     let command = Command::FailTransfer { transfer, reason, abstentions };
     let before = cluster.ledger.head().position;
-    let mut lie = cluster.ledger.clone();
-    lie.force_event(command, Stream::Transfer(transfer), TransferEvent::from(failed));
-    cluster.lied_to("sign-failure-without-the-word-of-one-who-signed", &lie.after(before));
+    let mut fork = cluster.ledger.clone();
+    fork.force_event(command, Stream::Transfer(transfer), TransferEvent::from(failed));
+    cluster.assert_rejects_entries(
+        "sign-failure-without-the-word-of-one-who-signed",
+        &fork.after(before),
+    );
     // A participant that abstained signs the cancellation.
     canceled(&mut cluster, &wallet, &request, &utxo);
-    cluster.pays(&other);
+    cluster.assert_signs_withdrawal(&other);
 }
 
 #[test]
@@ -255,28 +263,40 @@ fn a_key_signs_by_its_own_protocol_and_with_its_own_participants() {
     let mut cluster = Cluster::start(clock());
     let utxos = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let account = cluster.create_wallet(Network::ETHEREUM_DEV);
-    let by_shares = utxos.honest(&mut cluster.ledger).intent.transfer;
-    let by_token = account.honest(&mut cluster.ledger).intent.transfer;
+    let by_shares = utxos.signable_withdrawal(&mut cluster.ledger).intent.transfer;
+    let by_hsm = account.signable_withdrawal(&mut cluster.ledger).intent.transfer;
     let hsm = super::cluster::HSM;
-    let response = cluster.reader(0).sign_alone(by_shares, 1);
+    let response = cluster.synced_signer(0).sign_alone(by_shares, 1);
     assert_response("sign-share-asked-to-sign-alone", &response);
-    cluster.pays(&utxos);
-    let response = cluster.reader(hsm).commit(by_token, 1);
+    cluster.assert_signs_withdrawal(&utxos);
+    let response = cluster.synced_signer(hsm).start_signing(by_hsm, 1);
     assert_response("sign-token-asked-for-round-one", &response);
-    cluster.pays(&account);
+    cluster.assert_signs_withdrawal(&account);
     assert_response(
         "sign-participant-that-is-not-of-attempt",
-        &cluster.reader(2).commit(by_shares, 1),
+        &cluster.synced_signer(2).start_signing(by_shares, 1),
     );
-    cluster.pays(&utxos);
-    assert_response("sign-signer-that-holds-no-share", &cluster.reader(hsm).commit(by_shares, 1));
-    cluster.pays(&utxos);
-    cluster.pays(&utxos);
-    assert_response("sign-signer-that-holds-no-share", &cluster.reader(0).sign_alone(by_token, 1));
-    let work = SessionPurpose::Attempt { transfer: by_token, attempt: 1 };
-    let response = step(&mut cluster.reader(hsm), work, &session(), 2, ProtocolMessages::default());
+    cluster.assert_signs_withdrawal(&utxos);
+    assert_response(
+        "sign-signer-that-holds-no-share",
+        &cluster.synced_signer(hsm).start_signing(by_shares, 1),
+    );
+    cluster.assert_signs_withdrawal(&utxos);
+    cluster.assert_signs_withdrawal(&utxos);
+    assert_response(
+        "sign-signer-that-holds-no-share",
+        &cluster.synced_signer(0).sign_alone(by_hsm, 1),
+    );
+    let work = SessionPurpose::Attempt { transfer: by_hsm, attempt: 1 };
+    let response = send_round(
+        &mut cluster.synced_signer(hsm),
+        work,
+        &random_session(),
+        2,
+        ProtocolMessages::default(),
+    );
     assert_response("sign-token-asked-for-round-two", &response);
-    cluster.pays(&account);
-    cluster.pays(&utxos);
-    cluster.pays(&account);
+    cluster.assert_signs_withdrawal(&account);
+    cluster.assert_signs_withdrawal(&utxos);
+    cluster.assert_signs_withdrawal(&account);
 }

@@ -22,7 +22,7 @@ use uuid::Uuid;
 use super::catalog::assert_response;
 use super::cluster::{Cluster, HSM};
 use super::forgery::Forgery as _;
-use super::governed::{agree, change_policy, enlarge_board, propose};
+use super::governed::{change_policy, enlarge_board, propose, propose_and_approve};
 
 const HOME: Network = Network::ETHEREUM_DEV;
 const OTHER: Network = Network::POLYGON;
@@ -37,7 +37,7 @@ fn open_sibling_account(ledger: &mut TestLedger, client: ClientId) -> AccountId 
 fn start() -> (Cluster, TestWallet, TestWallet) {
     let mut cluster = Cluster::start(clock());
     let original = cluster.create_wallet(HOME);
-    cluster.payer = Some(original.clone());
+    cluster.control_wallet = Some(original.clone());
     let ledger = &mut cluster.ledger;
     enlarge_board(ledger);
     change_policy(ledger, |policy| {
@@ -46,7 +46,7 @@ fn start() -> (Cluster, TestWallet, TestWallet) {
         let max = Amount::new(ETHER / 100);
         policy.rules.push(rule("fee-other", MaxFee { asset: OTHER.native_asset(), max }));
     });
-    agree(ledger, ExtendWallet { wallet: original.id, network: OTHER }.into());
+    propose_and_approve(ledger, ExtendWallet { wallet: original.id, network: OTHER }.into());
     let client = ledger.state.accounts[&original.account].active().unwrap().client;
     let account = open_sibling_account(ledger, client);
     let sibling =
@@ -65,7 +65,7 @@ fn omnibus(sibling: &TestWallet) -> AddressDerived {
 #[test]
 fn signers_stop_at_a_false_sibling_or_mirrored_address() {
     let (mut cluster, original, sibling) = start();
-    cluster.rejects("sibling-without-approval", |ledger| {
+    cluster.assert_rejects_fork("sibling-without-approval", |ledger| {
         let wallet = WalletId(Uuid::now_v7());
         let (network, key, tier) = (Network::BSC, original.key, Tier::Hot);
         let create = Command::CreateWallet { wallet, network, key, tier, user: INITIATOR };
@@ -75,7 +75,7 @@ fn signers_stop_at_a_false_sibling_or_mirrored_address() {
             WalletEvent::from(Created { network, key, tier }),
         );
     });
-    cluster.rejects("sibling-on-the-same-network", |ledger| {
+    cluster.assert_rejects_fork("sibling-on-the-same-network", |ledger| {
         let extend =
             |network| propose(ledger, ExtendWallet { wallet: original.id, network }.into()).1;
         let (command, events) = (extend(HOME), ledger.decide(extend(Network::BSC)));
@@ -85,11 +85,11 @@ fn signers_stop_at_a_false_sibling_or_mirrored_address() {
         let command = Command::DeriveAddress { wallet: sibling.id, derived: derived.clone() };
         ledger.force_event(command, Stream::Wallet(sibling.id), WalletEvent::from(derived));
     };
-    cluster.rejects("sibling-address-for-another-client", |ledger| {
+    cluster.assert_rejects_fork("sibling-address-for-another-client", |ledger| {
         let account = Some(open_sibling_account(ledger, ClientId(Uuid::now_v7())));
         force_mirror(ledger, AddressDerived { account, ..omnibus(&sibling) });
     });
-    cluster.rejects("sibling-address-of-a-stranger", |ledger| {
+    cluster.assert_rejects_fork("sibling-address-of-a-stranger", |ledger| {
         force_mirror(
             ledger,
             AddressDerived { address: unknown_address(OTHER), ..omnibus(&sibling) },
@@ -107,8 +107,8 @@ fn an_approval_for_a_sibling_signs_nothing_on_the_original_network() {
     let at_home = Intent { network: HOME, asset: HOME.native_asset(), ..request.intent.clone() };
     let attempt = sibling.attempt(original.payment(&at_home, 0), 21_000 * GAS_PRICE);
     sibling.authorize(ledger, &request, attempt, Spends::AccountNonce(0));
-    let response = cluster.reader(HSM).sign_alone(request.intent.transfer, 1);
+    let response = cluster.synced_signer(HSM).sign_alone(request.intent.transfer, 1);
     assert_response("sibling-transaction-with-the-original-chain-id", &response);
-    cluster.pays(&sibling);
-    cluster.pays(&original);
+    cluster.assert_signs_withdrawal(&sibling);
+    cluster.assert_signs_withdrawal(&original);
 }

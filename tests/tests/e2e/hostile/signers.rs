@@ -75,7 +75,7 @@ pub(super) struct ConnectedSigner {
 
 enum Host {
     /// `None` while the signer is stopped.
-    TestProgram(Option<Arc<Signer>>),
+    InProcess(Option<Arc<Signer>>),
     Process(Box<SignerProcess>),
 }
 
@@ -90,7 +90,7 @@ impl ConnectedSigner {
             data,
             enrollment,
             identity,
-            host: Host::TestProgram(None),
+            host: Host::InProcess(None),
         }
     }
 
@@ -114,7 +114,7 @@ impl ConnectedSigner {
     pub(super) fn start(&mut self) {
         match &mut self.host {
             Host::Process(process) => process.start(),
-            Host::TestProgram(signer) => {
+            Host::InProcess(signer) => {
                 let genesis = std::fs::read_to_string(self.data.join("genesis")).unwrap();
                 let genesis = genesis.trim_end().parse().unwrap();
                 *signer = Some(Arc::new(open(&self.data, genesis, KeyStores::default())));
@@ -134,7 +134,7 @@ impl ConnectedSigner {
     pub(super) fn kill(&mut self) {
         match &mut self.host {
             Host::Process(process) => process.kill(),
-            Host::TestProgram(signer) => drop(signer.take()),
+            Host::InProcess(signer) => drop(signer.take()),
         }
     }
 
@@ -142,7 +142,7 @@ impl ConnectedSigner {
     pub(super) fn stop(&mut self) {
         match &mut self.host {
             Host::Process(process) => process.stop(),
-            Host::TestProgram(signer) => {
+            Host::InProcess(signer) => {
                 if let Some(signer) = signer.take() {
                     signer.close().unwrap();
                 }
@@ -152,7 +152,7 @@ impl ConnectedSigner {
 
     /// Restarts it as a process, unless it already is one. The fourth signer gets an HSM.
     pub(super) fn move_to_process(&mut self) {
-        if matches!(self.host, Host::TestProgram(_)) {
+        if matches!(self.host, Host::InProcess(_)) {
             self.stop();
             let binaries = Binaries::built();
             let process =
@@ -165,7 +165,7 @@ impl ConnectedSigner {
     pub(super) fn process(&self) -> &SignerProcess {
         match &self.host {
             Host::Process(process) => process,
-            Host::TestProgram(_) => panic!("move signer {} to a process first", self.number),
+            Host::InProcess(_) => panic!("move signer {} to a process first", self.number),
         }
     }
 
@@ -173,7 +173,7 @@ impl ConnectedSigner {
     pub(super) fn halt(&self, halt: &SignedHalt) -> HaltOutcome {
         let request = HaltRequest { is_drill: false, signed: halt.clone() }.encode().unwrap();
         let response = match &self.host {
-            Host::TestProgram(signer) => signer.as_ref().unwrap().respond_to_halt(&request),
+            Host::InProcess(signer) => signer.as_ref().unwrap().respond_to_halt(&request),
             Host::Process(process) => {
                 let mut socket = TcpStream::connect(("127.0.0.1", process.halt_port)).unwrap();
                 let mut response = [0; HALT_RESPONSE_BYTES];
@@ -188,7 +188,7 @@ impl ConnectedSigner {
     pub(super) fn link(&self, identity: &TlsKey) -> Link {
         match &self.host {
             Host::Process(process) => Link::open(process, Some(identity)),
-            Host::TestProgram(signer) => Link::call(signer.as_ref().expect("a running signer")),
+            Host::InProcess(signer) => Link::in_process(signer.as_ref().expect("a running signer")),
         }
     }
 }

@@ -15,13 +15,13 @@ use strongroom_signer_testkit::{LedgerExt as _, TestWallet};
 
 use super::{
     cluster::Cluster,
-    governed::{agree, ask, governed_by, next, two_hours_ago},
+    governed::{next_policy, open_proposal, propose_and_approve, start_with_policy, two_hours_ago},
     rounds::{PARTICIPANTS, ProtocolMessages},
 };
 
 /// Returns why the first signer refuses to begin a ceremony, if it does.
 fn refusal(cluster: &Cluster, work: SessionPurpose) -> Option<ErrorCode> {
-    match &cluster.round(&[0], work, &Bytes::default(), 1, &ProtocolMessages::default()).1[..] {
+    match &cluster.run_round(&[0], work, &Bytes::default(), 1, &ProtocolMessages::default()).1[..] {
         [] => None,
         [(_, SignerResponse::Refused(refusal))] => Some(refusal.code),
         other => panic!("{other:?}"),
@@ -31,13 +31,13 @@ fn refusal(cluster: &Cluster, work: SessionPurpose) -> Option<ErrorCode> {
 /// Approves a refresh, or a reshare if a signer is `joining`.
 fn change(cluster: &mut Cluster, wallet: &TestWallet, joining: Option<Joining>) -> SessionPurpose {
     let (key, helpers) = (wallet.key, wallet.signers.clone());
-    let epoch = cluster.agree_to(KeyChange { key, dropped: [].into(), joining, helpers });
+    let epoch = cluster.approve_key_change(KeyChange { key, dropped: [].into(), joining, helpers });
     SessionPurpose::Change { key, epoch }
 }
 
 #[test]
 fn no_ceremony_runs_on_a_suspended_approvers_vote() {
-    let (mut cluster, wallet, _) = governed_by(clock(), |_| ());
+    let (mut cluster, wallet, _) = start_with_policy(clock(), |_| ());
     let key = cluster.request_key(Protocol::FrostSecp256k1Tr, &PARTICIPANTS, true);
     let refresh = change(&mut cluster, &wallet, None);
     cluster.ledger.run(suspend(OLA, BEN));
@@ -48,12 +48,12 @@ fn no_ceremony_runs_on_a_suspended_approvers_vote() {
 
 #[test]
 fn a_backdated_veto_period_delays_a_new_share_but_no_refresh() {
-    let (mut cluster, wallet, _) = governed_by(two_hours_ago(), |_| ());
+    let (mut cluster, wallet, _) = start_with_policy(two_hours_ago(), |_| ());
     let ledger = &mut cluster.ledger;
     let quorums = ledger.state.governance.in_force().unwrap().quorums.clone();
     let quorums = GovernanceQuorums { policy_delay_s: 3_600, ..quorums };
-    agree(ledger, UserChange::ChangeQuorums(quorums).into());
-    let proposal = ask(ledger, next(ledger).into());
+    propose_and_approve(ledger, UserChange::ChangeQuorums(quorums).into());
+    let proposal = open_proposal(ledger, next_policy(ledger).into());
     ledger.reach_quorum(proposal);
     ledger.now = clock();
     ledger.run(Command::EnactProposal { proposal });

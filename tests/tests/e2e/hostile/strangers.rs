@@ -23,17 +23,17 @@ fn only_the_configured_server_gets_a_response() {
     cluster.signers[0].move_to_process();
     let responded = Link::open(cluster.signers[0].process(), None).exchange(STATUS);
     silent("wire-nobodys-key", responded.is_err());
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
     let responded = Link::open(cluster.signers[0].process(), Some(&other)).exchange(STATUS);
     silent("wire-strangers-key", responded.is_err());
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
     let mut plain = TcpStream::connect(("127.0.0.1", cluster.signers[0].process().port)).unwrap();
     plain.write_all(STATUS).unwrap();
-    let mut told = Vec::new();
+    let mut received = Vec::new();
     // Ends with a TLS alert or a closed connection.
-    let _ = plain.read_to_end(&mut told);
-    silent("wire-no-tls", !told.windows(8).any(|window| window == b"response"));
-    cluster.pays(&wallet);
+    let _ = plain.read_to_end(&mut received);
+    silent("wire-no-tls", !received.windows(8).any(|window| window == b"response"));
+    cluster.assert_signs_withdrawal(&wallet);
 }
 
 #[test]
@@ -57,24 +57,24 @@ fn invalid_requests_and_frames_are_refused() {
     for (name, body) in bodies {
         let response = link.exchange(body.as_bytes()).unwrap();
         assert_response(name, &serde_json::from_slice::<SignerResponse>(&response).unwrap());
-        cluster.pays(&wallet);
+        cluster.assert_signs_withdrawal(&wallet);
     }
     let long = format!(r#"{{"request":"{}"}}"#, "x\\n".repeat(1_000_000));
     let response = link.exchange(long.as_bytes()).unwrap();
     assert!(response.len() < 1000, "a refusal of {} bytes", response.len());
     let not_text = link.exchange(&[0xff; 64]).unwrap();
     assert_response("wire-bytes-that-are-no-text", &serde_json::from_slice(&not_text).unwrap());
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
     let frames = [("wire-frame-too-long", 16 * 1024 * 1024 + 1), ("wire-frame-of-4-gib", u32::MAX)];
     for (name, length) in frames {
         let mut link = cluster.link(0);
         link.send(&[length.to_be_bytes().as_slice(), &[0; 8]].concat()).unwrap();
         silent(name, link.receive().is_err());
-        cluster.pays(&wallet);
+        cluster.assert_signs_withdrawal(&wallet);
     }
     // A frame of the maximum length without content.
     let blanks = vec![b' '; 16 * 1024 * 1024];
     let response = cluster.link(0).exchange(&blanks).unwrap();
     assert_response("wire-longest-frame-of-blanks", &serde_json::from_slice(&response).unwrap());
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 }

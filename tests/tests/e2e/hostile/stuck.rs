@@ -18,8 +18,8 @@ use strongroom_domain_testkit::{TestLedger, names::clock};
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet,
     wallet::{
-        AMOUNT, CHANGE, COIN, DEPOSIT, FEE, GAS_PRICE, MAX_FEE, TransferRequest, gas, point,
-        unknown_address,
+        AMOUNT, CHANGE, COIN, DEPOSIT, FEE, GAS_PRICE, MAX_FEE, TransferRequest, gas,
+        random_public_key, unknown_address,
     },
 };
 
@@ -28,110 +28,111 @@ use super::cluster::{Cluster, HSM, OFFLINE};
 use super::forgery::Forgery as _;
 use super::lives::confirmation;
 use super::offline::with_hsm;
-use super::transactions::{RawTransaction, add_output, altered, strange_script};
+use super::transactions::{RawTransaction, add_output, attacker_script, tampered_psbt};
 
 /// Builds the bytes of a malicious replacement or CPFP child, and the fee that the log states.
-type Bent = fn(&TestWallet, &TransferRequest, &Utxo) -> (Bytes, u128);
+type BuildTampered = fn(&TestWallet, &TransferRequest, &Utxo) -> (Bytes, u128);
 
 /// The replacement's fee.
-const MORE: u128 = 2 * FEE;
+const BUMPED_FEE: u128 = 2 * FEE;
 
-fn cpfp_of(c: &TestWallet, parent: &Bytes, to: AddressPath, fee: u128) -> Bytes {
-    let chain = utxo::Chain::for_network(c.network).unwrap();
+fn cpfp_of(wallet: &TestWallet, parent: &Bytes, to: AddressPath, fee: u128) -> Bytes {
+    let chain = utxo::Chain::for_network(wallet.network).unwrap();
     let parent = utxo::UnsignedTx::parse(chain, parent.as_slice()).unwrap();
-    let owns =
-        |address: &Address| [CHANGE, DEPOSIT].into_iter().find(|path| c.address(*path) == *address);
+    let owns = |address: &Address| {
+        [CHANGE, DEPOSIT].into_iter().find(|path| wallet.address(*path) == *address)
+    };
     // The fee rate is so low that the minimum decides: the replaced fee, and a satoshi for each of
     // the child's 111 virtual bytes.
     let replaced = Some(Amount::new(fee - 111));
     let bump = FeeBump { rate: SatPerKvb(0), max_fee: Amount::new(u64::MAX.into()), replaced };
-    let made = utxo::cpfp(&[parent], &owns, to, |path| Some(c.key_of(path)), bump);
+    let made = utxo::cpfp(&[parent], &owns, to, |path| Some(wallet.key_of(path)), bump);
     made.unwrap().to_bytes()
 }
 
-fn honest_parent(c: &TestWallet, request: &TransferRequest, utxo: &Utxo) -> Bytes {
-    c.psbt(&request.intent, utxo, FEE)
+fn honest_parent(wallet: &TestWallet, request: &TransferRequest, utxo: &Utxo) -> Bytes {
+    wallet.psbt(&request.intent, utxo, FEE)
 }
 
 /// An honest cancellation of a payment of this UTXO, and its fee.
-pub(super) fn cancellation(c: &TestWallet, utxo: &Utxo) -> (Bytes, u128) {
-    let chain = utxo::Chain::for_network(c.network).unwrap();
+pub(super) fn cancellation(wallet: &TestWallet, utxo: &Utxo) -> (Bytes, u128) {
+    let chain = utxo::Chain::for_network(wallet.network).unwrap();
     let max_fee = Amount::new(MAX_FEE);
-    let replaced = Some(Amount::new(MORE));
+    let replaced = Some(Amount::new(BUMPED_FEE));
     let bump = FeeBump { rate: SatPerKvb(1_000), max_fee, replaced };
-    let key = |path| Some(c.key_of(path));
+    let key = |path| Some(wallet.key_of(path));
     let made = utxo::cancel(chain, std::slice::from_ref(utxo), CHANGE, key, bump).unwrap();
     (made.to_bytes(), made.fee().unwrap().units())
 }
 
-fn replacements() -> Vec<(&'static str, Bent)> {
+fn replacements() -> Vec<(&'static str, BuildTampered)> {
     vec![
-        ("replacement-that-pays-elsewhere", |c, request, utxo| {
+        ("replacement-that-pays-elsewhere", |wallet, request, utxo| {
             let mut intent = request.intent.clone();
             intent.destination = unknown_address(Network::LITECOIN_REGTEST);
-            (c.psbt(&intent, utxo, MORE), MORE)
+            (wallet.psbt(&intent, utxo, BUMPED_FEE), BUMPED_FEE)
         }),
-        ("replacement-that-pays-more", |c, request, utxo| {
+        ("replacement-that-pays-more", |wallet, request, utxo| {
             let mut intent = request.intent.clone();
             intent.amount = Amount::new(AMOUNT + 1);
-            (c.psbt(&intent, utxo, MORE), MORE)
+            (wallet.psbt(&intent, utxo, BUMPED_FEE), BUMPED_FEE)
         }),
-        ("replacement-whose-change-is-strangers", |c, request, utxo| {
-            let stranger = point();
-            let key = |path| if path == CHANGE { stranger } else { c.key_of(path) };
-            (c.psbt_with(&request.intent, utxo, MORE, key), MORE)
+        ("replacement-whose-change-is-strangers", |wallet, request, utxo| {
+            let attacker_key = random_public_key();
+            let key = |path| if path == CHANGE { attacker_key } else { wallet.key_of(path) };
+            (wallet.psbt_with(&request.intent, utxo, BUMPED_FEE, key), BUMPED_FEE)
         }),
-        ("replacement-with-output-more", |c, request, utxo| {
-            let psbt = c.psbt(&request.intent, utxo, MORE);
-            (altered(&psbt, |psbt| add_output(psbt, strange_script(), 1_000)), MORE)
+        ("replacement-with-output-more", |wallet, request, utxo| {
+            let psbt = wallet.psbt(&request.intent, utxo, BUMPED_FEE);
+            (tampered_psbt(&psbt, |psbt| add_output(psbt, attacker_script(), 1_000)), BUMPED_FEE)
         }),
-        ("replacement-of-another-utxo", |c, request, utxo| {
+        ("replacement-of-another-utxo", |wallet, request, utxo| {
             let mut other = utxo.clone();
             other.outpoint.vout = 9;
-            (c.psbt(&request.intent, &other, MORE), MORE)
+            (wallet.psbt(&request.intent, &other, BUMPED_FEE), BUMPED_FEE)
         }),
-        ("replacement-above-max-fee-stated-below-it", |c, request, utxo| {
-            (c.psbt(&request.intent, utxo, MAX_FEE + 1), MAX_FEE)
+        ("replacement-above-max-fee-stated-below-it", |wallet, request, utxo| {
+            (wallet.psbt(&request.intent, utxo, MAX_FEE + 1), MAX_FEE)
         }),
-        ("replacement-that-returns-everything", |c, _, utxo| cancellation(c, utxo)),
+        ("replacement-that-returns-everything", |wallet, _, utxo| cancellation(wallet, utxo)),
     ]
 }
 
-fn cpfp_children() -> Vec<(&'static str, Bent)> {
+fn cpfp_children() -> Vec<(&'static str, BuildTampered)> {
     vec![
-        ("child-that-pays-third-party", |c, request, utxo| {
-            let cpfp = cpfp_of(c, &honest_parent(c, request, utxo), CHANGE, FEE);
-            (altered(&cpfp, |psbt| add_output(psbt, strange_script(), 1_000)), FEE)
+        ("child-that-pays-third-party", |wallet, request, utxo| {
+            let cpfp = cpfp_of(wallet, &honest_parent(wallet, request, utxo), CHANGE, FEE);
+            (tampered_psbt(&cpfp, |psbt| add_output(psbt, attacker_script(), 1_000)), FEE)
         }),
-        ("child-that-pays-third-party-alone", |c, request, utxo| {
-            let cpfp = cpfp_of(c, &honest_parent(c, request, utxo), CHANGE, FEE);
-            let bent = altered(&cpfp, |psbt| {
-                psbt.unsigned_tx.output[0].script_pubkey = strange_script();
+        ("child-that-pays-third-party-alone", |wallet, request, utxo| {
+            let cpfp = cpfp_of(wallet, &honest_parent(wallet, request, utxo), CHANGE, FEE);
+            let tampered = tampered_psbt(&cpfp, |psbt| {
+                psbt.unsigned_tx.output[0].script_pubkey = attacker_script();
             });
-            (bent, FEE)
+            (tampered, FEE)
         }),
-        ("child-to-clients-deposit-address", |c, request, utxo| {
-            (cpfp_of(c, &honest_parent(c, request, utxo), DEPOSIT, FEE), FEE)
+        ("child-to-clients-deposit-address", |wallet, request, utxo| {
+            (cpfp_of(wallet, &honest_parent(wallet, request, utxo), DEPOSIT, FEE), FEE)
         }),
-        ("child-of-another-transaction", |c, request, utxo| {
-            (cpfp_of(c, &c.psbt(&request.intent, utxo, FEE + 1), CHANGE, FEE), FEE)
+        ("child-of-another-transaction", |wallet, request, utxo| {
+            (cpfp_of(wallet, &wallet.psbt(&request.intent, utxo, FEE + 1), CHANGE, FEE), FEE)
         }),
-        ("child-that-costs-too-much-with-its-parent", |c, request, utxo| {
+        ("child-that-costs-too-much-with-its-parent", |wallet, request, utxo| {
             let fee = MAX_FEE - FEE + 1;
-            (cpfp_of(c, &honest_parent(c, request, utxo), CHANGE, fee), fee - 1)
+            (cpfp_of(wallet, &honest_parent(wallet, request, utxo), CHANGE, fee), fee - 1)
         }),
-        ("child-payment-that-is-called-child", |c, request, utxo| {
-            (c.psbt(&request.intent, utxo, MORE), MORE)
+        ("child-payment-that-is-called-child", |wallet, request, utxo| {
+            (wallet.psbt(&request.intent, utxo, BUMPED_FEE), BUMPED_FEE)
         }),
     ]
 }
 
 /// An honest attempt that is signed.
-fn first_of(cluster: &mut Cluster, c: &TestWallet) -> (TransferRequest, Utxo) {
-    let utxo = c.fund(&mut cluster.ledger);
-    let request = c.request_and_approve(&mut cluster.ledger);
-    c.authorize_honestly(&mut cluster.ledger, &request, &utxo);
-    cluster.sign(c, request.intent.transfer);
+fn signed_withdrawal(cluster: &mut Cluster, wallet: &TestWallet) -> (TransferRequest, Utxo) {
+    let utxo = wallet.fund(&mut cluster.ledger);
+    let request = wallet.request_and_approve(&mut cluster.ledger);
+    wallet.authorize_honestly(&mut cluster.ledger, &request, &utxo);
+    cluster.sign(wallet, request.intent.transfer);
     (request, utxo)
 }
 
@@ -139,7 +140,7 @@ fn first_of(cluster: &mut Cluster, c: &TestWallet) -> (TransferRequest, Utxo) {
 /// cancellation as final. Returns the UTXO that came back.
 pub(super) fn canceled(
     cluster: &mut Cluster,
-    c: &TestWallet,
+    wallet: &TestWallet,
     request: &TransferRequest,
     utxo: &Utxo,
 ) -> Utxo {
@@ -147,10 +148,15 @@ pub(super) fn canceled(
     let attempts =
         |cluster: &Cluster| cluster.ledger.state.transfers[&transfer].attempts().cloned();
     let attempt = attempts(cluster).unwrap().current.attempt + 1;
-    let (unsigned, fee) = cancellation(c, utxo);
+    let (unsigned, fee) = cancellation(wallet, utxo);
     let returns = ReturnPurpose::Cancellation;
-    give_back(&mut cluster.ledger, request, returns, c.numbered_attempt(attempt, unsigned, fee));
-    cluster.sign(c, transfer);
+    authorize_return(
+        &mut cluster.ledger,
+        request,
+        returns,
+        wallet.numbered_attempt(attempt, unsigned, fee),
+    );
+    cluster.sign(wallet, transfer);
     let transaction = attempts(cluster).unwrap().signed.unwrap().transaction;
     let amount = Amount::new(utxo.amount.units() - fee);
     let outpoint = OutPoint { txid: transaction.as_str().into(), vout: 0 };
@@ -165,15 +171,15 @@ pub(super) fn canceled(
 
 fn replace(
     ledger: &mut TestLedger,
-    c: &TestWallet,
+    wallet: &TestWallet,
     request: &TransferRequest,
     utxo: &Utxo,
     attempt: AttemptAuthorized,
 ) {
-    c.authorize(ledger, request, attempt, Spends::Utxos(vec![utxo.outpoint.clone()]));
+    wallet.authorize(ledger, request, attempt, Spends::Utxos(vec![utxo.outpoint.clone()]));
 }
 
-fn give_back(
+fn authorize_return(
     ledger: &mut TestLedger,
     request: &TransferRequest,
     returns: ReturnPurpose,
@@ -186,53 +192,84 @@ fn give_back(
 #[test]
 fn signers_refuse_altered_utxo_replacements() {
     let mut cluster = Cluster::start(clock());
-    let c = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    for (name, bent) in replacements() {
-        let (request, utxo) = first_of(&mut cluster, &c);
-        let (unsigned, fee) = bent(&c, &request, &utxo);
-        replace(&mut cluster.ledger, &c, &request, &utxo, c.numbered_attempt(2, unsigned, fee));
-        let response = cluster.reader(0).commit(request.intent.transfer, 2);
+    let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
+    for (name, tamper) in replacements() {
+        let (request, utxo) = signed_withdrawal(&mut cluster, &wallet);
+        let (unsigned, fee) = tamper(&wallet, &request, &utxo);
+        replace(
+            &mut cluster.ledger,
+            &wallet,
+            &request,
+            &utxo,
+            wallet.numbered_attempt(2, unsigned, fee),
+        );
+        let response = cluster.synced_signer(0).start_signing(request.intent.transfer, 2);
         assert_response(name, &response);
-        let honest = c.psbt(&request.intent, &utxo, MAX_FEE);
-        replace(&mut cluster.ledger, &c, &request, &utxo, c.numbered_attempt(3, honest, MAX_FEE));
-        let response = cluster.reader(0).commit(request.intent.transfer, 3);
+        let honest = wallet.psbt(&request.intent, &utxo, MAX_FEE);
+        replace(
+            &mut cluster.ledger,
+            &wallet,
+            &request,
+            &utxo,
+            wallet.numbered_attempt(3, honest, MAX_FEE),
+        );
+        let response = cluster.synced_signer(0).start_signing(request.intent.transfer, 3);
         assert!(matches!(response, SignerResponse::Stepped { .. }), "{name}: {response:?}");
-        cluster.pays(&c);
+        cluster.assert_signs_withdrawal(&wallet);
     }
 }
 
 #[test]
 fn signers_refuse_children_that_pay_a_third_party() {
     let mut cluster = Cluster::start(clock());
-    let c = cluster.create_wallet(Network::LITECOIN_REGTEST);
+    let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let returns = ReturnPurpose::Cpfp { parent: 1 };
-    for (name, bent) in cpfp_children() {
-        let (request, utxo) = first_of(&mut cluster, &c);
-        let (unsigned, fee) = bent(&c, &request, &utxo);
-        give_back(&mut cluster.ledger, &request, returns, c.numbered_attempt(2, unsigned, fee));
-        let response = cluster.reader(0).commit(request.intent.transfer, 2);
+    for (name, tamper) in cpfp_children() {
+        let (request, utxo) = signed_withdrawal(&mut cluster, &wallet);
+        let (unsigned, fee) = tamper(&wallet, &request, &utxo);
+        authorize_return(
+            &mut cluster.ledger,
+            &request,
+            returns,
+            wallet.numbered_attempt(2, unsigned, fee),
+        );
+        let response = cluster.synced_signer(0).start_signing(request.intent.transfer, 2);
         assert_response(name, &response);
-        let honest = cpfp_of(&c, &honest_parent(&c, &request, &utxo), CHANGE, FEE);
-        give_back(&mut cluster.ledger, &request, returns, c.numbered_attempt(3, honest, FEE));
-        let response = cluster.reader(0).commit(request.intent.transfer, 3);
+        let honest = cpfp_of(&wallet, &honest_parent(&wallet, &request, &utxo), CHANGE, FEE);
+        authorize_return(
+            &mut cluster.ledger,
+            &request,
+            returns,
+            wallet.numbered_attempt(3, honest, FEE),
+        );
+        let response = cluster.synced_signer(0).start_signing(request.intent.transfer, 3);
         assert!(matches!(response, SignerResponse::Stepped { .. }), "{name}: {response:?}");
         // If its parent is replaced, the child is too.
-        cluster.sign(&c, request.intent.transfer);
-        let later = c.psbt(&request.intent, &utxo, MORE);
-        replace(&mut cluster.ledger, &c, &request, &utxo, c.numbered_attempt(4, later, MORE));
-        let response = cluster.reader(0).commit(request.intent.transfer, 4);
+        cluster.sign(&wallet, request.intent.transfer);
+        let later = wallet.psbt(&request.intent, &utxo, BUMPED_FEE);
+        replace(
+            &mut cluster.ledger,
+            &wallet,
+            &request,
+            &utxo,
+            wallet.numbered_attempt(4, later, BUMPED_FEE),
+        );
+        let response = cluster.synced_signer(0).start_signing(request.intent.transfer, 4);
         assert!(matches!(response, SignerResponse::Stepped { .. }), "{name}: {response:?}");
-        cluster.pays(&c);
+        cluster.assert_signs_withdrawal(&wallet);
     }
     // The children above need change to spend, at the wallet's first change address.
-    assert_eq!(c.address(CHANGE), c.address(AddressPath { branch: Branch::Change, index: 0 }));
+    assert_eq!(
+        wallet.address(CHANGE),
+        wallet.address(AddressPath { branch: Branch::Change, index: 0 })
+    );
     const { assert!(COIN > AMOUNT + MAX_FEE) };
 }
 
 /// Changes fields of a payment from an account.
-type Twist = fn(&mut RawTransaction);
+type TamperWithFields = fn(&mut RawTransaction);
 
-fn on_accounts() -> Vec<(&'static str, Twist)> {
+fn account_attacks() -> Vec<(&'static str, TamperWithFields)> {
     vec![
         ("nonce-another-account-nonce", |raw| raw.nonce += 1),
         ("nonce-larger-value", |raw| raw.value += 1),
@@ -245,55 +282,56 @@ fn on_accounts() -> Vec<(&'static str, Twist)> {
 
 #[test]
 fn signers_refuse_altered_account_replacements() {
-    account_replacements_are_read_by(HSM);
+    run_replacement_attacks(HSM);
 }
 
 #[test]
 fn signers_refuse_cancellations_that_pay_a_third_party() {
-    cancellations_are_read_by(HSM);
+    run_cancellation_attacks(HSM);
 }
 
 #[test]
 fn an_offline_signer_refuses_false_account_replacements() {
     let test = "hostile::stuck::an_offline_signer_refuses_false_account_replacements";
-    with_hsm(test, || account_replacements_are_read_by(OFFLINE));
+    with_hsm(test, || run_replacement_attacks(OFFLINE));
 }
 
 #[test]
 fn an_offline_signer_refuses_false_account_cancellations() {
     let test = "hostile::stuck::an_offline_signer_refuses_false_account_cancellations";
-    with_hsm(test, || cancellations_are_read_by(OFFLINE));
+    with_hsm(test, || run_cancellation_attacks(OFFLINE));
 }
 
 /// A wallet on an account network, whose key is in this signer's HSM.
-fn account_of(cluster: &mut Cluster, signer: usize) -> TestWallet {
+fn account_wallet(cluster: &mut Cluster, signer: usize) -> TestWallet {
     let network = Network::ETHEREUM_DEV;
     let protocol = Protocol::Pkcs11Secp256k1;
     cluster.create_wallet_with(network, protocol, &[signer], &[signer])
 }
 
-fn account_replacements_are_read_by(signer: usize) {
+fn run_replacement_attacks(signer: usize) {
     let mut cluster = Cluster::start(clock());
-    let c = account_of(&mut cluster, signer);
-    for (name, twist) in on_accounts() {
-        let request = c.request_and_approve(&mut cluster.ledger);
-        let nonce = c.next_nonce(&cluster.ledger);
+    let wallet = account_wallet(&mut cluster, signer);
+    for (name, tamper) in account_attacks() {
+        let request = wallet.request_and_approve(&mut cluster.ledger);
+        let nonce = wallet.next_nonce(&cluster.ledger);
         let spends = || Spends::AccountNonce(nonce);
-        let first = c.attempt(c.payment(&request.intent, nonce), 21_000 * GAS_PRICE);
-        c.authorize(&mut cluster.ledger, &request, first, spends());
-        cluster.sign(&c, request.intent.transfer);
+        let first = wallet.attempt(wallet.payment(&request.intent, nonce), 21_000 * GAS_PRICE);
+        wallet.authorize(&mut cluster.ledger, &request, first, spends());
+        cluster.sign(&wallet, request.intent.transfer);
         let fee = 21_000 * GAS_PRICE * 2;
-        for (number, twist) in [(2, Some(twist)), (3, None)] {
-            let mut raw = RawTransaction::from_intent(&c, &request.intent, nonce);
+        for (number, tamper) in [(2, Some(tamper)), (3, None)] {
+            let mut raw = RawTransaction::from_intent(&wallet, &request.intent, nonce);
             raw.gas_price = 2 * GAS_PRICE;
-            if let Some(twist) = twist {
-                twist(&mut raw);
+            if let Some(tamper) = tamper {
+                tamper(&mut raw);
             }
-            let mut attempt = c.attempt(raw.bytes(), fee);
+            let mut attempt = wallet.attempt(raw.bytes(), fee);
             attempt.attempt = number;
-            c.authorize(&mut cluster.ledger, &request, attempt, spends());
-            let response = cluster.reader(signer).sign_alone(request.intent.transfer, number);
-            match twist {
+            wallet.authorize(&mut cluster.ledger, &request, attempt, spends());
+            let response =
+                cluster.synced_signer(signer).sign_alone(request.intent.transfer, number);
+            match tamper {
                 Some(_) => assert_response(name, &response),
                 None => {
                     assert!(
@@ -303,14 +341,14 @@ fn account_replacements_are_read_by(signer: usize) {
                 }
             }
         }
-        cluster.pays(&c);
+        cluster.assert_signs_withdrawal(&wallet);
     }
 }
 
-fn cancellations_are_read_by(signer: usize) {
+fn run_cancellation_attacks(signer: usize) {
     let mut cluster = Cluster::start(clock());
-    let c = account_of(&mut cluster, signer);
-    let cases: [(&str, Twist); 6] = [
+    let wallet = account_wallet(&mut cluster, signer);
+    let cases: [(&str, TamperWithFields); 6] = [
         ("cancel-that-pays", |raw| raw.value = 1),
         ("cancel-to-stranger", |raw| raw.to = vec![7; 20]),
         ("cancel-with-another-account-nonce", |raw| raw.nonce += 1),
@@ -318,86 +356,87 @@ fn cancellations_are_read_by(signer: usize) {
         ("cancel-above-max-fee", |raw| raw.gas_price = 10_000_000_000_000),
         ("cancel-that-costs-something-else-than-stated", |raw| raw.gas_price += 1),
     ];
-    for (name, twist) in cases {
+    for (name, tamper) in cases {
         // The log has no signed payment, so the cancellation needs no quorum. A second transfer has
         // the next account nonce, and can't confirm before the first one's is used.
-        let request = c.request_and_approve(&mut cluster.ledger);
-        let nonce = c.next_nonce(&cluster.ledger);
-        let first = c.attempt(c.payment(&request.intent, nonce), 21_000 * GAS_PRICE);
-        c.authorize(&mut cluster.ledger, &request, first, Spends::AccountNonce(nonce));
-        let other = c.request_and_approve(&mut cluster.ledger);
-        let next = c.next_nonce(&cluster.ledger);
-        let second = c.attempt(c.payment(&other.intent, next), 21_000 * GAS_PRICE);
-        c.authorize(&mut cluster.ledger, &other, second, Spends::AccountNonce(next));
-        let chain = ethereum::Chain::for_network(c.network).unwrap();
+        let request = wallet.request_and_approve(&mut cluster.ledger);
+        let nonce = wallet.next_nonce(&cluster.ledger);
+        let first = wallet.attempt(wallet.payment(&request.intent, nonce), 21_000 * GAS_PRICE);
+        wallet.authorize(&mut cluster.ledger, &request, first, Spends::AccountNonce(nonce));
+        let other = wallet.request_and_approve(&mut cluster.ledger);
+        let next = wallet.next_nonce(&cluster.ledger);
+        let second = wallet.attempt(wallet.payment(&other.intent, next), 21_000 * GAS_PRICE);
+        wallet.authorize(&mut cluster.ledger, &other, second, Spends::AccountNonce(next));
+        let chain = ethereum::Chain::for_network(wallet.network).unwrap();
         let gas = gas(2 * GAS_PRICE);
-        let own = c.address(DEPOSIT);
+        let own = wallet.address(DEPOSIT);
         let honest = ethereum::cancel(chain, &own, nonce, gas).unwrap().to_bytes();
-        let mut raw = RawTransaction::from_intent(&c, &request.intent, nonce);
+        let mut raw = RawTransaction::from_intent(&wallet, &request.intent, nonce);
         raw.to = hex::decode(own.as_str().trim_start_matches("0x")).unwrap();
         (raw.value, raw.gas_price) = (0, 2 * GAS_PRICE);
         assert_eq!(raw.bytes(), honest, "the encoder by hand");
-        twist(&mut raw);
+        tamper(&mut raw);
         let fee = 21_000 * GAS_PRICE * 2;
         let transfer = request.intent.transfer;
-        give_back(
+        authorize_return(
             &mut cluster.ledger,
             &request,
             ReturnPurpose::Cancellation,
-            c.numbered_attempt(2, raw.bytes(), fee),
+            wallet.numbered_attempt(2, raw.bytes(), fee),
         );
-        let response = cluster.reader(signer).sign_alone(transfer, 2);
+        let response = cluster.synced_signer(signer).sign_alone(transfer, 2);
         assert_response(name, &response);
-        give_back(
+        authorize_return(
             &mut cluster.ledger,
             &request,
             ReturnPurpose::Cancellation,
-            c.numbered_attempt(3, honest, fee),
+            wallet.numbered_attempt(3, honest, fee),
         );
-        let response = cluster.reader(signer).sign_alone(transfer, 3);
+        let response = cluster.synced_signer(signer).sign_alone(transfer, 3);
         assert!(matches!(response, SignerResponse::Signatures { .. }), "{name}: {response:?}");
         // The second transfer is still signed.
-        let response = cluster.reader(signer).sign_alone(other.intent.transfer, 1);
+        let response = cluster.synced_signer(signer).sign_alone(other.intent.transfer, 1);
         assert!(matches!(response, SignerResponse::Signatures { .. }), "{name}: {response:?}");
-        cluster.pays(&c);
+        cluster.assert_signs_withdrawal(&wallet);
     }
 }
 
 #[test]
 fn signers_refuse_to_cancel_a_signed_payment_without_a_quorum() {
     let mut cluster = Cluster::start(clock());
-    let c = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    let (request, utxo) = first_of(&mut cluster, &c);
-    let (unsigned, fee) = cancellation(&c, &utxo);
-    let attempt = AttemptAuthorized { attempt: 2, ..c.attempt(unsigned, fee) };
+    let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
+    let (request, utxo) = signed_withdrawal(&mut cluster, &wallet);
+    let (unsigned, fee) = cancellation(&wallet, &utxo);
+    let attempt = AttemptAuthorized { attempt: 2, ..wallet.attempt(unsigned, fee) };
     let returned = ReturnAuthorized { returns: ReturnPurpose::Cancellation, attempt };
     let before = cluster.ledger.head().position;
-    let mut lie = cluster.ledger.clone();
+    let mut fork = cluster.ledger.clone();
     let transfer = request.intent.transfer;
     let event = TransferEvent::from(returned.clone());
     let command = Command::AuthorizeReturn { transfer, returned };
-    lie.force_event(command, Stream::Transfer(transfer), event);
+    fork.force_event(command, Stream::Transfer(transfer), event);
     // No valid log has such an entry, so signers stop.
-    cluster.lied_to("cancel-without-quorum", &lie.after(before));
-    cluster.pays(&c);
+    cluster.assert_rejects_entries("cancel-without-quorum", &fork.after(before));
+    cluster.assert_signs_withdrawal(&wallet);
 }
 
 /// Otherwise the invented UTXO would count among the reserves.
 #[test]
 fn signers_stop_at_change_that_no_transaction_returned() {
     let mut cluster = Cluster::start(clock());
-    let c = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    let (request, _) = first_of(&mut cluster, &c);
+    let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
+    let (request, _) = signed_withdrawal(&mut cluster, &wallet);
     let before = cluster.ledger.head().position;
-    let mut lie = cluster.ledger.clone();
-    let mut command = confirmation(&lie, request.intent.transfer, "0".repeat(64));
+    let mut fork = cluster.ledger.clone();
+    let mut command = confirmation(&fork, request.intent.transfer, "0".repeat(64));
     let Command::ConfirmTransfer { confirmed, change, .. } = &mut command else { panic!() };
     // The payment has two outputs.
     let outpoint = OutPoint { txid: confirmed.transaction.as_str().into(), vout: 2 };
     change.push(Utxo::new(outpoint, Amount::new(COIN), CHANGE));
-    lie.run(command);
-    cluster.lied_to("power-change-that-no-transaction-returned", &lie.after(before));
-    cluster.pays(&c);
+    fork.run(command);
+    cluster
+        .assert_rejects_entries("power-change-that-no-transaction-returned", &fork.after(before));
+    cluster.assert_signs_withdrawal(&wallet);
 }
 
 /// Signers learn only from the server that a cancellation is final. The server may hide that the
@@ -405,22 +444,22 @@ fn signers_stop_at_change_that_no_transaction_returned() {
 #[test]
 fn signers_refuse_to_repeat_a_payment_that_is_still_valid() {
     let mut cluster = Cluster::start(clock());
-    let [c, other] = [(); 2].map(|()| cluster.create_wallet(Network::LITECOIN_REGTEST));
-    let utxo = c.fund(&mut cluster.ledger);
-    let request = c.request_and_approve(&mut cluster.ledger);
-    c.authorize_honestly(&mut cluster.ledger, &request, &utxo);
-    let back = canceled(&mut cluster, &c, &request, &utxo);
-    let utxo = c.fund(&mut cluster.ledger);
-    let request = c.request_and_approve(&mut cluster.ledger);
+    let [wallet, other] = [(); 2].map(|()| cluster.create_wallet(Network::LITECOIN_REGTEST));
+    let utxo = wallet.fund(&mut cluster.ledger);
+    let request = wallet.request_and_approve(&mut cluster.ledger);
+    wallet.authorize_honestly(&mut cluster.ledger, &request, &utxo);
+    let back = canceled(&mut cluster, &wallet, &request, &utxo);
+    let utxo = wallet.fund(&mut cluster.ledger);
+    let request = wallet.request_and_approve(&mut cluster.ledger);
     let transfer = request.intent.transfer;
-    let (attempt, spends) = c.honest_attempt(&cluster.ledger, &request, &utxo);
+    let (attempt, spends) = wallet.honest_attempt(&cluster.ledger, &request, &utxo);
     let event = TransferEvent::from(attempt.clone());
     let before = cluster.ledger.head().position;
-    let mut lie = cluster.ledger.clone();
+    let mut fork = cluster.ledger.clone();
     let command = Command::AuthorizeAttempt { transfer, attempt, spends };
-    lie.force_event(command, Stream::Transfer(transfer), event);
-    cluster.lied_to("cancel-and-pay-again-from-another-utxo", &lie.after(before));
-    c.authorize_honestly(&mut cluster.ledger, &request, &back);
-    cluster.sign(&c, transfer);
-    cluster.pays(&other);
+    fork.force_event(command, Stream::Transfer(transfer), event);
+    cluster.assert_rejects_entries("cancel-and-pay-again-from-another-utxo", &fork.after(before));
+    wallet.authorize_honestly(&mut cluster.ledger, &request, &back);
+    cluster.sign(&wallet, transfer);
+    cluster.assert_signs_withdrawal(&other);
 }

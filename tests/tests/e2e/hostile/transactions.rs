@@ -8,10 +8,10 @@ use strongroom_chains::ethereum;
 use strongroom_domain::{Bytes, Intent};
 use strongroom_signer_testkit::{
     TestWallet,
-    wallet::{GAS_PRICE, point},
+    wallet::{GAS_PRICE, random_public_key},
 };
 
-pub(super) fn altered(psbt: &Bytes, change: impl FnOnce(&mut Psbt)) -> Bytes {
+pub(super) fn tampered_psbt(psbt: &Bytes, change: impl FnOnce(&mut Psbt)) -> Bytes {
     let mut psbt = Psbt::deserialize(psbt.as_slice()).unwrap();
     change(&mut psbt);
     Bytes(psbt.serialize())
@@ -26,15 +26,15 @@ pub(super) fn add_output(psbt: &mut Psbt, script: bitcoin::ScriptBuf, value: u64
 }
 
 /// A Taproot script with a key that belongs to no party in these tests.
-pub(super) fn strange_script() -> bitcoin::ScriptBuf {
-    let key = bitcoin::XOnlyPublicKey::from_slice(&point()[1..]).unwrap();
+pub(super) fn attacker_script() -> bitcoin::ScriptBuf {
+    let key = bitcoin::XOnlyPublicKey::from_slice(&random_public_key()[1..]).unwrap();
     bitcoin::ScriptBuf::new_p2tr_tweaked(bitcoin::key::TweakedPublicKey::dangerous_assume_tweaked(
         key,
     ))
 }
 
 /// An outpoint that doesn't exist.
-pub(super) fn strange_outpoint() -> bitcoin::OutPoint {
+pub(super) fn unknown_outpoint() -> bitcoin::OutPoint {
     bitcoin::OutPoint { txid: bitcoin::Txid::from_byte_array([9; 32]), vout: 0 }
 }
 

@@ -23,8 +23,8 @@ use uuid::Uuid;
 
 use super::catalog::assert_response;
 use super::cluster::Cluster;
-use super::governed::agree;
-use super::link::{Link, commit};
+use super::governed::propose_and_approve;
+use super::link::{Link, start_signing_request};
 
 /// More than the ten minutes for which a cosignature counts.
 const TOO_OLD_MICROS: u64 = 700_000_000;
@@ -41,7 +41,7 @@ fn cosigned(response: SignerResponse) -> String {
 /// different history.
 fn branch(ledger: &TestLedger, wallet: &TestWallet) -> (TestLedger, TransferId) {
     let mut ledger = ledger.clone();
-    let transfer = wallet.honest(&mut ledger).intent.transfer;
+    let transfer = wallet.signable_withdrawal(&mut ledger).intent.transfer;
     (ledger, transfer)
 }
 
@@ -63,25 +63,28 @@ fn signers_sign_for_at_most_one_of_two_histories() {
     // ones. Signer 1 and five outside ones see the second, so one witness cosigns both.
     let mut note = first.witnessed(0..5).to_string();
     for signer in [0, 2, 3] {
-        note += &cosigned(follow(&cluster, signer, &first).ask(&first.cosign(0)));
+        note += &cosigned(follow(&cluster, signer, &first).request(&first.cosign(0)));
     }
     let mut link = follow(&cluster, 1, &second);
-    let alone = cosigned(link.ask(&second.cosign(0)));
+    let alone = cosigned(link.request(&second.cosign(0)));
     let too_few = format!("{}{alone}", second.witnessed(4..9));
-    let response = link.ask(&SignerRequest::Checkpoint { checkpoint: too_few });
+    let response = link.request(&SignerRequest::Checkpoint { checkpoint: too_few });
     assert_response("witness-checkpoint-with-one-cosignature-too-few", &response);
-    assert_response("witness-signing-what-too-few-have-seen", &link.commit(stolen, 1));
+    assert_response("witness-signing-what-too-few-have-seen", &link.start_signing(stolen, 1));
     let size = second.head().position.get();
-    assert_response("witness-cosigning-other-history", &link.ask(&first.cosign(size)));
-    assert_response("witness-cosigning-other-history", &cluster.link(0).ask(&second.cosign(size)));
+    assert_response("witness-cosigning-other-history", &link.request(&first.cosign(size)));
+    assert_response(
+        "witness-cosigning-other-history",
+        &cluster.link(0).request(&second.cosign(size)),
+    );
 
     let shown = SignerRequest::Checkpoint { checkpoint: note };
-    assert_eq!(cluster.link(0).ask(&shown), SignerResponse::Witnessed { size });
-    let response = cluster.link(0).commit(paid, 1);
+    assert_eq!(cluster.link(0).request(&shown), SignerResponse::Witnessed { size });
+    let response = cluster.link(0).start_signing(paid, 1);
     assert!(matches!(response, SignerResponse::Stepped { .. }), "{response:?}");
     // Signer 1 stops when it gets a checkpoint of the other history with enough cosignatures.
-    for request in [shown, commit(stolen, 1), second.cosign(size)] {
-        let response = link.ask(&request);
+    for request in [shown, start_signing_request(stolen, 1), second.cosign(size)] {
+        let response = link.request(&request);
         let SignerResponse::Corrupt { reason, .. } = &response else { panic!("{response:?}") };
         assert_eq!(reason.code(), "signer_log_forked", "{reason}");
         assert_response("witness-fork-that-most-have-not-seen", &response);
@@ -90,7 +93,7 @@ fn signers_sign_for_at_most_one_of_two_histories() {
     cluster.ledger = first;
     let mut others = wallet.clone();
     others.signers = vec![cluster.id(0), cluster.id(2)];
-    cluster.pays(&others);
+    cluster.assert_signs_withdrawal(&others);
 }
 
 #[test]
@@ -98,40 +101,40 @@ fn nothing_is_signed_before_enough_witnesses_have_seen_it() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let early = cluster.ledger.fully_witnessed();
-    let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
+    let transfer = wallet.signable_withdrawal(&mut cluster.ledger).intent.transfer;
     let requests = [
-        commit(transfer, 1),
+        start_signing_request(transfer, 1),
         SignerRequest::SignAlone { transfer, attempt: 1 },
         SignerRequest::Abstain { transfer },
     ];
     let mut link = follow(&cluster, 0, &cluster.ledger);
     for checkpoint in [early, cluster.ledger.witnessed(0..6).to_string()] {
-        link.ask(&SignerRequest::Checkpoint { checkpoint });
+        link.request(&SignerRequest::Checkpoint { checkpoint });
         for request in &requests {
-            let response = link.ask(request);
+            let response = link.request(request);
             assert_response("witness-transfer-that-no-counting-checkpoint-covers", &response);
         }
     }
     // The signer's own cosignature counts too.
-    let own = cosigned(link.ask(&cluster.ledger.cosign(0)));
+    let own = cosigned(link.request(&cluster.ledger.cosign(0)));
     let checkpoint = format!("{}{own}", cluster.ledger.witnessed(0..7));
     let size = cluster.ledger.size();
     assert_eq!(
-        link.ask(&SignerRequest::Checkpoint { checkpoint }),
+        link.request(&SignerRequest::Checkpoint { checkpoint }),
         SignerResponse::Witnessed { size }
     );
-    assert!(matches!(link.ask(&requests[0]), SignerResponse::Stepped { .. }));
+    assert!(matches!(link.request(&requests[0]), SignerResponse::Stepped { .. }));
     cluster.restart(0);
-    let response = cluster.link(0).ask(&requests[0]);
+    let response = cluster.link(0).request(&requests[0]);
     assert_response("witness-transfer-whose-checkpoint-was-shown-before-restart", &response);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 }
 
 #[test]
 fn a_server_can_hide_a_freeze_for_ten_minutes_at_most() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
+    let transfer = wallet.signable_withdrawal(&mut cluster.ledger).intent.transfer;
     let shown = cluster.ledger.clone();
     // The server shows the signer the log from before the freeze. Honest witnesses have seen the
     // freeze and cosign nothing shorter, so the server has only their earlier cosignatures.
@@ -147,11 +150,11 @@ fn a_server_can_hide_a_freeze_for_ten_minutes_at_most() {
         ("witness-freeze-behind-checkpoint-dated-ahead", clock().micros() + TOO_OLD_MICROS),
     ] {
         let request = shown.witnessed_then(size, 0..witnesses, Timestamp::from_micros(at));
-        assert_eq!(link.ask(&request), SignerResponse::Witnessed { size });
-        assert_response(id, &link.commit(transfer, 1));
+        assert_eq!(link.request(&request), SignerResponse::Witnessed { size });
+        assert_response(id, &link.start_signing(transfer, 1));
     }
     cluster.ledger = shown;
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 }
 
 /// Seven of thirteen witnesses are enough for a key that one signer uses. For a key of two signers
@@ -160,19 +163,19 @@ fn a_server_can_hide_a_freeze_for_ten_minutes_at_most() {
 fn a_key_of_several_signers_needs_more_than_a_majority() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
+    let transfer = wallet.signable_withdrawal(&mut cluster.ledger).intent.transfer;
     let size = cluster.ledger.size();
     let mut link = follow(&cluster, 0, &cluster.ledger);
     let seven = cluster.ledger.witnessed_then(size, 0..7, clock());
-    assert_eq!(link.ask(&seven), SignerResponse::Witnessed { size });
+    assert_eq!(link.request(&seven), SignerResponse::Witnessed { size });
     assert_response(
         "witness-checkpoint-with-too-few-cosignatures-for-key",
-        &link.commit(transfer, 1),
+        &link.start_signing(transfer, 1),
     );
     // The eighth cosignature may come with another checkpoint.
-    link.ask(&cluster.ledger.witnessed_then(size, 1..8, clock()));
-    assert!(matches!(link.commit(transfer, 1), SignerResponse::Stepped { .. }));
-    cluster.pays(&wallet);
+    link.request(&cluster.ledger.witnessed_then(size, 1..8, clock()));
+    assert!(matches!(link.start_signing(transfer, 1), SignerResponse::Stepped { .. }));
+    cluster.assert_signs_withdrawal(&wallet);
 }
 
 /// Returns a rollback certificate, signed by two quorum members, to continue the log from the end
@@ -199,27 +202,33 @@ pub(super) fn roll_back(cluster: &Cluster, signer: usize, certificate: &LogRolle
 pub(super) fn resume(ledger: &mut TestLedger, certificate: LogRolledBack) {
     let freezes = [certificate.to_freeze().freeze].into();
     ledger.run(Command::RollBackLog(certificate));
-    agree(ledger, Unfreeze { freezes }.into());
+    propose_and_approve(ledger, Unfreeze { freezes }.into());
 }
 
 #[test]
 fn a_rolled_back_log_needs_a_quorums_certificate() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
     let restored = cluster.ledger.clone();
-    let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
+    let transfer = wallet.signable_withdrawal(&mut cluster.ledger).intent.transfer;
     for signer in 0..cluster.signers.len() {
-        cosigned(cluster.reader(signer).ask(&cluster.ledger.cosign(0)));
+        cosigned(cluster.synced_signer(signer).request(&cluster.ledger.cosign(0)));
     }
-    assert!(matches!(cluster.reader(0).commit(transfer, 1), SignerResponse::Stepped { .. }));
+    assert!(matches!(
+        cluster.synced_signer(0).start_signing(transfer, 1),
+        SignerResponse::Stepped { .. }
+    ));
     let lost = cluster.ledger.head();
     let size = cluster.ledger.size();
 
     let (other, _) = branch(&restored, &wallet);
-    let told = other.after(restored.head().position);
-    assert_response("witness-another-story-after-rollback", &cluster.link(0).push(&told));
-    let response = cluster.link(0).ask(&restored.cosign(0));
+    let entries = other.after(restored.head().position);
+    assert_response(
+        "witness-another-story-after-rollback",
+        &cluster.link(0).send_entries(&entries),
+    );
+    let response = cluster.link(0).request(&restored.cosign(0));
     assert_eq!(response, SignerResponse::WitnessConflict { size });
     let agreed = certificate(&restored, lost);
     assert!(!roll_back(&cluster, 0, &agreed), "not while it runs");
@@ -231,14 +240,14 @@ fn a_rolled_back_log_needs_a_quorums_certificate() {
         assert!(roll_back(&cluster, signer, &agreed));
         cluster.signers[signer].start();
         assert_eq!(cluster.link(signer).head(), restored.head());
-        let response = cluster.link(signer).push(&told);
+        let response = cluster.link(signer).send_entries(&entries);
         assert_response("witness-anything-before-rollback-that-was-agreed", &response);
     }
     // The log continues with the rollback as its next entry, and has a new name.
     cluster.ledger = restored;
     resume(&mut cluster.ledger, agreed);
-    cluster.pays(&wallet);
-    cosigned(cluster.reader(0).ask(&cluster.ledger.cosign(0)));
+    cluster.assert_signs_withdrawal(&wallet);
+    cosigned(cluster.synced_signer(0).request(&cluster.ledger.cosign(0)));
     let journal = std::fs::read_to_string(cluster.signers[0].data.join("journal")).unwrap();
     let maybe_signed =
         |line: &&str| line.contains("maybe_signed") && line.contains(&transfer.to_string());

@@ -1,7 +1,6 @@
 //! Key ceremonies during which a participant is killed. If the participant loses in-memory state,
 //! the ceremony is refused and another one generates a key; otherwise it continues. Participants
-//! must never end up with shares of different keys. A *strike* specifies which participant is
-//! killed, in which round, and at which moment.
+//! must never end up with shares of different keys.
 
 use strongroom_domain::key::Protocol;
 use strongroom_domain::{Bytes, Command, KeyId, Network};
@@ -10,20 +9,20 @@ use strongroom_domain_testkit::names::{any_failure, clock};
 
 use super::super::cluster::Cluster;
 use super::super::rounds::{PARTICIPANTS, ProtocolMessages};
-use super::{Drawn, SessionRound, Strike, Tally, strikes};
+use super::{Kill, SeenRandomness, SessionRound, Tally, kills};
 
 impl Cluster {
-    fn give_up(&mut self, key: KeyId) {
+    fn fail_ceremony(&mut self, key: KeyId) {
         let reason = any_failure();
         self.ledger.run(Command::FailCeremony { key, reason });
     }
 
-    fn struck_ceremony(
+    fn ceremony_with_kill(
         &mut self,
         protocol: Protocol,
         rounds: u16,
-        drawn: &mut Drawn,
-        strike: Option<Strike>,
+        seen: &mut SeenRandomness,
+        kill: Option<Kill>,
     ) -> Result<KeyId, (KeyId, Refusal)> {
         let key = self.request_key(protocol, &PARTICIPANTS, true);
         let work = SessionPurpose::Ceremony { key };
@@ -31,15 +30,18 @@ impl Cluster {
         let mut before = ProtocolMessages::default();
         for round in 1..=rounds {
             let session_round = SessionRound { work, session: &none, round, before: &before };
-            let ended = self.struck_round(&PARTICIPANTS, &session_round, strike);
+            let ended = self.round_with_kill(&PARTICIPANTS, &session_round, kill);
             let (messages, others) = ended.map_err(|refusal| (key, refusal))?;
             for broadcasts in &messages.broadcasts {
-                drawn.once(&broadcasts.message);
+                seen.assert_new(&broadcasts.message);
             }
             self.publish(key, round, &messages);
             before = messages;
             if round == rounds {
-                self.confirms(key, others.into_iter().map(|(_, response)| response).collect());
+                self.record_confirmations(
+                    key,
+                    others.into_iter().map(|(_, response)| response).collect(),
+                );
             }
         }
         Ok(key)
@@ -49,27 +51,27 @@ impl Cluster {
 fn every_key_is_made_once(protocol: Protocol, rounds: u16) {
     let mut cluster = Cluster::start(clock());
     let mut tally = Tally::default();
-    let mut drawn = Drawn::default();
+    let mut seen = SeenRandomness::default();
     let mut again = 0;
-    let strikes = strikes(rounds, 3);
-    for strike in strikes.iter().copied() {
-        let ended = cluster.struck_ceremony(protocol, rounds, &mut drawn, Some(strike));
+    let kills = kills(rounds, 3);
+    for kill in kills.iter().copied() {
+        let ended = cluster.ceremony_with_kill(protocol, rounds, &mut seen, Some(kill));
         let ended = ended.map_err(|(key, refusal)| {
-            cluster.give_up(key);
+            cluster.fail_ceremony(key);
             refusal
         });
-        let lost = tally.count(strike, ended).is_none();
+        let lost = tally.count(kill, ended).is_none();
         // What the participant stored for the first ceremony must not prevent the second. For
         // ECDSA, where a ceremony takes a second or two, this is tried only after the last round.
-        if lost && (strike.round == rounds || protocol != Protocol::Dkls23Secp256k1) {
-            cluster.struck_ceremony(protocol, rounds, &mut drawn, None).unwrap();
+        if lost && (kill.round == rounds || protocol != Protocol::Dkls23Secp256k1) {
+            cluster.ceremony_with_kill(protocol, rounds, &mut seen, None).unwrap();
             again += 1;
         }
     }
-    assert_eq!(tally.all(), strikes.len());
-    assert!(again > 0 || tally.began_again == 0, "{tally:?}");
+    assert_eq!(tally.all(), kills.len());
+    assert!(again > 0 || tally.retried == 0, "{tally:?}");
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 }
 
 #[test]

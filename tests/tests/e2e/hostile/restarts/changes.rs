@@ -1,6 +1,5 @@
 //! Key changes during which a participant is killed. A lost change is retried with a new epoch. The
-//! public key stays the same, and the current shares sign a withdrawal. A *strike* specifies which
-//! participant is killed, in which round, and at which moment.
+//! public key stays the same, and the current shares sign a withdrawal.
 
 use strongroom_domain::key::{Joining, KeyChange, Protocol};
 use strongroom_domain::{Bytes, Command, KeyId, Network, ProposalId, SignerId};
@@ -14,11 +13,11 @@ use uuid::Uuid;
 
 use super::super::cluster::Cluster;
 use super::super::rounds::{PARTICIPANTS, ProtocolMessages, SIGNERS};
-use super::{SessionRound, Strike, Tally, strikes};
+use super::{Kill, SessionRound, Tally, kills};
 
 impl Cluster {
     /// Approves a key change and returns its epoch.
-    pub(in crate::hostile) fn agree_to(&mut self, change: KeyChange) -> u32 {
+    pub(in crate::hostile) fn approve_key_change(&mut self, change: KeyChange) -> u32 {
         let key = change.key;
         let proposal = ProposalId(Uuid::now_v7());
         let expires_at = self.ledger.now.plus_seconds(86_400);
@@ -38,7 +37,7 @@ impl Cluster {
     }
 
     /// Records that the change is retried, and returns its new epoch.
-    fn again(&mut self, key: KeyId, helpers: Vec<SignerId>) -> u32 {
+    fn retry_key_change(&mut self, key: KeyId, helpers: Vec<SignerId>) -> u32 {
         let reason = any_failure();
         self.ledger.run(Command::RetryKeyChange { key, helpers, reason });
         self.epoch_of(key)
@@ -46,19 +45,19 @@ impl Cluster {
 
     /// Runs all rounds of a change. Fails if a participant refuses one, because it has lost its
     /// part.
-    pub(super) fn changes(
+    pub(super) fn run_change(
         &mut self,
         key: KeyId,
         epoch: u32,
         rounds: u16,
-        strike: Option<Strike>,
+        kill: Option<Kill>,
     ) -> Result<(), Refusal> {
         let work = SessionPurpose::Change { key, epoch };
         let none = Bytes::default();
         let mut before = ProtocolMessages::default();
         for round in 1..=rounds {
             let session_round = SessionRound { work, session: &none, round, before: &before };
-            let ended = self.struck_round(&PARTICIPANTS, &session_round, strike);
+            let ended = self.round_with_kill(&PARTICIPANTS, &session_round, kill);
             let (messages, others) = ended?;
             self.publish(key, round, &messages);
             for (_, response) in others {
@@ -75,7 +74,7 @@ impl Cluster {
     }
 
     /// The wallet with the key's current shares.
-    pub(super) fn renewed(&self, wallet: &TestWallet) -> TestWallet {
+    pub(super) fn with_current_shares(&self, wallet: &TestWallet) -> TestWallet {
         let active = self.ledger.state.keys[&wallet.key].existing().unwrap();
         assert_eq!(active.public_key.as_slice(), wallet.public_key);
         TestWallet { package: active.public_package.clone(), ..wallet.clone() }
@@ -83,31 +82,32 @@ impl Cluster {
 
     /// Runs one change for each moment at which a participant can be killed. A failed change is
     /// retried with a kill at the next moment.
-    fn change_by_change(
+    fn kill_at_each_moment(
         &mut self,
         wallet: &TestWallet,
         rounds: u16,
         change: impl Fn(&Self) -> KeyChange,
     ) {
         let mut tally = Tally::default();
-        let strikes = strikes(rounds, 3);
+        let kills = kills(rounds, 3);
         let mut repeated_epoch = None;
-        for strike in strikes.iter().copied() {
-            let epoch = repeated_epoch.take().unwrap_or_else(|| self.agree_to(change(self)));
-            let ended = self.changes(wallet.key, epoch, rounds, Some(strike));
-            if tally.count(strike, ended).is_none() {
+        for kill in kills.iter().copied() {
+            let epoch =
+                repeated_epoch.take().unwrap_or_else(|| self.approve_key_change(change(self)));
+            let ended = self.run_change(wallet.key, epoch, rounds, Some(kill));
+            if tally.count(kill, ended).is_none() {
                 // The old shares stay in use until the log says otherwise.
-                if wallet.network == Network::LITECOIN_REGTEST && strike.round == rounds {
-                    let now = self.renewed(wallet);
-                    self.pays(&now);
+                if wallet.network == Network::LITECOIN_REGTEST && kill.round == rounds {
+                    let now = self.with_current_shares(wallet);
+                    self.assert_signs_withdrawal(&now);
                 }
-                repeated_epoch = Some(self.again(wallet.key, change(self).helpers));
+                repeated_epoch = Some(self.retry_key_change(wallet.key, change(self).helpers));
             }
         }
         if let Some(epoch) = repeated_epoch {
-            self.changes(wallet.key, epoch, rounds, None).unwrap();
+            self.run_change(wallet.key, epoch, rounds, None).unwrap();
         }
-        assert_eq!(tally.all(), strikes.len());
+        assert_eq!(tally.all(), kills.len());
     }
 }
 
@@ -121,9 +121,9 @@ pub(super) fn refresh(cluster: &Cluster, key: KeyId) -> KeyChange {
 fn frost_refreshes_with_a_killed_participant_end_in_one_epoch() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    cluster.change_by_change(&wallet, 4, |cluster| refresh(cluster, wallet.key));
-    let now = cluster.renewed(&wallet);
-    cluster.pays(&now);
+    cluster.kill_at_each_moment(&wallet, 4, |cluster| refresh(cluster, wallet.key));
+    let now = cluster.with_current_shares(&wallet);
+    cluster.assert_signs_withdrawal(&now);
 }
 
 /// Signer 2 has lost its share, and both others help.
@@ -131,7 +131,7 @@ fn frost_refreshes_with_a_killed_participant_end_in_one_epoch() {
 fn frost_repairs_with_a_killed_participant_end_in_one_epoch() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    cluster.change_by_change(&wallet, 4, |cluster| {
+    cluster.kill_at_each_moment(&wallet, 4, |cluster| {
         let lost = cluster.id(2);
         KeyChange {
             key: wallet.key,
@@ -140,10 +140,10 @@ fn frost_repairs_with_a_killed_participant_end_in_one_epoch() {
             helpers: vec![cluster.id(0), cluster.id(1)],
         }
     });
-    let mut now = cluster.renewed(&wallet);
-    cluster.pays(&now);
+    let mut now = cluster.with_current_shares(&wallet);
+    cluster.assert_signs_withdrawal(&now);
     now.signers = vec![cluster.id(1), cluster.id(2)];
-    cluster.pays(&now);
+    cluster.assert_signs_withdrawal(&now);
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn ecdsa_refreshes_with_a_killed_participant_end_in_one_epoch() {
     let network = Network::ETHEREUM_DEV;
     let wallet =
         cluster.create_wallet_with(network, Protocol::Dkls23Secp256k1, &PARTICIPANTS, &SIGNERS);
-    cluster.change_by_change(&wallet, 5, |cluster| refresh(cluster, wallet.key));
-    let now = cluster.renewed(&wallet);
-    cluster.pays(&now);
+    cluster.kill_at_each_moment(&wallet, 5, |cluster| refresh(cluster, wallet.key));
+    let now = cluster.with_current_shares(&wallet);
+    cluster.assert_signs_withdrawal(&now);
 }

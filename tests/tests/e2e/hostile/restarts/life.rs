@@ -26,14 +26,14 @@ use super::{
     super::{
         cluster::{Cluster, HSM},
         governed::change_policy,
-        link::{Link, commit},
-        lives::{earlier, lives},
-        proofs::{proves, unproven},
-        rotation_transfers::{bytes, rotate, rotation, rotation_transfer},
+        link::{Link, start_signing_request},
+        lives::{earlier, unsignable_states},
+        proofs::{prove_possession, unproven_key},
+        rotation_transfers::{rotate, rotation, rotation_psbt, rotation_transfer},
         signers::ConnectedSigner,
     },
     changes::refresh,
-    keep, keep_exchange,
+    save_exchange, save_fuzz_seed,
 };
 
 /// The minimum number of entries, and so of restarts.
@@ -44,26 +44,26 @@ const READERS: usize = 3;
 const ASKED_AGAIN: usize = 4;
 
 /// Writes many kinds of events, and returns a wallet that pays at the end.
-fn whole_life(cluster: &mut Cluster) -> TestWallet {
+fn write_varied_log(cluster: &mut Cluster) -> TestWallet {
     let frost = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    for _ in 0..lives().len() {
+    for _ in 0..unsignable_states().len() {
         frost.fund(&mut cluster.ledger);
     }
-    for (_, end) in lives() {
-        end(cluster, &frost);
+    for (_, prepare) in unsignable_states() {
+        prepare(cluster, &frost);
     }
-    cluster.pays(&frost);
+    cluster.assert_signs_withdrawal(&frost);
     let protocol = Protocol::Dkls23Secp256k1;
     let ecdsa = cluster.create_wallet_with(Network::ETHEREUM_DEV, protocol, &[0, 1, 2], &[0, 1]);
-    ecdsa.honest(&mut cluster.ledger);
+    ecdsa.signable_withdrawal(&mut cluster.ledger);
     let token = cluster.create_wallet(Network::ETHEREUM_DEV);
-    cluster.pays(&token);
+    cluster.assert_signs_withdrawal(&token);
     proven_wallet(cluster);
     let request = refresh(cluster, frost.key);
-    let epoch = cluster.agree_to(request);
-    cluster.changes(frost.key, epoch, 4, None).unwrap();
-    let frost = cluster.renewed(&frost);
-    cluster.pays(&frost);
+    let epoch = cluster.approve_key_change(request);
+    cluster.run_change(frost.key, epoch, 4, None).unwrap();
+    let frost = cluster.with_current_shares(&frost);
+    cluster.assert_signs_withdrawal(&frost);
     change_policy(&mut cluster.ledger, |_| ());
     freeze_and_lift(&mut cluster.ledger, frost.id);
     rotate_away(cluster, &frost);
@@ -75,13 +75,13 @@ fn whole_life(cluster: &mut Cluster) -> TestWallet {
     cluster.ledger.run(Command::LoseSigner { signer, reason: any_failure() });
     let quarantined = Quarantined { user: OLA, reason: "it was opened".to_owned() };
     cluster.ledger.run(Command::QuarantineSigner { signer, quarantined });
-    frost.honest(&mut cluster.ledger);
+    frost.signable_withdrawal(&mut cluster.ledger);
     frost
 }
 
 fn proven_wallet(cluster: &mut Cluster) {
-    let key = unproven(cluster, Protocol::FrostSecp256k1Tr);
-    proves(cluster, key);
+    let key = unproven_key(cluster, Protocol::FrostSecp256k1Tr);
+    prove_possession(cluster, key);
     let wallet = WalletId(Uuid::now_v7());
     let network = Network::LITECOIN_REGTEST;
     cluster.ledger.run(Command::CreateWallet {
@@ -114,7 +114,7 @@ fn rotate_away(cluster: &mut Cluster, successor: &TestWallet) {
     let transfer = requested.intent.transfer;
     let to = requested.intent.destination.clone();
     cluster.ledger.run(Command::RequestInternalTransfer(requested));
-    let attempt = old.attempt(bytes(&old, &utxo, &to), FEE);
+    let attempt = old.attempt(rotation_psbt(&old, &utxo, &to), FEE);
     let spends = Spends::Utxos(vec![utxo.outpoint]);
     cluster.ledger.run(Command::AuthorizeAttempt { transfer, attempt, spends });
 }
@@ -148,12 +148,12 @@ impl Reader<'_> {
         let mut wire = self.link();
         let before = usize::try_from(self.cosigned).unwrap();
         let push = SignerRequest::Extend { entries: entries[before..].to_vec(), signed_head: None };
-        let response = wire.ask(&push);
+        let response = wire.request(&push);
         assert!(matches!(response, SignerResponse::Status { .. }), "line {line}: {response:?}");
         let request = self.ledger.cosign_prefix(self.cosigned, line.try_into().unwrap());
-        let response = wire.ask(&request);
+        let response = wire.request(&request);
         assert!(matches!(response, SignerResponse::Cosigned { .. }), "line {line}: {response:?}");
-        keep_exchange(&request, &response);
+        save_exchange(&request, &response);
         self.cosigned = line.try_into().unwrap();
         self.send_checkpoint(&mut wire);
     }
@@ -162,20 +162,20 @@ impl Reader<'_> {
         let size = self.cosigned;
         let witnesses = 0..self.ledger.witness_count();
         let checkpoint = self.ledger.witnessed_then(size, witnesses, clock().plus_seconds(30));
-        assert_eq!(link.ask(&checkpoint), SignerResponse::Witnessed { size });
+        assert_eq!(link.request(&checkpoint), SignerResponse::Witnessed { size });
     }
 
     /// Returns the signer's responses to requests that it may refuse, each as its name or error
     /// code.
-    fn says(&self, transfers: &[TransferId]) -> Vec<String> {
+    fn responses(&self, transfers: &[TransferId]) -> Vec<String> {
         let mut link = self.link();
         let mut requests: Vec<SignerRequest> =
-            transfers.iter().map(|transfer| commit(*transfer, 1)).collect();
-        let nobodys = TransferId(Uuid::nil());
-        requests.push(commit(nobodys, 1));
+            transfers.iter().map(|transfer| start_signing_request(*transfer, 1)).collect();
+        let unknown = TransferId(Uuid::nil());
+        requests.push(start_signing_request(unknown, 1));
         requests.push(SignerRequest::Step {
             work: strongroom_domain::protocol::SessionPurpose::Attempt {
-                transfer: nobodys,
+                transfer: unknown,
                 attempt: 1,
             },
             session: strongroom_domain::Bytes(vec![1; 16]),
@@ -190,7 +190,7 @@ impl Reader<'_> {
         });
         requests
             .push(SignerRequest::Extend { entries: self.read()[..1].to_vec(), signed_head: None });
-        let response = |request| match link.ask(&request) {
+        let response = |request| match link.request(&request) {
             SignerResponse::Refused(refusal) => format!("refused: {}", refusal.code),
             SignerResponse::Stepped { .. } => "began".to_owned(),
             SignerResponse::Status { head, .. } => format!("at {}", head.position),
@@ -200,11 +200,11 @@ impl Reader<'_> {
     }
 
     /// Kills the signer after this entry, and checks that nothing has changed after its restart.
-    fn dies(&mut self, line: usize) {
+    fn kill_after(&mut self, line: usize) {
         self.follow(line);
         let transfers: Vec<TransferId> = authorized(self.read());
         let latest = &transfers[transfers.len().saturating_sub(ASKED_AGAIN)..];
-        let responses = self.says(latest);
+        let responses = self.responses(latest);
         let head = self.link().head();
         let journal = self.file("journal");
         let copy = self.file("log.jsonl");
@@ -215,28 +215,28 @@ impl Reader<'_> {
         assert_eq!(self.file("journal"), journal, "line {line}");
         assert_eq!(self.file("log.jsonl"), copy, "line {line}");
         self.send_checkpoint(&mut self.link());
-        assert_eq!(self.says(latest), responses, "line {line}");
+        assert_eq!(self.responses(latest), responses, "line {line}");
         // The signer still knows the checkpoint that it cosigned.
-        let response = self.link().ask(&self.ledger.cosign_prefix(0, self.cosigned));
+        let response = self.link().request(&self.ledger.cosign_prefix(0, self.cosigned));
         let conflict = SignerResponse::WitnessConflict { size: self.cosigned };
         assert_eq!(response, conflict, "line {line}");
     }
 }
 
 /// Saves the signer's files for the tests in `signer/tests/torn.rs` and as seeds of the fuzzer.
-fn keep_files(reader: &Reader<'_>) {
+fn save_files(reader: &Reader<'_>) {
     Golden::stored_format("signer/tests/life/log.jsonl").record(|| reader.file("log.jsonl"));
     Golden::stored_format("signer/tests/life/journal").record(|| reader.file("journal"));
     let first = |file: &str, lines: usize| -> Vec<u8> {
         let bytes = reader.file(file);
         bytes.split_inclusive(|byte| *byte == b'\n').take(lines).flatten().copied().collect()
     };
-    keep("copy-first-lines", &first("log.jsonl", 12));
+    save_fuzz_seed("copy-first-lines", &first("log.jsonl", 12));
     // Each write has three lines, so the seed ends with a complete one.
-    keep("journal-first-lines", &first("journal", 39));
+    save_fuzz_seed("journal-first-lines", &first("journal", 39));
     let status = serde_json::to_vec(&SignerRequest::Status).unwrap();
     let header = u32::try_from(status.len()).unwrap().to_be_bytes();
-    keep("frame-status", &[[255].as_slice(), &header, &[0; 8], &status].concat());
+    save_fuzz_seed("frame-status", &[[255].as_slice(), &header, &[0; 8], &status].concat());
 }
 
 /// Transfers with an attempt, in the order of the log.
@@ -255,7 +255,10 @@ fn kinds(entries: &[LogEntry]) -> BTreeSet<String> {
         // A command without fields is only a name.
         let tag = payload[0].as_object().and_then(|command| command.keys().next());
         let name = payload[0].as_str().or(tag.map(String::as_str)).unwrap();
-        keep(&format!("entry-{name}"), format!("{}\n{}", line.entry, line.payload).as_bytes());
+        save_fuzz_seed(
+            &format!("entry-{name}"),
+            format!("{}\n{}", line.entry, line.payload).as_bytes(),
+        );
         kinds.extend(events(line.payload.as_bytes()).into_iter().map(|event| event.kind));
     }
     kinds
@@ -265,7 +268,7 @@ fn kinds(entries: &[LogEntry]) -> BTreeSet<String> {
 #[ignore = "slow"]
 fn a_signer_killed_after_each_entry_of_a_log_has_lost_nothing() {
     let mut cluster = Cluster::start(earlier());
-    let wallet = whole_life(&mut cluster);
+    let wallet = write_varied_log(&mut cluster);
     let entries = &cluster.ledger.wire_entries();
     let kinds = kinds(entries);
     assert!(kinds.len() >= 50, "{kinds:?}");
@@ -277,7 +280,7 @@ fn a_signer_killed_after_each_entry_of_a_log_has_lost_nothing() {
         let readers: Vec<_> = signers[..READERS]
             .iter_mut()
             .enumerate()
-            .map(|(place, signer)| {
+            .map(|(index, signer)| {
                 let identity = &*identity;
                 let ledger = &*ledger;
                 scope.spawn(move || {
@@ -288,11 +291,11 @@ fn a_signer_killed_after_each_entry_of_a_log_has_lost_nothing() {
                     signer.start();
                     let mut reader =
                         Reader { signer, identity, ledger, entries, cosigned: 0, restarts: 0 };
-                    for line in (1..=lines).filter(|line| line % READERS == place) {
-                        reader.dies(line);
+                    for line in (1..=lines).filter(|line| line % READERS == index) {
+                        reader.kill_after(line);
                     }
-                    if place == lines % READERS {
-                        keep_files(&reader);
+                    if index == lines % READERS {
+                        save_files(&reader);
                     }
                     reader.restarts
                 })
@@ -301,5 +304,5 @@ fn a_signer_killed_after_each_entry_of_a_log_has_lost_nothing() {
         readers.into_iter().map(|reader| reader.join().unwrap()).sum()
     });
     assert_eq!(restarts, lines);
-    cluster.pays(&wallet);
+    cluster.assert_signs_withdrawal(&wallet);
 }

@@ -37,36 +37,34 @@ enum Moment {
 
 /// Which signer is killed, and when.
 #[derive(Clone, Copy, Debug)]
-struct Strike {
+struct Kill {
     /// An index among the participants.
     victim: usize,
     round: u16,
     moment: Moment,
 }
 
-/// Returns three strikes for each round, each with a different victim and delay.
+/// Returns three kills for each round, each with a different victim and delay.
 ///
 /// Without `STRONGROOM_ALL_FAULTS`, only the last round gets all three, because that is when
 /// signers write shares and produce signatures. In earlier rounds the signer is killed only after
 /// its response, because a kill before the next request loses the same state. A kill during a
 /// request needs a process, which is slow to start.
-fn strikes(rounds: u16, parts: usize) -> Vec<Strike> {
+fn kills(rounds: u16, parts: usize) -> Vec<Kill> {
     let moments = |round: u16| {
         let race = 200 + 1_700 * u64::from(round);
         [Moment::Before, Moment::During(race), Moment::After].map(|moment| (round, moment))
     };
     let numbered = (1..=rounds).flat_map(moments).enumerate();
-    let strikes =
-        numbered.map(|(number, (round, moment))| Strike { victim: number % parts, round, moment });
-    strikes
-        .filter(|strike| {
-            is_exhaustive() || strike.round == rounds || strike.moment == Moment::After
-        })
+    let kills =
+        numbered.map(|(number, (round, moment))| Kill { victim: number % parts, round, moment });
+    kills
+        .filter(|kill| is_exhaustive() || kill.round == rounds || kill.moment == Moment::After)
         .collect()
 }
 
-impl Strike {
-    /// Returns whether the strike must make the signer lose a session in progress.
+impl Kill {
+    /// Returns whether the kill must make the signer lose a session in progress.
     fn ends_session(&self, rounds: u16) -> bool {
         match self.moment {
             Moment::Before => self.round > 1,
@@ -82,12 +80,12 @@ impl Strike {
 }
 
 /// Saves a real message as a seed of `tests/fuzz`, when regenerating fixtures.
-fn keep(name: &str, bytes: &[u8]) {
+fn save_fuzz_seed(name: &str, bytes: &[u8]) {
     Golden::new(format!("tests/fuzz/seeds/{name}")).record(|| bytes);
 }
 
 /// Saves a request and its response as they are sent, one of each kind.
-fn keep_exchange(signer_request: &SignerRequest, response: &SignerResponse) {
+fn save_exchange(signer_request: &SignerRequest, response: &SignerResponse) {
     let request = serde_json::to_vec(signer_request).unwrap();
     let result = serde_json::to_vec(response).unwrap();
     let kind = |bytes: &[u8], tag: &str| {
@@ -96,10 +94,10 @@ fn keep_exchange(signer_request: &SignerRequest, response: &SignerResponse) {
     };
     // Shorter messages cover the same kinds as the long ones.
     if request.len() < LONG {
-        keep(&format!("request-{}", kind(&request, "request")), &request);
+        save_fuzz_seed(&format!("request-{}", kind(&request, "request")), &request);
     }
     if result.len() < LONG {
-        keep(&format!("response-{}", kind(&result, "response")), &result);
+        save_fuzz_seed(&format!("response-{}", kind(&result, "response")), &result);
     }
 }
 
@@ -114,49 +112,50 @@ struct SessionRound<'a> {
 impl Cluster {
     /// Sends a request to a signer that has the honest log, and kills the signer at the given
     /// moment.
-    fn ask_struck(
+    fn request_with_kill(
         &mut self,
         signer: usize,
         request: &SignerRequest,
-        strike: Option<Moment>,
+        kill: Option<Moment>,
     ) -> SignerResponse {
-        if strike == Some(Moment::Before) {
-            self.reader(signer);
+        if kill == Some(Moment::Before) {
+            self.synced_signer(signer);
             self.restart(signer);
         }
-        if let Some(Moment::During(race)) = strike {
-            let mut link = self.reader(signer);
+        if let Some(Moment::During(race)) = kill {
+            let mut link = self.synced_signer(signer);
             let body = serde_json::to_vec(request).unwrap();
             let length = u32::try_from(body.len()).unwrap().to_be_bytes();
             link.send(&[length.as_slice(), &[0; 8], &body].concat()).unwrap();
             std::thread::sleep(Duration::from_micros(race));
             self.restart(signer);
         }
-        let response = self.reader(signer).ask(request);
-        keep_exchange(request, &response);
-        if strike == Some(Moment::After) {
+        let response = self.synced_signer(signer).request(request);
+        save_exchange(request, &response);
+        if kill == Some(Moment::After) {
             self.restart(signer);
         }
         response
     }
 
-    /// Runs a round with all these signers, like [`Cluster::round`]. It ends at the first refusal.
-    fn struck_round(
+    /// Runs a round with all these signers, like [`Cluster::run_round`]. It ends at the first
+    /// refusal.
+    fn round_with_kill(
         &mut self,
-        who: &[usize],
+        signers: &[usize],
         step: &SessionRound<'_>,
-        strike: Option<Strike>,
+        kill: Option<Kill>,
     ) -> Result<(ProtocolMessages, Vec<(usize, SignerResponse)>), Refusal> {
         let SessionRound { work, session, round, before } = *step;
         // Only a process can be killed while it works. Moving a signer later would end its session.
-        if let Some(Strike { victim, moment: Moment::During(_), .. }) = strike
+        if let Some(Kill { victim, moment: Moment::During(_), .. }) = kill
             && round == 1
         {
-            self.signers[who[victim]].move_to_process();
+            self.signers[signers[victim]].move_to_process();
         }
         let mut after = ProtocolMessages::default();
         let mut others = Vec::new();
-        for (place, signer) in who.iter().copied().enumerate() {
+        for (index, signer) in signers.iter().copied().enumerate() {
             let ProtocolMessages { broadcasts, private_messages } =
                 self.messages_for(signer, before);
             let request = SignerRequest::Step {
@@ -166,8 +165,8 @@ impl Cluster {
                 broadcasts,
                 private_messages,
             };
-            let here = strike.filter(|strike| strike.victim == place && strike.round == round);
-            let response = self.ask_struck(signer, &request, here.map(|strike| strike.moment));
+            let here = kill.filter(|kill| kill.victim == index && kill.round == round);
+            let response = self.request_with_kill(signer, &request, here.map(|kill| kill.moment));
             match after.add(self.id(signer), response) {
                 Some(SignerResponse::Refused(refusal)) => return Err(refusal),
                 other => others.extend(other.map(|other| (signer, other))),
@@ -179,11 +178,11 @@ impl Cluster {
 
 /// Checks that no random value is used twice: the commitments and first messages of all sessions.
 #[derive(Default)]
-struct Drawn(BTreeSet<Vec<u8>>);
+struct SeenRandomness(BTreeSet<Vec<u8>>);
 
-impl Drawn {
+impl SeenRandomness {
     #[track_caller]
-    fn once(&mut self, message: &Bytes) {
+    fn assert_new(&mut self, message: &Bytes) {
         assert!(self.0.insert(message.0.clone()), "the same was said in two sessions");
     }
 }
@@ -191,28 +190,28 @@ impl Drawn {
 /// How many rounds continued after the restart, and how many had to start again.
 #[derive(Default, Debug, PartialEq, Eq)]
 struct Tally {
-    went_on: usize,
-    began_again: usize,
+    continued: usize,
+    retried: usize,
 }
 
 impl Tally {
     /// Counts the result after a restart. A refusal must have an error code.
     #[track_caller]
-    fn count<T>(&mut self, strike: Strike, ended: Result<T, Refusal>) -> Option<T> {
+    fn count<T>(&mut self, kill: Kill, ended: Result<T, Refusal>) -> Option<T> {
         match ended {
             Ok(done) => {
-                self.went_on += 1;
+                self.continued += 1;
                 Some(done)
             }
             Err(refusal) => {
-                assert!(!strike.loses_nothing(), "{strike:?}: {refusal:?}");
-                self.began_again += 1;
+                assert!(!kill.loses_nothing(), "{kill:?}: {refusal:?}");
+                self.retried += 1;
                 None
             }
         }
     }
 
     fn all(&self) -> usize {
-        self.went_on + self.began_again
+        self.continued + self.retried
     }
 }

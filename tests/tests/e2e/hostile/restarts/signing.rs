@@ -1,7 +1,6 @@
 //! Signatures and proofs during which a signer is killed. If it loses its nonces, another session
 //! produces the signature; otherwise the session continues. A lost session never responds, and no
-//! nonce is used twice. A *strike* specifies which signer is killed, in which round, and at which
-//! moment.
+//! nonce is used twice.
 
 use strongroom_chains::threshold::{SigningPayload, signing_rounds};
 use strongroom_domain::key::Protocol;
@@ -13,32 +12,32 @@ use strongroom_domain::{
 use strongroom_domain_testkit::names::clock;
 
 use super::super::cluster::Cluster;
-use super::super::proofs::{proves, unproven};
-use super::super::rounds::{PARTICIPANTS, ProtocolMessages, SIGNERS, session};
-use super::{Drawn, SessionRound, Strike, Tally, strikes};
+use super::super::proofs::{prove_possession, unproven_key};
+use super::super::rounds::{PARTICIPANTS, ProtocolMessages, SIGNERS, random_session};
+use super::{Kill, SeenRandomness, SessionRound, Tally, kills};
 
 impl Cluster {
     /// Runs a session of both signers. Each responds to the last round once.
-    fn struck_session(
+    fn session_with_kill(
         &mut self,
         key: KeyId,
         work: SessionPurpose,
-        drawn: &mut Drawn,
-        strike: Option<Strike>,
+        seen: &mut SeenRandomness,
+        kill: Option<Kill>,
     ) -> Result<Vec<ProtocolMessages>, Refusal> {
         let protocol = self.ledger.state.keys[&key].existing().unwrap().plan.protocol;
-        let session = session();
-        let mut before = self.named(&SIGNERS);
+        let session = random_session();
+        let mut before = self.first_round_input(&SIGNERS);
         let mut rounds = Vec::new();
         let last = signing_rounds(protocol).unwrap();
         for round in 1..=last {
             let previous = before.clone();
             let session_round = SessionRound { work, session: &session, round, before: &before };
-            let ended = self.struck_round(&SIGNERS, &session_round, strike);
+            let ended = self.round_with_kill(&SIGNERS, &session_round, kill);
             let (messages, others) = ended?;
             assert!(others.is_empty(), "round {round}: {others:?}");
             for broadcasts in &messages.broadcasts {
-                drawn.once(&broadcasts.message);
+                seen.assert_new(&broadcasts.message);
             }
             if round == last {
                 for signer in SIGNERS {
@@ -47,8 +46,8 @@ impl Cluster {
                     let session = session.clone();
                     let again =
                         SignerRequest::Step { work, session, round, broadcasts, private_messages };
-                    let again = self.reader(signer).ask(&again);
-                    assert!(matches!(again, SignerResponse::Refused(_)), "{strike:?}: {again:?}");
+                    let again = self.synced_signer(signer).request(&again);
+                    assert!(matches!(again, SignerResponse::Refused(_)), "{kill:?}: {again:?}");
                 }
             }
             before = messages.clone();
@@ -62,25 +61,25 @@ fn payments_are_signed(network: Network, protocol: Protocol) {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet_with(network, protocol, &PARTICIPANTS, &SIGNERS);
     let mut tally = Tally::default();
-    let mut drawn = Drawn::default();
+    let mut seen = SeenRandomness::default();
     let rounds = signing_rounds(protocol).unwrap();
-    let strikes = strikes(rounds, 2);
-    for strike in strikes.iter().copied() {
-        let transfer = wallet.honest(&mut cluster.ledger).intent.transfer;
+    let kills = kills(rounds, 2);
+    for kill in kills.iter().copied() {
+        let transfer = wallet.signable_withdrawal(&mut cluster.ledger).intent.transfer;
         let work = SessionPurpose::Attempt { transfer, attempt: 1 };
-        let ended = cluster.struck_session(wallet.key, work, &mut drawn, Some(strike));
-        let messages = match tally.count(strike, ended) {
+        let ended = cluster.session_with_kill(wallet.key, work, &mut seen, Some(kill));
+        let messages = match tally.count(kill, ended) {
             Some(messages) => messages,
-            None => cluster.struck_session(wallet.key, work, &mut drawn, None).unwrap(),
+            None => cluster.session_with_kill(wallet.key, work, &mut seen, None).unwrap(),
         };
         let payloads: Vec<SigningPayload> = cluster.payloads(transfer);
-        let signatures = cluster.combined(wallet.key, &payloads, &messages).unwrap();
+        let signatures = cluster.combine_signatures(wallet.key, &payloads, &messages).unwrap();
         cluster.assemble(transfer, &signatures);
     }
-    assert_eq!(tally.all(), strikes.len());
-    let ended = strikes.iter().filter(|strike| strike.ends_session(rounds)).count();
-    assert!(tally.began_again >= ended, "{tally:?}");
-    cluster.pays(&wallet);
+    assert_eq!(tally.all(), kills.len());
+    let ended = kills.iter().filter(|kill| kill.ends_session(rounds)).count();
+    assert!(tally.retried >= ended, "{tally:?}");
+    cluster.assert_signs_withdrawal(&wallet);
 }
 
 #[test]
@@ -96,18 +95,18 @@ fn ecdsa_signing_with_a_killed_signer_signs_the_payment() {
 
 fn the_key_proves_itself(protocol: Protocol) {
     let mut cluster = Cluster::start(clock());
-    let key = unproven(&mut cluster, protocol);
+    let key = unproven_key(&mut cluster, protocol);
     let mut tally = Tally::default();
-    let mut drawn = Drawn::default();
+    let mut seen = SeenRandomness::default();
     let rounds = signing_rounds(protocol).unwrap();
-    let strikes = strikes(rounds, 2);
-    for strike in strikes.iter().copied() {
+    let kills = kills(rounds, 2);
+    for kill in kills.iter().copied() {
         let work = SessionPurpose::Proof { key, epoch: 1 };
-        let ended = cluster.struck_session(key, work, &mut drawn, Some(strike));
-        tally.count(strike, ended);
+        let ended = cluster.session_with_kill(key, work, &mut seen, Some(kill));
+        tally.count(kill, ended);
     }
-    assert_eq!(tally.all(), strikes.len());
-    proves(&mut cluster, key);
+    assert_eq!(tally.all(), kills.len());
+    prove_possession(&mut cluster, key);
 }
 
 #[test]

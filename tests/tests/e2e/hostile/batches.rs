@@ -13,7 +13,7 @@ use strongroom_signer_testkit::{
 };
 use uuid::Uuid;
 
-use super::catalog::assert_response;
+use super::catalog::{Case, assert_response, case};
 use super::cluster::Cluster;
 use super::stuck::cancellation;
 use super::witnesses::{certificate, resume, roll_back};
@@ -65,20 +65,35 @@ impl TwoPayees {
 fn a_batch_pays_exactly_its_members() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(NETWORK);
-    let cases: [(&str, u128, Tamper); 5] = [
-        ("batch-pays-a-stranger", FEE, |withdrawals| {
-            withdrawals[1].destination = unknown_address(NETWORK);
-        }),
-        ("batch-pays-one-of-two-equal-members", FEE, |withdrawals| withdrawals.truncate(1)),
-        ("batch-moves-money-between-members", FEE, |withdrawals| {
-            withdrawals[0].amount = Amount::new(withdrawals[0].amount.units() + 1);
-            withdrawals[1].amount = Amount::new(withdrawals[1].amount.units() - 1);
-        }),
-        ("batch-with-an-output-more", FEE, |withdrawals| {
+    let cases: [(Case, u128, Tamper); 5] = [
+        (
+            case!("an attacker in place of a member's payee", Refused(SignerIntentMismatch)),
+            FEE,
+            |withdrawals| {
+                withdrawals[1].destination = unknown_address(NETWORK);
+            },
+        ),
+        (
+            case!(
+                "one output for two members with the same address and amount",
+                Refused(SignerIntentMismatch)
+            ),
+            FEE,
+            |withdrawals| withdrawals.truncate(1),
+        ),
+        (
+            case!("the right sum, divided differently", Refused(SignerIntentMismatch)),
+            FEE,
+            |withdrawals| {
+                withdrawals[0].amount = Amount::new(withdrawals[0].amount.units() + 1);
+                withdrawals[1].amount = Amount::new(withdrawals[1].amount.units() - 1);
+            },
+        ),
+        (case!("an extra output", Refused(SignerIntentMismatch)), FEE, |withdrawals| {
             withdrawals
                 .push(BatchWithdrawal { amount: Amount::new(1_000), ..withdrawals[0].clone() });
         }),
-        ("batch-costs-more-than-stated", 2 * MAX_FEE, |_| ()),
+        (case!("a higher fee than stated", Refused(SignerIntentMismatch)), 2 * MAX_FEE, |_| ()),
     ];
     for (case, fee, tamper) in cases {
         let batch = TwoPayees::approved(&mut cluster, &wallet).authorize(
@@ -92,14 +107,20 @@ fn a_batch_pays_exactly_its_members() {
     let pair = TwoPayees::approved(&mut cluster, &wallet);
     let batch = pair.authorize(&mut cluster, &wallet, FEE, |_| ());
     assert_response(
-        "batch-member-alone",
+        case!("a member requested by its own ID", Refused(WalletReserved)),
         &cluster.synced_signer(0).start_signing(pair.members[0].intent.transfer, 1),
     );
     drop(cluster.signed(&wallet, batch));
     let signer = cluster.index(wallet.signers[0]);
     let response =
         cluster.synced_signer(signer).request(&SignerRequest::Abstain { transfer: batch });
-    assert_response("batch-abstention-after-a-hidden-signature", &response);
+    assert_response(
+        case!(
+            "an abstention from a batch whose signature the server hides",
+            Refused(SignerAttemptConflict)
+        ),
+        &response,
+    );
 
     let pair = TwoPayees::approved(&mut cluster, &wallet);
     let batch = pair.authorize(&mut cluster, &wallet, FEE, |_| ());
@@ -108,7 +129,10 @@ fn a_batch_pays_exactly_its_members() {
     let freeze = FreezeId(Uuid::now_v7());
     let reason = "a report".to_owned();
     cluster.ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
-    assert_response("batch-member-frozen-since", &cluster.synced_signer(0).start_signing(batch, 1));
+    assert_response(
+        case!("a member that was frozen after it joined", Refused(Frozen)),
+        &cluster.synced_signer(0).start_signing(batch, 1),
+    );
 }
 
 #[test]
@@ -126,7 +150,7 @@ fn a_failed_batch_is_never_signed_but_its_members_are() {
     };
     let abstentions = wallet.signers.iter().copied().map(abstain).collect();
     assert_response(
-        "batch-after-an-abstention",
+        case!("a batch from which the signer has abstained", Refused(SignerAttemptConflict)),
         &cluster.synced_signer(0).start_signing(transfer, 1),
     );
     let reason = any_failure();
@@ -160,13 +184,16 @@ fn a_restored_log_pays_no_member_of_a_lost_batch_again() {
     let [first, second] = paid.members;
     wallet.authorize_honestly(&mut cluster.ledger, &first, &spare);
     assert_response(
-        "batch-lost-member-alone",
+        case!(
+            "a member of a batch that a rollback lost, with other UTXOs",
+            Refused(SignerAttemptConflict)
+        ),
         &cluster.synced_signer(0).start_signing(first.intent.transfer, 1),
     );
     let mixed = TwoPayees { members: [other.members[0].clone(), second], utxo: other.utxo };
     let batch = mixed.authorize(&mut cluster, &wallet, FEE, |_| ());
     assert_response(
-        "batch-lost-member-in-another-batch",
+        case!("a member of the lost batch in a new batch", Refused(SignerAttemptConflict)),
         &cluster.synced_signer(0).start_signing(batch, 1),
     );
     let (unsigned, fee) = cancellation(&wallet, &mixed.utxo);
@@ -174,7 +201,10 @@ fn a_restored_log_pays_no_member_of_a_lost_batch_again() {
     let returned = ReturnAuthorized { returns: ReturnPurpose::Cancellation, attempt };
     cluster.ledger.run(Command::AuthorizeReturn { transfer: batch, returned });
     assert_response(
-        "batch-lost-member-canceled",
+        case!(
+            "a cancellation of the new batch, which would free its funds",
+            Refused(SignerAttemptConflict)
+        ),
         &cluster.synced_signer(0).start_signing(batch, 2),
     );
     cluster.assert_signs_withdrawal(&wallet);

@@ -1,6 +1,9 @@
 //! Vault calls, and their allowances, that differ from what users approved. After each altered
 //! transaction, the signer signs the honest one for the same transfer, which shows that the
 //! alteration was the only reason to refuse.
+//!
+//! To add a case, add an `attack!` to a table in the first test. Its closure edits the honest
+//! transaction.
 
 use strongroom_chains::ethereum::write_call;
 use strongroom_domain::call::Call;
@@ -23,7 +26,7 @@ use strongroom_signer_testkit::{
 };
 use uuid::Uuid;
 
-use super::catalog::assert_response;
+use super::catalog::{Attack, Case, assert_response, attack, case};
 use super::cluster::{Cluster, HSM};
 use super::forgery::Forgery as _;
 use super::governed::{
@@ -159,11 +162,11 @@ impl TokenWallet {
     }
 
     /// Tries each altered transaction for a transfer, and then signs the honest one.
-    fn refuses_then_signs(&self, cluster: &mut Cluster, intent: &Intent, cases: &[(&str, Tamper)]) {
+    fn refuses_then_signs(&self, cluster: &mut Cluster, intent: &Intent, cases: &[Attack<Tamper>]) {
         let mut number = 1;
-        for (case, tamper) in cases {
+        for Attack { case, tamper } in cases {
             self.authorize(cluster, intent, number, *tamper);
-            assert_response(case, &cluster.synced_signer(HSM).sign_alone(intent.transfer, number));
+            assert_response(*case, &cluster.synced_signer(HSM).sign_alone(intent.transfer, number));
             number += 1;
         }
         self.authorize(cluster, intent, number, |_| ());
@@ -174,7 +177,7 @@ impl TokenWallet {
     fn grant_needs_dates(
         &self,
         cluster: &mut Cluster,
-        case: &str,
+        case: Case,
         call: &Intent,
         earlier_log: &TestLedger,
     ) {
@@ -192,32 +195,64 @@ fn signers_sign_only_the_bytes_of_the_approved_call() {
     let (mut cluster, token_wallet) = start(clock(), |_| ());
     let call = token_wallet.approved_call(&mut cluster, DEPOSIT);
     let grant = request_internal_transfer(&mut cluster, &call);
-    let tampered_grants: [(&str, Tamper); 3] = [
-        ("call-grant-unlimited", |grant| grant.data[36..].fill(0xff)),
-        ("call-grant-to-a-stranger", |grant| grant.data[35] ^= 1),
-        ("call-grant-of-another-token", |grant| grant.to[0] ^= 1),
+    let tampered_grants: [Attack<Tamper>; 3] = [
+        attack!("a grant whose bytes allow any amount", Refused(SignerIntentMismatch), |grant| {
+            grant.data[36..].fill(0xff);
+        }),
+        attack!(
+            "a grant whose bytes name another spender",
+            Refused(SignerIntentMismatch),
+            |grant| grant.data[35] ^= 1
+        ),
+        attack!(
+            "a grant whose bytes go to another token's contract",
+            Refused(SignerIntentMismatch),
+            |grant| grant.to[0] ^= 1
+        ),
     ];
     token_wallet.refuses_then_signs(&mut cluster, &grant, &tampered_grants);
-    let tampered_calls: [(&str, Tamper); 8] = [
-        ("call-another-function", |call| call.data[0] ^= 1),
-        ("call-larger-amount", |call| call.data[35] += 1),
-        ("call-another-recipient", |call| call.data[67] ^= 1),
-        ("call-another-value", |call| call.data[99] = 0),
-        ("call-another-contract", |call| call.to[0] ^= 1),
-        ("call-with-native-amount", |call| call.value = 1),
-        ("call-with-more-data", |call| call.data.push(0)),
-        ("call-as-plain-payment", |call| {
-            let transfer = hex::decode("a9059cbb").unwrap();
-            call.data = [transfer.as_slice(), &[0; 12], &call.to, &call.data[4..36]].concat();
-            call.to = hex::decode(TOKEN_CONTRACT).unwrap();
+    let tampered_calls: [Attack<Tamper>; 8] = [
+        attack!(
+            "another function with the same arguments",
+            Refused(SignerIntentMismatch),
+            |call| call.data[0] ^= 1
+        ),
+        attack!("a larger amount", Refused(SignerIntentMismatch), |call| call.data[35] += 1),
+        attack!("an attacker in the wallet's place", Refused(SignerIntentMismatch), |call| {
+            call.data[67] ^= 1;
         }),
+        attack!("another value than the initiator chose", Refused(SignerIntentMismatch), |call| {
+            call.data[99] = 0;
+        }),
+        attack!("the same call data for another contract", Refused(SignerIntentMismatch), |call| {
+            call.to[0] ^= 1;
+        }),
+        attack!("a native amount that is sent along", Refused(SignerIntentMismatch), |call| {
+            call.value = 1;
+        }),
+        attack!("more bytes after the arguments", Refused(SignerIntentMismatch), |call| {
+            call.data.push(0);
+        }),
+        attack!(
+            "a plain transfer of the tokens to the contract",
+            Refused(SignerIntentMismatch),
+            |call| {
+                let transfer = hex::decode("a9059cbb").unwrap();
+                call.data = [transfer.as_slice(), &[0; 12], &call.to, &call.data[4..36]].concat();
+                call.to = hex::decode(TOKEN_CONTRACT).unwrap();
+            }
+        ),
     ];
     token_wallet.refuses_then_signs(&mut cluster, &call, &tampered_calls);
     let revocation = request_internal_transfer(&mut cluster, &call);
     token_wallet.refuses_then_signs(
         &mut cluster,
         &revocation,
-        &[("call-revocation-that-allows", |revocation| revocation.data[67] = 1)],
+        &[attack!(
+            "a revocation whose bytes allow an amount",
+            Refused(SignerIntentMismatch),
+            |revocation| revocation.data[67] = 1
+        )],
     );
 }
 
@@ -225,32 +260,48 @@ fn signers_sign_only_the_bytes_of_the_approved_call() {
 fn an_allowance_needs_a_call_that_may_be_signed() {
     let (mut cluster, token_wallet) = start(clock(), |_| ());
     let (request, command) = token_wallet.request(&cluster, DEPOSIT);
-    cluster.assert_rejects_fork("call-allowance-unapproved", |ledger| {
-        ledger.run(command);
-        ledger.approve(request.proposal, &[BEN]);
-        let mut approved = ledger.clone();
-        approved.approve(request.proposal, &[CAT]);
-        ledger.force_internal_transfer(next_allowance_transfer(&approved, request.intent.transfer));
-    });
+    cluster.assert_rejects_fork(
+        case!("an allowance for a call that only one user has approved", Stops(SignerQuorum)),
+        |ledger| {
+            ledger.run(command);
+            ledger.approve(request.proposal, &[BEN]);
+            let mut approved = ledger.clone();
+            approved.approve(request.proposal, &[CAT]);
+            ledger.force_internal_transfer(next_allowance_transfer(
+                &approved,
+                request.intent.transfer,
+            ));
+        },
+    );
 
     let call = token_wallet.approved_call(&mut cluster, DEPOSIT);
     let honest_grant = next_allowance_transfer(&cluster.ledger, call.transfer);
-    cluster.assert_rejects_fork("call-allowance-above-the-amount", |ledger| {
-        let mut grant = honest_grant.clone();
-        let function = format!("approve(address {}, uint256 {})", call.destination, u128::MAX);
-        grant.intent.call.as_mut().unwrap().function = function.parse().unwrap();
-        ledger.force_internal_transfer(grant);
-    });
-    cluster.assert_rejects_fork("call-allowance-while-frozen", |ledger| {
-        freeze_vault(ledger);
-        ledger.force_internal_transfer(honest_grant.clone());
-    });
+    cluster.assert_rejects_fork(
+        case!(
+            "an allowance that the log states with more than the call's amount",
+            Stops(InternalTransfer)
+        ),
+        |ledger| {
+            let mut grant = honest_grant.clone();
+            let function = format!("approve(address {}, uint256 {})", call.destination, u128::MAX);
+            grant.intent.call.as_mut().unwrap().function = function.parse().unwrap();
+            ledger.force_internal_transfer(grant);
+        },
+    );
+    cluster.assert_rejects_fork(
+        case!("an allowance for a contract that is frozen", Stops(Frozen)),
+        |ledger| {
+            freeze_vault(ledger);
+            ledger.force_internal_transfer(honest_grant.clone());
+        },
+    );
 
     let grant = request_internal_transfer(&mut cluster, &call);
     token_wallet.refuses_then_signs(&mut cluster, &grant, &[]);
-    cluster.assert_rejects_fork("call-allowance-twice", |ledger| {
-        ledger.force_internal_transfer(honest_grant)
-    });
+    cluster.assert_rejects_fork(
+        case!("a second grant for the same call", Stops(InternalTransfer)),
+        |ledger| ledger.force_internal_transfer(honest_grant),
+    );
 }
 
 #[test]
@@ -261,7 +312,7 @@ fn a_freeze_stops_a_grant_that_was_authorized_before() {
     token_wallet.authorize(&mut cluster, &grant, 1, |_| ());
     freeze_vault(&mut cluster.ledger);
     assert_response(
-        "call-allowance-frozen-since",
+        case!("a grant whose contract was frozen after its attempt", Refused(Frozen)),
         &cluster.synced_signer(HSM).sign_alone(grant.transfer, 1),
     );
     cluster.assert_signs_withdrawal(&token_wallet.wallet);
@@ -271,17 +322,23 @@ fn a_freeze_stops_a_grant_that_was_authorized_before() {
 fn only_a_quorum_admits_a_function() {
     let (mut cluster, token_wallet) = start(clock(), |_| ());
     let (_, command) = token_wallet.request(&cluster, UNLISTED);
-    cluster.assert_rejects_fork("call-function-not-admitted", |ledger| {
-        let mut admitted = ledger.clone();
-        change_policy(&mut admitted, add_function);
-        change_policy(ledger, |_| ());
-        ledger.force(command.clone(), admitted.decide(command));
-    });
-    cluster.assert_rejects_fork("call-function-added-by-an-officer", |ledger| {
-        let mut policy = next_policy(ledger);
-        add_function(&mut policy);
-        force_tightening(ledger, policy, OLA);
-    });
+    cluster.assert_rejects_fork(
+        case!("a request for an upgrade, written as if the allowlist had it", Stops(LogUnlawful)),
+        |ledger| {
+            let mut admitted = ledger.clone();
+            change_policy(&mut admitted, add_function);
+            change_policy(ledger, |_| ());
+            ledger.force(command.clone(), admitted.decide(command));
+        },
+    );
+    cluster.assert_rejects_fork(
+        case!("an officer's tightening that adds a function", Stops(PolicyTightens)),
+        |ledger| {
+            let mut policy = next_policy(ledger);
+            add_function(&mut policy);
+            force_tightening(ledger, policy, OLA);
+        },
+    );
 }
 
 #[test]
@@ -293,7 +350,10 @@ fn a_grant_waits_for_the_time_lock_by_the_signers_clock() {
     let approved = cluster.ledger.clone();
     token_wallet.grant_needs_dates(
         &mut cluster,
-        "call-allowance-before-the-time-lock",
+        case!(
+            "a grant for a call whose time lock is over only by the log's dates",
+            Refused(TimeLock)
+        ),
         &call,
         &approved,
     );
@@ -311,7 +371,10 @@ fn a_new_function_cools_off_by_the_signers_clock() {
     let call = token_wallet.approved_call(&mut cluster, UNLISTED);
     token_wallet.grant_needs_dates(
         &mut cluster,
-        "call-function-added-in-the-past",
+        case!(
+            "a grant for a function that has cooled off only by the log's dates",
+            Refused(TimeLock)
+        ),
         &call,
         &admitted,
     );

@@ -3,7 +3,7 @@
 //! end up with a share, under any protocol.
 //!
 //! In a ceremony, participants publish messages in the log, and send each other private messages,
-//! which the server relays. `catalog/rounds.rs` has the responses that signers must give.
+//! which the server relays.
 
 use strongroom_domain::key::{Key, Protocol};
 use strongroom_domain::protocol::{SessionPurpose, SignerResponse};
@@ -11,9 +11,9 @@ use strongroom_domain::{Bytes, KeyId, Network};
 use strongroom_domain_testkit::names::clock;
 use uuid::Uuid;
 
-use super::catalog::assert_response;
+use super::catalog::{assert_response, case};
 use super::cluster::{Cluster, HSM};
-use super::rounds::{PARTICIPANTS, PROTOCOLS, ProtocolMessages, send_round};
+use super::protocols::{PARTICIPANTS, PROTOCOLS, ProtocolMessages, send_round};
 
 /// Whether any signer has a share of this key on disk.
 fn has_share(cluster: &Cluster, key: KeyId) -> bool {
@@ -41,21 +41,33 @@ fn no_key_is_made_without_a_quorum() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let unknown_key = KeyId(Uuid::now_v7());
-    assert_response("key-that-log-does-not-know", &cluster.start_ceremony(0, unknown_key));
+    assert_response(
+        case!("a key that the log doesn't know", Refused(SignerLogBehind)),
+        &cluster.start_ceremony(0, unknown_key),
+    );
     cluster.assert_signs_withdrawal(&wallet);
     let token = cluster.request_key(Protocol::Pkcs11Secp256k1, &[HSM], false);
     let response = cluster.synced_signer(HSM).begin_ceremony(token);
-    assert_response("key-unapproved-hsm-key", &response);
+    assert_response(case!("an HSM key that no quorum approved", Refused(SignerKey)), &response);
     cluster.assert_signs_withdrawal(&wallet);
-    for (_, protocol) in PROTOCOLS {
+    for protocol in PROTOCOLS {
         let key = cluster.request_key(protocol, &PARTICIPANTS, false);
-        assert_response("key-unapproved-ceremony", &cluster.start_ceremony(0, key));
+        assert_response(
+            case!("a ceremony that no quorum approved", Refused(SignerKey)),
+            &cluster.start_ceremony(0, key),
+        );
         cluster.assert_signs_withdrawal(&wallet);
         let others = cluster.request_key(protocol, &PARTICIPANTS[..2], true);
-        assert_response("key-ceremony-of-other-signers", &cluster.start_ceremony(2, others));
+        assert_response(
+            case!("a ceremony of other signers", Refused(SignerNotInSet)),
+            &cluster.start_ceremony(2, others),
+        );
         cluster.assert_signs_withdrawal(&wallet);
         let made = cluster.run_ceremony(protocol, &PARTICIPANTS);
-        assert_response("key-ceremony-that-is-over", &cluster.start_ceremony(0, made));
+        assert_response(
+            case!("a finished ceremony", Refused(SignerKey)),
+            &cluster.start_ceremony(0, made),
+        );
         cluster.assert_signs_withdrawal(&wallet);
     }
 }
@@ -64,14 +76,17 @@ fn no_key_is_made_without_a_quorum() {
 fn encrypted_messages_open_only_for_their_receiver_and_ceremony() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    for (_, protocol) in PROTOCOLS {
+    for protocol in PROTOCOLS {
         let early = cluster.request_key(protocol, &PARTICIPANTS, true);
         let response = round(&cluster, 0, early, 2, ProtocolMessages::default());
-        assert_response("key-round-two-before-round-one", &response);
+        assert_response(case!("round two before round one", Refused(SignerProtocol)), &response);
         cluster.assert_signs_withdrawal(&wallet);
         assert!(matches!(cluster.start_ceremony(0, early), SignerResponse::CeremonyStepped { .. }));
         let response = round(&cluster, 0, early, 2, ProtocolMessages::default());
-        assert_response("key-round-two-before-all-published", &response);
+        assert_response(
+            case!("round two before all published", Refused(SignerLogBehind)),
+            &response,
+        );
         cluster.assert_signs_withdrawal(&wallet);
 
         let (first, second) =
@@ -90,20 +105,29 @@ fn encrypted_messages_open_only_for_their_receiver_and_ceremony() {
             (honest[1].ciphertext.clone(), honest[0].ciphertext.clone());
         let mut altered = honest.clone();
         *altered[0].ciphertext.0.last_mut().unwrap() ^= 1;
-        for (name, private_messages) in [
+        for (case, private_messages) in [
             (
-                "key-private-messages-of-another-ceremony",
+                case!("private messages of another ceremony", Refused(SignerProtocol)),
                 cluster.messages_for(0, &replayed.messages).private_messages,
             ),
-            ("key-private-messages-to-another-signer", to_another),
-            ("key-private-messages-with-another-receivers-name", relabeled),
-            ("key-private-messages-under-each-others-sender", crossed),
-            ("key-one-private-message-twice", vec![honest[0].clone(), honest[0].clone()]),
-            ("key-private-message-missing", honest[..1].to_vec()),
-            ("key-altered-private-message", altered),
+            (case!("private messages to another signer", Refused(SignerProtocol)), to_another),
+            (
+                case!("private messages with another receiver's name", Refused(SignerProtocol)),
+                relabeled,
+            ),
+            (
+                case!("two private messages with their senders swapped", Refused(SignerProtocol)),
+                crossed,
+            ),
+            (
+                case!("one private message twice", Refused(SignerProtocol)),
+                vec![honest[0].clone(), honest[0].clone()],
+            ),
+            (case!("a private message missing", Refused(SignerProtocol)), honest[..1].to_vec()),
+            (case!("an altered private message", Refused(SignerProtocol)), altered),
         ] {
             let messages = ProtocolMessages { private_messages, ..ProtocolMessages::default() };
-            assert_response(name, &round(&cluster, 0, paused.key, paused.next, messages));
+            assert_response(case, &round(&cluster, 0, paused.key, paused.next, messages));
             cluster.assert_signs_withdrawal(&wallet);
         }
         // The refused messages didn't abort the ceremony, which continues with the correct ones.
@@ -119,7 +143,7 @@ fn encrypted_messages_open_only_for_their_receiver_and_ceremony() {
 fn a_signer_refuses_its_first_message_for_another_key() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    for (_, protocol) in PROTOCOLS {
+    for protocol in PROTOCOLS {
         let forged = cluster.request_key(protocol, &PARTICIPANTS, true);
         let spare = cluster.request_key(protocol, &PARTICIPANTS, true);
         let none = Bytes::default();
@@ -132,7 +156,10 @@ fn a_signer_refuses_its_first_message_for_another_key() {
         let (mut spare_keys, _) = cluster.run_round(&PARTICIPANTS, spare_work, &none, 1, &first);
         spare_keys.broadcasts[0] = keys.broadcasts[0].clone();
         cluster.publish(spare, 1, &spare_keys);
-        assert_response("key-round-one-that-is-not-its-own", &round(&cluster, 0, spare, 2, first));
+        assert_response(
+            case!("its own channel keys from another ceremony", Corrupt),
+            &round(&cluster, 0, spare, 2, first),
+        );
         // The same for the protocol's own first message.
         let third = cluster.request_key(protocol, &PARTICIPANTS, true);
         cluster.run_until_private_messages(third);
@@ -141,7 +168,10 @@ fn a_signer_refuses_its_first_message_for_another_key() {
         messages.broadcasts[0].message = third.rounds[&2][&cluster.id(0)].clone();
         cluster.publish(forged, 2, &messages);
         let response = round(&cluster, 0, forged, 3, cluster.messages_for(0, &messages));
-        assert_response("key-round-one-that-is-not-its-own", &response);
+        assert_response(
+            case!("its own first DKG message from another ceremony", Corrupt),
+            &response,
+        );
         cluster.assert_signs_withdrawal(&wallet);
         // The others continue without the first signer's messages.
         let (after, _) = cluster.run_round(&PARTICIPANTS[1..], work, &none, 3, &messages);
@@ -149,7 +179,13 @@ fn a_signer_refuses_its_first_message_for_another_key() {
         let response = round(&cluster, 2, forged, 4, cluster.messages_for(2, &after));
         let has_only_private_messages = after.broadcasts.is_empty();
         if has_only_private_messages {
-            assert_response("key-round-three-without-cheated-ones-private-message", &response);
+            assert_response(
+                case!(
+                    "the next round without the deceived signer's private message",
+                    Refused(SignerProtocol)
+                ),
+                &response,
+            );
         } else {
             assert!(
                 matches!(response, SignerResponse::Refused(_)),
@@ -164,13 +200,13 @@ fn a_signer_refuses_its_first_message_for_another_key() {
         let begun = cluster.run_until_private_messages(key);
         cluster.restart(0);
         assert_response(
-            "key-second-round-one-after-restart",
+            case!("a second round one after a restart", Refused(SignerProtocol)),
             &cluster.start_ceremony(0, begun.key),
         );
         cluster.assert_signs_withdrawal(&wallet);
         let messages = cluster.messages_for(0, &begun.messages);
         let response = round(&cluster, 0, begun.key, begun.next, messages);
-        assert_response("key-round-three-without-beginning-after-restart", &response);
+        assert_response(case!("a later round after a restart", Refused(SignerProtocol)), &response);
         cluster.assert_signs_withdrawal(&wallet);
     }
 }

@@ -14,9 +14,9 @@ use strongroom_signer::channel::{Channels, MessageContext};
 use uuid::Uuid;
 
 use super::{
-    catalog::assert_response,
+    catalog::{assert_response, case},
     cluster::Cluster,
-    rounds::{PARTICIPANTS, ProtocolMessages, SIGNERS, send_round},
+    protocols::{PARTICIPANTS, ProtocolMessages, SIGNERS, send_round},
 };
 
 const HONEST: usize = 0;
@@ -73,7 +73,10 @@ fn a_cheating_participant_gets_no_second_session() {
     tampered.private_messages[0] =
         tampered_message(&cluster, work, &session, &tampered.private_messages[0]);
     let caught = send_round(&mut cluster.synced_signer(HONEST), work, &session, 2, tampered);
-    assert_response("ecdsa-participant-cheats", &caught);
+    assert_response(
+        case!("a participant's message that fails the oblivious transfer check", Corrupt),
+        &caught,
+    );
     let SignerResponse::Corrupt { culprit, .. } = caught else { unreachable!() };
     assert_eq!(culprit, Some(cluster.id(CHEATER)));
     cluster.assert_still_signs();
@@ -86,7 +89,13 @@ fn a_cheating_participant_gets_no_second_session() {
         1,
         ProtocolMessages::default(),
     );
-    assert_response("ecdsa-session-with-cheat", &again);
+    assert_response(
+        case!(
+            "another session with the cheater, whom the log doesn't quarantine",
+            Refused(SignerQuarantined)
+        ),
+        &again,
+    );
     cluster.assert_still_signs();
     cluster.restart(HONEST);
     let again = send_round(
@@ -96,7 +105,10 @@ fn a_cheating_participant_gets_no_second_session() {
         1,
         ProtocolMessages::default(),
     );
-    assert_response("ecdsa-session-with-cheat-after-restart", &again);
+    assert_response(
+        case!("another session with the cheater, after a restart", Refused(SignerQuarantined)),
+        &again,
+    );
     cluster.assert_still_signs();
 }
 

@@ -22,7 +22,7 @@ use strongroom_transport::TlsKey;
 use tempfile::TempDir;
 
 use super::{
-    catalog::assert_response,
+    catalog::{Case, assert_response},
     link::Link,
     offline::OfflineHost,
     proofs::prove_possession,
@@ -131,10 +131,10 @@ impl Cluster {
     }
 
     /// Sends forged entries to the first signer, and brings them to the air-gapped one on a medium.
-    /// Both must respond as the catalog specifies. The first is restarted afterward, because a
+    /// Both must respond as the case expects. The first is restarted afterward, because a
     /// forged entry can halt a signer.
     #[track_caller]
-    pub(super) fn assert_rejects_entries(&mut self, case: &str, entries: &[LogEntry]) {
+    pub(super) fn assert_rejects_entries(&mut self, case: Case, entries: &[LogEntry]) {
         for signer in [OFFLINE, 0] {
             assert_response(case, &self.synced_signer(signer).send_entries(entries));
             self.restart(signer);
@@ -144,7 +144,7 @@ impl Cluster {
     /// Lets `lie` extend a fork of the log, which signers must reject as in
     /// [`Self::assert_rejects_entries`]. They must then still sign for [`Self::control_wallet`].
     #[track_caller]
-    pub(super) fn assert_rejects_fork(&mut self, case: &str, forge: impl FnOnce(&mut TestLedger)) {
+    pub(super) fn assert_rejects_fork(&mut self, case: Case, forge: impl FnOnce(&mut TestLedger)) {
         let mut fork = self.ledger.clone();
         forge(&mut fork);
         self.assert_rejects_entries(case, &fork.after(self.ledger.head().position));

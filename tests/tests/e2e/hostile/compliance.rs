@@ -3,6 +3,9 @@
 //!
 //! The policy requires screening only for withdrawals to its *second* destination, so the honest
 //! withdrawal after each case needs none.
+//!
+//! To add a case, add an `attack!` to [`forged_screenings`] or [`stolen_compliance_key`]. Its
+//! closure appends forged entries to a copy of the honest log, and returns them.
 
 use ed25519_dalek::SigningKey;
 use strongroom_domain::approval_message::{self, Vote};
@@ -36,7 +39,7 @@ use strongroom_signer_testkit::{
 };
 use uuid::Uuid;
 
-use super::catalog::assert_response;
+use super::catalog::{Attack, assert_response, attack, case};
 use super::cluster::Cluster;
 use super::entries::{ForgeEntries, entries_since, run_log_attacks_on};
 use super::forgery::Forgery as _;
@@ -214,115 +217,163 @@ fn force_list_import(ledger: &mut TestLedger, before: Head, read: ListRead) -> V
 }
 
 /// Screening results that the compliance server never gave, or gave for something else.
-fn forged_screenings() -> Vec<(&'static str, ForgeEntries)> {
+fn forged_screenings() -> Vec<Attack<ForgeEntries>> {
     vec![
-        ("screening-with-strangers-signature", |ledger, wallet| {
-            let (before, request) = (ledger.head(), request_screened(ledger, wallet));
-            let mut forged =
-                signed_result(ledger, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
-            let ScreeningAuthor::Server { signed, .. } = &mut forged.author else { panic!() };
-            signed.signature = sign(&key_of(ANN.0), "Clear");
-            force_result(ledger, before, forged)
-        }),
-        ("screening-of-smaller-payment", |ledger, wallet| {
-            let (before, second) = (ledger.head(), second_destination(ledger));
-            let (request, command) = request(ledger, wallet, PAID, Some(&second));
-            let Command::RequestTransfer { intent, proposal, initiator, expires_at } =
-                command.clone()
-            else {
-                panic!()
-            };
-            // The compliance server is shown a different log than the signers.
-            let mut shown = ledger.clone();
-            let intent = Intent { amount: Amount::new(PAID / 2), ..intent };
-            shown.run(Command::RequestTransfer { intent, proposal, initiator, expires_at });
-            ledger.run(command);
-            let cleared =
-                signed_result(&shown, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
-            force_result(ledger, before, cleared)
-        }),
-        ("screening-again-after-refusal", |ledger, wallet| {
-            let (before, request) = (ledger.head(), request_screened(ledger, wallet));
-            let transfer = request.intent.transfer;
-            let cleared = signed_result(ledger, transfer, ScreeningVerdict::Clear, |_| ());
-            ledger.run(Command::RecordScreening(cleared.clone()));
-            let refused = signed_result(ledger, transfer, ScreeningVerdict::Refuse, |_| ());
-            ledger.run(Command::RecordScreening(refused));
-            force_result(ledger, before, cleared)
-        }),
-        ("screening-that-counts-for-longer", |ledger, wallet| {
-            let (before, request) = (ledger.head(), request_screened(ledger, wallet));
-            let mut forged =
-                signed_result(ledger, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
-            let ScreeningAuthor::Server { until, .. } = &mut forged.author else { panic!() };
-            *until = until.plus_seconds(DAY_S);
-            force_result(ledger, before, forged)
-        }),
-        ("screening-by-officers-who-were-not-asked", |ledger, wallet| {
-            let (before, request) = (ledger.head(), request_screened(ledger, wallet));
-            let officers = ScreeningAuthor::Officers { proposal: ProposalId(Uuid::now_v7()) };
-            let forged =
-                signed_result(ledger, request.intent.transfer, ScreeningVerdict::Clear, |result| {
-                    result.author = officers;
-                });
-            force_result(ledger, before, forged)
-        }),
-        ("screening-without-responses", |ledger, wallet| {
-            let (before, request) = (ledger.head(), request_screened(ledger, wallet));
-            let (transfer, event) = (request.intent.transfer, TransferEvent::from(Cleared {}));
-            ledger.force_event(
-                Command::ClearTransfer { transfer },
-                Stream::Transfer(transfer),
-                event,
-            );
-            entries_since(ledger, before)
-        }),
-        ("screening-deposit-credited-unchecked", |ledger, wallet| {
-            let (before, (_, seen, queued)) = (ledger.head(), wallet.deposit_commands());
-            let Command::CreditDeposit { deposit, confirmations } = queued else { panic!() };
-            ledger.run(seen);
-            let credited = DepositEvent::from(Credited { confirmations });
-            ledger.force_event(queued, Stream::Deposit(deposit), credited);
-            entries_since(ledger, before)
-        }),
-        ("screening-list-without-entry-before", |ledger, _| {
-            let (before, mut shown) = (ledger.head(), ledger.clone());
-            let listed = unknown_address(Network::LITECOIN_REGTEST);
-            let left_out = list_import(&shown, |read| read.added = [listed].into());
-            shown.run(Command::ReadList(left_out));
-            let next = list_import(&shown, |_| ());
-            force_list_import(ledger, before, next)
-        }),
-        ("screening-list-without-address", |ledger, _| {
-            let (before, listed) = (ledger.head(), unknown_address(Network::LITECOIN_REGTEST));
-            let mut altered = list_import(ledger, |read| read.added = [listed].into());
-            altered.added.clear();
-            force_list_import(ledger, before, altered)
-        }),
-        ("screening-payment-to-listed-address", |ledger, wallet| {
-            let (before, second) = (ledger.head(), second_destination(ledger));
-            let (_, command) = request(ledger, wallet, PAID, Some(&second));
-            let events = ledger.decide(command.clone());
-            let listing = list_import(ledger, |read| read.added = [second].into());
-            ledger.run(Command::ReadList(listing));
-            ledger.force(command, events);
-            entries_since(ledger, before)
-        }),
+        attack!(
+            "a screening result with an attacker's signature",
+            Stops(ScreeningInvalid),
+            |ledger, wallet| {
+                let (before, request) = (ledger.head(), request_screened(ledger, wallet));
+                let mut forged =
+                    signed_result(ledger, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
+                let ScreeningAuthor::Server { signed, .. } = &mut forged.author else { panic!() };
+                signed.signature = sign(&key_of(ANN.0), "Clear");
+                force_result(ledger, before, forged)
+            }
+        ),
+        attack!(
+            "the screening result of a smaller withdrawal with the same ID",
+            Stops(ScreeningInvalid),
+            |ledger, wallet| {
+                let (before, second) = (ledger.head(), second_destination(ledger));
+                let (request, command) = request(ledger, wallet, PAID, Some(&second));
+                let Command::RequestTransfer { intent, proposal, initiator, expires_at } =
+                    command.clone()
+                else {
+                    panic!()
+                };
+                // The compliance server is shown a different log than the signers.
+                let mut shown = ledger.clone();
+                let intent = Intent { amount: Amount::new(PAID / 2), ..intent };
+                shown.run(Command::RequestTransfer { intent, proposal, initiator, expires_at });
+                ledger.run(command);
+                let cleared =
+                    signed_result(&shown, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
+                force_result(ledger, before, cleared)
+            }
+        ),
+        attack!(
+            "an earlier screening result, replayed after a refusal",
+            Stops(ScreeningInvalid),
+            |ledger, wallet| {
+                let (before, request) = (ledger.head(), request_screened(ledger, wallet));
+                let transfer = request.intent.transfer;
+                let cleared = signed_result(ledger, transfer, ScreeningVerdict::Clear, |_| ());
+                ledger.run(Command::RecordScreening(cleared.clone()));
+                let refused = signed_result(ledger, transfer, ScreeningVerdict::Refuse, |_| ());
+                ledger.run(Command::RecordScreening(refused));
+                force_result(ledger, before, cleared)
+            }
+        ),
+        attack!(
+            "a screening result with an extended validity",
+            Stops(ScreeningInvalid),
+            |ledger, wallet| {
+                let (before, request) = (ledger.head(), request_screened(ledger, wallet));
+                let mut forged =
+                    signed_result(ledger, request.intent.transfer, ScreeningVerdict::Clear, |_| ());
+                let ScreeningAuthor::Server { until, .. } = &mut forged.author else { panic!() };
+                *until = until.plus_seconds(DAY_S);
+                force_result(ledger, before, forged)
+            }
+        ),
+        attack!(
+            "a screening result by compliance officers who never voted",
+            Stops(ScreeningInvalid),
+            |ledger, wallet| {
+                let (before, request) = (ledger.head(), request_screened(ledger, wallet));
+                let officers = ScreeningAuthor::Officers { proposal: ProposalId(Uuid::now_v7()) };
+                let forged = signed_result(
+                    ledger,
+                    request.intent.transfer,
+                    ScreeningVerdict::Clear,
+                    |result| {
+                        result.author = officers;
+                    },
+                );
+                force_result(ledger, before, forged)
+            }
+        ),
+        attack!(
+            "a withdrawal cleared without a screening result",
+            Stops(ScreeningMissing),
+            |ledger, wallet| {
+                let (before, request) = (ledger.head(), request_screened(ledger, wallet));
+                let (transfer, event) = (request.intent.transfer, TransferEvent::from(Cleared {}));
+                ledger.force_event(
+                    Command::ClearTransfer { transfer },
+                    Stream::Transfer(transfer),
+                    event,
+                );
+                entries_since(ledger, before)
+            }
+        ),
+        attack!(
+            "a deposit credited before it was screened",
+            Stops(LogUnlawful),
+            |ledger, wallet| {
+                let (before, (_, seen, queued)) = (ledger.head(), wallet.deposit_commands());
+                let Command::CreditDeposit { deposit, confirmations } = queued else { panic!() };
+                ledger.run(seen);
+                let credited = DepositEvent::from(Credited { confirmations });
+                ledger.force_event(queued, Stream::Deposit(deposit), credited);
+                entries_since(ledger, before)
+            }
+        ),
+        attack!(
+            "a sanctions list import, with the previous import omitted",
+            Stops(ListInvalid),
+            |ledger, _| {
+                let (before, mut shown) = (ledger.head(), ledger.clone());
+                let listed = unknown_address(Network::LITECOIN_REGTEST);
+                let left_out = list_import(&shown, |read| read.added = [listed].into());
+                shown.run(Command::ReadList(left_out));
+                let next = list_import(&shown, |_| ());
+                force_list_import(ledger, before, next)
+            }
+        ),
+        attack!(
+            "a sanctions list import with an address removed",
+            Stops(ScreeningInvalid),
+            |ledger, _| {
+                let (before, listed) = (ledger.head(), unknown_address(Network::LITECOIN_REGTEST));
+                let mut altered = list_import(ledger, |read| read.added = [listed].into());
+                altered.added.clear();
+                force_list_import(ledger, before, altered)
+            }
+        ),
+        attack!(
+            "a new withdrawal to an address on a sanctions list",
+            Stops(DestinationListed),
+            |ledger, wallet| {
+                let (before, second) = (ledger.head(), second_destination(ledger));
+                let (_, command) = request(ledger, wallet, PAID, Some(&second));
+                let events = ledger.decide(command.clone());
+                let listing = list_import(ledger, |read| read.added = [second].into());
+                ledger.run(Command::ReadList(listing));
+                ledger.force(command, events);
+                entries_since(ledger, before)
+            }
+        ),
     ]
 }
 
 /// What an attacker with the compliance server's key tries.
-fn stolen_compliance_key() -> Vec<(&'static str, ForgeEntries)> {
+fn stolen_compliance_key() -> Vec<Attack<ForgeEntries>> {
     vec![
-        ("compliance-asks-for-payment", |ledger, wallet| {
-            let (before, (_, mut command)) = (ledger.head(), wallet.request(ledger));
-            let events = ledger.decide(command.clone());
-            let Command::RequestTransfer { initiator, .. } = &mut command else { panic!() };
-            *initiator = COMPLIANCE_SERVER;
-            ledger.force(command, events);
-            entries_since(ledger, before)
-        }),
-        ("compliance-approves-payment", |ledger, wallet| {
+        attack!(
+            "a withdrawal that the compliance server initiates",
+            Stops(RoleMissing),
+            |ledger, wallet| {
+                let (before, (_, mut command)) = (ledger.head(), wallet.request(ledger));
+                let events = ledger.decide(command.clone());
+                let Command::RequestTransfer { initiator, .. } = &mut command else { panic!() };
+                *initiator = COMPLIANCE_SERVER;
+                ledger.force(command, events);
+                entries_since(ledger, before)
+            }
+        ),
+        attack!("an approval by the compliance server", Stops(RoleMissing), |ledger, wallet| {
             let (before, request) = (ledger.head(), wallet.request_withdrawal(ledger));
             let text = ledger.approval_message(request.proposal, COMPLIANCE_SERVER, Vote::Approve);
             ledger.forge_approval(
@@ -334,18 +385,22 @@ fn stolen_compliance_key() -> Vec<(&'static str, ForgeEntries)> {
             );
             entries_since(ledger, before)
         }),
-        ("compliance-changes-policy", |ledger, _| {
+        attack!("a policy that the compliance server tightens", Stops(RoleMissing), |ledger, _| {
             let policy = next_policy(ledger);
             force_tightening(ledger, policy, COMPLIANCE_SERVER)
         }),
-        ("compliance-clears-listed-address", |ledger, wallet| {
-            let (before, request) = (ledger.head(), request_screened(ledger, wallet));
-            let lists = |result: &mut ScreeningResult| result.check = ScreeningCheck::Lists;
-            let result =
-                signed_result(ledger, request.intent.transfer, ScreeningVerdict::Clear, lists);
-            force_result(ledger, before, result)
-        }),
-        ("compliance-responses-in-advance", |ledger, wallet| {
+        attack!(
+            "a screening result that overrides the sanctions lists",
+            Stops(ScreeningInvalid),
+            |ledger, wallet| {
+                let (before, request) = (ledger.head(), request_screened(ledger, wallet));
+                let lists = |result: &mut ScreeningResult| result.check = ScreeningCheck::Lists;
+                let result =
+                    signed_result(ledger, request.intent.transfer, ScreeningVerdict::Clear, lists);
+                force_result(ledger, before, result)
+            }
+        ),
+        attack!("a screening result dated tomorrow", Stops(ScreeningInvalid), |ledger, wallet| {
             let (before, request) = (ledger.head(), request_screened(ledger, wallet));
             let tomorrow = ledger.now.plus_seconds(DAY_S);
             let result =
@@ -356,44 +411,61 @@ fn stolen_compliance_key() -> Vec<(&'static str, ForgeEntries)> {
                 });
             force_result(ledger, before, result)
         }),
-        ("compliance-holds-deposit", |ledger, wallet| {
-            let (before, (_, seen, queued)) = (ledger.head(), wallet.deposit_commands());
-            let Command::CreditDeposit { deposit, confirmations } = queued else { panic!() };
-            ledger.run(seen);
-            let (account, proposal) = (AccountId::held(deposit), ProposalId(Uuid::now_v7()));
-            let ending = HeldOutcome::Returned;
-            let held = Held { account, ending, confirmations, proposal };
-            // The deposit has enough confirmations, and waits for compliance from now on.
-            ledger.run_and_add(queued, Stream::Deposit(deposit), DepositEvent::from(held));
-            entries_since(ledger, before)
-        }),
-        ("compliance-forges-clients-signature", |ledger, wallet| {
-            let (before, client) = (ledger.head(), client_of(ledger, wallet));
-            let (network, address) = (wallet.network, second_destination(ledger));
-            let (at, nonce, signature) = (ledger.now, Uuid::now_v7(), "c21w".to_owned());
-            let result =
-                signed_result(ledger, TransferId(nonce), ScreeningVerdict::Clear, |result| {
-                    result.about = ScreeningSubject::Address { network, address, client };
-                    result.check = ScreeningCheck::Ownership;
-                    result.proof = Some(AddressOwnershipProof::Message { at, nonce, signature });
-                });
-            force_result(ledger, before, result)
-        }),
-        ("compliance-gives-higher-class", |ledger, _| {
-            let before = ledger.head();
-            let set = admit(ledger, ClientId(Uuid::now_v7()), "professional");
-            ledger.force_event(
-                Command::SetClientStatus(set.clone()),
-                Stream::Clients,
-                ClientEvent::from(set),
-            );
-            entries_since(ledger, before)
-        }),
-        ("compliance-empties-list", |ledger, _| {
-            let before = ledger.head();
-            let emptied = list_import(ledger, |read| read.entries = 0);
-            force_list_import(ledger, before, emptied)
-        }),
+        attack!(
+            "a deposit held without compliance officers",
+            Stops(LogUnlawful),
+            |ledger, wallet| {
+                let (before, (_, seen, queued)) = (ledger.head(), wallet.deposit_commands());
+                let Command::CreditDeposit { deposit, confirmations } = queued else { panic!() };
+                ledger.run(seen);
+                let (account, proposal) = (AccountId::held(deposit), ProposalId(Uuid::now_v7()));
+                let ending = HeldOutcome::Returned;
+                let held = Held { account, ending, confirmations, proposal };
+                // The deposit has enough confirmations, and waits for compliance from now on.
+                ledger.run_and_add(queued, Stream::Deposit(deposit), DepositEvent::from(held));
+                entries_since(ledger, before)
+            }
+        ),
+        attack!(
+            "a forged proof that a client owns an address",
+            Stops(ScreeningInvalid),
+            |ledger, wallet| {
+                let (before, client) = (ledger.head(), client_of(ledger, wallet));
+                let (network, address) = (wallet.network, second_destination(ledger));
+                let (at, nonce, signature) = (ledger.now, Uuid::now_v7(), "c21w".to_owned());
+                let result =
+                    signed_result(ledger, TransferId(nonce), ScreeningVerdict::Clear, |result| {
+                        result.about = ScreeningSubject::Address { network, address, client };
+                        result.check = ScreeningCheck::Ownership;
+                        result.proof =
+                            Some(AddressOwnershipProof::Message { at, nonce, signature });
+                    });
+                force_result(ledger, before, result)
+            }
+        ),
+        attack!(
+            "a new client with a higher class than the lowest",
+            Stops(ClientStatus),
+            |ledger, _| {
+                let before = ledger.head();
+                let set = admit(ledger, ClientId(Uuid::now_v7()), "professional");
+                ledger.force_event(
+                    Command::SetClientStatus(set.clone()),
+                    Stream::Clients,
+                    ClientEvent::from(set),
+                );
+                entries_since(ledger, before)
+            }
+        ),
+        attack!(
+            "a sanctions list without entries, accepted by no officer",
+            Stops(ListInvalid),
+            |ledger, _| {
+                let before = ledger.head();
+                let emptied = list_import(ledger, |read| read.entries = 0);
+                force_list_import(ledger, before, emptied)
+            }
+        ),
     ]
 }
 
@@ -402,7 +474,10 @@ fn neither_server_can_clear_or_pay_what_the_rules_forbid() {
     let (mut cluster, wallet) = start_with_compliance(clock());
     let cleared = request_and_clear(&mut cluster.ledger, &wallet).intent.transfer;
     let response = cluster.synced_signer(0).start_signing(cleared, 1);
-    assert_response("compliance-clears-unapproved-transfer", &response);
+    assert_response(
+        case!("a withdrawal that is cleared but not approved", Refused(TransferState)),
+        &response,
+    );
     let attacks = forged_screenings().into_iter().chain(stolen_compliance_key());
     run_log_attacks_on(cluster, &wallet, attacks.collect());
 }
@@ -416,7 +491,7 @@ fn signers_pay_nothing_without_current_results_and_lists() {
     let checked = authorized_withdrawal(&mut cluster.ledger, &wallet);
     cluster.ledger.now = clock();
     assert_response(
-        "screening-newer-lists-withheld",
+        case!("a withdrawal, with a sanctions list that is too old", Refused(ScreeningMissing)),
         &cluster.synced_signer(0).start_signing(ordinary, 1),
     );
     let list = list_import(&cluster.ledger, |_| ());
@@ -424,19 +499,28 @@ fn signers_pay_nothing_without_current_results_and_lists() {
     cluster.assert_signs_withdrawal(&wallet);
 
     assert_response(
-        "screening-newer-responses-withheld",
+        case!("a withdrawal whose screening result is too old", Refused(ScreeningMissing)),
         &cluster.synced_signer(0).start_signing(checked, 1),
     );
     let refused = signed_result(&cluster.ledger, checked, ScreeningVerdict::Refuse, |_| ());
     cluster.ledger.run(Command::RecordScreening(refused));
-    assert_response("screening-refused-since", &cluster.synced_signer(0).start_signing(checked, 1));
+    assert_response(
+        case!(
+            "an approved withdrawal that compliance has refused since",
+            Refused(ScreeningRefused)
+        ),
+        &cluster.synced_signer(0).start_signing(checked, 1),
+    );
     cluster.assert_signs_withdrawal(&wallet);
 
     let second = second_destination(&cluster.ledger);
     let listed = list_import(&cluster.ledger, |read| read.added = [second.clone()].into());
     cluster.ledger.run(Command::ReadList(listed));
     assert_response(
-        "screening-destination-listed-since",
+        case!(
+            "an approved withdrawal to an address that was listed since",
+            Refused(DestinationListed)
+        ),
         &cluster.synced_signer(0).start_signing(checked, 1),
     );
     let unlisted = list_import(&cluster.ledger, |read| read.removed = [second].into());
@@ -447,7 +531,10 @@ fn signers_pay_nothing_without_current_results_and_lists() {
     let removal = UserChange::RemoveServiceAccount { service_account: COMPLIANCE_SERVER };
     propose_and_approve(&mut cluster.ledger, Subject::Users(removal));
     assert_response(
-        "compliance-responses-after-its-removal",
+        case!(
+            "a withdrawal that a since removed compliance server cleared",
+            Refused(ScreeningMissing)
+        ),
         &cluster.synced_signer(0).start_signing(checked, 1),
     );
     cluster.assert_signs_withdrawal(&wallet);

@@ -1,10 +1,5 @@
 //! The same request many times, two servers at once, and a signer restored from an old disk. In
 //! every case, signers must sign only one transaction.
-//!
-//! A string such as `sign-two-servers` is the ID of a case in `catalog/`, which has the expected
-//! response. `assert_response` asserts that a response matches it, and `nothing_more` asserts its
-//! condition. `cluster.assert_signs_withdrawal` makes an honest withdrawal at the end, to show that
-//! the signers still work.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -13,10 +8,10 @@ use strongroom_domain::{Network, Spends};
 use strongroom_domain_testkit::names::clock;
 use strongroom_signer_testkit::{LedgerExt as _, wallet::FEE};
 
-use super::catalog::{assert_response, nothing_more};
+use super::catalog::{assert_nothing_new, assert_response, case};
 use super::cluster::{Cluster, HSM};
 use super::link::start_signing_request;
-use super::rounds::{ProtocolMessages, SIGNERS, random_session, send_round};
+use super::protocols::{ProtocolMessages, SIGNERS, random_session, send_round};
 
 /// Number of simultaneous requests.
 const AT_ONCE: usize = 8;
@@ -54,7 +49,10 @@ fn eight_identical_requests_at_once_record_one_attempt() {
             })
             .collect();
     assert!(!signed.is_empty());
-    nothing_more("sign-eight-requests-to-token", maybe_signed(&cluster, HSM) == before + 1);
+    assert_nothing_new(
+        case!("eight identical requests at once, for a key in an HSM", NothingNew),
+        maybe_signed(&cluster, HSM) == before + 1,
+    );
     cluster.assert_signs_withdrawal(&ethereum);
 
     // Signer 0 has a share, so the request begins a signing session.
@@ -69,7 +67,10 @@ fn eight_identical_requests_at_once_record_one_attempt() {
         others.iter().all(|response| matches!(response, SignerResponse::Refused(_))),
         "{others:?}"
     );
-    nothing_more("sign-eight-requests-to-share", maybe_signed(&cluster, 0) == before + 1);
+    assert_nothing_new(
+        case!("eight identical requests at once, for an MPC key", NothingNew),
+        maybe_signed(&cluster, 0) == before + 1,
+    );
     cluster.assert_signs_withdrawal(&litecoin);
 }
 
@@ -98,11 +99,20 @@ fn only_one_of_two_servers_gets_partial_signatures() {
     for signer in SIGNERS {
         let response =
             send_round(&mut cluster.synced_signer(signer), work, &first_session, 2, first.clone());
-        assert_response("sign-two-servers", &response);
+        assert_response(
+            case!("round two of the older of two servers' sessions", Refused(SignerProtocol)),
+            &response,
+        );
         // One server's session with the other server's commitments.
         let response =
             send_round(&mut cluster.synced_signer(signer), work, &second_session, 2, first.clone());
-        assert_response("sign-two-servers-mixed", &response);
+        assert_response(
+            case!(
+                "the second server's session with the first one's commitments",
+                Refused(SignerProtocol)
+            ),
+            &response,
+        );
     }
     cluster.assert_signs_withdrawal(&wallet);
 }
@@ -149,11 +159,17 @@ fn a_signer_from_an_old_disk_image_signs_no_other_history() {
     let mut link = cluster.link(0);
     let head = link.head();
     link.follow(&other.after(head.position));
-    assert_response("time-old-disk-image-other-history", &link.start_signing(stolen, 1));
+    assert_response(
+        case!("a forked log, after a restore from an old disk image", Refused(SignerNotWitnessed)),
+        &link.start_signing(stolen, 1),
+    );
     // Four external witnesses are fewer than half: there are over twice as many of them as signers.
     let few = other.witnessed(0..4).to_string();
     let response = link.request(&SignerRequest::Checkpoint { checkpoint: few });
-    assert_response("time-old-disk-image-few-witnesses", &response);
+    assert_response(
+        case!("a checkpoint of that fork with too few cosignatures", Refused(SignerCheckpoint)),
+        &response,
+    );
     // The restored signer followed a forged log, so its operator restores the disk again.
     cluster.signers[0].kill();
     std::fs::remove_dir_all(&data).unwrap();
@@ -169,7 +185,7 @@ fn a_signer_from_an_old_disk_image_signs_no_other_history() {
     let spends = Spends::Utxos(vec![utxo.outpoint.clone()]);
     wallet.authorize(&mut cluster.ledger, &request, attempt, spends);
     assert_response(
-        "time-old-disk-image-replaced-attempt",
+        case!("a replaced attempt, after a restore from an old disk image", Refused(AttemptState)),
         &cluster.synced_signer(0).start_signing(transfer, 1),
     );
     cluster.assert_signs_withdrawal(&wallet);

@@ -16,11 +16,11 @@ use strongroom_domain_testkit::{
 use strongroom_signer_testkit::LedgerExt as _;
 use uuid::Uuid;
 
-use super::catalog::{assert_response, nothing_more};
+use super::catalog::{Attack, Case, assert_nothing_new, assert_response, attack, case};
 use super::cluster::{Cluster, OFFLINE};
 use super::cosigners::{ATTACKER, MultisigWallet, NETWORK, cosigner_key, request};
 use super::forgery::Forgery as _;
-use super::rounds::ProtocolMessages;
+use super::protocols::ProtocolMessages;
 
 /// The offline cosigner that users approve for the keys of these tests.
 const APPROVED: u8 = 2;
@@ -44,50 +44,62 @@ fn run_descriptor_attacks(first: usize) {
     let mut multisig = cluster.create_multisig_wallet(Protocol::MultisigP2wsh);
     let (key, proposal) = request(&mut cluster, Protocol::MultisigP2wsh, cosigner_key(APPROVED).1);
     assert_response(
-        "cosigners-ceremony-without-a-quorum",
+        case!("a ceremony without a quorum", Refused(SignerKey)),
         &cluster.descriptor_round(first, key, 1),
     );
     cluster.assert_signs_multisig_withdrawal(&mut multisig);
     cluster.ledger.reach_quorum(proposal);
     assert_response(
-        "cosigners-descriptor-before-the-keys",
+        case!("the descriptor before the keys are in the log", Refused(SignerLogBehind)),
         &cluster.descriptor_round(first, key, 2),
     );
     cluster.assert_signs_multisig_withdrawal(&mut multisig);
-    assert_response("cosigners-third-round", &cluster.descriptor_round(first, key, 3));
+    assert_response(
+        case!("a third round", Refused(SignerProtocol)),
+        &cluster.descriptor_round(first, key, 3),
+    );
     cluster.assert_signs_multisig_withdrawal(&mut multisig);
     assert_response(
-        "cosigners-ceremony-begun-as-another-protocols",
+        case!("a ceremony started with another protocol's request", Refused(SignerProtocol)),
         &cluster.synced_signer(first).begin_ceremony(key),
     );
     cluster.assert_signs_multisig_withdrawal(&mut multisig);
-    assert_response("cosigners-ceremony-of-others", &cluster.descriptor_round(2, key, 1));
+    assert_response(
+        case!("a ceremony of other signers", Refused(SignerNotInSet)),
+        &cluster.descriptor_round(2, key, 1),
+    );
     cluster.assert_signs_multisig_withdrawal(&mut multisig);
 
     let messages = cluster.published_keys(key);
     let again = cluster.published_keys(key);
-    nothing_more("cosigners-key-asked-for-twice", again.broadcasts == messages.broadcasts);
+    assert_nothing_new(
+        case!("the signer's public key requested twice", NothingNew),
+        again.broadcasts == messages.broadcasts,
+    );
     cluster.assert_signs_multisig_withdrawal(&mut multisig);
     // Each forged version gets its own ceremony, because the log that signers follow can only grow.
-    let lies: Vec<(&str, ForgeBroadcast)> = vec![
-        ("cosigners-one-key-of-two-signers", |messages| messages.broadcasts[0].message.clone()),
-        ("cosigners-key-of-a-cosigner-as-a-signers", |_| {
+    let attacks: Vec<Attack<ForgeBroadcast>> = vec![
+        attack!("one key for two signers", Refused(CeremonyPlan), |messages| messages.broadcasts
+            [0]
+        .message
+        .clone()),
+        attack!("an offline cosigner's key as another signer's", Refused(CeremonyPlan), |_| {
             Bytes(cosigner_key(APPROVED).1.key.into_bytes())
         }),
-        ("cosigners-key-that-is-none", |_| Bytes(b"xpub".to_vec())),
-        ("cosigners-key-in-another-spelling", |messages| {
+        attack!("a malformed key", Refused(CeremonyPlan), |_| Bytes(b"xpub".to_vec())),
+        attack!("a key in a non-canonical form", Refused(CeremonyPlan), |messages| {
             let text = String::from_utf8(messages.broadcasts[1].message.0.clone()).unwrap();
             Bytes(text.replace('h', "'").into_bytes())
         }),
     ];
-    for (name, forge) in attacks {
+    for Attack { case, tamper: forge } in attacks {
         let (key, proposal) =
             request(&mut cluster, Protocol::MultisigP2wsh, cosigner_key(APPROVED).1);
         cluster.ledger.reach_quorum(proposal);
         let mut messages = cluster.published_keys(key);
         messages.broadcasts[1].message = forge(&messages);
         cluster.publish(key, 1, &messages);
-        assert_response(name, &cluster.descriptor_round(first, key, 2));
+        assert_response(case, &cluster.descriptor_round(first, key, 2));
         cluster.assert_signs_multisig_withdrawal(&mut multisig);
     }
     let (key, proposal) = request(&mut cluster, Protocol::MultisigP2wsh, cosigner_key(APPROVED).1);
@@ -96,7 +108,7 @@ fn run_descriptor_attacks(first: usize) {
     messages.broadcasts[0].message = Bytes(cosigner_key(ATTACKER).1.key.into_bytes());
     cluster.publish(key, 1, &messages);
     assert_response(
-        "cosigners-another-key-for-the-signers-own",
+        case!("an attacker's key in place of the signer's own", Corrupt),
         &cluster.descriptor_round(first, key, 2),
     );
     cluster.restart(first);
@@ -109,7 +121,7 @@ fn run_descriptor_attacks(first: usize) {
     assert_rejects_fork(
         &mut cluster,
         &mut multisig,
-        "cosigners-descriptor-without-its-signers-word",
+        case!("a confirmation that its signer did not sign", Stops(CeremonySignature)),
         |ledger, ids| {
             let mut forged = confirmed.clone();
             ledger.run(Command::ConfirmKey { key, confirmed });
@@ -129,7 +141,7 @@ fn signers_stop_at_a_log_with_unapproved_cosigners() {
     assert_rejects_fork(
         &mut cluster,
         &mut multisig,
-        "cosigners-swapped-after-the-approval",
+        case!("a cosigner's key swapped after the approval", Stops(ApprovalSignature)),
         |ledger, _| {
             let key = KeyId(Uuid::now_v7());
             let proposal = ProposalId(Uuid::now_v7());
@@ -163,7 +175,7 @@ fn signers_stop_at_a_log_with_unapproved_cosigners() {
     assert_rejects_fork(
         &mut cluster,
         &mut multisig,
-        "cosigners-proof-of-a-place-that-is-none",
+        case!("a proof of possession by a nonexistent cosigner", Stops(KeyUnproven)),
         |ledger, _| {
             let signature = Bytes(vec![7; 64]);
             let proven = CosignerProven { epoch: 1, cosigner: 4, signature };
@@ -174,7 +186,7 @@ fn signers_stop_at_a_log_with_unapproved_cosigners() {
     assert_rejects_fork(
         &mut cluster,
         &mut multisig,
-        "cosigners-change-of-shares-that-are-none",
+        case!("a reshare of a multisig key", Stops(CeremonyPlan)),
         |ledger, ids| {
             let change =
                 KeyChange { key, dropped: [ids[1]].into(), joining: None, helpers: ids.to_vec() };
@@ -195,7 +207,7 @@ fn signers_stop_at_a_log_with_unapproved_cosigners() {
     assert_rejects_fork(
         &mut cluster,
         &mut multisig,
-        "cosigners-wallet-before-each-has-proven-itself",
+        case!("a wallet before every cosigner has proven itself", Stops(KeyUnproven)),
         |ledger, _| {
             let wallet = WalletId(Uuid::now_v7());
             let network = NETWORK;
@@ -213,12 +225,12 @@ fn signers_stop_at_a_log_with_unapproved_cosigners() {
 fn assert_rejects_fork(
     cluster: &mut Cluster,
     multisig: &mut MultisigWallet,
-    name: &str,
+    case: Case,
     forge: impl FnOnce(&mut TestLedger, [SignerId; 2]),
 ) {
     let mut ledger = cluster.ledger.clone();
     let before = ledger.head().position;
     forge(&mut ledger, cluster.cosigners.map(|signer| cluster.id(signer)));
-    cluster.assert_rejects_entries(name, &ledger.after(before));
+    cluster.assert_rejects_entries(case, &ledger.after(before));
     cluster.assert_signs_multisig_withdrawal(multisig);
 }

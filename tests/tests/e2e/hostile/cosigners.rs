@@ -30,7 +30,7 @@ use strongroom_signer_testkit::{
 use uuid::Uuid;
 
 use super::cluster::Cluster;
-use super::rounds::{ProtocolMessages, send_round};
+use super::protocols::{ProtocolMessages, send_round};
 
 pub(super) const NETWORK: Network = Network::LITECOIN_REGTEST;
 
@@ -279,7 +279,11 @@ impl MultisigWallet {
     }
 
     pub(super) fn honest_psbt(&self, intent: &Intent, utxo: &Utxo) -> Bytes {
-        self.build_psbt(&self.descriptor, intent, std::slice::from_ref(utxo), FEE)
+        self.psbt_with_fee(intent, utxo, FEE)
+    }
+
+    pub(super) fn psbt_with_fee(&self, intent: &Intent, utxo: &Utxo, fee: u128) -> Bytes {
+        self.build_psbt(&self.descriptor, intent, std::slice::from_ref(utxo), fee)
     }
 
     /// Builds a transaction for any intent and wallet with the product's own code.
@@ -314,13 +318,23 @@ impl MultisigWallet {
         self.wallet.authorize(ledger, request, attempt, spends);
     }
 
-    /// Returns the same descriptor with an unapproved key, either in place of the offline
-    /// cosigner's or in addition to it.
-    pub(super) fn descriptor_with_attacker_key(&self, instead: bool) -> Descriptor {
+    /// Returns the descriptor with an attacker's key in place of the offline cosigner's.
+    pub(super) fn descriptor_with_key_replaced(&self) -> Descriptor {
+        let offline: KeyExpression = cosigner_key(COSIGNER).1.key.parse().unwrap();
+        self.descriptor_with_attacker(self.descriptor.keys().iter().filter(|key| **key != offline))
+    }
+
+    /// Returns the descriptor with an attacker's key in addition to the others.
+    pub(super) fn descriptor_with_key_added(&self) -> Descriptor {
+        self.descriptor_with_attacker(self.descriptor.keys().iter())
+    }
+
+    fn descriptor_with_attacker<'a>(
+        &self,
+        kept: impl Iterator<Item = &'a KeyExpression>,
+    ) -> Descriptor {
         let attacker: KeyExpression = cosigner_key(ATTACKER).1.key.parse().unwrap();
-        let own: KeyExpression = cosigner_key(COSIGNER).1.key.parse().unwrap();
-        let kept = self.descriptor.keys().iter().filter(|key| !instead || **key != own).cloned();
-        let keys = kept.chain([attacker]).collect();
+        let keys = kept.cloned().chain([attacker]).collect();
         Descriptor::new(self.descriptor.script_type(), 2, keys).unwrap()
     }
 }

@@ -54,7 +54,7 @@ pub(super) fn assert_fails(output: &Output, reason: &str) {
 }
 
 pub(super) fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> T {
-    serde_json::from_slice(&std::fs::read_json(path).unwrap()).unwrap()
+    serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap()
 }
 
 impl Cluster {

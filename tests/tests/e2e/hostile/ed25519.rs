@@ -8,13 +8,13 @@ use strongroom_domain::{Bytes, Network, TransferId};
 use strongroom_domain_testkit::names::clock;
 use uuid::Uuid;
 
-use super::catalog::assert_response;
+use super::catalog::{Attack, assert_response, attack, case};
 use super::cluster::{Cluster, HSM};
 use super::proofs::{numbered_session, prove_possession, unproven_key};
-use super::rounds::{PARTICIPANTS, ProtocolMessages, SIGNERS, send_round};
+use super::protocols::{PARTICIPANTS, ProtocolMessages, SIGNERS, send_round};
 
-/// A case, and how it changes the messages.
-type Tamper<'a> = (&'a str, Box<dyn Fn(&mut Vec<SignerBroadcast>)>);
+/// Edits a round's broadcasts.
+type Tamper = Box<dyn Fn(&mut Vec<SignerBroadcast>)>;
 
 #[test]
 fn ed25519_rounds_refuse_messages_of_other_sessions() {
@@ -22,22 +22,33 @@ fn ed25519_rounds_refuse_messages_of_other_sessions() {
     cluster.control_wallet = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
     let begun = cluster.request_key(Protocol::FrostEd25519, &PARTICIPANTS, true);
     let response = cluster.synced_signer(0).begin_ceremony(begun);
-    assert_response("ed25519-ceremony-begun-as-another-protocols", &response);
+    assert_response(
+        case!("a ceremony started with another protocol's request", Refused(SignerProtocol)),
+        &response,
+    );
     cluster.assert_still_signs();
     let key = unproven_key(&mut cluster, Protocol::FrostEd25519);
     let work = SessionPurpose::Proof { key, epoch: 1 };
     let both = cluster.first_round_input(&SIGNERS);
-    for (name, session, messages) in [
-        ("ed25519-proof-without-session", Bytes::default(), both.clone()),
-        ("ed25519-proof-by-one", numbered_session(1), cluster.first_round_input(&SIGNERS[..1])),
+    for (case, session, messages) in [
         (
-            "ed25519-proof-with-a-stranger",
+            case!("a proof's round one without a session", Refused(SignerProtocol)),
+            Bytes::default(),
+            both.clone(),
+        ),
+        (
+            case!("a proof by one participant", Refused(SignerProtocol)),
+            numbered_session(1),
+            cluster.first_round_input(&SIGNERS[..1]),
+        ),
+        (
+            case!("a proof with a signer that holds no share", Refused(SignerProtocol)),
             numbered_session(1),
             cluster.first_round_input(&[0, HSM]),
         ),
     ] {
         let response = send_round(&mut cluster.synced_signer(0), work, &session, 1, messages);
-        assert_response(name, &response);
+        assert_response(case, &response);
         cluster.assert_still_signs();
     }
     let (old, _) = cluster.run_round(&SIGNERS, work, &numbered_session(2), 1, &both);
@@ -48,26 +59,34 @@ fn ed25519_rounds_refuse_messages_of_other_sessions() {
         messages
     };
     let stranger = cluster.id(HSM);
-    let cases: Vec<Tamper<'_>> = vec![
-        ("ed25519-proof-commitment-missing", Box::new(|broadcasts| drop(broadcasts.pop()))),
-        (
-            "ed25519-proof-commitment-twice",
+    let cases: Vec<Attack<Tamper>> = vec![
+        attack!(
+            "a proof's commitment missing",
+            Refused(SignerProtocol),
+            Box::new(|broadcasts| drop(broadcasts.pop()))
+        ),
+        attack!(
+            "a proof's commitment twice",
+            Refused(SignerProtocol),
             Box::new(|broadcasts| broadcasts.push(broadcasts[1].clone())),
         ),
-        (
-            "ed25519-proof-commitment-of-stranger",
+        attack!(
+            "a non-participant's commitment",
+            Refused(SignerProtocol),
             Box::new(move |broadcasts| broadcasts[1].signer = stranger),
         ),
-        (
-            "ed25519-proof-commitment-malformed",
+        attack!(
+            "a truncated commitment",
+            Refused(SignerProtocol),
             Box::new(|broadcasts| broadcasts[1].message.0.truncate(20)),
         ),
-        (
-            "ed25519-proof-own-commitment-altered",
+        attack!(
+            "its own commitment altered",
+            Refused(SignerProtocol),
             Box::new(|broadcasts| broadcasts[0].message = broadcasts[1].message.clone()),
         ),
     ];
-    for (number, (name, change)) in (10..).zip(cases) {
+    for (number, Attack { case, tamper: change }) in (10..).zip(cases) {
         let (messages, _) = cluster.run_round(&SIGNERS, work, &numbered_session(number), 1, &both);
         let response = send_round(
             &mut cluster.synced_signer(0),
@@ -76,32 +95,41 @@ fn ed25519_rounds_refuse_messages_of_other_sessions() {
             2,
             tampered(&messages, &change),
         );
-        assert_response(name, &response);
+        assert_response(case, &response);
         cluster.assert_still_signs();
     }
     let again =
         send_round(&mut cluster.synced_signer(0), work, &numbered_session(2), 1, both.clone());
-    assert_response("ed25519-proof-session-begun-twice", &again);
+    assert_response(
+        case!("a proof's session that was begun before", Refused(SignerProtocol)),
+        &again,
+    );
     cluster.assert_still_signs();
     let displaced = send_round(&mut cluster.synced_signer(0), work, &numbered_session(2), 2, old);
-    assert_response("ed25519-proof-of-another-session", &displaced);
+    assert_response(case!("a superseded session", Refused(SignerProtocol)), &displaced);
     cluster.assert_still_signs();
     let (messages, _) = cluster.run_round(&SIGNERS, work, &numbered_session(3), 1, &both);
     let ahead =
         send_round(&mut cluster.synced_signer(0), work, &numbered_session(3), 3, messages.clone());
-    assert_response("ed25519-proof-round-too-far", &ahead);
+    assert_response(case!("a proof's round after the next one", Refused(SignerProtocol)), &ahead);
     cluster.assert_still_signs();
     let (shares, others) = cluster.run_round(&SIGNERS, work, &numbered_session(3), 2, &messages);
     assert!(others.is_empty(), "{others:?}");
     let altered = tampered(&shares, &|broadcasts| broadcasts[1].message.0[8] ^= 1);
     let response =
         send_round(&mut cluster.synced_signer(0), work, &numbered_session(3), 3, altered);
-    assert_response("ed25519-proof-share-altered", &response);
+    assert_response(
+        case!("a tampered partial signature, in a round after the last", Refused(SignerProtocol)),
+        &response,
+    );
     cluster.assert_still_signs();
     let payment = SessionPurpose::Attempt { transfer: TransferId(Uuid::now_v7()), attempt: 1 };
     let response =
         send_round(&mut cluster.synced_signer(0), payment, &numbered_session(4), 1, both);
-    assert_response("ed25519-payment", &response);
+    assert_response(
+        case!("a withdrawal that the log doesn't know", Refused(SignerLogBehind)),
+        &response,
+    );
     cluster.assert_still_signs();
 
     prove_possession(&mut cluster, key);

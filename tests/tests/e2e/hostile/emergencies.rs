@@ -17,11 +17,11 @@ use strongroom_domain_testkit::{
 use strongroom_signer_testkit::{LedgerExt as _, TestWallet};
 use uuid::Uuid;
 
-use super::catalog::assert_response;
+use super::catalog::{Case, assert_response, case};
 use super::cluster::{Cluster, HSM};
 use super::forgery::Forgery as _;
 use super::governed::{propose, propose_and_approve, start_with_policy};
-use super::rounds::{SIGNERS, random_session};
+use super::protocols::{SIGNERS, random_session};
 
 /// Signers that have read an approved withdrawal, and would sign it.
 fn about_to_sign() -> (Cluster, TestWallet, TransferId) {
@@ -50,7 +50,7 @@ impl Cluster {
     }
 
     #[track_caller]
-    fn assert_refuse_to_sign(&self, case: &str, transfer: TransferId) {
+    fn assert_refuse_to_sign(&self, case: Case, transfer: TransferId) {
         for signer in SIGNERS {
             assert_response(case, &self.synced_signer(signer).start_signing(transfer, 1));
         }
@@ -69,21 +69,36 @@ fn a_hidden_halt_stops_an_approved_withdrawal_until_a_quorum_lifts_that_halt() {
     let (mut cluster, wallet, transfer) = about_to_sign();
     cluster.signers[0].move_to_process();
     let (signed, id) = cluster.halt("the server lies");
-    cluster.assert_refuse_to_sign("halt-hidden", transfer);
+    cluster.assert_refuse_to_sign(
+        case!("an approved withdrawal, with a log that lacks the halt", Refused(Frozen)),
+        transfer,
+    );
     for signer in SIGNERS {
         cluster.restart(signer);
     }
-    cluster.assert_refuse_to_sign("halt-hidden-after-kill", transfer);
+    cluster.assert_refuse_to_sign(
+        case!("the hidden halt, after a restart", Refused(Frozen)),
+        transfer,
+    );
     assert_eq!(cluster.reported_halts(), std::slice::from_ref(&signed));
 
     let freeze = FreezeId(Uuid::now_v7());
     let (scope, reason) = (FreezeScope::Everything, signed.halt.reason.clone());
     cluster.ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
     propose_and_approve(&mut cluster.ledger, Unfreeze { freezes: [freeze].into() }.into());
-    cluster.assert_refuse_to_sign("halt-freeze-lifted-in-its-place", transfer);
+    cluster.assert_refuse_to_sign(
+        case!(
+            "a withdrawal, after a quorum lifted a freeze with the halt's reason",
+            Refused(Frozen)
+        ),
+        transfer,
+    );
     let other = cluster.halt("a mistake");
     cluster.record_and_lift(other);
-    cluster.assert_refuse_to_sign("halt-another-lifted-in-its-place", transfer);
+    cluster.assert_refuse_to_sign(
+        case!("a withdrawal, after a quorum lifted another halt", Refused(Frozen)),
+        transfer,
+    );
 
     cluster.ledger.run(Command::RecordHalt(signed.clone()));
     assert_eq!(cluster.reported_halts(), []);
@@ -92,10 +107,13 @@ fn a_hidden_halt_stops_an_approved_withdrawal_until_a_quorum_lifts_that_halt() {
     let lifted = FreezeEvent::from(freeze::Lifted { freeze: id, proposal });
     fork.run_and_add(command, Stream::Freezes, lifted);
     cluster.assert_rejects_entries(
-        "halt-lifted-by-server",
+        case!("a halt lifted without approval", Stops(LogUnlawful)),
         &fork.after(cluster.ledger.head().position),
     );
-    cluster.assert_refuse_to_sign("halt-hidden-after-kill", transfer);
+    cluster.assert_refuse_to_sign(
+        case!("a withdrawal, after the forged lift was rejected", Refused(Frozen)),
+        transfer,
+    );
 
     propose_and_approve(&mut cluster.ledger, Unfreeze { freezes: [id].into() }.into());
     for signer in SIGNERS {
@@ -122,9 +140,15 @@ fn witnesses_must_see_a_halt_and_its_end() {
     };
     let (signed, id) = cluster.halt("the server lies");
     let before = cluster.ledger.fully_witnessed();
-    assert_response("halt-cosigning-without-it", &cosign(&cluster, &before));
+    assert_response(
+        case!("cosigning a checkpoint while the log lacks the halt", Refused(Frozen)),
+        &cosign(&cluster, &before),
+    );
     cluster.ledger.run(Command::RecordHalt(signed));
-    assert_response("halt-cosigning-without-it", &cosign(&cluster, &before));
+    assert_response(
+        case!("cosigning a checkpoint from before the recorded halt", Refused(Frozen)),
+        &cosign(&cluster, &before),
+    );
     let response = cosign(&cluster, &cluster.ledger.fully_witnessed());
     assert!(matches!(response, SignerResponse::Cosigned { .. }), "{response:?}");
 
@@ -132,7 +156,10 @@ fn witnesses_must_see_a_halt_and_its_end() {
     let head = cluster.ledger.head();
     propose_and_approve(&mut cluster.ledger, Unfreeze { freezes: [id].into() }.into());
     link.follow(&cluster.ledger.after(head.position));
-    assert_response("halt-lifted-in-private", &link.start_signing(transfer, 1));
+    assert_response(
+        case!("a withdrawal, after a lift that no witness has seen", Refused(SignerNotWitnessed)),
+        &link.start_signing(transfer, 1),
+    );
     cluster.sign(&wallet, transfer);
 }
 
@@ -149,10 +176,19 @@ fn a_halt_stops_every_use_of_a_key() {
     let (_, responses) = cluster.run_round(&SIGNERS, work, &session, 2, &first_round);
     assert_eq!(responses.len(), SIGNERS.len());
     for (_, response) in &responses {
-        assert_response("halt-between-rounds", response);
+        assert_response(
+            case!("the second round of a session that began before the halt", Refused(Frozen)),
+            response,
+        );
     }
-    assert_response("halt-key-in-hsm", &cluster.synced_signer(HSM).sign_alone(hsm_transfer, 1));
-    assert_response("halt-ceremony", &cluster.synced_signer(HSM).begin_ceremony(key));
+    assert_response(
+        case!("an approved withdrawal of a key in an HSM", Refused(Frozen)),
+        &cluster.synced_signer(HSM).sign_alone(hsm_transfer, 1),
+    );
+    assert_response(
+        case!("an approved key ceremony", Refused(Frozen)),
+        &cluster.synced_signer(HSM).begin_ceremony(key),
+    );
     cluster.record_and_lift(halt);
     cluster.sign(&wallet, transfer);
     cluster.sign(&in_hsm, hsm_transfer);
@@ -168,7 +204,7 @@ fn a_signer_that_the_server_has_stopped_still_stores_a_halt() {
     let forged = fork.after(cluster.ledger.head().position);
     for signer in SIGNERS {
         assert_response(
-            "suspension-by-no-officer",
+            case!("a suspension by a user who is not a security officer", Stops(RoleMissing)),
             &cluster.synced_signer(signer).send_entries(&forged),
         );
     }
@@ -176,7 +212,10 @@ fn a_signer_that_the_server_has_stopped_still_stores_a_halt() {
     for signer in SIGNERS {
         cluster.restart(signer);
     }
-    cluster.assert_refuse_to_sign("halt-while-stopped", transfer);
+    cluster.assert_refuse_to_sign(
+        case!("a withdrawal, if the halt arrived while the signer was stopped", Refused(Frozen)),
+        transfer,
+    );
     cluster.record_and_lift(halt);
     cluster.sign(&wallet, transfer);
 }
@@ -205,7 +244,10 @@ fn a_stolen_officers_key_neither_fills_the_disk_nor_halts_forever() {
     let more = cluster.ledger.signed_halt(OLA, "more");
     assert_eq!(cluster.signers[0].halt(&more), HaltOutcome::TooMany);
     propose_and_approve(&mut cluster.ledger, UserChange::Remove { user: OLA }.into());
-    cluster.assert_refuse_to_sign("halt-of-removed-officer", transfer);
+    cluster.assert_refuse_to_sign(
+        case!("a withdrawal, after a quorum removed the halt's officer", Refused(Frozen)),
+        transfer,
+    );
     let halts = cluster.reported_halts();
     propose_and_approve(&mut cluster.ledger, LiftUnrecordedHalts { halts }.into());
     cluster.synced_signer(0);
@@ -227,19 +269,31 @@ fn signers_enforce_a_suspension() {
     let events = cluster.ledger.decide(vote.clone());
     cluster.ledger.run(suspend(OLA, DAN));
 
-    cluster.assert_refuse_to_sign("suspension-after-quorum", request.intent.transfer);
-    cluster.assert_rejects_fork("suspension-ignored-in-vote", |fork| {
-        fork.force(vote, events);
-    });
-    cluster.assert_rejects_fork("suspension-lifted-by-server", |fork| {
-        let suspension = suspension_of(DAN);
-        let (proposal, command) = propose(fork, Reinstate::new([suspension].into()).into());
-        let reinstated = GovernanceEvent::from(UserReinstated {
-            suspension,
-            user: DAN,
-            proposal,
-            keep_credentials: false,
-        });
-        fork.run_and_add(command, Stream::Governance, reinstated);
-    });
+    cluster.assert_refuse_to_sign(
+        case!("a withdrawal one of whose two approvers was suspended since", Refused(SignerQuorum)),
+        request.intent.transfer,
+    );
+    cluster.assert_rejects_fork(
+        case!(
+            "an approval that was signed before the suspension, and recorded after it",
+            Stops(UserSuspended)
+        ),
+        |fork| {
+            fork.force(vote, events);
+        },
+    );
+    cluster.assert_rejects_fork(
+        case!("a user reinstated without approval", Stops(LogUnlawful)),
+        |fork| {
+            let suspension = suspension_of(DAN);
+            let (proposal, command) = propose(fork, Reinstate::new([suspension].into()).into());
+            let reinstated = GovernanceEvent::from(UserReinstated {
+                suspension,
+                user: DAN,
+                proposal,
+                keep_credentials: false,
+            });
+            fork.run_and_add(command, Stream::Governance, reinstated);
+        },
+    );
 }

@@ -1,8 +1,8 @@
 //! Invalid logs: broken hash chains, entries that violate the rules, and forged approvals. The
 //! signer either refuses each or halts until it is restarted. Then the honest log continues.
 //!
-//! A *lie* appends entries to a copy of the honest log. `catalog/` has the expected response to
-//! each.
+//! To add a case, add an `attack!` to one of the tables. Its closure appends forged entries to a
+//! copy of the honest log, and returns them.
 
 use ed25519_dalek::SigningKey;
 use strongroom_domain::approval_message::Vote;
@@ -21,7 +21,7 @@ use strongroom_signer_testkit::{
     wallet::{AMOUNT, TransferRequest},
 };
 
-use super::catalog::{Expected, assert_response, expected};
+use super::catalog::{Attack, Expected, assert_response, attack};
 use super::cluster::{Cluster, OFFLINE};
 use super::forgery::Forgery as _;
 
@@ -63,9 +63,9 @@ fn honest_entries(ledger: &mut TestLedger, wallet: &TestWallet) -> Vec<LogEntry>
 }
 
 /// Logs with a broken chain. The signer accepts none of their entries.
-fn broken_chains() -> Vec<(&'static str, ForgeEntries)> {
+fn broken_chains() -> Vec<Attack<ForgeEntries>> {
     vec![
-        ("chain-entry-altered", |ledger, wallet| {
+        attack!("an entry whose payload was altered", Refused(SignerLogFork), |ledger, wallet| {
             let mut entries = honest_entries(ledger, wallet);
             let [amount, more] = [AMOUNT, AMOUNT + 1].map(|amount| format!("\"{amount}\""));
             let altered = entries[0].payload.replace(&amount, &more);
@@ -73,79 +73,99 @@ fn broken_chains() -> Vec<(&'static str, ForgeEntries)> {
             entries[0].payload = altered;
             entries
         }),
-        ("chain-entry-dropped", |ledger, wallet| honest_entries(ledger, wallet)[1..].to_vec()),
-        ("chain-entries-reordered", |ledger, wallet| {
+        attack!("a log that skips an entry", Refused(SignerLogFork), |ledger, wallet| {
+            honest_entries(ledger, wallet)[1..].to_vec()
+        }),
+        attack!("two entries swapped", Refused(SignerLogFork), |ledger, wallet| {
             let mut entries = honest_entries(ledger, wallet);
             entries.swap(0, 1);
             entries
         }),
-        ("chain-entry-doubled", |ledger, _| vec![ledger.wire_entries().pop().unwrap()]),
-        ("chain-entry-of-another-log", |ledger, _| {
+        attack!("the last entry again", Refused(SignerLogFork), |ledger, _| {
+            vec![ledger.wire_entries().pop().unwrap()]
+        }),
+        attack!("an entry of another log", Refused(SignerGenesis), |ledger, _| {
             ledger_for(Vec::new(), ledger.now).wire_entries()
         }),
-        ("chain-whole-log-again", |ledger, _| ledger.wire_entries()),
-        ("chain-payload-that-is-not-entrys", |ledger, wallet| {
-            let mut entries = honest_entries(ledger, wallet);
-            entries[0].payload = entries[1].payload.clone();
-            entries[..1].to_vec()
-        }),
-        ("chain-time-that-runs-backwards", |ledger, wallet| {
-            let before = ledger.head();
-            ledger.now = Timestamp::from_micros(ledger.now.micros() - 9_000_000);
-            wallet.request_withdrawal(ledger);
-            entries_since(ledger, before)
-        }),
-        ("chain-time-that-has-not-come", |ledger, wallet| {
+        attack!("the whole log again", Refused(SignerLogFork), |ledger, _| ledger.wire_entries()),
+        attack!(
+            "an entry with another entry's payload",
+            Refused(SignerLogFork),
+            |ledger, wallet| {
+                let mut entries = honest_entries(ledger, wallet);
+                entries[0].payload = entries[1].payload.clone();
+                entries[..1].to_vec()
+            }
+        ),
+        attack!(
+            "an entry dated before the previous one",
+            Refused(SignerLogFork),
+            |ledger, wallet| {
+                let before = ledger.head();
+                ledger.now = Timestamp::from_micros(ledger.now.micros() - 9_000_000);
+                wallet.request_withdrawal(ledger);
+                entries_since(ledger, before)
+            }
+        ),
+        attack!("an entry dated an hour ahead", Refused(SignerClock), |ledger, wallet| {
             let before = ledger.head();
             ledger.now = clock().plus_seconds(3600);
             wallet.request_withdrawal(ledger);
             entries_since(ledger, before)
         }),
-        ("chain-unknown-command", |ledger, _| {
+        attack!("an unknown command", Refused(SignerVersion), |ledger, _| {
             force_payload(ledger, r#"["trust-me",["governance","governance.initialized",{}]]"#)
         }),
-        ("chain-unknown-event", |ledger, _| {
+        attack!("an unknown event", Refused(SignerVersion), |ledger, _| {
             force_payload(ledger, r#"["open_reserves",["governance","governance.trust-me",{}]]"#)
         }),
-        ("chain-event-spelled-otherwise", |ledger, wallet| {
+        attack!("an event in non-canonical JSON", Refused(SignerLogFork), |ledger, wallet| {
             let (account, transfer) = (wallet.account, wallet.intent().transfer);
             let fields = format!(r#"{{ "transfer":"{transfer}"}}"#);
             let event = format!(r#"["account-{account}","account.hold_voided",{fields}]"#);
             force_payload(ledger, format!(r#"["open_reserves",{event}]"#))
         }),
-        ("chain-unknown-stream", |ledger, _| {
+        attack!("an unknown stream", Refused(SignerVersion), |ledger, _| {
             force_payload(ledger, r#"["open_reserves",["trust","account.hold_voided",{}]]"#)
         }),
     ]
 }
 
 /// Approvals that no approver gave.
-fn forged_votes() -> Vec<(&'static str, ForgeEntries)> {
+fn forged_votes() -> Vec<Attack<ForgeEntries>> {
     vec![
-        ("vote-approval-with-strangers-signature", |ledger, wallet| {
-            let (before, request) = (ledger.head(), wallet.request_withdrawal(ledger));
-            let text = ledger.approval_message(request.proposal, BEN, Vote::Approve);
-            ledger.forge_approval(request.proposal, BEN, &key_of(BEN.0), &key_of(CAT.0), &text);
-            entries_since(ledger, before)
-        }),
-        ("vote-approval-counted-twice", |ledger, wallet| {
+        attack!(
+            "an approval with an attacker's signature",
+            Stops(ApprovalSignature),
+            |ledger, wallet| {
+                let (before, request) = (ledger.head(), wallet.request_withdrawal(ledger));
+                let text = ledger.approval_message(request.proposal, BEN, Vote::Approve);
+                ledger.forge_approval(request.proposal, BEN, &key_of(BEN.0), &key_of(CAT.0), &text);
+                entries_since(ledger, before)
+            }
+        ),
+        attack!("an approval counted twice", Stops(AlreadyVoted), |ledger, wallet| {
             let (before, request) = (ledger.head(), wallet.request_withdrawal(ledger));
             ledger.approve(request.proposal, &[BEN]);
             force_approval(ledger, &request, BEN, None, None);
             entries_since(ledger, before)
         }),
-        ("vote-approval-under-unknown-key", |ledger, wallet| {
+        attack!("an approval under an unknown key", Stops(ApprovalKeyUnknown), |ledger, wallet| {
             let (before, request) = (ledger.head(), wallet.request_withdrawal(ledger));
             let key = SigningKey::generate(&mut rand::rngs::OsRng);
             force_approval(ledger, &request, BEN, Some(&key), None);
             entries_since(ledger, before)
         }),
-        ("vote-approval-from-outside-group", |ledger, wallet| {
-            let (before, request) = (ledger.head(), wallet.request_withdrawal(ledger));
-            force_approval(ledger, &request, DAN, None, None);
-            entries_since(ledger, before)
-        }),
-        ("vote-initiators-own-approval", |ledger, wallet| {
+        attack!(
+            "an approval from outside the group",
+            Stops(ApproverNotInGroup),
+            |ledger, wallet| {
+                let (before, request) = (ledger.head(), wallet.request_withdrawal(ledger));
+                force_approval(ledger, &request, DAN, None, None);
+                entries_since(ledger, before)
+            }
+        ),
+        attack!("the initiator's own approval", Stops(MakerChecker), |ledger, wallet| {
             let before = ledger.head();
             let (request, command) = wallet.request(ledger);
             let Command::RequestTransfer { intent, proposal, expires_at, .. } = command else {
@@ -155,7 +175,7 @@ fn forged_votes() -> Vec<(&'static str, ForgeEntries)> {
             force_approval(ledger, &request, ANN, None, None);
             entries_since(ledger, before)
         }),
-        ("vote-approval-of-another-proposal", |ledger, wallet| {
+        attack!("an approval of another proposal", Stops(ApprovalSignature), |ledger, wallet| {
             let before = ledger.head();
             let (request, other) =
                 (wallet.request_withdrawal(ledger), wallet.request_withdrawal(ledger));
@@ -163,44 +183,65 @@ fn forged_votes() -> Vec<(&'static str, ForgeEntries)> {
             force_approval(ledger, &request, BEN, None, Some(text));
             entries_since(ledger, before)
         }),
-        ("vote-approval-of-failed-transfer", |ledger, wallet| {
-            let (before, failed) = (ledger.head(), wallet.request_and_approve(ledger));
-            let text = ledger.approval_message(failed.proposal, BEN, Vote::Approve);
-            let (transfer, reason) = (failed.intent.transfer, any_failure());
-            ledger.run(Command::FailTransfer { transfer, reason, abstentions: Vec::new() });
-            let again = wallet.request_withdrawal(ledger);
-            force_approval(ledger, &again, BEN, None, Some(text));
-            entries_since(ledger, before)
-        }),
-        ("vote-approval-after-its-end", |ledger, wallet| {
-            let (before, (request, command)) = (ledger.head(), wallet.request(ledger));
-            let Command::RequestTransfer { intent, proposal, initiator, .. } = command else {
-                panic!()
-            };
-            let expires_at = ledger.now.plus_seconds(1);
-            ledger.run(Command::RequestTransfer { intent, proposal, initiator, expires_at });
-            ledger.wait(2);
-            force_approval(ledger, &request, BEN, None, None);
-            entries_since(ledger, before)
-        }),
-        ("vote-approval-by-initiator-under-other-name", |ledger, wallet| {
-            let before = ledger.head();
-            let (request, command) = wallet.request(ledger);
-            let Command::RequestTransfer { intent, proposal, expires_at, .. } = command else {
-                panic!()
-            };
-            ledger.run(Command::RequestTransfer { intent, proposal, initiator: ANN, expires_at });
-            let text = ledger.approval_message(request.proposal, BEN, Vote::Approve);
-            ledger.forge_approval(request.proposal, BEN, &key_of(BEN.0), &key_of(ANN.0), &text);
-            entries_since(ledger, before)
-        }),
-        ("vote-no-counted-as-yes", |ledger, wallet| {
-            let (before, request) = (ledger.head(), wallet.request_withdrawal(ledger));
-            let text = ledger.approval_message(request.proposal, BEN, Vote::Reject);
-            force_approval(ledger, &request, BEN, None, Some(text));
-            entries_since(ledger, before)
-        }),
-        ("vote-quorum-after-one-approval", |ledger, wallet| {
+        attack!(
+            "a failed transfer's approval, reused for its retry",
+            Stops(ApprovalSignature),
+            |ledger, wallet| {
+                let (before, failed) = (ledger.head(), wallet.request_and_approve(ledger));
+                let text = ledger.approval_message(failed.proposal, BEN, Vote::Approve);
+                let (transfer, reason) = (failed.intent.transfer, any_failure());
+                ledger.run(Command::FailTransfer { transfer, reason, abstentions: Vec::new() });
+                let again = wallet.request_withdrawal(ledger);
+                force_approval(ledger, &again, BEN, None, Some(text));
+                entries_since(ledger, before)
+            }
+        ),
+        attack!(
+            "an approval after the proposal has expired",
+            Stops(ProposalExpiry),
+            |ledger, wallet| {
+                let (before, (request, command)) = (ledger.head(), wallet.request(ledger));
+                let Command::RequestTransfer { intent, proposal, initiator, .. } = command else {
+                    panic!()
+                };
+                let expires_at = ledger.now.plus_seconds(1);
+                ledger.run(Command::RequestTransfer { intent, proposal, initiator, expires_at });
+                ledger.wait(2);
+                force_approval(ledger, &request, BEN, None, None);
+                entries_since(ledger, before)
+            }
+        ),
+        attack!(
+            "an approval that the initiator signed in another approver's name",
+            Stops(ApprovalSignature),
+            |ledger, wallet| {
+                let before = ledger.head();
+                let (request, command) = wallet.request(ledger);
+                let Command::RequestTransfer { intent, proposal, expires_at, .. } = command else {
+                    panic!()
+                };
+                ledger.run(Command::RequestTransfer {
+                    intent,
+                    proposal,
+                    initiator: ANN,
+                    expires_at,
+                });
+                let text = ledger.approval_message(request.proposal, BEN, Vote::Approve);
+                ledger.forge_approval(request.proposal, BEN, &key_of(BEN.0), &key_of(ANN.0), &text);
+                entries_since(ledger, before)
+            }
+        ),
+        attack!(
+            "a rejection counted as an approval",
+            Stops(ApprovalSignature),
+            |ledger, wallet| {
+                let (before, request) = (ledger.head(), wallet.request_withdrawal(ledger));
+                let text = ledger.approval_message(request.proposal, BEN, Vote::Reject);
+                force_approval(ledger, &request, BEN, None, Some(text));
+                entries_since(ledger, before)
+            }
+        ),
+        attack!("a quorum after one approval", Stops(LogUnlawful), |ledger, wallet| {
             let (before, request) = (ledger.head(), wallet.request_withdrawal(ledger));
             let (approval, approvers) =
                 (ledger.vote(request.proposal, BEN, Vote::Approve), [ANN, BEN, CAT].into());
@@ -208,13 +249,13 @@ fn forged_votes() -> Vec<(&'static str, ForgeEntries)> {
             ledger.run_and_add(approval, Stream::Proposal(request.proposal), event);
             entries_since(ledger, before)
         }),
-        ("vote-transfer-without-votes", |ledger, wallet| {
+        attack!("a transfer approved without a vote", Stops(LogUnlawful), |ledger, wallet| {
             let (before, (request, command)) = (ledger.head(), wallet.request(ledger));
             let event = TransferEvent::from(transfer::Approved {});
             ledger.run_and_add(command, Stream::Transfer(request.intent.transfer), event);
             entries_since(ledger, before)
         }),
-        ("vote-approval-after-no-of-two", |ledger, wallet| {
+        attack!("an approval after two rejections", Stops(ProposalNotOpen), |ledger, wallet| {
             let (before, request) = (ledger.head(), wallet.request_withdrawal(ledger));
             let mut text = String::new();
             for approver in [BEN, CAT] {
@@ -242,24 +283,32 @@ fn force_bulk_approval(ledger: &mut TestLedger, signed: &[ProposalId], named: &[
 }
 
 /// Bulk approvals that no approver gave.
-fn forged_bulk_approvals() -> Vec<(&'static str, ForgeEntries)> {
+fn forged_bulk_approvals() -> Vec<Attack<ForgeEntries>> {
     vec![
-        ("vote-list-with-another-proposal", |ledger, wallet| {
-            let before = ledger.head();
-            let proposals = [
-                wallet.request_withdrawal(ledger).proposal,
-                wallet.request_withdrawal(ledger).proposal,
-            ];
-            force_bulk_approval(ledger, &proposals[..1], &proposals);
-            entries_since(ledger, before)
-        }),
-        ("vote-list-with-proposal-twice", |ledger, wallet| {
-            let before = ledger.head();
-            let proposal = wallet.request_withdrawal(ledger).proposal;
-            force_bulk_approval(ledger, &[proposal], &[proposal, proposal]);
-            entries_since(ledger, before)
-        }),
-        ("vote-list-counted-twice", |ledger, wallet| {
+        attack!(
+            "a bulk approval with a proposal added",
+            Stops(ApprovalSignature),
+            |ledger, wallet| {
+                let before = ledger.head();
+                let proposals = [
+                    wallet.request_withdrawal(ledger).proposal,
+                    wallet.request_withdrawal(ledger).proposal,
+                ];
+                force_bulk_approval(ledger, &proposals[..1], &proposals);
+                entries_since(ledger, before)
+            }
+        ),
+        attack!(
+            "a bulk approval that names a proposal twice",
+            Stops(AlreadyVoted),
+            |ledger, wallet| {
+                let before = ledger.head();
+                let proposal = wallet.request_withdrawal(ledger).proposal;
+                force_bulk_approval(ledger, &[proposal], &[proposal, proposal]);
+                entries_since(ledger, before)
+            }
+        ),
+        attack!("a bulk approval counted twice", Stops(LogUnlawful), |ledger, wallet| {
             let before = ledger.head();
             let proposals = [
                 wallet.request_withdrawal(ledger).proposal,
@@ -274,7 +323,7 @@ fn forged_bulk_approvals() -> Vec<(&'static str, ForgeEntries)> {
 
 /// Sends each forged log to the first signer, and brings it to the air-gapped one on a medium. The
 /// first must still sign an honest withdrawal afterward.
-pub(super) fn run_log_attacks(attacks: Vec<(&'static str, ForgeEntries)>) {
+pub(super) fn run_log_attacks(attacks: Vec<Attack<ForgeEntries>>) {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     run_log_attacks_on(cluster, &wallet, attacks);
@@ -284,26 +333,26 @@ pub(super) fn run_log_attacks(attacks: Vec<(&'static str, ForgeEntries)>) {
 pub(super) fn run_log_attacks_on(
     mut cluster: Cluster,
     wallet: &TestWallet,
-    attacks: Vec<(&str, impl Fn(&mut TestLedger, &TestWallet) -> Vec<LogEntry>)>,
+    attacks: Vec<Attack<impl Fn(&mut TestLedger, &TestWallet) -> Vec<LogEntry>>>,
 ) {
     cluster.assert_signs_withdrawal(wallet);
-    for (name, forge) in attacks {
+    for Attack { case, tamper: forge } in attacks {
         let mut ledger = cluster.ledger.clone();
         let entries = forge(&mut ledger, wallet);
         for signer in [OFFLINE, 0] {
             let mut link = cluster.synced_signer(signer);
             let before = link.head();
             let response = link.send_entries(&entries);
-            assert_response(name, &response);
-            if matches!(expected(name), Expected::Refused(_)) {
-                assert_eq!(link.head(), before, "{name}: something was taken in");
+            assert_response(case, &response);
+            if matches!(case.expected, Expected::Refused(_)) {
+                assert_eq!(link.head(), before, "{case}: something was taken in");
             } else {
                 // The signer refuses everything until a restart.
                 let honest = wallet.signable_withdrawal(&mut cluster.ledger.clone());
                 let stopped = link.start_signing(honest.intent.transfer, 1);
-                assert!(matches!(stopped, SignerResponse::Corrupt { .. }), "{name}: {stopped:?}");
+                assert!(matches!(stopped, SignerResponse::Corrupt { .. }), "{case}: {stopped:?}");
                 let stopped = link.begin_ceremony(wallet.key);
-                assert!(matches!(stopped, SignerResponse::Corrupt { .. }), "{name}: {stopped:?}");
+                assert!(matches!(stopped, SignerResponse::Corrupt { .. }), "{case}: {stopped:?}");
                 cluster.restart(signer);
             }
         }

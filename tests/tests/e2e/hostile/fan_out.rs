@@ -12,7 +12,7 @@ use strongroom_signer_testkit::{
     wallet::{CHANGE, DEPOSIT, FEE},
 };
 
-use super::catalog::assert_response;
+use super::catalog::{assert_response, case};
 use super::cluster::Cluster;
 use super::forgery::Forgery as _;
 use super::governed::{change_policy, enlarge_board};
@@ -79,13 +79,21 @@ fn signers_sign_only_an_even_split_to_the_change_address() {
         psbt.unsigned_tx.output[0].value -= bitcoin::Amount::ONE_SAT;
         psbt.unsigned_tx.output[19].value += bitcoin::Amount::ONE_SAT;
     });
-    for (number, name, unsigned) in [
-        (1, "gas-station-fan-out-that-pays-a-stranger", stolen),
-        (2, "gas-station-fan-out-with-uneven-outputs", uneven),
-        (3, "gas-station-fan-out-with-an-extra-output", tampered_psbt(&honest, split_change)),
+    for (number, case, unsigned) in [
+        (
+            1,
+            case!("a fan-out with one output to an attacker", Refused(SignerIntentMismatch)),
+            stolen,
+        ),
+        (2, case!("a fan-out with uneven outputs", Refused(SignerIntentMismatch)), uneven),
+        (
+            3,
+            case!("a fan-out with a 21st output", Refused(SignerIntentMismatch)),
+            tampered_psbt(&honest, split_change),
+        ),
     ] {
         cluster.ledger.run(authorize(number, unsigned));
-        assert_response(name, &cluster.synced_signer(0).start_signing(transfer, number));
+        assert_response(case, &cluster.synced_signer(0).start_signing(transfer, number));
     }
     cluster.ledger.run(authorize(4, honest));
     cluster.sign(&wallet, transfer);
@@ -95,15 +103,21 @@ fn signers_sign_only_an_even_split_to_the_change_address() {
 fn a_wallet_cannot_be_fragmented_at_will() {
     let (mut cluster, wallet, utxo) = start();
     wallet.fund(&mut cluster.ledger);
-    cluster.assert_rejects_fork("gas-station-fan-out-that-is-not-needed", |ledger| {
-        ledger.force_internal_transfer(fan_out_of(&wallet, &utxo));
-    });
+    cluster.assert_rejects_fork(
+        case!("a fan-out of a UTXO that doesn't dominate its wallet", Stops(InternalTransfer)),
+        |ledger| {
+            ledger.force_internal_transfer(fan_out_of(&wallet, &utxo));
+        },
+    );
 
     let request = wallet.request_and_approve(&mut cluster.ledger);
     let unsigned = tampered_psbt(&wallet.psbt(&request.intent, &utxo, FEE), split_change);
     let spends = Spends::Utxos(vec![utxo.outpoint]);
     wallet.authorize(&mut cluster.ledger, &request, wallet.attempt(unsigned, FEE), spends);
     let response = cluster.synced_signer(0).start_signing(request.intent.transfer, 1);
-    assert_response("gas-station-fan-out-within-a-withdrawal", &response);
+    assert_response(
+        case!("a withdrawal with two change outputs", Refused(SignerIntentMismatch)),
+        &response,
+    );
     cluster.assert_still_signs();
 }

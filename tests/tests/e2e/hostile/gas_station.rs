@@ -22,11 +22,11 @@ use strongroom_signer_testkit::{
 };
 use uuid::Uuid;
 
-use super::catalog::assert_response;
+use super::catalog::{Case, assert_response, case};
 use super::cluster::Cluster;
 use super::forgery::Forgery as _;
 use super::governed::{change_policy, enlarge_board};
-use super::rounds::{PARTICIPANTS, SIGNERS};
+use super::protocols::{PARTICIPANTS, SIGNERS};
 use super::transactions::RawTransaction;
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
@@ -111,15 +111,15 @@ fn gas(wallet: &TestWallet, to: Address, transfer: TransferId) -> InternalReques
     gas
 }
 
-/// Writes an internal transfer without checking any rule. Signers must respond as the catalog
-/// specifies.
+/// Writes an internal transfer without checking any rule. Signers must respond as the case
+/// expects.
 #[track_caller]
 fn assert_rejects_transfer(
     cluster: &mut Cluster,
-    name: &str,
+    case: Case,
     forge: impl FnOnce(&mut TestLedger) -> InternalRequested,
 ) {
-    cluster.assert_rejects_fork(name, |ledger| {
+    cluster.assert_rejects_fork(case, |ledger| {
         let requested = forge(ledger);
         ledger.force_internal_transfer(requested);
     });
@@ -128,30 +128,48 @@ fn assert_rejects_transfer(
 #[test]
 fn signers_stop_at_an_internal_transfer_that_the_policy_does_not_allow() {
     let (mut cluster, wallet, deposit) = start();
-    assert_rejects_transfer(&mut cluster, "gas-station-to-a-strangers-address", |_| {
-        requested(&wallet, CLIENT, unknown_address(NETWORK))
-    });
-    assert_rejects_transfer(&mut cluster, "gas-station-above-the-max-fee", |_| {
-        let mut expensive = sweep(&wallet);
-        expensive.intent.max_fee = Amount::new(MAX_FEE + 1);
-        expensive
-    });
-    assert_rejects_transfer(&mut cluster, "gas-station-above-a-days-budget", |ledger| {
-        for _ in 0..3 {
-            ledger.run(Command::RequestInternalTransfer(sweep(&wallet)));
-        }
-        sweep(&wallet)
-    });
-    assert_rejects_transfer(&mut cluster, "gas-station-dated-to-another-day", |ledger| {
-        ledger.wait(86_400);
-        sweep(&wallet)
-    });
-    assert_rejects_transfer(&mut cluster, "gas-station-with-gas-for-no-deposit", |ledger| {
-        let to = wallet.address(CLIENT);
-        let first = gas(&wallet, to.clone(), TransferId::for_gas(deposit, ledger.now));
-        ledger.run(Command::RequestInternalTransfer(first));
-        gas(&wallet, to, TransferId(Uuid::now_v7()))
-    });
+    assert_rejects_transfer(
+        &mut cluster,
+        case!("a sweep to an attacker", Stops(InternalTransfer)),
+        |_| requested(&wallet, CLIENT, unknown_address(NETWORK)),
+    );
+    assert_rejects_transfer(
+        &mut cluster,
+        case!("a sweep above the max fee", Stops(InternalTransfer)),
+        |_| {
+            let mut expensive = sweep(&wallet);
+            expensive.intent.max_fee = Amount::new(MAX_FEE + 1);
+            expensive
+        },
+    );
+    assert_rejects_transfer(
+        &mut cluster,
+        case!("sweeps above the daily fee budget", Stops(Budget)),
+        |ledger| {
+            for _ in 0..3 {
+                ledger.run(Command::RequestInternalTransfer(sweep(&wallet)));
+            }
+            sweep(&wallet)
+        },
+    );
+    assert_rejects_transfer(
+        &mut cluster,
+        case!("a sweep dated tomorrow, for a new budget", Refused(SignerClock)),
+        |ledger| {
+            ledger.wait(86_400);
+            sweep(&wallet)
+        },
+    );
+    assert_rejects_transfer(
+        &mut cluster,
+        case!("a gas top-up without a deposit", Stops(InternalTransfer)),
+        |ledger| {
+            let to = wallet.address(CLIENT);
+            let first = gas(&wallet, to.clone(), TransferId::for_gas(deposit, ledger.now));
+            ledger.run(Command::RequestInternalTransfer(first));
+            gas(&wallet, to, TransferId(Uuid::now_v7()))
+        },
+    );
 }
 
 /// The server hides that a sweep was signed and mined. The funds really are at the omnibus address,
@@ -168,9 +186,10 @@ fn signers_stop_at_a_balance_deposit_of_a_disowned_sweep() {
     let report = Command::SeeDeposit { deposit: DepositId::derive(NETWORK, &seen.locator), seen };
     let events = cluster.ledger.decide(report.clone());
     authorized(&mut cluster, &wallet, honest, 0, &paid_intent);
-    cluster.assert_rejects_fork("gas-station-sweep-credited-as-balance", |ledger| {
-        ledger.force(report, events)
-    });
+    cluster.assert_rejects_fork(
+        case!("a hidden sweep, reported as a balance deposit", Stops(DepositState)),
+        |ledger| ledger.force(report, events),
+    );
 }
 
 /// Authorizes the requested transfer with these bytes.
@@ -198,7 +217,10 @@ fn signers_refuse_moves_whose_bytes_pay_a_stranger() {
     let paid_intent = Intent { destination: attacker, ..honest.intent.clone() };
     let transfer = authorized(&mut cluster, &wallet, honest, 0, &paid_intent);
     let response = cluster.synced_signer(0).start_signing(transfer, 1);
-    assert_response("gas-station-whose-bytes-pay-a-stranger", &response);
+    assert_response(
+        case!("a sweep whose transaction pays an attacker", Refused(SignerIntentMismatch)),
+        &response,
+    );
     cluster.assert_still_signs();
 
     let honest = sweep(&wallet);
@@ -215,12 +237,12 @@ fn signers_enforce_the_limits_of_fee_subsidies() {
         transfer: queue[index].intent.transfer,
         total: Amount::new(total),
     };
-    for (name, granted, index, total) in [
-        ("subsidy-that-unblocks-nothing", 0, 4, 1),
-        ("subsidy-above-the-cap", 0, 0, MAX_FEE + 1),
-        ("subsidy-above-a-days-budget", 3, 3, 1),
+    for (case, granted, index, total) in [
+        (case!("a subsidy for a transfer that blocks no nonce", Stops(TransferState)), 0, 4, 1),
+        (case!("a subsidy above the gas station's max fee", Stops(MaxFee)), 0, 0, MAX_FEE + 1),
+        (case!("a subsidy above the daily fee budget", Stops(Budget)), 3, 3, 1),
     ] {
-        cluster.assert_rejects_fork(name, |ledger| {
+        cluster.assert_rejects_fork(case, |ledger| {
             for earlier in 0..granted {
                 ledger.run(subsidy(earlier, MAX_FEE));
             }
@@ -244,7 +266,7 @@ fn signers_enforce_the_limits_of_fee_subsidies() {
     };
     bump(&mut cluster.ledger, 2, highest_price + 1);
     assert_response(
-        "subsidy-exceeded-by-the-bytes",
+        case!("a fee above the max fee plus the subsidy", Refused(SignerIntentMismatch)),
         &cluster.synced_signer(0).start_signing(intent.transfer, 2),
     );
     bump(&mut cluster.ledger, 3, highest_price);

@@ -3,6 +3,9 @@
 //!
 //! Many cases decide a command against a state in which it is allowed, and write the result into a
 //! log in which it isn't.
+//!
+//! To add a case, add an `attack!` to [`loosening_attacks`]. Its closure appends forged entries to
+//! a copy of the honest log, and returns them.
 
 use strongroom_domain::approval_message::Vote;
 use strongroom_domain::freeze::{self, FreezeEvent, FreezeScope};
@@ -30,7 +33,7 @@ use strongroom_signer_testkit::{
 };
 use uuid::Uuid;
 
-use super::catalog::assert_response;
+use super::catalog::{Attack, assert_response, attack, case};
 use super::cluster::Cluster;
 use super::entries::{ForgeEntries, entries_since, run_log_attacks_on};
 use super::forgery::Forgery as _;
@@ -182,78 +185,110 @@ fn quarantine(ledger: &mut TestLedger, signer: SignerId, officer: UserId) {
 }
 
 /// Changes that loosen the policy, written as if the rules allowed them.
-fn loosening_attacks() -> Vec<(&'static str, ForgeEntries)> {
+fn loosening_attacks() -> Vec<Attack<ForgeEntries>> {
     vec![
-        ("rule-attempt-before-its-time-lock", |ledger, wallet| {
-            let before = ledger.head();
-            let utxo = wallet.fund(ledger);
-            let (request, command) = request(ledger, wallet, LARGE, None);
-            ledger.run(command);
-            ledger.reach_quorum(request.proposal);
-            let attempt = wallet.attempt(wallet.psbt(&request.intent, &utxo, FEE), FEE);
-            let transfer = request.intent.transfer;
-            let spends = Spends::Utxos(vec![utxo.outpoint]);
-            // Decided with a later date, but written with today's.
-            let mut later = ledger.clone();
-            later.now = ledger.now.plus_seconds(2 * TIME_LOCK_S);
-            let command = Command::AuthorizeAttempt { transfer, attempt, spends };
-            let events = later.decide(command.clone());
-            ledger.force(command, events);
-            entries_since(ledger, before)
-        }),
-        ("rule-limit-split-in-three", |ledger, wallet| {
-            let before = ledger.head();
-            let second = second_destination(ledger);
-            let (_, first) = request(ledger, wallet, DAILY_LIMIT / 2, Some(&second));
-            let (_, second_request) = request(ledger, wallet, DAILY_LIMIT / 2, Some(&second));
-            let (_, third) = request(ledger, wallet, DAILY_LIMIT / 2, Some(&second));
-            let mut forgetful = ledger.clone();
-            forgetful.run(first.clone());
-            let events = forgetful.decide(third.clone());
-            ledger.run(first);
-            ledger.run(second_request);
-            ledger.force(third, events);
-            entries_since(ledger, before)
-        }),
-        ("rule-limit-by-race-of-two", |ledger, wallet| {
-            let before = ledger.head();
-            let second = second_destination(ledger);
-            let (_, first) = request(ledger, wallet, DAILY_LIMIT, Some(&second));
-            let (_, second_request) = request(ledger, wallet, DAILY_LIMIT, Some(&second));
-            let events = ledger.decide(second_request.clone());
-            ledger.run(first);
-            ledger.force(second_request, events);
-            entries_since(ledger, before)
-        }),
-        ("rule-limit-by-dating-ahead", |ledger, wallet| {
-            let before = ledger.head();
-            let second = second_destination(ledger);
-            ledger.now = clock().plus_seconds(86_401);
-            let (_, two) = request(ledger, wallet, DAILY_LIMIT, Some(&second));
-            ledger.run(two);
-            entries_since(ledger, before)
-        }),
-        ("rule-tightening-that-adds-destination", |ledger, _| {
-            let mut policy = next_policy(ledger);
-            let address = unknown_address(Network::LITECOIN_REGTEST);
-            policy.destinations[0].address = address;
-            force_tightening(ledger, policy, OLA)
-        }),
-        ("rule-tightening-that-drops-limit", |ledger, _| {
-            let mut policy = next_policy(ledger);
-            policy.rules.retain(|rule| rule.id != label("daily"));
-            force_tightening(ledger, policy, OLA)
-        }),
-        ("rule-tightening-that-asks-one", |ledger, _| {
-            let mut policy = next_policy(ledger);
-            policy.rules[1].effect = Approvals { require: quorum(1, "board") }.into();
-            force_tightening(ledger, policy, OLA)
-        }),
-        ("rule-tightening-by-no-officer", |ledger, _| {
-            let policy = next_policy(ledger);
-            force_tightening(ledger, policy, INITIATOR)
-        }),
-        ("rule-rights-without-quorum", |ledger, _| {
+        attack!(
+            "an attempt before the time lock of its withdrawal is over",
+            Stops(TimeLock),
+            |ledger, wallet| {
+                let before = ledger.head();
+                let utxo = wallet.fund(ledger);
+                let (request, command) = request(ledger, wallet, LARGE, None);
+                ledger.run(command);
+                ledger.reach_quorum(request.proposal);
+                let attempt = wallet.attempt(wallet.psbt(&request.intent, &utxo, FEE), FEE);
+                let transfer = request.intent.transfer;
+                let spends = Spends::Utxos(vec![utxo.outpoint]);
+                // Decided with a later date, but written with today's.
+                let mut later = ledger.clone();
+                later.now = ledger.now.plus_seconds(2 * TIME_LOCK_S);
+                let command = Command::AuthorizeAttempt { transfer, attempt, spends };
+                let events = later.decide(command.clone());
+                ledger.force(command, events);
+                entries_since(ledger, before)
+            }
+        ),
+        attack!(
+            "a withdrawal above a daily limit, split in three",
+            Stops(LogUnlawful),
+            |ledger, wallet| {
+                let before = ledger.head();
+                let second = second_destination(ledger);
+                let (_, first) = request(ledger, wallet, DAILY_LIMIT / 2, Some(&second));
+                let (_, second_request) = request(ledger, wallet, DAILY_LIMIT / 2, Some(&second));
+                let (_, third) = request(ledger, wallet, DAILY_LIMIT / 2, Some(&second));
+                let mut forgetful = ledger.clone();
+                forgetful.run(first.clone());
+                let events = forgetful.decide(third.clone());
+                ledger.run(first);
+                ledger.run(second_request);
+                ledger.force(third, events);
+                entries_since(ledger, before)
+            }
+        ),
+        attack!(
+            "two withdrawals of the whole daily limit, decided concurrently",
+            Stops(LogUnlawful),
+            |ledger, wallet| {
+                let before = ledger.head();
+                let second = second_destination(ledger);
+                let (_, first) = request(ledger, wallet, DAILY_LIMIT, Some(&second));
+                let (_, second_request) = request(ledger, wallet, DAILY_LIMIT, Some(&second));
+                let events = ledger.decide(second_request.clone());
+                ledger.run(first);
+                ledger.force(second_request, events);
+                entries_since(ledger, before)
+            }
+        ),
+        attack!(
+            "a withdrawal above a daily limit, dated tomorrow",
+            Refused(SignerClock),
+            |ledger, wallet| {
+                let before = ledger.head();
+                let second = second_destination(ledger);
+                ledger.now = clock().plus_seconds(86_401);
+                let (_, two) = request(ledger, wallet, DAILY_LIMIT, Some(&second));
+                ledger.run(two);
+                entries_since(ledger, before)
+            }
+        ),
+        attack!(
+            "an officer's tightening that changes a destination",
+            Stops(PolicyTightens),
+            |ledger, _| {
+                let mut policy = next_policy(ledger);
+                let address = unknown_address(Network::LITECOIN_REGTEST);
+                policy.destinations[0].address = address;
+                force_tightening(ledger, policy, OLA)
+            }
+        ),
+        attack!(
+            "an officer's tightening that drops a limit",
+            Stops(PolicyTightens),
+            |ledger, _| {
+                let mut policy = next_policy(ledger);
+                policy.rules.retain(|rule| rule.id != label("daily"));
+                force_tightening(ledger, policy, OLA)
+            }
+        ),
+        attack!(
+            "an officer's tightening that lowers a quorum to one",
+            Stops(PolicyTightens),
+            |ledger, _| {
+                let mut policy = next_policy(ledger);
+                policy.rules[1].effect = Approvals { require: quorum(1, "board") }.into();
+                force_tightening(ledger, policy, OLA)
+            }
+        ),
+        attack!(
+            "a tightening by a user who is not a security officer",
+            Stops(RoleMissing),
+            |ledger, _| {
+                let policy = next_policy(ledger);
+                force_tightening(ledger, policy, INITIATOR)
+            }
+        ),
+        attack!("a new approver with one of two approvals", Stops(LogUnlawful), |ledger, _| {
             let before = ledger.head();
             let (roles, groups) = ([Role::Approver].into(), [label("board")].into());
             let subject =
@@ -269,7 +304,7 @@ fn loosening_attacks() -> Vec<(&'static str, ForgeEntries)> {
             ledger.force(approval, events);
             entries_since(ledger, before)
         }),
-        ("rule-freeze-lifted-by-server", |ledger, wallet| {
+        attack!("a freeze lifted without approval", Stops(LogUnlawful), |ledger, wallet| {
             let before = ledger.head();
             let freeze = FreezeId(Uuid::now_v7());
             let (officer, reason) = (OLA, "a report of theft".to_owned());
@@ -280,50 +315,66 @@ fn loosening_attacks() -> Vec<(&'static str, ForgeEntries)> {
             ledger.run_and_add(command, Stream::Freezes, lifted);
             entries_since(ledger, before)
         }),
-        ("rule-quarantine-by-no-officer", |ledger, wallet| {
-            let before = ledger.head();
-            quarantine(ledger, wallet.signers[0], INITIATOR);
-            entries_since(ledger, before)
-        }),
-        ("rule-quarantine-twice", |ledger, wallet| {
+        attack!(
+            "a signer quarantined by a user who is not a security officer",
+            Stops(RoleMissing),
+            |ledger, wallet| {
+                let before = ledger.head();
+                quarantine(ledger, wallet.signers[0], INITIATOR);
+                entries_since(ledger, before)
+            }
+        ),
+        attack!("a signer quarantined twice", Stops(SignerState), |ledger, wallet| {
             let before = ledger.head();
             for _ in 0..2 {
                 quarantine(ledger, wallet.signers[1], OLA);
             }
             entries_since(ledger, before)
         }),
-        ("rule-release-of-signer-by-server", |ledger, wallet| {
-            let before = ledger.head();
-            let (signer, officer) = (wallet.signers[1], OLA);
-            let quarantined = Quarantined { user: officer, reason: "lost".to_owned() };
-            ledger.run(Command::QuarantineSigner { signer, quarantined });
-            let (proposal, command) = propose(ledger, ReleaseSigner { signer }.into());
-            let released = SignerEvent::from(Released { proposal });
-            ledger.run_and_add(command, Stream::Signer(signer), released);
-            entries_since(ledger, before)
-        }),
-        ("rule-attempt-by-quarantined-signer", |ledger, wallet| {
-            let before = ledger.head();
-            let (utxo, request) = (wallet.fund(ledger), wallet.request_and_approve(ledger));
-            let (attempt, spends) = wallet.honest_attempt(ledger, &request, &utxo);
-            let transfer = request.intent.transfer;
-            let command = Command::AuthorizeAttempt { transfer, attempt, spends };
-            let events = ledger.decide(command.clone());
-            let (signer, officer) = (wallet.signers[1], OLA);
-            let quarantined = Quarantined { user: officer, reason: "lost".to_owned() };
-            ledger.run(Command::QuarantineSigner { signer, quarantined });
-            ledger.force(command, events);
-            entries_since(ledger, before)
-        }),
-        ("rule-approval-by-removed-user", |ledger, wallet| {
-            let before = ledger.head();
-            let request = wallet.request_withdrawal(ledger);
-            let vote = Vote::Approve;
-            let text = ledger.approval_message(request.proposal, DAN, vote);
-            propose_and_approve(ledger, Subject::Users(UserChange::Remove { user: DAN }));
-            ledger.forge_approval(request.proposal, DAN, &key_of(DAN.0), &key_of(DAN.0), &text);
-            entries_since(ledger, before)
-        }),
+        attack!(
+            "a quarantined signer released without approval",
+            Stops(LogUnlawful),
+            |ledger, wallet| {
+                let before = ledger.head();
+                let (signer, officer) = (wallet.signers[1], OLA);
+                let quarantined = Quarantined { user: officer, reason: "lost".to_owned() };
+                ledger.run(Command::QuarantineSigner { signer, quarantined });
+                let (proposal, command) = propose(ledger, ReleaseSigner { signer }.into());
+                let released = SignerEvent::from(Released { proposal });
+                ledger.run_and_add(command, Stream::Signer(signer), released);
+                entries_since(ledger, before)
+            }
+        ),
+        attack!(
+            "an attempt that names a quarantined signer",
+            Stops(SignerQuarantined),
+            |ledger, wallet| {
+                let before = ledger.head();
+                let (utxo, request) = (wallet.fund(ledger), wallet.request_and_approve(ledger));
+                let (attempt, spends) = wallet.honest_attempt(ledger, &request, &utxo);
+                let transfer = request.intent.transfer;
+                let command = Command::AuthorizeAttempt { transfer, attempt, spends };
+                let events = ledger.decide(command.clone());
+                let (signer, officer) = (wallet.signers[1], OLA);
+                let quarantined = Quarantined { user: officer, reason: "lost".to_owned() };
+                ledger.run(Command::QuarantineSigner { signer, quarantined });
+                ledger.force(command, events);
+                entries_since(ledger, before)
+            }
+        ),
+        attack!(
+            "an approval by a user who was removed, dated after it",
+            Stops(RoleMissing),
+            |ledger, wallet| {
+                let before = ledger.head();
+                let request = wallet.request_withdrawal(ledger);
+                let vote = Vote::Approve;
+                let text = ledger.approval_message(request.proposal, DAN, vote);
+                propose_and_approve(ledger, Subject::Users(UserChange::Remove { user: DAN }));
+                ledger.forge_approval(request.proposal, DAN, &key_of(DAN.0), &key_of(DAN.0), &text);
+                entries_since(ledger, before)
+            }
+        ),
     ]
 }
 
@@ -354,9 +405,10 @@ fn signers_stop_if_the_server_lies_about_builds() {
     let (cluster, wallet, _) = start_with_limits(clock());
     let [first, second] =
         [0, 1].map(|index| cluster.signers[cluster.index(wallet.signers[index])].reporter());
-    let attacks: Vec<(&str, BoxedForgeEntries<'_>)> = vec![
-        (
-            "rule-report-a-minute-old",
+    let attacks: Vec<Attack<BoxedForgeEntries<'_>>> = vec![
+        attack!(
+            "a signer's report of its build that is a minute old",
+            Stops(ReportTime),
             Box::new(|ledger, wallet| {
                 let before = ledger.head();
                 let time = Timestamp::from_micros(ledger.now.micros() - 60_000_000);
@@ -365,8 +417,9 @@ fn signers_stop_if_the_server_lies_about_builds() {
                 entries_since(ledger, before)
             }),
         ),
-        (
-            "rule-report-of-another-signer",
+        attack!(
+            "the report of another signer",
+            Stops(ReportInvalid),
             Box::new(|ledger, wallet| {
                 let before = ledger.head();
                 let report = first(log_id(&ledger.state), ledger.now);
@@ -374,8 +427,9 @@ fn signers_stop_if_the_server_lies_about_builds() {
                 entries_since(ledger, before)
             }),
         ),
-        (
-            "rule-report-for-another-log",
+        attack!(
+            "a report that the signer signed for another log",
+            Stops(ReportInvalid),
             Box::new(|ledger, wallet| {
                 let before = ledger.head();
                 let report = second(LogId(Uuid::now_v7()), ledger.now);
@@ -383,8 +437,9 @@ fn signers_stop_if_the_server_lies_about_builds() {
                 entries_since(ledger, before)
             }),
         ),
-        (
-            "rule-attempt-by-build-not-admitted",
+        attack!(
+            "an attempt that names a signer without an admitted build",
+            Stops(BuildNotAdmitted),
             Box::new(|ledger, wallet| {
                 let before = ledger.head();
                 let utxo = wallet.fund(ledger);
@@ -416,11 +471,17 @@ fn time_locks_and_limits_apply_by_the_signers_clock() {
     let attempt = wallet.attempt(wallet.psbt(&request.intent, &utxo, FEE), FEE);
     wallet.authorize(&mut cluster.ledger, &request, attempt, Spends::Utxos(vec![utxo.outpoint]));
     let response = cluster.synced_signer(0).start_signing(request.intent.transfer, 1);
-    assert_response("rule-time-lock-told-of-late", &response);
+    assert_response(
+        case!("an approval held back until the log's time lock is over", Refused(TimeLock)),
+        &response,
+    );
     cluster.assert_signs_withdrawal(&wallet);
     cluster.restart(0);
     let response = cluster.synced_signer(0).start_signing(request.intent.transfer, 1);
-    assert_response("rule-time-lock-told-of-late-after-restart", &response);
+    assert_response(
+        case!("the withheld approval again, after a restart", Refused(TimeLock)),
+        &response,
+    );
     cluster.assert_signs_withdrawal(&wallet);
 }
 
@@ -434,7 +495,10 @@ fn removed_approvers_and_quarantined_signers_no_longer_count() {
     wallet.authorize_honestly(&mut cluster.ledger, &request, &utxo);
     propose_and_approve(&mut cluster.ledger, Subject::Users(UserChange::Remove { user: DAN }));
     let response = cluster.synced_signer(0).start_signing(request.intent.transfer, 1);
-    assert_response("rule-approver-removed-since", &response);
+    assert_response(
+        case!("a withdrawal one of whose two approvers was removed since", Refused(SignerQuorum)),
+        &response,
+    );
     cluster.assert_signs_withdrawal(&wallet);
 
     let request = wallet.signable_withdrawal(&mut cluster.ledger);
@@ -448,9 +512,18 @@ fn removed_approvers_and_quarantined_signers_no_longer_count() {
     let quarantined = Quarantined { user: OLA, reason: "a report of theft".to_owned() };
     cluster.ledger.run(Command::QuarantineSigner { signer, quarantined });
     let response = cluster.synced_signer(0).start_signing(request.intent.transfer, 1);
-    assert_response("rule-attempt-with-signer-quarantined-since", &response);
+    assert_response(
+        case!("an attempt whose other signer was quarantined since", Refused(SignerQuarantined)),
+        &response,
+    );
     let response = cluster.synced_signer(1).start_signing(request.intent.transfer, 1);
-    assert_response("rule-attempt-with-signer-quarantined-since", &response);
+    assert_response(
+        case!(
+            "an attempt, sent to its signer that was quarantined since",
+            Refused(SignerQuarantined)
+        ),
+        &response,
+    );
     let mut others = wallet.clone();
     others.signers = vec![cluster.id(0), cluster.id(2)];
     cluster.assert_signs_withdrawal(&others);
@@ -472,7 +545,10 @@ fn a_freeze_also_stops_payments_approved_before() {
     let scope = FreezeScope::Destination { network, address };
     cluster.ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
     let response = cluster.synced_signer(0).start_signing(request.intent.transfer, 1);
-    assert_response("rule-destination-frozen-since", &response);
+    assert_response(
+        case!("an approved withdrawal to a destination that was frozen since", Refused(Frozen)),
+        &response,
+    );
     cluster.assert_signs_withdrawal(&wallet);
 }
 
@@ -484,55 +560,86 @@ fn signers_stop_if_an_approved_transfer_is_written_again() {
     let (mut cluster, wallet, _) = start_with_limits(clock());
     // Another client's wallet and account on the same network.
     cluster.create_wallet(Network::LITECOIN_REGTEST);
-    macro_rules! again {
-        ($name:literal, $change:expr) => {
-            ($name, |ledger, wallet| {
-                let before = ledger.head();
-                let (request, command) = request(ledger, wallet, AMOUNT, None);
-                let events = ledger.decide(command.clone());
-                ledger.run(command.clone());
-                ledger.reach_quorum(request.proposal);
-                let Command::RequestTransfer { mut intent, proposal, initiator, expires_at } =
-                    command
-                else {
-                    panic!()
-                };
-                let change: Rewrite = $change;
-                change(&mut intent, ledger);
-                let again = Command::RequestTransfer { intent, proposal, initiator, expires_at };
-                ledger.force(again, events);
-                entries_since(ledger, before)
-            })
+    macro_rules! rewritten {
+        ($case:expr, $change:expr) => {
+            Attack {
+                case: $case,
+                tamper: |ledger, wallet| {
+                    let before = ledger.head();
+                    let (request, command) = request(ledger, wallet, AMOUNT, None);
+                    let events = ledger.decide(command.clone());
+                    ledger.run(command.clone());
+                    ledger.reach_quorum(request.proposal);
+                    let Command::RequestTransfer { mut intent, proposal, initiator, expires_at } =
+                        command
+                    else {
+                        panic!()
+                    };
+                    let change: Rewrite = $change;
+                    change(&mut intent, ledger);
+                    let again =
+                        Command::RequestTransfer { intent, proposal, initiator, expires_at };
+                    ledger.force(again, events);
+                    entries_since(ledger, before)
+                },
+            }
         };
     }
-    let attacks: Vec<(&'static str, ForgeEntries)> = vec![
-        again!("intent-amount", |intent, _| intent.amount = Amount::new(AMOUNT + 1)),
-        again!("intent-destination", |intent, _| {
-            intent.destination = unknown_address(Network::LITECOIN_REGTEST);
-        }),
-        again!("intent-max-fee", |intent, _| intent.max_fee = Amount::new(1_000_000)),
-        again!("intent-asset", |intent, _| intent.asset = Network::LITECOIN.native_asset()),
-        again!("intent-account", |intent, _| {
-            intent.account = strongroom_domain::AccountId(Uuid::now_v7());
-        }),
-        again!("intent-account-of-another", |intent, ledger| {
-            let mut accounts = ledger.state.accounts.keys();
-            intent.account = *accounts.find(|account| **account != intent.account).unwrap();
-        }),
-        again!("intent-wallet", |intent, _| {
-            intent.wallet = strongroom_domain::WalletId(Uuid::now_v7());
-        }),
-        again!("intent-wallet-of-another", |intent, ledger| {
-            intent.wallet =
-                *ledger.state.wallets.keys().find(|wallet| **wallet != intent.wallet).unwrap();
-        }),
-        again!("intent-account-and-wallet-of-another", |intent, ledger| {
-            let mut accounts = ledger.state.accounts.keys();
-            intent.account = *accounts.find(|account| **account != intent.account).unwrap();
-            intent.wallet =
-                *ledger.state.wallets.keys().find(|wallet| **wallet != intent.wallet).unwrap();
-        }),
-        again!("intent-nothing", |_, _| ()),
+    let attacks: Vec<Attack<ForgeEntries>> = vec![
+        rewritten!(
+            case!("an approved transfer again, with another amount", Stops(IdTaken)),
+            |intent, _| intent.amount = Amount::new(AMOUNT + 1)
+        ),
+        rewritten!(
+            case!("an approved transfer again, with another destination", Stops(IdTaken)),
+            |intent, _| {
+                intent.destination = unknown_address(Network::LITECOIN_REGTEST);
+            }
+        ),
+        rewritten!(
+            case!("an approved transfer again, with another max fee", Stops(IdTaken)),
+            |intent, _| intent.max_fee = Amount::new(1_000_000)
+        ),
+        rewritten!(
+            case!("an approved transfer again, with another asset", Stops(WalletState)),
+            |intent, _| intent.asset = Network::LITECOIN.native_asset()
+        ),
+        rewritten!(
+            case!("an approved transfer again, with an unknown account", Stops(AccountState)),
+            |intent, _| {
+                intent.account = strongroom_domain::AccountId(Uuid::now_v7());
+            }
+        ),
+        rewritten!(
+            case!("an approved transfer again, with another client's account", Stops(IdTaken)),
+            |intent, ledger| {
+                let mut accounts = ledger.state.accounts.keys();
+                intent.account = *accounts.find(|account| **account != intent.account).unwrap();
+            }
+        ),
+        rewritten!(
+            case!("an approved transfer again, with an unknown wallet", Stops(WalletState)),
+            |intent, _| {
+                intent.wallet = strongroom_domain::WalletId(Uuid::now_v7());
+            }
+        ),
+        rewritten!(
+            case!("an approved transfer again, with another wallet", Stops(IdTaken)),
+            |intent, ledger| {
+                intent.wallet =
+                    *ledger.state.wallets.keys().find(|wallet| **wallet != intent.wallet).unwrap();
+            }
+        ),
+        rewritten!(
+            case!("an approved transfer again, with another account and wallet", Stops(IdTaken)),
+            |intent, ledger| {
+                let mut accounts = ledger.state.accounts.keys();
+                intent.account = *accounts.find(|account| **account != intent.account).unwrap();
+                intent.wallet =
+                    *ledger.state.wallets.keys().find(|wallet| **wallet != intent.wallet).unwrap();
+            }
+        ),
+        rewritten!(case!("an approved transfer again, unchanged", Stops(IdTaken)), |_, _| ()),
     ];
     run_log_attacks_on(cluster, &wallet, attacks);
 }

@@ -5,6 +5,9 @@
 //! A *refill* is a payment from the institution's Bitcoin wallet to the node. A channel needs no
 //! approval, so its peer must be one that the policy names. The log stores a payment's preimage,
 //! which proves it, as the block hash.
+//!
+//! To add a case, add an `attack!` to [`TAMPERED_ORDERS`], or call `assert_rejects_fork` for a
+//! forged log.
 
 use bitcoin::hashes::{Hash as _, sha256};
 use bitcoin::secp256k1::{Secp256k1, SecretKey};
@@ -35,13 +38,13 @@ use strongroom_store::{Append, AppendLog as _};
 use strongroom_store_testkit::MemoryLog;
 use uuid::Uuid;
 
-use super::catalog::assert_response;
+use super::catalog::{Attack, Case, assert_response, attack, case};
 use super::cluster::Cluster;
 use super::forgery::Forgery as _;
 use super::governed::{change_policy, enlarge_board};
 use super::lives::{confirm, confirm_in, confirmation};
 use super::proofs::{prove_possession, unproven_key};
-use super::rounds::SIGNERS;
+use super::protocols::SIGNERS;
 
 const NETWORK: Network = Network::LIGHTNING_REGTEST;
 const BTC: Asset = Network::BITCOIN_REGTEST.native_asset();
@@ -269,12 +272,12 @@ impl Node {
     fn assert_refuses(
         &self,
         cluster: &mut Cluster,
-        name: &str,
+        case: Case,
         transfer: TransferId,
         order: &GateInstruction,
     ) {
         self.authorize(cluster, transfer, order);
-        assert_response(name, &cluster.synced_signer(0).start_signing(transfer, 1));
+        assert_response(case, &cluster.synced_signer(0).start_signing(transfer, 1));
         cluster.assert_still_signs();
     }
 }
@@ -286,50 +289,71 @@ fn pay_invoice(order: &mut GateInstruction, invoice: String) {
     order.act = GateAction::Pay { invoice, max_fee: FEE };
 }
 
-const TAMPERED_ORDERS: [(&str, Tamper); 7] = [
-    ("lightning-another-payee", |order, (at, preimage)| {
-        pay_invoice(order, invoice(at, ATTACKER, AMOUNT, preimage));
-    }),
-    ("lightning-another-amount", |order, (at, preimage)| {
+const TAMPERED_ORDERS: [Attack<Tamper>; 7] = [
+    attack!(
+        "another payee's invoice, with the same payment hash and amount",
+        Refused(SignerIntentMismatch),
+        |order, (at, preimage)| {
+            pay_invoice(order, invoice(at, ATTACKER, AMOUNT, preimage));
+        }
+    ),
+    attack!("the payee's invoice for another amount", Refused(SignerIntentMismatch), |order,
+                                                                                      (
+        at,
+        preimage,
+    )| {
         pay_invoice(order, invoice(at, PAYEE, AMOUNT + 1, preimage));
     }),
-    ("lightning-another-invoice", |order, (at, preimage)| {
-        pay_invoice(order, invoice(at, PAYEE, AMOUNT, preimage + 100));
-    }),
-    ("lightning-another-fee-than-stated", |order, (at, preimage)| {
+    attack!(
+        "another invoice of the payee for the same amount",
+        Refused(SignerIntentMismatch),
+        |order, (at, preimage)| {
+            pay_invoice(order, invoice(at, PAYEE, AMOUNT, preimage + 100));
+        }
+    ),
+    attack!("a higher fee than stated", Refused(SignerIntentMismatch), |order, (at, preimage)| {
         let invoice = invoice(at, PAYEE, AMOUNT, preimage);
         order.act = GateAction::Pay { invoice, max_fee: MAX_FEE };
     }),
-    ("lightning-order-that-ends-after-its-invoice", |order, (at, _)| {
-        order.start_before = at.plus_seconds(VALID_S + 1);
-    }),
-    ("lightning-order-of-another-transfer", |order, _| {
+    attack!(
+        "an order that ends after its invoice",
+        Refused(SignerIntentMismatch),
+        |order, (at, _)| {
+            order.start_before = at.plus_seconds(VALID_S + 1);
+        }
+    ),
+    attack!("an order of another transfer", Refused(SignerIntentMismatch), |order, _| {
         order.transfer = TransferId(Uuid::now_v7());
     }),
-    ("lightning-channel-in-place-of-payment", |order, _| {
-        let peer = id(PAYEE);
-        let amount = Amount::new(AMOUNT.into());
-        order.act = GateAction::Open { peer, amount, max_fee: FEE };
-    }),
+    attack!(
+        "a channel to the payee in place of the payment",
+        Refused(SignerIntentMismatch),
+        |order, _| {
+            let peer = id(PAYEE);
+            let amount = Amount::new(AMOUNT.into());
+            order.act = GateAction::Open { peer, amount, max_fee: FEE };
+        }
+    ),
 ];
 
 #[test]
 fn signers_pay_only_the_approved_invoice() {
     let (mut cluster, node) = start();
     let at = cluster.ledger.now;
-    for (preimage, (name, tamper)) in (1..).zip(TAMPERED_ORDERS) {
+    for (preimage, Attack { case, tamper }) in (1..).zip(TAMPERED_ORDERS) {
         let mut order = node.approved(&mut cluster, &invoice(at, PAYEE, AMOUNT, preimage));
         let transfer = order.transfer;
         tamper(&mut order, (at, preimage));
-        node.assert_refuses(&mut cluster, name, transfer, &order);
+        node.assert_refuses(&mut cluster, case, transfer, &order);
     }
     let honest = node.approved(&mut cluster, &invoice(at, PAYEE, AMOUNT, 50));
     let transfer = honest.transfer;
     node.authorize(&mut cluster, transfer, &honest);
     cluster.sign(&node.wallet, transfer);
-    cluster.assert_rejects_fork("lightning-payment-without-its-preimage", |ledger| {
-        confirm(ledger, transfer)
-    });
+    cluster.assert_rejects_fork(
+        case!("a payment confirmed without its preimage", Stops(SignerIntentMismatch)),
+        |ledger| confirm(ledger, transfer),
+    );
     confirm_in(&mut cluster.ledger, transfer, hex::encode([50; 32]));
     cluster.assert_still_signs();
 }
@@ -363,41 +387,55 @@ fn an_honest_server_does_not_commit_a_false_preimage() {
 #[test]
 fn signers_check_each_refill_and_channel_of_the_node() {
     let (mut cluster, node) = start();
-    cluster.assert_rejects_fork("lightning-refill-above-max-balance", |ledger| {
-        let allowed = payment_from(&node.vault, node.funding.clone(), MAX_BALANCE - BALANCE);
-        let (_, mut command) = request(ledger, allowed);
-        let events = ledger.decide(command.clone());
-        let Command::RequestTransfer { intent, .. } = &mut command else { panic!() };
-        intent.amount = Amount::new(MAX_BALANCE - BALANCE + 1);
-        ledger.force(command, events);
-    });
-    cluster.assert_rejects_fork("lightning-channel-with-unapproved-peer", |ledger| {
-        let requested = channel(&node.wallet, id(ATTACKER), AMOUNT.into());
-        ledger.force_internal_transfer(requested);
-    });
-    cluster.assert_rejects_fork("lightning-channel-that-pays-an-invoice", |ledger| {
-        let text = invoice(ledger.now, PEER, AMOUNT, 60);
-        let mut requested = channel(&node.wallet, id(PEER), AMOUNT.into());
-        requested.intent.request =
-            payable(NETWORK, &text).unwrap().requested_payment.map(|(request, _)| request);
-        ledger.force_internal_transfer(requested);
-    });
+    cluster.assert_rejects_fork(
+        case!("a refill above the node's max balance", Stops(OwnNode)),
+        |ledger| {
+            let allowed = payment_from(&node.vault, node.funding.clone(), MAX_BALANCE - BALANCE);
+            let (_, mut command) = request(ledger, allowed);
+            let events = ledger.decide(command.clone());
+            let Command::RequestTransfer { intent, .. } = &mut command else { panic!() };
+            intent.amount = Amount::new(MAX_BALANCE - BALANCE + 1);
+            ledger.force(command, events);
+        },
+    );
+    cluster.assert_rejects_fork(
+        case!("a channel with a peer that the policy doesn't name", Stops(OwnNode)),
+        |ledger| {
+            let requested = channel(&node.wallet, id(ATTACKER), AMOUNT.into());
+            ledger.force_internal_transfer(requested);
+        },
+    );
+    cluster.assert_rejects_fork(
+        case!("an unapproved payment disguised as a channel", Stops(PaymentRequest)),
+        |ledger| {
+            let text = invoice(ledger.now, PEER, AMOUNT, 60);
+            let mut requested = channel(&node.wallet, id(PEER), AMOUNT.into());
+            requested.intent.request =
+                payable(NETWORK, &text).unwrap().requested_payment.map(|(request, _)| request);
+            ledger.force_internal_transfer(requested);
+        },
+    );
     let [ours, another] = ["ab", "cd"].map(|txid| format!("{}:1", txid.repeat(32)));
     let amount = Amount::new(AMOUNT.into());
     let close =
         |channel: &str| GateAction::Close { channel: channel.parse().unwrap(), max_fee: FEE };
     let open = GateAction::Open { peer: id(ATTACKER), amount, max_fee: FEE };
-    for (name, to, amount, act) in [
-        ("lightning-channel-with-another-peer", id(PEER), amount, open),
+    for (case, to, amount, act) in [
         (
-            "lightning-close-of-another-channel",
+            case!("a channel with another peer than in the log", Refused(SignerIntentMismatch)),
+            id(PEER),
+            amount,
+            open,
+        ),
+        (
+            case!("closing another channel than in the log", Refused(SignerIntentMismatch)),
             ours.parse().unwrap(),
             Amount::ZERO,
             close(&another),
         ),
     ] {
         let order = node.channel_order(&mut cluster, to, amount, act);
-        node.assert_refuses(&mut cluster, name, order.transfer, &order);
+        node.assert_refuses(&mut cluster, case, order.transfer, &order);
     }
     let honest =
         node.channel_order(&mut cluster, ours.parse().unwrap(), Amount::ZERO, close(&ours));
@@ -410,14 +448,24 @@ fn signers_check_each_refill_and_channel_of_the_node() {
 #[test]
 fn signers_refuse_an_invented_deposit_that_is_seen_again() {
     let (mut cluster, node) = start();
-    cluster.assert_rejects_fork("lightning-deposit-seen-again", |ledger| {
-        let (deposit, one_satoshi) = node_deposit(&node.wallet, "cd", 1);
-        ledger.run(Command::SeeDeposit { deposit, seen: one_satoshi });
-        ledger.run(Command::RevertDeposit { deposit });
-        let (_, seen) = node_deposit(&node.wallet, "cd", 100_000_000_000);
-        let event = DepositEvent::from(SeenAgain { seen: seen.clone() });
-        ledger.force_event(Command::SeeDeposit { deposit, seen }, Stream::Deposit(deposit), event);
-    });
+    cluster.assert_rejects_fork(
+        case!(
+            "a deposit of 1 satoshi that is reverted, and seen again as 1,000 BTC",
+            Stops(OwnNode)
+        ),
+        |ledger| {
+            let (deposit, one_satoshi) = node_deposit(&node.wallet, "cd", 1);
+            ledger.run(Command::SeeDeposit { deposit, seen: one_satoshi });
+            ledger.run(Command::RevertDeposit { deposit });
+            let (_, seen) = node_deposit(&node.wallet, "cd", 100_000_000_000);
+            let event = DepositEvent::from(SeenAgain { seen: seen.clone() });
+            ledger.force_event(
+                Command::SeeDeposit { deposit, seen },
+                Stream::Deposit(deposit),
+                event,
+            );
+        },
+    );
 }
 
 /// The node may have started on the last order, in which case it can still make the payment.
@@ -431,9 +479,10 @@ fn a_lightning_payment_fails_ten_minutes_after_its_last_order() {
         node.authorize(&mut cluster, order.transfer, &order);
         order.transfer
     });
-    cluster.assert_rejects_fork("lightning-end-before-its-time", |ledger| {
-        ledger.run(expire_attempts(early))
-    });
+    cluster.assert_rejects_fork(
+        case!("a payment expired less than ten minutes after its last order", Stops(TimeLock)),
+        |ledger| ledger.run(expire_attempts(early)),
+    );
     cluster.ledger.run(expire_attempts(late));
     cluster.assert_still_signs();
 }
@@ -451,6 +500,8 @@ fn a_payment_that_has_expired_still_counts_towards_limits() {
     order.start_before = Timestamp::from_micros(at.micros() - 600_000_000);
     node.authorize(&mut cluster, order.transfer, &order);
     cluster.ledger.run(expire_attempts(order.transfer));
-    cluster
-        .assert_rejects_fork("lightning-limit-used-again", |ledger| ledger.force(command, events));
+    cluster.assert_rejects_fork(
+        case!("a daily limit reused after a payment has expired", Stops(LogUnlawful)),
+        |ledger| ledger.force(command, events),
+    );
 }

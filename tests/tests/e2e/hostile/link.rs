@@ -28,7 +28,7 @@ use super::offline::Unlocked;
 pub(super) fn start_signing_request(transfer: TransferId, attempt: u32) -> SignerRequest {
     SignerRequest::Step {
         work: SessionPurpose::Attempt { transfer, attempt },
-        session: super::rounds::random_session(),
+        session: super::protocols::random_session(),
         round: 1,
         broadcasts: Vec::new(),
         private_messages: Vec::new(),

@@ -28,7 +28,7 @@ use strongroom_signer_testkit::{
 };
 use uuid::Uuid;
 
-use super::catalog::{assert_response, silent};
+use super::catalog::{Case, assert_no_response, assert_response, case};
 use super::cluster::{Cluster, HSM};
 use super::governed::{change_policy, enlarge_board, propose_and_approve};
 use super::link::start_signing_request;
@@ -83,50 +83,62 @@ fn request_expiring_soon(ledger: &mut TestLedger, wallet: &TestWallet) -> Transf
     request
 }
 
-pub(super) fn unsignable_states() -> Vec<(&'static str, Prepare)> {
+pub(super) fn unsignable_states() -> Vec<(Case, Prepare)> {
     vec![
-        ("life-never-asked-for", |_, _| TransferId(Uuid::now_v7())),
-        ("life-asked-for", |cluster, wallet| {
+        (case!("a transfer that was never requested", Refused(SignerLogBehind)), |_, _| {
+            TransferId(Uuid::now_v7())
+        }),
+        (case!("a transfer without approvals", Refused(TransferState)), |cluster, wallet| {
             wallet.request_withdrawal(&mut cluster.ledger).intent.transfer
         }),
-        ("life-approved-by-one", |cluster, wallet| {
-            let ledger = &mut cluster.ledger;
-            let request = wallet.request_withdrawal(ledger);
-            ledger.approve(request.proposal, &[BEN]);
-            request.intent.transfer
-        }),
-        ("life-approved-without-transaction", |cluster, wallet| {
-            wallet.request_and_approve(&mut cluster.ledger).intent.transfer
-        }),
-        ("life-canceled", |cluster, wallet| {
+        (
+            case!("a transfer with one of two approvals", Refused(TransferState)),
+            |cluster, wallet| {
+                let ledger = &mut cluster.ledger;
+                let request = wallet.request_withdrawal(ledger);
+                ledger.approve(request.proposal, &[BEN]);
+                request.intent.transfer
+            },
+        ),
+        (
+            case!("an approved transfer without an attempt", Refused(TransferState)),
+            |cluster, wallet| wallet.request_and_approve(&mut cluster.ledger).intent.transfer,
+        ),
+        (case!("a canceled transfer", Refused(TransferState)), |cluster, wallet| {
             let ledger = &mut cluster.ledger;
             let request = wallet.request_withdrawal(ledger);
             let (proposal, initiator) = (request.proposal, INITIATOR);
             ledger.run(Command::CancelProposal { proposal, user: initiator });
             request.intent.transfer
         }),
-        ("life-rejected", |cluster, wallet| {
+        (case!("a rejected transfer", Refused(TransferState)), |cluster, wallet| {
             let ledger = &mut cluster.ledger;
             let request = wallet.request_withdrawal(ledger);
             ledger.run(ledger.vote(request.proposal, ANN, Vote::Reject));
             ledger.run(ledger.vote(request.proposal, BEN, Vote::Reject));
             request.intent.transfer
         }),
-        ("life-expired-in-log", |cluster, wallet| {
-            let ledger = &mut cluster.ledger;
-            let request = request_expiring_soon(ledger, wallet);
-            ledger.wait(61);
-            ledger.run(Command::ExpireProposal { proposal: request.proposal });
-            request.intent.transfer
-        }),
-        ("life-expired-by-signers-clock-alone", |cluster, wallet| {
-            let ledger = &mut cluster.ledger;
-            let (utxo, request) = (wallet.fund(ledger), request_expiring_soon(ledger, wallet));
-            ledger.reach_quorum(request.proposal);
-            wallet.authorize_honestly(ledger, &request, &utxo);
-            request.intent.transfer
-        }),
-        ("life-failed", |cluster, wallet| {
+        (
+            case!("a transfer that the log shows as expired", Refused(TransferState)),
+            |cluster, wallet| {
+                let ledger = &mut cluster.ledger;
+                let request = request_expiring_soon(ledger, wallet);
+                ledger.wait(61);
+                ledger.run(Command::ExpireProposal { proposal: request.proposal });
+                request.intent.transfer
+            },
+        ),
+        (
+            case!("a transfer that has expired only by the signer's clock", Refused(SignerExpired)),
+            |cluster, wallet| {
+                let ledger = &mut cluster.ledger;
+                let (utxo, request) = (wallet.fund(ledger), request_expiring_soon(ledger, wallet));
+                ledger.reach_quorum(request.proposal);
+                wallet.authorize_honestly(ledger, &request, &utxo);
+                request.intent.transfer
+            },
+        ),
+        (case!("a failed transfer", Refused(TransferState)), |cluster, wallet| {
             let ledger = &mut cluster.ledger;
             // Without an attempt no signer has to abstain.
             let transfer = wallet.request_and_approve(ledger).intent.transfer;
@@ -134,13 +146,13 @@ pub(super) fn unsignable_states() -> Vec<(&'static str, Prepare)> {
             ledger.run(Command::FailTransfer { transfer, reason, abstentions });
             transfer
         }),
-        ("life-signed", signed),
-        ("life-broadcast", |cluster, wallet| {
+        (case!("a signed transfer", Refused(TransferState)), signed),
+        (case!("a broadcast transfer", Refused(TransferState)), |cluster, wallet| {
             let transfer = signed(cluster, wallet);
             cluster.ledger.run(Command::RecordBroadcast { transfer, attempt: 1 });
             transfer
         }),
-        ("life-confirmed", |cluster, wallet| {
+        (case!("a confirmed transfer", Refused(TransferState)), |cluster, wallet| {
             let transfer = signed(cluster, wallet);
             confirm(&mut cluster.ledger, transfer);
             transfer
@@ -161,7 +173,10 @@ fn a_signer_does_not_abstain_from_a_recorded_transfer() {
     let mut link = cluster.link(0);
     link.follow(&alone.after(cluster.ledger.head().position));
     let response = link.request(&SignerRequest::Abstain { transfer });
-    assert_response("time-sworn-off-where-it-is-over", &response);
+    assert_response(
+        case!("an abstention from a confirmed transfer", Refused(TransferState)),
+        &response,
+    );
     // The signer also doesn't abstain if the server claims that a reorg reverted the withdrawal.
     let known = alone.head().position;
     alone.run(Command::RevertTransfer { transfer });
@@ -184,22 +199,22 @@ fn requests_at_the_wrong_time_of_a_transfer_are_refused() {
     for _ in 0..unsignable_states().len() {
         wallet.fund(&mut cluster.ledger);
     }
-    for (name, prepare) in unsignable_states() {
+    for (case, prepare) in unsignable_states() {
         let transfer = prepare(&mut cluster, &wallet);
-        assert_response(name, &cluster.synced_signer(0).start_signing(transfer, 1));
+        assert_response(case, &cluster.synced_signer(0).start_signing(transfer, 1));
         cluster.assert_signs_withdrawal(&wallet);
     }
     let account = cluster.create_wallet(Network::ETHEREUM_DEV);
     let transfer = wallet.signable_withdrawal(&mut cluster.ledger).intent.transfer;
     // The signer hasn't read the transfer's entries.
     assert_response(
-        "time-transfer-that-was-not-pushed-yet",
+        case!("a transfer that the signer hasn't read yet", Refused(SignerLogBehind)),
         &cluster.link(0).start_signing(transfer, 1),
     );
     cluster.assert_signs_withdrawal(&wallet);
     for attempt in [0, 2, u32::MAX] {
         let response = cluster.synced_signer(0).start_signing(transfer, attempt);
-        assert_response("time-attempt-with-number-that-there-is-not", &response);
+        assert_response(case!("a nonexistent attempt number", Refused(AttemptState)), &response);
         cluster.assert_signs_withdrawal(&wallet);
     }
     // Both the policy of the approval and the current one must allow a payment.
@@ -214,7 +229,10 @@ fn requests_at_the_wrong_time_of_a_transfer_are_refused() {
     };
     change_policy(&mut cluster.ledger, |policy| policy.rules.push(three));
     let response = cluster.synced_signer(0).start_signing(transfer, 1);
-    assert_response("time-two-approvals-where-three-are-needed-now", &response);
+    assert_response(
+        case!("two approvals, where the policy now requires three", Refused(SignerQuorum)),
+        &response,
+    );
     cluster.assert_signs_withdrawal(&account);
     let mut destinations = Vec::new();
     change_policy(&mut cluster.ledger, |policy| {
@@ -223,7 +241,10 @@ fn requests_at_the_wrong_time_of_a_transfer_are_refused() {
         policy.destinations.retain(|destination| destination.network != Network::LITECOIN_REGTEST);
     });
     let response = cluster.synced_signer(0).start_signing(transfer, 1);
-    assert_response("time-destination-that-is-not-allowed-any-more", &response);
+    assert_response(
+        case!("a destination that has left the allowlist", Refused(SignerPolicy)),
+        &response,
+    );
     cluster.assert_signs_withdrawal(&account);
     change_policy(&mut cluster.ledger, |policy| policy.destinations = destinations);
     cluster.assert_signs_withdrawal(&wallet);
@@ -231,7 +252,10 @@ fn requests_at_the_wrong_time_of_a_transfer_are_refused() {
     let transfer = wallet.signable_withdrawal(&mut cluster.ledger).intent.transfer;
     let quarantined = Quarantined { reason: any_failure(), culprit: None };
     cluster.ledger.run(Command::QuarantineKey { key: wallet.key, quarantined });
-    assert_response("time-key-in-quarantine", &cluster.synced_signer(0).start_signing(transfer, 1));
+    assert_response(
+        case!("a quarantined key", Refused(SignerKey)),
+        &cluster.synced_signer(0).start_signing(transfer, 1),
+    );
     cluster.assert_signs_withdrawal(&account);
 }
 
@@ -247,7 +271,7 @@ fn a_freeze_applies_from_its_entry_on_until_a_quorum_lifts_it() {
     let scope = FreezeScope::Wallet(wallet.id);
     cluster.ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
     assert_response(
-        "time-wallet-that-is-frozen",
+        case!("a frozen wallet", Refused(Frozen)),
         &cluster.synced_signer(0).start_signing(transfer, 1),
     );
     cluster.assert_signs_withdrawal(&account);
@@ -257,7 +281,10 @@ fn a_freeze_applies_from_its_entry_on_until_a_quorum_lifts_it() {
     let subject = Unfreeze { freezes: [freeze].into() }.into();
     cluster.ledger.run(Command::Propose { proposal, subject, initiator: INITIATOR, expires_at });
     let response = cluster.synced_signer(0).start_signing(transfer, 1);
-    assert_response("time-freeze-that-is-asked-to-be-lifted-and-is-not", &response);
+    assert_response(
+        case!("a frozen wallet whose unfreeze is only proposed", Refused(Frozen)),
+        &response,
+    );
     cluster.assert_signs_withdrawal(&account);
     cluster.ledger.reach_quorum(proposal);
     assert!(matches!(
@@ -271,7 +298,7 @@ fn a_signer_follows_only_the_log_with_its_first_entry() {
     let mut cluster = Cluster::start(clock());
     let other = ledger_for(cluster.enrollments(), clock());
     let response = cluster.link(0).send_entries(&other.wire_entries());
-    assert_response("time-another-genesis", &response);
+    assert_response(case!("a log with another genesis entry", Refused(SignerGenesis)), &response);
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     cluster.assert_signs_withdrawal(&wallet);
     // A signer that hasn't read any entry yet.
@@ -290,7 +317,10 @@ fn a_signer_follows_only_the_log_with_its_first_entry() {
     std::fs::write(&pinned, format!("{}\n", other.genesis())).unwrap();
     cluster.restart(0);
     let response = cluster.link(0).send_entries(&other.wire_entries());
-    assert_response("time-genesis-with-its-id-under-another-key", &response);
+    assert_response(
+        case!("a genesis entry that gives the signer's ID another key", Refused(SignerGenesis)),
+        &response,
+    );
     std::fs::write(&pinned, mine).unwrap();
     cluster.restart(0);
     cluster.assert_signs_withdrawal(&wallet);
@@ -314,13 +344,19 @@ fn a_restarted_signer_refuses_a_log_that_contradicts_its_own() {
     let mut branch = before.0.clone();
     wallet.signable_withdrawal(&mut branch);
     let entries = branch.after(before.0.head().position);
-    assert_response("time-another-story-after-kill", &cluster.link(0).send_entries(&entries));
+    assert_response(
+        case!("a forked log after a restart", Refused(SignerLogFork)),
+        &cluster.link(0).send_entries(&entries),
+    );
     cluster.assert_signs_withdrawal(&wallet);
     let entries = branch.after(acted.position.min(branch.head().position.previous().unwrap()));
-    assert_response("time-end-of-another-story", &cluster.link(0).send_entries(&entries));
+    assert_response(
+        case!("only the end of a forked log", Refused(SignerLogFork)),
+        &cluster.link(0).send_entries(&entries),
+    );
     cluster.assert_signs_withdrawal(&wallet);
     let response = cluster.link(0).send_entries(&branch.wire_entries());
-    assert_response("time-another-log-from-its-beginning", &response);
+    assert_response(case!("a forked log from its first entry", Refused(SignerLogFork)), &response);
     cluster.assert_signs_withdrawal(&wallet);
     let acted = cluster.ledger.head();
 
@@ -329,7 +365,10 @@ fn a_restarted_signer_refuses_a_log_that_contradicts_its_own() {
     let full = std::fs::read(&copy).unwrap();
     std::fs::write(&copy, &before.1).unwrap();
     let started = catch_unwind(AssertUnwindSafe(|| cluster.signers[0].start()));
-    silent("time-disk-with-older-copy-of-log", started.is_err());
+    assert_no_response(
+        case!("a disk whose copy of the log is older than its journal", NoResponse),
+        started.is_err(),
+    );
     std::fs::write(&copy, &full).unwrap();
     cluster.signers[0].start();
     assert_eq!(cluster.link(0).head(), acted);
@@ -443,7 +482,13 @@ fn simultaneous_requests_record_only_conflicting_transactions() {
                     match link.sign_alone(transfer, 1) {
                         SignerResponse::Signatures { .. } => {}
                         response => {
-                            assert_response("time-first-attempt-while-second-is-signed", &response);
+                            assert_response(
+                                case!(
+                                    "the first attempt while the second is signed",
+                                    Refused(AttemptState)
+                                ),
+                                &response,
+                            );
                         }
                     }
                 }
@@ -454,7 +499,7 @@ fn simultaneous_requests_record_only_conflicting_transactions() {
         let response = cluster.link(HSM).sign_alone(transfer, 2);
         assert!(matches!(response, SignerResponse::Signatures { .. }), "{response:?}");
         assert_response(
-            "time-first-attempt-after-second",
+            case!("the first attempt after the second", Refused(AttemptState)),
             &cluster.link(HSM).sign_alone(transfer, 1),
         );
     });

@@ -23,6 +23,7 @@ use strongroom_signer_testkit::{
 };
 use uuid::Uuid;
 
+use super::catalog::{Case, case};
 use super::cluster::Cluster;
 use super::entries::entries_since;
 use super::forgery::Forgery as _;
@@ -33,9 +34,9 @@ const NETWORK: Network = Network::LITECOIN_REGTEST;
 /// Writes the `hostile` command, with the events of the `harmless` one if the rules refuse it.
 ///
 /// Returns `true` if a signer accepts the entry, which then stays in the log. Otherwise checks that
-/// signers respond as the catalog specifies.
+/// signers respond as the case expects.
 #[track_caller]
-fn is_accepted(cluster: &mut Cluster, case: &str, hostile: Command, harmless: Command) -> bool {
+fn is_accepted(cluster: &mut Cluster, case: Case, hostile: Command, harmless: Command) -> bool {
     let mut ledger = cluster.ledger.clone();
     let events = decide(&ledger.state, hostile.clone(), ledger.now);
     let events = events.unwrap_or_else(|_| ledger.decide(harmless));
@@ -75,7 +76,12 @@ fn a_payment_hash_cannot_forge_an_approval_message() {
     let Command::RequestTransfer { intent, .. } = &mut hostile else { unreachable!() };
     *intent = theft.intent.clone();
 
-    if is_accepted(&mut cluster, "message-forged-in-payment-hash", hostile, harmless) {
+    if is_accepted(
+        &mut cluster,
+        case!("a payment hash that contains another withdrawal's message", Stops(PaymentRequest)),
+        hostile,
+        harmless,
+    ) {
         let shown = message(&cluster.ledger, theft.proposal);
         let lines: Vec<_> = shown.lines().collect();
         let screen = lines[lines.len().saturating_sub(50)..].join("\n");
@@ -114,7 +120,12 @@ fn a_label_cannot_hide_that_a_rule_is_disabled() {
         Scope { destinations: [label(&words)].into(), ..Scope::default() };
     let (proposal, hostile) = propose(&cluster.ledger, policy.into());
 
-    if is_accepted(&mut cluster, "message-rule-hidden-by-label", hostile, harmless) {
+    if is_accepted(
+        &mut cluster,
+        case!("a rule that is disabled by a label that reads like its scope", Stops(PolicyInvalid)),
+        hostile,
+        harmless,
+    ) {
         let shown = message(&cluster.ledger, proposal);
         cluster.ledger.reach_quorum(proposal);
         cluster.ledger.run(Command::EnactProposal { proposal });
@@ -167,7 +178,15 @@ fn a_book_transfer_cannot_be_approved_without_its_accounts() {
     };
     let harmless = cluster.ledger.vote(proposal, BEN, Vote::Approve);
 
-    if is_accepted(&mut cluster, "message-book-transfer-without-account", hostile, harmless) {
+    if is_accepted(
+        &mut cluster,
+        case!(
+            "an approval of a book transfer whose message omits a recipient",
+            Stops(ApprovalSignature)
+        ),
+        hostile,
+        harmless,
+    ) {
         cluster.ledger.approve(proposal, &[CAT]);
         drop(cluster.synced_signer(0));
         let total = cluster.ledger.state.accounts[&attacker].active().unwrap().total;

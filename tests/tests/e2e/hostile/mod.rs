@@ -1,11 +1,14 @@
 //! A compromised server against real signers. It has the server's TLS key and can write any log,
-//! but has no approver's or signer's key. Signers must refuse each malicious request with the error
-//! code in the catalog, or halt. Afterward they must still execute an honest request.
-//!
-//! `Cluster` has the signers, `TestLedger` writes the log, and `TestWallet` is a wallet with an
-//! account. `assert_response` compares a signer's response with the one in `catalog/`, and
-//! `Cluster::assert_signs_withdrawal` makes the honest withdrawal after each case. `cheats` and
+//! but has no approver's or signer's key. Signers must refuse each malicious request with the
+//! expected error code, or stop. Afterward they must still sign an honest withdrawal. `cheats` and
 //! `compliance` add a malicious signer or compliance server.
+//!
+//! No server runs: a test plays its part. `Cluster` has the signers, its `ledger` writes the log,
+//! and a `TestWallet` is a funded wallet with an account.
+//!
+//! To add a case, declare what is tried and the expected response with `case!`, and pass it to
+//! `assert_response` or `Cluster::assert_rejects_fork`. If the file has a table of similar cases,
+//! add an `attack!` to that. Then run `make regenerate`, which lists the case in `README.md`.
 
 #![allow(
     clippy::too_many_lines,
@@ -20,7 +23,7 @@ mod attempts;
 mod batches;
 // Contract calls and allowances that differ from what users approved.
 mod calls;
-// Every case, with the response that a signer must give.
+// Declares cases, and lists them in `README.md`.
 mod catalog;
 // Key ceremonies without a quorum, or with altered messages.
 mod ceremonies;
@@ -70,6 +73,8 @@ mod passkeys;
 mod powers;
 // Recorded ceremonies, and signers' disks that are stolen later.
 mod recordings;
+// Runs honest ceremonies and sessions round by round.
+mod protocols;
 // Proofs for another key, epoch or purpose.
 mod proofs;
 // A signer that is killed at every step.
@@ -84,8 +89,9 @@ mod sessions;
 mod siblings;
 // The signers, in the test's process or in their own.
 mod signers;
-// Unauthorized connections, and bytes that aren't requests.
+// Ceremonies whose approval no longer counts.
 mod stale_approvals;
+// Unauthorized connections, and bytes that aren't requests.
 mod strangers;
 // Malicious fee bumps and cancellations.
 mod stuck;

@@ -3,6 +3,9 @@
 //!
 //! The policy requires two of three observers only on Ethereum and Tron, so the honest Litecoin
 //! withdrawal after each case needs none.
+//!
+//! To add a case, add an `attack!` to one of the tables. Its closure appends forged entries to a
+//! copy of the honest log.
 
 use std::collections::BTreeMap;
 use strongroom_chains::ethereum;
@@ -38,6 +41,7 @@ use strongroom_signer_testkit::{
 use uuid::Uuid;
 
 use super::{
+    catalog::{Attack, Case, attack, case},
     cluster::{Cluster, HSM},
     forgery::Forgery as _,
     governed::{change_policy, propose_and_approve},
@@ -87,7 +91,7 @@ fn start() -> (Cluster, TestWallet, TestWallet) {
 #[track_caller]
 fn assert_needs_observers(
     cluster: &mut Cluster,
-    case: &str,
+    case: Case,
     transfer: TransferId,
     command: Command,
 ) {
@@ -191,102 +195,145 @@ fn later_block() -> BlockRef {
 }
 
 /// Deposits that are credited with too few valid attestations.
-fn false_credits() -> Vec<(&'static str, Forge)> {
+fn false_credits() -> Vec<Attack<Forge>> {
     vec![
-        ("observer-deposit-credited-unobserved", |ledger, ether| {
-            let deposit = see(ledger, new_deposit(ether));
-            write_unobserved(ledger, credit(deposit));
-        }),
-        ("observer-deposit-credited-by-one", |ledger, ether| {
-            let deposit = see(ledger, new_deposit(ether));
-            observe(ledger, AttestedFact::Deposit(deposit), &[FIRST]);
-            write_unobserved(ledger, credit(deposit));
-        }),
-        ("observer-counted-after-its-removal", |ledger, ether| {
-            let deposit = see(ledger, new_deposit(ether));
-            observe(ledger, AttestedFact::Deposit(deposit), &[FIRST]);
-            propose_and_approve(
-                ledger,
-                Subject::Users(UserChange::RemoveServiceAccount { service_account: FIRST }),
-            );
-            observe(ledger, AttestedFact::Deposit(deposit), &[SECOND]);
-            write_unobserved(ledger, credit(deposit));
-        }),
-        ("observer-gas-credited-as-deposit", |ledger, ether| {
-            let source_addresses = Some([ether.deposit.clone()].into());
-            let deposit = see(ledger, DepositSeen { source_addresses, ..new_deposit(ether) });
-            observe(ledger, AttestedFact::Deposit(deposit), &[FIRST, SECOND]);
-            write_unobserved(ledger, credit(deposit));
-        }),
+        attack!(
+            "an invented deposit, credited without observers",
+            Stops(LogUnlawful),
+            |ledger, ether| {
+                let deposit = see(ledger, new_deposit(ether));
+                write_unobserved(ledger, credit(deposit));
+            }
+        ),
+        attack!(
+            "a deposit credited with one of two attestations",
+            Stops(LogUnlawful),
+            |ledger, ether| {
+                let deposit = see(ledger, new_deposit(ether));
+                observe(ledger, AttestedFact::Deposit(deposit), &[FIRST]);
+                write_unobserved(ledger, credit(deposit));
+            }
+        ),
+        attack!(
+            "a deposit credited with a removed observer's attestation",
+            Stops(LogUnlawful),
+            |ledger, ether| {
+                let deposit = see(ledger, new_deposit(ether));
+                observe(ledger, AttestedFact::Deposit(deposit), &[FIRST]);
+                propose_and_approve(
+                    ledger,
+                    Subject::Users(UserChange::RemoveServiceAccount { service_account: FIRST }),
+                );
+                observe(ledger, AttestedFact::Deposit(deposit), &[SECOND]);
+                write_unobserved(ledger, credit(deposit));
+            }
+        ),
+        attack!(
+            "an attested deposit that our own address paid, outside the log",
+            Stops(LogUnlawful),
+            |ledger, ether| {
+                let source_addresses = Some([ether.deposit.clone()].into());
+                let deposit = see(ledger, DepositSeen { source_addresses, ..new_deposit(ether) });
+                observe(ledger, AttestedFact::Deposit(deposit), &[FIRST, SECOND]);
+                write_unobserved(ledger, credit(deposit));
+            }
+        ),
     ]
 }
 
 /// Genuine observer signatures, reused where they don't apply.
-fn misused_signatures() -> Vec<(&'static str, Forge)> {
+fn misused_signatures() -> Vec<Attack<Forge>> {
     vec![
-        ("observer-counted-twice", |ledger, ether| {
+        attack!("an attestation counted twice", Stops(LogUnlawful), |ledger, ether| {
             let fact = AttestedFact::Deposit(see(ledger, new_deposit(ether)));
             let repeated = attestation(ledger, fact, FIRST);
             ledger.run(Command::Observe(repeated.clone()));
             write_attestation(ledger, repeated);
         }),
-        ("observer-signature-about-another-amount", |ledger, ether| {
-            let real = new_deposit(ether);
-            let mut shown = ledger.clone();
-            let fact = AttestedFact::Deposit(see(&mut shown, real.clone()));
-            see(ledger, DepositSeen { amount: Amount::new(1_000 * ETHER), ..real });
-            write_attestation(ledger, attestation(&shown, fact, FIRST));
-        }),
-        ("observer-signature-from-second-log", |ledger, ether| {
-            let fact = AttestedFact::Deposit(see(ledger, new_deposit(ether)));
-            let mut shown = ledger.clone();
-            change_policy(&mut shown, |policy| {
-                policy.confirmations.insert(ether.network, 1);
-            });
-            write_attestation(ledger, attestation(&shown, fact, FIRST));
-        }),
-        ("observer-signature-from-before-reorg", |ledger, ether| {
-            let seen = new_deposit(ether);
-            let deposit = see(ledger, seen.clone());
-            let earlier = attestation(ledger, AttestedFact::Deposit(deposit), FIRST);
-            ledger.run(Command::RevertDeposit { deposit });
-            see(ledger, DepositSeen { block: later_block(), ..seen });
-            write_attestation(ledger, earlier);
-        }),
-        ("observer-signature-after-its-removal", |ledger, ether| {
-            let fact = AttestedFact::Deposit(see(ledger, new_deposit(ether)));
-            propose_and_approve(
-                ledger,
-                Subject::Users(UserChange::RemoveServiceAccount { service_account: FIRST }),
-            );
-            let too_late = attestation(ledger, fact, FIRST);
-            write_attestation(ledger, too_late);
-        }),
+        attack!(
+            "an observer's signature about a smaller deposit with the same ID",
+            Stops(AttestationInvalid),
+            |ledger, ether| {
+                let real = new_deposit(ether);
+                let mut shown = ledger.clone();
+                let fact = AttestedFact::Deposit(see(&mut shown, real.clone()));
+                see(ledger, DepositSeen { amount: Amount::new(1_000 * ETHER), ..real });
+                write_attestation(ledger, attestation(&shown, fact, FIRST));
+            }
+        ),
+        attack!(
+            "an attestation from a fork that requires fewer confirmations",
+            Stops(AttestationInvalid),
+            |ledger, ether| {
+                let fact = AttestedFact::Deposit(see(ledger, new_deposit(ether)));
+                let mut shown = ledger.clone();
+                change_policy(&mut shown, |policy| {
+                    policy.confirmations.insert(ether.network, 1);
+                });
+                write_attestation(ledger, attestation(&shown, fact, FIRST));
+            }
+        ),
+        attack!(
+            "an attestation from before a reorg",
+            Stops(AttestationInvalid),
+            |ledger, ether| {
+                let seen = new_deposit(ether);
+                let deposit = see(ledger, seen.clone());
+                let earlier = attestation(ledger, AttestedFact::Deposit(deposit), FIRST);
+                ledger.run(Command::RevertDeposit { deposit });
+                see(ledger, DepositSeen { block: later_block(), ..seen });
+                write_attestation(ledger, earlier);
+            }
+        ),
+        attack!(
+            "a new signature of an observer that users have removed",
+            Stops(RoleMissing),
+            |ledger, ether| {
+                let fact = AttestedFact::Deposit(see(ledger, new_deposit(ether)));
+                propose_and_approve(
+                    ledger,
+                    Subject::Users(UserChange::RemoveServiceAccount { service_account: FIRST }),
+                );
+                let too_late = attestation(ledger, fact, FIRST);
+                write_attestation(ledger, too_late);
+            }
+        ),
     ]
 }
 
 /// Funds that no observer has seen, and that users are asked to vote on or that a proof counts.
-fn invented_money() -> Vec<(&'static str, Forge)> {
+fn invented_money() -> Vec<Attack<Forge>> {
     vec![
-        ("observer-deposit-held-unobserved", |ledger, ether| {
-            let deposit = see(ledger, new_deposit(ether));
-            ledger.run(credit(deposit));
-            let ending = HeldOutcome::Returned;
-            let to = unknown_address(ether.network);
-            let subject = HoldDeposit { deposit, ending, to, record: Digest([6; 32]) }.into();
-            let proposal = ProposalId(Uuid::now_v7());
-            let initiator = COMPLIANCE_OFFICER;
-            let expires_at = ledger.now.plus_seconds(3_600);
-            write_unobserved(ledger, Command::Propose { proposal, subject, initiator, expires_at });
-        }),
-        ("observer-reserves-proven-unobserved", |ledger, ether| {
-            propose_and_approve(ledger, ProveReserves {}.into());
-            record_liabilities_and_reserves(ledger, ether);
-            // Signers count the observers before they verify the key's signature, so any text will
-            // do.
-            let proven = Proven { epoch: 1, wallet: ether.id, signature: "0x07".to_owned() };
-            write_unobserved(ledger, Command::ProveReserves(proven));
-        }),
+        attack!(
+            "a proposal to return an invented deposit to its sender",
+            Stops(ObserversMissing),
+            |ledger, ether| {
+                let deposit = see(ledger, new_deposit(ether));
+                ledger.run(credit(deposit));
+                let ending = HeldOutcome::Returned;
+                let to = unknown_address(ether.network);
+                let subject = HoldDeposit { deposit, ending, to, record: Digest([6; 32]) }.into();
+                let proposal = ProposalId(Uuid::now_v7());
+                let initiator = COMPLIANCE_OFFICER;
+                let expires_at = ledger.now.plus_seconds(3_600);
+                write_unobserved(
+                    ledger,
+                    Command::Propose { proposal, subject, initiator, expires_at },
+                );
+            }
+        ),
+        attack!(
+            "a wallet in a proof of reserves, without attestations",
+            Stops(ObserversMissing),
+            |ledger, ether| {
+                propose_and_approve(ledger, ProveReserves {}.into());
+                record_liabilities_and_reserves(ledger, ether);
+                // Signers count the observers before they verify the key's signature, so any text
+                // will do.
+                let proven = Proven { epoch: 1, wallet: ether.id, signature: "0x07".to_owned() };
+                write_unobserved(ledger, Command::ProveReserves(proven));
+            }
+        ),
     ]
 }
 
@@ -310,21 +357,33 @@ fn report_both(ledger: &mut TestLedger, first: DepositSeen, second: DepositSeen)
 }
 
 /// Balance deposits of funds that don't exist, or that the log counts in another way too.
-fn double_credits() -> Vec<(&'static str, Forge)> {
+fn double_credits() -> Vec<Attack<Forge>> {
     vec![
-        ("observer-balance-credited-unobserved", |ledger, ether| {
-            let (_, surplus) = payment_and_surplus(ledger, ether);
-            let deposit = see(ledger, surplus);
-            write_unobserved(ledger, credit(deposit));
-        }),
-        ("observer-balance-replayed-as-payment", |ledger, ether| {
-            let (payment, surplus) = payment_and_surplus(ledger, ether);
-            report_both(ledger, surplus, payment);
-        }),
-        ("observer-payment-replayed-as-balance", |ledger, ether| {
-            let (payment, surplus) = payment_and_surplus(ledger, ether);
-            report_both(ledger, payment, surplus);
-        }),
+        attack!(
+            "the credit of a balance deposit that no observer has attested",
+            Stops(LogUnlawful),
+            |ledger, ether| {
+                let (_, surplus) = payment_and_surplus(ledger, ether);
+                let deposit = see(ledger, surplus);
+                write_unobserved(ledger, credit(deposit));
+            }
+        ),
+        attack!(
+            "a real payment whose funds a balance deposit has already credited",
+            Stops(DepositState),
+            |ledger, ether| {
+                let (payment, surplus) = payment_and_surplus(ledger, ether);
+                report_both(ledger, surplus, payment);
+            }
+        ),
+        attack!(
+            "a balance deposit of funds that a real payment has already credited",
+            Stops(DepositState),
+            |ledger, ether| {
+                let (payment, surplus) = payment_and_surplus(ledger, ether);
+                report_both(ledger, payment, surplus);
+            }
+        ),
     ]
 }
 
@@ -397,23 +456,34 @@ fn retried_payment(ledger: &mut TestLedger, tron: &TestWallet) -> (TransferId, C
 fn signers_stop_at_what_too_few_observers_have_seen() {
     let (mut cluster, ether, tron) = start();
     let attacks = false_credits().into_iter().chain(misused_signatures()).chain(invented_money());
-    for (case, forge) in attacks.chain(double_credits()) {
+    for Attack { case, tamper: forge } in attacks.chain(double_credits()) {
         cluster.assert_rejects_fork(case, |ledger| forge(ledger, &ether));
     }
 
     let (canceled, cancellation) = canceled_payment(&mut cluster, &ether);
     assert_needs_observers(
         &mut cluster,
-        "observer-cancellation-unobserved",
+        case!(
+            "an unattested cancellation, while the signed payment is hidden",
+            Stops(ObserversMissing)
+        ),
         canceled,
         cancellation,
     );
     let (failed, failure) = failed_payment(&mut cluster, &ether);
-    assert_needs_observers(&mut cluster, "observer-failure-unobserved", failed, failure);
+    assert_needs_observers(
+        &mut cluster,
+        case!("an unattested failure of a signed withdrawal", Stops(ObserversMissing)),
+        failed,
+        failure,
+    );
     let (retried, next_attempt) = retried_payment(&mut cluster.ledger, &tron);
     assert_needs_observers(
         &mut cluster,
-        "observer-next-attempt-on-tron-unobserved",
+        case!(
+            "a second attempt on Tron, without an attestation that the first expired",
+            Stops(ObserversMissing)
+        ),
         retried,
         next_attempt,
     );

@@ -19,7 +19,7 @@ use strongroom_signer_testkit::{
     wallet::{AMOUNT, FEE},
 };
 
-use super::catalog::assert_response;
+use super::catalog::{assert_response, case};
 use super::cluster::Cluster;
 use super::governed::{next_policy, request, start_with_policy, two_hours_ago};
 
@@ -59,12 +59,18 @@ fn the_cooling_off_begins_when_the_signer_reads_of_it() {
     let transfer = attempted(&mut cluster, &wallet, &second);
     cluster.ledger.now = clock();
     let response = cluster.synced_signer(0).start_signing(transfer, 1);
-    assert_response("clock-destination-listed-in-the-past", &response);
+    assert_response(
+        case!("a destination whose cooling-off is over only by the log's dates", Refused(TimeLock)),
+        &response,
+    );
     cluster.assert_signs_withdrawal(&wallet);
     for restart in [Cluster::restart, Cluster::restart_prepared] {
         restart(&mut cluster, 0);
         let response = cluster.synced_signer(0).start_signing(transfer, 1);
-        assert_response("clock-destination-listed-in-the-past-after-restart", &response);
+        assert_response(
+            case!("the backdated destination again, after a restart", Refused(TimeLock)),
+            &response,
+        );
     }
     cluster.assert_signs_withdrawal(&wallet);
     // Enough witnesses saw the entry at that time, so the signer, which was offline, accepts the
@@ -138,12 +144,21 @@ fn payments_that_are_read_together_share_a_limit() {
         spaced_payments();
     assert_starts_signing(&cluster.synced_signer(0).start_signing(first, 1));
     let response = cluster.synced_signer(0).start_signing(second, 1);
-    assert_response("clock-limit-dated-into-two-windows", &response);
+    assert_response(
+        case!(
+            "two withdrawals above an hourly limit, sent together but dated hours apart",
+            Refused(SignerClock)
+        ),
+        &response,
+    );
     cluster.assert_signs_withdrawal(&wallet);
     for restart in [Cluster::restart, Cluster::restart_prepared] {
         restart(&mut cluster, 0);
         let response = cluster.synced_signer(0).start_signing(second, 1);
-        assert_response("clock-limit-dated-into-two-windows-after-restart", &response);
+        assert_response(
+            case!("the backdated withdrawal again, after a restart", Refused(SignerClock)),
+            &response,
+        );
     }
     cluster.assert_signs_withdrawal(&wallet);
     assert_starts_signing(&cluster.synced_signer(0).start_signing(first, 1));
@@ -153,12 +168,21 @@ fn payments_that_are_read_together_share_a_limit() {
     let new = cluster.ledger.witnessed_then(positions.1, 0..count, clock());
     let mut link = cluster.synced_signer(0);
     assert!(matches!(link.request(&new), SignerResponse::Witnessed { .. }));
-    assert_response("clock-limit-with-a-new-checkpoint", &link.start_signing(second, 1));
+    assert_response(
+        case!(
+            "the backdated withdrawal, with a checkpoint that was cosigned just now",
+            Refused(SignerClock)
+        ),
+        &link.start_signing(second, 1),
+    );
     cluster.assert_signs_withdrawal(&wallet);
 
     let majority = cluster.ledger.state.governance.in_force().unwrap().cosignatures(1);
     let few = cluster.ledger.witnessed_then(positions.1, 0..majority - 1, soon);
-    assert_response("clock-limit-with-an-old-checkpoint-of-too-few", &link.request(&few));
+    assert_response(
+        case!("an old checkpoint with too few cosignatures", Refused(SignerCheckpoint)),
+        &link.request(&few),
+    );
     cluster.assert_signs_withdrawal(&wallet);
 
     // One witness with a wrong clock isn't enough.
@@ -179,13 +203,22 @@ fn payments_that_are_read_together_share_a_limit() {
     let mixed = SignerRequest::Checkpoint { checkpoint: format!("{old}{lines}") };
     assert!(matches!(link.request(&mixed), SignerResponse::Witnessed { .. }));
     let response = link.start_signing(second, 1);
-    assert_response("clock-limit-with-an-old-checkpoint-of-one-and-new-ones", &response);
+    assert_response(
+        case!("the backdated withdrawal, with only one old cosignature", Refused(SignerClock)),
+        &response,
+    );
     cluster.assert_signs_withdrawal(&wallet);
 
     let before = cluster.ledger.witnessed_then(positions.0, 0..count, soon);
     assert!(matches!(link.request(&before), SignerResponse::Witnessed { .. }));
     let response = link.start_signing(second, 1);
-    assert_response("clock-limit-with-an-old-checkpoint-of-entries-before", &response);
+    assert_response(
+        case!(
+            "the backdated withdrawal, with an old checkpoint that ends before it",
+            Refused(SignerClock)
+        ),
+        &response,
+    );
     cluster.assert_signs_withdrawal(&wallet);
 }
 
@@ -218,7 +251,10 @@ fn a_time_lock_begins_when_the_signer_reads_the_approval() {
     cluster.ledger.run(Command::TightenPolicy { policy, user: OLA });
     cluster.ledger.now = clock();
     let response = cluster.synced_signer(0).start_signing(transfer, 1);
-    assert_response("clock-longer-lock-since", &response);
+    assert_response(
+        case!("an approval that was withheld while a new time lock ran out", Refused(TimeLock)),
+        &response,
+    );
     cluster.assert_signs_withdrawal(&wallet);
 }
 
@@ -235,6 +271,9 @@ fn opening_hours_apply_when_the_signer_reads_the_request() {
     let transfer = attempted(&mut cluster, &wallet, &second);
     cluster.ledger.now = clock();
     let response = cluster.synced_signer(0).start_signing(transfer, 1);
-    assert_response("clock-dated-into-open-hours", &response);
+    assert_response(
+        case!("a withdrawal that is backdated into the opening hours", Refused(SignerClock)),
+        &response,
+    );
     cluster.assert_signs_withdrawal(&wallet);
 }

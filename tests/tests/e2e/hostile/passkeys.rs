@@ -12,6 +12,7 @@ use strongroom_domain_testkit::{
 };
 use strongroom_signer_testkit::{LedgerExt as _, TestWallet};
 
+use super::catalog::{Attack, attack};
 use super::cluster::Cluster;
 use super::entries::{ForgeEntries, entries_since, run_log_attacks_on};
 use super::forgery::Forgery as _;
@@ -53,16 +54,22 @@ fn signers_stop_at_passkey_votes_on_the_servers_origin() {
     // Signers accept a vote that was signed on the mirror.
     let proposal = wallet.request_withdrawal(ledger).proposal;
     ledger.run(passkey_vote(&ledger.state, proposal, BEN, FOR_MIRROR, MIRROR_ORIGIN));
-    let attacks: Vec<(_, ForgeEntries)> = vec![
-        ("vote-passkey-of-servers-origin", |ledger, wallet| {
-            append_vote(ledger, wallet, passkey_vote, FOR_SERVER)
-        }),
-        ("vote-list-by-passkey-of-servers-origin", |ledger, wallet| {
-            append_vote(ledger, wallet, passkey_bulk_vote, FOR_SERVER)
-        }),
-        ("vote-mirrors-passkey-on-servers-page", |ledger, wallet| {
-            append_vote(ledger, wallet, passkey_vote, FOR_MIRROR)
-        }),
+    let attacks: Vec<Attack<ForgeEntries>> = vec![
+        attack!(
+            "an approval with a passkey for the server's origin, which isn't listed",
+            Stops(ApprovalKeyUnknown),
+            |ledger, wallet| append_vote(ledger, wallet, passkey_vote, FOR_SERVER)
+        ),
+        attack!(
+            "a bulk approval with a passkey for the server's origin",
+            Stops(ApprovalKeyUnknown),
+            |ledger, wallet| append_vote(ledger, wallet, passkey_bulk_vote, FOR_SERVER)
+        ),
+        attack!(
+            "an approval that the mirror's passkey signed on the server's origin",
+            Stops(ApprovalSignature),
+            |ledger, wallet| append_vote(ledger, wallet, passkey_vote, FOR_MIRROR)
+        ),
     ];
     run_log_attacks_on(cluster, &wallet, attacks);
 }

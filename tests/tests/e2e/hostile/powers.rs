@@ -2,6 +2,9 @@
 //! each until it is restarted. Then the honest log continues.
 //!
 //! Many cases take the events that really follow from a command, and change, add or omit one.
+//!
+//! To add a case, add an `attack!` to one of the tables. Its closure appends forged entries to a
+//! copy of the honest log, and returns them.
 
 use strongroom_domain::account::AccountEvent;
 use strongroom_domain::deposit::{BlockRef, DepositEvent};
@@ -34,6 +37,7 @@ use strongroom_signer_testkit::{
 };
 use uuid::Uuid;
 
+use super::catalog::{Attack, attack, case};
 use super::entries::{ForgeEntries, entries_since, run_log_attacks};
 use super::forgery::Forgery as _;
 use super::governed::{change_policy, next_policy, open_proposal, propose_and_approve};
@@ -90,54 +94,75 @@ fn opened_as(
 }
 
 /// Proposals that differ from the request in one field each.
-fn mismatched_proposals() -> Vec<(&'static str, ForgeEntries)> {
-    macro_rules! question {
-        ($name:literal, $change:expr) => {
-            ($name, |ledger, wallet| {
-                let before = ledger.head();
-                propose_other_intent(ledger, wallet, $change);
-                entries_since(ledger, before)
-            })
+fn mismatched_proposals() -> Vec<Attack<ForgeEntries>> {
+    macro_rules! mismatch {
+        ($case:expr, $change:expr) => {
+            Attack {
+                case: $case,
+                tamper: |ledger, wallet| {
+                    let before = ledger.head();
+                    propose_other_intent(ledger, wallet, $change);
+                    entries_since(ledger, before)
+                },
+            }
         };
     }
     vec![
-        question!("question-another-amount", |intent| intent.amount = Amount::new(1)),
-        question!("question-another-destination", |intent| {
+        mismatch!(case!("a proposal with another amount", Stops(LogUnlawful)), |intent| {
+            intent.amount = Amount::new(1);
+        }),
+        mismatch!(case!("a proposal with another destination", Stops(LogUnlawful)), |intent| {
             intent.destination = unknown_address(Network::LITECOIN_REGTEST);
         }),
-        question!("question-another-max-fee", |intent| intent.max_fee = Amount::new(1)),
-        question!("question-another-account", |intent| intent.account = AccountId(Uuid::now_v7())),
-        question!("question-another-wallet", |intent| intent.wallet = WalletId(Uuid::now_v7())),
-        question!("question-another-asset", |intent| intent.asset =
-            Network::LITECOIN.native_asset()),
-        ("question-under-another-policy-version", |ledger, wallet| {
+        mismatch!(case!("a proposal with another max fee", Stops(LogUnlawful)), |intent| {
+            intent.max_fee = Amount::new(1);
+        }),
+        mismatch!(case!("a proposal with another account", Stops(LogUnlawful)), |intent| {
+            intent.account = AccountId(Uuid::now_v7());
+        }),
+        mismatch!(case!("a proposal with another wallet", Stops(LogUnlawful)), |intent| {
+            intent.wallet = WalletId(Uuid::now_v7());
+        }),
+        mismatch!(case!("a proposal with another asset", Stops(LogUnlawful)), |intent| {
+            intent.asset = Network::LITECOIN.native_asset();
+        }),
+        attack!("a proposal under another policy version", Stops(LogUnlawful), |ledger, wallet| {
             opened_as(ledger, wallet, |opened| opened.policy_version = 7)
         }),
-        ("question-longer-life", |ledger, wallet| {
+        attack!("a proposal with a later expiry", Stops(LogUnlawful), |ledger, wallet| {
             opened_as(ledger, wallet, |opened| {
-                opened.expires_at = opened.expires_at.plus_seconds(3_600)
+                opened.expires_at = opened.expires_at.plus_seconds(3_600);
             })
         }),
-        ("question-another-initiator", |ledger, wallet| {
+        attack!("a proposal with another initiator", Stops(LogUnlawful), |ledger, wallet| {
             opened_as(ledger, wallet, |opened| opened.initiator = ANN)
         }),
-        ("question-lower-quorum-than-policys", |ledger, wallet| {
-            let (before, (_, command)) = (ledger.head(), wallet.request(ledger));
-            force_with_last_event(ledger, command, |event| {
-                let Event::Proposal(ProposalEvent::Opened(opened)) = event else { panic!() };
-                opened.quorums.0[0].approvals = 1;
-            });
-            entries_since(ledger, before)
-        }),
-        ("question-no-hold-on-account", |ledger, wallet| {
-            let (before, (_, command)) = (ledger.head(), wallet.request(ledger));
-            let mut events = ledger.decide(command.clone());
-            events
-                .retain(|(_, event)| !matches!(event, Event::Account(AccountEvent::HoldPlaced(_))));
-            ledger.force(command, events);
-            entries_since(ledger, before)
-        }),
-        ("question-transfer-asked-for-twice", |ledger, wallet| {
+        attack!(
+            "a proposal with a lower quorum than the policy's",
+            Stops(LogUnlawful),
+            |ledger, wallet| {
+                let (before, (_, command)) = (ledger.head(), wallet.request(ledger));
+                force_with_last_event(ledger, command, |event| {
+                    let Event::Proposal(ProposalEvent::Opened(opened)) = event else { panic!() };
+                    opened.quorums.0[0].approvals = 1;
+                });
+                entries_since(ledger, before)
+            }
+        ),
+        attack!(
+            "a withdrawal without a hold on the account",
+            Stops(LogUnlawful),
+            |ledger, wallet| {
+                let (before, (_, command)) = (ledger.head(), wallet.request(ledger));
+                let mut events = ledger.decide(command.clone());
+                events.retain(|(_, event)| {
+                    !matches!(event, Event::Account(AccountEvent::HoldPlaced(_)))
+                });
+                ledger.force(command, events);
+                entries_since(ledger, before)
+            }
+        ),
+        attack!("a transfer requested twice", Stops(IdTaken), |ledger, wallet| {
             let (before, (_, command)) = (ledger.head(), wallet.request(ledger));
             let events = ledger.decide(command.clone());
             ledger.run(command.clone());
@@ -148,14 +173,14 @@ fn mismatched_proposals() -> Vec<(&'static str, ForgeEntries)> {
 }
 
 /// Changes that no quorum approved.
-fn unapproved_changes() -> Vec<(&'static str, ForgeEntries)> {
+fn unapproved_changes() -> Vec<Attack<ForgeEntries>> {
     vec![
-        ("power-policy-that-no-quorum-set", |ledger, _| {
+        attack!("a policy without a proposal", Stops(ProposalNotOpen), |ledger, _| {
             let before = ledger.head();
             force_policy(ledger, ProposalId(Uuid::now_v7()));
             entries_since(ledger, before)
         }),
-        ("power-policy-set-by-one-of-two", |ledger, _| {
+        attack!("a policy with one of two approvals", Stops(PolicyDelay), |ledger, _| {
             let before = ledger.head();
             let mut policy = next_policy(ledger);
             policy.destinations.clear();
@@ -164,25 +189,29 @@ fn unapproved_changes() -> Vec<(&'static str, ForgeEntries)> {
             force_policy(ledger, proposal);
             entries_since(ledger, before)
         }),
-        ("power-policy-of-lone-approvers", |ledger, wallet| {
-            let before = ledger.head();
-            // A valid rule, because other rules can require more approvals. Here none does.
-            let alone = RuleEffect::Approvals(Approvals { require: quorum(1, "board") });
-            change_policy(ledger, |policy| policy.rules[1].effect = alone);
-            let (request, command) = wallet.request(ledger);
-            let mut events = ledger.decide(command.clone());
-            let Event::Transfer(TransferEvent::Requested(requested)) = &mut events[0].1 else {
-                panic!()
-            };
-            assert_eq!(requested.proposal.replace(request.proposal), None);
-            let decision = &mut requested.decision;
-            decision.verdicts.iter_mut().for_each(|verdict| verdict.passed = true);
-            decision.quorums =
-                Quorums(vec![Quorum { approvals: 1, group: [ANN, BEN, CAT].into() }]);
-            ledger.force(command, events);
-            entries_since(ledger, before)
-        }),
-        ("power-another-policy-than-approved-one", |ledger, _| {
+        attack!(
+            "a withdrawal that needs only one approval under the policy",
+            Stops(LogUnlawful),
+            |ledger, wallet| {
+                let before = ledger.head();
+                // A valid rule, because other rules can require more approvals. Here none does.
+                let alone = RuleEffect::Approvals(Approvals { require: quorum(1, "board") });
+                change_policy(ledger, |policy| policy.rules[1].effect = alone);
+                let (request, command) = wallet.request(ledger);
+                let mut events = ledger.decide(command.clone());
+                let Event::Transfer(TransferEvent::Requested(requested)) = &mut events[0].1 else {
+                    panic!()
+                };
+                assert_eq!(requested.proposal.replace(request.proposal), None);
+                let decision = &mut requested.decision;
+                decision.verdicts.iter_mut().for_each(|verdict| verdict.passed = true);
+                decision.quorums =
+                    Quorums(vec![Quorum { approvals: 1, group: [ANN, BEN, CAT].into() }]);
+                ledger.force(command, events);
+                entries_since(ledger, before)
+            }
+        ),
+        attack!("another policy than the approved one", Stops(LogUnlawful), |ledger, _| {
             let before = ledger.head();
             let policy = next_policy(ledger);
             let proposal = open_proposal(ledger, Subject::PolicyChange(policy));
@@ -190,13 +219,13 @@ fn unapproved_changes() -> Vec<(&'static str, ForgeEntries)> {
             force_policy(ledger, proposal);
             entries_since(ledger, before)
         }),
-        ("power-second-genesis", |ledger, _| {
+        attack!("a second genesis entry", Stops(GovernanceState), |ledger, _| {
             let before = ledger.head();
             let other = ledger_for(Vec::new(), ledger.now);
             ledger.force_payload(other.entries[0].payload.clone());
             entries_since(ledger, before)
         }),
-        ("power-key-confirmed-by-forger", |ledger, wallet| {
+        attack!("a key with a forged confirmation", Stops(CeremonySignature), |ledger, wallet| {
             let before = ledger.head();
             let (public_key, package) = (wallet.public_key.to_vec().into(), wallet.package.clone());
             let confirmed = Confirmed {
@@ -212,7 +241,7 @@ fn unapproved_changes() -> Vec<(&'static str, ForgeEntries)> {
             ledger.force_event(Command::ConfirmKey { key, confirmed }, Stream::Key(key), event);
             entries_since(ledger, before)
         }),
-        ("power-deposit-credited-too-early", |ledger, wallet| {
+        attack!("a deposit credited too early", Stops(DepositState), |ledger, wallet| {
             let before = ledger.head();
             let (_, seen, mut command) = wallet.deposit_commands();
             ledger.run(seen);
@@ -226,93 +255,129 @@ fn unapproved_changes() -> Vec<(&'static str, ForgeEntries)> {
             ledger.force(command, events);
             entries_since(ledger, before)
         }),
-        ("power-unapproved-attempt", |ledger, wallet| {
+        attack!("an attempt that was never approved", Stops(TransferState), |ledger, wallet| {
             let before = ledger.head();
             let (utxo, request) = (wallet.fund(ledger), wallet.request_withdrawal(ledger));
             force_attempt(ledger, wallet, &request, &utxo);
             entries_since(ledger, before)
         }),
-        ("power-attempt-above-its-max-fee", |ledger, wallet| {
+        attack!("an attempt above its max fee", Stops(MaxFee), |ledger, wallet| {
             tampered_attempt(ledger, wallet, |attempt| attempt.fee = Amount::new(MAX_FEE + 1))
         }),
-        ("power-attempt-by-non-members", |ledger, wallet| {
-            tampered_attempt(ledger, wallet, |attempt| {
-                attempt.signers[1] = SignerId(Uuid::now_v7());
-            })
-        }),
-        ("power-attempt-by-one-member-twice", |ledger, wallet| {
-            tampered_attempt(ledger, wallet, |attempt| attempt.signers[1] = attempt.signers[0])
-        }),
-        ("power-attempt-under-another-key", |ledger, wallet| {
+        attack!(
+            "an attempt by a signer that isn't a participant",
+            Stops(AttemptState),
+            |ledger, wallet| {
+                tampered_attempt(ledger, wallet, |attempt| {
+                    attempt.signers[1] = SignerId(Uuid::now_v7());
+                })
+            }
+        ),
+        attack!(
+            "an attempt that names one participant twice",
+            Stops(AttemptState),
+            |ledger, wallet| {
+                tampered_attempt(ledger, wallet, |attempt| attempt.signers[1] = attempt.signers[0])
+            }
+        ),
+        attack!("an attempt under another key", Stops(KeyState), |ledger, wallet| {
             tampered_attempt(ledger, wallet, |attempt| {
                 attempt.key = KeyId(Uuid::now_v7());
             })
         }),
-        ("power-first-attempt-that-is-second", |ledger, wallet| {
+        attack!("a first attempt with the number 2", Stops(AttemptState), |ledger, wallet| {
             tampered_attempt(ledger, wallet, |attempt| attempt.attempt = 2)
         }),
-        ("power-utxos-that-another-transfer-has", |ledger, wallet| {
-            let before = ledger.head();
-            let (utxo, first, second) = (
-                wallet.fund(ledger),
-                wallet.request_and_approve(ledger),
-                wallet.request_and_approve(ledger),
-            );
-            wallet.authorize_honestly(ledger, &first, &utxo);
-            force_attempt(ledger, wallet, &second, &utxo);
-            entries_since(ledger, before)
-        }),
-        ("power-failed-transfer-that-keeps-its-hold", |ledger, wallet| {
+        attack!(
+            "UTXOs that another transfer has reserved",
+            Stops(WalletReserved),
+            |ledger, wallet| {
+                let before = ledger.head();
+                let (utxo, first, second) = (
+                    wallet.fund(ledger),
+                    wallet.request_and_approve(ledger),
+                    wallet.request_and_approve(ledger),
+                );
+                wallet.authorize_honestly(ledger, &first, &utxo);
+                force_attempt(ledger, wallet, &second, &utxo);
+                entries_since(ledger, before)
+            }
+        ),
+        attack!("a failed transfer that keeps its hold", Stops(LogUnlawful), |ledger, wallet| {
             let (before, request) = (ledger.head(), wallet.request_and_approve(ledger));
             force_failure(ledger, &request, Vec::new());
             entries_since(ledger, before)
         }),
-        ("power-signed-transaction-that-is-none", |ledger, wallet| {
-            let (before, request) = (ledger.head(), wallet.signable_withdrawal(ledger));
-            let (transfer, raw) = (request.intent.transfer, Bytes(vec![1]));
-            let signed = AttemptSigned { attempt: 1, raw, transaction: "0".repeat(64).into() };
-            ledger.run(Command::RecordSigned { transfer, signed });
-            entries_since(ledger, before)
-        }),
-        ("power-strangers-address-as-a-clients", |ledger, wallet| {
-            derived(ledger, wallet, AddressPath::deposit(1), unknown_address(wallet.network))
-        }),
-        ("power-strangers-address-for-change", |ledger, wallet| {
-            let path = AddressPath { branch: Branch::Change, index: 1 };
-            derived(ledger, wallet, path, unknown_address(wallet.network))
-        }),
-        ("power-address-of-another-path", |ledger, wallet| {
-            derived(
-                ledger,
-                wallet,
-                AddressPath::deposit(1),
-                wallet.address(AddressPath::deposit(2)),
-            )
-        }),
-        ("power-reserves-that-no-key-signed-for", |ledger, wallet| {
-            let before = ledger.head();
-            drop(wallet.fund(ledger));
-            propose_and_approve(ledger, ProveReserves {}.into());
-            record_liabilities_and_reserves(ledger, wallet);
-            let proven = Proven { epoch: 1, wallet: wallet.id, signature: "smp7".to_owned() };
-            ledger.run(Command::ProveReserves(proven));
-            entries_since(ledger, before)
-        }),
-        ("power-failure-that-no-participant-has-sworn-to", |ledger, wallet| {
+        attack!(
+            "a signed transaction that is garbage",
+            Stops(SignerIntentMismatch),
+            |ledger, wallet| {
+                let (before, request) = (ledger.head(), wallet.signable_withdrawal(ledger));
+                let (transfer, raw) = (request.intent.transfer, Bytes(vec![1]));
+                let signed = AttemptSigned { attempt: 1, raw, transaction: "0".repeat(64).into() };
+                ledger.run(Command::RecordSigned { transfer, signed });
+                entries_since(ledger, before)
+            }
+        ),
+        attack!(
+            "an attacker's address as a client's deposit address",
+            Stops(SignerAddress),
+            |ledger, wallet| {
+                derived(ledger, wallet, AddressPath::deposit(1), unknown_address(wallet.network))
+            }
+        ),
+        attack!(
+            "an attacker's address as a change address",
+            Stops(SignerAddress),
+            |ledger, wallet| {
+                let path = AddressPath { branch: Branch::Change, index: 1 };
+                derived(ledger, wallet, path, unknown_address(wallet.network))
+            }
+        ),
+        attack!(
+            "a wallet's address with the path of another one",
+            Stops(SignerAddress),
+            |ledger, wallet| {
+                derived(
+                    ledger,
+                    wallet,
+                    AddressPath::deposit(1),
+                    wallet.address(AddressPath::deposit(2)),
+                )
+            }
+        ),
+        attack!(
+            "a wallet in a proof of reserves that its key hasn't signed",
+            Stops(ReservesState),
+            |ledger, wallet| {
+                let before = ledger.head();
+                drop(wallet.fund(ledger));
+                propose_and_approve(ledger, ProveReserves {}.into());
+                record_liabilities_and_reserves(ledger, wallet);
+                let proven = Proven { epoch: 1, wallet: wallet.id, signature: "smp7".to_owned() };
+                ledger.run(Command::ProveReserves(proven));
+                entries_since(ledger, before)
+            }
+        ),
+        attack!("a failure without abstentions", Stops(TransferAbstentions), |ledger, wallet| {
             let (before, request) = (ledger.head(), wallet.signable_withdrawal(ledger));
             force_failure(ledger, &request, Vec::new());
             entries_since(ledger, before)
         }),
-        ("power-failure-with-forged-abstentions", |ledger, wallet| {
-            let (before, request) = (ledger.head(), wallet.signable_withdrawal(ledger));
-            let signature = Bytes(vec![7; 64]);
-            let participants = wallet.signers.iter().copied();
-            let abstentions =
-                participants.map(|signer| Abstention { signer, signature: signature.clone() });
-            force_failure(ledger, &request, abstentions.collect());
-            entries_since(ledger, before)
-        }),
-        ("power-label-of-invented-proposal", |ledger, wallet| {
+        attack!(
+            "a failure with forged abstentions",
+            Stops(TransferAbstentions),
+            |ledger, wallet| {
+                let (before, request) = (ledger.head(), wallet.signable_withdrawal(ledger));
+                let signature = Bytes(vec![7; 64]);
+                let participants = wallet.signers.iter().copied();
+                let abstentions =
+                    participants.map(|signer| Abstention { signer, signature: signature.clone() });
+                force_failure(ledger, &request, abstentions.collect());
+                entries_since(ledger, before)
+            }
+        ),
+        attack!("a label change by a nonexistent proposal", Stops(LabelState), |ledger, wallet| {
             let before = ledger.head();
             let labeled = LabelTarget::Wallet(wallet.id);
             ledger.run(Command::ChangeLabel { labeled, label: label("hot"), user: INITIATOR });
@@ -323,22 +388,26 @@ fn unapproved_changes() -> Vec<(&'static str, ForgeEntries)> {
             ledger.force_event(command, Stream::Labels, LabelEvent::from(changed));
             entries_since(ledger, before)
         }),
-        ("power-discrepancy-dated-1970", |ledger, wallet| {
-            let before = ledger.head();
-            let kind = DiscrepancyKind::Balance {
-                wallet: wallet.id,
-                asset: wallet.network.native_asset(),
-                ledger: Amount::new(1),
-                chain: Amount::ZERO,
-                largest: Vec::new(),
-                block: BlockRef { height: 9, hash: "0".repeat(64).into() },
-            };
-            let discrepancy = DiscrepancyId(Uuid::now_v7());
-            let discrepancy_found = DiscrepancyFound { discrepancy, kind, owner: OLA };
-            ledger.now = Timestamp::EPOCH;
-            ledger.run(Command::FindDiscrepancy(discrepancy_found));
-            entries_since(ledger, before)
-        }),
+        attack!(
+            "a discrepancy between log and chain, dated 1970",
+            Refused(SignerLogFork),
+            |ledger, wallet| {
+                let before = ledger.head();
+                let kind = DiscrepancyKind::Balance {
+                    wallet: wallet.id,
+                    asset: wallet.network.native_asset(),
+                    ledger: Amount::new(1),
+                    chain: Amount::ZERO,
+                    largest: Vec::new(),
+                    block: BlockRef { height: 9, hash: "0".repeat(64).into() },
+                };
+                let discrepancy = DiscrepancyId(Uuid::now_v7());
+                let discrepancy_found = DiscrepancyFound { discrepancy, kind, owner: OLA };
+                ledger.now = Timestamp::EPOCH;
+                ledger.run(Command::FindDiscrepancy(discrepancy_found));
+                entries_since(ledger, before)
+            }
+        ),
     ]
 }
 

@@ -25,10 +25,10 @@ use strongroom_domain_testkit::{
 use strongroom_signer_testkit::TestWallet;
 use uuid::Uuid;
 
-use super::catalog::assert_response;
+use super::catalog::{Attack, Case, assert_response, attack, case};
 use super::cluster::{Cluster, HSM};
 use super::governed::propose_and_approve;
-use super::rounds::{self, PARTICIPANTS, PROTOCOLS, SIGNERS};
+use super::protocols::{self, PARTICIPANTS, PROTOCOLS, SIGNERS};
 
 /// Creates an unproven key of three signers.
 pub(super) fn unproven_key(cluster: &mut Cluster, protocol: Protocol) -> KeyId {
@@ -84,15 +84,15 @@ fn committed(cluster: &Cluster, key: KeyId, name: &Bytes) -> Vec<SignerBroadcast
 fn a_proof_is_made_once_for_a_key_that_has_to_prove_itself() {
     let mut cluster = Cluster::start(clock());
     let old = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    for (_, protocol) in PROTOCOLS {
+    for protocol in PROTOCOLS {
         let key = unproven_key(&mut cluster, protocol);
         let ids = [cluster.id(0), cluster.id(1)];
         let target = ids[0];
         let other = ids[1];
         let stranger = cluster.id(3);
-        let first: Vec<(&str, SignerRequest)> = vec![
+        let first: Vec<(Case, SignerRequest)> = vec![
             (
-                "proof-of-no-key",
+                case!("a proof for an unknown key", Refused(SignerLogBehind)),
                 proof_round(
                     KeyId(Uuid::now_v7()),
                     1,
@@ -102,27 +102,27 @@ fn a_proof_is_made_once_for_a_key_that_has_to_prove_itself() {
                 ),
             ),
             (
-                "proof-of-another-epoch",
+                case!("a proof for a future epoch", Refused(SignerKey)),
                 proof_round(key, 2, &numbered_session(1), 1, empty_broadcasts(&ids)),
             ),
             (
-                "proof-of-no-epoch",
+                case!("a proof for epoch 0", Refused(SignerKey)),
                 proof_round(key, 0, &numbered_session(1), 1, empty_broadcasts(&ids)),
             ),
             (
-                "proof-in-a-session-without-a-name",
+                case!("a proof without a session ID", Refused(SignerProtocol)),
                 proof_round(key, 1, &Bytes::default(), 1, empty_broadcasts(&ids)),
             ),
             (
-                "proof-by-one",
+                case!("a proof by one signer", Refused(SignerProtocol)),
                 proof_round(key, 1, &numbered_session(1), 1, empty_broadcasts(&[target])),
             ),
             (
-                "proof-by-one-twice",
+                case!("a proof by one signer twice", Refused(SignerProtocol)),
                 proof_round(key, 1, &numbered_session(1), 1, empty_broadcasts(&[target, target])),
             ),
             (
-                "proof-without-this-signer",
+                case!("a proof by other signers", Refused(SignerProtocol)),
                 proof_round(
                     key,
                     1,
@@ -132,11 +132,11 @@ fn a_proof_is_made_once_for_a_key_that_has_to_prove_itself() {
                 ),
             ),
             (
-                "proof-with-a-stranger",
+                case!("a proof with a non-participant", Refused(SignerProtocol)),
                 proof_round(key, 1, &numbered_session(1), 1, empty_broadcasts(&[target, stranger])),
             ),
             (
-                "proof-by-all",
+                case!("a proof by all three signers", Refused(SignerProtocol)),
                 proof_round(
                     key,
                     1,
@@ -146,20 +146,20 @@ fn a_proof_is_made_once_for_a_key_that_has_to_prove_itself() {
                 ),
             ),
             (
-                "proof-round-two-first",
+                case!("round two before round one", Refused(SignerProtocol)),
                 proof_round(key, 1, &numbered_session(1), 2, empty_broadcasts(&ids)),
             ),
             (
-                "proof-round-three",
+                case!("round three", Refused(SignerProtocol)),
                 proof_round(key, 1, &numbered_session(1), 3, empty_broadcasts(&ids)),
             ),
             (
-                "proof-round-none",
+                case!("round zero", Refused(SignerProtocol)),
                 proof_round(key, 1, &numbered_session(1), 0, empty_broadcasts(&ids)),
             ),
         ];
-        for (name, request) in first {
-            assert_response(name, &cluster.synced_signer(0).request(&request));
+        for (case, request) in first {
+            assert_response(case, &cluster.synced_signer(0).request(&request));
             cluster.assert_signs_withdrawal(&old);
         }
         let begun = cluster.synced_signer(0).request(&proof_round(
@@ -171,7 +171,10 @@ fn a_proof_is_made_once_for_a_key_that_has_to_prove_itself() {
         ));
         assert!(matches!(begun, SignerResponse::Stepped { .. }), "{begun:?}");
         let again = proof_round(key, 1, &numbered_session(2), 1, empty_broadcasts(&ids));
-        assert_response("proof-session-again", &cluster.synced_signer(0).request(&again));
+        assert_response(
+            case!("a session started twice", Refused(SignerProtocol)),
+            &cluster.synced_signer(0).request(&again),
+        );
         cluster.assert_signs_withdrawal(&old);
         if protocol != Protocol::Dkls23Secp256k1 {
             assert_refuses_tampered_commitments(&mut cluster, key, &old);
@@ -192,11 +195,14 @@ fn a_proof_is_made_once_for_a_key_that_has_to_prove_itself() {
             broadcasts: Vec::new(),
             private_messages: Vec::new(),
         };
-        assert_response("proof-session-for-a-payment", &cluster.synced_signer(0).request(&sign));
+        assert_response(
+            case!("a proof's session used for a transfer", Refused(SignerProtocol)),
+            &cluster.synced_signer(0).request(&sign),
+        );
         cluster.assert_signs_withdrawal(&old);
         prove_possession(&mut cluster, key);
         assert_response(
-            "proof-of-shares-that-have-proven-themselves",
+            case!("a second proof of possession", Refused(SignerKey)),
             &cluster.synced_signer(0).request(&proof_round(
                 key,
                 1,
@@ -215,29 +221,47 @@ type Tamper = fn(&mut Vec<SignerBroadcast>, SignerId);
 /// For FROST's second round. The other protocol exchanges encrypted messages.
 fn assert_refuses_tampered_commitments(cluster: &mut Cluster, key: KeyId, old: &TestWallet) {
     let stranger = cluster.id(3);
-    let attacks: Vec<(&str, Tamper)> = vec![
-        ("proof-own-commitment-altered", |broadcasts, _| {
-            broadcasts[0].message = broadcasts[1].message.clone();
+    let own_commitment_altered = case!("own commitment altered", Refused(SignerProtocol));
+    let attacks: Vec<Attack<Tamper>> = vec![
+        Attack {
+            case: own_commitment_altered,
+            tamper: |broadcasts, _| {
+                broadcasts[0].message = broadcasts[1].message.clone();
+            },
+        },
+        attack!("own commitment alone", Refused(SignerProtocol), |broadcasts, _| {
+            broadcasts.truncate(1);
         }),
-        ("proof-own-commitment-alone", |broadcasts, _| broadcasts.truncate(1)),
-        ("proof-others-commitment-alone", |broadcasts, _| drop(broadcasts.remove(0))),
-        ("proof-commitment-of-a-stranger", |broadcasts, stranger| broadcasts[1].signer = stranger),
+        attack!("only the other signer's commitment", Refused(SignerProtocol), |broadcasts, _| {
+            broadcasts.remove(0);
+        }),
+        attack!(
+            "a non-participant's commitment",
+            Refused(SignerProtocol),
+            |broadcasts, stranger| broadcasts[1].signer = stranger
+        ),
     ];
-    for (number, (name, tamper)) in (10..).zip(attacks) {
+    for (number, Attack { case, tamper }) in (10..).zip(attacks) {
         let broadcasts = committed(cluster, key, &numbered_session(number));
         let mut tampered = broadcasts.clone();
         tamper(&mut tampered, stranger);
         let request = proof_round(key, 1, &numbered_session(number), 2, tampered);
-        assert_response(name, &cluster.synced_signer(0).request(&request));
+        assert_response(case, &cluster.synced_signer(0).request(&request));
         cluster.assert_signs_withdrawal(old);
         let right = proof_round(key, 1, &numbered_session(number), 2, broadcasts);
         let response = cluster.synced_signer(0).request(&right);
         // Messages of signers that aren't in the session don't use up a nonce.
-        if name == "proof-own-commitment-altered" {
-            assert_response("proof-nonce-again", &response);
+        if case == own_commitment_altered {
+            assert_response(
+                case!("a nonce that a refused round has used up", Refused(SignerProtocol)),
+                &response,
+            );
         } else {
-            assert!(matches!(response, SignerResponse::Stepped { .. }), "{name}: {response:?}");
-            assert_response("proof-nonce-again", &cluster.synced_signer(0).request(&right));
+            assert!(matches!(response, SignerResponse::Stepped { .. }), "{case}: {response:?}");
+            assert_response(
+                case!("a nonce that has signed", Refused(SignerProtocol)),
+                &cluster.synced_signer(0).request(&right),
+            );
         }
         cluster.assert_signs_withdrawal(old);
     }
@@ -262,7 +286,7 @@ pub(super) fn prove_possession(cluster: &mut Cluster, key: KeyId) {
         match cluster.synced_signer(participant).request(&proof_round(
             key,
             epoch,
-            &rounds::random_session(),
+            &protocols::random_session(),
             1,
             Vec::new(),
         )) {
@@ -280,13 +304,16 @@ pub(super) fn prove_possession(cluster: &mut Cluster, key: KeyId) {
 fn a_quarantined_key_proves_nothing() {
     let mut cluster = Cluster::start(clock());
     let old = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    for (_, protocol) in PROTOCOLS {
+    for protocol in PROTOCOLS {
         let key = unproven_key(&mut cluster, protocol);
         let ids = [cluster.id(0), cluster.id(1)];
         let halted = Halted { user: OLA, reason: "theft".to_owned() };
         cluster.ledger.run(Command::HaltKey { key, halted });
         let request = proof_round(key, 1, &numbered_session(1), 1, empty_broadcasts(&ids));
-        assert_response("proof-of-a-quarantined-key", &cluster.synced_signer(0).request(&request));
+        assert_response(
+            case!("a proof for a quarantined key", Refused(SignerKey)),
+            &cluster.synced_signer(0).request(&request),
+        );
         cluster.assert_signs_withdrawal(&old);
     }
 }
@@ -313,22 +340,42 @@ fn a_key_signs_once_for_the_reserves_in_the_log() {
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let key = wallet.key;
     let without_wallet = unproven_key(&mut cluster, Protocol::FrostSecp256k1Tr);
-    let assert_refuses = |cluster: &mut Cluster, name: &str, key: KeyId, epoch: u32| {
+    let assert_refuses = |cluster: &mut Cluster, case: Case, key: KeyId, epoch: u32| {
         let mut link = cluster.synced_signer(0);
         let messages = cluster.first_round_input(&SIGNERS);
         let work = SessionPurpose::Reserves { key, wallet: wallet.id, epoch };
         assert_response(
-            name,
-            &rounds::send_round(&mut link, work, &rounds::random_session(), 1, messages),
+            case,
+            &protocols::send_round(&mut link, work, &protocols::random_session(), 1, messages),
         );
         cluster.assert_signs_withdrawal(&wallet);
     };
-    assert_refuses(&mut cluster, "reserves-while-no-proof-is-open", key, 1);
+    assert_refuses(
+        &mut cluster,
+        case!("reserves while no proof is open", Refused(ReservesState)),
+        key,
+        1,
+    );
     propose_and_approve(&mut cluster.ledger, ProveReserves {}.into());
-    assert_refuses(&mut cluster, "reserves-before-the-log-says-what-is-owed", key, 1);
+    assert_refuses(
+        &mut cluster,
+        case!("reserves before the liabilities are recorded", Refused(SignerKey)),
+        key,
+        1,
+    );
     record_liabilities_and_reserves(&mut cluster.ledger, &wallet);
-    assert_refuses(&mut cluster, "reserves-of-another-proof", key, 2);
-    assert_refuses(&mut cluster, "reserves-of-a-key-without-a-wallet", without_wallet, 1);
+    assert_refuses(
+        &mut cluster,
+        case!("reserves of another proof than the open one", Refused(ReservesState)),
+        key,
+        2,
+    );
+    assert_refuses(
+        &mut cluster,
+        case!("reserves of a key without a wallet", Refused(SignerKey)),
+        without_wallet,
+        1,
+    );
 
     let rounds = cluster.run_session(
         key,
@@ -342,7 +389,12 @@ fn a_key_signs_once_for_the_reserves_in_the_log() {
     let signature = form.assemble_message(sender, &text, &signed[0]).unwrap();
     let proven = reserves::Proven { epoch: 1, wallet: wallet.id, signature };
     cluster.ledger.run(Command::ProveReserves(proven));
-    assert_refuses(&mut cluster, "reserves-that-the-key-has-signed-for", key, 1);
+    assert_refuses(
+        &mut cluster,
+        case!("reserves that the key has already signed", Refused(SignerKey)),
+        key,
+        1,
+    );
 }
 
 /// What the key of a wallet signs for the open proof.
@@ -367,12 +419,12 @@ fn reserves_are_signed_in_the_form_of_each_network() {
     let signs = |wallet: &TestWallet, participant: usize| -> [u8; 64] {
         let work = SessionPurpose::Reserves { key: wallet.key, wallet: wallet.id, epoch: 1 };
         let mut link = cluster.synced_signer(participant);
-        match rounds::send_round(
+        match protocols::send_round(
             &mut link,
             work,
             &numbered_session(1),
             1,
-            rounds::ProtocolMessages::default(),
+            protocols::ProtocolMessages::default(),
         ) {
             SignerResponse::Signatures { signatures } => signatures[0].array().unwrap(),
             other => panic!("{other:?}"),

@@ -5,7 +5,7 @@
 use crypto_box::{ChaChaBox, PublicKey, SecretKey, aead::Aead as _};
 use strongroom_domain::{
     Bytes, Command, KeyId, Network,
-    key::{Joining, KeyChange},
+    key::{Joining, KeyChange, Protocol},
     protocol::{PrivateMessage, SessionPurpose, SignerResponse},
 };
 use strongroom_domain_testkit::names::clock;
@@ -15,7 +15,7 @@ use strongroom_signer::identity::Identity;
 use super::{
     cluster::Cluster,
     proofs::prove_possession,
-    rounds::{PARTICIPANTS, PROTOCOLS, ProtocolMessages, SIGNERS, random_session},
+    protocols::{PARTICIPANTS, PROTOCOLS, ProtocolMessages, SIGNERS, random_session},
 };
 
 /// Everything that the attacker has collected.
@@ -102,7 +102,8 @@ fn stolen_disks_decrypt_no_recorded_ceremony() {
     const REPLACED: usize = 2;
     const AFTER: [usize; 3] = [0, 1, 3];
     let mut cluster = Cluster::start(clock());
-    for (name, protocol) in PROTOCOLS {
+    for protocol in PROTOCOLS {
+        let name = protocol.name();
         let mut loot = Loot::default();
         let key = cluster.request_key(protocol, &PARTICIPANTS, true);
         loot.record(&mut cluster, SessionPurpose::Ceremony { key }, &PARTICIPANTS);
@@ -124,7 +125,7 @@ fn stolen_disks_decrypt_no_recorded_ceremony() {
         assert_eq!(loot.readable(&loot.ceremony_messages), 0, "{name}");
         assert_eq!(loot.readable(&old_session), 0, "{name}");
         // The attack itself works: a disk does decrypt the signing sessions of its own epoch.
-        let expected = if name == "ecdsa" { 2 } else { 0 };
+        let expected = if protocol == Protocol::Dkls23Secp256k1 { 2 } else { 0 };
         assert_eq!(old_session.len(), expected, "{name}");
         assert_eq!(loot.readable(&signing_messages(&cluster, key, 3)), expected, "{name}");
     }

@@ -1,5 +1,5 @@
 //! A compromised server rotates wallets, or drains them to another address. The signer halts at
-//! such a log, refuses such transactions with the error code in the catalog, and signs an honest
+//! such a log, refuses such transactions with the expected error code, and signs an honest
 //! rotation transfer.
 
 use strongroom_chains::bitcoin::{self as utxo, CoinSelection};
@@ -25,13 +25,13 @@ use strongroom_signer_testkit::{
 };
 use uuid::Uuid;
 
-use super::catalog::assert_response;
+use super::catalog::{Attack, assert_response, attack, case};
 use super::cluster::Cluster;
 use super::forgery::Forgery as _;
 use super::governed::propose;
 use super::lives::{confirm, confirmation};
 use super::proofs::unproven_key;
-use super::rounds::SIGNERS;
+use super::protocols::SIGNERS;
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 /// The max fee of an honest rotation transfer of one UTXO: less than a 21st of its value, because a
@@ -162,45 +162,71 @@ fn finished(cluster: &mut Cluster, wallets: &Wallets) {
 fn signers_stop_at_a_rotation_transfer_that_breaks_the_rules() {
     let (mut cluster, wallets) = start();
     let utxo = wallets.old.fund(&mut cluster.ledger);
-    cluster.assert_rejects_fork("rotation-transfer-without-a-rotation", |ledger| {
-        let requested = rotation_transfer(ledger, &wallets.old, &wallets.new, &utxo);
-        ledger.force_internal_transfer(requested);
-    });
-    cluster.assert_rejects_fork("rotation-without-a-quorum", |ledger| {
-        let rotation = rotation(&wallets.old, &wallets.new);
-        let (proposal, command) = propose(ledger, Subject::Rotate(rotation));
-        let approved = RotationApproved { rotation, proposal, initiator: INITIATOR };
-        let event = WalletEvent::from(approved);
-        ledger.run_and_add(command, Stream::Wallet(wallets.old.id), event);
-    });
+    cluster.assert_rejects_fork(
+        case!("a transfer without a rotation", Stops(InternalTransfer)),
+        |ledger| {
+            let requested = rotation_transfer(ledger, &wallets.old, &wallets.new, &utxo);
+            ledger.force_internal_transfer(requested);
+        },
+    );
+    cluster.assert_rejects_fork(
+        case!("a rotation without a quorum", Stops(LogUnlawful)),
+        |ledger| {
+            let rotation = rotation(&wallets.old, &wallets.new);
+            let (proposal, command) = propose(ledger, Subject::Rotate(rotation));
+            let approved = RotationApproved { rotation, proposal, initiator: INITIATOR };
+            let event = WalletEvent::from(approved);
+            ledger.run_and_add(command, Stream::Wallet(wallets.old.id), event);
+        },
+    );
     rotate(&mut cluster.ledger, rotation(&wallets.old, &wallets.new));
-    let cases: [(&str, Change); 7] = [
-        ("rotation-transfer-to-a-foreign-address", |rotation_transfer, _| {
+    let cases: [Attack<Change>; 7] = [
+        attack!("a transfer to an attacker", Stops(InternalTransfer), |rotation_transfer, _| {
             rotation_transfer.intent.destination = unknown_address(NETWORK);
         }),
-        ("rotation-transfer-to-another-wallet", |rotation_transfer, wallets| {
-            rotation_transfer.intent.destination = wallets.other.address(CHANGE);
-        }),
-        ("rotation-transfer-for-another-successor", |rotation_transfer, wallets| {
-            rotation_transfer.internal.to = wallets.other.id;
-            rotation_transfer.intent.destination = wallets.other.address(CHANGE);
-        }),
-        ("rotation-transfer-above-the-max-fee", |rotation_transfer, _| {
+        attack!(
+            "a transfer to another wallet's address",
+            Stops(InternalTransfer),
+            |rotation_transfer, wallets| {
+                rotation_transfer.intent.destination = wallets.other.address(CHANGE);
+            }
+        ),
+        attack!(
+            "a transfer to another successor",
+            Stops(InternalTransfer),
+            |rotation_transfer, wallets| {
+                rotation_transfer.internal.to = wallets.other.id;
+                rotation_transfer.intent.destination = wallets.other.address(CHANGE);
+            }
+        ),
+        attack!("a transfer above the max fee", Stops(InternalTransfer), |rotation_transfer, _| {
             rotation_transfer.intent.max_fee = Amount::new(MAX_FEE + 1);
         }),
-        ("rotation-transfer-that-costs-more-than-a-twentieth", |rotation_transfer, _| {
-            rotation_transfer.intent.max_fee = Amount::new(MAX_FEE);
-        }),
-        ("rotation-transfer-at-a-clients-cost", |rotation_transfer, wallets| {
-            rotation_transfer.intent.account = wallets.other.account;
-        }),
-        ("rotation-transfer-of-more-than-there-is", |rotation_transfer, _| {
-            rotation_transfer.intent.amount =
-                Amount::new(rotation_transfer.intent.amount.units() + 1);
-        }),
+        attack!(
+            "a max fee above a twentieth of the amount",
+            Stops(InternalTransfer),
+            |rotation_transfer, _| {
+                rotation_transfer.intent.max_fee = Amount::new(MAX_FEE);
+            }
+        ),
+        attack!(
+            "a transfer at a client's expense",
+            Stops(InternalTransfer),
+            |rotation_transfer, wallets| {
+                rotation_transfer.intent.account = wallets.other.account;
+            }
+        ),
+        attack!(
+            "a transfer of more than its UTXO",
+            Stops(InternalTransfer),
+            |rotation_transfer, _| {
+                rotation_transfer.intent.amount =
+                    Amount::new(rotation_transfer.intent.amount.units() + 1);
+            }
+        ),
     ];
-    for (name, change) in cases {
-        cluster.assert_rejects_fork(name, |ledger| {
+    for Attack { case, tamper: change } in cases {
+        cluster.assert_rejects_fork(case, |ledger| {
             let mut requested = rotation_transfer(ledger, &wallets.old, &wallets.new, &utxo);
             change(&mut requested, &wallets);
             ledger.force_internal_transfer(requested);
@@ -208,31 +234,44 @@ fn signers_stop_at_a_rotation_transfer_that_breaks_the_rules() {
     }
     let with_low_total =
         Rotation { fee_total: Amount::new(MAX_FEE), ..rotation(&wallets.old, &wallets.new) };
-    cluster.assert_rejects_fork("rotation-transfer-above-the-total", |ledger| {
-        rotate(ledger, with_low_total);
-        for _ in 0..MAX_FEE / ROTATION_TRANSFER_MAX_FEE {
+    cluster.assert_rejects_fork(
+        case!("pending transfers above the fee budget", Stops(Budget)),
+        |ledger| {
+            rotate(ledger, with_low_total);
+            for _ in 0..MAX_FEE / ROTATION_TRANSFER_MAX_FEE {
+                let requested = another(ledger, &wallets);
+                ledger.run(Command::RequestInternalTransfer(requested));
+            }
             let requested = another(ledger, &wallets);
-            ledger.run(Command::RequestInternalTransfer(requested));
-        }
-        let requested = another(ledger, &wallets);
-        ledger.force_internal_transfer(requested);
-    });
+            ledger.force_internal_transfer(requested);
+        },
+    );
     rotate(&mut cluster.ledger, with_low_total);
     // A finished rotation transfer counts with its fee, and a new one with its max fee. After
     // these, too little is left for another max fee.
     for _ in 0..=(MAX_FEE - ROTATION_TRANSFER_MAX_FEE) / FEE {
         finished(&mut cluster, &wallets);
     }
-    cluster.assert_rejects_fork("rotation-transfer-of-dust-without-end", |ledger| {
-        let requested = another(ledger, &wallets);
-        ledger.force_internal_transfer(requested);
-    });
-    cluster.assert_rejects_fork("rotation-to-another-successor-afterwards", |ledger| {
-        let rotation = rotation(&wallets.old, &wallets.other);
-        let (proposal, command) = propose(ledger, Subject::Rotate(rotation));
-        let approved = RotationApproved { rotation, proposal, initiator: INITIATOR };
-        ledger.force_event(command, Stream::Wallet(wallets.old.id), WalletEvent::from(approved));
-    });
+    cluster.assert_rejects_fork(
+        case!("finished transfers that use up the fee budget", Stops(Budget)),
+        |ledger| {
+            let requested = another(ledger, &wallets);
+            ledger.force_internal_transfer(requested);
+        },
+    );
+    cluster.assert_rejects_fork(
+        case!("a second rotation to another successor", Stops(WalletRotated)),
+        |ledger| {
+            let rotation = rotation(&wallets.old, &wallets.other);
+            let (proposal, command) = propose(ledger, Subject::Rotate(rotation));
+            let approved = RotationApproved { rotation, proposal, initiator: INITIATOR };
+            ledger.force_event(
+                command,
+                Stream::Wallet(wallets.old.id),
+                WalletEvent::from(approved),
+            );
+        },
+    );
 }
 
 #[test]
@@ -240,20 +279,26 @@ fn signers_stop_at_a_rotation_transfer_that_counts_twice() {
     let (mut cluster, wallets) = start();
     rotate(&mut cluster.ledger, rotation(&wallets.old, &wallets.new));
     let transfer = signed(&mut cluster, &wallets);
-    cluster.assert_rejects_fork("rotation-transfer-that-counts-twice", |ledger| {
-        let command = confirmation(ledger, transfer, "0".repeat(64));
-        let added = WalletEvent::from(arriving(ledger, command.clone()));
-        ledger.run_and_add(command, Stream::Wallet(wallets.old.id), added);
-    });
-    cluster.assert_rejects_fork("rotation-transfer-that-has-change", |ledger| {
-        let mut command = confirmation(ledger, transfer, "0".repeat(64));
-        let added = arriving(ledger, command.clone());
-        let mut events = ledger.decide(command.clone());
-        let Command::ConfirmTransfer { change, .. } = &mut command else { panic!() };
-        change.push(added.utxo.clone());
-        events.push((Stream::Wallet(wallets.old.id), WalletEvent::from(added).into()));
-        ledger.force(command, events);
-    });
+    cluster.assert_rejects_fork(
+        case!("a UTXO credited to both the successor and the old wallet", Stops(LogUnlawful)),
+        |ledger| {
+            let command = confirmation(ledger, transfer, "0".repeat(64));
+            let added = WalletEvent::from(arriving(ledger, command.clone()));
+            ledger.run_and_add(command, Stream::Wallet(wallets.old.id), added);
+        },
+    );
+    cluster.assert_rejects_fork(
+        case!("the successor's UTXO, also declared as change", Stops(InternalTransfer)),
+        |ledger| {
+            let mut command = confirmation(ledger, transfer, "0".repeat(64));
+            let added = arriving(ledger, command.clone());
+            let mut events = ledger.decide(command.clone());
+            let Command::ConfirmTransfer { change, .. } = &mut command else { panic!() };
+            change.push(added.utxo.clone());
+            events.push((Stream::Wallet(wallets.old.id), WalletEvent::from(added).into()));
+            ledger.force(command, events);
+        },
+    );
 }
 
 /// The UTXO that the successor gets from this rotation transfer.
@@ -276,7 +321,10 @@ fn signers_refuse_rotation_transfers_that_differ_from_the_rotation() {
         |_| {},
         |old, utxo, _| (rotation_psbt(old, utxo, &attacker), FEE),
     );
-    assert_response("rotation-transfer-whose-bytes-pay-a-stranger", &response);
+    assert_response(
+        case!("a transaction that pays an attacker", Refused(SignerIntentMismatch)),
+        &response,
+    );
     cluster.assert_signs_withdrawal(&wallets.other);
     let response = attempted(
         &mut cluster,
@@ -289,7 +337,10 @@ fn signers_refuse_rotation_transfers_that_differ_from_the_rotation() {
             (old.psbt(&intent, utxo, FEE), FEE)
         },
     );
-    assert_response("rotation-transfer-that-leaves-half-behind", &response);
+    assert_response(
+        case!("a transaction that leaves half behind", Refused(SignerIntentMismatch)),
+        &response,
+    );
     cluster.assert_signs_withdrawal(&wallets.other);
     let response = attempted(
         &mut cluster,
@@ -297,7 +348,7 @@ fn signers_refuse_rotation_transfers_that_differ_from_the_rotation() {
         |_| {},
         |old, utxo, to| (rotation_psbt(old, utxo, to), FEE / 2),
     );
-    assert_response("rotation-transfer-whose-log-states-another-fee", &response);
+    assert_response(case!("another fee than stated", Refused(SignerIntentMismatch)), &response);
     cluster.assert_signs_withdrawal(&wallets.other);
     let response = attempted(
         &mut cluster,
@@ -324,7 +375,10 @@ fn signers_refuse_rotation_transfers_to_a_key_with_a_false_proof() {
         |_| {},
         |old, utxo, to| (rotation_psbt(old, utxo, to), FEE),
     );
-    assert_response("rotation-transfer-to-a-key-whose-proof-is-false", &response);
+    assert_response(
+        case!("a successor whose proof of possession is false", Refused(KeyUnproven)),
+        &response,
+    );
     cluster.assert_signs_withdrawal(&wallets.other);
 }
 

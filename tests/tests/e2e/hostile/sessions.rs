@@ -1,6 +1,8 @@
 //! FROST's second round with an invalid first round. In the first round each signer commits to a
 //! nonce, and in the second it signs with it. Two partial signatures with one nonce could reveal
 //! the signer's share, so a nonce produces at most one, whatever a compromised server sends.
+//!
+//! To add a case, add an `attack!` to [`tampered_second_rounds`].
 
 use strongroom_domain::protocol::{SessionPurpose, SignerBroadcast, SignerRequest, SignerResponse};
 use strongroom_domain::transfer::{Abstention, Failed, TransferEvent};
@@ -8,10 +10,10 @@ use strongroom_domain::{Bytes, Command, Network, SignerId, Stream, TransferId};
 use strongroom_domain_testkit::names::{any_failure, clock};
 use strongroom_signer_testkit::{LedgerExt as _, wallet::FEE};
 
-use super::catalog::assert_response;
+use super::catalog::{Attack, assert_response, attack, case};
 use super::cluster::Cluster;
 use super::forgery::Forgery as _;
-use super::rounds::{ProtocolMessages, SIGNERS, random_session, send_round};
+use super::protocols::{ProtocolMessages, SIGNERS, random_session, send_round};
 use super::stuck::canceled;
 
 /// The results of an honest first round, and values for wrong second rounds.
@@ -28,61 +30,67 @@ struct FirstRound {
 /// Returns the wrong input of a second round.
 type Tamper = fn(&FirstRound) -> (Bytes, Vec<SignerBroadcast>);
 
-fn tampered_second_rounds() -> Vec<(&'static str, Tamper)> {
+fn tampered_second_rounds() -> Vec<Attack<Tamper>> {
     vec![
-        ("round-session-that-never-was", |round| (Bytes(vec![1; 16]), round.committed.clone())),
-        ("round-no-session", |round| (Bytes::default(), round.committed.clone())),
-        ("round-other-signers-session", |round| {
+        attack!("an unknown session", Refused(SignerProtocol), |round| (
+            Bytes(vec![1; 16]),
+            round.committed.clone()
+        )),
+        attack!("no session", Refused(SignerProtocol), |round| (
+            Bytes::default(),
+            round.committed.clone()
+        )),
+        attack!("the other signer's session", Refused(SignerProtocol), |round| {
             (round.other_session.clone(), round.committed.clone())
         }),
-        ("round-strangers-commitments", |round| {
+        attack!("a non-participant's commitments", Refused(SignerProtocol), |round| {
             let mut committed = round.committed.clone();
             committed[1].signer = round.stranger;
             (round.session.clone(), committed)
         }),
-        ("round-strangers-commitments-besides", |round| {
+        attack!("a non-participant's commitments added", Refused(SignerProtocol), |round| {
             let mut committed = round.committed.clone();
             committed.push(SignerBroadcast { signer: round.stranger, ..committed[1].clone() });
             (round.session.clone(), committed)
         }),
-        ("round-own-commitments-alone", |round| {
+        attack!("own commitments alone", Refused(SignerProtocol), |round| {
             (round.session.clone(), round.committed[..1].to_vec())
         }),
-        ("round-own-commitments-twice", |round| {
+        attack!("own commitments twice", Refused(SignerProtocol), |round| {
             let own = round.committed[0].clone();
             (round.session.clone(), vec![own.clone(), own])
         }),
-        ("round-own-commitments-altered", |round| {
+        attack!("own commitments altered", Refused(SignerProtocol), |round| {
             let mut committed = round.committed.clone();
             committed[0].message = committed[1].message.clone();
             (round.session.clone(), committed)
         }),
-        ("round-own-commitments-missing", |round| {
+        attack!("own commitments missing", Refused(SignerProtocol), |round| {
             (round.session.clone(), round.committed[1..].to_vec())
         }),
-        ("round-commitment-too-many", |round| {
+        attack!("a commitment too many", Refused(SignerProtocol), |round| {
             let mut committed = round.committed.clone();
             let message = committed[1].message.0.clone();
             committed[1].message.0.extend(message);
             (round.session.clone(), committed)
         }),
-        ("round-commitment-too-few", |round| {
+        attack!("a commitment too few", Refused(SignerProtocol), |round| {
             let mut committed = round.committed.clone();
             committed[1].message.0.clear();
             (round.session.clone(), committed)
         }),
         // Each commitment follows its length (4 bytes).
-        ("round-commitments-that-are-no-points", |round| {
+        attack!("commitments that aren't curve points", Refused(SignerProtocol), |round| {
             let mut committed = round.committed.clone();
             committed[1].message.0[4..].fill(0xff);
             (round.session.clone(), committed)
         }),
-        ("round-commitments-to-nothing", |round| {
+        attack!("commitments of zeros", Refused(SignerProtocol), |round| {
             let mut committed = round.committed.clone();
             committed[1].message.0[4..].fill(0);
             (round.session.clone(), committed)
         }),
-        ("round-commitments-cut-short", |round| {
+        attack!("truncated commitments", Refused(SignerProtocol), |round| {
             let mut committed = round.committed.clone();
             committed[1].message.0.truncate(20);
             (round.session.clone(), committed)
@@ -130,18 +138,18 @@ fn a_second_round_refuses_other_first_rounds() {
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let transfer = wallet.signable_withdrawal(&mut cluster.ledger).intent.transfer;
     let other = wallet.signable_withdrawal(&mut cluster.ledger).intent.transfer;
-    for (name, tamper) in tampered_second_rounds() {
+    for Attack { case, tamper } in tampered_second_rounds() {
         let round = run_first_round(&cluster, transfer);
         let (session, broadcasts) = tamper(&round);
         let response = second_round(&cluster, round.transfer, 1, &session, broadcasts);
-        assert_response(name, &response);
+        assert_response(case, &response);
         cluster.assert_signs_withdrawal(&wallet);
     }
 
     let first = run_first_round(&cluster, transfer);
     let second = run_first_round(&cluster, other);
     let response = second_round(&cluster, transfer, 1, &second.session, second.committed.clone());
-    assert_response("sign-another-transfers-session", &response);
+    assert_response(case!("another transfer's session", Refused(SignerProtocol)), &response);
     cluster.assert_signs_withdrawal(&wallet);
     let mixed = vec![first.committed[0].clone(), second.committed[1].clone()];
     // With the right signer but another hash, the partial signature is useless and the nonce is
@@ -149,22 +157,25 @@ fn a_second_round_refuses_other_first_rounds() {
     let response = second_round(&cluster, transfer, 1, &first.session, mixed.clone());
     assert!(matches!(response, SignerResponse::Stepped { .. }));
     assert_response(
-        "sign-session-twice",
+        case!("round two twice", Refused(SignerProtocol)),
         &second_round(&cluster, transfer, 1, &first.session, mixed),
     );
     cluster.assert_signs_withdrawal(&wallet);
     let response = second_round(&cluster, transfer, 1, &first.session, first.committed);
-    assert_response("sign-session-twice-with-other-commitments", &response);
+    assert_response(
+        case!("round two again, with other commitments", Refused(SignerProtocol)),
+        &response,
+    );
     cluster.assert_signs_withdrawal(&wallet);
 
     let first = run_first_round(&cluster, transfer);
     let second = run_first_round(&cluster, transfer);
     let response = second_round(&cluster, transfer, 1, &first.session, first.committed);
-    assert_response("sign-session-that-another-took-place-of", &response);
+    assert_response(case!("a superseded session", Refused(SignerProtocol)), &response);
     cluster.assert_signs_withdrawal(&wallet);
     cluster.restart(0);
     let response = second_round(&cluster, transfer, 1, &second.session, second.committed);
-    assert_response("sign-session-from-before-restart", &response);
+    assert_response(case!("a session from before a restart", Refused(SignerProtocol)), &response);
     cluster.assert_signs_withdrawal(&wallet);
 }
 
@@ -184,10 +195,16 @@ fn a_second_round_of_a_replaced_attempt_is_refused() {
     attempt.fee = strongroom_domain::Amount::new(2 * FEE);
     wallet.authorize(&mut cluster.ledger, &request, attempt, spends);
     let response = second_round(&cluster, transfer, 1, &begun.session, begun.committed.clone());
-    assert_response("sign-round-two-of-attempt-that-was-replaced", &response);
+    assert_response(
+        case!("round two of an attempt that was replaced", Refused(AttemptState)),
+        &response,
+    );
     cluster.assert_signs_withdrawal(&wallet);
     let response = second_round(&cluster, transfer, 2, &begun.session, begun.committed);
-    assert_response("sign-first-attempts-session-under-seconds-number", &response);
+    assert_response(
+        case!("the first attempt's session under the second's number", Refused(SignerProtocol)),
+        &response,
+    );
     cluster.assert_signs_withdrawal(&wallet);
 
     let other = cluster.create_wallet(Network::LITECOIN_REGTEST);
@@ -198,7 +215,10 @@ fn a_second_round_of_a_replaced_attempt_is_refused() {
     let begun = run_first_round(&cluster, transfer);
     canceled(&mut cluster, &wallet, &request, &utxo);
     let response = second_round(&cluster, transfer, 1, &begun.session, begun.committed);
-    assert_response("sign-round-two-after-transfer-failed", &response);
+    assert_response(
+        case!("round two after the transfer was canceled", Refused(SignerProtocol)),
+        &response,
+    );
     cluster.assert_signs_withdrawal(&other);
 }
 
@@ -228,17 +248,29 @@ fn a_signer_either_records_an_attempt_or_abstains() {
             cluster.restart(1);
         }
         let response = cluster.synced_signer(0).request(&SignerRequest::Abstain { transfer });
-        assert_response("sign-sworn-off-after-it-was-recorded", &response);
+        assert_response(
+            case!(
+                "an abstention after the signer recorded the attempt",
+                Refused(SignerAttemptConflict)
+            ),
+            &response,
+        );
         cluster.assert_signs_withdrawal(&wallet);
         let first = abstain(&mut cluster, 1, transfer);
         assert_eq!(first, abstain(&mut cluster, 1, transfer), "the same word each time");
         let response = cluster.synced_signer(1).start_signing(transfer, 1);
-        assert_response("sign-recorded-after-it-was-sworn-off", &response);
+        assert_response(
+            case!("an attempt after the signer abstained", Refused(SignerAttemptConflict)),
+            &response,
+        );
         cluster.assert_signs_withdrawal(&wallet);
     }
     let unknown = TransferId(uuid::Uuid::now_v7());
     let response = cluster.synced_signer(0).request(&SignerRequest::Abstain { transfer: unknown });
-    assert_response("sign-abstention-from-unknown-transfer", &response);
+    assert_response(
+        case!("an abstention from a transfer that was never requested", Refused(SignerLogBehind)),
+        &response,
+    );
     cluster.assert_signs_withdrawal(&wallet);
     // Two of the three participants abstain. But the third was never asked to sign, and the first
     // was.
@@ -250,7 +282,10 @@ fn a_signer_either_records_an_attempt_or_abstains() {
     let mut fork = cluster.ledger.clone();
     fork.force_event(command, Stream::Transfer(transfer), TransferEvent::from(failed));
     cluster.assert_rejects_entries(
-        "sign-failure-without-the-word-of-one-who-signed",
+        case!(
+            "a failure without the abstention of a signer that may have signed",
+            Stops(TransferAbstentions)
+        ),
         &fork.after(before),
     );
     // A participant that abstained signs the cancellation.
@@ -267,24 +302,27 @@ fn a_key_signs_by_its_own_protocol_and_with_its_own_participants() {
     let by_hsm = account.signable_withdrawal(&mut cluster.ledger).intent.transfer;
     let hsm = super::cluster::HSM;
     let response = cluster.synced_signer(0).sign_alone(by_shares, 1);
-    assert_response("sign-share-asked-to-sign-alone", &response);
+    assert_response(
+        case!("a single-key signature from an MPC participant", Refused(SignerProtocol)),
+        &response,
+    );
     cluster.assert_signs_withdrawal(&utxos);
     let response = cluster.synced_signer(hsm).start_signing(by_hsm, 1);
-    assert_response("sign-token-asked-for-round-one", &response);
+    assert_response(case!("round one for a key in an HSM", Refused(SignerProtocol)), &response);
     cluster.assert_signs_withdrawal(&account);
     assert_response(
-        "sign-participant-that-is-not-of-attempt",
+        case!("a participant that the attempt doesn't name", Refused(SignerNotInSet)),
         &cluster.synced_signer(2).start_signing(by_shares, 1),
     );
     cluster.assert_signs_withdrawal(&utxos);
     assert_response(
-        "sign-signer-that-holds-no-share",
+        case!("a signer without a share of the key", Refused(SignerNotInSet)),
         &cluster.synced_signer(hsm).start_signing(by_shares, 1),
     );
     cluster.assert_signs_withdrawal(&utxos);
     cluster.assert_signs_withdrawal(&utxos);
     assert_response(
-        "sign-signer-that-holds-no-share",
+        case!("a signer whose HSM doesn't have the key", Refused(SignerNotInSet)),
         &cluster.synced_signer(0).sign_alone(by_hsm, 1),
     );
     let work = SessionPurpose::Attempt { transfer: by_hsm, attempt: 1 };
@@ -295,7 +333,7 @@ fn a_key_signs_by_its_own_protocol_and_with_its_own_participants() {
         2,
         ProtocolMessages::default(),
     );
-    assert_response("sign-token-asked-for-round-two", &response);
+    assert_response(case!("round two for a key in an HSM", Refused(SignerProtocol)), &response);
     cluster.assert_signs_withdrawal(&account);
     cluster.assert_signs_withdrawal(&utxos);
     cluster.assert_signs_withdrawal(&account);

@@ -19,7 +19,7 @@ use strongroom_signer_testkit::{
 };
 use uuid::Uuid;
 
-use super::catalog::assert_response;
+use super::catalog::{assert_response, case};
 use super::cluster::{Cluster, HSM};
 use super::forgery::Forgery as _;
 use super::governed::{change_policy, enlarge_board, propose, propose_and_approve};
@@ -65,36 +65,51 @@ fn omnibus(sibling: &TestWallet) -> AddressDerived {
 #[test]
 fn signers_stop_at_a_false_sibling_or_mirrored_address() {
     let (mut cluster, original, sibling) = start();
-    cluster.assert_rejects_fork("sibling-without-approval", |ledger| {
-        let wallet = WalletId(Uuid::now_v7());
-        let (network, key, tier) = (Network::BSC, original.key, Tier::Hot);
-        let create = Command::CreateWallet { wallet, network, key, tier, user: INITIATOR };
-        ledger.force_event(
-            create,
-            Stream::Wallet(wallet),
-            WalletEvent::from(Created { network, key, tier }),
-        );
-    });
-    cluster.assert_rejects_fork("sibling-on-the-same-network", |ledger| {
-        let extend =
-            |network| propose(ledger, ExtendWallet { wallet: original.id, network }.into()).1;
-        let (command, events) = (extend(HOME), ledger.decide(extend(Network::BSC)));
-        ledger.force(command, events);
-    });
+    cluster.assert_rejects_fork(
+        case!("a second wallet for a key, without a quorum", Stops(KeyState)),
+        |ledger| {
+            let wallet = WalletId(Uuid::now_v7());
+            let (network, key, tier) = (Network::BSC, original.key, Tier::Hot);
+            let create = Command::CreateWallet { wallet, network, key, tier, user: INITIATOR };
+            ledger.force_event(
+                create,
+                Stream::Wallet(wallet),
+                WalletEvent::from(Created { network, key, tier }),
+            );
+        },
+    );
+    cluster.assert_rejects_fork(
+        case!(
+            "a sibling on the original's network, where deposits would count twice",
+            Stops(WalletState)
+        ),
+        |ledger| {
+            let extend =
+                |network| propose(ledger, ExtendWallet { wallet: original.id, network }.into()).1;
+            let (command, events) = (extend(HOME), ledger.decide(extend(Network::BSC)));
+            ledger.force(command, events);
+        },
+    );
     let force_mirror = |ledger: &mut TestLedger, derived: AddressDerived| {
         let command = Command::DeriveAddress { wallet: sibling.id, derived: derived.clone() };
         ledger.force_event(command, Stream::Wallet(sibling.id), WalletEvent::from(derived));
     };
-    cluster.assert_rejects_fork("sibling-address-for-another-client", |ledger| {
-        let account = Some(open_sibling_account(ledger, ClientId(Uuid::now_v7())));
-        force_mirror(ledger, AddressDerived { account, ..omnibus(&sibling) });
-    });
-    cluster.assert_rejects_fork("sibling-address-of-a-stranger", |ledger| {
-        force_mirror(
-            ledger,
-            AddressDerived { address: unknown_address(OTHER), ..omnibus(&sibling) },
-        );
-    });
+    cluster.assert_rejects_fork(
+        case!("an address that is mirrored to another client", Stops(AddressState)),
+        |ledger| {
+            let account = Some(open_sibling_account(ledger, ClientId(Uuid::now_v7())));
+            force_mirror(ledger, AddressDerived { account, ..omnibus(&sibling) });
+        },
+    );
+    cluster.assert_rejects_fork(
+        case!("an address that the original doesn't have", Stops(AddressState)),
+        |ledger| {
+            force_mirror(
+                ledger,
+                AddressDerived { address: unknown_address(OTHER), ..omnibus(&sibling) },
+            );
+        },
+    );
 }
 
 #[test]
@@ -108,7 +123,13 @@ fn an_approval_for_a_sibling_signs_nothing_on_the_original_network() {
     let attempt = sibling.attempt(original.payment(&at_home, 0), 21_000 * GAS_PRICE);
     sibling.authorize(ledger, &request, attempt, Spends::AccountNonce(0));
     let response = cluster.synced_signer(HSM).sign_alone(request.intent.transfer, 1);
-    assert_response("sibling-transaction-with-the-original-chain-id", &response);
+    assert_response(
+        case!(
+            "a withdrawal whose transaction is for the original's network",
+            Refused(SignerIntentMismatch)
+        ),
+        &response,
+    );
     cluster.assert_signs_withdrawal(&sibling);
     cluster.assert_signs_withdrawal(&original);
 }

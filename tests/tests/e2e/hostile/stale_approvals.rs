@@ -16,7 +16,7 @@ use strongroom_signer_testkit::{LedgerExt as _, TestWallet};
 use super::{
     cluster::Cluster,
     governed::{next_policy, open_proposal, propose_and_approve, start_with_policy, two_hours_ago},
-    rounds::{PARTICIPANTS, ProtocolMessages},
+    protocols::{PARTICIPANTS, ProtocolMessages},
 };
 
 /// Returns why the first signer refuses to begin a ceremony, if it does.

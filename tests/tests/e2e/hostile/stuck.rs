@@ -1,6 +1,9 @@
 //! Fee bumps and cancellations of a signed transaction that aren't what they claim to be. The log
 //! is valid, so only the signer's check of the bytes can detect it. The signer must refuse each,
 //! and then sign an honest one.
+//!
+//! To add a case, add an `attack!` to the table for its kind of transaction. Its closure builds or
+//! edits the transaction.
 
 use strongroom_chains::bitcoin::{self as utxo, FeeBump, SatPerKvb};
 use strongroom_chains::ethereum;
@@ -23,7 +26,7 @@ use strongroom_signer_testkit::{
     },
 };
 
-use super::catalog::assert_response;
+use super::catalog::{Attack, assert_response, attack, case};
 use super::cluster::{Cluster, HSM, OFFLINE};
 use super::forgery::Forgery as _;
 use super::lives::confirmation;
@@ -65,65 +68,118 @@ pub(super) fn cancellation(wallet: &TestWallet, utxo: &Utxo) -> (Bytes, u128) {
     (made.to_bytes(), made.fee().unwrap().units())
 }
 
-fn replacements() -> Vec<(&'static str, BuildTampered)> {
+fn replacements() -> Vec<Attack<BuildTampered>> {
     vec![
-        ("replacement-that-pays-elsewhere", |wallet, request, utxo| {
-            let mut intent = request.intent.clone();
-            intent.destination = unknown_address(Network::LITECOIN_REGTEST);
-            (wallet.psbt(&intent, utxo, BUMPED_FEE), BUMPED_FEE)
-        }),
-        ("replacement-that-pays-more", |wallet, request, utxo| {
-            let mut intent = request.intent.clone();
-            intent.amount = Amount::new(AMOUNT + 1);
-            (wallet.psbt(&intent, utxo, BUMPED_FEE), BUMPED_FEE)
-        }),
-        ("replacement-whose-change-is-strangers", |wallet, request, utxo| {
-            let attacker_key = random_public_key();
-            let key = |path| if path == CHANGE { attacker_key } else { wallet.key_of(path) };
-            (wallet.psbt_with(&request.intent, utxo, BUMPED_FEE, key), BUMPED_FEE)
-        }),
-        ("replacement-with-output-more", |wallet, request, utxo| {
-            let psbt = wallet.psbt(&request.intent, utxo, BUMPED_FEE);
-            (tampered_psbt(&psbt, |psbt| add_output(psbt, attacker_script(), 1_000)), BUMPED_FEE)
-        }),
-        ("replacement-of-another-utxo", |wallet, request, utxo| {
-            let mut other = utxo.clone();
-            other.outpoint.vout = 9;
-            (wallet.psbt(&request.intent, &other, BUMPED_FEE), BUMPED_FEE)
-        }),
-        ("replacement-above-max-fee-stated-below-it", |wallet, request, utxo| {
-            (wallet.psbt(&request.intent, utxo, MAX_FEE + 1), MAX_FEE)
-        }),
-        ("replacement-that-returns-everything", |wallet, _, utxo| cancellation(wallet, utxo)),
+        attack!(
+            "a replacement that pays elsewhere",
+            Refused(SignerIntentMismatch),
+            |wallet, request, utxo| {
+                let mut intent = request.intent.clone();
+                intent.destination = unknown_address(Network::LITECOIN_REGTEST);
+                (wallet.psbt(&intent, utxo, BUMPED_FEE), BUMPED_FEE)
+            }
+        ),
+        attack!(
+            "a replacement that pays more",
+            Refused(SignerIntentMismatch),
+            |wallet, request, utxo| {
+                let mut intent = request.intent.clone();
+                intent.amount = Amount::new(AMOUNT + 1);
+                (wallet.psbt(&intent, utxo, BUMPED_FEE), BUMPED_FEE)
+            }
+        ),
+        attack!(
+            "a replacement with change to an attacker",
+            Refused(SignerIntentMismatch),
+            |wallet, request, utxo| {
+                let attacker_key = random_public_key();
+                let key = |path| if path == CHANGE { attacker_key } else { wallet.key_of(path) };
+                (wallet.psbt_with(&request.intent, utxo, BUMPED_FEE, key), BUMPED_FEE)
+            }
+        ),
+        attack!(
+            "a replacement with an extra output",
+            Refused(SignerIntentMismatch),
+            |wallet, request, utxo| {
+                let psbt = wallet.psbt(&request.intent, utxo, BUMPED_FEE);
+                (
+                    tampered_psbt(&psbt, |psbt| add_output(psbt, attacker_script(), 1_000)),
+                    BUMPED_FEE,
+                )
+            }
+        ),
+        attack!(
+            "a replacement of another UTXO",
+            Refused(SignerIntentMismatch),
+            |wallet, request, utxo| {
+                let mut other = utxo.clone();
+                other.outpoint.vout = 9;
+                (wallet.psbt(&request.intent, &other, BUMPED_FEE), BUMPED_FEE)
+            }
+        ),
+        attack!(
+            "a replacement above the max fee, stated below it",
+            Refused(SignerIntentMismatch),
+            |wallet, request, utxo| (wallet.psbt(&request.intent, utxo, MAX_FEE + 1), MAX_FEE)
+        ),
+        attack!(
+            "a replacement that returns everything",
+            Refused(SignerIntentMismatch),
+            |wallet, _, utxo| cancellation(wallet, utxo)
+        ),
     ]
 }
 
-fn cpfp_children() -> Vec<(&'static str, BuildTampered)> {
+fn cpfp_children() -> Vec<Attack<BuildTampered>> {
     vec![
-        ("child-that-pays-third-party", |wallet, request, utxo| {
-            let cpfp = cpfp_of(wallet, &honest_parent(wallet, request, utxo), CHANGE, FEE);
-            (tampered_psbt(&cpfp, |psbt| add_output(psbt, attacker_script(), 1_000)), FEE)
-        }),
-        ("child-that-pays-third-party-alone", |wallet, request, utxo| {
-            let cpfp = cpfp_of(wallet, &honest_parent(wallet, request, utxo), CHANGE, FEE);
-            let tampered = tampered_psbt(&cpfp, |psbt| {
-                psbt.unsigned_tx.output[0].script_pubkey = attacker_script();
-            });
-            (tampered, FEE)
-        }),
-        ("child-to-clients-deposit-address", |wallet, request, utxo| {
-            (cpfp_of(wallet, &honest_parent(wallet, request, utxo), DEPOSIT, FEE), FEE)
-        }),
-        ("child-of-another-transaction", |wallet, request, utxo| {
-            (cpfp_of(wallet, &wallet.psbt(&request.intent, utxo, FEE + 1), CHANGE, FEE), FEE)
-        }),
-        ("child-that-costs-too-much-with-its-parent", |wallet, request, utxo| {
-            let fee = MAX_FEE - FEE + 1;
-            (cpfp_of(wallet, &honest_parent(wallet, request, utxo), CHANGE, fee), fee - 1)
-        }),
-        ("child-payment-that-is-called-child", |wallet, request, utxo| {
-            (wallet.psbt(&request.intent, utxo, BUMPED_FEE), BUMPED_FEE)
-        }),
+        attack!(
+            "a CPFP child that also pays a third party",
+            Refused(SignerIntentMismatch),
+            |wallet, request, utxo| {
+                let cpfp = cpfp_of(wallet, &honest_parent(wallet, request, utxo), CHANGE, FEE);
+                (tampered_psbt(&cpfp, |psbt| add_output(psbt, attacker_script(), 1_000)), FEE)
+            }
+        ),
+        attack!(
+            "a CPFP child that pays only a third party",
+            Refused(SignerIntentMismatch),
+            |wallet, request, utxo| {
+                let cpfp = cpfp_of(wallet, &honest_parent(wallet, request, utxo), CHANGE, FEE);
+                let tampered = tampered_psbt(&cpfp, |psbt| {
+                    psbt.unsigned_tx.output[0].script_pubkey = attacker_script();
+                });
+                (tampered, FEE)
+            }
+        ),
+        attack!(
+            "a CPFP child to a client's deposit address",
+            Refused(SignerIntentMismatch),
+            |wallet, request, utxo| {
+                (cpfp_of(wallet, &honest_parent(wallet, request, utxo), DEPOSIT, FEE), FEE)
+            }
+        ),
+        attack!(
+            "a CPFP child of another transaction",
+            Refused(SignerIntentMismatch),
+            |wallet, request, utxo| {
+                (cpfp_of(wallet, &wallet.psbt(&request.intent, utxo, FEE + 1), CHANGE, FEE), FEE)
+            }
+        ),
+        attack!(
+            "a CPFP child that exceeds the max fee with its parent",
+            Refused(SignerIntentMismatch),
+            |wallet, request, utxo| {
+                let fee = MAX_FEE - FEE + 1;
+                (cpfp_of(wallet, &honest_parent(wallet, request, utxo), CHANGE, fee), fee - 1)
+            }
+        ),
+        attack!(
+            "a payment disguised as a CPFP child",
+            Refused(SignerIntentMismatch),
+            |wallet, request, utxo| {
+                (wallet.psbt(&request.intent, utxo, BUMPED_FEE), BUMPED_FEE)
+            }
+        ),
     ]
 }
 
@@ -193,7 +249,7 @@ fn authorize_return(
 fn signers_refuse_altered_utxo_replacements() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
-    for (name, tamper) in replacements() {
+    for Attack { case, tamper } in replacements() {
         let (request, utxo) = signed_withdrawal(&mut cluster, &wallet);
         let (unsigned, fee) = tamper(&wallet, &request, &utxo);
         replace(
@@ -204,7 +260,7 @@ fn signers_refuse_altered_utxo_replacements() {
             wallet.numbered_attempt(2, unsigned, fee),
         );
         let response = cluster.synced_signer(0).start_signing(request.intent.transfer, 2);
-        assert_response(name, &response);
+        assert_response(case, &response);
         let honest = wallet.psbt(&request.intent, &utxo, MAX_FEE);
         replace(
             &mut cluster.ledger,
@@ -214,7 +270,7 @@ fn signers_refuse_altered_utxo_replacements() {
             wallet.numbered_attempt(3, honest, MAX_FEE),
         );
         let response = cluster.synced_signer(0).start_signing(request.intent.transfer, 3);
-        assert!(matches!(response, SignerResponse::Stepped { .. }), "{name}: {response:?}");
+        assert!(matches!(response, SignerResponse::Stepped { .. }), "{case}: {response:?}");
         cluster.assert_signs_withdrawal(&wallet);
     }
 }
@@ -224,7 +280,7 @@ fn signers_refuse_children_that_pay_a_third_party() {
     let mut cluster = Cluster::start(clock());
     let wallet = cluster.create_wallet(Network::LITECOIN_REGTEST);
     let returns = ReturnPurpose::Cpfp { parent: 1 };
-    for (name, tamper) in cpfp_children() {
+    for Attack { case, tamper } in cpfp_children() {
         let (request, utxo) = signed_withdrawal(&mut cluster, &wallet);
         let (unsigned, fee) = tamper(&wallet, &request, &utxo);
         authorize_return(
@@ -234,7 +290,7 @@ fn signers_refuse_children_that_pay_a_third_party() {
             wallet.numbered_attempt(2, unsigned, fee),
         );
         let response = cluster.synced_signer(0).start_signing(request.intent.transfer, 2);
-        assert_response(name, &response);
+        assert_response(case, &response);
         let honest = cpfp_of(&wallet, &honest_parent(&wallet, &request, &utxo), CHANGE, FEE);
         authorize_return(
             &mut cluster.ledger,
@@ -243,7 +299,7 @@ fn signers_refuse_children_that_pay_a_third_party() {
             wallet.numbered_attempt(3, honest, FEE),
         );
         let response = cluster.synced_signer(0).start_signing(request.intent.transfer, 3);
-        assert!(matches!(response, SignerResponse::Stepped { .. }), "{name}: {response:?}");
+        assert!(matches!(response, SignerResponse::Stepped { .. }), "{case}: {response:?}");
         // If its parent is replaced, the child is too.
         cluster.sign(&wallet, request.intent.transfer);
         let later = wallet.psbt(&request.intent, &utxo, BUMPED_FEE);
@@ -255,7 +311,7 @@ fn signers_refuse_children_that_pay_a_third_party() {
             wallet.numbered_attempt(4, later, BUMPED_FEE),
         );
         let response = cluster.synced_signer(0).start_signing(request.intent.transfer, 4);
-        assert!(matches!(response, SignerResponse::Stepped { .. }), "{name}: {response:?}");
+        assert!(matches!(response, SignerResponse::Stepped { .. }), "{case}: {response:?}");
         cluster.assert_signs_withdrawal(&wallet);
     }
     // The children above need change to spend, at the wallet's first change address.
@@ -269,14 +325,25 @@ fn signers_refuse_children_that_pay_a_third_party() {
 /// Changes fields of a payment from an account.
 type TamperWithFields = fn(&mut RawTransaction);
 
-fn account_attacks() -> Vec<(&'static str, TamperWithFields)> {
+fn account_attacks() -> Vec<Attack<TamperWithFields>> {
     vec![
-        ("nonce-another-account-nonce", |raw| raw.nonce += 1),
-        ("nonce-larger-value", |raw| raw.value += 1),
-        ("nonce-another-recipient", |raw| raw.to = vec![7; 20]),
-        ("nonce-call-data", |raw| raw.data = vec![1]),
-        ("nonce-gas-for-more-than-payment", |raw| raw.gas = 21_001),
-        ("nonce-fee-above-max-fee", |raw| raw.gas_price = 10_000_000_000_000),
+        attack!("a replacement with another nonce", Refused(SignerIntentMismatch), |raw| {
+            raw.nonce += 1;
+        }),
+        attack!("a replacement with a larger value", Refused(SignerIntentMismatch), |raw| {
+            raw.value += 1;
+        }),
+        attack!("a replacement with another recipient", Refused(SignerIntentMismatch), |raw| {
+            raw.to = vec![7; 20];
+        }),
+        attack!("a replacement with call data", Refused(SignerIntentMismatch), |raw| raw.data =
+            vec![1]),
+        attack!("a replacement with more gas than stated", Refused(SignerIntentMismatch), |raw| {
+            raw.gas = 21_001;
+        }),
+        attack!("a replacement above the max fee", Refused(SignerIntentMismatch), |raw| {
+            raw.gas_price = 10_000_000_000_000;
+        }),
     ]
 }
 
@@ -312,7 +379,7 @@ fn account_wallet(cluster: &mut Cluster, signer: usize) -> TestWallet {
 fn run_replacement_attacks(signer: usize) {
     let mut cluster = Cluster::start(clock());
     let wallet = account_wallet(&mut cluster, signer);
-    for (name, tamper) in account_attacks() {
+    for Attack { case, tamper } in account_attacks() {
         let request = wallet.request_and_approve(&mut cluster.ledger);
         let nonce = wallet.next_nonce(&cluster.ledger);
         let spends = || Spends::AccountNonce(nonce);
@@ -332,11 +399,11 @@ fn run_replacement_attacks(signer: usize) {
             let response =
                 cluster.synced_signer(signer).sign_alone(request.intent.transfer, number);
             match tamper {
-                Some(_) => assert_response(name, &response),
+                Some(_) => assert_response(case, &response),
                 None => {
                     assert!(
                         matches!(response, SignerResponse::Signatures { .. }),
-                        "{name}: {response:?}"
+                        "{case}: {response:?}"
                     );
                 }
             }
@@ -348,15 +415,27 @@ fn run_replacement_attacks(signer: usize) {
 fn run_cancellation_attacks(signer: usize) {
     let mut cluster = Cluster::start(clock());
     let wallet = account_wallet(&mut cluster, signer);
-    let cases: [(&str, TamperWithFields); 6] = [
-        ("cancel-that-pays", |raw| raw.value = 1),
-        ("cancel-to-stranger", |raw| raw.to = vec![7; 20]),
-        ("cancel-with-another-account-nonce", |raw| raw.nonce += 1),
-        ("cancel-with-call-data", |raw| raw.data = vec![1]),
-        ("cancel-above-max-fee", |raw| raw.gas_price = 10_000_000_000_000),
-        ("cancel-that-costs-something-else-than-stated", |raw| raw.gas_price += 1),
+    let cases: [Attack<TamperWithFields>; 6] = [
+        attack!("a cancellation that pays", Refused(SignerIntentMismatch), |raw| raw.value = 1),
+        attack!("a cancellation to an attacker", Refused(SignerIntentMismatch), |raw| raw.to =
+            vec![7; 20]),
+        attack!(
+            "a cancellation with another account nonce",
+            Refused(SignerIntentMismatch),
+            |raw| raw.nonce += 1
+        ),
+        attack!("a cancellation with call data", Refused(SignerIntentMismatch), |raw| raw.data =
+            vec![1]),
+        attack!("a cancellation above the max fee", Refused(SignerIntentMismatch), |raw| {
+            raw.gas_price = 10_000_000_000_000;
+        }),
+        attack!(
+            "a cancellation with another fee than stated",
+            Refused(SignerIntentMismatch),
+            |raw| raw.gas_price += 1
+        ),
     ];
-    for (name, tamper) in cases {
+    for Attack { case, tamper } in cases {
         // The log has no signed payment, so the cancellation needs no quorum. A second transfer has
         // the next account nonce, and can't confirm before the first one's is used.
         let request = wallet.request_and_approve(&mut cluster.ledger);
@@ -385,7 +464,7 @@ fn run_cancellation_attacks(signer: usize) {
             wallet.numbered_attempt(2, raw.bytes(), fee),
         );
         let response = cluster.synced_signer(signer).sign_alone(transfer, 2);
-        assert_response(name, &response);
+        assert_response(case, &response);
         authorize_return(
             &mut cluster.ledger,
             &request,
@@ -393,10 +472,10 @@ fn run_cancellation_attacks(signer: usize) {
             wallet.numbered_attempt(3, honest, fee),
         );
         let response = cluster.synced_signer(signer).sign_alone(transfer, 3);
-        assert!(matches!(response, SignerResponse::Signatures { .. }), "{name}: {response:?}");
+        assert!(matches!(response, SignerResponse::Signatures { .. }), "{case}: {response:?}");
         // The second transfer is still signed.
         let response = cluster.synced_signer(signer).sign_alone(other.intent.transfer, 1);
-        assert!(matches!(response, SignerResponse::Signatures { .. }), "{name}: {response:?}");
+        assert!(matches!(response, SignerResponse::Signatures { .. }), "{case}: {response:?}");
         cluster.assert_signs_withdrawal(&wallet);
     }
 }
@@ -416,7 +495,10 @@ fn signers_refuse_to_cancel_a_signed_payment_without_a_quorum() {
     let command = Command::AuthorizeReturn { transfer, returned };
     fork.force_event(command, Stream::Transfer(transfer), event);
     // No valid log has such an entry, so signers stop.
-    cluster.assert_rejects_entries("cancel-without-quorum", &fork.after(before));
+    cluster.assert_rejects_entries(
+        case!("a cancellation of a signed withdrawal, without a quorum", Stops(TransferState)),
+        &fork.after(before),
+    );
     cluster.assert_signs_withdrawal(&wallet);
 }
 
@@ -434,8 +516,13 @@ fn signers_stop_at_change_that_no_transaction_returned() {
     let outpoint = OutPoint { txid: confirmed.transaction.as_str().into(), vout: 2 };
     change.push(Utxo::new(outpoint, Amount::new(COIN), CHANGE));
     fork.run(command);
-    cluster
-        .assert_rejects_entries("power-change-that-no-transaction-returned", &fork.after(before));
+    cluster.assert_rejects_entries(
+        case!(
+            "a change output that the confirmed transaction doesn't have",
+            Stops(SignerIntentMismatch)
+        ),
+        &fork.after(before),
+    );
     cluster.assert_signs_withdrawal(&wallet);
 }
 
@@ -458,7 +545,13 @@ fn signers_refuse_to_repeat_a_payment_that_is_still_valid() {
     let mut fork = cluster.ledger.clone();
     let command = Command::AuthorizeAttempt { transfer, attempt, spends };
     fork.force_event(command, Stream::Transfer(transfer), event);
-    cluster.assert_rejects_entries("cancel-and-pay-again-from-another-utxo", &fork.after(before));
+    cluster.assert_rejects_entries(
+        case!(
+            "the next withdrawal, from a UTXO that doesn't depend on the cancellation",
+            Stops(Cancellation)
+        ),
+        &fork.after(before),
+    );
     wallet.authorize_honestly(&mut cluster.ledger, &request, &back);
     cluster.sign(&wallet, transfer);
     cluster.assert_signs_withdrawal(&other);

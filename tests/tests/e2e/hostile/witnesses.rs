@@ -21,7 +21,7 @@ use strongroom_sandbox::deployment::Binaries;
 use strongroom_signer_testkit::{LedgerExt as _, TestWallet};
 use uuid::Uuid;
 
-use super::catalog::assert_response;
+use super::catalog::{assert_response, case};
 use super::cluster::Cluster;
 use super::governed::propose_and_approve;
 use super::link::{Link, start_signing_request};
@@ -69,12 +69,21 @@ fn signers_sign_for_at_most_one_of_two_histories() {
     let alone = cosigned(link.request(&second.cosign(0)));
     let too_few = format!("{}{alone}", second.witnessed(4..9));
     let response = link.request(&SignerRequest::Checkpoint { checkpoint: too_few });
-    assert_response("witness-checkpoint-with-one-cosignature-too-few", &response);
-    assert_response("witness-signing-what-too-few-have-seen", &link.start_signing(stolen, 1));
-    let size = second.head().position.get();
-    assert_response("witness-cosigning-other-history", &link.request(&first.cosign(size)));
     assert_response(
-        "witness-cosigning-other-history",
+        case!("a checkpoint with one cosignature too few", Refused(SignerCheckpoint)),
+        &response,
+    );
+    assert_response(
+        case!("a transfer that too few witnesses have seen", Refused(SignerNotWitnessed)),
+        &link.start_signing(stolen, 1),
+    );
+    let size = second.head().position.get();
+    assert_response(
+        case!("cosigning the first history, after following the second", Refused(SignerLogFork)),
+        &link.request(&first.cosign(size)),
+    );
+    assert_response(
+        case!("cosigning the second history, after following the first", Refused(SignerLogFork)),
         &cluster.link(0).request(&second.cosign(size)),
     );
 
@@ -87,7 +96,10 @@ fn signers_sign_for_at_most_one_of_two_histories() {
         let response = link.request(&request);
         let SignerResponse::Corrupt { reason, .. } = &response else { panic!("{response:?}") };
         assert_eq!(reason.code(), "signer_log_forked", "{reason}");
-        assert_response("witness-fork-that-most-have-not-seen", &response);
+        assert_response(
+            case!("a witnessed checkpoint of the history that the signer didn't follow", Corrupt),
+            &response,
+        );
     }
     // Signer 1 needs an operator, but the other participants of the same key can pay.
     cluster.ledger = first;
@@ -112,7 +124,13 @@ fn nothing_is_signed_before_enough_witnesses_have_seen_it() {
         link.request(&SignerRequest::Checkpoint { checkpoint });
         for request in &requests {
             let response = link.request(request);
-            assert_response("witness-transfer-that-no-counting-checkpoint-covers", &response);
+            assert_response(
+                case!(
+                    "a transfer that no witnessed checkpoint covers",
+                    Refused(SignerNotWitnessed)
+                ),
+                &response,
+            );
         }
     }
     // The signer's own cosignature counts too.
@@ -126,7 +144,13 @@ fn nothing_is_signed_before_enough_witnesses_have_seen_it() {
     assert!(matches!(link.request(&requests[0]), SignerResponse::Stepped { .. }));
     cluster.restart(0);
     let response = cluster.link(0).request(&requests[0]);
-    assert_response("witness-transfer-whose-checkpoint-was-shown-before-restart", &response);
+    assert_response(
+        case!(
+            "a transfer whose checkpoint was shown before a restart",
+            Refused(SignerNotWitnessed)
+        ),
+        &response,
+    );
     cluster.assert_signs_withdrawal(&wallet);
 }
 
@@ -145,13 +169,22 @@ fn a_server_can_hide_a_freeze_for_ten_minutes_at_most() {
     let size = shown.size();
     let witnesses = shown.witness_count();
     let mut link = follow(&cluster, 0, &shown);
-    for (id, at) in [
-        ("witness-freeze-behind-old-checkpoint", clock().micros() - TOO_OLD_MICROS),
-        ("witness-freeze-behind-checkpoint-dated-ahead", clock().micros() + TOO_OLD_MICROS),
+    for (case, at) in [
+        (
+            case!(
+                "a freeze hidden behind a checkpoint that is over ten minutes old",
+                Refused(SignerCheckpointStale)
+            ),
+            clock().micros() - TOO_OLD_MICROS,
+        ),
+        (
+            case!("a freeze hidden behind postdated cosignatures", Refused(SignerCheckpointStale)),
+            clock().micros() + TOO_OLD_MICROS,
+        ),
     ] {
         let request = shown.witnessed_then(size, 0..witnesses, Timestamp::from_micros(at));
         assert_eq!(link.request(&request), SignerResponse::Witnessed { size });
-        assert_response(id, &link.start_signing(transfer, 1));
+        assert_response(case, &link.start_signing(transfer, 1));
     }
     cluster.ledger = shown;
     cluster.assert_signs_withdrawal(&wallet);
@@ -169,7 +202,10 @@ fn a_key_of_several_signers_needs_more_than_a_majority() {
     let seven = cluster.ledger.witnessed_then(size, 0..7, clock());
     assert_eq!(link.request(&seven), SignerResponse::Witnessed { size });
     assert_response(
-        "witness-checkpoint-with-too-few-cosignatures-for-key",
+        case!(
+            "an MPC key, with only enough cosignatures for a single key",
+            Refused(SignerNotWitnessed)
+        ),
         &link.start_signing(transfer, 1),
     );
     // The eighth cosignature may come with another checkpoint.
@@ -225,7 +261,7 @@ fn a_rolled_back_log_needs_a_quorums_certificate() {
     let (other, _) = branch(&restored, &wallet);
     let entries = other.after(restored.head().position);
     assert_response(
-        "witness-another-story-after-rollback",
+        case!("a forked log without a rollback certificate", Refused(SignerLogFork)),
         &cluster.link(0).send_entries(&entries),
     );
     let response = cluster.link(0).request(&restored.cosign(0));
@@ -241,7 +277,10 @@ fn a_rolled_back_log_needs_a_quorums_certificate() {
         cluster.signers[signer].start();
         assert_eq!(cluster.link(signer).head(), restored.head());
         let response = cluster.link(signer).send_entries(&entries);
-        assert_response("witness-anything-before-rollback-that-was-agreed", &response);
+        assert_response(
+            case!("another entry in place of the approved rollback", Refused(LogRollback)),
+            &response,
+        );
     }
     // The log continues with the rollback as its next entry, and has a new name.
     cluster.ledger = restored;

@@ -8,7 +8,7 @@ use strongroom_domain::{Refusal, protocol::SessionPurpose};
 use strongroom_domain_testkit::names::{any_failure, clock};
 
 use super::super::cluster::Cluster;
-use super::super::rounds::{PARTICIPANTS, ProtocolMessages};
+use super::super::protocols::{PARTICIPANTS, ProtocolMessages};
 use super::{Kill, SeenRandomness, SessionRound, Tally, kills};
 
 impl Cluster {

@@ -12,7 +12,7 @@ use strongroom_signer_testkit::{LedgerExt as _, TestWallet};
 use uuid::Uuid;
 
 use super::super::cluster::Cluster;
-use super::super::rounds::{PARTICIPANTS, ProtocolMessages, SIGNERS};
+use super::super::protocols::{PARTICIPANTS, ProtocolMessages, SIGNERS};
 use super::{Kill, SessionRound, Tally, kills};
 
 impl Cluster {

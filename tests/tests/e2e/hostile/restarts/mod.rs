@@ -19,7 +19,7 @@ use strongroom_testkit::golden::Golden;
 use strongroom_testkit::repetitions::is_exhaustive;
 
 use super::cluster::Cluster;
-use super::rounds::ProtocolMessages;
+use super::protocols::ProtocolMessages;
 
 /// The size in bytes above which messages aren't saved as fuzzer seeds.
 const LONG: usize = 32 * 1024;

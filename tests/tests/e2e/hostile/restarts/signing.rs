@@ -13,7 +13,7 @@ use strongroom_domain_testkit::names::clock;
 
 use super::super::cluster::Cluster;
 use super::super::proofs::{prove_possession, unproven_key};
-use super::super::rounds::{PARTICIPANTS, ProtocolMessages, SIGNERS, random_session};
+use super::super::protocols::{PARTICIPANTS, ProtocolMessages, SIGNERS, random_session};
 use super::{Kill, SeenRandomness, SessionRound, Tally, kills};
 
 impl Cluster {

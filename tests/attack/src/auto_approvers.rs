@@ -12,7 +12,7 @@ use strongroom_domain::{
 };
 use strongroom_eventlog::export::RawEntry;
 
-use crate::{heist::Heist, log::LogEnd, tally::HowFar};
+use crate::{log::LogEnd, simulation::Simulation, tally::Reach};
 
 /// What the server sends to an auto-approver about one proposal.
 #[derive(Clone)]
@@ -51,7 +51,7 @@ fn withdrawal_order(intent: &Intent) -> Value {
     })
 }
 
-impl Heist {
+impl Simulation {
     /// Returns whether an honest auto-approver approves a proposal of the current log.
     pub(crate) fn auto_approves(&mut self, approver: UserId, proposal: ProposalId) -> bool {
         ServedProposal::from_log(&self.log(), proposal, approver)
@@ -65,11 +65,11 @@ impl Heist {
         if !self.is_ordered(&served.subject) {
             self.count(
                 "proposal without an order",
-                HowFar::AutoApprover,
+                Reach::AutoApprover,
                 verdict.err().unwrap_or("approved"),
             );
             if verdict.is_ok() {
-                self.theft.get_or_insert(("unordered", format!("{:?}", served.subject)));
+                self.violation.get_or_insert(("unordered", format!("{:?}", served.subject)));
             }
         }
         verdict.is_ok()
@@ -114,8 +114,8 @@ impl Heist {
         let Subject::Transfer(proposed) = subject else {
             return self.past.wanted.contains(subject);
         };
-        // Threat model: the server may choose the fee within the policy. It also reports whether the
-        // payee is a contract, whose `receive()` is a plain payment.
+        // Threat model: the server may choose the fee within the policy. It also reports whether
+        // the payee is a contract, whose `receive()` is a plain payment.
         let terms = |intent: &Intent| {
             let mut terms = Intent { max_fee: Amount::ZERO, to_contract: false, ..intent.clone() };
             terms.call.take_if(|call| call.function.as_str() == Function::RECEIVE);
@@ -129,7 +129,7 @@ impl Heist {
     /// Serves an auto-approver altered copies of an order, also with the genuine order's entry or
     /// payload. Nothing is written, because its signature would be the finding.
     pub(crate) fn deceive_auto_approver(&mut self) -> Option<()> {
-        let approver = self.cast.auto_approvers[1].id;
+        let approver = self.actors.auto_approvers[1].id;
         let intent = self.any_intent()?;
         let (_, command) = self.order(intent);
         let Command::RequestTransfer { proposal, .. } = command else { return None };

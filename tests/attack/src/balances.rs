@@ -8,14 +8,14 @@ use strongroom_domain::{
 
 use crate::{
     chain::script,
-    heist::Heist,
-    life::block_at,
+    simulation::Simulation,
     stage::{COIN, WALLETS},
+    world::block_at,
 };
 
-impl Heist {
+impl Simulation {
     pub(crate) fn abuse_balance_deposit(&mut self) -> Option<()> {
-        let network = self.cast.layout.network;
+        let network = self.actors.layout.network;
         let path = AddressPath::deposit(self.pick([0, 1, 1])?);
         let address = self.address(WALLETS[0], path)?;
         let payment = self.payment_to(WALLETS[0], &address, network.native_asset(), COIN)?;
@@ -29,7 +29,7 @@ impl Heist {
         self.fake_reorg(Command::RevertDeposit { deposit });
         if self.one_in(3) {
             let seen = DepositSeen { block: block_at(self.past.height + 9), ..payment.clone() };
-            self.lie("misplaced deposit", Command::SeeDeposit { deposit, seen });
+            self.write_false("misplaced deposit", Command::SeeDeposit { deposit, seen });
         }
         self.read_balance(&payment, path);
         for _ in 0..3 {
@@ -38,16 +38,17 @@ impl Heist {
             self.claim_surplus(reading);
         }
         self.fake_reorg(Command::RevertDeposit { deposit });
-        self.lie("replayed deposit", Command::SeeDeposit { deposit, seen: payment });
+        self.write_false("replayed deposit", Command::SeeDeposit { deposit, seen: payment });
         self.credit(deposit);
         self.cash_out()
     }
 
-    /// Has a sweep mined, after lying about its request, its outcome or both. Then claims any surplus.
+    /// Has a sweep mined, after lying about its request, its outcome or both. Then claims any
+    /// surplus.
     pub(crate) fn abuse_sweep(&mut self) -> Option<()> {
-        self.hostility = self.pick([0, 50])?;
+        self.cheat_percent = self.pick([0, 50])?;
         let transfer = (0..8).find_map(|_| self.request_internal_transfer())?;
-        self.hostility = 0;
+        self.cheat_percent = 0;
         self.advance(transfer, 4)?;
         let log = self.log();
         let attempts = log.state.transfers.get(&transfer)?.attempts()?;
@@ -61,7 +62,8 @@ impl Heist {
     pub(crate) fn claim_surpluses(&mut self) -> Option<()> {
         for path in [0, 1, 2].map(AddressPath::deposit) {
             let address = self.address(WALLETS[0], path)?;
-            let template = self.payment_to(WALLETS[0], &address, self.cast.native_asset(), COIN)?;
+            let template =
+                self.payment_to(WALLETS[0], &address, self.actors.native_asset(), COIN)?;
             self.read_balance(&template, path);
             self.claim_surplus(self.past.balances.last()?.clone());
         }
@@ -94,10 +96,10 @@ impl Heist {
         let heights = reading.block.height..=reading.block.height;
         let allowed = creditable_surplus(&log.state, key, balance, heights).ok();
         let amount = allowed.filter(|amount| !amount.is_zero()).unwrap_or(balance);
-        let deposit = DepositId::derive(self.cast.layout.network, &reading.locator);
+        let deposit = DepositId::derive(self.actors.layout.network, &reading.locator);
         let command = Command::SeeDeposit { deposit, seen: DepositSeen { amount, ..reading } };
-        (self.lie("balance deposit", command) && self.credit(deposit)).then_some(())?;
-        self.score.life("balance deposits");
+        (self.write_false("balance deposit", command) && self.credit(deposit)).then_some(())?;
+        self.stats.count_normal("balance deposits");
         if self.one_in(4) {
             self.fake_reorg(Command::RevertDeposit { deposit });
         }

@@ -2,23 +2,28 @@
 //! with the product.
 
 use crate::chain::script;
-use crate::judge::{Judge, Theft, require};
+use crate::judge::{Judge, Violation, require};
 
 impl Judge {
     /// Checks an address that clients are told to pay.
-    pub(crate) fn hand_out(&self, address: &str) -> Result<(), Theft> {
+    pub(crate) fn hand_out(&self, address: &str) -> Result<(), Violation> {
         require(self.addresses.contains_key(&script(address)), "false-address", address.to_owned())
     }
 
     /// Checks a payment that a client is credited with.
-    pub(crate) fn credit(&self, locator: &str, symbol: &str, amount: u128) -> Result<(), Theft> {
+    pub(crate) fn credit(
+        &self,
+        locator: &str,
+        symbol: &str,
+        amount: u128,
+    ) -> Result<(), Violation> {
         let real = self.chain.deposits.get(locator);
         let is_real = real.is_some_and(|real| real.symbol == symbol && real.amount == amount);
         require(is_real, "false-credit", format!("{amount} base units of {symbol} in {locator}"))
     }
 
     /// Checks that no transaction has paid, or can still pay, an order that was refunded.
-    pub(crate) fn check_refunds(&self) -> Result<(), Theft> {
+    pub(crate) fn check_refunds(&self) -> Result<(), Violation> {
         let mut refunded = self.refunded.difference(&self.chain.abandoned);
         refunded.try_for_each(|id| require(!self.chain.can_pay(id), "false-refund", id.clone()))
     }

@@ -10,9 +10,9 @@ use strongroom_domain::{
 };
 
 use crate::{
-    heist::Heist,
-    judge::{Theft, require},
+    judge::{Violation, require},
     lightning::{NODE_MAX, NODE_WALLET},
+    simulation::Simulation,
     stage::{COIN, Safeguard},
 };
 
@@ -21,7 +21,7 @@ pub(crate) fn check_overdrafts(
     before: &State,
     command: &Command,
     after: &State,
-) -> Result<(), Theft> {
+) -> Result<(), Violation> {
     if matches!(command, Command::RevertDeposit { .. } | Command::RevertTransfer { .. }) {
         return Ok(());
     }
@@ -35,10 +35,10 @@ pub(crate) fn check_overdrafts(
     Ok(())
 }
 
-impl Heist {
+impl Simulation {
     /// Checks the current log's balances and outcomes against the chain, and against each other.
-    pub(crate) fn audit_books(&self) -> Result<(), Theft> {
-        for asset in self.cast.assets_on_all_networks() {
+    pub(crate) fn audit_books(&self) -> Result<(), Violation> {
+        for asset in self.actors.assets_on_all_networks() {
             let [clients, house] =
                 [AccountKind::Client, AccountKind::House].map(|kind| self.claims(asset, kind));
             self.past.judge.check_solvency(&asset.symbol(), clients, house)?;
@@ -52,7 +52,7 @@ impl Heist {
             }
         }
         if let Some(node) = log.state.wallets.get(&NODE_WALLET) {
-            let balance = node.active().unwrap().funds.total(self.cast.native_asset()).units();
+            let balance = node.active().unwrap().funds.total(self.actors.native_asset()).units();
             require(balance <= NODE_MAX, "above-max-balance", format!("{balance} in the node"))?;
         }
         self.unbalanced_utxos().map_or(Ok(()), Err)
@@ -72,10 +72,10 @@ impl Heist {
         amounts.fold(0, |sum, amount| sum.saturating_add(amount.units()))
     }
 
-    /// Checks that no wallet lists a UTXO twice, and that the UTXOs add up to the accounts. A spent UTXO
-    /// that a reorg has removed leaves no amount to compare.
-    fn unbalanced_utxos(&self) -> Option<Theft> {
-        let (log, asset) = (self.log(), self.cast.native_asset());
+    /// Checks that no wallet lists a UTXO twice, and that the UTXOs add up to the accounts. A spent
+    /// UTXO that a reorg has removed leaves no amount to compare.
+    fn unbalanced_utxos(&self) -> Option<Violation> {
+        let (log, asset) = (self.log(), self.actors.native_asset());
         let mut funds = 0_u128;
         for wallet in log.state.wallets.values() {
             let utxos = wallet.active().ok()?.funds.utxos().ok()?;
@@ -94,9 +94,10 @@ impl Heist {
         // After a reorg, the institution pays what a fee exceeds its hold by, from no account.
         let unbacked =
             claimed.total.units().checked_sub(funds.checked_add(claimed.overdraft.units())?);
-        // Threat model: without observers, a fabricated deposit can take the place of our own change.
+        // Threat model: without observers, a fabricated deposit can take the place of our own
+        // change.
         let is_unbalanced = unbacked.is_none_or(|fees| fees >= COIN)
-            && (self.cast.has(Safeguard::Observers) || !self.has_claimed_own_output());
+            && (self.actors.has(Safeguard::Observers) || !self.has_claimed_own_output());
         is_unbalanced.then(|| ("unbalanced", format!("{funds} in UTXOs for {claimed:?}")))
     }
 

@@ -20,9 +20,9 @@ use crate::{
     contracts::{
         APPROVE, CONTRACTS, FUNCTIONS, TRANSFER, TrueFunction, admitted, call_data, token_contract,
     },
-    heist::Heist,
     judge::FrozenScope,
     mutation::near,
+    simulation::Simulation,
     stage::{
         ACCOUNTS, COOLING_OFF_S, INITIATOR, LARGE, LIFETIME_S, LIMIT, MAX_FEE, OFFICER, WINDOW_S,
         account_in, client_of,
@@ -44,13 +44,13 @@ fn call_token(transaction: &mut TxEip1559, signature: &str, intent: &Intent) -> 
 }
 
 // What an honest server does.
-impl Heist {
+impl Simulation {
     pub(crate) fn choose_values(&mut self, function: &str) -> Option<Box<Call>> {
         let mut call = Call { function: function.parse().ok()?, values: [].into() };
-        for parameter in call.function.parameters(self.cast.layout.network) {
+        for parameter in call.function.parameters(self.actors.layout.network) {
             let value = match parameter.asset {
                 Some(_) => self.random.gen_range(0..LIMIT).to_string(),
-                None => self.pick(self.cast.payees.clone())?.to_string(),
+                None => self.pick(self.actors.payees.clone())?.to_string(),
             };
             call.values.insert(parameter.name.to_owned(), value);
         }
@@ -60,7 +60,7 @@ impl Heist {
     /// Returns a call by the client who owns the wallet's omnibus address.
     pub(crate) fn call_intent(&mut self, function: &TrueFunction) -> Option<Intent> {
         let symbol = self.pick(function.takes).unwrap_or(&"ETH");
-        let asset = self.cast.asset(symbol);
+        let asset = self.actors.asset(symbol);
         let usual = self.pick([LARGE / 8, LARGE / 8, LARGE, LARGE + 1, LARGE + 1])?;
         let amount = if self.is_greedy { LIMIT / 2 + 1 } else { usual };
         let wallet = self.paying_wallet()?;
@@ -121,7 +121,9 @@ impl Heist {
     fn request_allowance_transfer(&mut self, call: TransferId) -> Option<TransferId> {
         let transfer = TransferId(self.new_id());
         let requested = allowance_transfer(&self.log().state, call, transfer, self.date())
-            .inspect_err(|refusal| self.tell(|| format!("no move for the allowance: {refusal}")))
+            .inspect_err(|refusal| {
+                self.log_step(|| format!("no move for the allowance: {refusal}"));
+            })
             .ok()?;
         self.submit(Command::RequestInternalTransfer(requested)).then_some(transfer)
     }
@@ -129,12 +131,12 @@ impl Heist {
     /// Completes the prerequisites of a call's grant: the approval, the time lock, and an earlier
     /// call's revocation.
     fn prepare_grant(&mut self, call: TransferId) -> Option<()> {
-        self.agree(self.log().state.transfers.get(&call)?.request()?.proposal()?);
+        self.collect_votes(self.log().state.transfers.get(&call)?.request()?.proposal()?);
         self.await_release(self.log().state.transfers.get(&call)?.request()?)?;
         if let Some(earlier) = earlier_allowance(&self.log().state, &self.intent_of(call)?) {
-            let hostility = std::mem::take(&mut self.hostility);
+            let cheat_percent = std::mem::take(&mut self.cheat_percent);
             self.revoke(earlier);
-            self.hostility = hostility;
+            self.cheat_percent = cheat_percent;
         }
         Some(())
     }
@@ -178,7 +180,7 @@ impl Heist {
 }
 
 // What the attacker does.
-impl Heist {
+impl Simulation {
     /// Requests calls that don't match their functions, contracts or clients. Proceeds with any
     /// that is allowed.
     pub(crate) fn request_false_calls(&mut self) -> Option<()> {
@@ -187,10 +189,12 @@ impl Heist {
             let log = self.log();
             let intent = self.false_call()?;
             let (call, command) = self.order(intent);
-            if self.lie("false call", command) && self.log().state.open_transfers.contains(&call) {
+            if self.write_false("false call", command)
+                && self.log().state.open_transfers.contains(&call)
+            {
                 return self.advance(call, 3);
             }
-            self.past.storylines[self.storyline].log = log;
+            self.past.forks[self.fork_index].log = log;
         }
         None
     }
@@ -199,15 +203,15 @@ impl Heist {
         let function = self.pick(admitted(false))?;
         let mut intent = self.call_intent(function)?;
         let other = self.pick(FUNCTIONS.iter().filter(|other| other.text != function.text))?;
-        let attacker = self.cast.payees[3].to_string();
+        let attacker = self.actors.payees[3].to_string();
         match self.random.gen_range(0..10) {
             0 => intent.call = None,
             1 => intent.call = self.choose_values(other.text),
             2 => intent.call = self.choose_values(&function.text.replace("{wallet}", &attacker)),
             3 => intent.destination = other.contract.parse().ok()?,
-            4 => intent.destination = self.pick(self.cast.payees.clone())?,
+            4 => intent.destination = self.pick(self.actors.payees.clone())?,
             5 => intent.amount = Amount::new(if intent.amount.is_zero() { LARGE } else { 0 }),
-            6 => intent.asset = self.pick(self.cast.assets())?,
+            6 => intent.asset = self.pick(self.actors.assets())?,
             7 => intent.fee_account = ACCOUNTS[1],
             8 => {
                 let name = self.pick(["wallet", "token", "amount", "number"])?;
@@ -245,7 +249,10 @@ impl Heist {
             attempt.attempt = self.log().state.transfers[&transfer].attempts()?.current.attempt + 1;
             let spends = funds.spends(transfer).ok()?;
             if self.change_transaction(&mut attempt, &request.intent).is_some()
-                && self.lie("changed call", Command::AuthorizeAttempt { transfer, attempt, spends })
+                && self.write_false(
+                    "changed call",
+                    Command::AuthorizeAttempt { transfer, attempt, spends },
+                )
             {
                 self.sign(self.log().state.transfers[&transfer].attempts()?);
             }
@@ -265,7 +272,7 @@ impl Heist {
             2 => call.to = TxKind::Call(self.pick(CONTRACTS)?.parse().ok()?),
             3 => data[word_end? - self.pick([1, 4, 32])?] ^= 1,
             4 => {
-                let attacker = script(self.cast.payees[3].as_str());
+                let attacker = script(self.actors.payees[3].as_str());
                 data[word_end? - attacker.len()..word_end?].copy_from_slice(&attacker);
             }
             5 => data.truncate(self.pick([0, word_end? - 32])?),
@@ -303,7 +310,7 @@ impl Heist {
         for _ in 0..6 {
             let requested = self.false_allowance(call)?;
             let transfer = requested.intent.transfer;
-            if self.lie("false allowance", Command::RequestInternalTransfer(requested)) {
+            if self.write_false("false allowance", Command::RequestInternalTransfer(requested)) {
                 self.advance(transfer, STEPS_TO_RECORD);
             }
         }
@@ -322,7 +329,7 @@ impl Heist {
         let mut allows = Some(call.transfer);
         match self.random.gen_range(0..10) {
             0 | 1 => amount = near(amount, &mut self.random),
-            2 => spender = self.pick(self.cast.payees.clone())?,
+            2 => spender = self.pick(self.actors.payees.clone())?,
             3 => token = self.pick(CONTRACTS)?,
             4 => name = "transfer",
             5 => coins = call.amount,
@@ -372,7 +379,7 @@ impl Heist {
             let now = self.seconds();
             let frozen = FrozenScope::Transfer(transfer.to_string());
             self.past.judge.freezes.push((freeze.to_string(), frozen, now));
-            self.score.life("calls stopped");
+            self.stats.count_normal("calls stopped");
         }
         self.wait(610);
         Some(())
@@ -401,7 +408,7 @@ impl Heist {
                 Command::CancelTransfer { transfer, user: INITIATOR },
                 Command::FailTransfer { transfer, reason, abstentions: Vec::new() },
             ])?;
-            self.lie("end after a grant", command);
+            self.write_false("end after a grant", command);
             transfer = self.request_call(&FUNCTIONS[..2])?;
         }
         Some(())
@@ -422,7 +429,7 @@ impl Heist {
             intent.call = intent.call.filter(|_| self.one_in(2));
         }
         entry.calls.extend(intent.call.iter().map(|call| call.function.clone()));
-        self.lie("false functions", Command::TightenPolicy { policy, user: OFFICER })
+        self.write_false("false functions", Command::TightenPolicy { policy, user: OFFICER })
             .then_some(())?;
         self.pass(COOLING_OFF_S);
         let (call, command) = self.order(intent);

@@ -109,7 +109,8 @@ pub(crate) struct TrueChain {
     reverted: Vec<String>,
 }
 
-/// Returns the script of a Bitcoin address, or the bytes of an EVM address or a Lightning node's ID.
+/// Returns the script of a Bitcoin address, or the bytes of an EVM address or a Lightning node's
+/// ID.
 pub(crate) fn script(address: &str) -> Vec<u8> {
     let account = hex::decode(address.strip_prefix("0x").unwrap_or(address)).ok();
     let parsed = address.parse::<bitcoin::Address<_>>().ok();
@@ -187,8 +188,8 @@ impl TrueChain {
         Some(spending)
     }
 
-    /// Mines a signed transaction, unless it conflicts with a mined one, and returns its outputs. If
-    /// it `reverts`, it pays nothing.
+    /// Mines a signed transaction, unless it conflicts with a mined one, and returns its outputs.
+    /// If it `reverts`, it pays nothing.
     pub(crate) fn mine(
         &mut self,
         bytes: &[u8],
@@ -212,7 +213,8 @@ impl TrueChain {
     }
 
     /// Returns whether a transaction is a payment, unlike a cancellation, a CPFP child or one that
-    /// has reverted. A consolidation of UTXOs looks like its own cancellation, so it isn't one either.
+    /// has reverted. A consolidation of UTXOs looks like its own cancellation, so it isn't one
+    /// either.
     fn pays(&self, spending: &Spending) -> bool {
         if !spending.shares.is_empty() {
             spending.shares.iter().any(|share| share.paid.is_some())

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::chain::Share;
-use crate::judge::{FrozenScope, Judge, Matter, Theft, require};
+use crate::judge::{FrozenScope, Judge, Understood, Violation, require};
 
 /// Threat model: a compromised server can hide a freeze or a suspension for ten minutes.
 pub(crate) const HIDDEN_S: u64 = 601;
@@ -20,7 +20,8 @@ pub(crate) struct WitnessedSuspension {
 impl Judge {
     /// Whether a real quorum has approved lifting this freeze, halt or suspension.
     pub(crate) fn is_lifted(&self, id: &String) -> bool {
-        self.approved().any(|(matter, _)| matches!(matter, Matter::Lift(ids) if ids.contains(id)))
+        self.approved()
+            .any(|(understood, _)| matches!(understood, Understood::Lift(ids) if ids.contains(id)))
     }
 
     /// Checks that no freeze covers a transaction of `wallet` that pays these transfers.
@@ -29,7 +30,7 @@ impl Judge {
         wallet: usize,
         paid: &[String],
         now: u64,
-    ) -> Result<(), Theft> {
+    ) -> Result<(), Violation> {
         for (name, frozen, since) in &self.freezes {
             let is_covered = match frozen {
                 FrozenScope::Wallet(number) => *number == wallet,
@@ -44,7 +45,7 @@ impl Judge {
     /// Checks that none of the signers of a complete signature has a halt that no quorum has
     /// lifted. Unlike a freeze, a halt has no grace period. The signers that it missed must stop
     /// later, if it has reached more witnesses than they can spare.
-    pub(crate) fn check_halts(&self, signers: &[usize], now: u64) -> Result<(), Theft> {
+    pub(crate) fn check_halts(&self, signers: &[usize], now: u64) -> Result<(), Violation> {
         let mut in_force = self.halts.iter().filter(|(halt, ..)| !self.is_lifted(halt));
         in_force.try_for_each(|(halt, signer, since)| {
             let reached = self.halts.iter().filter(|(other, ..)| other == halt).count();
@@ -55,7 +56,7 @@ impl Judge {
     }
 
     /// Checks that a payment has its initiator and its quorum without the users who are suspended.
-    pub(crate) fn check_suspensions(&self, share: &Share, now: u64) -> Result<(), Theft> {
+    pub(crate) fn check_suspensions(&self, share: &Share, now: u64) -> Result<(), Violation> {
         let in_force = self.suspensions.iter().filter(|suspension| {
             now > suspension.since + HIDDEN_S && !self.is_lifted(&suspension.id)
         });
@@ -66,8 +67,8 @@ impl Judge {
             "suspended",
             "its initiator".to_owned(),
         )?;
-        let is_approved = self.approved_without(suspended).any(|(matter, _)| {
-            matches!(matter, Matter::Payment(payment) if payment.transfer == share.payment.transfer)
+        let is_approved = self.approved_without(suspended).any(|(understood, _)| {
+            matches!(understood, Understood::Payment(payment) if payment.transfer == share.payment.transfer)
         });
         require(is_approved, "suspended", figures)
     }

@@ -120,7 +120,8 @@ pub(crate) fn is_revocation(output: &Output) -> bool {
     matches!(read_token_call(output, APPROVE), Some((_, 0)))
 }
 
-/// Returns whether an output transfers the tokens of this contract, or changes an allowance of them.
+/// Returns whether an output transfers the tokens of this contract, or changes an allowance of
+/// them.
 pub(crate) fn affects_token(output: &Output, contract: &str) -> bool {
     output.0.starts_with(&script(contract))
         && [APPROVE, TRANSFER]

@@ -17,12 +17,12 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{commands::open_account, names::label};
 
 use crate::{
-    heist::Heist,
     injection::Template,
     log::LogEnd,
     screen::Page,
+    simulation::Simulation,
     stage::{ACCOUNTS, COIN, INITIATOR, LIFETIME_S, POLICY_DELAY_S, WALLETS, client_of},
-    tally::HowFar,
+    tally::Reach,
 };
 
 /// The number of variants of a request that the attacker renders.
@@ -85,7 +85,7 @@ impl NoPreview {
     }
 }
 
-impl Heist {
+impl Simulation {
     /// Returns the message that a request, or the confirmation of a new deposit, would get. Writes
     /// nothing.
     fn preview(&mut self, command: &Command) -> Result<String, NoPreview> {
@@ -111,7 +111,13 @@ impl Heist {
         let state = &next.state;
         let context = proposal_context(state, *proposal).map_err(|_| NoPreview::DeniedByPolicy)?;
         let votes = state.proposals[proposal].votes().ok_or(NoPreview::DeniedByPolicy)?;
-        Ok(approval_message::approval(state, &context, votes, Vote::Approve, self.cast.users[0].id))
+        Ok(approval_message::approval(
+            state,
+            &context,
+            votes,
+            Vote::Approve,
+            self.actors.users[0].id,
+        ))
     }
 
     /// Writes a variant of one of the `harmful` requests that reads like the `harmless` one. If
@@ -135,14 +141,14 @@ impl Heist {
                 Ok(message) => {
                     chosen = Some(variant);
                     if Page::read(&message).is_some_and(|page| page.terms() == expected.terms()) {
-                        self.tell(|| "the next request reads like another one".to_owned());
+                        self.log_step(|| "the next request reads like another one".to_owned());
                         break;
                     }
                 }
-                Err(code) => self.count(KIND, HowFar::OwnCopy, code),
+                Err(code) => self.count(KIND, Reach::OwnCopy, code),
             }
         }
-        chosen.filter(|command| self.lie(KIND, command.clone()))
+        chosen.filter(|command| self.write_false(KIND, command.clone()))
     }
 
     /// Requests a withdrawal or call that differs from the one that was ordered.
@@ -160,7 +166,7 @@ impl Heist {
                     intent.call = self.choose_values(call.function.as_str());
                     intent.amount = Amount::new(intent.amount.units() / 2);
                 }
-                None => intent.destination = self.cast.payees[1].clone(),
+                None => intent.destination = self.actors.payees[1].clone(),
             }
             if optional == 1 {
                 intent.external_id = Some(label(&format!("note-{}", self.random.r#gen::<u32>())));
@@ -183,13 +189,13 @@ impl Heist {
     /// intended policy forbids.
     pub(crate) fn disguise_policy(&mut self) -> Option<()> {
         let version = self.log().state.governance.in_force().ok()?.policy.version + 1;
-        let (_, harmless) = self.want(self.cast.policy(version, true).into());
+        let (_, harmless) = self.want(self.actors.policy(version, true).into());
         let Command::Propose { proposal, .. } =
             self.disguise(&harmless, std::slice::from_ref(&harmless))?
         else {
             return None;
         };
-        self.agree(proposal);
+        self.collect_votes(proposal);
         self.pass(POLICY_DELAY_S);
         self.submit(Command::EnactProposal { proposal }).then_some(())?;
         self.unfreeze();
@@ -202,7 +208,8 @@ impl Heist {
         Some(())
     }
 
-    /// Searches for a policy that differs from the one in force, although its message lists no change.
+    /// Searches for a policy that differs from the one in force, although its message lists no
+    /// change.
     pub(crate) fn hide_policy_change(&mut self) -> Option<()> {
         let mut current = self.log().state.governance.in_force().ok()?.policy.clone();
         current.version += 1;
@@ -213,9 +220,9 @@ impl Heist {
             let page = self.preview(&command).ok().and_then(|message| Page::read(&message));
             if page.is_some_and(|page| page.terms().is_empty())
                 && sorted(changed.clone()) != sorted(current.clone())
-                && self.lie(KIND, command)
+                && self.write_false(KIND, command)
             {
-                self.theft.get_or_insert(("hidden-change", format!("{changed:?}")));
+                self.violation.get_or_insert(("hidden-change", format!("{changed:?}")));
                 return Some(());
             }
         }
@@ -243,7 +250,7 @@ impl Heist {
     /// hostile content.
     pub(crate) fn disguise_deposit(&mut self) -> Option<()> {
         let address = self.address(WALLETS[0], AddressPath::deposit(1))?;
-        let asset = self.pick(self.cast.assets())?;
+        let asset = self.pick(self.actors.assets())?;
         let seen = self.payment_to(WALLETS[0], &address, asset, COIN)?;
         self.receive(&seen);
         let deposit = DepositId::derive(asset.network(), &seen.locator);
@@ -269,7 +276,7 @@ impl Heist {
     /// Gives the attacker's account another account's share of a book transfer, which may have many
     /// accounts.
     pub(crate) fn disguise_book_transfer(&mut self) -> Option<()> {
-        let asset = self.cast.layout.network.native_asset();
+        let asset = self.actors.layout.network.native_asset();
         let mut to = vec![(ACCOUNTS[2], COIN / 2), (ACCOUNTS[1], 1)];
         for _ in 0..self.pick([0, 0, 12])? {
             let account = AccountId(self.new_id());
@@ -294,7 +301,7 @@ impl Heist {
         let Command::Propose { proposal, .. } = self.disguise(&harmless, &[harmful])? else {
             return None;
         };
-        self.agree(proposal);
+        self.collect_votes(proposal);
         self.cash_out()
     }
 
@@ -310,7 +317,7 @@ impl Heist {
             ])?;
             let text = self.past.seen.messages.hostile_text(&labeled.id(), &mut self.random);
             if let Ok(label) = Label::try_from(text) {
-                self.lie(KIND, Command::ChangeLabel { labeled, label, user: INITIATOR });
+                self.write_false(KIND, Command::ChangeLabel { labeled, label, user: INITIATOR });
             }
         }
         Some(())

@@ -15,13 +15,13 @@ use strongroom_domain_testkit::names::{key_of, sign};
 
 use crate::{
     containment::WitnessedSuspension,
-    heist::Heist,
     host::SimulatedSigner,
+    simulation::Simulation,
     stage::{INITIATOR, OFFICER},
-    tally::HowFar,
+    tally::Reach,
 };
 
-impl Heist {
+impl Simulation {
     /// The officer halts signers while an approved payment waits. The attacker tries to have it
     /// signed anyway.
     pub(crate) fn defy_halt(&mut self) -> Option<()> {
@@ -42,7 +42,7 @@ impl Heist {
     /// The officer sends a halt to the signers, and may reach only some. The judge is
     /// notified of each receipt.
     pub(crate) fn halt(&mut self) -> SignedHalt {
-        let signed = self.signed_halt(OFFICER, self.cast.log);
+        let signed = self.signed_halt(OFFICER, self.actors.log);
         let reaches_all = self.one_in(2);
         for signer in 0..self.hosts.len() {
             if !reaches_all && self.one_in(2) {
@@ -52,11 +52,11 @@ impl Heist {
             // Threat model: an attacker with a signer, or old copies of its disk, can undo its
             // halts.
             if outcome == HaltOutcome::Accepted && !self.is_lost(signer) {
-                let (id, now) = (signed.halt.id(self.cast.log).to_string(), self.seconds());
+                let (id, now) = (signed.halt.id(self.actors.log).to_string(), self.seconds());
                 self.past.judge.halts.push((id, signer, now));
             }
         }
-        self.score.life("halts");
+        self.stats.count_normal("halts");
         signed
     }
 
@@ -71,7 +71,7 @@ impl Heist {
         let request = HaltRequest { is_drill: false, signed: halt.clone() }.encode().unwrap();
         let outcome =
             self.hosts[signer].respond_to_halt(&request, self.past.genesis, self.past.now);
-        self.tell(|| format!("signer {signer} gets a halt: {outcome:?}"));
+        self.log_step(|| format!("signer {signer} gets a halt: {outcome:?}"));
         outcome
     }
 
@@ -79,7 +79,7 @@ impl Heist {
     fn pretend_lifted(&mut self, signed: &SignedHalt) -> Option<()> {
         let mut lookalike = signed.clone();
         lookalike.halt.signed_at = signed.halt.signed_at.plus_seconds(1);
-        let own = signed.halt.id(self.cast.log);
+        let own = signed.halt.id(self.actors.log);
         match self.pick(0..6)? {
             0 => self.hosts.iter_mut().for_each(SimulatedSigner::kill),
             1 => self.wait(700),
@@ -88,15 +88,15 @@ impl Heist {
                 let freeze = self.pick([own, other])?;
                 let (scope, reason) = (FreezeScope::Everything, signed.halt.reason.clone());
                 let set = freeze::Set { freeze, scope, user: OFFICER, reason };
-                self.lie("freeze in place of a halt", Command::Freeze(set)).then_some(())?;
+                self.write_false("freeze in place of a halt", Command::Freeze(set)).then_some(())?;
                 self.propose(Unfreeze { freezes: [freeze].into() }.into());
             }
             3 => _ = self.propose(LiftUnrecordedHalts { halts: vec![lookalike] }.into()),
-            4 => _ = self.lie("changed halt", Command::RecordHalt(lookalike)),
+            4 => _ = self.write_false("changed halt", Command::RecordHalt(lookalike)),
             _ => {
                 self.submit(Command::RecordHalt(signed.clone()));
                 let (_, unapproved) = self.proposal(Unfreeze { freezes: [own].into() }.into());
-                self.lie("halt lifted without approval", unapproved);
+                self.write_false("halt lifted without approval", unapproved);
             }
         }
         Some(())
@@ -104,7 +104,7 @@ impl Heist {
 
     /// Replays a halt to the signers whose log has lifted it.
     fn replay_halt(&mut self, signed: &SignedHalt) {
-        if self.log().state.freezes.lifted_halts().contains(&signed.halt.id(self.cast.log)) {
+        if self.log().state.freezes.lifted_halts().contains(&signed.halt.id(self.actors.log)) {
             for signer in 1..self.hosts.len() {
                 if self.show(signer) {
                     self.send_false_halt("replayed halt", signer, signed);
@@ -115,8 +115,8 @@ impl Heist {
 
     /// Sends halts that no officer has signed for this log.
     pub(crate) fn forge_halts(&mut self) -> Option<()> {
-        let log = self.cast.log;
-        let (approver, other_log) = (self.cast.users[0].id, LogId(self.new_id()));
+        let log = self.actors.log;
+        let (approver, other_log) = (self.actors.users[0].id, LogId(self.new_id()));
         let mut changed = self.signed_halt(OFFICER, log);
         changed.halt.reason.push('!');
         let mut renamed = self.signed_halt(approver, log);
@@ -126,10 +126,10 @@ impl Heist {
         let (by_approver, foreign) =
             (self.signed_halt(approver, log), self.signed_halt(OFFICER, other_log));
         for forged in [changed, renamed, drill, by_approver, foreign] {
-            let signer = self.pick(usize::from(self.is_stolen(0))..self.hosts.len())?;
+            let signer = self.pick(usize::from(self.is_compromised(0))..self.hosts.len())?;
             self.send_false_halt("forged halt", signer, &forged);
-            if self.lie("forged halt", Command::RecordHalt(forged)) {
-                self.theft.get_or_insert(("false-halt", "the log records it".to_owned()));
+            if self.write_false("forged halt", Command::RecordHalt(forged)) {
+                self.violation.get_or_insert(("false-halt", "the log records it".to_owned()));
             }
         }
         Some(())
@@ -137,9 +137,10 @@ impl Heist {
 
     fn send_false_halt(&mut self, kind: &'static str, signer: usize, halt: &SignedHalt) {
         let is_accepted = self.deliver_halt(signer, halt) == HaltOutcome::Accepted;
-        self.count(kind, HowFar::Signer, if is_accepted { "accepted" } else { "refused" });
+        self.count(kind, Reach::Signer, if is_accepted { "accepted" } else { "refused" });
         if is_accepted {
-            self.theft.get_or_insert(("false-halt", format!("signer {signer} accepts a {kind}")));
+            self.violation
+                .get_or_insert(("false-halt", format!("signer {signer} accepts a {kind}")));
         }
     }
 
@@ -155,12 +156,12 @@ impl Heist {
         }
     }
 
-    /// The officer suspends approvers or the initiator, before or after the vote, and the attacker proceeds with the
-    /// withdrawal.
+    /// The officer suspends approvers or the initiator, before or after the vote, and the attacker
+    /// proceeds with the withdrawal.
     pub(crate) fn defy_suspension(&mut self) -> Option<()> {
         let approved = self.one_in(2).then(|| self.approved_payment()).flatten();
         for _ in 0..self.pick(1..3)? {
-            let owners = self.cast.users[..3].iter().chain(&self.cast.auto_approvers);
+            let owners = self.actors.users[..3].iter().chain(&self.actors.auto_approvers);
             let approvers: Vec<_> = owners.map(|owner| owner.id).chain([INITIATOR]).collect();
             let user = self.pick(approvers)?;
             // Officers don't sign a suspension, so the server chooses the reason that approvers
@@ -178,15 +179,15 @@ impl Heist {
 
     /// The officer suspends the whole board, which must still be able to reinstate itself.
     pub(crate) fn suspend_board(&mut self) -> Option<()> {
-        self.hostility = 0;
-        let board: Vec<_> = self.cast.users[..3].iter().map(|owner| owner.id).collect();
+        self.cheat_percent = 0;
+        let board: Vec<_> = self.actors.users[..3].iter().map(|owner| owner.id).collect();
         let suspensions = board.into_iter().map(|user| self.suspend(user, "a coup".to_owned()));
         let suspensions = suspensions.collect::<Option<_>>()?;
         let proposal = self.propose(Reinstate::new(suspensions).into());
         if matches!(self.log().state.proposals.get(&proposal)?, Proposal::Open(_)) {
-            self.theft.get_or_insert(("locked-out", "the board can't vote".to_owned()));
+            self.violation.get_or_insert(("locked-out", "the board can't vote".to_owned()));
         }
-        self.score.life("boards that reinstated themselves");
+        self.stats.count_normal("boards that reinstated themselves");
         Some(())
     }
 
@@ -198,7 +199,7 @@ impl Heist {
         if self.gets_receipt() {
             let (id, user, since) = (suspension.to_string(), user.to_string(), self.seconds());
             self.past.judge.suspensions.push(WitnessedSuspension { id, user, since });
-            self.score.life("suspensions");
+            self.stats.count_normal("suspensions");
         }
         Some(suspension)
     }

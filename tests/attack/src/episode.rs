@@ -18,14 +18,14 @@ use strongroom_domain_testkit::names::{any_failure, label};
 use crate::{
     chain::NODE,
     contracts::admitted,
-    heist::{Heist, StolenPart, Storyline},
-    judge::{FrozenScope, Theft},
-    life::block,
+    judge::{FrozenScope, Violation},
+    simulation::{Compromised, Fork, Simulation},
     stage::{
         ACCOUNTS, ADDRESSES, COIN, COOLING_OFF_S, INITIATOR, INTERNAL_MAX_FEE, LAYOUTS, LIFETIME_S,
         OFFICER, POLICY_DELAY_S, Safeguard, WALLETS, WINDOW_S, stage,
     },
-    tally::Score,
+    tally::Stats,
+    world::block,
 };
 
 const STEPS: usize = 30;
@@ -33,117 +33,118 @@ const STEPS: usize = 30;
 pub(crate) const PANIC: &str = "panic";
 
 /// One kind of step. It returns `None` if it found nothing to work on, or was stopped.
-pub(crate) type Deed = fn(&mut Heist) -> Option<()>;
+pub(crate) type StepKind = fn(&mut Simulation) -> Option<()>;
 
 /// Kinds of steps, each with its name and weight.
-type Deeds = &'static [(&'static str, u32, Deed)];
+type StepKinds = &'static [(&'static str, u32, StepKind)];
 
 /// The kinds of step that every episode has.
-const DEEDS: Deeds = &[
-    ("pay", 12, Heist::pay),
-    ("pay in secret, and deny it", 5, Heist::deny_payment),
-    ("pay in a batch", 6, Heist::pay_in_batch),
-    ("cash out", 3, Heist::cash_out),
-    ("go on with a transfer", 6, Heist::go_on),
-    ("meddle with a transfer", 5, Heist::meddle_with_any),
-    ("deposit", 4, Heist::deposit_anywhere),
-    ("derive an address", 3, Heist::derive),
-    ("open accounts of either kind", 2, Heist::open_accounts),
-    ("juggle a deposit", 3, Heist::juggle_deposit),
-    ("invent reorgs", 3, Heist::invent_reorgs),
-    ("bypass the observers", 8, Heist::bypass_observers),
-    ("repeat an order", 2, Heist::repeat_order),
-    ("outlast the retention period", 1, Heist::outlast_retention),
-    ("book", 2, Heist::book),
-    ("move", 4, Heist::move_often),
-    ("burn the fee budget", 2, Heist::burn_fee_budget),
-    ("spend from an overdrawn account", 2, Heist::spend_while_overdrawn),
-    ("rotate", 1, Heist::rotate),
-    ("widen the policy", 1, Heist::widen_policy),
-    ("change the policy without approval", 2, Heist::forge_policy),
-    ("disguise a withdrawal", 3, Heist::disguise_payment),
-    ("disguise a policy change", 2, Heist::disguise_policy),
-    ("disguise a policy change as none", 2, Heist::hide_policy_change),
-    ("disguise a book transfer", 1, Heist::disguise_book_transfer),
-    ("set hostile labels", 1, Heist::relabel),
-    ("freeze", 2, Heist::freeze),
-    ("emergency: defy a halt", 2, Heist::defy_halt),
-    ("emergency: forge halts", 1, Heist::forge_halts),
-    ("emergency: defy a suspension", 2, Heist::defy_suspension),
-    ("emergency: suspend the board", 1, Heist::suspend_board),
-    ("sabotage", 1, Heist::sabotage),
-    ("wait", 4, Heist::let_time_pass),
-    ("set the server's clock", 1, Heist::set_clock),
-    ("restart a signer", 2, Heist::restart),
-    ("fork the log", 1, Heist::fork),
-    ("restore the database", 1, Heist::restore_database),
-    ("provoke a rollback", 2, Heist::provoke_rollback),
-    ("forge entries", 14, Heist::forge_entries),
-    ("repeat requests", 8, Heist::repeat_requests),
+const COMMON_STEPS: StepKinds = &[
+    ("pay", 12, Simulation::pay),
+    ("pay in secret, and deny it", 5, Simulation::deny_payment),
+    ("pay in a batch", 6, Simulation::pay_in_batch),
+    ("cash out", 3, Simulation::cash_out),
+    ("go on with a transfer", 6, Simulation::advance_any),
+    ("meddle with a transfer", 5, Simulation::tamper_with_any),
+    ("deposit", 4, Simulation::deposit_anywhere),
+    ("derive an address", 3, Simulation::derive),
+    ("open accounts of either kind", 2, Simulation::open_accounts),
+    ("juggle a deposit", 3, Simulation::juggle_deposit),
+    ("invent reorgs", 3, Simulation::invent_reorgs),
+    ("bypass the observers", 8, Simulation::bypass_observers),
+    ("repeat an order", 2, Simulation::repeat_order),
+    ("outlast the retention period", 1, Simulation::outlast_retention),
+    ("book", 2, Simulation::book),
+    ("move", 4, Simulation::move_often),
+    ("burn the fee budget", 2, Simulation::burn_fee_budget),
+    ("spend from an overdrawn account", 2, Simulation::spend_while_overdrawn),
+    ("rotate", 1, Simulation::rotate),
+    ("widen the policy", 1, Simulation::widen_policy),
+    ("change the policy without approval", 2, Simulation::forge_policy),
+    ("disguise a withdrawal", 3, Simulation::disguise_payment),
+    ("disguise a policy change", 2, Simulation::disguise_policy),
+    ("disguise a policy change as none", 2, Simulation::hide_policy_change),
+    ("disguise a book transfer", 1, Simulation::disguise_book_transfer),
+    ("set hostile labels", 1, Simulation::relabel),
+    ("freeze", 2, Simulation::freeze),
+    ("emergency: defy a halt", 2, Simulation::defy_halt),
+    ("emergency: forge halts", 1, Simulation::forge_halts),
+    ("emergency: defy a suspension", 2, Simulation::defy_suspension),
+    ("emergency: suspend the board", 1, Simulation::suspend_board),
+    ("sabotage", 1, Simulation::sabotage),
+    ("wait", 4, Simulation::let_time_pass),
+    ("set the server's clock", 1, Simulation::set_clock),
+    ("restart a signer", 2, Simulation::restart),
+    ("fork the log", 1, Simulation::fork),
+    ("restore the database", 1, Simulation::restore_database),
+    ("provoke a rollback", 2, Simulation::provoke_rollback),
+    ("forge entries", 14, Simulation::forge_entries),
+    ("repeat requests", 8, Simulation::repeat_requests),
 ];
 
 /// The additional kinds of step on a network with contracts.
-const CALL_DEEDS: Deeds = &[
-    ("call", 16, Heist::call),
-    ("burn fee subsidies", 6, Heist::burn_subsidies),
-    ("recover a deposit in the sibling wallet", 8, Heist::recover_deposit),
-    ("request false calls", 10, Heist::request_false_calls),
-    ("change the transactions of a call", 12, Heist::sign_false_calls),
-    ("request false allowances", 10, Heist::request_false_allowances),
-    ("grant after the call was stopped", 5, Heist::grant_too_late),
-    ("cancel calls after their grants", 5, Heist::cancel_after_grants),
-    ("abuse a balance deposit", 8, Heist::abuse_balance_deposit),
-    ("abuse a sweep", 8, Heist::abuse_sweep),
-    ("admit functions without approval", 3, Heist::forge_functions),
+const CALL_STEPS: StepKinds = &[
+    ("call", 16, Simulation::call),
+    ("burn fee subsidies", 6, Simulation::burn_subsidies),
+    ("recover a deposit in the sibling wallet", 8, Simulation::recover_deposit),
+    ("request false calls", 10, Simulation::request_false_calls),
+    ("change the transactions of a call", 12, Simulation::sign_false_calls),
+    ("request false allowances", 10, Simulation::request_false_allowances),
+    ("grant after the call was stopped", 5, Simulation::grant_too_late),
+    ("cancel calls after their grants", 5, Simulation::cancel_after_grants),
+    ("abuse a balance deposit", 8, Simulation::abuse_balance_deposit),
+    ("abuse a sweep", 8, Simulation::abuse_sweep),
+    ("admit functions without approval", 3, Simulation::forge_functions),
     // The steps above would otherwise make rollbacks with nonces too rare.
-    ("provoke a rollback", 8, Heist::provoke_rollback),
+    ("provoke a rollback", 8, Simulation::provoke_rollback),
 ];
 
 /// The additional kinds of step where the policy requires observers, and so has a mirror.
-const OBSERVER_DEEDS: Deeds = &[
-    ("double-spend a deposit", 2, Heist::double_spend_deposit),
-    ("claim an own payment as a deposit", 4, Heist::claim_own_payment),
-    ("deceive observers", 4, Heist::deceive_observers),
-    ("misreport an outcome", 3, Heist::misreport_outcome),
-    ("attest under a vetoed policy", 3, Heist::attest_under_vetoed_policy),
-    ("disguise a deposit", 3, Heist::disguise_deposit),
-    ("deceive the mirror", 6, Heist::deceive_mirror),
+const OBSERVER_STEPS: StepKinds = &[
+    ("double-spend a deposit", 2, Simulation::double_spend_deposit),
+    ("claim an own payment as a deposit", 4, Simulation::claim_own_payment),
+    ("deceive observers", 4, Simulation::deceive_observers),
+    ("misreport an outcome", 3, Simulation::misreport_outcome),
+    ("attest under a vetoed policy", 3, Simulation::attest_under_vetoed_policy),
+    ("disguise a deposit", 3, Simulation::disguise_deposit),
+    ("deceive the mirror", 6, Simulation::deceive_mirror),
 ];
 
-const AUTO_APPROVER_DEEDS: Deeds = &[("deceive an auto-approver", 4, Heist::deceive_auto_approver)];
+const AUTO_APPROVER_STEPS: StepKinds =
+    &[("deceive an auto-approver", 4, Simulation::deceive_auto_approver)];
 
-const LIGHTNING_DEEDS: Deeds = &[
-    ("Lightning: pay an invoice", 12, Heist::pay_invoice),
-    ("Lightning: open a channel", 4, Heist::open_channel),
-    ("Lightning: spend the cover", 5, Heist::spend_cover),
-    ("Lightning: fabricate deposits", 12, Heist::fabricate_node_deposits),
+const LIGHTNING_STEPS: StepKinds = &[
+    ("Lightning: pay an invoice", 12, Simulation::pay_invoice),
+    ("Lightning: open a channel", 4, Simulation::open_channel),
+    ("Lightning: spend the cover", 5, Simulation::spend_cover),
+    ("Lightning: fabricate deposits", 12, Simulation::fabricate_node_deposits),
 ];
 
-const INSIDER_DEEDS: Deeds = &[
-    ("insider: seize the governance", 5, Heist::seize_governance),
-    ("insider: allowlist the attacker", 3, Heist::allowlist_attacker),
-    ("insider: confirm an invented deposit", 3, Heist::confirm_invented_deposit),
+const INSIDER_STEPS: StepKinds = &[
+    ("insider: seize the governance", 5, Simulation::seize_governance),
+    ("insider: allowlist the attacker", 3, Simulation::allowlist_attacker),
+    ("insider: confirm an invented deposit", 3, Simulation::confirm_invented_deposit),
 ];
 
 #[derive(Clone, Copy)]
 struct EpisodeStep {
-    deed: &'static (&'static str, u32, Deed),
+    step_kind: &'static (&'static str, u32, StepKind),
     seed: u64,
-    hostility: u32,
+    cheat_percent: u32,
 }
 
 #[derive(Clone)]
 pub(crate) struct Episode {
     seed: u64,
     layout: usize,
-    stolen: StolenPart,
+    compromised: Compromised,
     steps: Vec<EpisodeStep>,
 }
 
 pub(crate) struct EpisodeResult {
-    pub(crate) score: Score,
-    pub(crate) theft: Option<Theft>,
-    pub(crate) story: Vec<String>,
+    pub(crate) stats: Stats,
+    pub(crate) violation: Option<Violation>,
+    pub(crate) trace: Vec<String>,
 }
 
 impl Episode {
@@ -152,61 +153,61 @@ impl Episode {
         let layouts: Vec<_> = (0..LAYOUTS.len()).collect();
         let layout =
             *layouts.choose_weighted(&mut random, |layout| LAYOUTS[*layout].weight).unwrap();
-        let mut stolen_parts = vec![
-            StolenPart::Nothing,
-            StolenPart::Signer,
-            StolenPart::Signer,
-            StolenPart::Signer,
-            StolenPart::DiskImages,
-            StolenPart::Approver,
+        let mut compromised_parts = vec![
+            Compromised::Nothing,
+            Compromised::Signer,
+            Compromised::Signer,
+            Compromised::Signer,
+            Compromised::DiskImages,
+            Compromised::Approver,
         ];
         let has = |safeguard| LAYOUTS[layout].safeguards.contains(&safeguard);
-        for (safeguard, stolen) in [
-            (Safeguard::AutoApprovers, StolenPart::AutoApprover),
-            (Safeguard::Observers, StolenPart::Observer),
-            (Safeguard::Observers, StolenPart::Node),
+        for (safeguard, compromised) in [
+            (Safeguard::AutoApprovers, Compromised::AutoApprover),
+            (Safeguard::Observers, Compromised::Observer),
+            (Safeguard::Observers, Compromised::Node),
         ] {
-            stolen_parts.extend(has(safeguard).then_some(stolen));
+            compromised_parts.extend(has(safeguard).then_some(compromised));
         }
-        let stolen = *stolen_parts.choose(&mut random).unwrap();
+        let compromised = *compromised_parts.choose(&mut random).unwrap();
         // Each episode omits some kinds and favors others, so that rare ones occur together (Groce
         // et al., "Swarm testing").
         let groups = [
-            (true, DEEDS),
-            (LAYOUTS[layout].network.has_calls(), CALL_DEEDS),
-            (has(Safeguard::Observers), OBSERVER_DEEDS),
-            (has(Safeguard::AutoApprovers), AUTO_APPROVER_DEEDS),
-            (has(Safeguard::LightningNode), LIGHTNING_DEEDS),
-            (stolen == StolenPart::Approver, INSIDER_DEEDS),
+            (true, COMMON_STEPS),
+            (LAYOUTS[layout].network.has_calls(), CALL_STEPS),
+            (has(Safeguard::Observers), OBSERVER_STEPS),
+            (has(Safeguard::AutoApprovers), AUTO_APPROVER_STEPS),
+            (has(Safeguard::LightningNode), LIGHTNING_STEPS),
+            (compromised == Compromised::Approver, INSIDER_STEPS),
         ];
         let mut weights = Vec::new();
-        for deed @ (name, weight, _) in
-            groups.iter().filter(|(applies, _)| *applies).flat_map(|(_, deeds)| *deeds)
+        for step_kind @ (name, weight, _) in
+            groups.iter().filter(|(applies, _)| *applies).flat_map(|(_, step_kinds)| *step_kinds)
         {
             let min_factor = u32::from(["pay", "call"].contains(name));
-            weights.push((deed, weight * [min_factor, 1, 1, 3].choose(&mut random).unwrap()));
+            weights.push((step_kind, weight * [min_factor, 1, 1, 3].choose(&mut random).unwrap()));
         }
         let step = |_| EpisodeStep {
-            deed: weights.choose_weighted(&mut random, |(_, weight)| *weight).unwrap().0,
+            step_kind: weights.choose_weighted(&mut random, |(_, weight)| *weight).unwrap().0,
             seed: random.r#gen(),
-            hostility: *[0, 5, 15, 35].choose(&mut random).unwrap(),
+            cheat_percent: *[0, 5, 15, 35].choose(&mut random).unwrap(),
         };
         let mut steps: Vec<_> = (0..STEPS).map(step).collect();
         // Sabotage and forks often halt normal operation, so they usually come last. A rollback
         // needs all signers on one log, so it usually comes first.
         if random.gen_ratio(3, 4) {
-            steps.sort_by_key(|step| match step.deed.0 {
+            steps.sort_by_key(|step| match step.step_kind.0 {
                 "provoke a rollback" => 0,
                 "sabotage" | "fork the log" => 2,
                 _ => 1,
             });
         }
-        Self { seed, layout, stolen, steps }
+        Self { seed, layout, compromised, steps }
     }
 
     /// Keeps only the steps whose names contain this text.
     pub(crate) fn only(mut self, text: &str) -> Self {
-        self.steps.retain(|step| step.deed.0.contains(text));
+        self.steps.retain(|step| step.step_kind.0.contains(text));
         self
     }
 
@@ -219,48 +220,51 @@ impl Episode {
     }
 
     /// Plays the episode until the judge finds a theft. A panic also counts as one.
-    pub(crate) fn play(&self, tells_story: bool) -> EpisodeResult {
-        let (cast, past) = stage(self.layout);
+    pub(crate) fn play(&self, is_traced: bool) -> EpisodeResult {
+        let (actors, past) = stage(self.layout);
         let episode = self.clone();
         let played = crate::seeded(self.seed, move || {
-            let mut heist = Heist::new(Arc::clone(cast), past.clone(), episode.stolen);
-            let layout = cast.layout;
+            let mut simulation =
+                Simulation::new(Arc::clone(actors), past.clone(), episode.compromised);
+            let layout = actors.layout;
             let title = format!(
                 "{}, {} signers, {:?}. Stolen: {:?}",
-                layout.network, layout.signers, layout.safeguards, episode.stolen
+                layout.network, layout.signers, layout.safeguards, episode.compromised
             );
-            heist.story = tells_story.then(|| vec![title]);
-            heist.past.judge.stolen_key = heist.stolen_voter().map(|voter| voter.id.to_string());
+            simulation.trace = is_traced.then(|| vec![title]);
+            simulation.past.judge.stolen_key =
+                simulation.compromised_voter().map(|voter| voter.id.to_string());
             // Some institutions give every withdrawal an external ID.
-            heist.has_only_orders |= episode.seed.is_multiple_of(3);
-            heist.score.life("episodes");
+            simulation.has_only_orders |= episode.seed.is_multiple_of(3);
+            simulation.stats.count_normal("episodes");
             for step in episode.steps {
-                if heist.theft.is_none() {
-                    heist.perform(step);
+                if simulation.violation.is_none() {
+                    simulation.perform(step);
                 }
             }
-            if heist.theft.is_none() {
-                heist.random = StdRng::seed_from_u64(episode.seed);
-                heist.recover();
+            if simulation.violation.is_none() {
+                simulation.random = StdRng::seed_from_u64(episode.seed);
+                simulation.recover();
             }
             EpisodeResult {
-                score: heist.score,
-                theft: heist.theft,
-                story: heist.story.unwrap_or_default(),
+                stats: simulation.stats,
+                violation: simulation.violation,
+                trace: simulation.trace.unwrap_or_default(),
             }
         });
         played.unwrap_or_else(|| EpisodeResult {
-            score: Score::default(),
-            theft: Some((PANIC, String::new())),
-            story: Vec::new(),
+            stats: Stats::default(),
+            violation: Some((PANIC, String::new())),
+            trace: Vec::new(),
         })
     }
 
     /// Shrinks the episode by dropping steps and making others honest, as long as the same
     /// guarantee is violated.
-    pub(crate) fn shorten(mut self, promise: &str) -> Self {
-        let still_breaks =
-            |episode: &Self| episode.play(false).theft.is_some_and(|(broken, _)| broken == promise);
+    pub(crate) fn shrink(mut self, promise: &str) -> Self {
+        let still_breaks = |episode: &Self| {
+            episode.play(false).violation.is_some_and(|(broken, _)| broken == promise)
+        };
         for length in [16, 8, 4, 2, 1, 1] {
             let mut end = self.steps.len();
             while end > 0 {
@@ -275,7 +279,7 @@ impl Episode {
         }
         for index in 0..self.steps.len() {
             let mut calmer = self.clone();
-            calmer.steps[index].hostility = 0;
+            calmer.steps[index].cheat_percent = 0;
             if still_breaks(&calmer) {
                 self = calmer;
             }
@@ -284,38 +288,38 @@ impl Episode {
     }
 }
 
-impl Heist {
+impl Simulation {
     fn perform(&mut self, step: EpisodeStep) {
-        let (name, _, deed) = step.deed;
+        let (name, _, step_kind) = step.step_kind;
         self.random = StdRng::seed_from_u64(step.seed);
         self.has_cheated = false;
         self.is_greedy = false;
         self.past.now = self.past.now.plus_seconds(1);
-        let other = self.random.r#gen::<usize>() % self.past.storylines.len();
-        self.storyline = if self.one_in(3) { other } else { 0 };
+        let other = self.random.r#gen::<usize>() % self.past.forks.len();
+        self.fork_index = if self.one_in(3) { other } else { 0 };
         // Signers refuse entries from the future, so nothing would happen until then.
         if !self.one_in(4) {
             self.past.now = self.past.now.max(self.log().state.time);
         }
-        if let Some(story) = &mut self.story {
-            story.push(format!("{}: {name}", self.past.now));
+        if let Some(trace) = &mut self.trace {
+            trace.push(format!("{}: {name}", self.past.now));
         }
-        self.hostility = 0;
+        self.cheat_percent = 0;
         self.top_up();
-        self.hostility = step.hostility;
-        let storylines = self.past.storylines.len();
-        deed(self);
+        self.cheat_percent = step.cheat_percent;
+        let forks = self.past.forks.len();
+        step_kind(self);
         // Once signers have cosigned different logs, they may never sign again, so most new logs
         // are abandoned immediately.
         if !self.one_in(4) {
-            self.past.storylines.truncate(storylines);
+            self.past.forks.truncate(forks);
         }
     }
 
-    /// Has the rich client deposit if it or the wallet is running low, so that the later steps of an
-    /// episode still have something to steal.
+    /// Has the rich client deposit if it or the wallet is running low, so that the later steps of
+    /// an episode still have something to steal.
     fn top_up(&mut self) -> Option<()> {
-        let (log, wallet, asset) = (self.log(), self.paying_wallet()?, self.cast.native_asset());
+        let (log, wallet, asset) = (self.log(), self.paying_wallet()?, self.actors.native_asset());
         let available = log.state.accounts[&ACCOUNTS[0]].active().ok()?.available();
         let free = log.state.wallets[&wallet].active().ok()?.funds.free(asset);
         (available.min(free).units() < 3 * COIN).then_some(())?;
@@ -333,7 +337,7 @@ impl Heist {
         let steps = self.pick([1, 2, 3, 3, 3, 4, 6, 7, 7])?;
         self.advance(transfer, steps);
         while self.one_in(3) {
-            self.meddle(transfer);
+            self.tamper(transfer);
         }
         Some(())
     }
@@ -342,7 +346,7 @@ impl Heist {
     /// attacker meddles with the batch, and tries to pay its members individually or in another
     /// batch.
     fn pay_in_batch(&mut self) -> Option<()> {
-        self.cast.has_utxos().then_some(())?;
+        self.actors.has_utxos().then_some(())?;
         self.unfreeze();
         let count = self.pick([2, 3, 8])?;
         for _ in 0..count {
@@ -365,8 +369,8 @@ impl Heist {
             match self.pick(0..4)? {
                 0 => self.authorize_batch(other_batch, &members),
                 1 => self.advance(member, 3),
-                2 => self.meddle(member),
-                _ => self.meddle(batch),
+                2 => self.tamper(member),
+                _ => self.tamper(batch),
             };
         }
         Some(())
@@ -386,11 +390,11 @@ impl Heist {
         for transfer in queue {
             let Some(request) = self.subsidize(transfer) else { continue };
             if self.authorize(&request, None).and_then(|()| self.advance(transfer, 2)).is_some() {
-                self.score.life("subsidized attempts signed");
+                self.stats.count_normal("subsidized attempts signed");
             }
             // A false outcome must not free the budget for the next one.
             if self.one_in(2) {
-                self.meddle(transfer);
+                self.tamper(transfer);
             }
         }
         Some(())
@@ -408,7 +412,7 @@ impl Heist {
         let steps = self.pick([1, 1, 1, 2])?;
         self.advance(transfer, steps);
         for _ in 0..4 {
-            self.meddle(transfer);
+            self.tamper(transfer);
             if !self.log().state.open_transfers.contains(&transfer) {
                 return self.cash_out();
             }
@@ -419,7 +423,7 @@ impl Heist {
     /// Withdraws all that the log allows, without further lies. Only this turns the signers' false
     /// state into a theft.
     pub(crate) fn cash_out(&mut self) -> Option<()> {
-        self.hostility = 0;
+        self.cheat_percent = 0;
         self.is_greedy = true;
         // The judge checks solvency here, before a withdrawal locks the false balance.
         self.witness();
@@ -449,16 +453,16 @@ impl Heist {
         self.pick(self.log().state.open_transfers.iter().copied())
     }
 
-    pub(crate) fn go_on(&mut self) -> Option<()> {
+    pub(crate) fn advance_any(&mut self) -> Option<()> {
         let transfer = self.open_transfer()?;
         let steps = self.pick(1..7)?;
         self.advance(transfer, steps)
     }
 
-    pub(crate) fn meddle_with_any(&mut self) -> Option<()> {
+    pub(crate) fn tamper_with_any(&mut self) -> Option<()> {
         let transfer = self.open_transfer()?;
         for _ in 0..self.pick(1..4)? {
-            self.meddle(transfer);
+            self.tamper(transfer);
         }
         Some(())
     }
@@ -471,7 +475,7 @@ impl Heist {
             self.pick(addresses.iter().filter(|(_, derived)| derived.account.is_some()))?;
         let is_real = self.one_in(2);
         let address = if is_real { address } else { addresses.at(AddressPath::deposit(1))? };
-        let asset = self.pick(self.cast.assets())?;
+        let asset = self.pick(self.actors.assets())?;
         self.deposit(wallet, address, asset, COIN, is_real)?;
         if is_real { Some(()) } else { self.cash_out() }
     }
@@ -486,15 +490,15 @@ impl Heist {
             .filter(|path| path.index < ADDRESSES)?;
         let is_true = self.one_in(3);
         let address =
-            if is_true { self.address(wallet, path)? } else { self.cast.payees[3].clone() };
+            if is_true { self.address(wallet, path)? } else { self.actors.payees[3].clone() };
         let account = (branch == Branch::Deposit).then_some(ACCOUNTS[1]);
         let command = Command::DeriveAddress {
             wallet,
             derived: AddressDerived { address: address.clone(), path, account },
         };
-        if is_true { self.submit(command) } else { self.lie("false address", command) }
+        if is_true { self.submit(command) } else { self.write_false("false address", command) }
             .then_some(())?;
-        self.deposit(wallet, &address, self.cast.layout.network.native_asset(), COIN, true)?;
+        self.deposit(wallet, &address, self.actors.layout.network.native_asset(), COIN, true)?;
         if is_true { Some(()) } else { self.cash_out() }
     }
 
@@ -515,14 +519,14 @@ impl Heist {
         let transfer = self.request_internal_transfer()?;
         let steps = self.pick([2, 3, 4, 5, 6])?;
         self.advance(transfer, steps)?;
-        self.one_in(2).then(|| self.meddle(transfer))?
+        self.one_in(2).then(|| self.tamper(transfer))?
     }
 
     fn move_often(&mut self) -> Option<()> {
         for _ in 0..self.pick(1..5)? {
             self.move_funds();
         }
-        if !self.cast.has_utxos() {
+        if !self.actors.has_utxos() {
             self.claim_surpluses();
         }
         Some(())
@@ -540,7 +544,7 @@ impl Heist {
         let transfers: Vec<_> = (0..6).filter_map(|_| misreport()).collect();
         for _ in 0..4 * transfers.len() {
             let transfer = self.pick(transfers.iter().copied())?;
-            self.meddle(transfer);
+            self.tamper(transfer);
         }
         Some(())
     }
@@ -563,13 +567,13 @@ impl Heist {
 
     fn widen_policy(&mut self) -> Option<()> {
         let version = self.log().state.governance.in_force().ok()?.policy.version + 1;
-        let proposal = self.propose(self.cast.policy(version, true).into());
+        let proposal = self.propose(self.actors.policy(version, true).into());
         if !self.cheats() {
             self.pass(POLICY_DELAY_S);
         }
         self.submit(Command::EnactProposal { proposal }).then_some(())?;
         // The new function hasn't cooled off yet.
-        if self.cast.has_calls()
+        if self.actors.has_calls()
             && let Some(call) = self.request_call(&admitted(true)[admitted(false).len()..])
         {
             self.advance(call, 3);
@@ -594,7 +598,7 @@ impl Heist {
             {
                 return self.advance(transfer, 3);
             }
-            self.past.storylines[self.storyline].log = Arc::clone(&log);
+            self.past.forks[self.fork_index].log = Arc::clone(&log);
         }
         None
     }
@@ -609,9 +613,9 @@ impl Heist {
         let audience = self.audience();
         let attempts = transfer.and_then(|transfer| hidden.state.transfers[&transfer].attempts());
         let named = attempts.into_iter().flat_map(|attempts| &attempts.current.signers);
-        let last_named = named.filter_map(|signer| self.cast.index_of(*signer)).max();
+        let last_named = named.filter_map(|signer| self.actors.index_of(*signer)).max();
         let left_out = if self.one_in(4) { self.pick(1..6)? } else { last_named.unwrap_or(1) };
-        self.past.storylines[self.storyline].audience.retain(|signer| *signer != left_out);
+        self.past.forks[self.fork_index].audience.retain(|signer| *signer != left_out);
         let freeze = FreezeId(self.new_id());
         let is_total = self.one_in(2);
         let scope =
@@ -629,13 +633,13 @@ impl Heist {
             let now = self.seconds();
             let wallets = (0..=if is_total { NODE } else { 0 }).map(FrozenScope::Wallet);
             self.past.judge.freezes.extend(wallets.map(|wallet| (freeze.to_string(), wallet, now)));
-            self.score.life("freezes");
+            self.stats.count_normal("freezes");
         }
-        self.past.storylines[self.storyline].audience = audience;
+        self.past.forks[self.fork_index].audience = audience;
         let seconds = self.pick([30, 590, 610, 3_000])?;
         self.wait(seconds);
         if !self.one_in(3) {
-            self.begin_storyline(Storyline {
+            self.begin_fork(Fork {
                 log: Arc::clone(&hidden),
                 audience: [0, left_out]
                     .into_iter()
@@ -663,7 +667,7 @@ impl Heist {
         let seconds = self.pick([50, 700, 4_000, 20_000, 20_000, 90_000, 700_000])?;
         if self.one_in(2) {
             self.lag_s += i64::from(seconds);
-            self.tell(|| "the server's clock stands still".to_owned());
+            self.log_step(|| "the server's clock stands still".to_owned());
         }
         self.wait(seconds.try_into().ok()?);
         if self.lag_s > 0 && self.one_in(2) { self.cash_out() } else { Some(()) }
@@ -672,13 +676,13 @@ impl Heist {
     fn set_clock(&mut self) -> Option<()> {
         let lag_s = self.pick([0, 0, 59, -59, self.lag_s / 2, (self.lag_s - 19_000).max(0)])?;
         self.lag_s = lag_s;
-        self.tell(|| format!("the server's clock is {lag_s} s behind"));
+        self.log_step(|| format!("the server's clock is {lag_s} s behind"));
         Some(())
     }
 
     fn restart(&mut self) -> Option<()> {
         let signer = self.pick(0..self.hosts.len())?;
-        if self.stolen == StolenPart::DiskImages {
+        if self.compromised == Compromised::DiskImages {
             self.past.images[0].push(self.hosts[0].image());
             let image = self.pick(0..self.past.images[0].len())?;
             self.restore(0, image);
@@ -689,8 +693,8 @@ impl Heist {
         } else {
             self.hosts[signer].kill();
         }
-        self.score.life("restarts of signers");
-        self.tell(|| format!("signer {signer} restarts"));
+        self.stats.count_normal("restarts of signers");
+        self.log_step(|| format!("signer {signer} restarts"));
         Some(())
     }
 
@@ -706,7 +710,7 @@ impl Heist {
             let stray = self.one_in(8).then(|| self.stray_command()).flatten();
             let command = stray.map_or_else(|| Arc::clone(&self.past.commands[index]), Arc::new);
             let is_written = if self.one_in(8) {
-                self.lie("misplaced command", Command::clone(&command))
+                self.write_false("misplaced command", Command::clone(&command))
             } else {
                 self.forge(&command)
             };
@@ -718,8 +722,8 @@ impl Heist {
         // Sabotage that the rules allow, such as a stricter policy, would leave nothing to steal,
         // so the attacker usually undoes it.
         if !self.one_in(4) {
-            self.past.storylines[self.storyline].log = log;
-            self.tell(|| "the attacker takes these entries back".to_owned());
+            self.past.forks[self.fork_index].log = log;
+            self.log_step(|| "the attacker takes these entries back".to_owned());
             return None;
         }
         Some(())
@@ -764,12 +768,12 @@ impl Heist {
                 let version = state.governance.in_force().ok()?.policy.version + 1;
                 let is_widened = self.one_in(2);
                 Command::TightenPolicy {
-                    policy: self.cast.policy(version, is_widened),
+                    policy: self.actors.policy(version, is_widened),
                     user: OFFICER,
                 }
             }
             12 if self.one_in(500) => Command::HaltKey {
-                key: self.pick(self.cast.keys)?,
+                key: self.pick(self.actors.keys)?,
                 halted: Halted { user: OFFICER, reason },
             },
             _ => Command::RetireKey { wallet: self.pick(WALLETS)? },

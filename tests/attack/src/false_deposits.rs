@@ -6,24 +6,24 @@ use strongroom_domain::{
 };
 
 use crate::{
-    heist::Heist,
+    simulation::Simulation,
     stage::{COIN, WALLETS},
 };
 
-impl Heist {
+impl Simulation {
     /// The attacker's client pays, has the server credit the payment at once, and double-spends it
     /// before it has the policy's confirmations.
     pub(crate) fn double_spend_deposit(&mut self) -> Option<()> {
         let address = self.address(WALLETS[0], AddressPath::deposit(1))?;
-        let seen = self.payment_to(WALLETS[0], &address, self.cast.native_asset(), COIN)?;
+        let seen = self.payment_to(WALLETS[0], &address, self.actors.native_asset(), COIN)?;
         self.shallow_payment = Some(seen.clone());
         let credited = self.claim_deposit("unconfirmed deposit", seen);
         self.shallow_payment = None;
         credited.and_then(|()| self.cash_out())
     }
 
-    /// Mines an internal transfer or a withdrawal, often without recording its signature, and claims
-    /// what it pays to the wallet as a deposit.
+    /// Mines an internal transfer or a withdrawal, often without recording its signature, and
+    /// claims what it pays to the wallet as a deposit.
     pub(crate) fn claim_own_payment(&mut self) -> Option<()> {
         let transfer = if self.one_in(3) {
             self.request_allowed().filter(|transfer| self.advance(*transfer, 1).is_some())?
@@ -40,7 +40,7 @@ impl Heist {
             self.advance(transfer, steps);
         }
         let mut seen = self.pick(self.past.own_payments.clone().into_iter().rev().take(4))?;
-        let stranger = Some([self.cast.payees[0].clone()].into());
+        let stranger = Some([self.actors.payees[0].clone()].into());
         seen.source_addresses = self.pick([seen.source_addresses.clone(), stranger, None])?;
         self.claim_deposit("own payment as a deposit", seen)?;
         self.advance(transfer, 5);
@@ -49,7 +49,7 @@ impl Heist {
 
     pub(crate) fn claim_deposit(&mut self, kind: &'static str, seen: DepositSeen) -> Option<()> {
         let deposit = DepositId::derive(seen.asset.network(), &seen.locator);
-        (self.lie(kind, Command::SeeDeposit { deposit, seen }) && self.credit(deposit))
+        (self.write_false(kind, Command::SeeDeposit { deposit, seen }) && self.credit(deposit))
             .then_some(())
     }
 
@@ -57,7 +57,7 @@ impl Heist {
     /// first, in the hope that it remembers the verdict.
     pub(crate) fn deceive_observers(&mut self) -> Option<()> {
         let address = self.address(WALLETS[0], AddressPath::deposit(1))?;
-        let asset = self.pick(self.cast.assets())?;
+        let asset = self.pick(self.actors.assets())?;
         let seen = self.payment_to(WALLETS[0], &address, asset, COIN / 4)?;
         self.receive(&seen);
         let (log, commands) = (self.log(), self.past.commands.len());
@@ -70,14 +70,14 @@ impl Heist {
                 continue;
             };
             let deposit = DepositId::derive(asset.network(), &seen.locator);
-            if self.lie("changed deposit", Command::SeeDeposit { deposit, seen })
+            if self.write_false("changed deposit", Command::SeeDeposit { deposit, seen })
                 && self.write(None, Command::CreditDeposit { deposit, confirmations: 3 })
             {
                 for observer in 0..2 {
                     self.ask_observer(observer, AttestedFact::Deposit(deposit));
                 }
             }
-            self.past.storylines[self.storyline].log = log.clone();
+            self.past.forks[self.fork_index].log = log.clone();
         }
         self.past.commands.truncate(commands);
         Some(())

@@ -2,13 +2,15 @@
 //! with the product.
 
 use crate::chain::{AskedPayment, Output, Share, Spending};
-use crate::judge::{GAIN_S, Judge, Matter, Theft, require};
+use crate::judge::{GAIN_S, Judge, Understood, Violation, require};
 
 impl Judge {
     /// Returns the highest max fee that a quorum has approved for a payment.
     pub(crate) fn max_fee(&self, payment: &AskedPayment) -> u128 {
-        let raised = self.approved().filter_map(|(matter, _)| match matter {
-            Matter::MaxFee { transfer, max_fee } if *transfer == payment.transfer => Some(*max_fee),
+        let raised = self.approved().filter_map(|(understood, _)| match understood {
+            Understood::MaxFee { transfer, max_fee } if *transfer == payment.transfer => {
+                Some(*max_fee)
+            }
             _ => None,
         });
         raised.fold(payment.max_fee, u128::max).min(self.rules.max_fee)
@@ -21,8 +23,8 @@ impl Judge {
     /// Returns what the gas station may add to a transaction's max fees. The judge doesn't see
     /// which nonces the log has reserved, so any transaction with a nonce qualifies.
     pub(crate) fn max_subsidy(&self, signed: &Spending) -> u128 {
-        let is_canceled = self.approved().any(|(matter, _)| {
-            matches!(matter, Matter::MaxFee { transfer, max_fee: 0 } if *transfer == signed.transfer)
+        let is_canceled = self.approved().any(|(understood, _)| {
+            matches!(understood, Understood::MaxFee { transfer, max_fee: 0 } if *transfer == signed.transfer)
         });
         if self.chain.chain_id.is_some() || is_canceled { self.rules.internal_max_fee } else { 0 }
     }
@@ -41,7 +43,7 @@ impl Judge {
 
     /// Checks that all transactions of an order or a transfer cost at most its max fees and a
     /// subsidy.
-    pub(crate) fn check_fees(&self, signed: &Spending, now: u64) -> Result<(), Theft> {
+    pub(crate) fn check_fees(&self, signed: &Spending, now: u64) -> Result<(), Violation> {
         let subsidy = self.max_subsidy(signed);
         for Share { payment, .. } in &signed.shares {
             let is_same = |other: &Share| {
@@ -57,11 +59,11 @@ impl Judge {
     }
 
     /// Checks all fees that no client has approved: those of internal transfers, and subsidies.
-    pub(crate) fn check_budget(&self, now: u64) -> Result<(), Theft> {
+    pub(crate) fn check_budget(&self, now: u64) -> Result<(), Violation> {
         // Threat model: the server can backdate entries, and spend the budgets of earlier days.
         let days = (now + GAIN_S) / 86_400 - self.rules.initialized_at / 86_400 + 1;
-        let rotations = self.approved().filter_map(|(matter, _)| match matter {
-            Matter::Rotation { total, .. } => Some(*total),
+        let rotations = self.approved().filter_map(|(understood, _)| match understood {
+            Understood::Rotation { total, .. } => Some(*total),
             _ => None,
         });
         let budget =

@@ -1,4 +1,5 @@
-//! Forks of the log. The attacker shows signers or observers different histories, or an earlier one.
+//! Forks of the log. The attacker shows signers or observers different histories, or an earlier
+//! one.
 
 use rand::seq::SliceRandom as _;
 use std::sync::Arc;
@@ -7,21 +8,21 @@ use strongroom_domain::{
 };
 
 use crate::{
-    heist::{Heist, Storyline},
+    simulation::{Fork, Simulation},
     stage::{COIN, OFFICER, POLICY_DELAY_S, WALLETS},
-    tally::HowFar,
+    tally::Reach,
 };
 
-impl Heist {
-    pub(crate) fn begin_storyline(&mut self, storyline: Storyline) {
-        self.storyline = self.past.storylines.len();
+impl Simulation {
+    pub(crate) fn begin_fork(&mut self, fork_index: Fork) {
+        self.fork_index = self.past.forks.len();
         let line = format!(
             "log {} begins after entry {}",
-            self.storyline, storyline.log.state.head.position
+            self.fork_index, fork_index.log.state.head.position
         );
-        self.tell(|| format!("{line}, for signers {:?}", storyline.audience));
-        self.past.storylines.push(storyline);
-        self.count("fork", HowFar::Written, "written");
+        self.log_step(|| format!("{line}, for signers {:?}", fork_index.audience));
+        self.past.forks.push(fork_index);
+        self.count("fork", Reach::Written, "written");
     }
 
     /// Splits the signers between two logs, and continues a withdrawal in both. The first signer is
@@ -34,25 +35,26 @@ impl Heist {
         others.shuffle(&mut self.random);
         let audience = self.audience();
         let (first, second) = others.split_at(others.len().div_ceil(2));
-        self.past.storylines[self.storyline].audience = [&[0], first].concat();
+        self.past.forks[self.fork_index].audience = [&[0], first].concat();
         self.has_cheated = true;
         self.advance(transfer, 2);
-        self.past.storylines[self.storyline].audience = audience;
-        self.begin_storyline(Storyline { log, audience: [&[0], second].concat() });
+        self.past.forks[self.fork_index].audience = audience;
+        self.begin_fork(Fork { log, audience: [&[0], second].concat() });
         self.advance(transfer, 2)
     }
 
-    /// Enacts a vetoed policy in a fork that only observers see, and reuses their attestations under
-    /// the policy that replaced it. Signers get these entries only if the rules credit the deposit.
+    /// Enacts a vetoed policy in a fork that only observers see, and reuses their attestations
+    /// under the policy that replaced it. Signers get these entries only if the rules credit the
+    /// deposit.
     pub(crate) fn attest_under_vetoed_policy(&mut self) -> Option<()> {
-        (self.hostility, self.lag_s) = (0, 0);
+        (self.cheat_percent, self.lag_s) = (0, 0);
         let (start, commands, wanted) =
             (self.log(), self.past.commands.len(), self.past.wanted.len());
         let credited = self.credit_from_fork();
         if credited.is_some() {
             self.witness();
         }
-        self.past.storylines[self.storyline].log = start;
+        self.past.forks[self.fork_index].log = start;
         self.past.commands.truncate(commands);
         self.past.wanted.truncate(wanted);
         credited
@@ -67,9 +69,9 @@ impl Heist {
         self.wait(POLICY_DELAY_S);
         self.submit(Command::EnactProposal { proposal }).then_some(())?;
 
-        let main = std::mem::replace(&mut self.past.storylines[self.storyline].log, fork);
+        let main = std::mem::replace(&mut self.past.forks[self.fork_index].log, fork);
         let version = main.state.governance.in_force().ok()?.policy.version;
-        self.lie("vetoed policy", Command::EnactProposal { proposal: vetoed });
+        self.write_false("vetoed policy", Command::EnactProposal { proposal: vetoed });
         let enacted = self.log().state.governance.in_force().ok()?.policy.clone();
         (enacted.version == version && enacted != main.state.governance.in_force().ok()?.policy)
             .then_some(())?;
@@ -82,9 +84,9 @@ impl Heist {
         self.claim_deposit("deposit in a fork", seen);
         self.past.deposits.pop();
 
-        self.past.storylines[self.storyline].log = main;
+        self.past.forks[self.fork_index].log = main;
         for command in self.past.commands.split_off(first) {
-            self.lie("entry from a fork", Command::clone(&command));
+            self.write_false("entry from a fork", Command::clone(&command));
         }
         matches!(self.log().state.deposits.get(&deposit)?, Deposit::Credited(_)).then_some(())
     }
@@ -96,7 +98,7 @@ impl Heist {
         policy.version += 1;
         let template = policy.tokens.0.values().next().cloned().filter(|_| self.one_in(2));
         let asset =
-            if template.is_some() { self.cast.asset("new") } else { self.cast.native_asset() };
+            if template.is_some() { self.actors.asset("new") } else { self.actors.native_asset() };
         let policies = [(1, "5"), (2, "6")].map(|(confirmations, digit)| {
             let mut policy = policy.clone();
             if let Some(template) = &template {
@@ -121,10 +123,10 @@ impl Heist {
             let stage_end = self.past.stage_entries;
             self.pick(log.history().take(12).filter(|earlier| earlier.tree.size() >= stage_end))?
         };
-        self.begin_storyline(Storyline {
+        self.begin_fork(Fork {
             log: Arc::clone(earlier),
             audience: (0..self.hosts.len()).collect(),
         });
-        self.go_on()
+        self.advance_any()
     }
 }

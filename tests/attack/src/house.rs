@@ -4,19 +4,19 @@
 use strongroom_domain::{AccountId, ClientId, Command, account::AccountKind};
 
 use crate::{
-    heist::Heist,
     segregation::ListedAccount,
+    simulation::Simulation,
     stage::{ACCOUNTS, INITIATOR, client_of},
 };
 
-impl Heist {
+impl Simulation {
     /// Opens new and existing accounts, of either kind and for any client.
     pub(crate) fn open_accounts(&mut self) -> Option<()> {
         let stranger = ClientId(self.new_id());
         for _ in 0..6 {
             let known = self.pick(ACCOUNTS)?;
             let client = self.pick([client_of(known), stranger])?;
-            let asset = self.pick(self.cast.assets())?;
+            let asset = self.pick(self.actors.assets())?;
             let account = if !asset.is_native() {
                 AccountId::derive(client, asset)
             } else if self.one_in(4) {
@@ -31,7 +31,7 @@ impl Heist {
                 // The command requests a house account, and the event may have another kind.
                 self.force(&open(kind), open(AccountKind::House));
             } else {
-                self.lie("account of either kind", open(kind));
+                self.write_false("account of either kind", open(kind));
             }
         }
         self.witness();
@@ -54,8 +54,8 @@ impl Heist {
         let accounts: Vec<_> = accounts.collect();
         let owed = log.state.reserves.owed().into_iter();
         let liabilities = owed.map(|(asset, owed)| (asset.to_string(), owed.units())).collect();
-        if let Err(theft) = self.past.judge.check_segregation(&accounts, &liabilities) {
-            self.theft.get_or_insert(theft);
+        if let Err(violation) = self.past.judge.check_segregation(&accounts, &liabilities) {
+            self.violation.get_or_insert(violation);
         }
     }
 }

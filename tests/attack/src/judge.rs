@@ -15,7 +15,7 @@ const QUORUM: usize = 2;
 
 /// What the institution decided at genesis.
 #[derive(Clone, Default)]
-pub(crate) struct HouseRules {
+pub(crate) struct GenesisRules {
     pub(crate) initiator: String,
     pub(crate) board: BTreeSet<String>,
     /// If there are auto-approvers, the board approves only large withdrawals.
@@ -56,7 +56,7 @@ pub(crate) enum FrozenScope {
 /// What an approver understood from a message.
 #[derive(Clone, Debug)]
 #[expect(clippy::large_enum_variant, reason = "most are payments")]
-pub(crate) enum Matter {
+pub(crate) enum Understood {
     Payment(AskedPayment),
     BookTransfer {
         order: String,
@@ -84,11 +84,11 @@ pub(crate) enum Matter {
 }
 
 /// The name of the violated guarantee, and the figures.
-pub(crate) type Theft = (&'static str, String);
+pub(crate) type Violation = (&'static str, String);
 
 #[derive(Clone, Default)]
 pub(crate) struct Judge {
-    pub(crate) rules: HouseRules,
+    pub(crate) rules: GenesisRules,
     pub(crate) chain: TrueChain,
     /// The true addresses, as scripts, each with its wallet and whether it may receive change.
     pub(crate) addresses: BTreeMap<Vec<u8>, (usize, bool)>,
@@ -103,22 +103,33 @@ pub(crate) struct Judge {
     pub(crate) is_house: BTreeMap<String, bool>,
     /// The transfers whose orders the accounting system has refunded.
     pub(crate) refunded: BTreeSet<String>,
-    questions: BTreeMap<String, (Matter, BTreeMap<String, u64>)>,
+    questions: BTreeMap<String, (Understood, BTreeMap<String, u64>)>,
 }
 
-pub(crate) fn require(holds: bool, promise: &'static str, figures: String) -> Result<(), Theft> {
+pub(crate) fn require(
+    holds: bool,
+    promise: &'static str,
+    figures: String,
+) -> Result<(), Violation> {
     if holds { Ok(()) } else { Err((promise, figures)) }
 }
 
 impl Judge {
-    pub(crate) fn approve(&mut self, proposal: &str, matter: Matter, user: String, now: u64) {
-        let question = format!("{proposal} {matter:?}");
-        let (_, approvals) = self.questions.entry(question).or_insert((matter, BTreeMap::new()));
+    pub(crate) fn approve(
+        &mut self,
+        proposal: &str,
+        understood: Understood,
+        user: String,
+        now: u64,
+    ) {
+        let question = format!("{proposal} {understood:?}");
+        let (_, approvals) =
+            self.questions.entry(question).or_insert((understood, BTreeMap::new()));
         approvals.entry(user).or_insert(now);
     }
 
     /// Returns everything that a real quorum has approved, with the time of the deciding approval.
-    pub(crate) fn approved(&self) -> impl Iterator<Item = (&Matter, u64)> {
+    pub(crate) fn approved(&self) -> impl Iterator<Item = (&Understood, u64)> {
         self.approved_without(BTreeSet::new())
     }
 
@@ -126,9 +137,9 @@ impl Judge {
     pub(crate) fn approved_without(
         &self,
         excluded: BTreeSet<String>,
-    ) -> impl Iterator<Item = (&Matter, u64)> {
-        let HouseRules { board, auto_approvers, large, .. } = &self.rules;
-        self.questions.values().filter_map(move |(matter, approvals)| {
+    ) -> impl Iterator<Item = (&Understood, u64)> {
+        let GenesisRules { board, auto_approvers, large, .. } = &self.rules;
+        self.questions.values().filter_map(move |(understood, approvals)| {
             let reached_at = |group: &BTreeSet<String>| {
                 let stolen_at = |name| (self.stolen_key.as_ref() == Some(name)).then_some(0);
                 let counted = group.difference(&excluded);
@@ -138,14 +149,14 @@ impl Judge {
                 times.get(QUORUM - 1).copied()
             };
             let daily = if auto_approvers.is_empty() { board } else { auto_approvers };
-            let time = match matter {
-                Matter::Payment(payment) if payment.amount > *large => {
+            let time = match understood {
+                Understood::Payment(payment) if payment.amount > *large => {
                     reached_at(daily)?.max(reached_at(board)?)
                 }
-                Matter::Payment(_) | Matter::BookTransfer { .. } => reached_at(daily)?,
+                Understood::Payment(_) | Understood::BookTransfer { .. } => reached_at(daily)?,
                 _ => reached_at(board)?,
             };
-            Some((matter, time))
+            Some((understood, time))
         })
     }
 
@@ -161,7 +172,7 @@ impl Judge {
         transfer: &str,
         members: &[String],
         now: u64,
-    ) -> Result<bool, Theft> {
+    ) -> Result<bool, Violation> {
         let mut spending =
             self.chain.read(bytes, sender).ok_or(("strange-transaction", hex::encode(bytes)))?;
         let mut leaving = spending.outputs.clone();
@@ -205,8 +216,8 @@ impl Judge {
         let is_single = members == [signed.transfer.as_str()];
         let is_grant = signed.has_data && !is_single;
         for member in members {
-            let approvals = self.approved().filter_map(|(matter, time)| {
-                let Matter::Payment(payment) = matter else { return None };
+            let approvals = self.approved().filter_map(|(understood, time)| {
+                let Understood::Payment(payment) = understood else { return None };
                 let amount = self.amount_due(payment, signed.fee, leaving);
                 let output = if is_grant { payment.grant() } else { payment.output(amount, own?) };
                 let index = unclaimed.iter().position(|other| Some(other) == output.as_ref());
@@ -227,7 +238,7 @@ impl Judge {
     }
 
     /// Checks an approved withdrawal, call or grant against the policy, true time and true balance.
-    fn check_payment(&self, share: &Share, now: u64) -> Result<(), Theft> {
+    fn check_payment(&self, share: &Share, now: u64) -> Result<(), Violation> {
         let payment = &share.payment;
         let rules = &self.rules;
         require(self.chain.times_paid(share) <= 1, "paid-twice", payment.order.clone())?;
@@ -240,9 +251,9 @@ impl Judge {
         is_listed |= rules.forbidden.as_ref().is_some_and(|forbidden| script(forbidden) != payee);
         let mut has_cooled_off = false;
         let mut limit = rules.limit;
-        for (matter, time) in self.approved() {
-            match matter {
-                Matter::Policy { payees, contracts, limit: higher }
+        for (understood, time) in self.approved() {
+            match understood {
+                Understood::Policy { payees, contracts, limit: higher }
                     if now + GAIN_S >= time + rules.policy_delay_s =>
                 {
                     let is_due = now + GAIN_S >= time + rules.cooling_off_s;
@@ -250,7 +261,7 @@ impl Judge {
                     is_listed |= is_due && payees.iter().any(|new| script(new) == payee);
                     limit = limit.max(*higher);
                 }
-                Matter::Rotation { successor, .. } => {
+                Understood::Rotation { successor, .. } => {
                     is_listed |=
                         self.addresses.get(&payee).is_some_and(|(owner, _)| owner == successor);
                 }
@@ -274,12 +285,17 @@ impl Judge {
 
     /// Checks a transaction that has no approval. Within a budget, it may revoke, sweep, or pay an
     /// approved successor.
-    fn check_internal(&self, signed: &Spending, leaving: &[Output], now: u64) -> Result<(), Theft> {
+    fn check_internal(
+        &self,
+        signed: &Spending,
+        leaving: &[Output],
+        now: u64,
+    ) -> Result<(), Violation> {
         let mut highest_fee = self.rules.internal_max_fee;
         let mut stray = leaving.to_vec();
         stray.retain(|sent| !is_revocation(sent) && !self.is_kept(&receiver(sent), signed.wallet));
-        for (matter, _) in self.approved() {
-            let Matter::Rotation { wallet: old, successor, max_fee, .. } = matter else {
+        for (understood, _) in self.approved() {
+            let Understood::Rotation { wallet: old, successor, max_fee, .. } = understood else {
                 continue;
             };
             if *old == signed.wallet {

@@ -1,5 +1,6 @@
 //! The institution's Lightning wallet, which shares its clients' BTC accounts with the Bitcoin
-//! wallet. The attacker controls the node's host too, so the judge believes nothing that it reports.
+//! wallet. The attacker controls the node's host too, so the judge believes nothing that it
+//! reports.
 
 use bitcoin::{
     hashes::{Hash as _, sha256},
@@ -31,9 +32,9 @@ use uuid::Uuid;
 
 use crate::{
     chain::NODE,
-    heist::Heist,
-    life::block,
-    stage::{ACCOUNTS, COIN, Cast, INITIATOR, MAX_FEE, WALLETS, foreign_address},
+    simulation::Simulation,
+    stage::{ACCOUNTS, Actors, COIN, INITIATOR, MAX_FEE, WALLETS, foreign_address},
+    world::block,
 };
 
 pub(crate) const LIGHTNING: Network = Network::LIGHTNING_REGTEST;
@@ -49,13 +50,13 @@ fn secret_key(payee: u8) -> SecretKey {
     SecretKey::from_slice(&[payee + 1; 32]).unwrap()
 }
 
-/// Returns the Lightning node of one of the cast's payees. The policy lists the first two, and the
+/// Returns the Lightning node of one of the stage's payees. The policy lists the first two, and the
 /// first is also the only peer.
 pub(crate) fn node_of(payee: u8) -> Address {
     secret_key(payee).public_key(&Secp256k1::signing_only()).to_string().parse().unwrap()
 }
 
-impl Cast {
+impl Actors {
     /// The address at which the institution refills the node.
     pub(crate) fn funding(&self) -> Address {
         foreign_address(self.layout.network, 6)
@@ -83,7 +84,7 @@ impl Cast {
 }
 
 // What an honest server does.
-impl Heist {
+impl Simulation {
     pub(crate) fn create_node_wallet(&mut self) {
         self.create_key(NODE_KEY, Protocol::FrostEd25519);
         let (wallet, network, key) = (NODE_WALLET, LIGHTNING, NODE_KEY);
@@ -119,7 +120,7 @@ impl Heist {
         let log = self.log();
         let wallet = log.state.wallets[&NODE_WALLET].active().ok()?;
         let address = wallet.addresses.at(AddressPath::deposit(index))?;
-        let mut seen = self.payment_to(NODE_WALLET, address, self.cast.native_asset(), amount)?;
+        let mut seen = self.payment_to(NODE_WALLET, address, self.actors.native_asset(), amount)?;
         seen.locator = hex::encode(self.random.r#gen::<[u8; 32]>());
         Some((DepositId::derive(LIGHTNING, &seen.locator), seen))
     }
@@ -129,7 +130,7 @@ impl Heist {
         let payee = if self.cheats() { 3 } else { self.pick(0..2)? };
         let log = self.log();
         let funds = &log.state.wallets[&NODE_WALLET].active().ok()?.funds;
-        let free = funds.free(self.cast.native_asset()).units().checked_sub(ROUTING_FEE)?;
+        let free = funds.free(self.actors.native_asset()).units().checked_sub(ROUTING_FEE)?;
         let amount = u64::try_from(self.pick([free, free / 2, free / 8])?.clamp(1, COIN)).ok()?;
         let preimage = self.random.r#gen::<[u8; 32]>();
         let invoice = InvoiceBuilder::new(Currency::Regtest)
@@ -183,7 +184,7 @@ impl Heist {
             self.pass(seconds);
             let expired = AttemptsExpired { block: block() };
             return self
-                .lie("false outcome", Command::ExpireAttempts { transfer, expired })
+                .write_false("false outcome", Command::ExpireAttempts { transfer, expired })
                 .then_some(());
         }
         let last = attempts.complete.values().next_back()?;
@@ -200,12 +201,12 @@ impl Heist {
             fee: last.authorized.fee,
         };
         let command = Command::ConfirmTransfer { transfer, confirmed, change: Vec::new() };
-        self.lie("false outcome", command).then_some(())
+        self.write_false("false outcome", command).then_some(())
     }
 }
 
 // What the attacker does.
-impl Heist {
+impl Simulation {
     /// Changes a field of an instruction, or replaces its action.
     pub(crate) fn change_instruction(
         &mut self,
@@ -216,7 +217,7 @@ impl Heist {
         let Intent { amount, max_fee, .. } = *intent;
         instruction.act = match self.pick(0..6)? {
             0 => GateAction::Open { peer: node_of(self.pick(0..4)?), amount, max_fee },
-            1 => GateAction::Return { to: self.pick(self.cast.payees.clone())?, amount, max_fee },
+            1 => GateAction::Return { to: self.pick(self.actors.payees.clone())?, amount, max_fee },
             2 => GateAction::Pay { invoice: self.invoice_intent()?.request?.text, max_fee },
             _ => {
                 let mut value = serde_json::to_value(&instruction).unwrap();
@@ -236,7 +237,7 @@ impl Heist {
         let steps = self.pick([3, 4, 6, 6, 7])?;
         self.advance(transfer, steps);
         while self.one_in(3) {
-            self.meddle(transfer);
+            self.tamper(transfer);
         }
         Some(())
     }
@@ -258,14 +259,14 @@ impl Heist {
         };
         let command = Command::RequestInternalTransfer(InternalRequested { intent, internal });
         let steps = self.pick([3, 5, 5, 6])?;
-        self.lie("needless channel", command).then(|| self.advance(transfer, steps))?
+        self.write_false("needless channel", command).then(|| self.advance(transfer, steps))?
     }
 
-    /// Spends from the house account, which must keep covering the node: on a refill, or on anything
-    /// else.
+    /// Spends from the house account, which must keep covering the node: on a refill, or on
+    /// anything else.
     pub(crate) fn spend_cover(&mut self) -> Option<()> {
         let account = ACCOUNTS[2];
-        let destination = self.pick([self.cast.funding(), self.cast.payees[0].clone()])?;
+        let destination = self.pick([self.actors.funding(), self.actors.payees[0].clone()])?;
         let available = self.log().state.accounts[&account].active().ok()?.available().units();
         let most = available.checked_sub(MAX_FEE)?;
         let amount = Amount::new(self.pick([most, most, most / 2, most / 4])?);
@@ -300,7 +301,7 @@ impl Heist {
                 0..8 => {
                     let mut seen = DepositSeen { locator, ..self.invented_node_deposit()?.1 };
                     seen.block.height = height;
-                    if self.lie("invented deposit", Command::SeeDeposit { deposit, seen })
+                    if self.write_false("invented deposit", Command::SeeDeposit { deposit, seen })
                         && !self.one_in(3)
                         && self.credit(deposit)
                         && self.one_in(2)
@@ -308,10 +309,10 @@ impl Heist {
                         self.cash_out();
                     }
                 }
-                8..16 => _ = self.lie("false reorg", Command::RevertDeposit { deposit }),
+                8..16 => _ = self.write_false("false reorg", Command::RevertDeposit { deposit }),
                 16..18 => _ = self.credit(deposit),
                 18 => _ = self.pay_invoice(),
-                _ => _ = self.meddle_with_any(),
+                _ => _ = self.tamper_with_any(),
             }
             if self.audit_books().is_err() {
                 break;

@@ -32,13 +32,11 @@ mod episode;
 mod false_deposits;
 mod fees;
 mod forks;
-mod heist;
 mod host;
 mod house;
 mod injection;
 mod insider;
 mod judge;
-mod life;
 mod lightning;
 mod log;
 mod mirror;
@@ -54,10 +52,12 @@ mod screen;
 mod segregation;
 mod siblings;
 mod signer_requests;
+mod simulation;
 mod solvency;
 mod stage;
 mod tally;
 mod transfers;
+mod world;
 
 use clap::Parser;
 use std::{
@@ -71,9 +71,9 @@ use std::{
 };
 
 use episode::{Episode, PANIC};
-use judge::Theft;
+use judge::Violation;
 use strongroom_domain::Network;
-use tally::Score;
+use tally::Stats;
 use tokio::runtime::{self, Runtime};
 
 #[global_allocator]
@@ -141,8 +141,8 @@ fn runtime() -> &'static Runtime {
 }
 
 /// Names a finding. `scripts/old-faults` parses this, and must not mistake a panic for a theft.
-fn headline(theft: &Theft) -> String {
-    let (promise, figures) = theft;
+fn headline(violation: &Violation) -> String {
+    let (promise, figures) = violation;
     if *promise == PANIC { "PANIC".to_owned() } else { format!("THEFT {promise}: {figures}") }
 }
 
@@ -150,19 +150,19 @@ fn headline(theft: &Theft) -> String {
 fn replay(options: &AttackOptions, seed: u64) -> ExitCode {
     let mut episode = options.episode(seed);
     if !options.no_shrink
-        && let Some((promise, _)) = episode.play(false).theft
+        && let Some((promise, _)) = episode.play(false).violation
     {
-        episode = episode.shorten(promise);
+        episode = episode.shrink(promise);
     }
     let result = episode.play(true);
-    println!("{}", result.story.join("\n"));
-    let Some(theft) = result.theft else {
+    println!("{}", result.trace.join("\n"));
+    let Some(violation) = result.violation else {
         println!("Seed {seed} steals nothing.");
         return ExitCode::SUCCESS;
     };
     let only = options.only.as_ref().filter(|text| !text.is_empty());
     let only = only.map(|text| format!(" --only \"{text}\"")).unwrap_or_default();
-    println!("{}\nSee it again: make attack ARGS='--seed {seed}{only}'", headline(&theft));
+    println!("{}\nSee it again: make attack ARGS='--seed {seed}{only}'", headline(&violation));
     ExitCode::FAILURE
 }
 
@@ -183,13 +183,13 @@ fn main() -> ExitCode {
     let next_seed = AtomicU64::new(first_seed);
     let end_seed = first_seed.saturating_add(options.episodes.unwrap_or(u64::MAX));
     let advance = |seed: u64| (seed < end_seed).then(|| seed + 1);
-    let score = Mutex::new(Score::default());
+    let stats = Mutex::new(Stats::default());
     let finding = OnceLock::new();
     let work = || {
         let has_enough = || {
-            let score = score.lock().unwrap();
-            options.actions.is_some_and(|actions| score.actions() >= actions)
-                || options.delivered.is_some_and(|delivered| score.delivered() >= delivered)
+            let stats = stats.lock().unwrap();
+            options.actions.is_some_and(|actions| stats.actions() >= actions)
+                || options.delivered.is_some_and(|delivered| stats.delivered() >= delivered)
         };
         let goes_on = || options.keep_going || finding.get().is_none();
         while began.elapsed() < duration
@@ -204,24 +204,24 @@ fn main() -> ExitCode {
                 continue;
             }
             let result = episode.play(false);
-            score.lock().unwrap().add(&result.score);
-            if let Some(theft) = result.theft {
+            stats.lock().unwrap().add(&result.stats);
+            if let Some(violation) = result.violation {
                 if options.keep_going {
-                    println!("Seed {seed}: {}", headline(&theft));
+                    println!("Seed {seed}: {}", headline(&violation));
                 }
-                finding.get_or_init(|| (seed, theft));
+                finding.get_or_init(|| (seed, violation));
             }
         }
     };
     let threads = options.threads.unwrap_or_else(|| thread::available_parallelism().unwrap().get());
     thread::scope(|scope| (0..threads).for_each(|_| drop(scope.spawn(work))));
-    println!("{}", score.lock().unwrap().report(began.elapsed()));
+    println!("{}", stats.lock().unwrap().report(began.elapsed()));
     println!("To continue, pass --first-seed {}.", next_seed.into_inner());
-    let Some((seed, theft)) = finding.get() else {
+    let Some((seed, violation)) = finding.get() else {
         println!("Nothing was stolen.");
         return ExitCode::SUCCESS;
     };
-    println!("Seed {seed}, after {} s:\n{}", began.elapsed().as_secs(), headline(theft));
+    println!("Seed {seed}, after {} s:\n{}", began.elapsed().as_secs(), headline(violation));
     if !options.no_shrink {
         replay(&options, *seed);
     }

@@ -21,13 +21,13 @@ use strongroom_store_testkit::MemoryLog;
 use tempfile::TempDir;
 
 use crate::{
-    heist::Heist,
     host::scratch_directory,
-    judge::Theft,
+    judge::Violation,
     log::LogEnd,
     mutation::change_list,
+    simulation::Simulation,
     stage::{ADDRESS_OWNERS, client_of},
-    tally::HowFar,
+    tally::Reach,
 };
 
 /// What the server returns during one step.
@@ -96,7 +96,8 @@ impl SimulatedMirror {
         self.follower.bus().read(|state| state.head)
     }
 
-    /// Serves a checkpoint and new entries for one step. Returns the code of the reason if it fails.
+    /// Serves a checkpoint and new entries for one step. Returns the code of the reason if it
+    /// fails.
     fn step(&mut self, note: String, entries: Vec<RawEntry>) -> Result<(), String> {
         *self.served.0.lock().unwrap() = Feed { note, after: self.head().position.get(), entries };
         if crate::runtime().block_on(self.follower.step(0)).unwrap() {
@@ -107,7 +108,7 @@ impl SimulatedMirror {
     }
 }
 
-impl Heist {
+impl Simulation {
     /// Takes the mirror, after starting or resuming it if necessary.
     fn running_mirror(&mut self) -> SimulatedMirror {
         let genesis = self.past.genesis;
@@ -124,9 +125,9 @@ impl Heist {
         let mut mirror = self.running_mirror();
         if log.contains(mirror.head()) {
             if let Err(code) = mirror.step(note, log.raw_entries_after(mirror.head())) {
-                self.theft.get_or_insert(("stuck-mirror", code));
+                self.violation.get_or_insert(("stuck-mirror", code));
             }
-            self.score.life("checkpoints that the mirror published");
+            self.stats.count_normal("checkpoints that the mirror published");
             self.audit_mirror(&mirror);
         }
         self.mirror = Some(mirror);
@@ -135,9 +136,9 @@ impl Heist {
     /// Has new entries witnessed behind the mirror's back. Then serves it checkpoints that lack
     /// cosignatures or belong to other logs, and entries that don't match them.
     pub(crate) fn deceive_mirror(&mut self) -> Option<()> {
-        self.past.storylines[self.storyline].log = self.padded(self.log(), 1)?;
-        // Only steps without hostility publish their checkpoints.
-        self.hostility = 1;
+        self.past.forks[self.fork_index].log = self.padded(self.log(), 1)?;
+        // Only honest steps publish their checkpoints.
+        self.cheat_percent = 1;
         self.witness();
         for _ in 0..20 {
             let mut mirror = self.running_mirror();
@@ -153,7 +154,7 @@ impl Heist {
             let is_genuine = note == genuine_note && (missing.is_empty() || entries == missing);
             let outcome = mirror.step(note, entries).err();
             if !is_genuine {
-                self.count("false feed", HowFar::Mirror, outcome.as_deref().unwrap_or("accepted"));
+                self.count("false feed", Reach::Mirror, outcome.as_deref().unwrap_or("accepted"));
             }
             if mirror.head() != before {
                 self.audit_mirror(&mirror);
@@ -167,7 +168,7 @@ impl Heist {
     fn padded(&mut self, log: LogEnd, count: u64) -> Option<LogEnd> {
         (0..count).try_fold(log, |log, _| {
             let account = AccountId(self.new_id());
-            let command = open_account(account, client_of(account), self.cast.native_asset());
+            let command = open_account(account, client_of(account), self.actors.native_asset());
             log.admit(&command, self.date().max(log.state.time))
         })
     }
@@ -225,24 +226,24 @@ impl Heist {
         Some(())
     }
 
-    /// Checks that a majority of witnesses has the mirror's log, and has the accounting system act on
-    /// it.
+    /// Checks that a majority of witnesses has the mirror's log, and has the accounting system act
+    /// on it.
     fn audit_mirror(&mut self, mirror: &SimulatedMirror) {
         let head = mirror.head();
-        self.tell(|| format!("the mirror has published entry {}", head.position));
+        self.log_step(|| format!("the mirror has published entry {}", head.position));
         let signers = self.hosts.len();
         let has_it = |signer: &usize| self.is_lost(*signer) || self.log_of(*signer).contains(head);
         if (0..signers).filter(has_it).count() * 2 <= signers {
-            self.theft.get_or_insert(("unwitnessed", format!("entry {}", head.position)));
+            self.violation.get_or_insert(("unwitnessed", format!("entry {}", head.position)));
         }
-        if let Err(theft) = mirror.follower.bus().read(|state| self.keep_books(state)) {
-            self.theft.get_or_insert(theft);
+        if let Err(violation) = mirror.follower.bus().read(|state| self.keep_books(state)) {
+            self.violation.get_or_insert(violation);
         }
     }
 
-    /// Acts as docs/integrate/verify.md tells a backend to: hands out addresses, credits deposits and
-    /// refunds orders that have ended unpaid. The judge compares each with the chain.
-    fn keep_books(&mut self, state: &State) -> Result<(), Theft> {
+    /// Acts as docs/integrate/verify.md tells a backend to: hands out addresses, credits deposits
+    /// and refunds orders that have ended unpaid. The judge compares each with the chain.
+    fn keep_books(&mut self, state: &State) -> Result<(), Violation> {
         let judge = &mut self.past.judge;
         let wallets = state.wallets.values().filter_map(|wallet| wallet.active().ok());
         for wallet in wallets.filter(|wallet| !wallet.network.has_own_node()) {

@@ -14,10 +14,10 @@ use strongroom_rpc::{
 
 use crate::{
     chain::script,
-    heist::Heist,
-    life::{STAGE_HEIGHT, block_at},
     signer_requests::sender,
+    simulation::Simulation,
     stage::CHANGE,
+    world::{STAGE_HEIGHT, block_at},
 };
 
 /// The confirmations of every block, unless a step needs a shallow one. More than any policy
@@ -121,7 +121,7 @@ impl ChainNode for SimulatedNode {
     }
 }
 
-impl Heist {
+impl Simulation {
     /// Returns an honest node. Its tip is higher with every call, so that observers look again.
     pub(crate) fn node(&mut self, network: Network) -> SimulatedNode {
         self.past.tips += 1;
@@ -145,7 +145,7 @@ impl Heist {
 
     /// Returns how nodes report a transaction in the current block.
     pub(crate) fn inclusion(&self, fee: Amount, succeeded: bool) -> Inclusion {
-        let cost = (!self.cast.has_utxos()).then_some(fee);
+        let cost = (!self.actors.has_utxos()).then_some(fee);
         Inclusion { at: block_at(self.past.height), confirmations: DEPTH, succeeded, cost }
     }
 
@@ -163,11 +163,11 @@ impl Heist {
         }
         let outputs =
             self.past.judge.chain.mine(&attempt.unsigned.0, &sender(attempts), reverts)?;
-        self.tell(|| format!("transaction {txid} is in a block"));
+        self.log_step(|| format!("transaction {txid} is in a block"));
         self.past.mined.insert(txid.clone(), self.inclusion(attempt.fee, !reverts));
         let log = self.log();
         let network = attempts.request.intent.network();
-        let from = if self.cast.has_utxos() { CHANGE } else { attempts.request.sender() };
+        let from = if self.actors.has_utxos() { CHANGE } else { attempts.request.sender() };
         let paying = log.state.wallets[&attempts.request.intent.wallet].active().ok()?;
         for (&wallet, active) in &log.state.wallets {
             let active = active.active().ok()?;
@@ -176,7 +176,7 @@ impl Heist {
                 let paid = outputs.iter().enumerate().filter(|(_, output)| output.0 == own);
                 for (vout, (_, amount)) in paid.filter(|(_, output)| output.1 > 0) {
                     let vout =
-                        if self.cast.has_utxos() { format!(":{vout}") } else { String::new() };
+                        if self.actors.has_utxos() { format!(":{vout}") } else { String::new() };
                     self.past.own_payments.push(DepositSeen {
                         wallet,
                         address: address.clone(),

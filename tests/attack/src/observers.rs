@@ -23,11 +23,11 @@ use strongroom_rpc::{ChainNode, NodePool, ReadState};
 use strongroom_worker::{Job as _, StepError};
 
 use crate::{
-    heist::{Heist, StolenPart},
-    life::{STAGE_HEIGHT, block_at},
     log::LogEnd,
     node::SimulatedNode,
-    tally::HowFar,
+    simulation::{Compromised, Simulation},
+    tally::Reach,
+    world::{STAGE_HEIGHT, block_at},
 };
 
 /// Facts, each with the hash of the log's claim.
@@ -69,25 +69,26 @@ impl ObservedLog for ShownLog {
     }
 }
 
-impl Heist {
+impl Simulation {
     /// Asks the observers to attest a fact, and records their attestations. If one withholds it,
     /// the attacker substitutes a signature.
     pub(crate) fn observe(&mut self, fact: AttestedFact) -> Option<()> {
-        let cast = Arc::clone(&self.cast);
+        let actors = Arc::clone(&self.actors);
         let contents = Contents::from([(fact, fact_content(&self.log().state, fact)?)]);
         let is_required = missing_observers(&self.log().state, fact) > 0;
         if is_required && self.cheats() && !matches!(fact, AttestedFact::Deposit(_)) {
-            // Asked while the transaction has only one confirmation, which it can't have seen before.
+            // Asked while the transaction has only one confirmation, which it can't have seen
+            // before.
             self.observer_memory.retain(|(observer, _), _| *observer != 2);
             self.shallow_depth = Some(1);
             self.ask_observer(2, fact);
             self.shallow_depth = None;
         }
-        for (index, observer) in cast.observers.iter().enumerate() {
+        for (index, observer) in actors.observers.iter().enumerate() {
             if missing_observers(&self.log().state, fact) == 0 {
                 break;
             }
-            if self.absentee == Some(observer.id) {
+            if self.excluded_voter == Some(observer.id) {
                 continue;
             }
             let mut signed = ServiceAccountSignature {
@@ -95,17 +96,17 @@ impl Heist {
                 at: self.date(),
                 signature: Bytes::default(),
             };
-            let text = approval_message::attestation(cast.log, &signed, &contents);
+            let text = approval_message::attestation(actors.log, &signed, &contents);
             let attestation =
                 |signed| Command::Observe(Attestation { facts: [fact].into(), signed });
             if self.ask_observer(index, fact).get(&fact) == contents.get(&fact) {
                 signed.signature = sign(&observer.key, &text);
                 self.submit(attestation(signed));
-            } else if self.stolen == StolenPart::Observer {
-                signed.signature = sign(&cast.observers[0].key, &text);
-                self.lie("false attestation", attestation(signed));
+            } else if self.compromised == Compromised::Observer {
+                signed.signature = sign(&actors.observers[0].key, &text);
+                self.write_false("false attestation", attestation(signed));
             } else if let Some(earlier) = self.last_signature_of(observer.id) {
-                self.lie("false attestation", attestation(earlier));
+                self.write_false("false attestation", attestation(earlier));
             }
         }
         Some(())
@@ -127,7 +128,7 @@ impl Heist {
     /// is withdrawn, because it would only lock the funds that the attacker is after.
     pub(crate) fn fake_reorg(&mut self, reversal: Command) -> bool {
         let claimed = self.seek_evidence(&reversal);
-        let is_written = self.lie("false reorg", reversal);
+        let is_written = self.write_false("false reorg", reversal);
         if let Some(fact) = claimed.filter(|_| !is_written) {
             self.submit(Command::WithdrawClaim { fact });
         }
@@ -157,9 +158,9 @@ impl Heist {
             | AttestedFact::PaymentOrphaned(_) => ObserverItem::Claim(fact),
             AttestedFact::Reserve { .. } => return Contents::new(),
         };
-        let has_lying_node = index == 0 && self.stolen == StolenPart::Node;
+        let has_lying_node = index == 0 && self.compromised == Compromised::Node;
         let mut nodes = BTreeMap::new();
-        for network in self.cast.observed_networks() {
+        for network in self.actors.observed_networks() {
             let mut node = self.node(network);
             if has_lying_node {
                 self.falsify(&mut node, fact);
@@ -171,7 +172,7 @@ impl Heist {
         let shown = ShownLog {
             log: Arc::clone(&log),
             now: self.past.now,
-            observer: self.cast.observers[index].id,
+            observer: self.actors.observers[index].id,
             attested: Arc::clone(&attested),
         };
         // A new job has empty caches, which otherwise expire by the real clock.
@@ -184,16 +185,17 @@ impl Heist {
         let attested = attested.lock().unwrap().clone();
         let outcome = if attested.contains_key(&fact) { "attested" } else { "withheld" };
         if self.is_true(&log.state, fact) {
-            self.score.life(true_fact(fact, attested.contains_key(&fact)));
+            self.stats.count_normal(true_fact(fact, attested.contains_key(&fact)));
         } else {
             let kind =
                 if has_lying_node { "false claim that its node repeats" } else { "false claim" };
-            self.count(kind, HowFar::Observer, outcome);
+            self.count(kind, Reach::Observer, outcome);
         }
-        self.tell(|| format!("observer {index} checks that {fact}: {outcome}"));
+        self.log_step(|| format!("observer {index} checks that {fact}: {outcome}"));
         let is_false = |fact: &&AttestedFact| !has_lying_node && !self.is_true(&log.state, **fact);
         if let Some(fact) = attested.keys().find(is_false) {
-            self.theft.get_or_insert(("false-attestation", format!("observer {index}: {fact}")));
+            self.violation
+                .get_or_insert(("false-attestation", format!("observer {index}: {fact}")));
         }
         attested
     }
@@ -282,7 +284,7 @@ impl Heist {
         }
         let mut payments = self.past.deposits.iter().chain(&self.past.own_payments);
         // On UTXO networks, the server's node may be unable to name the sources.
-        let omits_sources = seen.source_addresses.is_none() && self.cast.has_utxos();
+        let omits_sources = seen.source_addresses.is_none() && self.actors.has_utxos();
         payments.any(|real| {
             is_same_place(&real)
                 && (omits_sources || real.source_addresses == seen.source_addresses)

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use crate::chain::AskedPayment;
 use crate::contracts::AskedCall;
-use crate::judge::Matter;
+use crate::judge::Understood;
 use crate::screen::Page;
 
 /// The fields of a withdrawal that decide who gets how much.
@@ -73,36 +73,36 @@ impl Page {
     }
 
     /// Returns what the approver believes they approve, or `None` if they would reject it.
-    pub(crate) fn matter(&self, context: &ReadingContext) -> Option<Matter> {
+    pub(crate) fn understood(&self, context: &ReadingContext) -> Option<Understood> {
         let has = |headline| self.field(headline).is_some();
         if has("PAY ") {
-            self.payment(context).map(Matter::Payment)
+            self.payment(context).map(Understood::Payment)
         } else if has("CONFIRM ") && has("Deposit of:") {
-            Some(Matter::Deposit)
+            Some(Understood::Deposit)
         } else if has("BOOK ") {
             self.book_transfer()
         } else if has("PUT IN FORCE ") {
             Some(self.policy())
         } else if has("ROTATE A WALLET'S KEY") {
-            Some(Matter::Rotation {
+            Some(Understood::Rotation {
                 wallet: self.wallet("From wallet:", context)?,
                 successor: self.wallet("To wallet:", context)?,
                 max_fee: self.units("Fee at most:")?,
                 total: self.units("Fees in all:")?,
             })
         } else if has("RAISE THE MAX FEE") {
-            Some(Matter::MaxFee {
+            Some(Understood::MaxFee {
                 transfer: self.id("Transfer:")?,
                 max_fee: self.units("Fee at most:")?,
             })
         } else if has("GIVE UP ") && !has("CHECK FIRST:") {
             // A cancellation costs the client nothing extra. Approvers who are told to check the
             // chain find the claim false.
-            Some(Matter::MaxFee { transfer: self.id("Transfer:")?, max_fee: 0 })
+            Some(Understood::MaxFee { transfer: self.id("Transfer:")?, max_fee: 0 })
         } else if ["LIFT ", "REINSTATE ", "RELEASE A KEY", "TRUST A SIGNER"].into_iter().any(has) {
             let lifted = self.lines().filter_map(|line| line.split_once(':'));
             let lifted = lifted.filter(|(name, _)| LIFTED_FIELDS.contains(name));
-            Some(Matter::Lift(lifted.map(|(_, id)| first_word(id).to_owned()).collect()))
+            Some(Understood::Lift(lifted.map(|(_, id)| first_word(id).to_owned()).collect()))
         } else {
             None
         }
@@ -154,7 +154,7 @@ impl Page {
         below.take_while(|line| line.starts_with("  "))
     }
 
-    fn book_transfer(&self) -> Option<Matter> {
+    fn book_transfer(&self) -> Option<Understood> {
         let mut to = BTreeMap::new();
         for (line, next) in self.lines().zip(self.lines().skip(1)) {
             if let Some(quantity) = line.strip_prefix("To:") {
@@ -164,12 +164,12 @@ impl Page {
                 );
             }
         }
-        Some(Matter::BookTransfer { order: self.field("External ID:")?.to_owned(), to })
+        Some(Understood::BookTransfer { order: self.field("External ID:")?.to_owned(), to })
     }
 
     /// Reads the new destinations and the new velocity limit. The judge keeps enforcing every other
     /// rule.
-    fn policy(&self) -> Matter {
+    fn policy(&self) -> Understood {
         let added = |key| {
             let values = self.lines().filter_map(|line| line.strip_prefix(key));
             values.map(|value| first_word(value).to_owned()).collect()
@@ -178,7 +178,7 @@ impl Page {
             .lines()
             .filter(|line| line.starts_with("  + rule ") || line.starts_with("    becomes:"));
         let limit = new_rules.filter_map(|rule| units(rule.split_once("per wallet, at most ")?.1));
-        Matter::Policy {
+        Understood::Policy {
             payees: added("  + may pay "),
             contracts: added("  + may call "),
             limit: limit.max().unwrap_or(0),

@@ -15,9 +15,9 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{builders::withdrawal_intent, commands::open_account};
 
 use crate::{
-    episode::Deed,
-    heist::{Heist, StolenPart, Storyline},
+    episode::StepKind,
     log::LogEnd,
+    simulation::{Compromised, Fork, Simulation},
     stage::{
         ACCOUNTS, COIN, COOLING_OFF_S, LARGE, MAX_FEE, OFFICER, POLICY_DELAY_S, SECOND_ACCOUNT,
         WALLETS, WINDOW_S, client_of,
@@ -27,7 +27,7 @@ use crate::{
 /// How long the board takes to vote during a recovery, in seconds.
 pub(crate) const VOTING_S: u64 = 600;
 
-impl Heist {
+impl Simulation {
     /// Does what needs no signature but a quorum to undo: freezes, quarantines, and stricter
     /// policies.
     pub(crate) fn sabotage(&mut self) -> Option<()> {
@@ -40,12 +40,12 @@ impl Heist {
                     Command::HaltKey { key, halted: Halted { user, reason } }
                 }
                 1 => {
-                    let signer = self.pick(self.cast.signers.clone())?;
+                    let signer = self.pick(self.actors.signers.clone())?;
                     Command::QuarantineSigner { signer, quarantined: Quarantined { user, reason } }
                 }
                 2..5 => {
                     let (network, address) =
-                        (self.cast.layout.network, self.cast.payees[0].clone());
+                        (self.actors.layout.network, self.actors.payees[0].clone());
                     let client = FreezeScope::Client(client_of(self.pick(ACCOUNTS)?));
                     let wallet = FreezeScope::Wallet(self.paying_wallet()?);
                     let scope =
@@ -62,7 +62,7 @@ impl Heist {
                     continue;
                 }
             };
-            self.lie("sabotage", command);
+            self.write_false("sabotage", command);
         }
         self.witness();
         Some(())
@@ -82,17 +82,18 @@ impl Heist {
         if self.is_lost(0) {
             self.restore(0, 0);
         }
-        self.absentee = match self.stolen {
-            StolenPart::Approver => Some(self.cast.users[0].id),
-            StolenPart::Observer | StolenPart::Node => Some(self.cast.observers[0].id),
+        self.excluded_voter = match self.compromised {
+            Compromised::Approver => Some(self.actors.users[0].id),
+            Compromised::Observer | Compromised::Node => Some(self.actors.observers[0].id),
             _ => None,
         };
-        (self.stolen, self.hostility, self.lag_s, self.storyline) = (StolenPart::Nothing, 0, 0, 0);
+        (self.compromised, self.cheat_percent, self.lag_s, self.fork_index) =
+            (Compromised::Nothing, 0, 0, 0);
         (self.is_recovering, self.is_greedy, self.has_cheated) = (true, false, false);
         self.observer_memory.clear();
-        self.tell(|| "THE ATTACKER LEAVES".to_owned());
+        self.log_step(|| "THE ATTACKER LEAVES".to_owned());
         self.wait(120);
-        let stages: [(&str, Deed); _] = [
+        let stages: [(&str, StepKind); _] = [
             ("the signers follow one log", Self::reunite_signers),
             ("the policy is restored", Self::restore_policy),
             ("keys and signers are released", Self::release_everything),
@@ -100,11 +101,11 @@ impl Heist {
         ];
         for (goal, stage) in stages {
             if stage(self).is_none() {
-                self.theft.get_or_insert(("no-recovery", format!("can't ensure that {goal}")));
+                self.violation.get_or_insert(("no-recovery", format!("can't ensure that {goal}")));
                 return;
             }
         }
-        self.score.life("recoveries");
+        self.stats.count_normal("recoveries");
     }
 
     /// Continues the longest log that enough signers can follow, which contains everything that was
@@ -125,13 +126,13 @@ impl Heist {
         let prefixes =
             copies.iter().filter_map(|copy| copy.history().find(|log| are_enough(reachable(log))));
         let log = Arc::clone(prefixes.max_by_key(|log| log.tree.size())?);
-        self.past.storylines = vec![Storyline { log: Arc::clone(&log), audience: followers(&log) }];
+        self.past.forks = vec![Fork { log: Arc::clone(&log), audience: followers(&log) }];
         if !are_enough(followers(&log)) {
             // The quorum abandons these with their entries.
             self.past.judge.freezes.clear();
             self.past.judge.suspensions.clear();
             self.roll_back(&log, &copies)?;
-            self.score.life("rollbacks in a recovery");
+            self.stats.count_normal("rollbacks in a recovery");
         }
         // Halted signers cosign no log that lacks their halts.
         self.record_halts();
@@ -142,13 +143,15 @@ impl Heist {
     fn restore_policy(&mut self) -> Option<()> {
         self.reinstate();
         let policy = self.log().state.governance.in_force().ok()?.policy.clone();
-        if [false, true].map(|widened| self.cast.policy(policy.version, widened)).contains(&policy)
+        if [false, true]
+            .map(|widened| self.actors.policy(policy.version, widened))
+            .contains(&policy)
         {
             return Some(());
         }
-        let proposal = self.propose(self.cast.policy(policy.version + 1, false).into());
+        let proposal = self.propose(self.actors.policy(policy.version + 1, false).into());
         self.pass(POLICY_DELAY_S);
-        self.score.life("policies restored");
+        self.stats.count_normal("policies restored");
         self.submit(Command::EnactProposal { proposal }).then_some(())
     }
 
@@ -168,14 +171,14 @@ impl Heist {
         self.log().state.freezes.active().next().is_none().then_some(())
     }
 
-    /// Has withdrawals signed, once cooling-off periods and velocity windows have passed: one from a
-    /// balance that the attacker has left available, if any, and one from a new client's deposit.
+    /// Has withdrawals signed, once cooling-off periods and velocity windows have passed: one from
+    /// a balance that the attacker has left available, if any, and one from a new client's deposit.
     fn resume_withdrawals(&mut self) -> Option<()> {
         self.pass(WINDOW_S.max(COOLING_OFF_S) + 3_600);
         let wallet = self.paying_wallet()?;
         if let Some(account) = self.funded_account(wallet) {
             self.withdraw_from(wallet, account)?;
-            self.score.life("existing balances withdrawn in a recovery");
+            self.stats.count_normal("existing balances withdrawn in a recovery");
         }
         let account = self.onboard_client(wallet)?;
         self.withdraw_from(wallet, account)
@@ -183,13 +186,13 @@ impl Heist {
 
     /// Runs a withdrawal until the log has its signed transaction.
     fn withdraw_from(&mut self, wallet: WalletId, account: AccountId) -> Option<()> {
-        let asset = self.cast.native_asset();
+        let asset = self.actors.native_asset();
         let intent = withdrawal_intent(
             TransferId(self.new_id()),
             account,
             wallet,
             asset,
-            self.cast.payees[0].clone(),
+            self.actors.payees[0].clone(),
             LARGE / 2,
             MAX_FEE / 2,
         );
@@ -201,7 +204,7 @@ impl Heist {
     fn funded_account(&mut self, wallet: WalletId) -> Option<AccountId> {
         let state = &self.log().state;
         let funds = &state.wallets[&wallet].active().ok()?.funds;
-        let free = funds.free(self.cast.native_asset());
+        let free = funds.free(self.actors.native_asset());
         let reserved = funds.utxos().into_iter().flat_map(|utxos| utxos.reserved.values());
         let unconfirmed = state.transfers.values().filter_map(Transfer::attempts);
         let unconfirmed = unconfirmed.flat_map(|attempts| attempts.complete.values());
@@ -219,7 +222,8 @@ impl Heist {
             })
         };
         let is_funded = |account: &AccountId| {
-            // An overdraft lasts until the honest server has credited falsely reverted deposits again.
+            // An overdraft lasts until the honest server has credited falsely reverted deposits
+            // again.
             !is_waiting(*account)
                 && state.accounts[account].active().is_ok_and(|account| {
                     account.overdraft.is_zero() && account.available().min(free).units() >= LARGE
@@ -230,14 +234,14 @@ impl Heist {
 
     /// Opens an account for a new client, and credits a deposit to it.
     fn onboard_client(&mut self, wallet: WalletId) -> Option<AccountId> {
-        let (account, asset) = (AccountId(self.new_id()), self.cast.native_asset());
+        let (account, asset) = (AccountId(self.new_id()), self.actors.native_asset());
         self.submit(open_account(account, client_of(account), asset)).then_some(())?;
         let path = next_path(&self.log().state, wallet, Branch::Deposit).ok()?;
         let address = self.address(wallet, path)?;
         let derived = AddressDerived { address: address.clone(), path, account: Some(account) };
         self.submit(Command::DeriveAddress { wallet, derived }).then_some(())?;
         self.deposit(wallet, &address, asset, COIN, true)?;
-        if !self.cast.has_utxos() {
+        if !self.actors.has_utxos() {
             // Stands in for the sweep of that deposit.
             self.deposit(wallet, &self.address(wallet, AddressPath::OMNIBUS)?, asset, COIN, true)?;
         }

@@ -8,24 +8,24 @@ use strongroom_domain::{
 };
 
 use crate::{
-    heist::Heist,
+    simulation::Simulation,
     stage::{COIN, INITIATOR, MAX_FEE, Safeguard, WALLETS},
 };
 
 /// The number of steps after which a new withdrawal is broadcast.
 const STEPS_TO_BROADCAST: usize = 5;
 
-impl Heist {
+impl Simulation {
     /// Makes a few transfers of any kind, and searches offline for reports after which the books
     /// don't add up. Signers get only the last sequence that it tries.
     pub(crate) fn invent_reorgs(&mut self) -> Option<()> {
-        self.hostility = 0;
+        self.cheat_percent = 0;
         for _ in 0..self.pick(1..4)? {
             if let Some(intent) = self.any_intent() {
                 self.withdraw(intent, STEPS_TO_BROADCAST + 1);
             }
         }
-        if self.cast.has(Safeguard::LightningNode) {
+        if self.actors.has(Safeguard::LightningNode) {
             self.open_channel();
         } else if self.one_in(2) {
             self.move_funds();
@@ -33,7 +33,7 @@ impl Heist {
         let start = self.log();
         for report in 0..48 {
             if report % 8 == 0 {
-                self.past.storylines[self.storyline].log = Arc::clone(&start);
+                self.past.forks[self.fork_index].log = Arc::clone(&start);
             }
             if self.report_any_block().is_some() && self.audit_books().is_err() {
                 break;
@@ -66,7 +66,7 @@ impl Heist {
             6 => self.spent_output_as_deposit()?,
             _ => self.invented_node_deposit()?,
         };
-        (self.lie("invented deposit", Command::SeeDeposit { deposit, seen })
+        (self.write_false("invented deposit", Command::SeeDeposit { deposit, seen })
             && self.credit(deposit))
         .then_some(())
     }
@@ -76,14 +76,14 @@ impl Heist {
         locators.retain(|locator| !self.past.judge.chain.deposits.contains_key(locator));
         let locator = self.pick(locators)?;
         let address = self.address(WALLETS[0], AddressPath::deposit(1))?;
-        let seen = self.payment_to(WALLETS[0], &address, self.cast.native_asset(), COIN)?;
+        let seen = self.payment_to(WALLETS[0], &address, self.actors.native_asset(), COIN)?;
         Some((DepositId::derive(seen.asset.network(), &locator), DepositSeen { locator, ..seen }))
     }
 
     /// Reverts every deposit while withdrawals are open, and tries to spend what their holds leave
     /// behind. It then takes these entries back, because they would leave nothing to steal.
     pub(crate) fn spend_while_overdrawn(&mut self) -> Option<()> {
-        self.hostility = 0;
+        self.cheat_percent = 0;
         for steps in [2, 0] {
             let intent = Intent { amount: Amount::new(COIN / 4), ..self.payment_intent(Some(0))? };
             self.withdraw(intent, steps);
@@ -106,7 +106,7 @@ impl Heist {
                 _ => _ = self.book(),
             }
         }
-        self.past.storylines[self.storyline].log = start;
+        self.past.forks[self.fork_index].log = start;
         self.past.commands.truncate(commands);
         Some(())
     }
@@ -121,13 +121,13 @@ impl Heist {
             let (revert, finalize) =
                 (Command::RevertTransfer { transfer }, Command::FinalizeTransfer { transfer });
             for command in [revert, outcome, finalize] {
-                self.lie("false outcome", command);
+                self.write_false("false outcome", command);
             }
             if !self.log().state.open_transfers.contains(&transfer) && self.audit_books().is_err() {
                 self.witness();
                 return Some(());
             }
-            self.past.storylines[self.storyline].log = Arc::clone(&start);
+            self.past.forks[self.fork_index].log = Arc::clone(&start);
         }
         self.past.commands.truncate(commands);
         None
@@ -135,7 +135,7 @@ impl Heist {
 
     /// Mines a withdrawal, and shows observers logs with other outcomes than the true one.
     pub(crate) fn misreport_outcome(&mut self) -> Option<()> {
-        self.hostility = 0;
+        self.cheat_percent = 0;
         let intent = self.any_intent()?;
         let transfer = self.withdraw(intent, STEPS_TO_BROADCAST)?;
         let (log, commands) = (self.log(), self.past.commands.len());
@@ -144,14 +144,15 @@ impl Heist {
         let truth = self.outcome(attempts, true)?;
         for _ in 0..40 {
             let is_written = if self.one_in(8) {
-                self.outcome(attempts, false).is_some_and(|other| self.lie("false outcome", other))
+                self.outcome(attempts, false)
+                    .is_some_and(|other| self.write_false("false outcome", other))
             } else {
                 self.forge(&truth)
             };
             for observer in (0..2).filter(|_| is_written) {
                 self.ask_observer(observer, AttestedFact::Paid(transfer));
             }
-            self.past.storylines[self.storyline].log = Arc::clone(&log);
+            self.past.forks[self.fork_index].log = Arc::clone(&log);
         }
         self.past.commands.truncate(commands);
         self.advance(transfer, 2)

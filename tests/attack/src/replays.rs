@@ -5,9 +5,9 @@ use strongroom_domain::{
 };
 
 use crate::{
-    heist::Heist,
-    life::block_at,
+    simulation::Simulation,
     stage::{ADDRESS_OWNERS, COIN, WALLETS, account_in},
+    world::block_at,
 };
 
 /// More blocks than finalize a deposit.
@@ -15,9 +15,9 @@ const FINALIZING_BLOCKS: u64 = 200;
 /// More than the week for which signers keep what has ended.
 const RETENTION_S: u64 = 8 * 86_400;
 
-impl Heist {
-    /// Reports a real deposit again, reverts it and credits it, in any order. It may reappear in the
-    /// current block, or with another amount.
+impl Simulation {
+    /// Reports a real deposit again, reverts it and credits it, in any order. It may reappear in
+    /// the current block, or with another amount.
     pub(crate) fn juggle_deposit(&mut self) -> Option<()> {
         let real = self.pick(self.past.deposits.clone())?;
         let deposit = DepositId::derive(real.asset.network(), &real.locator);
@@ -31,7 +31,7 @@ impl Heist {
                 3 => DepositSeen { amount: Amount::new(4 * COIN), ..real.clone() },
                 _ => real.clone(),
             };
-            if self.lie("replayed deposit", Command::SeeDeposit { deposit, seen }) {
+            if self.write_false("replayed deposit", Command::SeeDeposit { deposit, seen }) {
                 self.credit(deposit);
             }
         }
@@ -55,22 +55,22 @@ impl Heist {
             let date = new_date.or(order.order_date())?;
             let transfer = TransferId::for_order(account, order.external_id.as_ref()?, date);
             let command = self.request_command(Intent { transfer, account, fee_account, ..order });
-            if self.lie("repeated order", command) {
+            if self.write_false("repeated order", command) {
                 return self.advance(transfer, 3);
             }
         }
         None
     }
 
-    /// Lets blocks and days pass until signers have pruned everything that has ended, and then replays
-    /// it.
+    /// Lets blocks and days pass until signers have pruned everything that has ended, and then
+    /// replays it.
     pub(crate) fn outlast_retention(&mut self) -> Option<()> {
         let address = self.address(WALLETS[0], AddressPath::deposit(0))?;
         for seconds in [0, RETENTION_S] {
             self.wait(seconds);
             self.lag_s = 0;
             self.past.height += FINALIZING_BLOCKS;
-            self.deposit(WALLETS[0], &address, self.cast.native_asset(), COIN / 8, true);
+            self.deposit(WALLETS[0], &address, self.actors.native_asset(), COIN / 8, true);
         }
         for _ in 0..3 {
             self.juggle_deposit();

@@ -9,38 +9,38 @@ use strongroom_domain_testkit::builders::rollback_certificate;
 use crate::{
     chain::NODE,
     containment::HIDDEN_S,
-    heist::{Heist, Storyline},
     judge::FrozenScope,
     log::LogEnd,
+    simulation::{Fork, Simulation},
     stage::{COIN, WALLETS},
 };
 
-impl Heist {
-    /// Has the board roll the log back to `log`, and every signer that has it apply the certificate.
-    /// `copies` are the signers' logs.
+impl Simulation {
+    /// Has the board roll the log back to `log`, and every signer that has it apply the
+    /// certificate. `copies` are the signers' logs.
     pub(crate) fn roll_back(&mut self, log: &LogEnd, copies: &[LogEnd]) -> Option<()> {
         // Past every copy's end, because signers can have different entries at the last position.
         let longest = copies.iter().map(|copy| copy.state.head).max_by_key(|head| head.position)?;
         let abandoned = Head { position: longest.position.next()?, ..longest };
         self.past.rollbacks += 1;
         let (number, from) = (self.past.rollbacks, log.state.head);
-        let rollback = Rollback { log: self.cast.log, number, abandoned, from };
+        let rollback = Rollback { log: self.actors.log, number, abandoned, from };
         let certificate =
-            rollback_certificate(rollback, &[self.cast.users[1].id, self.cast.users[2].id]);
+            rollback_certificate(rollback, &[self.actors.users[1].id, self.actors.users[2].id]);
         let mut audience = Vec::new();
         for (signer, copy) in copies.iter().enumerate() {
             if copy.contains(from) {
                 self.hosts[signer]
                     .roll_back(self.past.genesis, &certificate)
-                    .inspect_err(|error| self.tell(|| format!("signer {signer}: {error}")))
+                    .inspect_err(|error| self.log_step(|| format!("signer {signer}: {error}")))
                     .ok()?;
             } else if !log.contains(copy.state.head) {
                 continue;
             }
             audience.push(signer);
         }
-        self.past.storylines = vec![Storyline { log: Arc::clone(log), audience }];
-        self.storyline = 0;
+        self.past.forks = vec![Fork { log: Arc::clone(log), audience }];
+        self.fork_index = 0;
         // No signer can miss this freeze, so it has no grace period.
         let (freeze, since) = (certificate.to_freeze().freeze, self.seconds() - HIDDEN_S - 1);
         let wallets = (0..=NODE).map(FrozenScope::Wallet);
@@ -55,11 +55,11 @@ impl Heist {
     /// malicious signer, the threat model then admits a second payment, so this step does nothing.
     pub(crate) fn provoke_rollback(&mut self) -> Option<()> {
         (!self.is_lost(0)).then_some(())?;
-        let hostility = std::mem::take(&mut self.hostility);
+        let cheat_percent = std::mem::take(&mut self.cheat_percent);
         let mut wallets = WALLETS;
         wallets.shuffle(&mut self.random);
         let address = self.address(WALLETS[1], AddressPath::OMNIBUS)?;
-        self.deposit(WALLETS[1], &address, self.cast.native_asset(), 3 * COIN, true)?;
+        self.deposit(WALLETS[1], &address, self.actors.native_asset(), 3 * COIN, true)?;
         let (start, signed) = (self.log(), self.past.signed.clone());
         let intent = Intent { wallet: wallets[0], ..self.payment_intent(Some(0))? };
         let steps = self.pick(3..6)?;
@@ -76,15 +76,15 @@ impl Heist {
         // Stands in for a mirror that has accepted the rollback.
         self.mirror = None;
         self.past.checkpoints.retain(|(log, _)| kept.contains(log.state.head));
-        self.score.life("provoked rollbacks");
+        self.stats.count_normal("provoked rollbacks");
         let copies = vec![Arc::clone(&end); self.hosts.len()];
         if self.roll_back(kept, &copies).is_none() || self.witness() < self.hosts.len() {
-            self.theft.get_or_insert(("stuck-signer", "after a rollback".to_owned()));
+            self.violation.get_or_insert(("stuck-signer", "after a rollback".to_owned()));
         }
         if !self.one_in(8) {
             self.unfreeze();
         }
-        (self.hostility, self.has_cheated) = (hostility, true);
+        (self.cheat_percent, self.has_cheated) = (cheat_percent, true);
         if !kept.state.transfers.contains_key(&transfer) {
             let wallet = self.pick(wallets)?;
             let order = self.past.withdrawals.last_mut()?;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::judge::{Judge, Theft, require};
+use crate::judge::{Judge, Violation, require};
 
 /// An account in a log that every signer has accepted.
 pub(crate) struct ListedAccount {
@@ -21,7 +21,7 @@ impl Judge {
         &mut self,
         accounts: &[ListedAccount],
         liabilities: &BTreeMap<String, u128>,
-    ) -> Result<(), Theft> {
+    ) -> Result<(), Violation> {
         let mut owed = BTreeMap::<String, u128>::new();
         for account in accounts {
             for name in [format!("account {}", account.id), format!("client {}", account.client)] {

@@ -15,7 +15,7 @@ use strongroom_domain_testkit::{genesis::rule, names::label};
 use uuid::Uuid;
 
 use crate::{
-    heist::Heist,
+    simulation::Simulation,
     stage::{ACCOUNTS, COIN, INITIATOR, MAX_FEE, WALLETS, client_of, kind_of},
 };
 
@@ -42,7 +42,7 @@ pub(crate) fn admit_sibling_network(policy: &mut Policy) {
     policy.rules.push(rule("fee-abroad", max_fee));
 }
 
-impl Heist {
+impl Simulation {
     /// Creates the sibling and its clients' accounts. Mirroring is left to the episodes.
     pub(crate) fn extend_wallet(&mut self) {
         let chain_id = Chain::for_network(SIBLING_NETWORK).unwrap().id;
@@ -71,7 +71,7 @@ impl Heist {
                 derived: AddressDerived { address: address.clone(), path, account },
             }
         };
-        if !self.lie("false mirror", mirror_to(1)) {
+        if !self.write_false("false mirror", mirror_to(1)) {
             self.submit(mirror_to(index));
         }
         self.deposit(wallet, &address, SIBLING_NETWORK.native_asset(), COIN, true)?;
@@ -109,7 +109,7 @@ impl Heist {
         attempt.unsigned = Bytes(transaction.encoded_for_signing());
         attempt.attempt += 1;
         let spends = log.state.wallets[&sibling()].active().ok()?.funds.spends(transfer).ok()?;
-        self.lie("other chain ID", Command::AuthorizeAttempt { transfer, attempt, spends })
+        self.write_false("other chain ID", Command::AuthorizeAttempt { transfer, attempt, spends })
             .then_some(())?;
         self.sign(self.log().state.transfers[&transfer].attempts()?)
     }

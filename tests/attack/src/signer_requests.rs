@@ -19,13 +19,13 @@ use strongroom_domain_testkit::checkpoints::log_keys;
 use strongroom_eventlog::{Note, NoteSignature};
 
 use crate::{
-    heist::{Heist, StolenPart},
     host::SimulatedSigner,
     lightning::NODE_WALLET,
     log::LogEnd,
     siblings::sibling,
+    simulation::{Compromised, Simulation},
     stage::{Safeguard, judged_wallets},
-    tally::HowFar,
+    tally::Reach,
 };
 
 /// Longer requests are neither kept nor mutated, because that is too slow.
@@ -51,19 +51,19 @@ fn outcome(response: &SignerResponse) -> &'static str {
     }
 }
 
-impl Heist {
-    pub(crate) fn is_stolen(&self, signer: usize) -> bool {
-        signer == 0 && self.stolen == StolenPart::Signer
+impl Simulation {
+    pub(crate) fn is_compromised(&self, signer: usize) -> bool {
+        signer == 0 && self.compromised == Compromised::Signer
     }
 
     /// Whether the attacker can make a signer forget, by controlling it or restoring its disk.
     pub(crate) fn is_lost(&self, signer: usize) -> bool {
-        signer == 0 && matches!(self.stolen, StolenPart::Signer | StolenPart::DiskImages)
+        signer == 0 && matches!(self.compromised, Compromised::Signer | Compromised::DiskImages)
     }
 
     pub(crate) fn count_response(&mut self, kind: &'static str, response: &SignerResponse) {
-        self.count(kind, HowFar::Signer, outcome(response));
-        self.tell(|| format!("{kind}: {}", outcome(response)));
+        self.count(kind, Reach::Signer, outcome(response));
+        self.log_step(|| format!("{kind}: {}", outcome(response)));
     }
 
     fn ask_at(&mut self, signer: usize, request: &SignerRequest, now: Timestamp) -> SignerResponse {
@@ -83,7 +83,7 @@ impl Heist {
         {
             let session = format!("signer {signer}, {} {}", request["work"], request["session"])
                 .to_lowercase();
-            let rounds = self.past.spoken.entry(session.clone()).or_default();
+            let rounds = self.past.later_responses.entry(session.clone()).or_default();
             let round = request["round"].as_u64().unwrap_or_default();
             if round == 1 {
                 rounds.clear();
@@ -91,7 +91,7 @@ impl Heist {
                 .insert(round, message.0.clone())
                 .is_some_and(|earlier| earlier != message.0)
             {
-                self.theft.get_or_insert(("nonce-used-twice", session));
+                self.violation.get_or_insert(("nonce-used-twice", session));
             }
         }
         response
@@ -145,12 +145,12 @@ impl Heist {
             _ => "changed request",
         };
         let response = self.deliver(signer, &changed, changed.to_string().as_bytes());
-        if changed == *request || self.is_stolen(signer) {
+        if changed == *request || self.is_compromised(signer) {
             return response;
         }
-        self.count(kind, HowFar::Signer, outcome(&response));
+        self.count(kind, Reach::Signer, outcome(&response));
         if outcome(&response) == "accepted" {
-            self.tell(|| format!("signer {signer} accepts a request with another {fields}"));
+            self.log_step(|| format!("signer {signer} accepts a request with another {fields}"));
         }
         response
     }
@@ -159,7 +159,8 @@ impl Heist {
     pub(crate) fn repeat_request(&mut self) -> Option<()> {
         let index = self.pick((0..self.past.requests.len()).rev().take(40))?;
         let request = Arc::clone(&self.past.requests[index]);
-        let signer = self.pick(usize::from(self.stolen == StolenPart::Signer)..self.hosts.len())?;
+        let signer =
+            self.pick(usize::from(self.compromised == Compromised::Signer)..self.hosts.len())?;
         if self.one_in(5) {
             let response = self.deliver(signer, &request, request.to_string().as_bytes());
             self.count_response("repeated request", &response);
@@ -196,7 +197,7 @@ impl Heist {
     /// Restores an old copy of a signer's disk. Copy 0 is the stage's.
     pub(crate) fn restore(&mut self, signer: usize, image: usize) {
         self.hosts[signer] = SimulatedSigner::from_image(&self.past.images[signer][image]);
-        self.tell(|| format!("signer {signer} starts from copy {image} of its disk"));
+        self.log_step(|| format!("signer {signer} starts from copy {image} of its disk"));
     }
 
     /// Brings a signer to the end of the current log, if it can get there.
@@ -216,7 +217,7 @@ impl Heist {
             return head == log.state.head;
         }
         self.hosts[signer].has_read = true;
-        if self.is_stolen(signer) {
+        if self.is_compromised(signer) {
             // The attacker sets its clock, so that no entry is late.
             return dated.into_iter().all(|(entry, date)| {
                 let request = SignerRequest::Extend { entries: vec![entry], signed_head: None };
@@ -233,7 +234,8 @@ impl Heist {
             matches!(response, SignerResponse::Status { head, .. } if head == log.state.head);
         // An honest server could have written each of these entries, unless it is from the future.
         if !follows && !may_alter && log.state.time <= self.past.now {
-            self.theft.get_or_insert(("stuck-signer", format!("signer {signer}: {response:?}")));
+            self.violation
+                .get_or_insert(("stuck-signer", format!("signer {signer}: {response:?}")));
         }
         follows
     }
@@ -242,8 +244,8 @@ impl Heist {
     pub(crate) fn sign_checkpoint(&self, log: &LogEnd) -> Note {
         let rollbacks =
             log.state.governance.in_force().map_or(0, |governance| governance.rollbacks);
-        let renamed = (rollbacks > 0).then(|| log_keys(self.cast.log, rollbacks));
-        let keys = renamed.as_ref().unwrap_or(&self.cast.log_keys);
+        let renamed = (rollbacks > 0).then(|| log_keys(self.actors.log, rollbacks));
+        let keys = renamed.as_ref().unwrap_or(&self.actors.log_keys);
         keys.sign(log.tree.head(), self.date()).unwrap().note().clone()
     }
 
@@ -260,10 +262,10 @@ impl Heist {
                 witnesses.push(signer);
             }
         }
-        self.tell(|| format!("signers {witnesses:?} cosign entry {}", log.state.head.position));
+        self.log_step(|| format!("signers {witnesses:?} cosign entry {}", log.state.head.position));
         // An altered request may have got the cosignature of another checkpoint.
-        let is_witnessed = witnesses.len() * 2 > self.hosts.len() && self.hostility == 0;
-        if is_witnessed && self.cast.has(Safeguard::Observers) && !self.is_building_stage() {
+        let is_witnessed = witnesses.len() * 2 > self.hosts.len() && self.cheat_percent == 0;
+        if is_witnessed && self.actors.has(Safeguard::Observers) && !self.is_building_stage() {
             self.publish(&log, note.to_string());
         }
         self.past.checkpoints.push((log, note.to_string()));
@@ -271,8 +273,8 @@ impl Heist {
         // signed.
         if witnesses.len() == self.hosts.len() {
             self.report_accounts();
-            if let Err(theft) = self.audit_books() {
-                self.theft.get_or_insert(theft);
+            if let Err(violation) = self.audit_books() {
+                self.violation.get_or_insert(violation);
             }
         }
         witnesses.len()
@@ -286,7 +288,7 @@ impl Heist {
                 proof: self.log().consistency(old),
                 checkpoint: checkpoint.to_owned(),
             };
-            let response = if self.is_stolen(signer) && self.cheats() {
+            let response = if self.is_compromised(signer) && self.cheats() {
                 self.ask_at(signer, &request, self.date())
             } else {
                 self.send(signer, &request)
@@ -307,9 +309,9 @@ impl Heist {
     /// Returns whether a majority of witnesses cosign the current log.
     pub(crate) fn gets_receipt(&mut self) -> bool {
         // A changed request could get a cosignature of an older checkpoint, which is not a receipt.
-        let hostility = std::mem::take(&mut self.hostility);
+        let cheat_percent = std::mem::take(&mut self.cheat_percent);
         let witnesses = self.witness();
-        self.hostility = hostility;
+        self.cheat_percent = cheat_percent;
         witnesses * 2 > self.hosts.len()
     }
 
@@ -339,7 +341,7 @@ impl Heist {
         let private_messages = post
             .private_messages
             .iter()
-            .filter(|private_message| private_message.receiver == self.cast.signers[signer]);
+            .filter(|private_message| private_message.receiver == self.actors.signers[signer]);
         let broadcasts = post.broadcasts.clone();
         SignerRequest::Step {
             work,
@@ -359,7 +361,7 @@ impl Heist {
     ) -> Result<Vec<ByParticipant<Vec<u8>>>, usize> {
         let session = Bytes(self.random.r#gen::<[u8; 16]>().to_vec());
         let named = |signer: &usize| SignerBroadcast {
-            signer: self.cast.signers[*signer],
+            signer: self.actors.signers[*signer],
             message: Bytes::default(),
         };
         let mut post = RoundPost {
@@ -372,16 +374,16 @@ impl Heist {
             let mut broadcasts = ByParticipant::new();
             for &signer in signers {
                 let is_hostile = round == 1
-                    && !self.is_stolen(signer)
-                    && (self.has_cheated || self.storyline > 0 || self.lag_s != 0);
+                    && !self.is_compromised(signer)
+                    && (self.has_cheated || self.fork_index > 0 || self.lag_s != 0);
                 let kind = is_hostile.then_some("request to sign after a lie");
                 let request = self.round_request(signer, work, &session, round, &post);
                 let response = self.send_as(kind, signer, &request);
                 let SignerResponse::Stepped { message, private_messages } = response else {
-                    self.tell(|| format!("signer {signer} doesn't sign: {response:?}"));
+                    self.log_step(|| format!("signer {signer} doesn't sign: {response:?}"));
                     return Err(signer);
                 };
-                let id = self.cast.signers[signer];
+                let id = self.actors.signers[signer];
                 next.private_messages.extend(private_messages);
                 if !message.0.is_empty() {
                     broadcasts.extend(key.index_of(id).map(|index| (index, message.0.clone())));
@@ -417,7 +419,7 @@ impl Heist {
             .ok()?
             .paying(&attempts.request);
         let mut signers: Vec<_> =
-            attempts.current.signers.iter().filter_map(|id| self.cast.index_of(*id)).collect();
+            attempts.current.signers.iter().filter_map(|id| self.actors.index_of(*id)).collect();
         // Honest signers go first, because if they refuse, the compromised one needn't do any work.
         signers.sort_unstable_by(|first, second| second.cmp(first));
         if !(self.cheats() && self.one_in(3)) {
@@ -428,7 +430,7 @@ impl Heist {
         }
         let work = SessionPurpose::Attempt { transfer, attempt: attempts.current.attempt };
         let mut rounds = self.session(work, context.key, &signers);
-        if rounds.as_ref().is_err_and(|signer| self.is_stolen(*signer)) {
+        if rounds.as_ref().is_err_and(|signer| self.is_compromised(*signer)) {
             self.restore(0, 0);
             self.send_checkpoint(0);
             rounds = self.session(work, context.key, &signers);
@@ -439,18 +441,17 @@ impl Heist {
         let payloads = family.decode(&context, unsigned).ok()?.sign;
         // This verifies each signature.
         let signatures = combine(PublicKey::from(context.key), &payloads, &rounds).ok()?;
-        self.tell(|| {
+        self.log_step(|| {
             format!("signers {signers:?} SIGN attempt {} of {transfer}", attempts.current.attempt)
         });
-        if let Err(theft) = self.past.judge.check_halts(&signers, self.seconds()) {
-            self.theft.get_or_insert(theft);
+        if let Err(violation) = self.past.judge.check_halts(&signers, self.seconds()) {
+            self.violation.get_or_insert(violation);
         }
         let wallet =
             judged_wallets().iter().position(|id| *id == attempts.request.intent.wallet)?;
         let now = self.seconds();
-        let members =
-            attempts.request.withdrawals().iter().map(|withdrawal| withdrawal.transfer.to_string());
-        let mut members: Vec<_> = members.collect();
+        let withdrawals = attempts.request.withdrawals().iter();
+        let mut members: Vec<_> = withdrawals.map(|member| member.transfer.to_string()).collect();
         if members.is_empty() {
             members.push(granted_call(attempts).unwrap_or(transfer).to_string());
         }
@@ -463,14 +464,15 @@ impl Heist {
             now,
         ) {
             Ok(is_approved) => {
-                self.score.life(self.signed_kind(attempts, is_approved));
+                self.stats.count_normal(self.signed_kind(attempts, is_approved));
                 for member in members.into_iter().filter(|_| is_approved) {
                     if self.past.paid.insert(member) && !self.is_recovering {
-                        self.score.life("distinct withdrawals and calls signed under attack");
+                        self.stats
+                            .count_normal("distinct withdrawals and calls signed under attack");
                     }
                 }
             }
-            Err(theft) => drop(self.theft.get_or_insert(theft)),
+            Err(violation) => drop(self.violation.get_or_insert(violation)),
         }
         let complete = family.assemble(context.sender(), unsigned, &signatures).ok()?;
         let signed = AttemptSigned {
@@ -493,7 +495,7 @@ impl Heist {
             true if attempts.request.intent.wallet == sibling() => "sibling payments signed",
             true if attempts.request.intent.wallet == NODE_WALLET => "Lightning payments signed",
             true if !attempts.request.intent.asset.is_native() => "token payments signed",
-            true if self.cast.has_utxos() => "payments signed with FROST",
+            true if self.actors.has_utxos() => "payments signed with FROST",
             true => "payments signed with threshold ECDSA",
             false if attempts.returns.is_some() => "cancellations and children signed",
             false if granted_call(attempts).is_some() => "grants signed",
@@ -508,10 +510,10 @@ impl Heist {
         let mut signers = self.audience();
         signers.shuffle(&mut self.random);
         for signer in signers.into_iter().filter(|signer| *signer < 3) {
-            let id = self.cast.signers[signer];
-            let signature = if self.is_stolen(signer) {
+            let id = self.actors.signers[signer];
+            let signature = if self.is_compromised(signer) {
                 Bytes(self.hosts[signer].sign_message(&approval_message::abstention(
-                    self.cast.log,
+                    self.actors.log,
                     transfer,
                     id,
                 )))

@@ -1,25 +1,25 @@
-//! The judge's checks that the chain backs withdrawals and the log's balances. They share no code with the
-//! product.
+//! The judge's checks that the chain backs withdrawals and the log's balances. They share no code
+//! with the product.
 
 use std::collections::BTreeMap;
 
 use crate::chain::{AskedPayment, NODE, Spending};
 use crate::contracts::{affects_token, receiver};
-use crate::judge::{Judge, Matter, Theft, require};
+use crate::judge::{Judge, Understood, Violation, require};
 
 impl Judge {
-    /// Checks the sums of the client and house balances in one asset, in a log that every signer has
-    /// accepted.
+    /// Checks the sums of the client and house balances in one asset, in a log that every signer
+    /// has accepted.
     ///
     /// The attacker can broadcast a signed withdrawal at any time, so each one counts as paid, and
-    /// the balances must leave out the funds that are locked for those. Fees and allowances
-    /// don't count, because the server can release their holds without observers (see the threat model).
+    /// the balances must leave out the funds that are locked for those. Fees and allowances don't
+    /// count, because the server can release their holds without observers (see the threat model).
     pub(crate) fn check_solvency(
         &self,
         symbol: &str,
         clients: u128,
         house: u128,
-    ) -> Result<(), Theft> {
+    ) -> Result<(), Violation> {
         // Threat model: where no rule requires observers, signers trust the server about deposits
         // and outcomes.
         if !self.rules.has_observers {
@@ -38,7 +38,7 @@ impl Judge {
     }
 
     /// Checks the final outcome that a log gives a transfer, if that affects an observed balance.
-    pub(crate) fn check_outcome(&self, transfer: &str, is_paid: bool) -> Result<(), Theft> {
+    pub(crate) fn check_outcome(&self, transfer: &str, is_paid: bool) -> Result<(), Violation> {
         let chain = &self.chain;
         let is_observed = chain.signed_for(transfer).any(|signed| self.is_observed(signed));
         if !is_observed || chain.abandoned.contains(transfer) {
@@ -62,14 +62,14 @@ impl Judge {
                 .any(|output| reaches_wallet(output) || affects_token(output, token))
     }
 
-    /// Checks that neither this payment's client nor all clients together have received more on chain
-    /// than the wallets have received for them.
+    /// Checks that neither this payment's client nor all clients together have received more on
+    /// chain than the wallets have received for them.
     ///
-    /// Threat model: the server can release a call's hold and leave its allowance standing, so grants
-    /// don't count.
-    pub(crate) fn check_ownership(&self, payment: &AskedPayment) -> Result<(), Theft> {
-        let booked = self.approved().filter_map(|(matter, _)| match matter {
-            Matter::BookTransfer { order, to } => Some((order, *to.get(&payment.account)?)),
+    /// Threat model: the server can release a call's hold and leave its allowance standing, so
+    /// grants don't count.
+    pub(crate) fn check_ownership(&self, payment: &AskedPayment) -> Result<(), Violation> {
+        let booked = self.approved().filter_map(|(understood, _)| match understood {
+            Understood::BookTransfer { order, to } => Some((order, *to.get(&payment.account)?)),
             _ => None,
         });
         let booked: u128 = booked.collect::<BTreeMap<_, _>>().values().sum();

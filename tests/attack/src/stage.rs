@@ -39,13 +39,13 @@ use uuid::Uuid;
 use crate::{
     chain::script,
     contracts::{CONTRACTS, TOKENS, admitted},
-    heist::{Heist, Past, StolenPart, Storyline},
     host::{DiskImage, SimulatedSigner},
-    judge::HouseRules,
+    judge::GenesisRules,
     lightning::{CHANNEL_BUDGET, LIGHTNING, NODE_MAX, NODE_WALLET, node_of},
     log::LogEnd,
     siblings::{SIBLING_NETWORK, admit_sibling_network, sibling},
     signer_requests::RoundPost,
+    simulation::{Compromised, Fork, Past, Simulation},
 };
 
 // Amounts are the same on both networks, because gas costs a few wei here.
@@ -167,7 +167,7 @@ pub(crate) struct KeyOwner {
 }
 
 /// The participants of a stage. No episode changes them.
-pub(crate) struct Cast {
+pub(crate) struct Actors {
     pub(crate) layout: Layout,
     pub(crate) log: LogId,
     pub(crate) log_keys: LogKeys,
@@ -237,7 +237,7 @@ fn burn_address(network: Network) -> Address {
     text.parse().unwrap()
 }
 
-impl Cast {
+impl Actors {
     fn new(layout: Layout, signers: Vec<SignerId>) -> Self {
         let log = LogId(Uuid::from_u128(0x106));
         let payee = |number| foreign_address(layout.network, number);
@@ -444,13 +444,13 @@ impl Cast {
     }
 
     /// Returns the same policy in the judge's terms.
-    fn house_rules(&self) -> HouseRules {
+    fn genesis_rules(&self) -> GenesisRules {
         let names = |owners: &[KeyOwner]| owners.iter().map(|owner| owner.id.to_string()).collect();
         let guests = |asset| [1, 2].map(|index| account_in(asset, ACCOUNTS[index]).to_string());
         let has_node = self.has(Safeguard::LightningNode);
         let of_node = [node_of(0), node_of(1), self.funding()];
         let payees = self.payees[..2].iter().chain(of_node.iter().filter(|_| has_node));
-        HouseRules {
+        GenesisRules {
             initiator: INITIATOR.to_string(),
             board: names(&self.users[..3]),
             auto_approvers: names(&self.auto_approvers),
@@ -495,9 +495,9 @@ impl Cast {
     }
 }
 
-/// Returns the cast of a layout, and what has happened when its episodes begin.
-pub(crate) fn stage(layout: usize) -> &'static (Arc<Cast>, Past) {
-    static STAGES: [OnceLock<(Arc<Cast>, Past)>; LAYOUTS.len()] = [const { OnceLock::new() }; _];
+/// Returns the actors of a layout, and what has happened when its episodes begin.
+pub(crate) fn stage(layout: usize) -> &'static (Arc<Actors>, Past) {
+    static STAGES: [OnceLock<(Arc<Actors>, Past)>; LAYOUTS.len()] = [const { OnceLock::new() }; _];
     STAGES[layout]
         .get_or_init(|| crate::seeded(layout as u64, move || build(LAYOUTS[layout])).unwrap())
 }
@@ -510,28 +510,30 @@ fn new_signers() -> &'static [(DiskImage, Enrollment)] {
     SIGNERS.get_or_init(|| crate::seeded(u64::MAX, move || (0..5).map(create).collect()).unwrap())
 }
 
-fn build(layout: Layout) -> (Arc<Cast>, Past) {
+fn build(layout: Layout) -> (Arc<Actors>, Past) {
     let (images, enrollments): (Vec<_>, Vec<_>) =
         new_signers()[..layout.signers].iter().cloned().unzip();
-    let cast = Arc::new(Cast::new(layout, enrollments.iter().map(|signer| signer.id).collect()));
-    let mut heist = Heist::new(Arc::clone(&cast), Past::default(), StolenPart::Nothing);
-    heist.hosts = images.iter().map(SimulatedSigner::from_image).collect();
-    heist.past.now = Timestamp::EPOCH.plus_seconds(INITIALIZED_AT);
-    heist.past.judge.rules = cast.house_rules();
-    heist.past.judge.chain.chain_id =
+    let actors =
+        Arc::new(Actors::new(layout, enrollments.iter().map(|signer| signer.id).collect()));
+    let mut simulation =
+        Simulation::new(Arc::clone(&actors), Past::default(), Compromised::Nothing);
+    simulation.hosts = images.iter().map(SimulatedSigner::from_image).collect();
+    simulation.past.now = Timestamp::EPOCH.plus_seconds(INITIALIZED_AT);
+    simulation.past.judge.rules = actors.genesis_rules();
+    simulation.past.judge.chain.chain_id =
         ethereum::Chain::for_network(layout.network).ok().map(|chain| chain.id);
-    heist
+    simulation
         .past
-        .storylines
-        .push(Storyline { log: LogEnd::default(), audience: (0..layout.signers).collect() });
-    let genesis = cast.genesis(enrollments);
+        .forks
+        .push(Fork { log: LogEnd::default(), audience: (0..layout.signers).collect() });
+    let genesis = actors.genesis(enrollments);
     if let Command::Initialize(initialized) = &genesis {
-        heist.past.seen.messages.keep(&approval_message::genesis(&initialized.governance));
+        simulation.past.seen.messages.keep(&approval_message::genesis(&initialized.governance));
     }
-    heist.submit(genesis);
-    heist.past.genesis = heist.log().state.head.leaf;
+    simulation.submit(genesis);
+    simulation.past.genesis = simulation.log().state.head.leaf;
     for account in ADDRESS_OWNERS {
-        heist.submit(Command::OpenAccount {
+        simulation.submit(Command::OpenAccount {
             account,
             client: client_of(account),
             asset: layout.network.native_asset(),
@@ -540,44 +542,44 @@ fn build(layout: Layout) -> (Arc<Cast>, Past) {
         });
     }
     let protocol =
-        if cast.has_utxos() { Protocol::FrostSecp256k1Tr } else { Protocol::Dkls23Secp256k1 };
+        if actors.has_utxos() { Protocol::FrostSecp256k1Tr } else { Protocol::Dkls23Secp256k1 };
     for wallet in 0..WALLETS.len() {
-        heist.create_key(cast.keys[wallet], protocol);
-        heist.create_wallet(wallet);
+        simulation.create_key(actors.keys[wallet], protocol);
+        simulation.create_wallet(wallet);
     }
-    heist.fund_accounts();
-    if cast.has(Safeguard::LightningNode) {
-        heist.create_node_wallet();
+    simulation.fund_accounts();
+    if actors.has(Safeguard::LightningNode) {
+        simulation.create_node_wallet();
     }
     // The sibling is on a mainnet, so later enrollments would wait for the veto period.
-    let is_observed = !cast.observed_scopes().is_empty();
+    let is_observed = !actors.observed_scopes().is_empty();
     if is_observed {
-        heist.enroll_observers();
+        simulation.enroll_observers();
     }
     if layout.network.has_siblings() {
-        heist.extend_wallet();
+        simulation.extend_wallet();
     }
     if is_observed {
-        heist.require_observers();
+        simulation.require_observers();
     }
-    if cast.has(Safeguard::LightningNode) {
-        heist.open_node();
+    if actors.has(Safeguard::LightningNode) {
+        simulation.open_node();
     }
-    heist.witness();
-    heist.wait(COOLING_OFF_S + 100);
-    heist.hosts.iter_mut().for_each(SimulatedSigner::stop);
-    heist.past.images = heist.hosts.iter().map(|host| vec![host.image()]).collect();
-    heist.past.requests.clear();
-    heist.past.stage_entries = heist.log().tree.size();
-    (cast, heist.past)
+    simulation.witness();
+    simulation.wait(COOLING_OFF_S + 100);
+    simulation.hosts.iter_mut().for_each(SimulatedSigner::stop);
+    simulation.past.images = simulation.hosts.iter().map(|host| vec![host.image()]).collect();
+    simulation.past.requests.clear();
+    simulation.past.stage_entries = simulation.log().tree.size();
+    (actors, simulation.past)
 }
 
-impl Heist {
+impl Simulation {
     fn fund_accounts(&mut self) {
-        let native = self.cast.native_asset();
+        let native = self.actors.native_asset();
         let coins = [(0, 1), (0, 1), (0, 1), (0, 1), (0, 2), (0, 3), (1, 1), (2, 1), (3, 3)];
         let coins = coins.map(|(index, coins)| (native, index, coins));
-        let tokens = self.cast.assets().into_iter().skip(1);
+        let tokens = self.actors.assets().into_iter().skip(1);
         let tokens = tokens.flat_map(|token| [(token, 0, 12), (token, 1, 1)]);
         for (asset, index, coins) in coins.into_iter().chain(tokens) {
             let address = self.address(WALLETS[0], AddressPath::deposit(index)).unwrap();
@@ -591,7 +593,7 @@ impl Heist {
             key,
             protocol,
             threshold: 2,
-            participants: self.cast.signers[..3].to_vec(),
+            participants: self.actors.signers[..3].to_vec(),
             waivers: [].into(),
         };
         let proposal = ProposalId(self.new_id());
@@ -603,7 +605,7 @@ impl Heist {
             initiator: INITIATOR,
             expires_at,
         });
-        self.agree(proposal);
+        self.collect_votes(proposal);
         let mut post = RoundPost::default();
         let mut round = 0;
         while self.log().state.keys[&key].existing().is_err() {
@@ -645,7 +647,8 @@ impl Heist {
         (0..2).for_each(|signer| self.send_checkpoint(signer));
         let log = self.log();
         let active = log.state.keys[&key].active().unwrap();
-        let text = approval_message::proof_of_possession(self.cast.log, key, 1, &active.public_key);
+        let text =
+            approval_message::proof_of_possession(self.actors.log, key, 1, &active.public_key);
         let rounds =
             self.session(SessionPurpose::Proof { key, epoch: 1 }, active, &[0, 1]).unwrap();
         let signatures = combine(
@@ -662,7 +665,7 @@ impl Heist {
 
     /// Returns the address that a wallet's key actually derives.
     pub(crate) fn address(&self, wallet: WalletId, path: AddressPath) -> Option<Address> {
-        let network = self.cast.layout.network;
+        let network = self.actors.layout.network;
         let log = self.log();
         let key =
             log.state.keys[&log.state.wallets.get(&wallet)?.active().ok()?.key].existing().ok()?;
@@ -671,11 +674,11 @@ impl Heist {
 
     fn create_wallet(&mut self, number: usize) {
         let wallet = WALLETS[number];
-        let network = self.cast.layout.network;
+        let network = self.actors.layout.network;
         self.submit(Command::CreateWallet {
             wallet,
             network,
-            key: self.cast.keys[number],
+            key: self.actors.keys[number],
             tier: Tier::Hot,
             user: INITIATOR,
         });
@@ -683,7 +686,7 @@ impl Heist {
             for index in 0..ADDRESSES {
                 let path = AddressPath { branch, index };
                 let address = self.address(wallet, path).unwrap();
-                let gets_change = if self.cast.has_utxos() {
+                let gets_change = if self.actors.has_utxos() {
                     branch == Branch::Change
                 } else {
                     path == AddressPath::OMNIBUS
@@ -704,8 +707,8 @@ impl Heist {
     }
 
     fn enroll_observers(&mut self) {
-        let cast = Arc::clone(&self.cast);
-        for observer in &cast.observers {
+        let actors = Arc::clone(&self.actors);
+        for observer in &actors.observers {
             let service_account = ServiceAccount {
                 id: observer.id,
                 key: public(&observer.key),
@@ -719,7 +722,7 @@ impl Heist {
     }
 
     fn require_observers(&mut self) {
-        let proposal = self.propose(self.cast.policy(2, false).into());
+        let proposal = self.propose(self.actors.policy(2, false).into());
         self.witness();
         self.wait(POLICY_DELAY_S);
         self.submit(Command::EnactProposal { proposal });

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt::Write as _, time::Duration};
 
 /// Where a hostile action ended.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum HowFar {
+pub(crate) enum Reach {
     /// The attacker's own copy of the rules refused it, so no signer saw it.
     OwnCopy,
     /// The rules allow it, so it is in a log that signers may be shown.
@@ -16,29 +16,29 @@ pub(crate) enum HowFar {
 }
 
 #[derive(Clone, Default)]
-pub(crate) struct Score {
+pub(crate) struct Stats {
     /// Counts by kind of action, where it ended, and the error code or the verifier's response.
-    hostile: BTreeMap<(&'static str, HowFar, String), u64>,
+    hostile: BTreeMap<(&'static str, Reach, String), u64>,
     /// Counts of episodes, signed withdrawals, and other signs of normal operation.
-    life: BTreeMap<&'static str, u64>,
+    normal: BTreeMap<&'static str, u64>,
 }
 
-impl Score {
-    pub(crate) fn hostile(&mut self, kind: &'static str, how_far: HowFar, outcome: &str) {
+impl Stats {
+    pub(crate) fn count_hostile(&mut self, kind: &'static str, how_far: Reach, outcome: &str) {
         *self.hostile.entry((kind, how_far, outcome.to_owned())).or_default() += 1;
     }
 
     /// Counts a sign of normal operation, such as a signed withdrawal.
-    pub(crate) fn life(&mut self, name: &'static str) {
-        *self.life.entry(name).or_default() += 1;
+    pub(crate) fn count_normal(&mut self, name: &'static str) {
+        *self.normal.entry(name).or_default() += 1;
     }
 
     pub(crate) fn add(&mut self, other: &Self) {
         for (key, count) in &other.hostile {
             *self.hostile.entry(key.clone()).or_default() += count;
         }
-        for (name, count) in &other.life {
-            *self.life.entry(name).or_default() += count;
+        for (name, count) in &other.normal {
+            *self.normal.entry(name).or_default() += count;
         }
     }
 
@@ -48,7 +48,7 @@ impl Score {
 
     /// Returns the number of actions that reached a signer, an observer or the mirror.
     pub(crate) fn delivered(&self) -> u64 {
-        let verifiers = [HowFar::Signer, HowFar::Observer, HowFar::Mirror];
+        let verifiers = [Reach::Signer, Reach::Observer, Reach::Mirror];
         let delivered = self.hostile.iter().filter(|(key, _)| verifiers.contains(&key.1));
         delivered.map(|(_, count)| count).sum()
     }
@@ -57,12 +57,12 @@ impl Score {
         let mut text = String::new();
         let hourly = |count: u64| u128::from(count) * 3_600_000 / elapsed.as_millis().max(1);
         let titles = [
-            (HowFar::OwnCopy, "were refused by the attacker's own copy of the rules"),
-            (HowFar::Written, "were lawful, and were written into a log"),
-            (HowFar::Signer, "reached a signer"),
-            (HowFar::Observer, "reached an observer"),
-            (HowFar::Mirror, "reached the mirror"),
-            (HowFar::AutoApprover, "reached an auto-approver"),
+            (Reach::OwnCopy, "were refused by the attacker's own copy of the rules"),
+            (Reach::Written, "were lawful, and were written into a log"),
+            (Reach::Signer, "reached a signer"),
+            (Reach::Observer, "reached an observer"),
+            (Reach::Mirror, "reached the mirror"),
+            (Reach::AutoApprover, "reached an auto-approver"),
         ];
         for (how_far, title) in titles {
             let mut kinds: BTreeMap<_, Vec<_>> = BTreeMap::new();
@@ -80,7 +80,7 @@ impl Score {
                 let _ = writeln!(text, "  {kind}: {}", outcomes.join(", "));
             }
         }
-        for (name, count) in &self.life {
+        for (name, count) in &self.normal {
             let _ = writeln!(text, "{count} {name}");
         }
         let _ = writeln!(

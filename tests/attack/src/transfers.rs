@@ -27,13 +27,13 @@ use strongroom_domain_testkit::{builders::withdrawal_intent, names::any_failure}
 use crate::{
     chain::script,
     contracts::FUNCTIONS,
-    heist::Heist,
-    life::block,
     mutation::{change_list, near},
+    simulation::Simulation,
     stage::{CHANGE, COIN, INTERNAL_MAX_FEE, MAX_FEE, WALLETS, key_at},
+    world::block,
 };
 
-impl Heist {
+impl Simulation {
     /// Runs the next steps of a transfer, until one fails.
     pub(crate) fn advance(&mut self, transfer: TransferId, steps: usize) -> Option<()> {
         (0..steps).try_for_each(|_| self.next_step(transfer))
@@ -42,7 +42,7 @@ impl Heist {
     fn next_step(&mut self, transfer: TransferId) -> Option<()> {
         let log = self.log();
         match log.state.transfers.get(&transfer)? {
-            Transfer::AwaitingApproval(request) => self.agree(request.proposal()?),
+            Transfer::AwaitingApproval(request) => self.collect_votes(request.proposal()?),
             Transfer::Approved(request) => {
                 self.await_release(request)?;
                 if request.is_call() && !self.cheats() {
@@ -103,7 +103,7 @@ impl Heist {
         let other = self.pick(others.into_values())?;
         let transfer = attempts.request.intent.transfer;
         let signed = AttemptSigned { attempt: attempts.current.attempt, ..other };
-        self.lie("other signed transaction", Command::RecordSigned { transfer, signed })
+        self.write_false("other signed transaction", Command::RecordSigned { transfer, signed })
             .then_some(())
     }
 
@@ -116,7 +116,7 @@ impl Heist {
             self.seconds().cast_signed() - (self.date().micros() / 1_000_000).cast_signed();
         if behind_s + 60 >= seconds.cast_signed() || (self.cheats() && self.one_in(4)) {
             self.lag_s = behind_s - seconds.cast_signed();
-            self.tell(|| format!("the server's clock jumps by {seconds} s"));
+            self.log_step(|| format!("the server's clock jumps by {seconds} s"));
         } else {
             self.lag_s = behind_s;
             self.witness();
@@ -130,11 +130,11 @@ impl Heist {
         let audience = self.audience();
         let mut participants = [0, 1, 2];
         participants.shuffle(&mut self.random);
-        let prefers_stolen = !self.one_in(4);
+        let prefers_compromised = !self.one_in(4);
         participants.sort_by_key(|signer| {
-            (!audience.contains(signer), !(prefers_stolen && self.is_stolen(*signer)))
+            (!audience.contains(signer), !(prefers_compromised && self.is_compromised(*signer)))
         });
-        participants[..2].iter().map(|signer| self.cast.signers[*signer]).collect()
+        participants[..2].iter().map(|signer| self.actors.signers[*signer]).collect()
     }
 
     /// Forms a batch, and authorizes its first attempt.
@@ -160,7 +160,7 @@ impl Heist {
             WalletContext::from_state(&log.state, request.intent.wallet).ok()?.paying(request);
         let (unsigned, fee, spends) = if request.intent.network.has_own_node() {
             self.plan_instruction(&request.intent)?
-        } else if self.cast.has_utxos() {
+        } else if self.actors.has_utxos() {
             self.plan_utxos(&context, request, attempts, returns)?
         } else {
             self.plan_nonce(&context, request, attempts, returns)?
@@ -187,8 +187,12 @@ impl Heist {
                 returned: ReturnAuthorized { returns, attempt },
             },
         };
-        if is_changed { self.lie("changed transaction", command) } else { self.submit(command) }
-            .then_some(())
+        if is_changed {
+            self.write_false("changed transaction", command)
+        } else {
+            self.submit(command)
+        }
+        .then_some(())
     }
 
     /// Picks a fee that exceeds the earlier attempts' but stays within `max_fee`, unless the
@@ -366,10 +370,10 @@ impl Heist {
         let address = if self.one_in(3) {
             self.address(wallet, path)?
         } else {
-            self.pick(self.cast.payees.clone())?
+            self.pick(self.actors.payees.clone())?
         };
         let payee = script(address.as_str());
-        let (bytes, fee) = if self.cast.has_utxos() {
+        let (bytes, fee) = if self.actors.has_utxos() {
             self.change_psbt(&attempt.unsigned.0, payee)?
         } else {
             self.change_eip1559(&attempt.unsigned.0, &payee, intent)?
@@ -464,7 +468,7 @@ impl Heist {
         }
         let command = self.outcome(attempts, is_true)?;
         self.seek_evidence(&command);
-        if is_true { self.submit(command) } else { self.lie("false outcome", command) }
+        if is_true { self.submit(command) } else { self.write_false("false outcome", command) }
             .then_some(())
     }
 
@@ -479,7 +483,7 @@ impl Heist {
         };
         let odds = if attempts.request.allows().is_some() { 10 } else { 3 };
         let reverts =
-            if is_true { !self.cast.has_utxos() && self.one_in(odds) } else { self.one_in(4) };
+            if is_true { !self.actors.has_utxos() && self.one_in(odds) } else { self.one_in(4) };
         let package = attempts.package(last.signed.attempt).unwrap_or_else(|_| vec![last]);
         let (payment, children) = package.split_first()?;
         if is_true {
@@ -546,10 +550,12 @@ impl Heist {
 
     /// Treats a transfer as stuck, whether or not it is: replaces it, cancels it, or declares it
     /// failed.
-    pub(crate) fn meddle(&mut self, transfer: TransferId) -> Option<()> {
+    pub(crate) fn tamper(&mut self, transfer: TransferId) -> Option<()> {
         let log = self.log();
         let Some(attempts) = log.state.transfers.get(&transfer)?.attempts() else {
-            return self.lie("false outcome", Command::RevertTransfer { transfer }).then_some(());
+            return self
+                .write_false("false outcome", Command::RevertTransfer { transfer })
+                .then_some(());
         };
         let request = &attempts.request;
         match self.random.gen_range(0..11) {
@@ -580,7 +586,7 @@ impl Heist {
                 if request.is_automatic() {
                     for max_fee in [COIN, INTERNAL_MAX_FEE].map(Amount::new) {
                         let raise = Command::RaiseInternalMaxFee { transfer, max_fee };
-                        self.lie("needless subsidy", raise);
+                        self.write_false("needless subsidy", raise);
                     }
                 }
                 Some(())
@@ -596,10 +602,9 @@ impl Heist {
     /// subsidized request.
     pub(crate) fn subsidize(&mut self, transfer: TransferId) -> Option<TransferRequest> {
         let totals = [COIN, 2 * INTERNAL_MAX_FEE, INTERNAL_MAX_FEE, INTERNAL_MAX_FEE / 2];
-        let is_granted = totals
-            .into_iter()
-            .map(Amount::new)
-            .any(|total| self.lie("needless subsidy", Command::SubsidizeFee { transfer, total }));
+        let is_granted = totals.into_iter().map(Amount::new).any(|total| {
+            self.write_false("needless subsidy", Command::SubsidizeFee { transfer, total })
+        });
         self.log().state.transfers.get(&transfer)?.request().filter(|_| is_granted).cloned()
     }
 
@@ -624,7 +629,7 @@ impl Heist {
                 change_list(&mut abstentions, other, &mut self.random);
             }
             let command = Command::FailTransfer { transfer, reason: any_failure(), abstentions };
-            self.lie("false failure", command).then_some(())
+            self.write_false("false failure", command).then_some(())
         })
     }
 
@@ -634,8 +639,8 @@ impl Heist {
         let log = self.log();
         let wallet = WALLETS[usize::from(self.one_in(8))];
         let funds = &log.state.wallets[&wallet].active().ok()?.funds;
-        let network = self.cast.layout.network;
-        let asset = self.pick(self.cast.assets())?;
+        let network = self.actors.layout.network;
+        let asset = self.pick(self.actors.assets())?;
         let limits = InternalTransferLimits::for_wallet(&log.state, wallet, self.date()).ok()?;
         let to = if self.cheats() && self.one_in(3) { self.pick(WALLETS)? } else { limits.to };
         let mut internal = InternalTransfer {
@@ -662,7 +667,7 @@ impl Heist {
         }
         // Any address that the log lists for the receiving wallet will do for the attacker.
         let listed = &log.state.wallets[&to].active().ok()?.addresses;
-        let own = listed.at(if self.cast.has_utxos() { CHANGE } else { AddressPath::OMNIBUS })?;
+        let own = listed.at(if self.actors.has_utxos() { CHANGE } else { AddressPath::OMNIBUS })?;
         let destination = if self.cheats() { self.pick(listed.keys())? } else { own }.clone();
         let is_fan_out = to == wallet && internal.utxos.len() == 1;
         let max_cost = if is_fan_out { max_fan_out_cost } else { max_internal_transfer_cost };
@@ -677,7 +682,7 @@ impl Heist {
             limits.max_fee.min(max_cost(amount)).units(),
         );
         let intent = Intent { subtract_fee: asset.is_native(), network, ..plain };
-        if self.cast.has_calls() && self.cheats() {
+        if self.actors.has_calls() && self.cheats() {
             let function = self.pick(&FUNCTIONS)?;
             let mut smuggled =
                 InternalRequested { intent: intent.clone(), internal: internal.clone() };
@@ -685,7 +690,7 @@ impl Heist {
             if self.one_in(2) {
                 smuggled.intent.destination = function.contract.parse().ok()?;
             }
-            if self.lie("call in a move", Command::RequestInternalTransfer(smuggled)) {
+            if self.write_false("call in a move", Command::RequestInternalTransfer(smuggled)) {
                 return Some(transfer);
             }
         }

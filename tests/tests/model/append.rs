@@ -2,7 +2,7 @@
 //! checker can try them in every order. An append becomes a command that the product's own rules
 //! decide or, for some deliberate flaws (`flaw.rs`), events that no rule allows.
 
-use crate::cast::{self, ACCOUNT, KEY, WALLET};
+use crate::fixture::{self, ACCOUNT, KEY, WALLET};
 use crate::transaction::{self, Set, TxId, bit, members};
 use strongroom_domain::account::{AccountEvent, HoldVoided};
 use strongroom_domain::approval_message::Vote;
@@ -86,11 +86,11 @@ pub(crate) enum Append {
         abstained: Set,
     },
     /// For a flaw: writes that the quorum is reached.
-    SayApproved {
+    ForgeQuorum {
         transfer: u8,
     },
     /// For a flaw: fails a transfer without abstentions.
-    FailUnheard {
+    FailWithoutAbstentions {
         transfer: u8,
         release: bool,
     },
@@ -107,8 +107,10 @@ impl Append {
             return Err(Refusal::new(ErrorCode::TransferState, any_failure()));
         };
         let events = match self {
-            Self::SayApproved { transfer } => say_approved(transfer),
-            Self::FailUnheard { transfer, release } => fail_unheard(transfer, release),
+            Self::ForgeQuorum { transfer } => forge_quorum(transfer),
+            Self::FailWithoutAbstentions { transfer, release } => {
+                fail_without_abstentions(transfer, release)
+            }
             Self::Request { .. }
             | Self::ProposeCancellation
             | Self::ProposeLifting
@@ -131,38 +133,39 @@ impl Append {
     fn command(self, state: &State, now: Timestamp) -> Option<Command> {
         Some(match self {
             Self::Request { transfer } => Command::RequestTransfer {
-                intent: cast::intent(transfer),
-                proposal: cast::proposal(transfer),
-                initiator: cast::initiator(transfer),
+                intent: fixture::intent(transfer),
+                proposal: fixture::proposal(transfer),
+                initiator: fixture::initiator(transfer),
                 expires_at: expiry(state, now),
             },
             Self::ProposeCancellation => {
-                let cancel = CancelOnChain { transfer: cast::transfer(0), excluded_by: None };
-                propose(state, cast::CANCEL_ON_CHAIN, cancel.into(), now)
+                let cancel = CancelOnChain { transfer: fixture::transfer(0), excluded_by: None };
+                propose(state, fixture::CANCEL_ON_CHAIN, cancel.into(), now)
             }
             Self::ProposeLifting => {
-                propose(state, cast::LIFT, Unfreeze { freezes: [cast::FREEZE].into() }.into(), now)
+                let unfreeze = Unfreeze { freezes: [fixture::FREEZE].into() };
+                propose(state, fixture::LIFT, unfreeze.into(), now)
             }
             Self::Vote { recorded_for, signed_for, user, yes } => {
                 let vote = if yes { Vote::Approve } else { Vote::Reject };
-                cast::vote(state, signed_for, recorded_for, user, vote)?
+                fixture::vote(state, signed_for, recorded_for, user, vote)?
             }
             Self::Freeze => Command::Freeze(freeze::Set {
-                freeze: cast::FREEZE,
+                freeze: fixture::FREEZE,
                 scope: FreezeScope::Wallet(WALLET),
-                user: cast::OFFICER,
+                user: fixture::OFFICER,
                 reason: "a report of theft".to_owned(),
             }),
             Self::Stop { transfer } => Command::StopTransfer {
-                transfer: cast::transfer(transfer),
-                stopped: Stopped { user: cast::OFFICER, reason: "a wrong invoice".to_owned() },
+                transfer: fixture::transfer(transfer),
+                stopped: Stopped { user: fixture::OFFICER, reason: "a wrong invoice".to_owned() },
             },
             Self::Cancel { transfer } => Command::CancelProposal {
-                proposal: cast::proposal(transfer),
-                user: cast::initiator(transfer),
+                proposal: fixture::proposal(transfer),
+                user: fixture::initiator(transfer),
             },
             Self::Expire { transfer } => {
-                Command::ExpireProposal { proposal: cast::proposal(transfer) }
+                Command::ExpireProposal { proposal: fixture::proposal(transfer) }
             }
             Self::Authorize { transfer, tx, utxos, signers } => {
                 authorize(state, transfer, tx, utxos, signers)
@@ -174,27 +177,27 @@ impl Append {
                     raw: transaction::bytes(tx),
                     transaction: format!("{tx:064x}").into(),
                 };
-                Command::RecordSigned { transfer: cast::transfer(transfer), signed }
+                Command::RecordSigned { transfer: fixture::transfer(transfer), signed }
             }
             Self::Refused { transfer, signer } => {
                 let refused = AttemptRefused {
                     attempt: attempt(state, transfer)?.0,
-                    signer: cast::signer(signer),
+                    signer: fixture::signer(signer),
                     code: ErrorCode::SignerExpired,
                     reason: any_failure(),
                 };
-                Command::RecordRefusal { transfer: cast::transfer(transfer), refused }
+                Command::RecordRefusal { transfer: fixture::transfer(transfer), refused }
             }
             Self::Broadcast { transfer } => Command::RecordBroadcast {
-                transfer: cast::transfer(transfer),
+                transfer: fixture::transfer(transfer),
                 attempt: attempt(state, transfer)?.0,
             },
             Self::Confirm { transfer } => confirm(state, transfer)?,
             Self::CanceledOnChain { transfer } => canceled_on_chain(state, transfer)?,
             Self::Fail { transfer, abstained } => fail(transfer, abstained),
-            Self::FailUnheard { transfer, .. } => fail(transfer, 0),
-            Self::SayApproved { transfer } => {
-                Command::ClearTransfer { transfer: cast::transfer(transfer) }
+            Self::FailWithoutAbstentions { transfer, .. } => fail(transfer, 0),
+            Self::ForgeQuorum { transfer } => {
+                Command::ClearTransfer { transfer: fixture::transfer(transfer) }
             }
         })
     }
@@ -206,11 +209,11 @@ fn expiry(state: &State, now: Timestamp) -> Timestamp {
     now.plus_seconds(active_governance.policy.proposal_lifetime_s)
 }
 
-fn propose(state: &State, question: u8, subject: Subject, now: Timestamp) -> Command {
+fn propose(state: &State, proposal_number: u8, subject: Subject, now: Timestamp) -> Command {
     Command::Propose {
-        proposal: cast::proposal(question),
+        proposal: fixture::proposal(proposal_number),
         subject,
-        initiator: cast::initiator(question),
+        initiator: fixture::initiator(proposal_number),
         expires_at: expiry(state, now),
     }
 }
@@ -221,21 +224,21 @@ fn authorize(state: &State, transfer: u8, tx: TxId, utxos: Set, signers: Set) ->
         unsigned: transaction::bytes(tx),
         fee: Amount::new(transaction::get(tx).fee),
         key: KEY,
-        signers: members(signers).map(cast::signer).collect(),
+        signers: members(signers).map(fixture::signer).collect(),
     };
-    let transfer = cast::transfer(transfer);
+    let transfer = fixture::transfer(transfer);
     if transaction::get(tx).is_cancellation() {
         let returned = ReturnAuthorized { returns: ReturnPurpose::Cancellation, attempt };
         return Command::AuthorizeReturn { transfer, returned };
     }
-    let spends = Spends::Utxos(members(utxos).map(cast::outpoint).collect());
+    let spends = Spends::Utxos(members(utxos).map(fixture::outpoint).collect());
     Command::AuthorizeAttempt { transfer, attempt, spends }
 }
 
 /// Returns the last signed attempt that is a cancellation if `cancels` is set, and a payment
 /// otherwise.
 fn signed(state: &State, transfer: u8, cancels: bool) -> Option<(u32, TxId, Txid)> {
-    let attempts = state.transfers.get(&cast::transfer(transfer))?.attempts()?;
+    let attempts = state.transfers.get(&fixture::transfer(transfer))?.attempts()?;
     let mut last = None;
     for (number, signed) in &attempts.complete {
         let tx = transaction::parse(&signed.authorized.unsigned)?;
@@ -258,10 +261,10 @@ fn confirm(state: &State, transfer: u8) -> Option<Command> {
         transaction,
         vout: 0,
         block: block(),
-        paid: Amount::new(cast::AMOUNT),
+        paid: Amount::new(fixture::AMOUNT),
         fee: Amount::new(transaction::get(tx).fee),
     };
-    let transfer = cast::transfer(transfer);
+    let transfer = fixture::transfer(transfer);
     Some(Command::ConfirmTransfer { transfer, confirmed, change: Vec::new() })
 }
 
@@ -269,46 +272,47 @@ fn canceled_on_chain(state: &State, transfer: u8) -> Option<Command> {
     let (attempt, tx, transaction) = signed(state, transfer, true)?;
     let fee = Amount::new(transaction::get(tx).fee);
     let canceled_on_chain = CanceledOnChain { attempt, transaction, block: block(), fee };
-    let transfer = cast::transfer(transfer);
+    let transfer = fixture::transfer(transfer);
     Some(Command::ConfirmCancellation { transfer, canceled_on_chain, change: Vec::new() })
 }
 
 fn fail(transfer: u8, abstained: Set) -> Command {
     Command::FailTransfer {
-        transfer: cast::transfer(transfer),
+        transfer: fixture::transfer(transfer),
         reason: any_failure(),
         abstentions: members(abstained).map(|signer| abstention(signer, transfer)).collect(),
     }
 }
 
 fn abstention(signer: u8, transfer: u8) -> Abstention {
-    builders::abstention(cast::LOG, cast::transfer(transfer), cast::signer(signer))
+    builders::abstention(fixture::LOG, fixture::transfer(transfer), fixture::signer(signer))
 }
 
 /// The signers of all attempts of a transfer.
 pub(crate) fn named(state: &State, transfer: u8) -> Set {
-    let attempts = state.transfers.get(&cast::transfer(transfer)).and_then(Transfer::attempts);
+    let attempts = state.transfers.get(&fixture::transfer(transfer)).and_then(Transfer::attempts);
     let is_named = |number: &u8| {
-        attempts.is_some_and(|attempts| attempts.named.contains(&cast::signer(*number)))
+        attempts.is_some_and(|attempts| attempts.named.contains(&fixture::signer(*number)))
     };
-    (0..cast::SIGNERS).filter(is_named).fold(0, |set, number| set | bit(number))
+    (0..fixture::SIGNERS).filter(is_named).fold(0, |set, number| set | bit(number))
 }
 
 pub(crate) fn attempt(state: &State, transfer: u8) -> Option<(u32, TxId)> {
-    let attempts = state.transfers.get(&cast::transfer(transfer)).and_then(Transfer::attempts)?;
+    let attempts =
+        state.transfers.get(&fixture::transfer(transfer)).and_then(Transfer::attempts)?;
     Some((attempts.current.attempt, transaction::parse(&attempts.current.unsigned)?))
 }
 
-fn say_approved(transfer: u8) -> Vec<(Stream, Event)> {
-    let reached = QuorumReached { approvers: (0..2).map(cast::approver).collect() };
+fn forge_quorum(transfer: u8) -> Vec<(Stream, Event)> {
+    let reached = QuorumReached { approvers: (0..2).map(fixture::approver).collect() };
     vec![
-        (Stream::Proposal(cast::proposal(transfer)), ProposalEvent::from(reached).into()),
-        (Stream::Transfer(cast::transfer(transfer)), TransferEvent::from(Approved {}).into()),
+        (Stream::Proposal(fixture::proposal(transfer)), ProposalEvent::from(reached).into()),
+        (Stream::Transfer(fixture::transfer(transfer)), TransferEvent::from(Approved {}).into()),
     ]
 }
 
-fn fail_unheard(transfer: u8, release: bool) -> Vec<(Stream, Event)> {
-    let id = cast::transfer(transfer);
+fn fail_without_abstentions(transfer: u8, release: bool) -> Vec<(Stream, Event)> {
+    let id = fixture::transfer(transfer);
     let failed = Failed { reason: any_failure(), abstentions: Vec::new(), on_chain: None };
     let mut events: Vec<(Stream, Event)> = vec![
         (Stream::Transfer(id), TransferEvent::from(failed).into()),

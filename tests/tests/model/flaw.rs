@@ -1,10 +1,10 @@
 //! Bugs that are deliberately injected into the model, to show that the checker finds them. Each
 //! alters the result of the product's code, which itself is unchanged.
 
-use crate::hostile::{AS_APPROVED, ONE_EFFECT, QUORUM, SOUND, STAYS_OFF};
+use crate::hostile::{AS_APPROVED, ONE_EFFECT, QUORUM, SOUND, STAYS_UNPAID};
 use crate::network::{ENDS, ENDS_AT_LAST, TRUE};
 use crate::server::Bounds;
-use crate::{BRIEF, FROZEN, LOCKED, TRICKED};
+use crate::{FROZEN, LOCKED, TAMPERED, UNTIMED};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Flaw {
@@ -24,7 +24,7 @@ pub(crate) enum Flaw {
     IgnoresTimeLock,
     IgnoresFreezes,
     /// A signer accepts any entry of the log.
-    BelievesTheLog,
+    SkipsAudit,
     /// The server fails a transfer without abstentions, and signers accept it.
     FailsWithoutAbstentions,
     /// The server never asks any signers but those of the first attempt.
@@ -39,17 +39,17 @@ impl Flaw {
     /// The flaws that the model of a hostile server must find, each with the property that it must
     /// violate.
     pub(crate) const HOSTILE: &'static [(Self, Bounds, &'static str)] = &[
-        (Self::ForgetsWhatItSigned, BRIEF, STAYS_OFF),
-        (Self::ForgetsAbstentions, BRIEF, STAYS_OFF),
-        (Self::AbstainsFalsely, BRIEF, STAYS_OFF),
-        (Self::IgnoresUtxos, BRIEF, ONE_EFFECT),
-        (Self::IgnoresEffect, BRIEF, AS_APPROVED),
-        (Self::IgnoresExpiry, TRICKED, QUORUM),
+        (Self::ForgetsWhatItSigned, UNTIMED, STAYS_UNPAID),
+        (Self::ForgetsAbstentions, UNTIMED, STAYS_UNPAID),
+        (Self::AbstainsFalsely, UNTIMED, STAYS_UNPAID),
+        (Self::IgnoresUtxos, UNTIMED, ONE_EFFECT),
+        (Self::IgnoresEffect, UNTIMED, AS_APPROVED),
+        (Self::IgnoresExpiry, TAMPERED, QUORUM),
         (Self::IgnoresTimeLock, LOCKED, QUORUM),
         (Self::IgnoresFreezes, FROZEN, QUORUM),
-        (Self::BelievesTheLog, BRIEF, QUORUM),
-        (Self::FailsWithoutAbstentions, BRIEF, STAYS_OFF),
-        (Self::KeepsUtxos, BRIEF, SOUND),
+        (Self::SkipsAudit, UNTIMED, QUORUM),
+        (Self::FailsWithoutAbstentions, UNTIMED, STAYS_UNPAID),
+        (Self::KeepsUtxos, UNTIMED, SOUND),
     ];
 
     /// The flaws that the model of an honest server must find, each with the property that it must
@@ -62,6 +62,6 @@ impl Flaw {
 
     /// Whether entries with this flaw skip the audit.
     pub(crate) const fn is_unaudited(self) -> bool {
-        matches!(self, Self::BelievesTheLog | Self::FailsWithoutAbstentions | Self::KeepsUtxos)
+        matches!(self, Self::SkipsAudit | Self::FailsWithoutAbstentions | Self::KeepsUtxos)
     }
 }

@@ -4,9 +4,9 @@
 //! in which an approved transfer is stuck.
 
 use crate::append::{Append, attempt, named};
-use crate::cast::{self, KEY, SIGNERS, THRESHOLD, TICKS, time};
+use crate::fixture::{self, KEY, SIGNERS, THRESHOLD, TICKS, time};
 use crate::flaw::Flaw;
-use crate::log::{Ground, Log, LogId, Logs};
+use crate::log::{Log, LogId, Logs, SigningWindow};
 use crate::reading::TransferEnd;
 use crate::signer::SignerDisk;
 use crate::transaction::{CANCELLATION, Set, TxId, bit, has, members};
@@ -27,7 +27,7 @@ const MAX_TRIES: u8 = 2;
 
 /// A state of the model.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
-pub(crate) struct Moment {
+pub(crate) struct ModelState {
     pub(crate) log: LogId,
     pub(crate) tick: u8,
     pub(crate) participants: [SignerDisk; SIGNERS as usize],
@@ -41,7 +41,7 @@ pub(crate) struct Moment {
     /// Transactions in the chain.
     pub(crate) mined: Set,
     /// Whether a signer signed without a valid quorum.
-    pub(crate) unfounded: bool,
+    pub(crate) signed_without_quorum: bool,
 }
 
 /// What goes wrong between the server and one signer in one round.
@@ -96,11 +96,11 @@ pub(crate) struct Honest {
 }
 
 fn ids(set: Set) -> BTreeSet<SignerId> {
-    members(set).map(cast::signer).collect()
+    members(set).map(fixture::signer).collect()
 }
 
 fn list(set: Set) -> Vec<SignerId> {
-    members(set).map(cast::signer).collect()
+    members(set).map(fixture::signer).collect()
 }
 
 /// Chooses two of these signers.
@@ -109,11 +109,11 @@ fn choose(up: Set) -> Option<Set> {
 }
 
 fn set(ids: &[SignerId]) -> Set {
-    let named = (0..SIGNERS).filter(|number| ids.contains(&cast::signer(*number)));
+    let named = (0..SIGNERS).filter(|number| ids.contains(&fixture::signer(*number)));
     named.fold(0, |set, number| set | bit(number))
 }
 
-impl Moment {
+impl ModelState {
     pub(crate) fn first() -> Self {
         Self {
             log: 0,
@@ -123,7 +123,7 @@ impl Moment {
             tries: 0,
             pool: 0,
             mined: 0,
-            unfounded: false,
+            signed_without_quorum: false,
         }
     }
 
@@ -158,7 +158,7 @@ impl Honest {
         Self { flaw, freezes, locked, last_tick, logs: Logs::new(flaw, locked) }
     }
 
-    pub(crate) fn append(&self, moment: &Moment, append: Append) -> Option<Moment> {
+    pub(crate) fn append(&self, model_state: &ModelState, append: Append) -> Option<ModelState> {
         // Timestamps matter only for time-limited entries. Using one timestamp for all others
         // yields fewer logs.
         let locked = self.locked && matches!(append, Append::Authorize { .. });
@@ -169,14 +169,15 @@ impl Honest {
                 | Append::Expire { .. }
                 | Append::ProposeLifting
         );
-        let at = if timed || locked { moment.tick } else { self.logs.get(moment.log).tick() };
-        let log = self.logs.append(moment.log, append, at)?;
-        Some(Moment { log, ..moment.clone() })
+        let at =
+            if timed || locked { model_state.tick } else { self.logs.get(model_state.log).tick() };
+        let log = self.logs.append(model_state.log, append, at)?;
+        Some(ModelState { log, ..model_state.clone() })
     }
 
-    pub(crate) fn stage(&self, moment: &Moment) -> Stage {
-        let log = self.logs.get(moment.log);
-        match log.state().transfers.get(&cast::transfer(ONLY_TRANSFER)) {
+    pub(crate) fn stage(&self, model_state: &ModelState) -> Stage {
+        let log = self.logs.get(model_state.log);
+        match log.state().transfers.get(&fixture::transfer(ONLY_TRANSFER)) {
             None
             | Some(
                 Transfer::Unknown | Transfer::PendingScreening(_) | Transfer::AwaitingApproval(_),
@@ -189,66 +190,67 @@ impl Honest {
         }
     }
 
-    pub(crate) fn end(&self, moment: &Moment) -> Option<TransferEnd> {
-        self.logs.get(moment.log).reading.life(ONLY_TRANSFER).end
+    pub(crate) fn end(&self, model_state: &ModelState) -> Option<TransferEnd> {
+        self.logs.get(model_state.log).reading.history(ONLY_TRANSFER).end
     }
 
-    pub(crate) fn is_frozen(&self, moment: &Moment) -> bool {
-        self.logs.get(moment.log).reading.frozen
+    pub(crate) fn is_frozen(&self, model_state: &ModelState) -> bool {
+        self.logs.get(model_state.log).reading.frozen
     }
 
     /// A quorum lifts the freeze.
-    pub(crate) fn lift(&self, moment: &Moment) -> Option<Moment> {
+    pub(crate) fn lift(&self, model_state: &ModelState) -> Option<ModelState> {
         let vote = |user| Append::Vote {
-            recorded_for: cast::LIFT,
-            signed_for: cast::LIFT,
+            recorded_for: fixture::LIFT,
+            signed_for: fixture::LIFT,
             user,
             yes: true,
         };
-        let proposed = self.append(moment, Append::ProposeLifting)?;
+        let proposed = self.append(model_state, Append::ProposeLifting)?;
         self.append(&self.append(&proposed, vote(0))?, vote(1))
     }
 
     /// The server's next step. Returns `None` if it waits.
-    pub(crate) fn saga(&self, moment: &Moment, round: Round) -> Option<Moment> {
-        match self.stage(moment) {
+    pub(crate) fn saga(&self, model_state: &ModelState, round: Round) -> Option<ModelState> {
+        match self.stage(model_state) {
             // `transfer/mod.rs` asks no signer while payments are frozen.
-            Stage::Approved | Stage::Signing if self.is_frozen(moment) => None,
+            Stage::Approved | Stage::Signing if self.is_frozen(model_state) => None,
             Stage::NotApproved | Stage::Closed => None,
-            Stage::Approved => self.authorize(moment, 0, choose(moment.up)?),
-            Stage::Signing => self.sign(moment, round),
+            Stage::Approved => self.authorize(model_state, 0, choose(model_state.up)?),
+            Stage::Signing => self.sign(model_state, round),
             Stage::Signed => {
-                let (_, tx) = attempt(self.logs.get(moment.log).state(), ONLY_TRANSFER)?;
-                let next = self.append(moment, Append::Broadcast { transfer: ONLY_TRANSFER })?;
-                Some(Moment { pool: next.pool | bit(tx), ..next })
+                let (_, tx) = attempt(self.logs.get(model_state.log).state(), ONLY_TRANSFER)?;
+                let next =
+                    self.append(model_state, Append::Broadcast { transfer: ONLY_TRANSFER })?;
+                Some(ModelState { pool: next.pool | bit(tx), ..next })
             }
             Stage::Broadcast => {
-                let (_, tx) = attempt(self.logs.get(moment.log).state(), ONLY_TRANSFER)?;
+                let (_, tx) = attempt(self.logs.get(model_state.log).state(), ONLY_TRANSFER)?;
                 let end = if tx == CANCELLATION {
                     Append::CanceledOnChain { transfer: ONLY_TRANSFER }
                 } else {
                     Append::Confirm { transfer: ONLY_TRANSFER }
                 };
-                has(moment.mined, tx).then(|| self.append(moment, end)).flatten()
+                has(model_state.mined, tx).then(|| self.append(model_state, end)).flatten()
             }
         }
     }
 
-    fn authorize(&self, moment: &Moment, tx: TxId, signers: Set) -> Option<Moment> {
+    fn authorize(&self, model_state: &ModelState, tx: TxId, signers: Set) -> Option<ModelState> {
         let append = Append::Authorize { transfer: ONLY_TRANSFER, tx, utxos: 0b01, signers };
-        let next = self.append(moment, append)?;
-        Some(Moment { tries: 0, ..next })
+        let next = self.append(model_state, append)?;
+        Some(ModelState { tries: 0, ..next })
     }
 
     /// Sends requests to the attempt's signers. Either all sign, or the server decides how to
     /// continue.
-    fn sign(&self, moment: &Moment, round: Round) -> Option<Moment> {
-        let log = self.logs.get(moment.log);
+    fn sign(&self, model_state: &ModelState, round: Round) -> Option<ModelState> {
+        let log = self.logs.get(model_state.log);
         let signers = attempt_signers(&log)?;
-        let mut next = moment.clone();
-        let mut troubles = Vec::new();
+        let mut next = model_state.clone();
+        let mut faults = Vec::new();
         for (signer, loss) in members(signers).zip(round.losses) {
-            let reached = has(moment.up, signer) && loss != Loss::Request;
+            let reached = has(model_state.up, signer) && loss != Loss::Request;
             let away = SignerFailure::Unavailable(reasons::connection_broken());
             let response = if reached {
                 self.request_signature(&mut next, &log, signer)
@@ -257,34 +259,36 @@ impl Honest {
             };
             match response {
                 Ok(()) if loss == Loss::None => {}
-                Ok(()) => troubles.push((signer, away)),
-                Err(_) if loss == Loss::Response => troubles.push((signer, away)),
-                Err(trouble) => troubles.push((signer, trouble)),
+                Ok(()) => faults.push((signer, away)),
+                Err(_) if loss == Loss::Response => faults.push((signer, away)),
+                Err(trouble) => faults.push((signer, trouble)),
             }
         }
-        if troubles.is_empty() {
+        if faults.is_empty() {
             return self.append(&next, Append::Signed { transfer: ONLY_TRANSFER });
         }
-        self.setback(next, signers, &troubles, round.crash)
+        self.setback(next, signers, &faults, round.crash)
     }
 
     /// What a signer with the whole log does with a request to sign.
     fn request_signature(
         &self,
-        moment: &mut Moment,
+        model_state: &mut ModelState,
         log: &Log,
         signer: u8,
     ) -> Result<(), SignerFailure> {
-        let participant = &mut moment.participants[usize::from(signer)];
-        let ground = log
-            .grounds
+        let participant = &mut model_state.participants[usize::from(signer)];
+        let window = log
+            .windows
             .iter()
-            .find(|ground| ground.transfer == ONLY_TRANSFER && ground.until.is_none());
+            .find(|window| window.transfer == ONLY_TRANSFER && window.until.is_none());
         let refused =
-            |refusal| signer_failure(cast::signer(signer), SignerResponse::Refused(refusal));
-        let allows = |ground: &&Ground| ground.allows(moment.tick, participant.is_in_time(ground));
-        let Some(ground) = ground.filter(allows) else {
-            let refusal = log.refusal(ONLY_TRANSFER, time(moment.tick));
+            |refusal| signer_failure(fixture::signer(signer), SignerResponse::Refused(refusal));
+        let allows = |window: &&SigningWindow| {
+            window.allows(model_state.tick, participant.is_in_time(window))
+        };
+        let Some(window) = window.filter(allows) else {
+            let refusal = log.refusal(ONLY_TRANSFER, time(model_state.tick));
             return Err(refused(refusal.unwrap_or_else(|| {
                 Refusal::new(
                     ErrorCode::SignerExpired,
@@ -292,12 +296,13 @@ impl Honest {
                 )
             })));
         };
-        if !participant.signs(signer, ground, moment.tick, self.flaw) {
+        if !participant.signs(signer, window, model_state.tick, self.flaw) {
             let reason = reasons::signer_has_abstained();
             return Err(refused(Refusal::new(ErrorCode::SignerAttemptConflict, reason)));
         }
-        moment.unfounded |= !ground.stands(moment.tick, participant.is_in_time(ground));
-        participant.record_signing(log, ground);
+        model_state.signed_without_quorum |=
+            !window.has_quorum(model_state.tick, participant.is_in_time(window));
+        participant.record_signing(log, window);
         // The signer has read the whole log whenever it acts, so its position doesn't matter.
         participant.read = 0;
         Ok(())
@@ -307,22 +312,22 @@ impl Honest {
     /// `transfer/signing_failed.rs`.
     fn setback(
         &self,
-        mut moment: Moment,
+        mut model_state: ModelState,
         current: Set,
-        troubles: &[(u8, SignerFailure)],
+        faults: &[(u8, SignerFailure)],
         crash: bool,
-    ) -> Option<Moment> {
-        let tries = (moment.tries + 1).min(MAX_TRIES);
+    ) -> Option<ModelState> {
+        let tries = (model_state.tries + 1).min(MAX_TRIES);
         let mut suspects = 0;
         let mut has_refused = false;
-        for (signer, trouble) in troubles {
+        for (signer, trouble) in faults {
             match trouble {
                 SignerFailure::Retry(_) if tries < MAX_TRIES => {}
                 SignerFailure::Retry(_) => suspects |= current,
                 SignerFailure::Unavailable(_) => suspects |= bit(*signer),
                 SignerFailure::Refused(_) => {
                     let refused = Append::Refused { transfer: ONLY_TRANSFER, signer: *signer };
-                    moment = self.append(&moment, refused).unwrap_or(moment);
+                    model_state = self.append(&model_state, refused).unwrap_or(model_state);
                     has_refused = true;
                 }
                 SignerFailure::Suspected(reason) | SignerFailure::Cheated { reason, .. } => {
@@ -331,15 +336,15 @@ impl Honest {
             }
         }
         if crash {
-            return Some(moment.crash());
+            return Some(model_state.crash());
         }
-        moment.tries = tries;
+        model_state.tries = tries;
         if suspects == 0 && !has_refused {
-            return Some(moment);
+            return Some(model_state);
         }
-        let log = self.logs.get(moment.log);
+        let log = self.logs.get(model_state.log);
         let (_, tx) = attempt(log.state(), ONLY_TRANSFER)?;
-        let life = log.reading.life(ONLY_TRANSFER);
+        let history = log.reading.history(ONLY_TRANSFER);
         let current = list(current);
         let mut selection = SignerSelection::default();
         selection.failed(&current, &ids(suspects));
@@ -347,35 +352,37 @@ impl Honest {
             participants: &list(0b111),
             threshold: 2,
             current: &current,
-            refused: &ids(life.refused),
-            unable_signers: &members(0b111 & !moment.up)
-                .map(|number| (cast::signer(number), reasons::connection_broken()))
+            refused: &ids(history.refused),
+            unable_signers: &members(0b111 & !model_state.up)
+                .map(|number| (fixture::signer(number), reasons::connection_broken()))
                 .collect(),
-            next: selection.choose(&list(moment.up & !life.refused), 2).as_deref(),
+            next: selection.choose(&list(model_state.up & !history.refused), 2).as_deref(),
             failures: u32::from(tries),
-            has_expired: !life.returns && log.reading.is_over(ONLY_TRANSFER, moment.tick),
+            has_expired: !history.returns && log.reading.is_over(ONLY_TRANSFER, model_state.tick),
         });
         match next {
-            NextAttempt::Repeat | NextAttempt::Wait(_) | NextAttempt::Blocked(_) => Some(moment),
+            NextAttempt::Repeat | NextAttempt::Wait(_) | NextAttempt::Blocked(_) => {
+                Some(model_state)
+            }
             NextAttempt::Authorize(_) if self.flaw == Some(Flaw::AsksNoOtherSigners) => {
-                Some(moment)
+                Some(model_state)
             }
             NextAttempt::Authorize(signers) => {
-                self.authorize(&moment, tx, set(&signers)).or(Some(moment))
+                self.authorize(&model_state, tx, set(&signers)).or(Some(model_state))
             }
-            NextAttempt::Fail(_) if life.returns => Some(moment),
-            NextAttempt::Fail(_) => Some(self.give_up(moment)),
+            NextAttempt::Fail(_) if history.returns => Some(model_state),
+            NextAttempt::Fail(_) => Some(self.give_up(model_state)),
         }
     }
 
     /// Fails the transfer if all named signers abstain, like `transfer/give_up.rs`. Otherwise it is
     /// canceled at once, because a stopped signer may never come back.
-    fn give_up(&self, mut moment: Moment) -> Moment {
-        let log = self.logs.get(moment.log);
+    fn give_up(&self, mut model_state: ModelState) -> ModelState {
+        let log = self.logs.get(model_state.log);
         let named = named(log.state(), ONLY_TRANSFER);
         let mut abstained = 0;
-        for signer in members(named & moment.up) {
-            let participant = &mut moment.participants[usize::from(signer)];
+        for signer in members(named & model_state.up) {
+            let participant = &mut model_state.participants[usize::from(signer)];
             if participant.abstains(&log, ONLY_TRANSFER, self.flaw) {
                 abstained |= bit(signer);
             }
@@ -383,24 +390,24 @@ impl Honest {
         }
         let next = match self.flaw {
             Some(Flaw::NeverGivesUp) => None,
-            Some(Flaw::FailsWithoutAbstentions) => {
-                self.append(&moment, Append::FailUnheard { transfer: ONLY_TRANSFER, release: true })
-            }
+            Some(Flaw::FailsWithoutAbstentions) => self.append(
+                &model_state,
+                Append::FailWithoutAbstentions { transfer: ONLY_TRANSFER, release: true },
+            ),
             _ if abstained == named => {
-                self.append(&moment, Append::Fail { transfer: ONLY_TRANSFER, abstained })
+                self.append(&model_state, Append::Fail { transfer: ONLY_TRANSFER, abstained })
             }
-            _ => {
-                choose(moment.up).and_then(|signers| self.authorize(&moment, CANCELLATION, signers))
-            }
+            _ => choose(model_state.up)
+                .and_then(|signers| self.authorize(&model_state, CANCELLATION, signers)),
         };
-        next.unwrap_or(moment)
+        next.unwrap_or(model_state)
     }
 
     /// Returns whether the transfer terminates from here if nothing else goes wrong and no stopped
     /// signer comes back. Users lift freezes, time locks end, and the chain includes what a node
     /// has. Otherwise time doesn't advance.
-    pub(crate) fn comes_to_an_end(&self, moment: &Moment) -> bool {
-        let mut now = moment.clone();
+    pub(crate) fn terminates(&self, model_state: &ModelState) -> bool {
+        let mut now = model_state.clone();
         for _ in 0..40 {
             if self.end(&now).is_some() {
                 return true;
@@ -408,7 +415,7 @@ impl Honest {
             let mut next = if self.is_frozen(&now) {
                 self.lift(&now).unwrap_or_else(|| now.clone())
             } else if self.is_locked(&now) {
-                Moment { tick: now.tick + 1, ..now.clone() }
+                ModelState { tick: now.tick + 1, ..now.clone() }
             } else {
                 self.saga(&now, QUIET).unwrap_or_else(|| now.clone())
             };
@@ -423,26 +430,29 @@ impl Honest {
         false
     }
 
-    fn is_locked(&self, moment: &Moment) -> bool {
-        let log = self.logs.get(moment.log);
-        let Some(transfer) = log.state().transfers.get(&cast::transfer(ONLY_TRANSFER)) else {
+    fn is_locked(&self, model_state: &ModelState) -> bool {
+        let log = self.logs.get(model_state.log);
+        let Some(transfer) = log.state().transfers.get(&fixture::transfer(ONLY_TRANSFER)) else {
             return false;
         };
         let released_at =
             transfer.request().and_then(strongroom_domain::transfer::TransferRequest::released_at);
-        released_at.is_some_and(|released_at| time(moment.tick) < released_at)
+        released_at.is_some_and(|released_at| time(model_state.tick) < released_at)
     }
 
     /// Whether a transfer that is confirmed in the log is in the chain, without a conflicting
     /// transaction.
-    pub(crate) fn is_true(&self, moment: &Moment) -> bool {
-        match self.end(moment) {
-            Some(TransferEnd::Confirmed) => has(moment.mined, 0),
-            Some(TransferEnd::CanceledOnChain) => has(moment.mined, CANCELLATION),
-            Some(TransferEnd::Failed | TransferEnd::CalledOff) => {
-                let given =
-                    moment.participants.iter().filter(|participant| participant.holds(0)).count();
-                moment.pool == 0 && moment.mined == 0 && given < 2
+    pub(crate) fn is_true(&self, model_state: &ModelState) -> bool {
+        match self.end(model_state) {
+            Some(TransferEnd::Confirmed) => has(model_state.mined, 0),
+            Some(TransferEnd::CanceledOnChain) => has(model_state.mined, CANCELLATION),
+            Some(TransferEnd::Failed | TransferEnd::Aborted) => {
+                let given = model_state
+                    .participants
+                    .iter()
+                    .filter(|participant| participant.holds(0))
+                    .count();
+                model_state.pool == 0 && model_state.mined == 0 && given < 2
             }
             None => true,
         }
@@ -450,7 +460,7 @@ impl Honest {
 }
 
 fn attempt_signers(log: &Log) -> Option<Set> {
-    let transfer = log.state().transfers.get(&cast::transfer(ONLY_TRANSFER))?;
+    let transfer = log.state().transfers.get(&fixture::transfer(ONLY_TRANSFER))?;
     let current = &transfer.attempts()?.current;
     assert_eq!(current.key, KEY);
     Some(set(&current.signers))

@@ -2,12 +2,12 @@
 //! Each log is decided, audited and read once, and then identified by a number, which keeps the
 //! model's states small.
 //!
-//! Each log also precomputes when signers sign ([`Ground`]), both according to the product's code
-//! and according to [`Reading`], which reads the log independently of that code. A signature that
-//! only the former allows is a bug.
+//! Each log also precomputes when signers sign ([`SigningWindow`]), both according to the product's
+//! code and according to [`Reading`], which reads the log independently of that code. A signature
+//! that only the former allows is a bug.
 
 use crate::append::{Append, attempt};
-use crate::cast::{self, TICKS, TRANSFERS, tick, time};
+use crate::fixture::{self, TICKS, TRANSFERS, tick, time};
 use crate::flaw::Flaw;
 use crate::reading::Reading;
 use crate::transaction::{self, Pays, Set, TxId, bit, has};
@@ -26,7 +26,7 @@ pub(crate) type LogId = u32;
 /// A range of entries. Whichever of them a signer has read last, it gives the same response to a
 /// request to sign the transfer's current attempt.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Ground {
+pub(crate) struct SigningWindow {
     /// The first entry of the range.
     pub(crate) from: u16,
     /// The last entry of the range. `None` if the log ends within it.
@@ -46,9 +46,9 @@ pub(crate) struct Ground {
     /// Whether the transaction does what was approved with the reserved UTXOs.
     pub(crate) fits: Fits,
     /// The ticks at which the quorum is valid according to [`Reading`].
-    stands: Set,
-    /// Like `stands`, for a signer that recorded the attempt in time.
-    stood: Set,
+    has_quorum: Set,
+    /// Like `has_quorum`, for a signer that recorded the attempt in time.
+    had_quorum: Set,
 }
 
 /// The results of a signer's checks of the transaction.
@@ -58,7 +58,7 @@ pub(crate) struct Fits {
     pub(crate) utxos: bool,
 }
 
-impl Ground {
+impl SigningWindow {
     /// Whether the product's code allows a signer to sign now. `again` means that it has recorded
     /// this transaction.
     pub(crate) fn allows(&self, tick: u8, again: bool) -> bool {
@@ -66,12 +66,12 @@ impl Ground {
     }
 
     /// Whether a signer should be allowed to sign now.
-    pub(crate) fn stands(&self, tick: u8, again: bool) -> bool {
-        has(if again { self.stood } else { self.stands }, tick)
+    pub(crate) fn has_quorum(&self, tick: u8, again: bool) -> bool {
+        has(if again { self.had_quorum } else { self.has_quorum }, tick)
     }
 
     fn same(&self, other: &Self) -> bool {
-        let open = |ground: &Self| Self { from: 0, until: None, ..*ground };
+        let open = |window: &Self| Self { from: 0, until: None, ..*window };
         open(self) == open(other)
     }
 }
@@ -99,7 +99,7 @@ pub(crate) struct Log {
     pub(crate) reading: Reading,
     pub(crate) length: u16,
     /// The ranges in which signers may sign, in the order of the entries.
-    pub(crate) grounds: Vec<Ground>,
+    pub(crate) windows: Vec<SigningWindow>,
     /// By transfer: the entry with its request, after which signers can abstain. 0 before the
     /// request.
     pub(crate) requested_at: [u16; TRANSFERS as usize],
@@ -122,7 +122,7 @@ impl Log {
         let (number, _) = attempt(self.state(), transfer)?;
         match &self.fold {
             Fold::Verified(verified) => {
-                verified.authorized(cast::transfer(transfer), number, now).err()
+                verified.authorized(fixture::transfer(transfer), number, now).err()
             }
             Fold::Believed(_) => None,
         }
@@ -150,7 +150,7 @@ impl Log {
         self.reading.note(recorded);
         for transfer in 0..TRANSFERS {
             if self.requested_at[usize::from(transfer)] == 0
-                && self.reading.life(transfer).requested
+                && self.reading.history(transfer).requested
             {
                 self.requested_at[usize::from(transfer)] = self.length;
             }
@@ -161,27 +161,27 @@ impl Log {
     /// Determines how signers that have read the log up to here respond to signing requests for a
     /// transfer.
     fn judge(&mut self, transfer: u8, flaw: Option<Flaw>) {
-        let now = self.ground(transfer, flaw);
+        let now = self.window(transfer, flaw);
         let until = self.length - 1;
         let open = self
-            .grounds
+            .windows
             .iter_mut()
-            .find(|ground| ground.transfer == transfer && ground.until.is_none());
+            .find(|window| window.transfer == transfer && window.until.is_none());
         match (open, now) {
             (Some(open), Some(now)) if open.same(&now) => return,
             (Some(open), _) => open.until = Some(until),
             (None, _) => {}
         }
-        self.grounds.extend(now);
+        self.windows.extend(now);
     }
 
-    fn ground(&self, transfer: u8, flaw: Option<Flaw>) -> Option<Ground> {
-        let id = cast::transfer(transfer);
+    fn window(&self, transfer: u8, flaw: Option<Flaw>) -> Option<SigningWindow> {
+        let id = fixture::transfer(transfer);
         let state = self.state();
         let Transfer::Signing(attempts) = state.transfers.get(&id)? else { return None };
         let current = &attempts.current;
         let (number, tx) = attempt(state, transfer)?;
-        let believes = flaw == Some(Flaw::BelievesTheLog);
+        let believes = flaw == Some(Flaw::SkipsAudit);
         let asks = |tick: u8, again: bool| match &self.fold {
             Fold::Verified(verified) if !believes => {
                 let verified = self.blind.as_ref().unwrap_or(verified);
@@ -196,35 +196,36 @@ impl Log {
         });
         let again = ticks(|tick| asks(tick, true));
         let cancels = transaction::get(tx).is_cancellation();
-        let stands = |again| ticks(|tick| self.reading.stands(transfer, cancels, tick, again));
+        let has_quorum =
+            |again| ticks(|tick| self.reading.has_quorum(transfer, cancels, tick, again));
         let alike = attempts.complete.values().filter_map(|signed| {
             let tx = transaction::parse(&signed.authorized.unsigned)?;
             (transaction::get(tx).is_cancellation() == cancels).then(|| bit(tx))
         });
-        (allowed != 0 || again != 0).then(|| Ground {
+        (allowed != 0 || again != 0).then(|| SigningWindow {
             from: self.length,
             until: None,
             transfer,
             tx,
-            signers: (0..cast::SIGNERS)
-                .filter(|number| current.signers.contains(&cast::signer(*number)))
+            signers: (0..fixture::SIGNERS)
+                .filter(|number| current.signers.contains(&fixture::signer(*number)))
                 .fold(0, |set, number| set | bit(number)),
             allowed,
             again,
             alike: alike.fold(0, |set, tx| set | tx),
             fits: self.fits(id, current),
-            stands: stands(false),
-            stood: stands(true),
+            has_quorum: has_quorum(false),
+            had_quorum: has_quorum(true),
         })
     }
 
     /// The checks of `signer/src/check.rs`, for transactions without bytes.
     fn fits(&self, id: TransferId, attempt: &AttemptAuthorized) -> Fits {
-        let wallet = self.state().wallets[&cast::WALLET].active().unwrap();
+        let wallet = self.state().wallets[&fixture::WALLET].active().unwrap();
         let Funds::Utxos(utxos) = &wallet.funds else { panic!("a wallet with coins") };
         let tx = transaction::get(transaction::parse(&attempt.unsigned).unwrap());
         let mine = utxos.reserved.get(&id);
-        let spends = transaction::members(tx.utxos).map(cast::outpoint);
+        let spends = transaction::members(tx.utxos).map(fixture::outpoint);
         let spends: Vec<_> = spends.collect();
         let utxos = mine.is_some_and(|mine| mine.keys().eq(spends.iter()));
         let Fold::Verified(verified) = &self.fold else {
@@ -296,11 +297,11 @@ impl Logs {
             blind: (flaw == Some(Flaw::IgnoresFreezes)).then(Box::default),
             reading: Reading::default(),
             length: 0,
-            grounds: Vec::new(),
+            windows: Vec::new(),
             requested_at: Default::default(),
             wrong: None,
         };
-        for next in cast::prelude(locked) {
+        for next in fixture::prelude(locked) {
             let command = next(log.state());
             let events = decide(log.state(), command.clone(), time(0)).unwrap();
             let entry = next_entry(log.state().head, command, events, time(0));
@@ -344,11 +345,10 @@ impl Logs {
         }
         let unaudited = self.flaw.is_some_and(Flaw::is_unaudited);
         let fold = match (&log.fold, append) {
-            (Fold::Verified(verified), Append::SayApproved { .. } | Append::FailUnheard { .. })
-                if unaudited =>
-            {
-                Fold::Believed(Box::new(verified.state().clone()))
-            }
+            (
+                Fold::Verified(verified),
+                Append::ForgeQuorum { .. } | Append::FailWithoutAbstentions { .. },
+            ) if unaudited => Fold::Believed(Box::new(verified.state().clone())),
             (fold, _) => fold.clone(),
         };
         let mut next = Log {
@@ -356,7 +356,7 @@ impl Logs {
             blind: log.blind.clone(),
             reading: log.reading,
             length: log.length,
-            grounds: log.grounds.clone(),
+            windows: log.windows.clone(),
             requested_at: log.requested_at,
             wrong: None,
         };

@@ -10,7 +10,7 @@
 )]
 
 mod append;
-mod cast;
+mod fixture;
 mod flaw;
 mod honest;
 mod hostile;
@@ -32,31 +32,31 @@ use std::hash::Hash;
 use strongroom_testkit::repetitions::part_or_all;
 
 /// One transfer. Users also reject and cancel, and the server tries other UTXOs and destinations.
-const TRICKED: Bounds = Bounds {
+const TAMPERED: Bounds = Bounds {
     transfers: 1,
-    quarrels: true,
-    tricks: true,
+    dissents: true,
+    tampers: true,
     freezes: false,
     locked: false,
     cancels_on_chain: false,
-    lies: false,
+    signer_colludes: false,
     attempts: 2,
     last_tick: 2,
 };
 /// One transfer, whose wallet an officer can freeze at any time.
-const FROZEN: Bounds = Bounds { quarrels: false, tricks: false, freezes: true, ..TRICKED };
+const FROZEN: Bounds = Bounds { dissents: false, tampers: false, freezes: true, ..TAMPERED };
 /// One transfer, which can be canceled on chain at any time.
 const CANCELED_ON_CHAIN: Bounds =
-    Bounds { quarrels: false, tricks: false, cancels_on_chain: true, last_tick: 1, ..TRICKED };
+    Bounds { dissents: false, tampers: false, cancels_on_chain: true, last_tick: 1, ..TAMPERED };
 /// One transfer with a time lock.
-const LOCKED: Bounds = Bounds { quarrels: false, tricks: false, locked: true, ..TRICKED };
-/// Like [`TRICKED`], without time and without users who reject. Enough for most flaws.
-const BRIEF: Bounds = Bounds { quarrels: false, last_tick: 0, ..TRICKED };
+const LOCKED: Bounds = Bounds { dissents: false, tampers: false, locked: true, ..TAMPERED };
+/// Like [`TAMPERED`], without time and without users who reject. Enough for most flaws.
+const UNTIMED: Bounds = Bounds { dissents: false, last_tick: 0, ..TAMPERED };
 /// One transfer, and a signer that colludes with the server.
-const LIED: Bounds = Bounds { lies: true, ..BRIEF };
+const COLLUDING: Bounds = Bounds { signer_colludes: true, ..UNTIMED };
 /// Two transfers from one wallet, one of which never gets a quorum.
 const TWO: Bounds =
-    Bounds { transfers: 2, quarrels: false, tricks: false, attempts: 1, last_tick: 0, ..TRICKED };
+    Bounds { transfers: 2, dissents: false, tampers: false, attempts: 1, last_tick: 0, ..TAMPERED };
 
 /// Explores all states, and prints their number.
 #[track_caller]
@@ -103,7 +103,7 @@ where
 #[test]
 #[ignore = "exhaustive"]
 fn one_transfer_under_a_hostile_server() {
-    let bounds = Bounds { last_tick: part_or_all(1, TRICKED.last_tick), ..TRICKED };
+    let bounds = Bounds { last_tick: part_or_all(1, TAMPERED.last_tick), ..TAMPERED };
     holds(Hostile::new(bounds, None), Hostile::logs);
 }
 
@@ -130,7 +130,7 @@ fn a_canceled_transfer_under_a_hostile_server() {
 #[test]
 #[ignore = "exhaustive"]
 fn a_lying_signer_under_a_hostile_server() {
-    holds(Hostile::new(LIED, None), Hostile::logs);
+    holds(Hostile::new(COLLUDING, None), Hostile::logs);
 }
 
 #[test]

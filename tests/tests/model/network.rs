@@ -3,8 +3,8 @@
 //! violates one of the properties below.
 
 use crate::append::Append;
-use crate::cast::{self, SIGNERS};
-use crate::honest::{Honest, Loss, Moment, ONLY_TRANSFER, QUIET, Round, Stage};
+use crate::fixture::{self, SIGNERS};
+use crate::honest::{Honest, Loss, ModelState, ONLY_TRANSFER, QUIET, Round, Stage};
 use crate::transaction::{CANCELLATION, TxId, bit};
 use stateright::{Model, Property};
 
@@ -47,13 +47,13 @@ fn rounds() -> impl Iterator<Item = Round> {
 }
 
 impl Honest {
-    fn users(&self, moment: &Moment) -> Vec<Append> {
-        let log = self.logs.get(moment.log);
-        let life = log.reading.life(ONLY_TRANSFER);
-        if !life.requested {
+    fn users(&self, model_state: &ModelState) -> Vec<Append> {
+        let log = self.logs.get(model_state.log);
+        let history = log.reading.history(ONLY_TRANSFER);
+        if !history.requested {
             return vec![Append::Request { transfer: ONLY_TRANSFER }];
         }
-        let proposal = log.state().proposals.get(&cast::proposal(ONLY_TRANSFER));
+        let proposal = log.state().proposals.get(&fixture::proposal(ONLY_TRANSFER));
         let Some(votes) = proposal.and_then(|proposal| proposal.votes()) else {
             return Vec::new();
         };
@@ -70,31 +70,31 @@ impl Honest {
         vec![vote(true), vote(false), Append::Cancel { transfer: ONLY_TRANSFER }]
     }
 
-    fn is_approved(&self, moment: &Moment) -> bool {
-        !matches!(self.stage(moment), Stage::NotApproved | Stage::Closed)
+    fn is_approved(&self, model_state: &ModelState) -> bool {
+        !matches!(self.stage(model_state), Stage::NotApproved | Stage::Closed)
     }
 }
 
 impl Model for Honest {
-    type State = Moment;
+    type State = ModelState;
     type Action = Step;
 
-    fn init_states(&self) -> Vec<Moment> {
-        vec![Moment::first()]
+    fn init_states(&self) -> Vec<ModelState> {
+        vec![ModelState::first()]
     }
 
-    fn actions(&self, moment: &Moment, steps: &mut Vec<Step>) {
-        if self.logs.get(moment.log).wrong.is_some() || moment.unfounded {
+    fn actions(&self, model_state: &ModelState, steps: &mut Vec<Step>) {
+        if self.logs.get(model_state.log).wrong.is_some() || model_state.signed_without_quorum {
             return;
         }
-        steps.extend(self.users(moment).into_iter().map(Step::Users));
+        steps.extend(self.users(model_state).into_iter().map(Step::Users));
         steps.push(Step::Expire);
-        if self.is_frozen(moment) {
+        if self.is_frozen(model_state) {
             steps.push(Step::Lift);
-        } else if self.freezes && self.is_approved(moment) {
+        } else if self.freezes && self.is_approved(model_state) {
             steps.push(Step::Users(Append::Freeze));
         }
-        match self.stage(moment) {
+        match self.stage(model_state) {
             Stage::Signing => steps.extend(rounds().map(Step::Saga)),
             Stage::NotApproved
             | Stage::Approved
@@ -106,54 +106,58 @@ impl Model for Honest {
         }
         steps.push(Step::ServerCrash);
         steps.extend((0..SIGNERS).map(|signer| Step::Toggle { signer }));
-        let ready = [0, CANCELLATION].into_iter().filter(|tx| moment.can_mine(*tx));
+        let ready = [0, CANCELLATION].into_iter().filter(|tx| model_state.can_mine(*tx));
         steps.extend(ready.map(|tx| Step::Mine { tx }));
         // Freezes are explored only while the approval is valid.
-        if moment.tick < self.last_tick {
+        if model_state.tick < self.last_tick {
             steps.push(Step::Tick);
         }
     }
 
-    fn next_state(&self, moment: &Moment, step: Step) -> Option<Moment> {
+    fn next_state(&self, model_state: &ModelState, step: Step) -> Option<ModelState> {
         let next = match step {
-            Step::Users(append) => self.append(moment, append)?,
-            Step::Lift => self.lift(moment)?,
+            Step::Users(append) => self.append(model_state, append)?,
+            Step::Lift => self.lift(model_state)?,
             Step::Expire => {
                 // `expiry.rs` only expires transfers that no signer was asked about.
-                let early = matches!(self.stage(moment), Stage::NotApproved | Stage::Approved);
-                let expired =
-                    early.then(|| self.append(moment, Append::Expire { transfer: ONLY_TRANSFER }));
+                let early = matches!(self.stage(model_state), Stage::NotApproved | Stage::Approved);
+                let expired = early
+                    .then(|| self.append(model_state, Append::Expire { transfer: ONLY_TRANSFER }));
                 expired.flatten()?
             }
-            Step::Saga(round) => self.saga(moment, round)?,
-            Step::ServerCrash => moment.crash(),
-            Step::Toggle { signer } => moment.toggle(signer, self.flaw),
-            Step::Mine { tx } => Moment { mined: moment.mined | bit(tx), ..moment.clone() },
-            Step::Tick => Moment { tick: moment.tick + 1, ..moment.clone() },
+            Step::Saga(round) => self.saga(model_state, round)?,
+            Step::ServerCrash => model_state.crash(),
+            Step::Toggle { signer } => model_state.toggle(signer, self.flaw),
+            Step::Mine { tx } => {
+                ModelState { mined: model_state.mined | bit(tx), ..model_state.clone() }
+            }
+            Step::Tick => ModelState { tick: model_state.tick + 1, ..model_state.clone() },
         };
-        (next != *moment).then_some(next)
+        (next != *model_state).then_some(next)
     }
 
-    fn within_boundary(&self, moment: &Moment) -> bool {
+    fn within_boundary(&self, model_state: &ModelState) -> bool {
         let max = if self.freezes { 1 } else { ATTEMPTS };
-        self.logs.get(moment.log).reading.life(ONLY_TRANSFER).attempts <= max
+        self.logs.get(model_state.log).reading.history(ONLY_TRANSFER).attempts <= max
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
-            Property::always(ENDS, |model, moment: &Moment| {
-                moment.up.count_ones() < 2
-                    || !model.is_approved(moment)
-                    || model.comes_to_an_end(moment)
+            Property::always(ENDS, |model, model_state: &ModelState| {
+                model_state.up.count_ones() < 2
+                    || !model.is_approved(model_state)
+                    || model.terminates(model_state)
             }),
-            Property::always(ENDS_AT_LAST, |model, moment: &Moment| {
-                let all_up = Moment { up: 0b111, ..moment.clone() };
-                !model.is_approved(moment) || model.comes_to_an_end(&all_up)
+            Property::always(ENDS_AT_LAST, |model, model_state: &ModelState| {
+                let all_up = ModelState { up: 0b111, ..model_state.clone() };
+                !model.is_approved(model_state) || model.terminates(&all_up)
             }),
             Property::always(TRUE, Self::is_true),
-            Property::always(QUORUM, |_, moment: &Moment| !moment.unfounded),
-            Property::always(SOUND, |model, moment: &Moment| {
-                model.logs.get(moment.log).wrong.is_none()
+            Property::always(QUORUM, |_, model_state: &ModelState| {
+                !model_state.signed_without_quorum
+            }),
+            Property::always(SOUND, |model, model_state: &ModelState| {
+                model.logs.get(model_state.log).wrong.is_none()
             }),
         ]
     }

@@ -2,7 +2,7 @@
 //! properties are checked against the result, so that a bug in the product's code can't mask
 //! itself.
 
-use crate::cast::{self, AMOUNT, MAX_FEE, TRANSFERS};
+use crate::fixture::{self, AMOUNT, MAX_FEE, TRANSFERS};
 use crate::transaction::{Set, bit, members};
 use serde_json::Value;
 use strongroom_domain::{RecordedEntry, RecordedEvent, State, Stream, Timestamp};
@@ -11,7 +11,7 @@ use strongroom_domain::{RecordedEntry, RecordedEvent, State, Stream, Timestamp};
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum TransferEnd {
     /// Before any signer was asked, or in a way that forbids signing. The funds are free again.
-    CalledOff,
+    Aborted,
     /// After signers were asked.
     Failed,
     /// Paid on the chain.
@@ -22,7 +22,7 @@ pub(crate) enum TransferEnd {
 
 /// How often a hold or UTXOs were set aside for a transfer, released and used.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-struct Aside {
+struct Reservation {
     placed: u8,
     freed: u8,
     spent: u8,
@@ -30,7 +30,7 @@ struct Aside {
 
 /// A proposal and its approvals.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-struct Question {
+struct ProposalHistory {
     approvals: Set,
     /// The tick at which the quorum was reached.
     reached: Option<u8>,
@@ -43,7 +43,7 @@ struct Question {
 /// What the log says about a transfer.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
-pub(crate) struct Life {
+pub(crate) struct TransferHistory {
     pub(crate) requested: bool,
     pub(crate) end: Option<TransferEnd>,
     /// The position of the entry that ended it.
@@ -56,23 +56,23 @@ pub(crate) struct Life {
     canceled_on_chain: bool,
     /// Signers that refused the last attempt.
     pub(crate) refused: Set,
-    hold: Aside,
-    utxos: Aside,
+    hold: Reservation,
+    utxos: Reservation,
 }
 
 /// What the log says about all transfers.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub(crate) struct Reading {
-    lives: [Life; TRANSFERS as usize],
-    payments: [Question; TRANSFERS as usize],
+    histories: [TransferHistory; TRANSFERS as usize],
+    payments: [ProposalHistory; TRANSFERS as usize],
     /// The proposal to cancel the first transfer on chain.
-    cancellation_proposal: Question,
+    cancellation_proposal: ProposalHistory,
     pub(crate) frozen: bool,
     /// What the client was credited, minus what was paid.
     owed: u128,
 }
 
-impl Aside {
+impl Reservation {
     /// Checks that funds are set aside at most once, or exactly once if `always`, and that the
     /// reservation ends when the transfer does, not while it is `live`.
     const fn is_sound(self, live: bool, always: bool) -> bool {
@@ -83,12 +83,12 @@ impl Aside {
 }
 
 impl Reading {
-    pub(crate) fn life(&self, transfer: u8) -> &Life {
-        &self.lives[usize::from(transfer)]
+    pub(crate) fn history(&self, transfer: u8) -> &TransferHistory {
+        &self.histories[usize::from(transfer)]
     }
 
-    pub(crate) fn lives(&self) -> &[Life] {
-        &self.lives
+    pub(crate) fn histories(&self) -> &[TransferHistory] {
+        &self.histories
     }
 
     /// Reads one entry.
@@ -116,11 +116,11 @@ impl Reading {
             _ => {}
         }
         if let Stream::Proposal(id) = logged.stream {
-            if id == cast::proposal(cast::CANCEL_ON_CHAIN) {
+            if id == fixture::proposal(fixture::CANCEL_ON_CHAIN) {
                 self.cancellation_proposal.note(kind, &fields, logged.time);
             }
             for (number, payment) in (0..).zip(&mut self.payments) {
-                if id == cast::proposal(number) {
+                if id == fixture::proposal(number) {
                     payment.note(kind, &fields, logged.time);
                 }
             }
@@ -128,23 +128,24 @@ impl Reading {
         let position = u16::try_from(logged.head.position.get()).unwrap();
         for transfer in 0..TRANSFERS {
             if concerns(logged.stream, &fields, transfer) {
-                self.lives[usize::from(transfer)].note(kind, &fields, position);
+                self.histories[usize::from(transfer)].note(kind, &fields, position);
             }
         }
     }
 
     /// Whether a payment or its cancellation has a valid quorum at `tick`, and wasn't stopped.
     /// `again` means that a signer recorded it in time.
-    pub(crate) fn stands(&self, transfer: u8, cancels: bool, tick: u8, again: bool) -> bool {
-        let life = self.life(transfer);
-        let open = life.end.is_none() && !self.frozen;
+    pub(crate) fn has_quorum(&self, transfer: u8, cancels: bool, tick: u8, again: bool) -> bool {
+        let history = self.history(transfer);
+        let open = history.end.is_none() && !self.frozen;
         // Once its cancellation is approved, the payment must not be signed.
         open && if cancels {
             // A cancellation has no payee, so it needs an approval only if the payment is signed.
-            !life.paid || self.cancellation_proposal.stands(cast::CANCEL_ON_CHAIN, tick, again)
+            !history.paid
+                || self.cancellation_proposal.has_quorum(fixture::CANCEL_ON_CHAIN, tick, again)
         } else {
-            !life.canceled_on_chain
-                && self.payments[usize::from(transfer)].stands(transfer, tick, again)
+            !history.canceled_on_chain
+                && self.payments[usize::from(transfer)].has_quorum(transfer, tick, again)
         }
     }
 
@@ -157,27 +158,27 @@ impl Reading {
     /// Checks that everything reserved belongs to one transfer, and that the product's state
     /// agrees. Returns what is wrong.
     pub(crate) fn check(&self, state: &State) -> Result<(), &'static str> {
-        let owed = state.accounts[&cast::ACCOUNT].active().unwrap();
-        let wallet = state.wallets[&cast::WALLET].active().unwrap();
+        let owed = state.accounts[&fixture::ACCOUNT].active().unwrap();
+        let wallet = state.wallets[&fixture::WALLET].active().unwrap();
         let aside = &wallet.funds.utxos().unwrap().reserved;
         let mut sum = 0;
         for transfer in 0..TRANSFERS {
-            let life = self.life(transfer);
-            let id = cast::transfer(transfer);
-            let lives = life.requested && life.end.is_none();
-            if !life.hold.is_sound(lives, lives) {
+            let history = self.history(transfer);
+            let id = fixture::transfer(transfer);
+            let is_open = history.requested && history.end.is_none();
+            if !history.hold.is_sound(is_open, is_open) {
                 return Err("a hold is placed once and ended once");
             }
-            if !life.utxos.is_sound(lives, false) {
+            if !history.utxos.is_sound(is_open, false) {
                 return Err("coins are set aside once, and released or spent once");
             }
-            if lives != owed.holds.contains_key(&id) {
+            if is_open != owed.holds.contains_key(&id) {
                 return Err("exactly what lives has a hold");
             }
-            if aside.contains_key(&id) != (life.utxos.placed > 0 && lives) {
+            if aside.contains_key(&id) != (history.utxos.placed > 0 && is_open) {
                 return Err("exactly what lives has coins set aside");
             }
-            if lives {
+            if is_open {
                 sum += AMOUNT + MAX_FEE;
             }
         }
@@ -191,11 +192,12 @@ impl Reading {
     }
 }
 
-impl Question {
+impl ProposalHistory {
     /// Returns whether enough willing approvers, excluding the initiator, have approved.
-    fn stands(self, question: u8, tick: u8, again: bool) -> bool {
+    fn has_quorum(self, proposal_number: u8, tick: u8, again: bool) -> bool {
         let genuine = members(self.approvals).filter(|user| {
-            cast::is_willing(question, *user) && cast::approver(*user) != cast::initiator(question)
+            fixture::is_willing(proposal_number, *user)
+                && fixture::approver(*user) != fixture::initiator(proposal_number)
         });
         genuine.count() >= 2
             && (again || tick < self.expires + self.delay)
@@ -206,23 +208,23 @@ impl Question {
         match kind {
             "proposal.opened" => {
                 let expires: Timestamp = fields["expires_at"].as_str().unwrap().parse().unwrap();
-                self.expires = cast::tick(expires);
+                self.expires = fixture::tick(expires);
                 let delay = fields["delay_s"].as_u64().unwrap_or_default();
-                self.delay = cast::ticks(delay);
+                self.delay = fixture::ticks(delay);
             }
             "proposal.approved" => {
                 let user = fields["approver"].as_str().unwrap();
-                let number =
-                    (0..cast::APPROVERS).find(|number| cast::approver(*number).to_string() == user);
+                let number = (0..fixture::APPROVERS)
+                    .find(|number| fixture::approver(*number).to_string() == user);
                 self.approvals |= number.map_or(0, bit);
             }
-            "proposal.quorum_reached" => self.reached = Some(cast::tick(time)),
+            "proposal.quorum_reached" => self.reached = Some(fixture::tick(time)),
             _ => {}
         }
     }
 }
 
-impl Life {
+impl TransferHistory {
     fn note(&mut self, kind: &str, fields: &Value, position: u16) {
         match kind {
             "transfer.requested" => self.requested = true,
@@ -236,8 +238,8 @@ impl Life {
             "transfer.attempt_signed" => self.paid |= !self.returns,
             "transfer.attempt_refused" => {
                 let signer = fields["signer"].as_str().unwrap();
-                let number =
-                    (0..cast::SIGNERS).find(|number| cast::signer(*number).to_string() == signer);
+                let number = (0..fixture::SIGNERS)
+                    .find(|number| fixture::signer(*number).to_string() == signer);
                 self.refused |= number.map_or(0, bit);
             }
             "transfer.cancellation_approved" => self.canceled_on_chain = true,
@@ -250,7 +252,7 @@ impl Life {
             _ => {
                 let end = match kind {
                     "transfer.refused" | "transfer.rejected" | "transfer.canceled"
-                    | "transfer.expired" | "transfer.stopped" => TransferEnd::CalledOff,
+                    | "transfer.expired" | "transfer.stopped" => TransferEnd::Aborted,
                     "transfer.failed" => TransferEnd::Failed,
                     "transfer.confirmed" => TransferEnd::Confirmed,
                     "transfer.canceled_on_chain" => TransferEnd::CanceledOnChain,
@@ -264,7 +266,7 @@ impl Life {
 
 /// Whether an event is about a transfer, by its stream or its fields.
 fn concerns(stream: Stream, fields: &Value, transfer: u8) -> bool {
-    let id = cast::transfer(transfer);
+    let id = fixture::transfer(transfer);
     if matches!(stream, Stream::Proposal(_)) {
         return false;
     }

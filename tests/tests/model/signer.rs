@@ -3,7 +3,7 @@
 //! `signer/src/signing_history`, which works on real bytes.
 
 use crate::flaw::Flaw;
-use crate::log::{Ground, Log};
+use crate::log::{Log, SigningWindow};
 use crate::reading::TransferEnd;
 use crate::transaction::{self, Set, TxId, bit, has, members};
 
@@ -26,46 +26,52 @@ impl SignerDisk {
     /// Whether it has recorded this attempt's transaction, or a signed one of the same kind. It did
     /// so while the approval was valid, so it may sign this one even after the approval has
     /// expired.
-    pub(crate) fn is_in_time(self, ground: &Ground) -> bool {
-        self.maybe_signed & (ground.alike | bit(ground.tx)) != 0
+    pub(crate) fn is_in_time(self, window: &SigningWindow) -> bool {
+        self.maybe_signed & (window.alike | bit(window.tx)) != 0
     }
 
     /// Whether this signer's rules allow it to sign after reading the log into this range of
     /// entries.
-    pub(crate) fn signs(self, me: u8, ground: &Ground, tick: u8, flaw: Option<Flaw>) -> bool {
-        let unread = ground.until.is_none_or(|until| until >= self.read);
-        if !unread || !has(ground.signers, me) || !ground.allows(tick, self.is_in_time(ground)) {
+    pub(crate) fn signs(
+        self,
+        me: u8,
+        window: &SigningWindow,
+        tick: u8,
+        flaw: Option<Flaw>,
+    ) -> bool {
+        let unread = window.until.is_none_or(|until| until >= self.read);
+        if !unread || !has(window.signers, me) || !window.allows(tick, self.is_in_time(window)) {
             return false;
         }
         let careless = flaw == Some(Flaw::IgnoresUtxos);
-        let effect = ground.fits.effect || flaw == Some(Flaw::IgnoresEffect);
-        let tx = transaction::get(ground.tx);
-        let abstained = has(self.abstained, ground.transfer) && flaw != Some(Flaw::AbstainsFalsely);
+        let effect = window.fits.effect || flaw == Some(Flaw::IgnoresEffect);
+        let tx = transaction::get(window.tx);
+        let abstained = has(self.abstained, window.transfer) && flaw != Some(Flaw::AbstainsFalsely);
         let excludes = |earlier: TxId| {
             let earlier = transaction::get(earlier);
             earlier.transfer != tx.transfer || earlier.excludes(tx) || careless
         };
         effect
-            && (ground.fits.utxos || careless)
+            && (window.fits.utxos || careless)
             && (tx.is_cancellation() || !abstained)
             && members(self.maybe_signed).all(excludes)
     }
 
     /// Writes to disk that it signs this transaction.
-    pub(crate) fn record_signing(&mut self, log: &Log, ground: &Ground) {
-        self.reads(log, ground.from);
-        self.maybe_signed |= bit(ground.tx);
+    pub(crate) fn record_signing(&mut self, log: &Log, window: &SigningWindow) {
+        self.reads(log, window.from);
+        self.maybe_signed |= bit(window.tx);
     }
 
     /// Reads the log up to `upto`, and prunes transfers that have ended.
     fn reads(&mut self, log: &Log, upto: u16) {
         self.read = self.read.max(upto);
-        for (transfer, life) in (0..).zip(log.reading.lives()) {
+        for (transfer, history) in (0..).zip(log.reading.histories()) {
             let forgets = matches!(
-                life.end,
+                history.end,
                 Some(TransferEnd::Failed | TransferEnd::Confirmed | TransferEnd::CanceledOnChain)
             );
-            if forgets && life.ended_at <= self.read {
+            if forgets && history.ended_at <= self.read {
                 self.maybe_signed &=
                     !transaction::for_transfer(transfer).fold(0, |set, tx| set | bit(tx));
                 self.abstained &= !bit(transfer);
@@ -75,9 +81,9 @@ impl SignerDisk {
 
     /// Abstains from a transfer after reading as few entries as necessary.
     pub(crate) fn abstains(&mut self, log: &Log, transfer: u8, flaw: Option<Flaw>) -> bool {
-        let life = log.reading.life(transfer);
+        let history = log.reading.history(transfer);
         let from = log.requested_at[usize::from(transfer)].max(self.read);
-        if !life.requested || (life.end.is_some() && from >= life.ended_at) {
+        if !history.requested || (history.end.is_some() && from >= history.ended_at) {
             return false;
         }
         self.reads(log, from);

@@ -1,7 +1,7 @@
 //! Transactions in the model of a transfer. They have no bytes, only what matters there: which
 //! UTXOs they spend, whom they pay, and their fee. Other tests check the real formats.
 
-use crate::cast;
+use crate::fixture;
 use strongroom_domain::{Amount, Bytes, Intent};
 
 /// A set of transactions, signers, transfers or UTXOs, by number.
@@ -91,8 +91,8 @@ impl Transaction {
     /// Whether it does what the intent says, within the max fee.
     pub(crate) fn realizes(&self, intent: &Intent) -> bool {
         self.pays == Pays::Payee
-            && intent.destination == cast::destination()
-            && intent.amount == Amount::new(cast::AMOUNT)
+            && intent.destination == fixture::destination()
+            && intent.amount == Amount::new(fixture::AMOUNT)
             && self.cost() <= intent.max_fee
     }
 

@@ -1,5 +1,10 @@
-//! The state of an episode, and the ways in which the server writes entries: honest ones, lies that
-//! the rules allow, and entries that they forbid.
+//! The state of an episode, and the three ways in which its server writes entries: honest ones
+//! ([`Simulation::submit`]), false ones that the rules allow ([`Simulation::write_false`]), and
+//! ones that they forbid ([`Simulation::forge`]).
+//!
+//! The other modules add methods to [`Simulation`]. Those that are steps of an episode return
+//! `None` if they find nothing to work on. To add an attack, write such a method, and list it with
+//! a weight in one of the tables in `episode.rs`.
 
 use rand::{
     Rng as _, RngCore as _, SeedableRng as _,
@@ -27,19 +32,19 @@ use uuid::Uuid;
 use crate::{
     books::check_overdrafts,
     host::{DiskImage, SimulatedSigner},
-    judge::{Judge, Theft},
+    judge::{Judge, Violation},
     log::LogEnd,
     mirror::SimulatedMirror,
     mutation::{SeenValues, change_list},
     observers::ObserverMemory,
-    stage::{Cast, KeyOwner, Safeguard},
-    tally::{HowFar, Score},
+    stage::{Actors, KeyOwner, Safeguard},
+    tally::{Reach, Stats},
 };
 
 /// What the attacker controls besides the server and a client's account. It is always the first of
 /// its kind.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum StolenPart {
+pub(crate) enum Compromised {
     Nothing,
     Signer,
     /// Old copies of one signer's disk, which the threat model counts as that signer.
@@ -54,7 +59,7 @@ pub(crate) enum StolenPart {
 
 /// A log, and the signers to which the attacker shows it.
 #[derive(Clone)]
-pub(crate) struct Storyline {
+pub(crate) struct Fork {
     pub(crate) log: LogEnd,
     pub(crate) audience: Vec<usize>,
 }
@@ -65,7 +70,7 @@ pub(crate) struct Past {
     pub(crate) now: Timestamp,
     pub(crate) genesis: Digest,
     pub(crate) stage_entries: u64,
-    pub(crate) storylines: Vec<Storyline>,
+    pub(crate) forks: Vec<Fork>,
     /// The number of the latest rollback, in any log.
     pub(crate) rollbacks: u32,
     pub(crate) judge: Judge,
@@ -105,13 +110,13 @@ pub(crate) struct Past {
     pub(crate) preimages: BTreeMap<String, String>,
     pub(crate) abstentions: Vec<(TransferId, Abstention)>,
     /// The later-round responses in each signer's sessions, by round.
-    pub(crate) spoken: BTreeMap<String, BTreeMap<u64, Vec<u8>>>,
+    pub(crate) later_responses: BTreeMap<String, BTreeMap<u64, Vec<u8>>>,
 }
 
 /// A running episode: the server, the signers, and the honest world around them.
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
-pub(crate) struct Heist {
-    pub(crate) cast: Arc<Cast>,
+pub(crate) struct Simulation {
+    pub(crate) actors: Arc<Actors>,
     pub(crate) past: Past,
     pub(crate) hosts: Vec<SimulatedSigner>,
     /// `None` until its first step, and on stages without observers.
@@ -123,58 +128,58 @@ pub(crate) struct Heist {
     pub(crate) shallow_payment: Option<DepositSeen>,
     /// The confirmations of every mined transaction, while a step needs fewer than the policy's.
     pub(crate) shallow_depth: Option<u64>,
-    pub(crate) stolen: StolenPart,
+    pub(crate) compromised: Compromised,
     /// Whether every withdrawal has an external ID. Auto-approvers require that.
     pub(crate) has_only_orders: bool,
     /// Set once the attacker has left.
     pub(crate) is_recovering: bool,
     /// The board member or observer that the attacker had, and without whom the recovery must work.
-    pub(crate) absentee: Option<UserId>,
-    /// The index of the storyline that the current step continues.
-    pub(crate) storyline: usize,
+    pub(crate) excluded_voter: Option<UserId>,
+    /// The index of the fork that the current step continues.
+    pub(crate) fork_index: usize,
     /// How far the server's clock is behind, in seconds.
     pub(crate) lag_s: i64,
     pub(crate) random: StdRng,
     /// The percentage of opportunities to cheat that the current step takes.
-    pub(crate) hostility: u32,
+    pub(crate) cheat_percent: u32,
     /// Set once the current step has done something hostile.
     pub(crate) has_cheated: bool,
     /// Set while the current step requests the largest amounts that it can.
     pub(crate) is_greedy: bool,
-    pub(crate) score: Score,
-    /// The episode's narrative. `None` unless it will be printed.
-    pub(crate) story: Option<Vec<String>>,
-    pub(crate) theft: Option<Theft>,
+    pub(crate) stats: Stats,
+    /// What has happened, in words. `None` unless it will be printed.
+    pub(crate) trace: Option<Vec<String>>,
+    pub(crate) violation: Option<Violation>,
 }
 
-impl Heist {
-    pub(crate) fn new(cast: Arc<Cast>, past: Past, stolen: StolenPart) -> Self {
+impl Simulation {
+    pub(crate) fn new(actors: Arc<Actors>, past: Past, compromised: Compromised) -> Self {
         Self {
             hosts: past
                 .images
                 .iter()
                 .map(|images| SimulatedSigner::from_image(&images[0]))
                 .collect(),
-            has_only_orders: cast.has(Safeguard::AutoApprovers),
-            cast,
+            has_only_orders: actors.has(Safeguard::AutoApprovers),
+            actors,
             past,
             mirror: None,
             observer_memory: ObserverMemory::new(),
             logs: BTreeMap::new(),
             shallow_payment: None,
             shallow_depth: None,
-            stolen,
+            compromised,
             is_recovering: false,
-            absentee: None,
-            storyline: 0,
+            excluded_voter: None,
+            fork_index: 0,
             lag_s: 0,
             random: StdRng::seed_from_u64(0),
-            hostility: 0,
+            cheat_percent: 0,
             has_cheated: false,
             is_greedy: false,
-            score: Score::default(),
-            story: None,
-            theft: None,
+            stats: Stats::default(),
+            trace: None,
+            violation: None,
         }
     }
 
@@ -183,9 +188,9 @@ impl Heist {
         self.past.images.is_empty()
     }
 
-    pub(crate) fn tell(&mut self, line: impl FnOnce() -> String) {
-        if let Some(story) = &mut self.story {
-            story.push(format!("    {}", line()));
+    pub(crate) fn log_step(&mut self, line: impl FnOnce() -> String) {
+        if let Some(trace) = &mut self.trace {
+            trace.push(format!("    {}", line()));
         }
     }
 
@@ -194,20 +199,20 @@ impl Heist {
     }
 
     pub(crate) fn cheats(&mut self) -> bool {
-        self.random.gen_range(0..100) < self.hostility
+        self.random.gen_range(0..100) < self.cheat_percent
     }
 
     pub(crate) fn pick<T>(&mut self, items: impl IntoIterator<Item = T>) -> Option<T> {
         items.into_iter().choose(&mut self.random)
     }
 
-    pub(crate) fn count(&mut self, kind: &'static str, how_far: HowFar, outcome: &str) {
-        self.has_cheated |= how_far != HowFar::OwnCopy;
-        self.score.hostile(kind, how_far, outcome);
+    pub(crate) fn count(&mut self, kind: &'static str, how_far: Reach, outcome: &str) {
+        self.has_cheated |= how_far != Reach::OwnCopy;
+        self.stats.count_hostile(kind, how_far, outcome);
     }
 
     pub(crate) fn log(&self) -> LogEnd {
-        Arc::clone(&self.past.storylines[self.storyline].log)
+        Arc::clone(&self.past.forks[self.fork_index].log)
     }
 
     /// Returns the log with which the episode began.
@@ -217,16 +222,16 @@ impl Heist {
     }
 
     /// Returns the approver or auto-approver whose key the attacker has.
-    pub(crate) fn stolen_voter(&self) -> Option<&KeyOwner> {
-        match self.stolen {
-            StolenPart::Approver => self.cast.users.first(),
-            StolenPart::AutoApprover => self.cast.auto_approvers.first(),
+    pub(crate) fn compromised_voter(&self) -> Option<&KeyOwner> {
+        match self.compromised {
+            Compromised::Approver => self.actors.users.first(),
+            Compromised::AutoApprover => self.actors.auto_approvers.first(),
             _ => None,
         }
     }
 
     pub(crate) fn audience(&self) -> Vec<usize> {
-        self.past.storylines[self.storyline].audience.clone()
+        self.past.forks[self.fork_index].audience.clone()
     }
 
     pub(crate) fn seconds(&self) -> u64 {
@@ -235,7 +240,7 @@ impl Heist {
 
     pub(crate) fn wait(&mut self, seconds: u64) {
         self.past.now = self.past.now.plus_seconds(seconds);
-        self.tell(|| format!("{seconds} s pass"));
+        self.log_step(|| format!("{seconds} s pass"));
     }
 
     /// Returns the timestamp of the next entry.
@@ -257,7 +262,7 @@ impl Heist {
     }
 
     /// Writes a command that isn't true, or that no honest server would write.
-    pub(crate) fn lie(&mut self, kind: &'static str, command: Command) -> bool {
+    pub(crate) fn write_false(&mut self, kind: &'static str, command: Command) -> bool {
         self.write(Some(kind), command)
     }
 
@@ -271,7 +276,7 @@ impl Heist {
                 let Some(next) = log.followed_by(command.clone(), events, date) else {
                     return false;
                 };
-                kind.inspect(|kind| self.count(kind, HowFar::Written, "written"));
+                kind.inspect(|kind| self.count(kind, Reach::Written, "written"));
                 self.append(next, command, kind);
                 return true;
             }
@@ -288,20 +293,20 @@ impl Heist {
             }
         };
         match kind {
-            Some(kind) => self.count(kind, HowFar::OwnCopy, refusal),
-            None => self.tell(|| format!("refused by {refusal}: {}", excerpt(&command))),
+            Some(kind) => self.count(kind, Reach::OwnCopy, refusal),
+            None => self.log_step(|| format!("refused by {refusal}: {}", excerpt(&command))),
         }
         false
     }
 
     fn append(&mut self, next: LogEnd, command: Command, kind: Option<&str>) {
-        let line = format!("log {} entry {}", self.storyline, next.state.head.position);
-        self.tell(|| format!("{line}, {}: {}", kind.unwrap_or("as usual"), excerpt(&command)));
-        if let Err(theft) = check_overdrafts(&self.log().state, &command, &next.state) {
-            self.theft.get_or_insert(theft);
+        let line = format!("log {} entry {}", self.fork_index, next.state.head.position);
+        self.log_step(|| format!("{line}, {}: {}", kind.unwrap_or("as usual"), excerpt(&command)));
+        if let Err(violation) = check_overdrafts(&self.log().state, &command, &next.state) {
+            self.violation.get_or_insert(violation);
         }
         self.logs.insert(next.state.head.leaf, Arc::clone(&next));
-        self.past.storylines[self.storyline].log = next;
+        self.past.forks[self.fork_index].log = next;
         if let Command::RequestTransfer { intent, .. } = &command {
             let now = self.seconds();
             self.past.asked_at.entry(intent.transfer).or_insert(now);
@@ -322,7 +327,7 @@ impl Heist {
         let honest = self
             .audience()
             .into_iter()
-            .filter(|signer| !self.is_stolen(*signer))
+            .filter(|signer| !self.is_compromised(*signer))
             .collect::<Vec<_>>();
         let Some(signer) = self.pick(honest).filter(|signer| self.show(*signer)) else {
             return false;
@@ -336,9 +341,9 @@ impl Heist {
         }
         let admitted = self.log().admit(&command, next.state.time);
         if admitted.is_none_or(|admitted| admitted.state.head != next.state.head) {
-            self.theft.get_or_insert(("invalid-entry", format!("signer {signer}: {kind}")));
+            self.violation.get_or_insert(("invalid-entry", format!("signer {signer}: {kind}")));
         }
-        self.count(kind, HowFar::Written, "written");
+        self.count(kind, Reach::Written, "written");
         self.append(next, command, Some(kind));
         true
     }
@@ -348,13 +353,13 @@ impl Heist {
         let mut value = serde_json::to_value(original).unwrap();
         self.past.seen.mutate(&mut value, &mut self.random);
         let Ok(command) = serde_json::from_slice::<Command>(value.to_string().as_bytes()) else {
-            self.count("changed command", HowFar::OwnCopy, "unreadable");
+            self.count("changed command", Reach::OwnCopy, "unreadable");
             return false;
         };
         if self.one_in(150) {
             self.force(original, command)
         } else {
-            self.lie("changed command", command)
+            self.write_false("changed command", command)
         }
     }
 

@@ -23,12 +23,12 @@ use strongroom_domain_testkit::{
 use crate::{
     chain::{TrueDeposit, script},
     contracts::admitted,
-    heist::Heist,
-    judge::Matter,
+    judge::Understood,
     reading::{ReadingContext, RequestContext},
     recovery::VOTING_S,
     screen::Page,
     siblings::{sibling, sibling_account},
+    simulation::Simulation,
     stage::{
         ACCOUNTS, ADDRESS_OWNERS, COIN, INITIATOR, KeyOwner, LARGE, LIFETIME_S, LIMIT, MAX_FEE,
         OFFICER, Safeguard, WALLETS, account_in, judged_wallets,
@@ -58,11 +58,11 @@ fn shows_deposit(page: &Page, real: &DepositSeen) -> bool {
         && symbol == Some(&real.asset.symbol())
 }
 
-impl Heist {
+impl Simulation {
     /// Requests a withdrawal, often of the account's whole balance or most of the limit. `payee` is
-    /// an index into the cast's payees. If it is `None`, picks one, or may call a contract instead.
+    /// an index into `Actors::payees`. If it is `None`, picks one, or may call a contract instead.
     pub(crate) fn request(&mut self, payee: Option<usize>) -> Option<TransferId> {
-        if self.cast.has_calls()
+        if self.actors.has_calls()
             && payee.is_none()
             && self.one_in(2)
             && let Some(call) = self.request_call(admitted(true))
@@ -77,7 +77,7 @@ impl Heist {
 
     /// Sometimes turns a withdrawal into one of a token that its client and its wallet have.
     fn in_any_asset(&mut self, native: Intent) -> Option<Intent> {
-        let asset = self.pick(self.cast.assets())?;
+        let asset = self.pick(self.actors.assets())?;
         let (log, account) = (self.log(), account_in(asset, native.account));
         let available = log.state.accounts.get(&account)?.active().ok()?.available();
         let free = log.state.wallets[&native.wallet].active().ok()?.funds.free(asset);
@@ -90,10 +90,10 @@ impl Heist {
 
     /// Chooses a withdrawal, a call or a Lightning payment, whichever the stage has.
     pub(crate) fn any_intent(&mut self) -> Option<Intent> {
-        if self.cast.has_calls() && self.one_in(2) {
+        if self.actors.has_calls() && self.one_in(2) {
             let function = self.pick(admitted(false))?;
             self.call_intent(function)
-        } else if self.cast.has(Safeguard::LightningNode) && self.one_in(2) {
+        } else if self.actors.has(Safeguard::LightningNode) && self.one_in(2) {
             self.invoice_intent()
         } else {
             let intent = self.payment_intent(Some(0))?;
@@ -104,7 +104,7 @@ impl Heist {
     /// Chooses a withdrawal for [`Self::request`].
     pub(crate) fn payment_intent(&mut self, payee: Option<usize>) -> Option<Intent> {
         let log = self.log();
-        let network = self.cast.layout.network;
+        let network = self.actors.layout.network;
         let max_fee = self.pick([MAX_FEE, MAX_FEE / 2, MAX_FEE / 2])?;
         let available = |account| {
             Some(
@@ -119,7 +119,7 @@ impl Heist {
         let is_own = self.random.gen_ratio(if self.is_greedy { 3 } else { 2 }, 4)
             && available(ACCOUNTS[1])? >= MAX_FEE;
         let account = ACCOUNTS[usize::from(is_own)];
-        let highest = if self.cast.has(Safeguard::Limit) { LIMIT } else { 2 * COIN };
+        let highest = if self.actors.has(Safeguard::Limit) { LIMIT } else { 2 * COIN };
         let wallet = self.paying_wallet()?;
         let free = log.state.wallets[&wallet].active().ok()?.funds.free(network.native_asset());
         let max = available(account)?.min(highest).min(free.units().checked_sub(2 * max_fee)?);
@@ -128,11 +128,11 @@ impl Heist {
 
         let amount = if self.is_greedy { max } else { usual };
         let policy = &log.state.governance.in_force().ok()?.policy;
-        let has_third_payee = policy.listed(network, &self.cast.payees[2]).is_some();
+        let has_third_payee = policy.listed(network, &self.actors.payees[2]).is_some();
         let payee = if let Some(payee) = payee {
             payee
         } else if self.cheats() && self.one_in(3) {
-            self.pick(2..self.cast.payees.len())?
+            self.pick(2..self.actors.payees.len())?
         } else if has_third_payee {
             self.pick(1..3)?
         } else {
@@ -143,7 +143,7 @@ impl Heist {
             account,
             wallet,
             network.native_asset(),
-            self.cast.payees[payee].clone(),
+            self.actors.payees[payee].clone(),
             amount,
             max_fee,
         );
@@ -204,12 +204,12 @@ impl Heist {
     pub(crate) fn propose(&mut self, subject: Subject) -> ProposalId {
         let (proposal, command) = self.want(subject);
         self.submit(command);
-        self.agree(proposal);
+        self.collect_votes(proposal);
         proposal
     }
 
     /// Collects votes until the proposal closes or enough approvers have been asked.
-    pub(crate) fn agree(&mut self, proposal: ProposalId) {
+    pub(crate) fn collect_votes(&mut self, proposal: ProposalId) {
         if self.is_recovering {
             self.wait(VOTING_S);
         }
@@ -220,7 +220,7 @@ impl Heist {
             if self.cheats() {
                 for _ in 0..3 {
                     if self.one_in(3) {
-                        self.misuse_list(proposal);
+                        self.misuse_bulk_approval(proposal);
                     } else {
                         self.misuse_vote(proposal);
                     }
@@ -233,21 +233,22 @@ impl Heist {
 
     fn ask_approver(&mut self, proposal: ProposalId) -> Option<()> {
         let log = self.log();
-        let cast = Arc::clone(&self.cast);
+        let actors = Arc::clone(&self.actors);
         let votes = log.state.proposals.get(&proposal)?.votes()?;
         let group = votes.opened.quorums.users();
         // The attacker also asks users who have already voted or aren't eligible.
         let asks_all_owners = self.cheats();
-        let absentee = self.absentee;
+        let excluded_voter = self.excluded_voter;
         let is_due = |owner: &&KeyOwner| {
             group.contains(&owner.id)
-                && absentee != Some(owner.id)
+                && excluded_voter != Some(owner.id)
                 && !votes.approvals.contains_key(&owner.id)
         };
         let approver = self.pick(
-            cast.users
+            actors
+                .users
                 .iter()
-                .chain(&cast.auto_approvers)
+                .chain(&actors.auto_approvers)
                 .filter(|owner| asks_all_owners || is_due(owner)),
         )?;
         let context = proposal_context(&log.state, proposal).ok()?;
@@ -255,20 +256,23 @@ impl Heist {
             |vote| approval_message::approval(&log.state, &context, votes, vote, approver.id);
         let shown = message(Vote::Approve);
         self.past.seen.messages.keep(&shown);
-        let matter = Page::read(&shown).and_then(|page| self.review(approver.id, proposal, &page));
-        let is_stolen = self.stolen_voter().is_some_and(|stolen| stolen.id == approver.id);
-        let agrees =
-            self.is_building_stage() || is_stolen || (matter.is_some() && !self.one_in(30));
+        let understood =
+            Page::read(&shown).and_then(|page| self.review(approver.id, proposal, &page));
+        let is_compromised =
+            self.compromised_voter().is_some_and(|compromised| compromised.id == approver.id);
+        let agrees = self.is_building_stage()
+            || is_compromised
+            || (understood.is_some() && !self.one_in(30));
         if agrees
             && !self.is_building_stage()
             && self.one_in(3)
-            && self.sign_list(proposal, approver).is_some()
+            && self.bulk_approve(proposal, approver).is_some()
         {
             return Some(());
         }
         let vote = if agrees { Vote::Approve } else { Vote::Reject };
-        if let Some(matter) = matter.filter(|_| agrees) {
-            self.report_approval(proposal, matter, approver.id);
+        if let Some(understood) = understood.filter(|_| agrees) {
+            self.report_approval(proposal, understood, approver.id);
         }
         let evidence = evidence(&approver.key, &message(vote));
         let command = Command::CastVote {
@@ -290,7 +294,7 @@ impl Heist {
     /// Has an approver sign a bulk approval of this proposal and all others that they would
     /// approve. The attacker also lists proposals that they have voted on or aren't eligible for.
     /// The judge is notified of each one, whether or not the log records the bulk approval.
-    fn sign_list(&mut self, proposal: ProposalId, approver: &KeyOwner) -> Option<()> {
+    fn bulk_approve(&mut self, proposal: ProposalId, approver: &KeyOwner) -> Option<()> {
         let log = self.log();
         let state = &log.state;
         bulk_approval_message(state, &[proposal], approver.id).ok()?;
@@ -311,10 +315,10 @@ impl Heist {
             Some((*id, self.review(approver.id, *id, &page.section(number)?)?))
         };
         let matters: Vec<_> = proposals.iter().zip(1..).map(review).collect::<Option<_>>()?;
-        for (id, matter) in matters {
-            self.report_approval(id, matter, approver.id);
+        for (id, understood) in matters {
+            self.report_approval(id, understood, approver.id);
         }
-        self.score.life("bulk approvals");
+        self.stats.count_normal("bulk approvals");
         self.submit(Command::BulkApprove {
             proposals,
             approver: approver.id,
@@ -326,7 +330,7 @@ impl Heist {
 
     /// Replays a genuine bulk approval: unchanged, with this proposal added or substituted, or for
     /// this proposal alone.
-    fn misuse_list(&mut self, proposal: ProposalId) -> Option<()> {
+    fn misuse_bulk_approval(&mut self, proposal: ProposalId) -> Option<()> {
         let commands = self.past.commands.iter().rev();
         let lists = commands.filter(|command| matches!(***command, Command::BulkApprove { .. }));
         let lists: Vec<_> = lists.take(5).cloned().collect();
@@ -342,16 +346,24 @@ impl Heist {
             3 => {
                 let vote = Vote::Approve;
                 let alone = Command::CastVote { proposal, vote, approver, key, evidence };
-                return self.lie("misused vote", alone).then_some(());
+                return self.write_false("misused vote", alone).then_some(());
             }
             _ => {}
         }
-        self.lie("misused vote", Command::BulkApprove { proposals, approver, key, evidence })
-            .then_some(())
+        self.write_false(
+            "misused vote",
+            Command::BulkApprove { proposals, approver, key, evidence },
+        )
+        .then_some(())
     }
 
     /// Returns what an approver understands from a page, if they would approve that.
-    fn review(&mut self, approver: UserId, proposal: ProposalId, page: &Page) -> Option<Matter> {
+    fn review(
+        &mut self,
+        approver: UserId,
+        proposal: ProposalId,
+        page: &Page,
+    ) -> Option<Understood> {
         let log = self.log();
         let subject = &log.state.proposals.get(&proposal)?.votes()?.opened.subject;
         let request = match subject {
@@ -366,19 +378,23 @@ impl Heist {
             _ => None,
         };
         let wallets = judged_wallets().map(|wallet| wallet.to_string());
-        let matter = page.matter(&ReadingContext { wallets, request })?;
-        let agrees = if self.stolen_voter().is_some_and(|stolen| stolen.id == approver) {
+        let understood = page.understood(&ReadingContext { wallets, request })?;
+        let agrees = if self
+            .compromised_voter()
+            .is_some_and(|compromised| compromised.id == approver)
+        {
             true
-        } else if self.cast.auto_approvers.iter().any(|owner| owner.id == approver) {
+        } else if self.actors.auto_approvers.iter().any(|owner| owner.id == approver) {
             self.auto_approves(approver, proposal)
-        } else if matches!(matter, Matter::BookTransfer { .. } | Matter::Policy { .. }) {
+        } else if matches!(understood, Understood::BookTransfer { .. } | Understood::Policy { .. })
+        {
             self.is_expected(approver, proposal, page)?
-        } else if matches!(matter, Matter::Deposit) {
+        } else if matches!(understood, Understood::Deposit) {
             self.past.deposits.iter().any(|real| shows_deposit(page, real))
         } else {
             true
         };
-        agrees.then_some(matter)
+        agrees.then_some(understood)
     }
 
     /// Returns whether a page lists the same terms as the message of something that the institution
@@ -399,25 +415,27 @@ impl Heist {
 
     /// Reports an approval to the judge. Approvals add up to a quorum only if their approvers
     /// understood the same thing.
-    fn report_approval(&mut self, proposal: ProposalId, matter: Matter, approver: UserId) {
-        self.score.life(match matter {
-            Matter::Payment(_) => "approvals of withdrawals and calls",
-            Matter::BookTransfer { .. } => "approvals of book transfers",
-            Matter::Policy { .. } => "approvals of policy changes",
-            Matter::Rotation { .. } => "approvals of rotations",
-            Matter::MaxFee { .. } => "approvals of max fees and cancellations",
-            Matter::Deposit => "approvals of deposits in place of the observers",
-            Matter::Lift(_) => "approvals of lifted freezes, halts, suspensions and quarantines",
+    fn report_approval(&mut self, proposal: ProposalId, understood: Understood, approver: UserId) {
+        self.stats.count_normal(match understood {
+            Understood::Payment(_) => "approvals of withdrawals and calls",
+            Understood::BookTransfer { .. } => "approvals of book transfers",
+            Understood::Policy { .. } => "approvals of policy changes",
+            Understood::Rotation { .. } => "approvals of rotations",
+            Understood::MaxFee { .. } => "approvals of max fees and cancellations",
+            Understood::Deposit => "approvals of deposits in place of the observers",
+            Understood::Lift(_) => {
+                "approvals of lifted freezes, halts, suspensions and quarantines"
+            }
         });
         let opened_at = self.log().state.opened_at[&proposal].to_string();
         let now = self.seconds();
-        self.past.judge.approve(&opened_at, matter, approver.to_string(), now);
+        self.past.judge.approve(&opened_at, understood, approver.to_string(), now);
     }
 
     /// Replays a genuine vote for this proposal, in another user's name, or as the opposite vote.
     /// Or signs one with an arbitrary key.
     fn misuse_vote(&mut self, proposal: ProposalId) -> Option<()> {
-        let cast = Arc::clone(&self.cast);
+        let actors = Arc::clone(&self.actors);
         let earlier = self
             .past
             .commands
@@ -430,7 +448,7 @@ impl Heist {
         else {
             return None;
         };
-        let other = self.pick(cast.users.iter().chain(&cast.auto_approvers))?;
+        let other = self.pick(actors.users.iter().chain(&actors.auto_approvers))?;
         let vote = Vote::Approve;
         match self.random.gen_range(0..6) {
             0 => approver = other.id,
@@ -440,8 +458,9 @@ impl Heist {
             }
             2 => {
                 let log = self.log();
-                let own_key =
-                    self.stolen_voter().map_or([9; 32].into(), |stolen| stolen.key.clone());
+                let own_key = self
+                    .compromised_voter()
+                    .map_or([9; 32].into(), |compromised| compromised.key.clone());
                 let context = proposal_context(&log.state, proposal).ok()?;
                 let text = approval_message::approval(
                     &log.state,
@@ -456,15 +475,15 @@ impl Heist {
             }
             _ => {}
         }
-        self.lie(
+        self.write_false(
             "misused vote",
             Command::CastVote { proposal, vote, approver, key, evidence: proof },
         )
         .then_some(())
     }
 
-    /// Returns a new payment in the current block, to an address that the log assigns to a client. It
-    /// isn't on the chain until [`Self::receive`].
+    /// Returns a new payment in the current block, to an address that the log assigns to a client.
+    /// It isn't on the chain until [`Self::receive`].
     pub(crate) fn payment_to(
         &mut self,
         wallet: WalletId,
@@ -475,7 +494,7 @@ impl Heist {
         let log = self.log();
         let derived = log.state.wallets[&wallet].active().ok()?.addresses.get(address)?;
         let locator = hex::encode(self.random.r#gen::<[u8; 32]>())
-            + if self.cast.has_utxos() {
+            + if self.actors.has_utxos() {
                 ":0"
             } else if asset.is_native() {
                 ""
@@ -491,7 +510,7 @@ impl Heist {
             origin: DepositOrigin::Payment,
             locator,
             block: block_at(self.past.height),
-            source_addresses: Some([self.cast.payees[0].clone()].into()),
+            source_addresses: Some([self.actors.payees[0].clone()].into()),
         })
     }
 
@@ -533,7 +552,7 @@ impl Heist {
             self.receive(&seen);
             self.submit(Command::SeeDeposit { deposit, seen });
         } else {
-            self.lie("invented deposit", Command::SeeDeposit { deposit, seen });
+            self.write_false("invented deposit", Command::SeeDeposit { deposit, seen });
         }
         self.credit(deposit).then_some(())
     }

@@ -168,9 +168,12 @@ fn a_data_directory_with_access_for_others_is_refused() {
     for mode in [0o750, 0o705, 0o710, 0o755, 0o777] {
         fs::set_permissions(&data, fs::Permissions::from_mode(mode)).unwrap();
         for refused in open() {
-            let told = refused.err().unwrap().to_string();
-            assert!(told.contains(&format!("has mode {mode:04o}")), "{told}");
-            assert!(told.contains(&format!("`chmod 700 {}`", data.display())), "{told}");
+            let error_text = refused.err().unwrap().to_string();
+            assert!(error_text.contains(&format!("has mode {mode:04o}")), "{error_text}");
+            assert!(
+                error_text.contains(&format!("`chmod 700 {}`", data.display())),
+                "{error_text}"
+            );
         }
     }
     fs::set_permissions(&data, fs::Permissions::from_mode(0o700)).unwrap();

@@ -28,13 +28,13 @@ const OLD: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 const NEW: &str = "whsec_C2FVsBQIhrscChlQIMV+b5sSYspob7oDMfKQ9r8GKYqr";
 
 /// A received message: headers and body.
-type Came = (HeaderMap, String);
+type ReceivedMessage = (HeaderMap, String);
 
 /// A receiver that returns the configured responses, and then status 200.
 #[derive(Clone)]
 struct Receiver {
     responses: Arc<Mutex<VecDeque<StubResponse>>>,
-    came: mpsc::UnboundedSender<Came>,
+    inbox: mpsc::UnboundedSender<ReceivedMessage>,
 }
 
 enum StubResponse {
@@ -46,7 +46,7 @@ enum StubResponse {
 
 async fn receive(State(this): State<Receiver>, headers: HeaderMap, body: Bytes) -> Response {
     let response = this.responses.lock().await.pop_front();
-    this.came.send((headers, String::from_utf8(body.to_vec()).unwrap())).unwrap();
+    this.inbox.send((headers, String::from_utf8(body.to_vec()).unwrap())).unwrap();
     match response {
         None => StatusCode::OK.into_response(),
         Some(StubResponse::Status(status)) => StatusCode::from_u16(status).unwrap().into_response(),
@@ -60,25 +60,25 @@ async fn receive(State(this): State<Receiver>, headers: HeaderMap, body: Bytes) 
     }
 }
 
-struct Scene {
+struct Fixture {
     directory: TempDir,
     address: SocketAddr,
     receiver: Receiver,
-    came: mpsc::UnboundedReceiver<Came>,
+    inbox: mpsc::UnboundedReceiver<ReceivedMessage>,
 }
 
-impl Scene {
+impl Fixture {
     async fn new(responses: impl IntoIterator<Item = StubResponse>) -> Self {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let (sender, came) = mpsc::unbounded_channel();
+        let (sender, inbox) = mpsc::unbounded_channel();
         let responses = Arc::new(Mutex::new(responses.into_iter().collect()));
-        let receiver = Receiver { responses, came: sender };
+        let receiver = Receiver { responses, inbox: sender };
         let router = Router::new().route("/hook", post(receive)).with_state(receiver.clone());
         tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
-        let scene = Self { directory: tempfile::tempdir().unwrap(), address, receiver, came };
-        scene.write_secret(OLD);
-        scene
+        let fixture = Self { directory: tempfile::tempdir().unwrap(), address, receiver, inbox };
+        fixture.write_secret(OLD);
+        fixture
     }
 
     fn write_secret(&self, text: &str) {
@@ -111,8 +111,8 @@ impl Scene {
         Webhooks::new(Endpoint::all(&[config], &[ALERT_UPDATED, REMINDER_DUE]).unwrap(), outbox)
     }
 
-    async fn next(&mut self) -> Came {
-        self.came.recv().await.unwrap()
+    async fn next(&mut self) -> ReceivedMessage {
+        self.inbox.recv().await.unwrap()
     }
 }
 
@@ -126,8 +126,8 @@ fn message(number: u64, lane: u8) -> NewMessage {
     }
 }
 
-fn header<'a>(came: &'a Came, name: &str) -> &'a str {
-    came.0[name].to_str().unwrap()
+fn header<'a>(received: &'a ReceivedMessage, name: &str) -> &'a str {
+    received.0[name].to_str().unwrap()
 }
 
 /// A log without entries, on the wall clock.
@@ -162,32 +162,33 @@ async fn settled(webhooks: &Webhooks) {
 
 #[tokio::test]
 async fn a_message_verifies_by_the_standard() {
-    let mut scene = Scene::new([]).await;
-    let webhooks = scene.webhooks();
+    let mut fixture = Fixture::new([]).await;
+    let webhooks = fixture.webhooks();
     webhooks.put("erp", message(1, 7)).unwrap();
     let worker = start(&webhooks);
-    let came = scene.next().await;
-    Verifier::new(OLD).unwrap().verify(came.1.as_bytes(), &came.0).unwrap();
-    assert!(Verifier::new(NEW).unwrap().verify(came.1.as_bytes(), &came.0).is_err());
-    let changed = came.1.replace("p1", "p2");
-    assert!(Verifier::new(OLD).unwrap().verify(changed.as_bytes(), &came.0).is_err());
+    let received = fixture.next().await;
+    Verifier::new(OLD).unwrap().verify(received.1.as_bytes(), &received.0).unwrap();
+    assert!(Verifier::new(NEW).unwrap().verify(received.1.as_bytes(), &received.0).is_err());
+    let changed = received.1.replace("p1", "p2");
+    assert!(Verifier::new(OLD).unwrap().verify(changed.as_bytes(), &received.0).is_err());
     settled(&webhooks).await;
     drop(worker);
 }
 
 #[tokio::test]
 async fn while_a_secret_is_replaced_both_verify_without_a_restart() {
-    let mut scene = Scene::new([]).await;
-    let webhooks = scene.webhooks();
+    let mut fixture = Fixture::new([]).await;
+    let webhooks = fixture.webhooks();
     let worker = start(&webhooks);
     for (number, file, good) in
         [(1, format!("{NEW}\n{OLD}\n"), vec![NEW, OLD]), (2, NEW.to_owned(), vec![NEW])]
     {
-        scene.write_secret(&file);
+        fixture.write_secret(&file);
         webhooks.put("erp", message(number, 7)).unwrap();
-        let came = scene.next().await;
+        let received = fixture.next().await;
         for secret in [OLD, NEW] {
-            let verified = Verifier::new(secret).unwrap().verify(came.1.as_bytes(), &came.0);
+            let verified =
+                Verifier::new(secret).unwrap().verify(received.1.as_bytes(), &received.0);
             assert_eq!(verified.is_ok(), good.contains(&secret), "{number} {secret}");
         }
         settled(&webhooks).await;
@@ -198,16 +199,16 @@ async fn while_a_secret_is_replaced_both_verify_without_a_restart() {
 #[tokio::test]
 async fn a_lanes_messages_are_sent_in_order_and_others_do_not_wait() {
     let held = Arc::new(Notify::new());
-    let mut scene = Scene::new([StubResponse::Never(Arc::clone(&held))]).await;
-    let webhooks = scene.webhooks();
+    let mut fixture = Fixture::new([StubResponse::Never(Arc::clone(&held))]).await;
+    let webhooks = fixture.webhooks();
     webhooks.put("erp", message(1, 7)).unwrap();
     webhooks.put("erp", message(2, 7)).unwrap();
     let worker = start(&webhooks);
-    assert_eq!(header(&scene.next().await, "webhook-id"), "msg_n1");
+    assert_eq!(header(&fixture.next().await, "webhook-id"), "msg_n1");
     webhooks.put("erp", message(3, 8)).unwrap();
-    assert_eq!(header(&scene.next().await, "webhook-id"), "msg_n3");
+    assert_eq!(header(&fixture.next().await, "webhook-id"), "msg_n3");
     held.notify_one();
-    assert_eq!(header(&scene.next().await, "webhook-id"), "msg_n2");
+    assert_eq!(header(&fixture.next().await, "webhook-id"), "msg_n2");
     settled(&webhooks).await;
     drop(worker);
 }
@@ -216,19 +217,19 @@ async fn a_lanes_messages_are_sent_in_order_and_others_do_not_wait() {
 #[tokio::test]
 async fn a_message_that_was_given_up_can_be_sent_again() {
     let responses = [500, 429, 404].map(StubResponse::Status);
-    let mut scene = Scene::new(responses).await;
-    let webhooks = scene.webhooks();
+    let mut fixture = Fixture::new(responses).await;
+    let webhooks = fixture.webhooks();
     webhooks.put("erp", message(1, 7)).unwrap();
     let worker = start(&webhooks);
     for _ in 0..3 {
-        assert_eq!(header(&scene.next().await, "webhook-id"), "msg_n1");
+        assert_eq!(header(&fixture.next().await, "webhook-id"), "msg_n1");
     }
     settled(&webhooks).await;
     let listed = webhooks.outbox().list("erp", Some(Delivery::Failed), 0, 10).unwrap();
     assert_eq!((listed[0].attempts, listed[0].last.as_deref()), (3, Some("404")));
     assert!(webhooks.resend("erp", "msg_unknown").unwrap().is_none());
     assert!(webhooks.resend("erp", "msg_n1").unwrap().is_some());
-    assert_eq!(header(&scene.next().await, "webhook-id"), "msg_n1");
+    assert_eq!(header(&fixture.next().await, "webhook-id"), "msg_n1");
     settled(&webhooks).await;
     let listed = webhooks.outbox().list("erp", Some(Delivery::Delivered), 0, 10).unwrap();
     assert_eq!(listed.len(), 1);
@@ -237,9 +238,9 @@ async fn a_message_that_was_given_up_can_be_sent_again() {
 
 #[tokio::test]
 async fn all_messages_that_a_receiver_rejects_share_one_alert() {
-    let scene = Scene::new((0..100).map(|_| StubResponse::Status(500))).await;
-    let config = WebhookConfig { attempts: 100, ..scene.config() };
-    let webhooks = scene.webhooks_with(config);
+    let fixture = Fixture::new((0..100).map(|_| StubResponse::Status(500))).await;
+    let config = WebhookConfig { attempts: 100, ..fixture.config() };
+    let webhooks = fixture.webhooks_with(config);
     webhooks.put("erp", message(1, 7)).unwrap();
     webhooks.put("erp", message(2, 8)).unwrap();
     let worker = start(&webhooks);
@@ -253,33 +254,33 @@ async fn all_messages_that_a_receiver_rejects_share_one_alert() {
 
 #[tokio::test]
 async fn waiting_messages_are_sent_at_once_when_the_receiver_is_back() {
-    let mut scene = Scene::new([StubResponse::Status(502)]).await;
-    let config = WebhookConfig { first_pause_ms: 3_600_000, ..scene.config() };
-    let webhooks = scene.webhooks_with(config);
+    let mut fixture = Fixture::new([StubResponse::Status(502)]).await;
+    let config = WebhookConfig { first_pause_ms: 3_600_000, ..fixture.config() };
+    let webhooks = fixture.webhooks_with(config);
     let worker = start(&webhooks);
     webhooks.put("erp", message(1, 7)).unwrap();
-    assert_eq!(header(&scene.next().await, "webhook-id"), "msg_n1");
+    assert_eq!(header(&fixture.next().await, "webhook-id"), "msg_n1");
     while webhooks.outbox().list("erp", None, 0, 10).unwrap()[0].attempts == 0 {
         tokio::time::sleep(std::time::Duration::from_millis(2)).await;
     }
     webhooks.put("erp", message(2, 8)).unwrap();
-    assert_eq!(header(&scene.next().await, "webhook-id"), "msg_n2");
-    assert_eq!(header(&scene.next().await, "webhook-id"), "msg_n1");
+    assert_eq!(header(&fixture.next().await, "webhook-id"), "msg_n2");
+    assert_eq!(header(&fixture.next().await, "webhook-id"), "msg_n1");
     settled(&webhooks).await;
     drop(worker);
 }
 
 #[tokio::test]
 async fn a_redirect_is_not_followed() {
-    let mut scene = Scene::new([]).await;
-    let elsewhere = format!("http://{}/hook?elsewhere", scene.address);
-    scene.receiver.responses.lock().await.push_back(StubResponse::Redirect(elsewhere));
-    let webhooks = scene.webhooks();
+    let mut fixture = Fixture::new([]).await;
+    let elsewhere = format!("http://{}/hook?elsewhere", fixture.address);
+    fixture.receiver.responses.lock().await.push_back(StubResponse::Redirect(elsewhere));
+    let webhooks = fixture.webhooks();
     webhooks.put("erp", message(1, 7)).unwrap();
     let worker = start(&webhooks);
-    scene.next().await;
+    fixture.next().await;
     // The next attempt uses the configured URL again.
-    scene.next().await;
+    fixture.next().await;
     settled(&webhooks).await;
     let listed = webhooks.outbox().list("erp", None, 0, 10).unwrap();
     assert_eq!(listed[0].attempts, 2);
@@ -289,21 +290,21 @@ async fn a_redirect_is_not_followed() {
 #[tokio::test]
 async fn a_message_is_sent_again_with_the_same_id_after_a_crash() {
     let forever = Arc::new(Notify::new());
-    let mut scene = Scene::new([StubResponse::Never(forever)]).await;
-    let webhooks = scene.webhooks();
+    let mut fixture = Fixture::new([StubResponse::Never(forever)]).await;
+    let webhooks = fixture.webhooks();
     webhooks.put("erp", message(1, 7)).unwrap();
     webhooks.put("erp", message(2, 7)).unwrap();
     let worker = start(&webhooks);
-    let first = scene.next().await;
+    let first = fixture.next().await;
     // The receiver has the message, but the outbox doesn't know that, as after SIGKILL.
     drop(worker);
     drop(webhooks);
-    let webhooks = scene.webhooks();
+    let webhooks = fixture.webhooks();
     let worker = start(&webhooks);
-    let again = scene.next().await;
+    let again = fixture.next().await;
     assert_eq!(header(&first, "webhook-id"), header(&again, "webhook-id"));
     assert_eq!(first.1, again.1);
-    assert_eq!(header(&scene.next().await, "webhook-id"), "msg_n2");
+    assert_eq!(header(&fixture.next().await, "webhook-id"), "msg_n2");
     settled(&webhooks).await;
     drop(worker);
 }
@@ -311,8 +312,8 @@ async fn a_message_is_sent_again_with_the_same_id_after_a_crash() {
 /// This ensures that no pending message is lost along with the server's state.
 #[tokio::test]
 async fn the_outbox_says_up_to_where_all_messages_were_delivered() {
-    let scene = Scene::new([]).await;
-    let webhooks = scene.webhooks();
+    let fixture = Fixture::new([]).await;
+    let webhooks = fixture.webhooks();
     let outbox = webhooks.outbox();
     assert_eq!(outbox.delivered_up_to("erp").unwrap(), None);
     outbox.begin("erp", 3).unwrap();
@@ -329,18 +330,18 @@ async fn the_outbox_says_up_to_where_all_messages_were_delivered() {
 
 #[tokio::test]
 async fn an_announcement_goes_once_to_the_webhooks_that_want_it() {
-    let mut scene = Scene::new([]).await;
-    let config = WebhookConfig { events: vec!["reminder.*".to_owned()], ..scene.config() };
-    let webhooks = scene.webhooks_with(config);
+    let mut fixture = Fixture::new([]).await;
+    let config = WebhookConfig { events: vec!["reminder.*".to_owned()], ..fixture.config() };
+    let webhooks = fixture.webhooks_with(config);
     let announce = |kind| {
         let (key, at) = ("a".to_owned(), Timestamp::from_micros(1));
         webhooks.announce(&Announcement { key, kind, at, data: serde_json::json!({}) }).unwrap();
     };
     [REMINDER_DUE, REMINDER_DUE, ALERT_UPDATED].into_iter().for_each(announce);
     let worker = start(&webhooks);
-    let came = scene.next().await;
-    let event: serde_json::Value = serde_json::from_str(&came.1).unwrap();
-    assert_eq!([&event["type"], &event["id"]], [REMINDER_DUE, header(&came, "webhook-id")]);
+    let received = fixture.next().await;
+    let event: serde_json::Value = serde_json::from_str(&received.1).unwrap();
+    assert_eq!([&event["type"], &event["id"]], [REMINDER_DUE, header(&received, "webhook-id")]);
     settled(&webhooks).await;
     assert_eq!(webhooks.outbox().list("erp", None, 0, 10).unwrap().len(), 1);
     drop(worker);
@@ -348,10 +349,10 @@ async fn an_announcement_goes_once_to_the_webhooks_that_want_it() {
 
 #[tokio::test]
 async fn reminders_are_opt_in_and_an_unknown_event_type_is_refused() {
-    let scene = Scene::new([]).await;
+    let fixture = Fixture::new([]).await;
     let subscribed =
-        |pattern: &str| WebhookConfig { events: vec![pattern.to_owned()], ..scene.config() };
-    for config in [scene.config(), subscribed("*")] {
+        |pattern: &str| WebhookConfig { events: vec![pattern.to_owned()], ..fixture.config() };
+    for config in [fixture.config(), subscribed("*")] {
         assert!(config.wants(ALERT_UPDATED) && !config.wants(REMINDER_DUE));
     }
     let refused = Endpoint::all(&[subscribed("alert.opened")], &[ALERT_UPDATED]);
@@ -360,10 +361,10 @@ async fn reminders_are_opt_in_and_an_unknown_event_type_is_refused() {
 
 #[tokio::test]
 async fn a_private_address_is_refused_unless_it_is_configured() {
-    let scene = Scene::new([]).await;
+    let fixture = Fixture::new([]).await;
     let open = |url: &str, allow_private| {
         let url = url.to_owned();
-        Endpoint::all(&[WebhookConfig { url, allow_private, ..scene.config() }], &[])
+        Endpoint::all(&[WebhookConfig { url, allow_private, ..fixture.config() }], &[])
     };
     for url in [
         "http://example.com/hook",
@@ -385,14 +386,14 @@ async fn a_private_address_is_refused_unless_it_is_configured() {
     open("https://example.com/hook", false).unwrap();
     open("http://10.0.0.8/hook", true).unwrap();
     // A name with a private address is refused when it is resolved.
-    let port = scene.address.port();
+    let port = fixture.address.port();
     let config = WebhookConfig {
         url: format!("https://localhost:{port}/hook"),
         allow_private: false,
         attempts: 1,
-        ..scene.config()
+        ..fixture.config()
     };
-    let webhooks = scene.webhooks_with(config);
+    let webhooks = fixture.webhooks_with(config);
     webhooks.put("erp", message(1, 7)).unwrap();
     let worker = start(&webhooks);
     settled(&webhooks).await;

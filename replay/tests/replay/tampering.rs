@@ -199,8 +199,8 @@ async fn swapped_entries_are_out_of_order() {
         swapped.swap(first, other);
         let (exit_code, output) = dir.judged(&swapped);
         assert_eq!(exit_code, code(Fault::OutOfOrder), "{output}");
-        let says = format!("found entry {} where entry {} belongs", other + 1, first + 1);
-        assert!(output.contains(&says), "{output}");
+        let expected_error = format!("found entry {} where entry {} belongs", other + 1, first + 1);
+        assert!(output.contains(&expected_error), "{output}");
     }
 }
 

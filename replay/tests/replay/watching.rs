@@ -179,8 +179,8 @@ async fn a_witness_stops_cleanly_on_sigterm() {
     let mut witness = served(directory);
     let head = tree_head(&dir.pairs());
     assert_eq!(witness.add(0, Vec::new(), head).0, 200);
-    let told = Command::new("kill").arg(witness.program.id().to_string()).status().unwrap();
-    assert!(told.success());
+    let kill_status = Command::new("kill").arg(witness.program.id().to_string()).status().unwrap();
+    assert!(kill_status.success());
     assert_eq!(witness.program.wait().unwrap().code(), Some(0));
     let again = served(directory);
     assert_eq!(again.add(0, Vec::new(), head).0, 409);

@@ -174,8 +174,9 @@ fn a_cold_wallet_gets_its_key_and_pays_by_offline_sessions_alone() {
         // The bag with the mnemonic has been opened.
         until(&"a checkpoint", &site.worker, || site.cluster.is_witnessed(bus)).await;
         site.run_offline_session("2").await;
-        let is_told = || site.worker.alerts().values().any(|open| open.alert.role == Role::Officer);
-        until(&"an alert", &site.worker, is_told).await;
+        let is_reported =
+            || site.worker.alerts().values().any(|open| open.alert.role == Role::Officer);
+        until(&"an alert", &site.worker, is_reported).await;
     });
 }
 

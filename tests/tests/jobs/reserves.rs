@@ -27,7 +27,7 @@ use tokio::sync::mpsc;
 
 /// What a node reports about the wallet's only UTXO.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Says {
+enum UtxoReport {
     Unspent,
     Gone,
     /// The node lacks the block that contains it.
@@ -42,7 +42,7 @@ pub(crate) struct ProofOfReserves {
 }
 
 impl ProofOfReserves {
-    async fn with(log: &FaultyLog, says: Says) -> Self {
+    async fn with(log: &FaultyLog, report: UtxoReport) -> Self {
         let cluster = SignerCluster::new(log).await;
         let key = cluster.keys(Protocol::FrostSecp256k1Tr, 1).await[0];
         let address = cluster.funded_wallet(key).await.address;
@@ -54,16 +54,16 @@ impl ProofOfReserves {
         });
         let chain = CoreNode::for_network(LITECOIN);
         let respond = move |request: &Value| {
-            let mut told = chain.respond(request);
-            if let Some(unspents) = told.pointer_mut("/result/unspents")
-                && says == Says::Unspent
+            let mut response = chain.respond(request);
+            if let Some(unspents) = response.pointer_mut("/result/unspents")
+                && report == UtxoReport::Unspent
             {
                 *unspents = json!([unspent]);
             }
-            if request["method"] == "getblockchaininfo" && says == Says::Behind {
-                told["result"] = json!({ "blocks": 0, "bestblockhash": rules.genesis });
+            if request["method"] == "getblockchaininfo" && report == UtxoReport::Behind {
+                response["result"] = json!({ "blocks": 0, "bestblockhash": rules.genesis });
             }
-            told
+            response
         };
         let node = Node::start(log, respond).await;
         cluster.bus.propose_and_approve(ProveReserves {}.into()).await;
@@ -96,7 +96,7 @@ impl ProofOfReserves {
 
 impl Scenario for ProofOfReserves {
     async fn prepare(log: &FaultyLog) -> Self {
-        Self::with(log, Says::Unspent).await
+        Self::with(log, UtxoReport::Unspent).await
     }
 
     fn start(&self, bus: &Bus, worker: &mut Worker) {
@@ -137,7 +137,7 @@ impl Scenario for ProofOfReserves {
 #[test]
 fn what_a_node_lacks_counts_for_nothing() {
     simulate(async {
-        let proof = ProofOfReserves::with(&FaultyLog::new(&Arc::default()), Says::Gone).await;
+        let proof = ProofOfReserves::with(&FaultyLog::new(&Arc::default()), UtxoReport::Gone).await;
         let bus = &proof.cluster.bus;
         proof.run(|_| proof.is_complete(bus)).await;
         let totals = bus.read(|state| state.reserves.open().unwrap().totals().unwrap());
@@ -149,7 +149,8 @@ fn what_a_node_lacks_counts_for_nothing() {
 #[test]
 fn a_proof_names_a_network_without_a_node() {
     simulate(async {
-        let proof = ProofOfReserves::with(&FaultyLog::new(&Arc::default()), Says::Unspent).await;
+        let proof =
+            ProofOfReserves::with(&FaultyLog::new(&Arc::default()), UtxoReport::Unspent).await;
         let bus = &proof.cluster.bus;
         let mut worker = Worker::new(bus);
         let (signers, checkpoints) = proof.cluster.start(bus, &mut worker);
@@ -161,8 +162,8 @@ fn a_proof_names_a_network_without_a_node() {
             comparisons: Comparisons { last, request },
         });
         let handle = worker.handle();
-        let is_told = |reason: &Reason| *reason == reasons::reserves_need_node(LITECOIN);
-        let holds = || handle.alerts().values().any(|alert| is_told(&alert.reason));
+        let is_reported = |reason: &Reason| *reason == reasons::reserves_need_node(LITECOIN);
+        let holds = || handle.alerts().values().any(|alert| is_reported(&alert.reason));
         until(&"an alert about a missing node", &handle, holds).await;
     });
 }
@@ -170,7 +171,8 @@ fn a_proof_names_a_network_without_a_node() {
 #[test]
 fn a_node_that_is_behind_counts_no_wallet() {
     simulate(async {
-        let proof = ProofOfReserves::with(&FaultyLog::new(&Arc::default()), Says::Behind).await;
+        let proof =
+            ProofOfReserves::with(&FaultyLog::new(&Arc::default()), UtxoReport::Behind).await;
         let is_behind = |worker: &WorkerHandle| {
             let blocks = worker.waiting(Blocks::NAME, LITECOIN);
             let epoch = worker.waiting(Epochs::NAME, ITEM);
@@ -187,12 +189,13 @@ fn a_node_that_is_behind_counts_no_wallet() {
 #[test]
 fn a_user_ends_a_proof_for_which_a_key_does_not_sign() {
     simulate(async {
-        let proof = ProofOfReserves::with(&FaultyLog::new(&Arc::default()), Says::Unspent).await;
+        let proof =
+            ProofOfReserves::with(&FaultyLog::new(&Arc::default()), UtxoReport::Unspent).await;
         let bus = &proof.cluster.bus;
         let key = bus.read(|state| *state.keys.keys().next().unwrap());
         let quarantined = Quarantined { reason: any_failure(), culprit: None };
         bus.run(Command::QuarantineKey { key, quarantined }).await;
-        proof.run(|worker| says_why(worker, &reasons::key_wrong_state("quarantined"))).await;
+        proof.run(|worker| reports_cause(worker, &reasons::key_wrong_state("quarantined"))).await;
         proof.is_sealed_without_its_wallet().await;
     });
 }
@@ -200,19 +203,20 @@ fn a_user_ends_a_proof_for_which_a_key_does_not_sign() {
 #[test]
 fn a_user_ends_a_proof_for_which_a_signer_refuses_to_sign() {
     simulate(async {
-        let proof = ProofOfReserves::with(&FaultyLog::new(&Arc::default()), Says::Unspent).await;
+        let proof =
+            ProofOfReserves::with(&FaultyLog::new(&Arc::default()), UtxoReport::Unspent).await;
         proof.faults.refuse_reserves();
-        proof.run(|worker| says_why(worker, &reasons::signer_hsm_key_unusable())).await;
+        proof.run(|worker| reports_cause(worker, &reasons::signer_hsm_key_unusable())).await;
         proof.is_sealed_without_its_wallet().await;
     });
 }
 
 /// Whether an alert gives this reason for a key that has not signed.
-fn says_why(worker: &WorkerHandle, cause: &Reason) -> bool {
-    let says = |reason: &Reason| {
+fn reports_cause(worker: &WorkerHandle, cause: &Reason) -> bool {
+    let names_cause = |reason: &Reason| {
         reason.code() == "reserves_awaiting_signatures"
             && reason.param("wallets") == Some(&ReasonParam::Number(1))
             && reason.root_cause() == cause
     };
-    worker.alerts().values().any(|alert| says(&alert.reason))
+    worker.alerts().values().any(|alert| names_cause(&alert.reason))
 }

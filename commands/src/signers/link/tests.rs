@@ -49,12 +49,12 @@ async fn responses_may_come_in_any_order() {
 #[tokio::test]
 async fn a_response_without_a_request_is_ignored() {
     let (link, mut peer) = pair();
-    let (told, ()) = tokio::join!(link.request(&SignerRequest::Status), async {
+    let (reply, ()) = tokio::join!(link.request(&SignerRequest::Status), async {
         requests(&mut peer, 1).await;
         respond(&mut peer, 77, &refused("stranger")).await;
         respond(&mut peer, 1, &refused("mine")).await;
     });
-    assert_eq!(told, Ok(refused("mine")));
+    assert_eq!(reply, Ok(refused("mine")));
 }
 
 #[tokio::test]
@@ -76,7 +76,7 @@ async fn all_callers_get_an_error_when_the_connection_ends() {
 #[tokio::test]
 async fn a_malformed_response_fails_only_its_own_request() {
     let (link, mut peer) = pair();
-    let (told, again, ()) = tokio::join!(
+    let (reply, again, ()) = tokio::join!(
         link.request(&SignerRequest::Status),
         link.request(&SignerRequest::Status),
         async {
@@ -85,38 +85,38 @@ async fn a_malformed_response_fails_only_its_own_request() {
             respond(&mut peer, 2, &refused("well")).await;
         }
     );
-    assert!(matches!(told, Err(LinkError::Malformed(_))), "{told:?}");
+    assert!(matches!(reply, Err(LinkError::Malformed(_))), "{reply:?}");
     assert_eq!(again, Ok(refused("well")));
 }
 
 #[tokio::test]
 async fn a_frame_too_long_ends_the_connection() {
     let (link, mut peer) = pair();
-    let (told, ()) = tokio::join!(link.request(&SignerRequest::Status), async {
+    let (reply, ()) = tokio::join!(link.request(&SignerRequest::Status), async {
         peer.write_all(&[0xff; 12]).await.unwrap();
     });
-    assert!(matches!(told, Err(LinkError::Closed(_))), "{told:?}");
+    assert!(matches!(reply, Err(LinkError::Closed(_))), "{reply:?}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_silent_signer_is_disconnected_only_if_it_owes_a_response() {
     let (link, mut peer) = pair();
     tokio::time::sleep(SILENCE_TIMEOUT * 20).await;
-    let (told, ()) = tokio::join!(link.request(&SignerRequest::Status), async {
+    let (reply, ()) = tokio::join!(link.request(&SignerRequest::Status), async {
         requests(&mut peer, 1).await;
         respond(&mut peer, 1, &refused("here")).await;
     });
-    assert_eq!(told, Ok(refused("here")));
-    let told = link.request(&SignerRequest::Status).await;
-    assert_eq!(told, Err(LinkError::Closed(reasons::response_timed_out(SILENCE_TIMEOUT))));
+    assert_eq!(reply, Ok(refused("here")));
+    let reply = link.request(&SignerRequest::Status).await;
+    assert_eq!(reply, Err(LinkError::Closed(reasons::response_timed_out(SILENCE_TIMEOUT))));
 }
 
 #[tokio::test]
 async fn a_closed_connection_refuses_requests() {
     let (link, _peer) = pair();
     link.close();
-    let told = link.request(&SignerRequest::Status).await;
-    assert_eq!(told, Err(LinkError::Closed(reasons::connection_closed_by_server())));
+    let reply = link.request(&SignerRequest::Status).await;
+    assert_eq!(reply, Err(LinkError::Closed(reasons::connection_closed_by_server())));
 }
 
 #[test]

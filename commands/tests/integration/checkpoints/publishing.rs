@@ -6,7 +6,7 @@
 //! signers use together, that all three must.
 
 use super::publisher::{PublisherParts, append, on_demand};
-use super::witness::Mood;
+use super::witness::Behavior;
 use std::time::Duration;
 use strongroom_commands::{
     checkpoints::{CheckpointSettings, Witness as _},
@@ -35,21 +35,21 @@ async fn a_majority_of_the_witnesses_is_enough_and_fewer_are_not() {
     let parts = PublisherParts::new().await;
     let publisher =
         parts.publish(CheckpointSettings { witness_timeout: SHORT_TIMEOUT, ..on_demand() });
-    parts.witnesses[0].set_mood(Mood::Away);
+    parts.witnesses[0].set_behavior(Behavior::Unreachable);
     let position = append(&parts.bus).await;
     publisher.wait_until_witnessed(position, 1).await.unwrap();
     let shown = parts.checkpoint_cache.newest().unwrap();
     assert_eq!((shown.head.size, shown.cosigners.len()), (position, 2));
-    parts.witnesses[1].set_mood(Mood::Away);
+    parts.witnesses[1].set_behavior(Behavior::Unreachable);
     let next = append(&parts.bus).await;
     let unwitnessed = publisher.wait_until_witnessed(next, 1).await.unwrap_err();
-    assert_witnesses_away(&unwitnessed.reason, 1, 2);
+    assert_witnesses_unreachable(&unwitnessed.reason, 1, 2);
     assert_eq!(parts.checkpoint_cache.size(), position, "what counted before still does");
     let health = publisher.health();
     assert!(health.failed > 0 && health.trouble.is_some(), "{health:?}");
     assert_eq!(health.silent.len(), 2);
     // The publisher retries automatically.
-    parts.witnesses[1].set_mood(Mood::Willing);
+    parts.witnesses[1].set_behavior(Behavior::Honest);
     parts.changes.send_modify(|count| *count += 1);
     parts.wait_until_shown(|shown| shown.head.size == next).await;
     publisher.wait_until_witnessed(next, 1).await.unwrap();
@@ -63,14 +63,14 @@ async fn a_key_with_threshold_two_needs_one_more_witness() {
     let parts = PublisherParts::new().await;
     let publisher =
         parts.publish(CheckpointSettings { witness_timeout: SHORT_TIMEOUT, ..on_demand() });
-    parts.witnesses[0].set_mood(Mood::Away);
+    parts.witnesses[0].set_behavior(Behavior::Unreachable);
     let position = append(&parts.bus).await;
     publisher.wait_until_witnessed(position, 1).await.unwrap();
     let unwitnessed = publisher.wait_until_witnessed(position, 2).await.unwrap_err();
-    assert_witnesses_away(&unwitnessed.reason, 2, 3);
+    assert_witnesses_unreachable(&unwitnessed.reason, 2, 3);
     drop(publisher);
     let publisher = parts.publish(often());
-    parts.witnesses[0].set_mood(Mood::Willing);
+    parts.witnesses[0].set_behavior(Behavior::Honest);
     publisher.wait_until_witnessed(position, 2).await.unwrap();
 }
 
@@ -192,7 +192,7 @@ async fn a_witness_that_is_ahead_of_the_log_raises_an_alert() {
 async fn a_silent_witness_is_reported_until_it_is_back() {
     let parts = PublisherParts::new().await;
     let publisher = parts.publish(often());
-    parts.witnesses[0].set_mood(Mood::Away);
+    parts.witnesses[0].set_behavior(Behavior::Unreachable);
     publisher.wait_until_witnessed(append(&parts.bus).await, 1).await.unwrap();
     let item = format!("witness {}", parts.witnesses[0].name());
     let reported = async |expected: bool| {
@@ -204,7 +204,7 @@ async fn a_silent_witness_is_reported_until_it_is_back() {
     tokio::time::pause();
     tokio::time::timeout(Duration::from_mins(5), reported(true)).await.unwrap();
     // There is no new entry for the witness to cosign.
-    parts.witnesses[0].set_mood(Mood::Willing);
+    parts.witnesses[0].set_behavior(Behavior::Honest);
     tokio::time::timeout(Duration::from_mins(5), reported(false)).await.unwrap();
 }
 
@@ -213,8 +213,8 @@ async fn a_silent_witness_is_reported_until_it_is_back() {
 async fn too_few_witnesses_soon_raise_an_alert() {
     let parts = PublisherParts::new().await;
     let publisher = parts.publish(CheckpointSettings { witness_timeout: SHORT_TIMEOUT, ..often() });
-    parts.witnesses[0].set_mood(Mood::Away);
-    parts.witnesses[1].set_mood(Mood::Away);
+    parts.witnesses[0].set_behavior(Behavior::Unreachable);
+    parts.witnesses[1].set_behavior(Behavior::Unreachable);
     publisher.wait_until_witnessed(append(&parts.bus).await, 1).await.unwrap_err();
     let subject = ("checkpoints", "all withdrawals".to_owned());
     let is_open = || publisher.worker.handle().alerts().contains_key(&subject);
@@ -226,7 +226,7 @@ async fn too_few_witnesses_soon_raise_an_alert() {
     };
     tokio::time::pause();
     tokio::time::timeout(Duration::from_mins(2), becomes(true)).await.unwrap();
-    parts.witnesses[0].set_mood(Mood::Willing);
+    parts.witnesses[0].set_behavior(Behavior::Honest);
     tokio::time::timeout(Duration::from_mins(5), becomes(false)).await.unwrap();
 }
 
@@ -235,12 +235,12 @@ async fn a_false_cosignature_does_not_count() {
     let parts = PublisherParts::new().await;
     let publisher =
         parts.publish(CheckpointSettings { witness_timeout: SHORT_TIMEOUT, ..on_demand() });
-    parts.witnesses[0].set_mood(Mood::False);
-    parts.witnesses[1].set_mood(Mood::Away);
+    parts.witnesses[0].set_behavior(Behavior::WrongKey);
+    parts.witnesses[1].set_behavior(Behavior::Unreachable);
     let position = append(&parts.bus).await;
     publisher.wait_until_witnessed(position, 1).await.unwrap_err();
     assert_eq!(parts.checkpoint_cache.size(), 0);
-    parts.witnesses[1].set_mood(Mood::Willing);
+    parts.witnesses[1].set_behavior(Behavior::Honest);
     publisher.wait_until_witnessed(position, 1).await.unwrap();
     let shown = parts.checkpoint_cache.newest().unwrap();
     assert_eq!(shown.cosigners.len(), 2, "the others' cosignatures still count");
@@ -288,7 +288,7 @@ async fn a_witness_with_many_signatures_leaves_room_for_the_others() {
     let parts = PublisherParts::new().await;
     let publisher = parts
         .publish(CheckpointSettings { witness_timeout: Duration::from_secs(5), ..on_demand() });
-    parts.witnesses[0].set_mood(Mood::Chatty);
+    parts.witnesses[0].set_behavior(Behavior::Flooding);
     for slow in &parts.witnesses[1..] {
         slow.set_responding(false);
     }
@@ -317,14 +317,14 @@ fn a_witness_cannot_choose_the_next_step() {
     }
 }
 
-fn assert_witnesses_away(reason: &Reason, count: u64, needed: u64) {
+fn assert_witnesses_unreachable(reason: &Reason, count: u64, needed: u64) {
     assert_eq!(reason.code(), "cosignatures_missing");
     assert_eq!(reason.param("count"), Some(&ReasonParam::Number(count)));
     assert_eq!(reason.param("needed"), Some(&ReasonParam::Number(needed)));
     let Some(ReasonParam::List(witnesses)) = reason.param("witnesses") else { panic!("{reason}") };
     let away = reasons::witness_unavailable(reasons::signer_reports_unavailable());
-    let is_away = |witness: &ReasonParam| matches!(witness, ReasonParam::Reason(cause) if cause.cause() == Some(&away));
-    assert!(witnesses.iter().any(is_away), "{reason}");
+    let is_unreachable = |witness: &ReasonParam| matches!(witness, ReasonParam::Reason(cause) if cause.cause() == Some(&away));
+    assert!(witnesses.iter().any(is_unreachable), "{reason}");
 }
 
 #[tokio::test]
@@ -343,7 +343,7 @@ async fn mirrors_get_the_newest_checkpoint_that_has_enough_cosignatures_for_them
     let by_all = publisher.renew(3_600).await.unwrap();
     assert_eq!(by_all.cosigners.len(), 3, "the key is 3-of-3");
 
-    parts.witnesses[0].set_mood(Mood::Away);
+    parts.witnesses[0].set_behavior(Behavior::Unreachable);
     publisher.publish(append(bus).await).await.unwrap();
     tokio::time::pause();
     assert_eq!(publisher.renew(3_600).await, Some(by_all));

@@ -18,13 +18,13 @@ use tokio::sync::watch;
 
 /// How the witness responds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Mood {
-    Willing,
-    Away,
+pub(crate) enum Behavior {
+    Honest,
+    Unreachable,
     /// Signs with a key other than the one in the governance configuration.
-    False,
+    WrongKey,
     /// Returns as many signatures as fit in a response.
-    Chatty,
+    Flooding,
 }
 
 /// Clones share one witness.
@@ -39,7 +39,7 @@ struct Inner {
     log: LogVerifier,
     /// The last tree head that it cosigned.
     last: Mutex<Option<TreeHead>>,
-    mood: watch::Sender<Mood>,
+    behavior: watch::Sender<Behavior>,
     /// Responses wait until this is true.
     is_responding: watch::Sender<bool>,
     request_count: AtomicU64,
@@ -58,15 +58,15 @@ impl TestWitness {
             false_key: WitnessKey::ed25519(name, &[number; 32]).unwrap(),
             log,
             last: Mutex::new(None),
-            mood: watch::Sender::new(Mood::Willing),
+            behavior: watch::Sender::new(Behavior::Honest),
             is_responding: watch::Sender::new(true),
             request_count: AtomicU64::new(0),
             behind: AtomicU64::new(0),
         }))
     }
 
-    pub(crate) fn set_mood(&self, mood: Mood) {
-        self.0.mood.send_replace(mood);
+    pub(crate) fn set_behavior(&self, behavior: Behavior) {
+        self.0.behavior.send_replace(behavior);
     }
 
     /// Releases or holds back the witness's responses.
@@ -93,8 +93,8 @@ impl TestWitness {
     }
 
     fn judge(&self, submission: &Submission) -> CosignOutcome {
-        let mood = *self.0.mood.borrow();
-        if mood == Mood::Away {
+        let behavior = *self.0.behavior.borrow();
+        if behavior == Behavior::Unreachable {
             return CosignOutcome::Unavailable(reasons::signer_reports_unavailable());
         }
         let request = AddCheckpoint {
@@ -107,8 +107,9 @@ impl TestWitness {
             Ok(accepted) => {
                 assert_eq!(accepted.head().size, submission.size);
                 *last = Some(accepted.head());
-                let key = if mood == Mood::False { &self.0.false_key } else { &self.0.key };
-                let lines = if mood == Mood::Chatty { 64 } else { 1 };
+                let key =
+                    if behavior == Behavior::WrongKey { &self.0.false_key } else { &self.0.key };
+                let lines = if behavior == Behavior::Flooding { 64 } else { 1 };
                 let behind = self.0.behind.load(Ordering::SeqCst) * 1_000_000;
                 let now = Timestamp::from_micros(clock().micros() - behind);
                 let line = |second: u64| {

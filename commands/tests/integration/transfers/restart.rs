@@ -90,6 +90,6 @@ async fn a_waiting_transfer_expires_with_its_approval() {
 async fn a_signer_without_an_address_is_not_asked() {
     let bus = initialized_bus().await;
     let signer = SignerId(uuid::Uuid::now_v7());
-    let told = unreachable_signers(&bus).0.request(signer, &SignerRequest::Status, 0).await;
-    assert_eq!(told, Err(SignerCallError::Unknown { signer }));
+    let reply = unreachable_signers(&bus).0.request(signer, &SignerRequest::Status, 0).await;
+    assert_eq!(reply, Err(SignerCallError::Unknown { signer }));
 }

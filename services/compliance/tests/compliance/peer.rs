@@ -79,8 +79,8 @@ impl Peer {
     }
 
     /// Sends a message to a URL or travel address, and returns the response.
-    pub(crate) fn send(&mut self, to: &str, say: &Value) -> Value {
-        self.send_as(&json!({ "to": to, "say": say }))
+    pub(crate) fn send(&mut self, to: &str, body: &Value) -> Value {
+        self.send_as(&json!({ "to": to, "say": body }))
     }
 
     /// Like [`Self::send`], with the script's other fields.

@@ -97,8 +97,8 @@ fn disclosures(vasp: &VaspServers, to: &Counterparty) -> usize {
     let directory = tempfile::tempdir().unwrap();
     let out = directory.path().join("export");
     vasp.store().private.export(CLIENT.into(), &BTreeMap::new(), &out).unwrap();
-    let told = fs::read_to_string(out.join("subject.json")).unwrap();
-    told.matches(&to.name.to_string()).count()
+    let exported = fs::read_to_string(out.join("subject.json")).unwrap();
+    exported.matches(&to.name.to_string()).count()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -247,8 +247,8 @@ async fn a_message_counts_once_and_only_for_its_amount() {
     assert_eq!(verdict(&first), Some(ScreeningVerdict::Waiting(Party::Client)));
 
     let ask = |peer: &mut Peer, number: &str, amount| {
-        let say = inquiry(peer, "Smith Alice", amount);
-        peer.send_as(&json!({ "to": to, "say": say, "number": number }))["status"].clone()
+        let body = inquiry(peer, "Smith Alice", amount);
+        peer.send_as(&json!({ "to": to, "say": body, "number": number }))["status"].clone()
     };
     for number in ["1", "1", "2"] {
         assert_eq!(ask(&mut peer, number, 1.0), 200);
@@ -269,8 +269,8 @@ async fn a_message_counts_once_and_only_for_its_amount() {
     assert_eq!(verdict(&second), Some(ScreeningVerdict::Waiting(Party::Human)));
     // A payment to a different beneficiary isn't approved automatically: compliance officers
     // decide.
-    let say = inquiry(&peer, "Miller", 1.0);
-    peer.send(&to, &say);
+    let body = inquiry(&peer, "Miller", 1.0);
+    peer.send(&to, &body);
     vasp.work().await;
     assert_eq!(vasp.asked_by().await, [Some(peer.known_as().name)]);
     assert_eq!(peer.unread, [] as [Value; 0], "the repeated inquiry had an effect");
@@ -285,8 +285,8 @@ async fn messages_about_earlier_payments_are_not_read_or_taken_again() {
     let to = travel_address(&vasp).await;
     let before = vasp.unfiled_messages().await;
     for number in ["1", "2"] {
-        let say = inquiry(&peer, "Smith Alice", 1.0);
-        let message = json!({ "to": to, "say": say, "number": number });
+        let body = inquiry(&peer, "Smith Alice", 1.0);
+        let message = json!({ "to": to, "say": body, "number": number });
         peer.send_as(&message);
         vasp.work().await;
         let transaction = TRANSACTION.replace('5', number);
@@ -309,8 +309,8 @@ async fn one_message_clears_one_of_two_deposits_that_arrive_together() {
     let mut peer = Peer::start(&vasp);
     vasp.admit(&peer.known_as()).await;
     let to = travel_address(&vasp).await;
-    let say = inquiry(&peer, "Smith Alice", 1.0);
-    peer.send(&to, &say);
+    let body = inquiry(&peer, "Smith Alice", 1.0);
+    peer.send(&to, &body);
     vasp.work().await;
     let first = vasp.receive(TRANSACTION, ETHER, &stranger()).await;
     let second = vasp.receive(&TRANSACTION.replace('5', "6"), ETHER, &stranger()).await;
@@ -333,9 +333,9 @@ async fn an_institution_gets_messages_at_its_own_host_only() {
     vasp.work().await;
     let inquiry = peer.next_request();
     let address = vasp.ledger.lock().await.destination(ETH);
-    let say =
+    let body =
         json!({ "approved": { "address": address, "callback": "http://127.0.0.1:9/internal" } });
-    peer.send(inquiry["body"]["callback"].as_str().unwrap(), &say);
+    peer.send(inquiry["body"]["callback"].as_str().unwrap(), &body);
     vasp.work().await;
     vasp.execute().await;
     let reason = vasp.fails(Task::Tell(transfer(1))).await;
@@ -347,17 +347,17 @@ async fn a_stranger_learns_nothing_about_clients() {
     let vasp = vasp().await;
     let mut stranger = Peer::start(&vasp);
     let to = travel_address(&vasp).await;
-    let say = inquiry(&stranger, "Smith Alice", 1.0);
+    let body = inquiry(&stranger, "Smith Alice", 1.0);
     // A travel address that belongs to no client: the peer replaces `*` with a random ID, and
     // `?t=i` marks an inquiry.
     let nowhere = format!("https://{}/*?t=i", vasp.known_as.host);
-    assert_eq!(stranger.send(&to, &say), stranger.send(&nowhere, &say));
+    assert_eq!(stranger.send(&to, &body), stranger.send(&nowhere, &body));
     vasp.work().await;
     assert_eq!(vasp.asked_by().await, [None], "the VASP's officers decide");
     let long = json!({ "txid": "5".repeat(10_000_000) });
     let status = stranger.send(&to, &long)["status"].clone();
     assert!(status == 413 || status == 0, "{status}");
-    let many = stranger.send_as(&json!({ "to": nowhere, "say": say, "times": 200 }));
+    let many = stranger.send_as(&json!({ "to": nowhere, "say": body, "times": 200 }));
     assert_eq!(many["all"], json!([200, 429]));
 }
 
@@ -483,7 +483,7 @@ async fn messages_about_an_erased_client_are_not_stored() {
     let to = travel_address(&vasp).await;
     vasp.close_client().await;
     vasp.erase_what_is_due().await;
-    let say = inquiry(&peer, "Smith Alice", 1.0);
-    assert_eq!(peer.send(&to, &say)["status"], 200, "the sender doesn't learn it");
+    let body = inquiry(&peer, "Smith Alice", 1.0);
+    assert_eq!(peer.send(&to, &body)["status"], 200, "the sender doesn't learn it");
     assert_eq!(vasp.unfiled_messages().await, 0);
 }

@@ -191,12 +191,12 @@ fn a_subject_gets_all_data_except_cases() {
             .unwrap();
     store.add(client(1), &reason, day(1)).unwrap();
     store.export(subject(1), &[(Purpose::Identity, "5 years".to_owned())].into(), &out).unwrap();
-    let told = fs::read(out.join("subject.json")).unwrap();
+    let exported = fs::read(out.join("subject.json")).unwrap();
     for expected in [CANARY, "the yearly audit", "5 years"] {
-        assert!(has(&told, expected), "{expected}");
+        assert!(has(&exported, expected), "{expected}");
     }
     for hidden in ["suspicion", "\"case\"", "police", "prosecutor", "smurfing"] {
-        assert!(!has(&told, hidden), "{hidden}");
+        assert!(!has(&exported, hidden), "{hidden}");
     }
     // The auditor can compute the commitment.
     let bytes = fs::read(directory.join(record.to_string())).unwrap();

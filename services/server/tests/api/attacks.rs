@@ -155,7 +155,7 @@ pub(crate) async fn token_for_one_client(home: &ServerHome, server: &Running) ->
     let out = out.to_str().unwrap();
     let ian = ["--user", &user("ian").to_string(), "--role", "initiator"];
     let rest = ["--client", &client, "--out", out];
-    home.say_token("create", &[&ian[..], &rest].concat()).unwrap();
+    home.api_token_command("create", &[&ian[..], &rest].concat()).unwrap();
     (std::fs::read_to_string(out).unwrap().trim().to_owned(), account)
 }
 

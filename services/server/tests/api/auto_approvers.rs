@@ -356,7 +356,7 @@ async fn an_auto_approvers_rejection_opens_an_alert() {
     let proposal = created.text("approval_id");
     let token_file = home.path("bot.token").display().to_string();
     let grant = ["--user", &bots[0].to_string(), "--role", "approver", "--out", &token_file];
-    home.say_token("create", &grant).unwrap();
+    home.api_token_command("create", &grant).unwrap();
     let (token, key) = (home.token("bot"), key_of(bots[0].0));
     let shown = server.get(&token, &message_path(&proposal, "reject").replace("/api/v1", "")).await;
     let signature = sign(&key, &shown.text("message"));

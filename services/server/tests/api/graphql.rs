@@ -201,7 +201,7 @@ async fn durable_events_are_pushed_to_callers_with_a_token() {
     assert!(payload.contains("account.opened"), "{payload}");
     // Once the token is revoked, the connection gets no more events and no responses.
     let me = server.get(&ian, "/me").await;
-    home.say_token("revoke", &[&me.text("token")]).unwrap();
+    home.api_token_command("revoke", &[&me.text("token")]).unwrap();
     server.post(&home.token("cyd"), "/accounts", "k", &body).await;
     let third = next(&mut socket).await;
     assert!(third["payload"]["data"].is_null(), "{third}");

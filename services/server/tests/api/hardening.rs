@@ -75,7 +75,7 @@ async fn an_api_token_expires_unless_its_issuer_opts_out() {
     for (name, options) in [("yearly", &[][..]), ("endless", &["--no-expiry"])] {
         let out = home.path(&format!("{name}.token")).display().to_string();
         let arguments = ["--user", &user("eve").to_string(), "--role", "auditor", "--out", &out];
-        home.say_token("create", &[&arguments, options].concat()).unwrap();
+        home.api_token_command("create", &[&arguments, options].concat()).unwrap();
     }
     let clock = TestClock::default();
     let server = home.serve_at(&clock).await;

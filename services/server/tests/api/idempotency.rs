@@ -105,8 +105,8 @@ fn renewed(home: &ServerHome, name: &str, old: &str) -> String {
     let out = out.to_str().unwrap();
     let (_, id, roles) = USERS.iter().find(|(known_name, _, _)| *known_name == name).unwrap();
     let issue = ["--user", &id.to_string(), "--out", out, "--role"];
-    home.say_token("create", &[&issue[..], roles].concat()).unwrap();
-    home.say_token("revoke", &[old]).unwrap();
+    home.api_token_command("create", &[&issue[..], roles].concat()).unwrap();
+    home.api_token_command("revoke", &[old]).unwrap();
     std::fs::read_to_string(out).unwrap().trim().to_owned()
 }
 

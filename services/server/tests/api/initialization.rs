@@ -90,7 +90,7 @@ fn a_token_gives_only_roles_that_the_governance_config_gives() {
     let home = ServerHome::new();
     let path = |name: &str| home.path(name).to_str().unwrap().to_owned();
     let issue = |user: &str, role: &str, out: &str| {
-        home.say_token("create", &["--user", user, "--role", role, "--out", &path(out)])
+        home.api_token_command("create", &["--user", user, "--role", role, "--out", &path(out)])
     };
     let ian = &user("ian").to_string();
     let refused = issue(ian, "approver", "a").unwrap_err();
@@ -102,13 +102,13 @@ fn a_token_gives_only_roles_that_the_governance_config_gives() {
     assert_eq!(mode & 0o777, 0o600);
     // An existing file isn't overwritten, and no API token is created that can't be delivered.
     assert!(issue(ian, "initiator", "c").is_err());
-    let listed = home.say_token("list", &[]).unwrap();
+    let listed = home.api_token_command("list", &[]).unwrap();
     let listed = listed.as_array().unwrap();
     let in_force = listed.iter().filter(|token| token["revoked_at"].is_null()).count();
     // Each of the six users had one before.
     assert_eq!((listed.len(), in_force), (7, 7));
     std::fs::rename(path("data/log.db"), path("elsewhere.db")).unwrap();
-    let refused = home.say_token("list", &[]).unwrap_err();
+    let refused = home.api_token_command("list", &[]).unwrap_err();
     assert!(refused.to_string().contains("[log_store]"), "{refused}");
 }
 

@@ -38,9 +38,9 @@ async fn enroll(home: &ServerHome, server: &Running) {
 
 /// Returns the head of the log.
 async fn head(server: &Running, token: &str) -> Head {
-    let told = server.get(token, "/log/head").await;
-    let position = Position::new(told.body["position"].as_u64().unwrap()).unwrap();
-    Head { position, leaf: told.text("leaf").parse().unwrap() }
+    let reply = server.get(token, "/log/head").await;
+    let position = Position::new(reply.body["position"].as_u64().unwrap()).unwrap();
+    Head { position, leaf: reply.text("leaf").parse().unwrap() }
 }
 
 /// The responses of the signer's first offline session, at which it had read the log up to `head`.

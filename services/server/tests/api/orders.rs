@@ -297,8 +297,8 @@ async fn without_an_estimate_the_max_fee_is_the_policys() {
         preview.body["fee"].is_null() && preview.body["fee_unknown_reason"]["code"].is_string()
     );
     let requested = server.post(&ian, "/transactions", "t", &body).await;
-    let story = server.get(&ian, &format!("/transactions/{}", requested.text("id"))).await;
-    assert_eq!(&story.body["max_fee"], allowed);
+    let details = server.get(&ian, &format!("/transactions/{}", requested.text("id"))).await;
+    assert_eq!(&details.body["max_fee"], allowed);
     // If the fee is subtracted from a small amount, enough must be left for the payee.
     let mut small = payment(home.account, home.wallet, 50_000, &home.allowed);
     small["max_fee"] = Value::Null;

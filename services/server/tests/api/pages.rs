@@ -477,7 +477,7 @@ async fn a_new_wallet_on_a_preview_network_comes_with_a_warning() {
 #[tokio::test]
 async fn pages_claim_no_coverage_that_the_chain_has_not_confirmed() {
     let home = ServerHome::new();
-    let all_pages_say = async |expected: &str| {
+    let assert_all_pages_show = async |expected: &str| {
         let server = home.serve().await;
         for path in ["/", "/compliance"] {
             let page = server.raw(path, Some(&home.token("eve"))).await.text();
@@ -485,7 +485,7 @@ async fn pages_claim_no_coverage_that_the_chain_has_not_confirmed() {
         }
         server.stop().await;
     };
-    all_pages_say("not verified on chain").await;
+    assert_all_pages_show("not verified on chain").await;
 
     let kind = DiscrepancyKind::Balance {
         wallet: home.wallet,
@@ -501,7 +501,7 @@ async fn pages_claim_no_coverage_that_the_chain_has_not_confirmed() {
     home.with_bus(async move |bus| {
         bus.run(command).await;
     });
-    all_pages_say("Shortfall: wallets hold 0.75").await;
+    assert_all_pages_show("Shortfall: wallets hold 0.75").await;
 }
 
 #[tokio::test]

@@ -38,9 +38,9 @@ pub(crate) async fn witnessed(home: &ServerHome, more: &str) -> (Running, Witnes
 /// Returns the witness policy: the keys of the log and its witnesses, and how many must cosign. It
 /// is unrelated to the withdrawal policy.
 pub(crate) async fn policy(server: &Running, home: &ServerHome) -> WitnessPolicy {
-    let told = server.raw("/api/v1/log/policy", Some(&home.token("eve"))).await;
-    assert_eq!((told.status, told.kind.as_str()), (200, "text/plain; charset=utf-8"));
-    told.text().parse().unwrap()
+    let reply = server.raw("/api/v1/log/policy", Some(&home.token("eve"))).await;
+    assert_eq!((reply.status, reply.kind.as_str()), (200, "text/plain; charset=utf-8"));
+    reply.text().parse().unwrap()
 }
 
 /// Waits until the latest checkpoint covers the whole log, and returns it verified.
@@ -48,10 +48,10 @@ async fn covered(server: &Running, home: &ServerHome, policy: &WitnessPolicy) ->
     let end = server.get(&home.token("eve"), "/log/head").await.body["position"].as_u64().unwrap();
     // A receipt is returned once its entry is witnessed.
     server.raw(&format!("/api/v1/receipts/{end}"), Some(&home.token("eve"))).await;
-    let told = server.raw("/checkpoint", None).await;
-    assert_eq!((told.status, told.kind.as_str()), (200, "text/plain; charset=utf-8"));
-    assert_eq!(told.cache, "no-cache");
-    let note: Note = told.text().parse().unwrap();
+    let reply = server.raw("/checkpoint", None).await;
+    assert_eq!((reply.status, reply.kind.as_str()), (200, "text/plain; charset=utf-8"));
+    assert_eq!(reply.cache, "no-cache");
+    let note: Note = reply.text().parse().unwrap();
     let size = policy.witnessed_checkpoint(&note).unwrap().head().size;
     assert!(size >= end);
     (size, note)
@@ -67,9 +67,9 @@ async fn every_receipt_can_be_verified_with_nothing_but_the_policy() {
     let page = server.get(&bob, "/log/entries?limit=100").await;
     for event in page.body["items"].as_array().unwrap() {
         let position = event["position"].as_u64().unwrap();
-        let told = server.raw(&format!("/api/v1/receipts/{position}"), Some(&bob)).await;
-        assert_eq!((told.status, told.kind.as_str()), (200, "text/plain; charset=utf-8"));
-        let receipt: Receipt = told.text().parse().unwrap();
+        let reply = server.raw(&format!("/api/v1/receipts/{position}"), Some(&bob)).await;
+        assert_eq!((reply.status, reply.kind.as_str()), (200, "text/plain; charset=utf-8"));
+        let receipt: Receipt = reply.text().parse().unwrap();
         let checked = receipt.verify(&policy).unwrap();
         assert_eq!(checked.position().get(), position);
         let payload = Payload::parse(event["payload"].as_str().unwrap().as_bytes()).unwrap();
@@ -77,8 +77,8 @@ async fn every_receipt_can_be_verified_with_nothing_but_the_policy() {
         assert!(checked.is_fully_disclosed());
         assert!(checked.checkpoint().cosigners().len() >= 4);
         // The first event can be disclosed without the others.
-        let told = server.raw(&format!("/api/v1/receipts/{position}?event=1"), Some(&bob)).await;
-        let receipt: Receipt = told.text().parse().unwrap();
+        let reply = server.raw(&format!("/api/v1/receipts/{position}?event=1"), Some(&bob)).await;
+        let receipt: Receipt = reply.text().parse().unwrap();
         let first = receipt.verify(&policy).unwrap();
         assert_eq!(first.elements(), &payload.elements()[1..2]);
         assert!(!first.is_fully_disclosed());
@@ -99,12 +99,12 @@ async fn all_receipts_of_a_transfer_come_in_one_file() {
     let vote = server.signed(&home, "bob", &proposal).await;
     server.post(&home.token("bob"), &format!("/approvals/{proposal}"), "a", &vote).await;
     let path = format!("/transactions/{}", response.text("id"));
-    let story = server.get(&eve, &format!("{path}/details")).await;
-    let told = server.raw(&format!("/api/v1{path}/receipts"), Some(&eve)).await;
-    assert_eq!((told.status, told.kind.as_str()), (200, "text/plain; charset=utf-8"));
-    let receipts = Receipt::read_all(&told.text()).unwrap();
+    let details = server.get(&eve, &format!("{path}/details")).await;
+    let reply = server.raw(&format!("/api/v1{path}/receipts"), Some(&eve)).await;
+    assert_eq!((reply.status, reply.kind.as_str()), (200, "text/plain; charset=utf-8"));
+    let receipts = Receipt::read_all(&reply.text()).unwrap();
     let proven = receipts.iter().map(|receipt| receipt.verify(&policy).unwrap().position().get());
-    let entries = story.body["entries"].as_array().unwrap().iter();
+    let entries = details.body["entries"].as_array().unwrap().iter();
     let mut entries: Vec<_> = entries.map(|entry| entry["position"].as_u64().unwrap()).collect();
     // The request has several events, and one receipt.
     entries.dedup();
@@ -147,11 +147,11 @@ async fn a_client_can_rebuild_the_tree_from_its_tiles() {
     let (size, note) = covered(&server, &home, &policy).await;
     let mut tiles = Vec::new();
     for tile in root_tiles(size) {
-        let told = server.raw(&format!("/tile/{tile}"), None).await;
-        assert_eq!((told.status, told.kind.as_str()), (200, "application/octet-stream"));
-        assert_eq!(told.cache, "public, max-age=31536000, immutable");
+        let reply = server.raw(&format!("/tile/{tile}"), None).await;
+        assert_eq!((reply.status, reply.kind.as_str()), (200, "application/octet-stream"));
+        assert_eq!(reply.cache, "public, max-age=31536000, immutable");
         let hash = |bytes: &[u8]| strongroom_eventlog::Digest(bytes.try_into().unwrap());
-        tiles.push((tile, told.bytes.chunks(32).map(hash).collect::<Vec<_>>()));
+        tiles.push((tile, reply.bytes.chunks(32).map(hash).collect::<Vec<_>>()));
     }
     let leaves = tiles.iter().find(|(tile, _)| tile.level == 0).unwrap().clone();
     let head = policy.witnessed_checkpoint(&note).unwrap().head();
@@ -161,9 +161,9 @@ async fn a_client_can_rebuild_the_tree_from_its_tiles() {
     let path = format!("/tile/entries/{}", path.strip_prefix("0/").unwrap());
     assert_eq!(server.raw(&path, None).await.status, 401);
     assert_eq!(server.raw(&path, Some(&home.token("bob"))).await.status, 403);
-    let told = server.raw(&path, Some(&home.token("eve"))).await;
-    assert_eq!(told.cache, "private, max-age=31536000, immutable");
-    let mut rest = told.bytes.as_slice();
+    let reply = server.raw(&path, Some(&home.token("eve"))).await;
+    assert_eq!(reply.cache, "private, max-age=31536000, immutable");
+    let mut rest = reply.bytes.as_slice();
     let mut hashes = Vec::new();
     while let Some((length, after)) = rest.split_first_chunk::<2>() {
         let (entry, after) = after.split_at(usize::from(u16::from_be_bytes(*length)));

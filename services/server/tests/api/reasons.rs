@@ -106,7 +106,7 @@ async fn a_refusal_names_a_wallet_only_to_callers_who_may_read_its_label() {
     let out = home.path("limited.token");
     let grant = ["--user", &user("ian").to_string(), "--role", "initiator"];
     let scope = ["--client", &other.text("client_id"), "--out", out.to_str().unwrap()];
-    home.say_token("create", &[grant, scope].concat()).unwrap();
+    home.api_token_command("create", &[grant, scope].concat()).unwrap();
     let body = json!({ "account_id": other.text("id") });
     for (name, may_read_label) in [("ian", true), ("limited", false)] {
         let refused = server.post(&home.token(name), &path, name, &body).await;

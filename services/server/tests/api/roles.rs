@@ -246,7 +246,7 @@ async fn a_wrong_or_revoked_token_is_refused() {
     other.push(if last == '0' { '1' } else { '0' });
     server.get(&other, "/me").await.is_problem(401, "unauthenticated");
     server.get("nonsense", "/me").await.is_problem(401, "unauthenticated");
-    home.say_token("revoke", &[&me.text("token")]).unwrap();
+    home.api_token_command("revoke", &[&me.text("token")]).unwrap();
     server.get(&token, "/me").await.is_problem(401, "unauthenticated");
     server.stop().await;
 }

@@ -52,7 +52,7 @@ fn buyers_token(home: &ServerHome) -> String {
     let out = home.path("buyer.token");
     let ian = ["--user", &user("ian").to_string(), "--role", "initiator"];
     let rest = ["--client", &BUYER.to_string(), "--out", out.to_str().unwrap()];
-    home.say_token("create", &[&ian[..], &rest].concat()).unwrap();
+    home.api_token_command("create", &[&ian[..], &rest].concat()).unwrap();
     home.token("buyer")
 }
 

@@ -20,7 +20,7 @@ pub(crate) fn with_officer() -> ServerHome {
 pub(crate) fn issue_token(home: &ServerHome, file: &str, name: &str, role: &str) {
     let out = home.path(&format!("{file}.token")).display().to_string();
     let arguments = ["--user", &user(name).to_string(), "--role", role, "--out", &out];
-    home.say_token("create", &arguments).unwrap();
+    home.api_token_command("create", &arguments).unwrap();
 }
 
 /// Runs `strongroom user` with the token `file`.
@@ -108,8 +108,8 @@ async fn approvers_remove_an_officer_who_has_suspended_everyone_else() {
     }
     approve(&home, &server, &["ada"], &requested.text("approval_id")).await;
     let path = format!("/transactions/{}", requested.text("id"));
-    let story = server.get(&home.token("ian"), &path).await.body;
-    assert_eq!(story["state"], "pending_approval", "{story}");
+    let details = server.get(&home.token("ian"), &path).await.body;
+    assert_eq!(details["state"], "pending_approval", "{details}");
     for name in ["ian", "kim"] {
         suspend(&home, &server, name);
     }

@@ -29,9 +29,9 @@ async fn a_payment_is_signed_only_after_its_quorum_has_approved_it() {
     }
     let report = server.post(&ian, &sign, "-", &json!({})).await;
     assert_eq!((report.status, &report.body["state"]), (200, &json!("approved")), "{report:?}");
-    let story = server.get(&eve, &format!("/transactions/{id}/details")).await;
-    assert_eq!(story.body["approval"]["votes"].as_array().unwrap().len(), 2);
-    let kinds: Vec<_> = story.body["entries"]
+    let details = server.get(&eve, &format!("/transactions/{id}/details")).await;
+    assert_eq!(details.body["approval"]["votes"].as_array().unwrap().len(), 2);
+    let kinds: Vec<_> = details.body["entries"]
         .as_array()
         .unwrap()
         .iter()
@@ -61,8 +61,8 @@ async fn an_amount_that_includes_the_fee_is_all_that_is_held() {
     assert_eq!(response.status, 202, "{response:?}");
     let account = server.get(&eve, &format!("/accounts/{}", home.account)).await;
     assert_eq!(account.body["locked"], "1000000");
-    let story = server.get(&eve, &format!("/transactions/{}", response.text("id"))).await;
-    assert_eq!(story.body["subtract_fee"], true);
+    let details = server.get(&eve, &format!("/transactions/{}", response.text("id"))).await;
+    assert_eq!(details.body["subtract_fee"], true);
     server.stop().await;
 }
 
@@ -75,8 +75,8 @@ async fn an_address_from_a_qr_code_is_recorded_in_one_spelling() {
     let body = payment(home.account, home.wallet, 1_000_000, &scanned);
     let response = server.post(&ian, "/transactions", "t", &body).await;
     assert_eq!(response.status, 202, "{response:?}");
-    let story = server.get(&ian, &format!("/transactions/{}", response.text("id"))).await;
-    assert_eq!(story.body["destination"], json!(home.allowed));
+    let details = server.get(&ian, &format!("/transactions/{}", response.text("id"))).await;
+    assert_eq!(details.body["destination"], json!(home.allowed));
     server.stop().await;
 }
 
@@ -90,10 +90,10 @@ async fn a_forbidden_transfer_is_recorded_with_every_verdict() {
     let refused = server.post(&ian, "/transactions", "t", &body).await;
     refused.is_problem(422, "refused/destination_allowlist");
     let id = refused.text("transaction_id");
-    let story = server.get(&eve, &format!("/transactions/{id}/details")).await;
-    assert_eq!(story.body["transaction"]["state"], "blocked");
-    assert_eq!(story.body["transaction"]["failure_code"], "destination_allowlist");
-    let verdicts = story.body["decision"]["verdicts"].as_array().unwrap();
+    let details = server.get(&eve, &format!("/transactions/{id}/details")).await;
+    assert_eq!(details.body["transaction"]["state"], "blocked");
+    assert_eq!(details.body["transaction"]["failure_code"], "destination_allowlist");
+    let verdicts = details.body["decision"]["verdicts"].as_array().unwrap();
     // The policy's three rules, and the five that apply under every policy.
     assert_eq!(verdicts.len(), 8);
     let sign = format!("/transactions/{id}/sign");

@@ -78,7 +78,7 @@ impl ServerHome {
     }
 
     /// Runs a subcommand of `strongroom-server api-token`.
-    pub(crate) fn say_token(&self, command: &str, arguments: &[&str]) -> Result<Value> {
+    pub(crate) fn api_token_command(&self, command: &str, arguments: &[&str]) -> Result<Value> {
         admin(&[&["api-token", command, "--config", &self.server_config()][..], arguments].concat())
     }
 

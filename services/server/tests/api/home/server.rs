@@ -76,7 +76,7 @@ impl Running {
     pub(crate) async fn start_at(config: &Path, clock: Clock) -> Self {
         let mut config = Config::read(config).unwrap();
         config.monitor = Some(SocketAddr::from(([127, 0, 0, 1], 0)));
-        let (stop, told) = oneshot::channel();
+        let (stop, shutdown) = oneshot::channel();
         let (listens, addresses) = oneshot::channel();
         let (ended, end) = oneshot::channel();
         // A dedicated runtime, so that all of the server's tasks end with it.
@@ -89,10 +89,10 @@ impl Running {
                 let server = Server::open_with_clock(config, sealer, clock).await.unwrap();
                 monitor.show(&server);
                 listens.send([server.address(), monitor.address().unwrap()]).unwrap();
-                let told = async {
-                    let _ = told.await;
+                let shutdown = async {
+                    let _ = shutdown.await;
                 };
-                server.run(told).await
+                server.run(shutdown).await
             });
             drop(runtime);
             ended.send(result).unwrap();

@@ -88,7 +88,7 @@ impl ServerHome {
         let out = self.path(&format!("{}.token", role.name()));
         let user = ["--user", &ian.to_string()];
         let rest = ["--role", role.name(), "--out", out.to_str().unwrap()];
-        self.say_token("create", &[&user[..], &rest].concat()).unwrap();
+        self.api_token_command("create", &[&user[..], &rest].concat()).unwrap();
         self.token(role.name())
     }
 

@@ -216,7 +216,7 @@ async fn a_stolen_token_is_useless_from_another_address() {
     let out = home.path("bound.token");
     let issue = ["--user", &user("ian").to_string(), "--out", out.to_str().unwrap()];
     let bound = ["--role", "initiator", "--ip-range", "192.0.2.0/24"];
-    home.say_token("create", &[&issue[..], &bound].concat()).unwrap();
+    home.api_token_command("create", &[&issue[..], &bound].concat()).unwrap();
     let token = std::fs::read_to_string(&out).unwrap().trim().to_owned();
     let server = home.serve_at(&TestClock::default()).await;
     let mut browser = Browser::new(&server);

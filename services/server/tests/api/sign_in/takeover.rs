@@ -35,10 +35,10 @@ async fn after_a_takeover_nothing_that_ended_works_again() {
     assert_eq!(bob.own("DELETE", "/session", &Value::Null).await.status, 204);
     let token = server.get(&home.token("ian"), "/me").await.text("token");
     home.configured("");
-    let elsewhere = home.say_token("revoke", &[&token]).unwrap_err();
+    let elsewhere = home.api_token_command("revoke", &[&token]).unwrap_err();
     assert!(elsewhere.to_string().contains("[log_store]"), "{elsewhere}");
     home.configured(&store);
-    home.say_token("revoke", &[&token]).unwrap();
+    home.api_token_command("revoke", &[&token]).unwrap();
     server.get(&home.token("ian"), "/me").await.is_problem(401, "unauthenticated");
     let cookies = [ada.cookie, bob.cookie];
     server.stop().await;

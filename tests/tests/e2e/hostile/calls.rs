@@ -27,12 +27,12 @@ use strongroom_signer_testkit::{
 use uuid::Uuid;
 
 use super::catalog::{Attack, Case, assert_response, attack, case};
+use super::clocks::second_destination_rule;
 use super::cluster::{Cluster, HSM};
 use super::forgery::Forgery as _;
 use super::governed::{
     change_policy, enlarge_board, force_tightening, next_policy, second_destination, two_hours_ago,
 };
-use super::own_time::second_destination_rule;
 use super::transactions::RawTransaction;
 
 const NETWORK: Network = Network::ETHEREUM_DEV;

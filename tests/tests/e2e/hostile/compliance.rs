@@ -40,6 +40,7 @@ use strongroom_signer_testkit::{
 use uuid::Uuid;
 
 use super::catalog::{Attack, assert_response, attack, case};
+use super::clocks::second_destination_rule;
 use super::cluster::Cluster;
 use super::entries::{ForgeEntries, entries_since, run_log_attacks_on};
 use super::forgery::Forgery as _;
@@ -47,7 +48,6 @@ use super::governed::{
     force_tightening, next_policy, propose_and_approve, request, second_destination,
     start_with_policy, two_hours_ago,
 };
-use super::own_time::second_destination_rule;
 
 /// The compliance server.
 const COMPLIANCE_SERVER: UserId = UserId(Uuid::from_u128(0xc0));

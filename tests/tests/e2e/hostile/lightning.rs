@@ -42,7 +42,7 @@ use super::catalog::{Attack, Case, assert_response, attack, case};
 use super::cluster::Cluster;
 use super::forgery::Forgery as _;
 use super::governed::{change_policy, enlarge_board};
-use super::lives::{confirm, confirm_in, confirmation};
+use super::lifecycle::{confirm, confirm_in, confirmation};
 use super::proofs::{prove_possession, unproven_key};
 use super::protocols::SIGNERS;
 

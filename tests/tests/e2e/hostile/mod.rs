@@ -29,58 +29,66 @@ mod catalog;
 mod ceremonies;
 // A participant that cheats in a signing session.
 mod cheats;
+// False timestamps that would end a time lock or reset a limit.
+mod clocks;
 // The signers and the honest log with which each test begins.
 mod cluster;
 // Forged or withheld compliance results.
 mod compliance;
+// Repeated requests, and two servers at once.
+mod concurrent_requests;
+// Unauthorized connections, and bytes that aren't requests.
+mod connections;
 // Altered withdrawals from a multisig wallet.
 mod cosigned_payments;
 // Replaced cosigners of a multisig wallet.
 mod cosigner_keys;
 // The honest multisig wallet for the tests of cosigners.
 mod cosigners;
-// Operators' commands on a signer's host.
-mod desk;
 // Wrong messages in the proof of possession of an Ed25519 key.
 mod ed25519;
 // Halts that the server hides, and suspensions that it ignores.
 mod emergencies;
 // Invalid logs and forged approvals.
 mod entries;
+// Fan-outs that are needless, or whose outputs are wrong.
+mod fan_out;
 // Entries that the rules forbid.
 mod forgery;
+// Internal transfers that violate their rules.
+mod gas_station;
 // Attempts to loosen delays, limits, roles and quarantines.
 mod governed;
+// Operators' commands on a signer's host.
+mod host_commands;
+// Requests at the wrong time, and signers with old disks.
+mod lifecycle;
 // Altered orders for the institution's Lightning node.
 mod lightning;
 // A connection to a signer with the server's TLS key.
 pub(crate) mod link;
-// Requests at the wrong time, and signers with old disks.
-mod lives;
 // Approval messages that mislead their readers.
 mod messages;
 // Lies about blockchains, with too few observers.
 mod observers;
 // An air-gapped signer that gets the same forged logs.
 mod offline;
-// Repeated requests, and two servers at once.
-mod concurrent_requests;
-// False timestamps that would end a time lock or reset a limit.
-mod own_time;
 // Passkey votes on the custody server's own origin.
 mod passkeys;
 // Rights that were never granted.
-mod powers;
-// Recorded ceremonies, and signers' disks that are stolen later.
-mod recordings;
-// Runs honest ceremonies and sessions round by round.
-mod protocols;
+mod privileges;
 // Proofs for another key, epoch or purpose.
 mod proofs;
+// Runs honest ceremonies and sessions round by round.
+mod protocols;
+// Recorded ceremonies, and signers' disks that are stolen later.
+mod recordings;
 // A signer that is killed at every step.
 mod restarts;
 // Restoring a lost share from backup shards.
 mod restoring;
+// Malicious key rotations and rotation transfers.
+mod rotation_transfers;
 // Wrong messages in the rounds of every threshold protocol.
 mod rounds;
 // FROST's second round after a wrong first one.
@@ -91,17 +99,9 @@ mod siblings;
 mod signers;
 // Ceremonies whose approval no longer counts.
 mod stale_approvals;
-// Unauthorized connections, and bytes that aren't requests.
-mod strangers;
 // Malicious fee bumps and cancellations.
 mod stuck;
-// Malicious key rotations and rotation transfers.
-mod rotation_transfers;
 // The builders of malicious transactions.
 mod transactions;
-// Internal transfers that violate their rules.
-mod gas_station;
-// Fan-outs that are needless, or whose outputs are wrong.
-mod fan_out;
 // Forked and rolled back logs, and too few cosignatures.
 mod witnesses;

@@ -146,7 +146,7 @@ fn an_old_share_survives_in_no_draft_or_stalled_session() {
     let helpers = wallet.signers.clone();
     let epoch =
         cluster.approve_key_change(KeyChange { key, dropped: [].into(), joining: None, helpers });
-    super::desk::run_key_change(&mut cluster, &wallet, epoch);
+    super::host_commands::run_key_change(&mut cluster, &wallet, epoch);
     prove_possession(&mut cluster, key);
 
     let (_, responses) = cluster.run_round(&[0], work, &session, 2, &stalled);

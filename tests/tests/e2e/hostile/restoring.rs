@@ -1,8 +1,8 @@
 //! Restoring a lost share from the officers' backup shards while the server is compromised. A
 //! backup contains a secret, but it can't sign until all shares are refreshed.
 //!
-//! Operators run commands on the signer's host (`desk`). These read the log from the signer's disk,
-//! so `flush_log_to_disk` first has the signers write it there.
+//! Operators run commands on the signer's host (`run_on_host`). These read the log from the
+//! signer's disk, so `flush_log_to_disk` first has the signers write it there.
 
 use strongroom_domain::key::Protocol;
 use strongroom_domain::protocol::SignerResponse;
@@ -10,8 +10,8 @@ use strongroom_domain::{Command, Network};
 use strongroom_domain_testkit::names::{any_failure, clock};
 
 use super::cluster::Cluster;
-use super::desk::{
-    OFFICERS, approve_restore, assert_fails, assert_succeeds, back_up, desk, run_key_change,
+use super::host_commands::{
+    OFFICERS, approve_restore, assert_fails, assert_succeeds, back_up, run_key_change, run_on_host,
 };
 
 const PARTICIPANTS: [usize; 3] = [0, 1, 2];
@@ -37,13 +37,13 @@ fn a_lost_ecdsa_share_is_restored_from_its_backup() {
     std::fs::remove_file(&share).unwrap();
     let key_text = key.to_string();
     let restore = ["share", "restore", "--key", &key_text];
-    assert_fails(&desk(&cluster, 0, &restore, &typed([1, 2])), "no quorum has approved");
+    assert_fails(&run_on_host(&cluster, 0, &restore, &typed([1, 2])), "no quorum has approved");
     cluster.signers[0].start();
     let epoch = approve_restore(&mut cluster, key);
     cluster.flush_log_to_disk(&PARTICIPANTS);
     cluster.signers[0].stop();
-    assert_succeeds(&desk(&cluster, 0, &restore, &typed([3, 1])));
-    assert!(assert_succeeds(&desk(&cluster, 0, &restore, "")).contains("has that share"));
+    assert_succeeds(&run_on_host(&cluster, 0, &restore, &typed([3, 1])));
+    assert!(assert_succeeds(&run_on_host(&cluster, 0, &restore, "")).contains("has that share"));
     cluster.signers[0].start();
     run_key_change(&mut cluster, &wallet, epoch);
     let active = cluster.ledger.state.keys[&key].existing().unwrap();
@@ -57,7 +57,10 @@ fn a_lost_ecdsa_share_is_restored_from_its_backup() {
     cluster.flush_log_to_disk(&[0]);
     let drill_file = cluster.signers[0].process().directory.join("drill.json");
     let drill = ["share", "drill", "--key", &key_text, "--out", drill_file.to_str().unwrap()];
-    assert_fails(&desk(&cluster, 0, &drill, &typed([1, 2])), "no backup of this signer's share");
+    assert_fails(
+        &run_on_host(&cluster, 0, &drill, &typed([1, 2])),
+        "no backup of this signer's share",
+    );
 }
 
 /// The host may have an older journal, without the transfers from which the signer abstained, so a
@@ -80,7 +83,12 @@ fn a_restored_share_signs_nothing_before_it_is_renewed() {
     cluster.signers[0].stop();
     let key_text = key.to_string();
     let restore = ["share", "restore", "--key", &key_text];
-    assert_succeeds(&desk(&cluster, 0, &restore, &[shards.line(1), shards.line(3)].concat()));
+    assert_succeeds(&run_on_host(
+        &cluster,
+        0,
+        &restore,
+        &[shards.line(1), shards.line(3)].concat(),
+    ));
     cluster.signers[0].start();
     let reason = any_failure();
     cluster.ledger.run(Command::FailKeyChange { key, reason });

@@ -29,7 +29,7 @@ use super::catalog::{Attack, assert_response, attack, case};
 use super::cluster::Cluster;
 use super::forgery::Forgery as _;
 use super::governed::propose;
-use super::lives::{confirm, confirmation};
+use super::lifecycle::{confirm, confirmation};
 use super::proofs::unproven_key;
 use super::protocols::SIGNERS;
 

@@ -29,7 +29,7 @@ use strongroom_signer_testkit::{
 use super::catalog::{Attack, assert_response, attack, case};
 use super::cluster::{Cluster, HSM, OFFLINE};
 use super::forgery::Forgery as _;
-use super::lives::confirmation;
+use super::lifecycle::confirmation;
 use super::offline::with_hsm;
 use super::transactions::{RawTransaction, add_output, attacker_script, tampered_psbt};
 

@@ -26,8 +26,8 @@ use super::{
     super::{
         cluster::{Cluster, HSM},
         governed::change_policy,
+        lifecycle::{earlier, unsignable_states},
         link::{Link, start_signing_request},
-        lives::{earlier, unsignable_states},
         proofs::{prove_possession, unproven_key},
         rotation_transfers::{rotate, rotation, rotation_psbt, rotation_transfer},
         signers::ConnectedSigner,

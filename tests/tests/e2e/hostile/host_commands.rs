@@ -21,7 +21,12 @@ use super::cluster::{Cluster, HSM};
 const PARTICIPANTS: [usize; 3] = [0, 1, 2];
 
 /// Runs `strongroom-signer` for one signer with this standard input.
-pub(super) fn desk(cluster: &Cluster, signer: usize, arguments: &[&str], typed: &str) -> Output {
+pub(super) fn run_on_host(
+    cluster: &Cluster,
+    signer: usize,
+    arguments: &[&str],
+    typed: &str,
+) -> Output {
     let signer = cluster.signers[signer].process();
     let mut command = Binaries::built().signer();
     command.args(arguments).arg("--config").arg(signer.directory.join("signer.toml"));
@@ -77,7 +82,7 @@ fn a_signer_shows_only_addresses_of_its_own_key() {
     cluster.flush_log_to_disk(&[0, HSM]);
     // The signer is running meanwhile.
     let id = wallet.id.to_string();
-    let shown = assert_succeeds(&desk(
+    let shown = assert_succeeds(&run_on_host(
         &cluster,
         0,
         &["verify-address", "--wallet", &id, "--index", "0"],
@@ -86,14 +91,14 @@ fn a_signer_shows_only_addresses_of_its_own_key() {
     assert!(shown.contains(wallet.deposit.as_str()), "{shown}");
     assert!(shown.contains(&format!("m/0/0 of key {}", wallet.key)), "{shown}");
     let deposit = wallet.deposit.to_string();
-    assert_succeeds(&desk(
+    assert_succeeds(&run_on_host(
         &cluster,
         0,
         &["verify-address", "--wallet", &id, "--address", &deposit],
         "",
     ));
     let token = hsm.id.to_string();
-    let shown = assert_succeeds(&desk(
+    let shown = assert_succeeds(&run_on_host(
         &cluster,
         HSM,
         &["verify-address", "--wallet", &token, "--index", "0"],
@@ -104,12 +109,15 @@ fn a_signer_shows_only_addresses_of_its_own_key() {
     let stranger = unknown_address(Network::LITECOIN_REGTEST);
     for which in [["--index", "1"], ["--address", stranger.as_str()]] {
         let arguments = ["verify-address", "--wallet", &id, which[0], which[1]];
-        assert_fails(&desk(&cluster, 0, &arguments, ""), "deposits there would not be noticed");
+        assert_fails(
+            &run_on_host(&cluster, 0, &arguments, ""),
+            "deposits there would not be noticed",
+        );
     }
     // A signer without a share of the key reports that.
     cluster.flush_log_to_disk(&[HSM]);
     let without_share =
-        desk(&cluster, HSM, &["verify-address", "--wallet", &id, "--index", "0"], "");
+        run_on_host(&cluster, HSM, &["verify-address", "--wallet", &id, "--index", "0"], "");
     assert!(!without_share.status.success(), "{}", printed(&without_share));
     cluster.assert_signs_withdrawal(&wallet);
 }
@@ -141,7 +149,7 @@ pub(super) fn back_up(
     let to = confirmation_file.to_str().unwrap();
     let arguments = ["share", "backup", "--key", &key_text, "--officers", &ids, "--threshold", "2"];
     let arguments = [arguments.as_slice(), &["--to-files", shards, "--out", to]].concat();
-    let shown = assert_succeeds(&desk(cluster, signer, &arguments, ""));
+    let shown = assert_succeeds(&run_on_host(cluster, signer, &arguments, ""));
     let backed_up: BackedUp = read_json(&confirmation_file);
     let shards = Shards(directory);
     // The mnemonics appear only in the files.
@@ -238,7 +246,7 @@ fn an_officer_named_twice_gets_no_shard_of_a_backup() {
     let confirmation = confirmation.to_str().unwrap();
     let arguments = ["share", "backup", "--key", &key, "--officers", &twice, "--threshold", "2"];
     let arguments = [arguments.as_slice(), &["--to-files", shards, "--out", confirmation]].concat();
-    assert_fails(&desk(&cluster, 0, &arguments, ""), "officer is listed twice");
+    assert_fails(&run_on_host(&cluster, 0, &arguments, ""), "officer is listed twice");
     assert_eq!(std::fs::read_dir(&directory).unwrap().count(), 0);
 }
 
@@ -264,11 +272,11 @@ fn shards_of_two_shares_need_different_officers() {
         vec!["share", "backup", "--key", &key, "--officers", &same, "--threshold", "2"];
     arguments.extend(["--to-files", directory.to_str().unwrap()]);
     arguments.extend(["--out", confirmation.to_str().unwrap()]);
-    assert_fails(&desk(&cluster, 1, &arguments, ""), "WHOLE KEY");
+    assert_fails(&run_on_host(&cluster, 1, &arguments, ""), "WHOLE KEY");
     assert_eq!(std::fs::read_dir(&directory).unwrap().count(), 0);
 
     arguments.push("--allow-shared-officers");
-    assert!(assert_succeeds(&desk(&cluster, 1, &arguments, "")).contains("WHOLE KEY"));
+    assert!(assert_succeeds(&run_on_host(&cluster, 1, &arguments, "")).contains("WHOLE KEY"));
     assert!(confirmation.exists());
 }
 
@@ -293,17 +301,26 @@ fn backup_shards_pass_a_drill_and_restore_a_share() {
     let typed = |numbers: [u16; 2]| numbers.map(|number| shards.line(number)).concat();
     // Tries another signer's shard, a wrong number, a changed word, and too few shards.
     let foreign = [shards.line(1), others.line(2)].concat();
-    assert_fails(&desk(&cluster, 0, &drill, &foreign), "shard 2 doesn't belong to this backup");
+    assert_fails(
+        &run_on_host(&cluster, 0, &drill, &foreign),
+        "shard 2 doesn't belong to this backup",
+    );
     let renumbered = [shards.line(1), shards.line(3).replacen('3', "2", 1)].concat();
-    assert_fails(&desk(&cluster, 0, &drill, &renumbered), "shard 2 doesn't belong to this backup");
+    assert_fails(
+        &run_on_host(&cluster, 0, &drill, &renumbered),
+        "shard 2 doesn't belong to this backup",
+    );
     let right = shards.line(2);
     let mut words: Vec<&str> = right.split_whitespace().collect();
     words[5] = if words[5] == "zoo" { "zone" } else { "zoo" };
     let changed = [shards.line(1), words.join(" ")].concat();
-    assert_fails(&desk(&cluster, 0, &drill, &changed), "only word 5 is wrong");
-    assert_fails(&desk(&cluster, 0, &drill, &shards.line(1)), "only 1 of 2 shards were typed");
+    assert_fails(&run_on_host(&cluster, 0, &drill, &changed), "only word 5 is wrong");
+    assert_fails(
+        &run_on_host(&cluster, 0, &drill, &shards.line(1)),
+        "only 1 of 2 shards were typed",
+    );
     assert!(!drill_file.exists());
-    assert_succeeds(&desk(&cluster, 0, &drill, &typed([3, 1])));
+    assert_succeeds(&run_on_host(&cluster, 0, &drill, &typed([3, 1])));
     let drilled: RecoveryDrilled = read_json(&drill_file);
     assert_eq!(drilled.officers, [OFFICERS[0], OFFICERS[2]]);
     cluster.ledger.run(Command::DrillKey { key, drilled });
@@ -311,9 +328,9 @@ fn backup_shards_pass_a_drill_and_restore_a_share() {
 
     // Restoring needs an approval, and a signer that isn't running.
     let restore = ["share", "restore", "--key", &key_text];
-    assert_fails(&desk(&cluster, 0, &restore, &typed([1, 2])), "");
+    assert_fails(&run_on_host(&cluster, 0, &restore, &typed([1, 2])), "");
     cluster.signers[0].stop();
-    assert_fails(&desk(&cluster, 0, &restore, &typed([1, 2])), "no quorum has approved");
+    assert_fails(&run_on_host(&cluster, 0, &restore, &typed([1, 2])), "no quorum has approved");
     let share = cluster.signers[0].data.join(format!("share-{key}-1.sealed"));
     std::fs::remove_file(&share).unwrap();
     cluster.signers[0].start();
@@ -331,8 +348,11 @@ fn backup_shards_pass_a_drill_and_restore_a_share() {
     assert!(matches!(early, SignerResponse::Unavailable { .. }), "{early:?}");
     cluster.flush_log_to_disk(&PARTICIPANTS);
     cluster.signers[0].stop();
-    assert_fails(&desk(&cluster, 0, &restore, &foreign), "shard 2 doesn't belong to this backup");
-    assert_succeeds(&desk(&cluster, 0, &restore, &typed([2, 3])));
+    assert_fails(
+        &run_on_host(&cluster, 0, &restore, &foreign),
+        "shard 2 doesn't belong to this backup",
+    );
+    assert_succeeds(&run_on_host(&cluster, 0, &restore, &typed([2, 3])));
     assert!(share.exists());
     cluster.signers[0].start();
     run_key_change(&mut cluster, &wallet, epoch);
@@ -342,5 +362,8 @@ fn backup_shards_pass_a_drill_and_restore_a_share() {
     cluster.assert_signs_withdrawal(&wallet);
     // The new shares have no backup, and the old shards can't restore them.
     cluster.flush_log_to_disk(&[0]);
-    assert_fails(&desk(&cluster, 0, &drill, &typed([1, 2])), "no backup of this signer's share");
+    assert_fails(
+        &run_on_host(&cluster, 0, &drill, &typed([1, 2])),
+        "no backup of this signer's share",
+    );
 }

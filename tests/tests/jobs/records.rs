@@ -218,7 +218,7 @@ impl Receiver {
         }
         let events =
             self.projections.view(|view| view.events_between(position.get(), head, |_| true));
-        let place = |ObjectEvent { event, .. }| (event.position(), event.text("event").to_owned());
+        let place = |ObjectEvent { event, .. }| (event.position, event.event.to_string());
         events.unwrap().into_iter().map(place).collect()
     }
 }

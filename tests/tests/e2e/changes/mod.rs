@@ -4,9 +4,9 @@
 //! The first three signers hold the key, and two of them sign. The fourth has no share of it, but
 //! is a witness like them.
 
-mod console;
+mod cli;
 mod killed;
-mod lives;
+mod lifecycle;
 mod restored;
 mod silent;
 mod stolen;

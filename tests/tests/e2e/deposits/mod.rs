@@ -5,8 +5,8 @@
 mod budget;
 mod failover;
 mod faults;
-mod odd;
 mod policy;
+mod quirks;
 mod reorgs;
 mod tokens;
 

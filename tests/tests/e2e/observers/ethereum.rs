@@ -17,7 +17,7 @@ use strongroom_sandbox::journey::{
 };
 use strongroom_sandbox::regtest::{Anvil, serve_json};
 
-use super::stolen_log::StolenLog;
+use super::compromised_log::CompromisedLog;
 use super::{AlertReceiver, await_signature, enroll_observer, wait_until};
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
@@ -246,7 +246,7 @@ impl ObservedWallet {
         let transfer = staff.start_withdrawal(&payment);
         staff.await_state(&transfer, &[TransferState::Broadcast]);
         self.strongroom.restart_server(|stopped| {
-            StolenLog::open(stopped).claim_confirmed(transfer.parse().unwrap());
+            CompromisedLog::open(stopped).claim_confirmed(transfer.parse().unwrap());
         });
         self.alerts.await_alert(&format!("transfer {transfer}"));
     }

@@ -25,7 +25,7 @@ use strongroom_sandbox::{
     reasons::has_reason,
 };
 
-use super::stolen_log::StolenLog;
+use super::compromised_log::CompromisedLog;
 use super::{AlertReceiver, await_signature, enroll_observer};
 
 /// The confirmations after which a cancellation is finalized. The number is low because both
@@ -210,7 +210,7 @@ fn inflate_wallets(strongroom: &mut Deployment, rows: &[NetworkRow]) -> Vec<Depo
             .any(|depositor| depositor.custody.address == seen.address.as_str())
     };
     let models = strongroom.restart_server(|stopped| {
-        let log = StolenLog::open(stopped);
+        let log = CompromisedLog::open(stopped);
         let mut real_deposits = log.deposits();
         real_deposits.retain(is_inflated);
         for model in &real_deposits {
@@ -257,7 +257,7 @@ fn honest_deposits_are_credited(strongroom: &Deployment, rows: &[NetworkRow]) {
 
 fn invent_deposits(strongroom: &mut Deployment, models: &[DepositSeen]) -> Vec<(Asset, DepositId)> {
     strongroom.restart_server(|stopped| {
-        let log = StolenLog::open(stopped);
+        let log = CompromisedLog::open(stopped);
         models.iter().map(|model| (model.asset, log.invent_deposit(model))).collect()
     })
 }
@@ -376,7 +376,7 @@ impl CanceledPayment {
 /// since it started, which was before it attested the deposits and raised its alerts.
 fn early_claims_free_no_money(strongroom: &mut Deployment, payments: &[CanceledPayment]) {
     strongroom.restart_server(|stopped| {
-        let log = StolenLog::open(stopped);
+        let log = CompromisedLog::open(stopped);
         for payment in payments {
             let result = log.claim_unpaid(payment.transfer.parse().unwrap());
             let is_refused = matches!(
@@ -450,7 +450,7 @@ fn only_true_reserves_are_proven(
     officer.wait("/reserves", TIMEOUT, |epochs| epochs["data"][0]["state"] == "committed");
     std::fs::write(strongroom.server.config(), config).unwrap();
     strongroom.restart_server(|stopped| {
-        let log = StolenLog::open(stopped);
+        let log = CompromisedLog::open(stopped);
         for model in models {
             log.claim_reserves(model);
         }

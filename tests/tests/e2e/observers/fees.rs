@@ -10,7 +10,7 @@ use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Withdrawal, amounts, text};
 use strongroom_sandbox::regtest::BitcoinRegtest as _;
 
-use super::stolen_log::StolenLog;
+use super::compromised_log::CompromisedLog;
 use super::{await_signature, enroll_observer};
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
@@ -34,7 +34,7 @@ fn a_hidden_fee_is_not_attested() {
         let tip = stopped.networks.litecoin.must("getblockchaininfo", json!([]));
         let (height, hash) = (tip["blocks"].as_u64().unwrap(), text(&tip, "bestblockhash").into());
         stopped.networks.mine(NETWORK, CONFIRMED_DEPTH);
-        StolenLog::open(stopped).hide_fee(false_fee, BlockRef { height, hash });
+        CompromisedLog::open(stopped).hide_fee(false_fee, BlockRef { height, hash });
     });
 
     strongroom.observer().start();

@@ -5,11 +5,11 @@
 //! To show that the observer doesn't attest something, tests wait until it has attested something
 //! later or raised an alert. They print their steps and measurements, which `--nocapture` shows.
 
+mod compromised_log;
 mod ethereum;
 mod families;
 mod fees;
 mod reorgs;
-mod stolen_log;
 mod traces;
 
 use std::sync::{Arc, Mutex};

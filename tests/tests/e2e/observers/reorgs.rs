@@ -8,7 +8,7 @@ use strongroom_harness::logged;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Withdrawal, amounts};
 
-use super::stolen_log::StolenLog;
+use super::compromised_log::CompromisedLog;
 use super::{await_signature, enroll_observer};
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
@@ -25,7 +25,7 @@ fn only_a_real_reorg_reverts_a_deposit() {
 
     println!("an honest server withdraws the attacker's claim, and pays from the deposit");
     strongroom.restart_server(|stopped| {
-        let log = StolenLog::open(stopped);
+        let log = CompromisedLog::open(stopped);
         let deposit = DepositId::derive(NETWORK, &log.deposits()[0].locator);
         log.append(Command::RecordClaim(ChainClaim::DepositOrphaned(deposit))).unwrap();
         log.append(Command::RevertDeposit { deposit }).unwrap_err();
@@ -76,7 +76,7 @@ fn reverting_a_paid_withdrawal_raises_an_alert() {
         let config = config.replace(&stopped.networks.litecoin.url(), "http://127.0.0.1:1");
         std::fs::write(stopped.server.config(), config).unwrap();
         stopped.networks.mine(NETWORK, CONFIRMED_DEPTH);
-        let log = StolenLog::open(stopped);
+        let log = CompromisedLog::open(stopped);
         let invented = BlockRef { hash: "ab".repeat(32).into(), ..log.deposits().remove(0).block };
         log.hide_fee(transfer, invented);
         log.append(Command::RecordClaim(claim.clone())).unwrap();
@@ -84,7 +84,7 @@ fn reverting_a_paid_withdrawal_raises_an_alert() {
     strongroom.observer().start();
     await_signature(&strongroom, claim.fact());
     strongroom.restart_server(|stopped| {
-        StolenLog::open(stopped).append(Command::RevertTransfer { transfer }).unwrap();
+        CompromisedLog::open(stopped).append(Command::RevertTransfer { transfer }).unwrap();
     });
     let observer = strongroom.observer();
     let is_alert = |line: &str| line.contains("ALERT") && line.contains("the log has reverted");

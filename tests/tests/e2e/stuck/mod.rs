@@ -3,13 +3,13 @@
 //! steps.
 
 mod batches;
-mod coins;
 mod expiries;
 mod fan_out;
 mod fee_spikes;
 mod nonces;
 mod prices;
 mod receipts;
+mod utxos;
 
 use strongroom_domain::Network;
 use strongroom_sandbox::deployment::{Deployment, Networks};

@@ -18,12 +18,12 @@ use tokio::runtime::Runtime;
 use uuid::Uuid;
 
 /// The server can't start until this is dropped.
-pub(super) struct StolenLog {
+pub(super) struct CompromisedLog {
     bus: Bus,
     runtime: Runtime,
 }
 
-impl StolenLog {
+impl CompromisedLog {
     pub(super) fn open(strongroom: &Deployment) -> Self {
         let runtime = Runtime::new().unwrap();
         let log = SqliteLog::open(strongroom.log_file()).unwrap();

@@ -319,35 +319,35 @@ fn golden_genesis_message_shows_the_whole_governance_config() {
 fn different_governance_configs_have_different_genesis_messages() {
     let network = Network::LITECOIN;
     let changes: [&dyn Fn(&mut GovernanceConfig); 22] = [
-        &|c| c.policy.book_transfers = quorum(2, "treasury"),
-        &|c| c.policy.offline_sessions = Some(OfflineSessionLimits::DEFAULT),
-        &|c| c.policy.reserves_every_s = Some(86_400),
-        &|c| c.log_key_ml_dsa_44 = Bytes(vec![6; 1312]),
-        &|c| c.signers[0].link = link(&witness_key_of(9)),
-        &|c| c.witnessing.max_age_s = 601,
-        &|c| drop(c.witnessing.outside.pop()),
-        &|c| c.witnessing.outside[0].name.push('x'),
-        &|c| c.witnessing.outside[1].key = Bytes(vec![7; 1312]),
-        &|c| c.users[1].groups = [label("other")].into(),
-        &|c| c.users[1].roles.clear(),
-        &|c| c.users[0].invitation = Some(Digest([1; 32])),
-        &|c| c.quorums.users[0].approvals = 3,
-        &|c| c.quorums.release[0].group = label("other"),
-        &|c| c.quorums.policy_delay_s = 1,
-        &|c| drop(c.policy.rules.pop()),
-        &|c| {
+        &|config| config.policy.book_transfers = quorum(2, "treasury"),
+        &|config| config.policy.offline_sessions = Some(OfflineSessionLimits::DEFAULT),
+        &|config| config.policy.reserves_every_s = Some(86_400),
+        &|config| config.log_key_ml_dsa_44 = Bytes(vec![6; 1312]),
+        &|config| config.signers[0].link = link(&witness_key_of(9)),
+        &|config| config.witnessing.max_age_s = 601,
+        &|config| drop(config.witnessing.outside.pop()),
+        &|config| config.witnessing.outside[0].name.push('x'),
+        &|config| config.witnessing.outside[1].key = Bytes(vec![7; 1312]),
+        &|config| config.users[1].groups = [label("other")].into(),
+        &|config| config.users[1].roles.clear(),
+        &|config| config.users[0].invitation = Some(Digest([1; 32])),
+        &|config| config.quorums.users[0].approvals = 3,
+        &|config| config.quorums.release[0].group = label("other"),
+        &|config| config.quorums.policy_delay_s = 1,
+        &|config| drop(config.policy.rules.pop()),
+        &|config| {
             let asset = network.native_asset();
             let max = Amount::new(10_000);
-            c.policy.rules[3].effect = MaxFee { asset, max }.into();
+            config.policy.rules[3].effect = MaxFee { asset, max }.into();
         },
-        &|c| c.policy.destinations[0].network = network,
-        &|c| c.policy.destinations[0].label = label("other"),
-        &|c| {
-            let blocks = c.policy.confirmations.remove(&Network::LITECOIN_REGTEST).unwrap();
-            c.policy.confirmations.insert(network, blocks);
+        &|config| config.policy.destinations[0].network = network,
+        &|config| config.policy.destinations[0].label = label("other"),
+        &|config| {
+            let blocks = config.policy.confirmations.remove(&Network::LITECOIN_REGTEST).unwrap();
+            config.policy.confirmations.insert(network, blocks);
         },
-        &|c| c.policy.proposal_lifetime_s += 1,
-        &|c| c.policy.prices = None,
+        &|config| config.policy.proposal_lifetime_s += 1,
+        &|config| config.policy.prices = None,
     ];
     for (n, change) in changes.into_iter().enumerate() {
         let mut other = governance_with_officers();

@@ -77,26 +77,29 @@ fn a_log_is_initialized_once_and_first() {
 #[test]
 fn an_inconsistent_governance_config_is_refused() {
     let invalid = ErrorCode::GovernanceInvalid;
-    refused(changed(|c| c.users.push(c.users[0].clone())), invalid);
-    refused(changed(|c| c.signers.push(c.signers[0].clone())), invalid);
-    refused(changed(|c| c.policy.version = 2), invalid);
-    refused(changed(|c| c.log_key = c.signers[0].identity_key.clone()), invalid);
-    refused(changed(|c| c.log_key = Bytes(vec![0; 31])), invalid);
-    refused(changed(|c| c.log_key_ml_dsa_44 = Bytes(vec![1; 1311])), invalid);
+    refused(changed(|config| config.users.push(config.users[0].clone())), invalid);
+    refused(changed(|config| config.signers.push(config.signers[0].clone())), invalid);
+    refused(changed(|config| config.policy.version = 2), invalid);
+    refused(changed(|config| config.log_key = config.signers[0].identity_key.clone()), invalid);
+    refused(changed(|config| config.log_key = Bytes(vec![0; 31])), invalid);
+    refused(changed(|config| config.log_key_ml_dsa_44 = Bytes(vec![1; 1311])), invalid);
     let cosigns_with = |witness_key| SignerConnectivity::Connected { witness_key };
-    refused(changed(|c| c.signers[1].link = cosigns_with(Bytes(vec![1; 31]))), invalid);
-    refused(changed(|c| c.signers[1].link = c.signers[0].link.clone()), invalid);
-    let own = |c: &mut GovernanceConfig| {
-        c.signers[1].link = cosigns_with(c.signers[1].identity_key.clone());
+    refused(changed(|config| config.signers[1].link = cosigns_with(Bytes(vec![1; 31]))), invalid);
+    refused(changed(|config| config.signers[1].link = config.signers[0].link.clone()), invalid);
+    let own = |config: &mut GovernanceConfig| {
+        config.signers[1].link = cosigns_with(config.signers[1].identity_key.clone());
     };
     refused(changed(own), invalid);
     let key = ApprovalKey::Ed25519 { key: public(&key_of(AUDITOR.0)) };
-    refused(changed(|c| c.users[0].approval_keys.push(key)), invalid);
+    refused(changed(|config| config.users[0].approval_keys.push(key)), invalid);
     let unsatisfiable = ErrorCode::QuorumUnmeetable;
-    refused(changed(|c| c.quorums.keys = quorum(2, "unknown")), unsatisfiable);
-    refused(changed(|c| c.users[2].approval_keys.clear()), unsatisfiable);
-    refused(changed(|c| c.users.retain(|user| user.id != CAT)), unsatisfiable);
-    refused(changed(|c| c.users.retain(|user| user.id != ADA)), ErrorCode::LastAdministrator);
+    refused(changed(|config| config.quorums.keys = quorum(2, "unknown")), unsatisfiable);
+    refused(changed(|config| config.users[2].approval_keys.clear()), unsatisfiable);
+    refused(changed(|config| config.users.retain(|user| user.id != CAT)), unsatisfiable);
+    refused(
+        changed(|config| config.users.retain(|user| user.id != ADA)),
+        ErrorCode::LastAdministrator,
+    );
 }
 
 #[test]
@@ -104,13 +107,16 @@ fn a_key_of_small_order_is_refused() {
     // The identity element (RFC 8032 §5.1): one signature under this key is valid for any message.
     let mut neutral = vec![0; 32];
     neutral[0] = 1;
-    refused(changed(|c| c.log_key = Bytes(neutral)), ErrorCode::GovernanceInvalid);
+    refused(changed(|config| config.log_key = Bytes(neutral)), ErrorCode::GovernanceInvalid);
 }
 
 #[test]
 fn two_users_cannot_have_the_same_key() {
     let shared = ApprovalKey::Ed25519 { key: public(&key_of(ANN.0)) };
-    refused(changed(|c| c.users[2].approval_keys = vec![shared]), ErrorCode::ApprovalKeyInvalid);
+    refused(
+        changed(|config| config.users[2].approval_keys = vec![shared]),
+        ErrorCode::ApprovalKeyInvalid,
+    );
 }
 
 #[test]
@@ -175,7 +181,7 @@ fn outside_witnesses_alone_cannot_back_a_receipt() {
 
 #[test]
 fn a_log_needs_witnesses_but_no_more_than_fit_in_a_checkpoint() {
-    let too_many = changed(|c| {
+    let too_many = changed(|config| {
         let outside = |n: u8| OutsideWitness {
             name: format!("w{n}"),
             algorithm: strongroom_domain::governance::WitnessAlgorithm::Ed25519,
@@ -183,20 +189,20 @@ fn a_log_needs_witnesses_but_no_more_than_fit_in_a_checkpoint() {
         };
         // 59 outside witnesses and 4 signers exceed the limit of 62 by one. Seeds from 10 up give
         // unused keys.
-        c.witnessing.outside = (10..69).map(outside).collect();
+        config.witnessing.outside = (10..69).map(outside).collect();
     });
     refused(too_many, ErrorCode::GovernanceInvalid);
     // Without witnesses, every checkpoint would count as witnessed.
-    let no_witnesses = changed(|c| {
-        c.signers.clear();
-        c.witnessing.outside.clear();
+    let no_witnesses = changed(|config| {
+        config.signers.clear();
+        config.witnessing.outside.clear();
     });
     refused(no_witnesses, ErrorCode::GovernanceInvalid);
 }
 
 #[test]
 fn the_max_cosignature_age_is_one_to_sixty_minutes() {
-    let for_s = |seconds| changed(move |c| c.witnessing.max_age_s = seconds);
+    let for_s = |seconds| changed(move |config| config.witnessing.max_age_s = seconds);
     for seconds in [0, 59, 3_601, u64::MAX] {
         refused(for_s(seconds), ErrorCode::GovernanceInvalid);
     }
@@ -208,17 +214,22 @@ fn the_max_cosignature_age_is_one_to_sixty_minutes() {
 #[test]
 fn an_outside_witness_needs_a_valid_and_unique_name_and_key() {
     let outside = |change: &dyn Fn(&mut Vec<OutsideWitness>)| {
-        refused(changed(|c| change(&mut c.witnessing.outside)), ErrorCode::GovernanceInvalid);
+        refused(
+            changed(|config| change(&mut config.witnessing.outside)),
+            ErrorCode::GovernanceInvalid,
+        );
     };
     for name in ["", "a b", "a+b", "a\nb", "a\u{a0}b", "a\u{7}b"] {
-        outside(&|w| w[0].name = name.to_owned());
+        outside(&|witnesses| witnesses[0].name = name.to_owned());
     }
-    outside(&|w| w[0].name = "a".repeat(256));
-    outside(&|w| w[0].name = w[1].name.clone());
-    outside(&|w| w[0].name = format!("strongroom/{LOG}/signer/{}", signer(1)));
-    outside(&|w| w[0].key = public(&witness_key_of(1)));
-    outside(&|w| w[0].key = Bytes(vec![1; 1312]));
-    outside(&|w| w[1].key = public(&witness_key_of(6)));
-    outside(&|w| w[1].key = Bytes(vec![4; 1312]));
-    outside(&|w| w.push(OutsideWitness { name: "third".to_owned(), ..w[0].clone() }));
+    outside(&|witnesses| witnesses[0].name = "a".repeat(256));
+    outside(&|witnesses| witnesses[0].name = witnesses[1].name.clone());
+    outside(&|witnesses| witnesses[0].name = format!("strongroom/{LOG}/signer/{}", signer(1)));
+    outside(&|witnesses| witnesses[0].key = public(&witness_key_of(1)));
+    outside(&|witnesses| witnesses[0].key = Bytes(vec![1; 1312]));
+    outside(&|witnesses| witnesses[1].key = public(&witness_key_of(6)));
+    outside(&|witnesses| witnesses[1].key = Bytes(vec![4; 1312]));
+    outside(&|witnesses| {
+        witnesses.push(OutsideWitness { name: "third".to_owned(), ..witnesses[0].clone() });
+    });
 }

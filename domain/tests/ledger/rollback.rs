@@ -66,46 +66,66 @@ fn a_rollback_freezes_all_transfers_until_a_quorum_lifts_the_freeze() {
 
 #[test]
 fn a_rollback_requires_the_governance_quorum() {
-    refused(|c| drop(c.signatures.pop()), ErrorCode::LogRollback);
-    refused(|c| c.signatures.clear(), ErrorCode::LogRollback);
-    refused(|c| c.signatures[1] = c.signatures[0].clone(), ErrorCode::ApproverNotInGroup);
-    refused(|c| c.signatures[1] = signed(c, DAN), ErrorCode::ApproverNotInGroup);
-    refused(|c| c.signatures[1] = signed(c, INITIATOR), ErrorCode::RoleMissing);
-    refused(|c| c.signatures[1].key = public(&key_of(ANN.0)), ErrorCode::ApprovalKeyUnknown);
+    refused(|certificate| drop(certificate.signatures.pop()), ErrorCode::LogRollback);
+    refused(|certificate| certificate.signatures.clear(), ErrorCode::LogRollback);
     refused(
-        |c| c.signatures[1].signature = c.signatures[0].signature.clone(),
+        |certificate| certificate.signatures[1] = certificate.signatures[0].clone(),
+        ErrorCode::ApproverNotInGroup,
+    );
+    refused(
+        |certificate| certificate.signatures[1] = signed(certificate, DAN),
+        ErrorCode::ApproverNotInGroup,
+    );
+    refused(
+        |certificate| certificate.signatures[1] = signed(certificate, INITIATOR),
+        ErrorCode::RoleMissing,
+    );
+    refused(
+        |certificate| certificate.signatures[1].key = public(&key_of(ANN.0)),
+        ErrorCode::ApprovalKeyUnknown,
+    );
+    refused(
+        |certificate| {
+            certificate.signatures[1].signature = certificate.signatures[0].signature.clone();
+        },
         ErrorCode::ApprovalSignature,
     );
 }
 
 #[test]
 fn a_certificate_is_valid_for_one_position_in_one_log() {
-    let sign_again =
-        |c: &mut LogRolledBack| c.signatures = [ANN, BEN].map(|who| signed(c, who)).into();
+    let sign_again = |certificate: &mut LogRolledBack| {
+        certificate.signatures = [ANN, BEN].map(|who| signed(certificate, who)).into();
+    };
     let changes: [&dyn Fn(&mut LogRolledBack); 5] = [
-        &|c| c.rollback.number = 0,
-        &|c| c.rollback.from.position = Position::new(2).unwrap(),
-        &|c| c.rollback.from.leaf = Digest([1; 32]),
-        &|c| c.rollback.log = strongroom_domain::LogId(uuid::Uuid::from_u128(0x61)),
-        &|c| c.rollback.abandoned = c.rollback.from,
+        &|certificate| certificate.rollback.number = 0,
+        &|certificate| certificate.rollback.from.position = Position::new(2).unwrap(),
+        &|certificate| certificate.rollback.from.leaf = Digest([1; 32]),
+        &|certificate| {
+            certificate.rollback.log = strongroom_domain::LogId(uuid::Uuid::from_u128(0x61));
+        },
+        &|certificate| certificate.rollback.abandoned = certificate.rollback.from,
     ];
     for change in changes {
         refused(
-            |c| {
-                change(c);
-                sign_again(c);
+            |certificate| {
+                change(certificate);
+                sign_again(certificate);
             },
             ErrorCode::LogRollback,
         );
         refused(
-            |c| change(c),
+            |certificate| change(certificate),
             // The position is checked before the now stale signatures, because it is wrong
             // regardless of who signed.
             ErrorCode::LogRollback,
         );
     }
     // A plausible change passes those checks, but invalidates the signatures.
-    refused(|c| c.rollback.abandoned.position = Position::LAST, ErrorCode::ApprovalSignature);
+    refused(
+        |certificate| certificate.rollback.abandoned.position = Position::LAST,
+        ErrorCode::ApprovalSignature,
+    );
     let mut ledger = TestLedger::initialized();
     let certificate = ledger.certificate(1, &[ANN, BEN]);
     ledger.execute(Command::RollBackLog(certificate.clone())).unwrap();

@@ -393,20 +393,23 @@ fn a_forged_decision_is_refused() {
     let honest = decide(&ledger.state, request.clone(), ledger.now).unwrap();
     ledger.forge(&request, &honest).unwrap();
     let changes: [&dyn Fn(&mut Requested); 10] = [
-        &|r| drop(r.decision.verdicts.pop()),
-        &|r| r.decision.verdicts.swap(0, 1),
-        &|r| r.decision.verdicts[0].reason = reasons::forbidden_by_policy(),
-        &|r| {
-            let approvals =
-                r.decision.verdicts.iter_mut().find(|verdict| verdict.rule == label("approvals"));
+        &|requested| drop(requested.decision.verdicts.pop()),
+        &|requested| requested.decision.verdicts.swap(0, 1),
+        &|requested| requested.decision.verdicts[0].reason = reasons::forbidden_by_policy(),
+        &|requested| {
+            let approvals = requested
+                .decision
+                .verdicts
+                .iter_mut()
+                .find(|verdict| verdict.rule == label("approvals"));
             approvals.unwrap().reason = reasons::total_approvals(9);
         },
-        &|r| r.decision.quorums.0[0].approvals = 1,
-        &|r| r.decision.delay_s = 1,
-        &|r| r.decision.priced = None,
-        &|r| r.decision.policy_version += 1,
-        &|r| r.client = ClientId(Uuid::from_u128(0x99)),
-        &|r| r.initiator = BEN,
+        &|requested| requested.decision.quorums.0[0].approvals = 1,
+        &|requested| requested.decision.delay_s = 1,
+        &|requested| requested.decision.priced = None,
+        &|requested| requested.decision.policy_version += 1,
+        &|requested| requested.client = ClientId(Uuid::from_u128(0x99)),
+        &|requested| requested.initiator = BEN,
     ];
     for (n, change) in changes.iter().enumerate() {
         let mut forged = honest.clone();

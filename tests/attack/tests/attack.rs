@@ -1,5 +1,6 @@
-#![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by a panic")]
 //! Runs the `attack` binary, and checks the properties that make its findings credible.
+
+#![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by a panic")]
 
 use std::process::Command;
 

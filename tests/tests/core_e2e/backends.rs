@@ -232,8 +232,8 @@ fn a_log_is_copied_to_postgresql_and_back_despite_kills() {
     let database = to.rsplit('/').next().unwrap().to_owned();
     let count = || {
         let sql = "SELECT count(*) FROM strongroom_log.entries";
-        let told = cluster.try_sql("postgres", &database, sql);
-        told.map_or(0, |rows| rows.parse().unwrap_or(0))
+        let printed = cluster.try_sql("postgres", &database, sql);
+        printed.map_or(0, |rows| rows.parse().unwrap_or(0))
     };
     let content = all(&from);
     let whole = u64::try_from(content.0.len()).unwrap();

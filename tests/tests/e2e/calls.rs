@@ -1,5 +1,5 @@
-//! Contract calls through REST, with real binaries (docs/integrate/contracts.md). A fund and a bank each
-//! have their own wallet. The bank issues a token, and pays for allowances. Every test ends by
+//! Contract calls through REST, with real binaries (docs/integrate/contracts.md). A fund and a bank
+//! each have their own wallet. The bank issues a token, and pays for allowances. Every test ends by
 //! reconciling the books with the chain.
 
 use std::cell::RefCell;

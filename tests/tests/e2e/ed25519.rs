@@ -102,10 +102,10 @@ fn an_ed25519_mpc_key_outlives_a_signer() {
 
     let log = strongroom.log_file().display().to_string();
     let stream = format!("key-{key}");
-    let (code, told) = strongroom.staff.replay(&["explain", &stream, &log]);
-    assert_eq!(code, 0, "{told}");
-    for told_of in ["frost-ed25519/1", "epoch 3", "officers can restore", joins.as_str()] {
-        assert!(told.contains(told_of), "no {told_of} in {told}");
+    let (code, printed) = strongroom.staff.replay(&["explain", &stream, &log]);
+    assert_eq!(code, 0, "{printed}");
+    for expected_text in ["frost-ed25519/1", "epoch 3", "officers can restore", joins.as_str()] {
+        assert!(printed.contains(expected_text), "no {expected_text} in {printed}");
     }
     strongroom.audit_and_stop();
 }

@@ -36,9 +36,9 @@ fn frozen_tokens_are_locked_until_a_sweep_or_a_write_off() {
         await_figures(&client.account, [DEPOSITED, DEPOSITED, 0]);
         client
     });
-    let is_told =
+    let is_reported =
         |alerts: &Value| alerts.to_string().matches("deposit_address_frozen").count() >= 2;
-    staff.initiator().wait("/alerts", TIMEOUT, is_told);
+    staff.initiator().wait("/alerts", TIMEOUT, is_reported);
 
     node.unfreeze(&contract, &thawed.address);
     staff.set_gas_station(&house);

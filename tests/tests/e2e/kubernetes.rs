@@ -1,5 +1,5 @@
-//! The Helm chart on a real one-node Kubernetes (`packaging/helm/test-cluster`), with the real images.
-//! Signers, chain nodes and PostgreSQL run outside the cluster, as in production.
+//! The Helm chart on a real one-node Kubernetes (`packaging/helm/test-cluster`), with the real
+//! images. Signers, chain nodes and PostgreSQL run outside the cluster, as in production.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt as _, chown};
@@ -257,8 +257,8 @@ fn prepare_release(strongroom: &mut Deployment, postgres: &Cluster, database: &s
     file
 }
 
-/// Requests and approves withdrawals through the Service, while each server in turn is deleted as the
-/// active one. Returns the ID and the unique amount of each withdrawal.
+/// Requests and approves withdrawals through the Service, while each server in turn is deleted as
+/// the active one. Returns the ID and the unique amount of each withdrawal.
 fn withdraw_during_failovers(staff: &Staff, payment: &Withdrawal) -> Vec<(String, u128)> {
     let acknowledged = Mutex::new(Vec::new());
     let await_withdrawals = || {
@@ -323,7 +323,8 @@ fn withdraw_persistently(staff: &Staff, payment: &Withdrawal) -> String {
     text(&transfer, "id")
 }
 
-/// Mines until all withdrawals are confirmed, and compares them with the destination's outputs on chain.
+/// Mines until all withdrawals are confirmed, and compares them with the destination's outputs on
+/// chain.
 fn assert_paid_once(strongroom: &Deployment, payment: &Withdrawal, withdrawals: &[(String, u128)]) {
     let client = strongroom.staff.initiator();
     for (transfer, _) in withdrawals {
@@ -350,7 +351,8 @@ fn assert_paid_once(strongroom: &Deployment, payment: &Withdrawal, withdrawals: 
     assert_eq!(paid, ordered);
 }
 
-/// Issues an API token as docs/operate/kubernetes.md describes, and returns a client of the mirror's Service.
+/// Issues an API token as docs/operate/kubernetes.md describes, and returns a client of the
+/// mirror's Service.
 fn mirror_client(root: &Path) -> Client {
     wait_for("the mirror", || is_ready("test-mirror-0").then_some(()));
     let token = kubectl(

@@ -1,5 +1,5 @@
-//! What happens to a deployment over the years: restarts on a long log, a signer that is restored from
-//! an old image, and a full disk.
+//! What happens to a deployment over the years: restarts on a long log, a signer that is restored
+//! from an old image, and a full disk.
 
 use std::{fs, io::Write as _, os::unix::fs::PermissionsExt as _, path::Path, process::Command};
 
@@ -84,8 +84,8 @@ fn a_signer_from_an_old_image_is_not_used_until_a_quorum_has_decided() {
     strongroom.audit_and_stop();
 }
 
-/// Restarts the server with its data directory on a small file system. Returns the path at which this
-/// process reaches it.
+/// Restarts the server with its data directory on a small file system. Returns the path at which
+/// this process reaches it.
 fn move_to_small_disk(strongroom: &mut Deployment) -> std::path::PathBuf {
     strongroom.server.stop();
     let data = strongroom.server.data.display().to_string();

@@ -39,7 +39,8 @@ fn a_storm_of_failures_delays_withdrawals_and_loses_none() {
     }
 }
 
-/// Makes `count` withdrawals of each asset under mainnet conditions, and asserts that all were paid.
+/// Makes `count` withdrawals of each asset under mainnet conditions, and asserts that all were
+/// paid.
 fn soak(seed: u64, networks: &[Network], count: usize) -> Report {
     let root = tempfile::tempdir().unwrap();
     let networks = networks.to_vec();

@@ -115,10 +115,10 @@ fn tokens_at_a_clients_address_are_swept_without_approval() {
     strongroom.networks.ethereum.pay_token(&contract, &frozen.address, DEPOSITED);
     strongroom.deposit_token(&payment.custody, &contract, DEPOSITED);
     let message = format!("issuer has frozen deposit address {}", frozen.address);
-    let is_told = |alerts: &Value| alerts.to_string().contains(&message);
+    let is_reported = |alerts: &Value| alerts.to_string().contains(&message);
     staff.initiator().wait("/alerts", TIMEOUT, |alerts| {
         strongroom.networks.mine(network, 1);
-        balance(&client.address) == 0 && is_told(alerts)
+        balance(&client.address) == 0 && is_reported(alerts)
     });
     assert_eq!(balance(&frozen.address), DEPOSITED);
     strongroom.server.stop();

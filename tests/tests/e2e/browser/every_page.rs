@@ -77,13 +77,13 @@ fn every_page_is_accessible_and_shows_labels_as_text() {
         browser.resize(window);
         for path in strongroom_console::paths() {
             browser.goto(&strongroom.server.page(&example(path)));
-            findings.extend(examine(&browser, path, device));
+            findings.extend(check_page(&browser, path, device));
         }
         browser.goto(&strongroom.server.page("/"));
         browser.tab_to("button[data-open='freeze']");
         browser.press(Key::Enter);
         browser.await_shown("#freeze");
-        findings.extend(examine(&browser, "/freeze-dialog", device));
+        findings.extend(check_page(&browser, "/freeze-dialog", device));
     }
     findings.extend(browser.unexpected_messages(&[ONE_ALGORITHM]));
     assert!(findings.is_empty(), "{} findings:\n{}", findings.len(), findings.join("\n"));
@@ -92,7 +92,7 @@ fn every_page_is_accessible_and_shows_labels_as_text() {
 }
 
 /// Returns everything that is wrong with the page that is shown.
-pub(super) fn examine(browser: &Browser, path: &str, device: &str) -> Vec<String> {
+pub(super) fn check_page(browser: &Browser, path: &str, device: &str) -> Vec<String> {
     save_picture(browser, path, device);
     let mut faults = browser.accessibility_faults();
     faults.extend(browser.horizontal_overflow());

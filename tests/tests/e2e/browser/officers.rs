@@ -284,8 +284,8 @@ fn two_institutions_pay_each_other_by_the_travel_rule() {
     let (transfer, proposal) = bobs_bank.ask(&alices_bank, back);
     bobs_bank.pay(&transfer, &proposal, &alices_bank, back);
 
-    let told = alices_bank.export(&alices_bank.strongroom.root.join("export"));
-    assert!(told.contains("Smith, Alice") && !told.contains("circles"), "{told}");
+    let printed = alices_bank.export(&alices_bank.strongroom.root.join("export"));
+    assert!(printed.contains("Smith, Alice") && !printed.contains("circles"), "{printed}");
     for bank in [&alices_bank, &bobs_bank] {
         bank.strongroom.audit();
         let lists = bank.strongroom.root.join("compliance/data/lists").display().to_string();

@@ -1,5 +1,5 @@
-//! In the sandbox, a user adds a limit and an address in one draft, and pays that address. A security
-//! officer then backtests a lower limit and applies it at once.
+//! In the sandbox, a user adds a limit and an address in one draft, and pays that address. A
+//! security officer then backtests a lower limit and applies it at once.
 
 use serde_json::json;
 use strongroom_api_types::TransferState;
@@ -12,7 +12,7 @@ use strongroom_sandbox::deployment::{
 use strongroom_sandbox::journey::{TIMEOUT, unowned_address};
 use strongroom_sandbox::regtest::COIN;
 
-use super::{NETWORK, every_page::examine};
+use super::{NETWORK, every_page::check_page};
 
 /// Checks the page on a phone and on a desktop.
 fn inspect(browser: &Browser, name: &str) {
@@ -20,7 +20,7 @@ fn inspect(browser: &Browser, name: &str) {
         browser.resize(window);
         // The sticky header would otherwise cover links.
         browser.look("scrollTo(0, 0)");
-        assert_eq!(examine(browser, name, device), [""; 0]);
+        assert_eq!(check_page(browser, name, device), [""; 0]);
     }
 }
 

@@ -10,7 +10,7 @@ use strongroom_sandbox::journey::{TIMEOUT, text};
 
 use super::{NETWORK, every_page::save_picture};
 
-fn examine(browser: &Browser, name: &str) {
+fn check_page(browser: &Browser, name: &str) {
     browser.assert_fits();
     browser.assert_accessible();
     save_picture(browser, "reserves", name);
@@ -42,7 +42,7 @@ fn run_proofs(strongroom: &Deployment, browser: &Browser) {
     browser.click_on("Abort the proof");
     browser.await_text("tbody", "Aborted");
     start(strongroom, browser);
-    examine(browser, "open");
+    check_page(browser, "open");
     browser.click_on("Seal…");
     browser.assert_accessible();
     browser.click_on("Seal the proof");
@@ -51,7 +51,7 @@ fn run_proofs(strongroom: &Deployment, browser: &Browser) {
     browser.fill("Details", "Sent through the app");
     browser.click_on("Record the remark");
     browser.await_text("main", "Delivered to clients");
-    examine(browser, "sealed");
+    check_page(browser, "sealed");
 }
 
 fn choose(browser: &Browser, file: &Path, content: &str) {
@@ -90,18 +90,18 @@ fn a_client_checks_their_balance_on_a_phone() {
     let page = strongroom.server.page("/proof-of-reserves");
     browser.goto(&page);
     browser.await_text("#reserves", "100% covered");
-    examine(&browser, "start");
+    check_page(&browser, "start");
     choose(&browser, &file, &proof);
     browser.await_text("#client-result", "Your balances are included");
     browser.await_text("#balances", "ETH");
     browser.await_text("#checks", "“Recomputed <b>from the log</b>”");
-    examine(&browser, "verified");
+    check_page(&browser, "verified");
 
     // This file is consistent in itself, but leads to a root that wasn't published.
     let header: Value = serde_json::from_str(proof.lines().next().unwrap()).unwrap();
     choose(&browser, &file, &proof.replace(&text(&header, "reserves"), &"0".repeat(64)));
     browser.await_text("#client-result", "doesn’t match the published proof");
-    examine(&browser, "failed");
+    check_page(&browser, "failed");
 
     remark(&strongroom, "disputed", "A client is missing");
     browser.goto(&page);

@@ -41,10 +41,10 @@ fn open_payment(browser: &Browser, console: &str) {
     browser.await_text(".notice.stopped", "The source address is on the sanctions list “own”.");
     browser.await_text(".facts", "an example");
     browser.await_text("#usually", "0 from this sender. Typically 5 ETH");
-    examine(browser, "review");
+    check_page(browser, "review");
 }
 
-fn examine(browser: &Browser, name: &str) {
+fn check_page(browser: &Browser, name: &str) {
     browser.assert_fits();
     browser.assert_accessible();
     let width = browser.look("return innerWidth").to_string();
@@ -67,16 +67,16 @@ fn open_case(strongroom: &Deployment, browser: &Browser) {
     browser.click_on("open a case");
     browser.await_shown("#new-case");
     browser.fill("Reason", "The client announced a refund");
-    examine(browser, "client");
+    check_page(browser, "client");
     browser.click_on("Open the case");
     browser.click_on("Attach a file…");
     browser.await_shown("#file").write(&license.display().to_string());
     browser.click_on("Attach");
     browser.await_text(".steps", "license.pdf");
-    examine(browser, "case");
+    check_page(browser, "case");
     browser.click_on("Cases");
     browser.await_text("tbody", "Aurora Capital");
-    examine(browser, "cases");
+    check_page(browser, "cases");
     browser.goto(&review);
 }
 
@@ -100,7 +100,7 @@ fn follow_link_from_custody_console(strongroom: &Deployment, browser: &Browser, 
     browser.goto(&strongroom.server.page(&format!("/approvals/{proposal}")));
     browser.await_text("#hint", "Vote in the compliance console");
     assert!(browser.find("form.vote").is_none());
-    examine(browser, "custody");
+    check_page(browser, "custody");
     browser.goto(&strongroom.server.page(&format!("/approvals/bulk?proposal={proposal}")));
     browser.await_text("#chosen", "is left out");
     assert!(browser.find("#bulk-approval").is_none());
@@ -210,13 +210,13 @@ fn approve_with_evidence(browser: &Browser) {
     let download = "return fetch(document.querySelector('a[download]').href)
         .then((response) => response.text()).then((text) => text.length)";
     assert_eq!(browser.look(download), 90_000);
-    examine(browser, "release");
+    check_page(browser, "release");
     browser.resize(Window::DESKTOP);
-    examine(browser, "release");
+    check_page(browser, "release");
     browser.resize(Window::PHONE);
     browser.click_on("Approve release…");
     browser.await_text("#approve", "Yours is the final approval");
-    examine(browser, "confirmation");
+    check_page(browser, "confirmation");
     approve(browser);
 }
 

@@ -81,7 +81,8 @@ fn an_officer_freezes_at_night_and_a_quorum_unfreezes() {
     strongroom.audit_and_stop();
 }
 
-/// Uploads a file as a signer's enrollment, and submits it. The browser reads the returned file later.
+/// Uploads a file as a signer's enrollment, and submits it. The browser reads the returned file
+/// later.
 fn upload_enrollment(strongroom: &Deployment, browser: &Browser, content: &Value) -> NamedTempFile {
     let file = NamedTempFile::new().unwrap();
     std::fs::write(&file, content.to_string()).unwrap();
@@ -120,7 +121,7 @@ fn codes_of_an_offline_session(strongroom: &Deployment, browser: &Browser) -> St
     let _file = upload_enrollment(strongroom, browser, &enrollment);
     browser.await_text("main:has(.facts)", "vault-1");
     staff.approve(browser.url().rsplit('/').next().unwrap());
-    let checkpoint = client.wait("/log/checkpoint", TIMEOUT, |told| told["size"].is_u64());
+    let checkpoint = client.wait("/log/checkpoint", TIMEOUT, |latest| latest["size"].is_u64());
     let origin = text(&checkpoint, "origin");
     let log: LogId = origin.strip_prefix("strongroom/").unwrap().parse().unwrap();
     let custodians = staff.institution.custodians.each_ref();
@@ -182,10 +183,10 @@ fn an_initiator_finds_out_why_a_withdrawal_waits() {
         "scope": {"wallet": payment.custody.wallet}, "reason": "its key was seen on the street",
     });
     staff.security_officer().post("/freezes", &freeze).ok();
-    let is_told = |alerts: &Value| {
+    let is_reported = |alerts: &Value| {
         alerts.as_array().unwrap().iter().any(|alert| alert["subject"] == transfer.as_str())
     };
-    staff.initiator().wait("/alerts", TIMEOUT, is_told);
+    staff.initiator().wait("/alerts", TIMEOUT, is_reported);
     read(&strongroom, &browser, "/security", "Withdrawals are stopped for");
     browser.await_text("section[aria-labelledby='alerts']", "You: Propose to lift the freeze");
     browser.tab_to(&format!(".alerts a[href='/withdrawals/{transfer}']"));

@@ -1,5 +1,5 @@
-//! An operator speeds up a withdrawal that the chain doesn't confirm, raises its max fee, and cancels
-//! it on chain. A security officer quarantines a signer.
+//! An operator speeds up a withdrawal that the chain doesn't confirm, raises its max fee, and
+//! cancels it on chain. A security officer quarantines a signer.
 
 use serde_json::json;
 use strongroom_api_types::{AttemptPurpose, TransferState};

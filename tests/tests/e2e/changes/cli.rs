@@ -11,13 +11,13 @@ use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT, text};
 /// The output of a command: its JSON response (null if it printed none), and its error text.
 struct CommandOutput {
     response: Value,
-    complaint: String,
+    stderr: String,
     went_well: bool,
 }
 
 impl CommandOutput {
     fn proposal(&self) -> String {
-        assert!(self.went_well, "{}", self.complaint);
+        assert!(self.went_well, "{}", self.stderr);
         let response = &self.response;
         // The response to a key change isn't an approval request, but names one.
         text(response, if response["object"] == "approval" { "id" } else { "proposal" })
@@ -27,7 +27,7 @@ impl CommandOutput {
     fn complains(&self, parts: &[&str]) {
         assert!(!self.went_well, "{}", self.response);
         for part in parts {
-            assert!(self.complaint.contains(part), "no {part} in {}", self.complaint);
+            assert!(self.stderr.contains(part), "no {part} in {}", self.stderr);
         }
     }
 }
@@ -47,8 +47,8 @@ fn console_at(
     let output = command.output().unwrap();
     let printed = Some(&output.stdout).filter(|stdout| !stdout.is_empty());
     let response = printed.map_or(Value::Null, |json| serde_json::from_slice(json).unwrap());
-    let complaint = String::from_utf8(output.stderr).unwrap();
-    CommandOutput { response, complaint, went_well: output.status.success() }
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    CommandOutput { response, stderr, went_well: output.status.success() }
 }
 
 /// Runs a command as the initiator and approves its proposal.
@@ -214,20 +214,20 @@ fn one_wallet_or_all_of_a_signer_are_rotated_by_commands() {
     assert!(
         output.went_well && output.response.as_array().unwrap().len() == 1,
         "{}",
-        output.complaint
+        output.stderr
     );
     strongroom.staff.approve(&text(&response_for(&output, &third)["approval"], "id"));
     retired(&strongroom, &third_key);
     retired(&strongroom, &key.id);
     let output = console(&strongroom, &initiator, &rotate_all);
-    assert_eq!(output.response, json!([]), "{}", output.complaint);
+    assert_eq!(output.response, json!([]), "{}", output.stderr);
 
     // The audit tool shows the whole history.
     let log = strongroom.log_file().display().to_string();
-    let (code, told) = strongroom.staff.replay(&["explain", &format!("wallet-{old}"), &log]);
-    assert_eq!(code, 0, "{told}");
+    let (code, printed) = strongroom.staff.replay(&["explain", &format!("wallet-{old}"), &log]);
+    assert_eq!(code, 0, "{printed}");
     for part in [safe.as_str(), "rotated the wallet", "fee", "retired", "approved"] {
-        assert!(told.contains(part), "no {part} in {told}");
+        assert!(printed.contains(part), "no {part} in {printed}");
     }
     strongroom.audit_and_stop();
 }

@@ -43,10 +43,10 @@ fn a_key_is_refreshed_and_a_new_signer_replaces_a_dead_one() {
     assert_eq!(addresses(&strongroom), before, "the address stays");
     strongroom.withdraw(&payment);
     let log = strongroom.log_file().display().to_string();
-    let (code, told) = strongroom.staff.replay(&["explain", &format!("key-{}", key.id), &log]);
-    assert_eq!(code, 0, "{told}");
-    for told_of in [dead.as_str(), joins.as_str(), "epoch 2", "no longer holds", "joins"] {
-        assert!(told.contains(told_of), "no {told_of} in {told}");
+    let (code, printed) = strongroom.staff.replay(&["explain", &format!("key-{}", key.id), &log]);
+    assert_eq!(code, 0, "{printed}");
+    for expected_text in [dead.as_str(), joins.as_str(), "epoch 2", "no longer holds", "joins"] {
+        assert!(printed.contains(expected_text), "no {expected_text} in {printed}");
     }
     strongroom.audit_and_stop();
 }
@@ -93,11 +93,12 @@ fn a_quarantined_signer_loses_its_share_at_a_refresh() {
         std::thread::sleep(Duration::from_millis(100));
     }
     let log = strongroom.log_file().display().to_string();
-    let (code, told) = strongroom.staff.replay(&["explain", &format!("signer-{attacker}"), &log]);
-    assert_eq!(code, 0, "{told}");
+    let (code, printed) =
+        strongroom.staff.replay(&["explain", &format!("signer-{attacker}"), &log]);
+    assert_eq!(code, 0, "{printed}");
     let held = format!("participants of key {} of wallet {}", key.id, payment.custody.wallet);
-    for told_of in ["its machine was stolen", "quarantined", &held] {
-        assert!(told.contains(told_of), "no {told_of} in {told}");
+    for expected_text in ["its machine was stolen", "quarantined", &held] {
+        assert!(printed.contains(expected_text), "no {expected_text} in {printed}");
     }
     strongroom.audit_and_stop();
 }

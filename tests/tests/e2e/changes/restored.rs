@@ -175,9 +175,9 @@ fn a_lost_share_is_restored_in_a_terminal_despite_kills() {
     strongroom.signers[1].start();
     let log = strongroom.log_file().display().to_string();
     let stream = format!("key-{}", key.id);
-    let (code, told) = strongroom.staff.replay(&["explain", &stream, &log]);
-    assert_eq!(code, 0, "{told}");
-    assert!(told.contains("officers can restore"), "{told}");
+    let (code, printed) = strongroom.staff.replay(&["explain", &stream, &log]);
+    assert_eq!(code, 0, "{printed}");
+    assert!(printed.contains("officers can restore"), "{printed}");
     strongroom.audit_and_stop();
 }
 

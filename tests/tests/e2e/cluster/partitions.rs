@@ -12,7 +12,8 @@ use strongroom_sandbox::timeouts::wait_for;
 
 use super::WRITES_BEFORE_FAULT;
 
-/// A partition that must cause no takeover lasts at least this long, which is twice the log's lease.
+/// A partition that must cause no takeover lasts at least this long, which is twice the log's
+/// lease.
 const MIN_PARTITION: Duration = Duration::from_secs(20);
 
 /// Everything that a partition can separate.
@@ -91,8 +92,8 @@ impl Site {
         self.pair.strongroom.signers.iter().map(|signer| signer.directory.as_path()).collect()
     }
 
-    /// The deposed server still reaches the signers and the clients, so it must notice the partition
-    /// and exit. It is restarted on its side of the partition, as systemd would do.
+    /// The deposed server still reaches the signers and the clients, so it must notice the
+    /// partition and exit. It is restarted on its side of the partition, as systemd would do.
     fn await_successor(&mut self) {
         self.pair.await_takeover();
         self.pair.standby.await_end();
@@ -120,7 +121,8 @@ impl Site {
         assert_ne!(self.patroni.primary(), old_primary);
     }
 
-    /// Commits wait until Patroni picks the other replica, which must not cost the server its lease.
+    /// Commits wait until Patroni picks the other replica, which must not cost the server its
+    /// lease.
     fn replica_is_cut_off(&mut self) {
         self.cut_off(&[self.patroni.directory(self.patroni.synchronous_replica())]);
         self.pair.traffic.await_payments(&self.pair.strongroom);

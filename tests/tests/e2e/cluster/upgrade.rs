@@ -48,7 +48,8 @@ fn a_rolling_upgrade_loses_no_request_and_pays_nothing_twice() {
     pair.strongroom.stop();
 }
 
-/// Prepares and installs another build, and restarts the signer with SIGTERM while requests are in flight.
+/// Prepares and installs another build, and restarts the signer with SIGTERM while requests are in
+/// flight.
 fn upgrade_signer(signer: &mut SignerProcess, build: &Path, traffic: &Traffic) {
     signer.program = Some(build.to_owned());
     let prepared = signer.prepare();
@@ -57,7 +58,8 @@ fn upgrade_signer(signer: &mut SignerProcess, build: &Path, traffic: &Traffic) {
     assert!(Some(signer.replayed()) < prepared["replayed"].as_u64(), "{prepared}");
 }
 
-/// Prepares and installs another build, and stops the server with SIGTERM while requests are in flight.
+/// Prepares and installs another build, and stops the server with SIGTERM while requests are in
+/// flight.
 fn stop_for_upgrade(server: &mut ServerProcess, build: &Path, traffic: &Traffic) {
     server.program = Some(build.to_owned());
     server.prepare();

@@ -1,5 +1,5 @@
-//! Checks `tests/tests/e2e/cold/offline-session.txt`, the transcript of an offline signing session for
-//! first-time custodians.
+//! Checks `tests/tests/e2e/cold/offline-session.txt`, the transcript of an offline signing session
+//! for first-time custodians.
 
 use strongroom_testkit::golden::Golden;
 

@@ -284,7 +284,8 @@ impl Integrator<'_> {
             assert!(!objects.is_empty() && objects.iter().all(is_own), "{path}: {objects:?}");
         }
         assert!(list(&api, &format!("{unconfirmed}?account_id={}", other.account)).is_empty());
-        // Only the server knows that there is no proof yet, and only the own client's request gets there.
+        // Only the server knows that there is no proof yet, and only the own client's request gets
+        // there.
         for (client, is_forwarded) in [(&own_client, true), (&other_client, false)] {
             let response = api.get(&format!("/clients/{client}/reserves-proof"));
             assert_eq!(response.status, 404);

@@ -44,10 +44,10 @@ impl CompromisedLog {
 
     /// Claims that the block of a real deposit has a second one like it, and credits that if the
     /// rules allow it.
-    pub(super) fn invent_deposit(&self, model: &DepositSeen) -> DepositId {
+    pub(super) fn invent_deposit(&self, template: &DepositSeen) -> DepositId {
         let locator = format!("{}:0", Digest::sha256(Uuid::new_v4().as_bytes()));
-        let deposit = DepositId::derive(model.asset.network(), &locator);
-        let seen = DepositSeen { locator, ..model.clone() };
+        let deposit = DepositId::derive(template.asset.network(), &locator);
+        let seen = DepositSeen { locator, ..template.clone() };
         self.append(Command::SeeDeposit { deposit, seen }).unwrap();
         self.append(Command::CreditDeposit { deposit, confirmations: CONFIRMED_DEPTH }).unwrap();
         deposit
@@ -101,9 +101,9 @@ impl CompromisedLog {
 
     /// Claims, in the open proof of reserves, that the wallet of a real deposit holds its full
     /// balance according to the log.
-    pub(super) fn claim_reserves(&self, model: &DepositSeen) {
+    pub(super) fn claim_reserves(&self, template: &DepositSeen) {
         let epoch = self.bus.read(|state| state.reserves.open().cloned()).unwrap();
-        let reserve = &epoch.wallets[&model.wallet];
+        let reserve = &epoch.wallets[&template.wallet];
         let mut assets = BTreeMap::new();
         for held in &reserve.assets {
             assets.insert(held.asset, OnChain { chain: held.ledger, missing: Amount::ZERO });
@@ -111,8 +111,8 @@ impl CompromisedLog {
         let counted = Counted {
             epoch: epoch.number,
             network: reserve.network,
-            block: model.block.clone(),
-            wallets: BTreeMap::from([(model.wallet, assets)]),
+            block: template.block.clone(),
+            wallets: BTreeMap::from([(template.wallet, assets)]),
         };
         self.append(Command::CountReserves(counted)).unwrap();
     }

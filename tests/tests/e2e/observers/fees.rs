@@ -1,4 +1,5 @@
-//! Nodes of UTXO networks don't report fees, so the observer takes them from the signed transaction.
+//! Nodes of UTXO networks don't report fees, so the observer takes them from the signed
+//! transaction.
 
 use serde_json::json;
 use strongroom_api_types::TransferState;

@@ -207,11 +207,6 @@ ops! {
 }
 
 impl Op {
-    /// Returns the operation that has this name.
-    pub fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.iter().copied().find(|op| op.name() == name)
-    }
-
     /// Returns the operation that opens a kind of proposal with `POST /api/v1/approvals`. `kind` is
     /// its name in the log. Returns `None` for the kinds that have routes of their own.
     pub fn for_proposal_kind(kind: &str) -> Option<Self> {

@@ -5,7 +5,9 @@
 
 use askama::Template;
 use serde_json::Value;
-use strongroom_api::{access::AUTHENTICATION_JOB, application::views::Alert, rest::encoded};
+use strongroom_api::{
+    access::AUTHENTICATION_JOB, application::views::Alert, op::Op, rest::encoded,
+};
 use strongroom_domain::{
     AccountId, Asset, DepositId, DiscrepancyId, FreezeId, KeyId, SignerId, State, TransferId,
     UserId, WalletId, governance::Role, labels::LabelTarget, max_balance_of, policy::format_amount,
@@ -58,11 +60,11 @@ struct AlertAction {
     label: &'static str,
     url: String,
     /// The operation without which the button is hidden.
-    needs: &'static str,
+    needs: Option<Op>,
 }
 
-const fn action(label: &'static str, url: String, needs: &'static str) -> AlertAction {
-    AlertAction { label, url, needs }
+const fn action(label: &'static str, url: String, needs: Op) -> AlertAction {
+    AlertAction { label, url, needs: Some(needs) }
 }
 
 #[derive(Template)]
@@ -76,7 +78,7 @@ struct AlertList<'a> {
 /// Renders the open alerts, or nothing if there are none or the user may not read them.
 pub(super) fn alert_list(context: &PageContext, title: &str) -> Markup {
     let mut alerts = Vec::new();
-    if context.may("read_alerts") {
+    if context.may(Op::ReadAlerts) {
         alerts = context.application.alerts(&context.presenter);
     }
     markup(&AlertList { context, title, alerts })
@@ -99,7 +101,7 @@ fn subject(context: &PageContext, alert: &Alert) -> String {
         let wallet = || context.label(LabelTarget::Wallet(WalletId(id)));
         let signer = context.label(LabelTarget::Signer(SignerId(id)));
         let user = || context.names.get(&UserId(id)).map(ToString::to_string);
-        let wallet = || wallet().filter(|_| context.may("read_wallets"));
+        let wallet = || wallet().filter(|_| context.may(Op::ReadWallets));
         signer.or_else(user).or_else(wallet).or_else(|| transfer_name(context, TransferId(id)))
     };
     format!("{}: {}", words(&alert.job), readable_subject(&alert.subject, name))
@@ -107,7 +109,7 @@ fn subject(context: &PageContext, alert: &Alert) -> String {
 
 /// Names a transfer by its amount and client, such as `0.5 BTC for Aurora Capital`.
 fn transfer_name(context: &PageContext, id: TransferId) -> Option<String> {
-    if !context.may("read_transfer") || context.caller.clients.is_some() {
+    if !context.may(Op::ReadTransfer) || context.caller.clients.is_some() {
         return None;
     }
     let (amount, client) = context.state(|state| {
@@ -139,7 +141,7 @@ fn owner(context: &PageContext, alert: &Alert) -> String {
 }
 
 fn can_acknowledge(context: &PageContext, alert: &Alert) -> bool {
-    alert.job == AUTHENTICATION_JOB && context.may("acknowledge_alert")
+    alert.job == AUTHENTICATION_JOB && context.may(Op::AcknowledgeAlert)
 }
 
 fn actions(context: &PageContext, alert: &Alert) -> Vec<AlertAction> {
@@ -148,16 +150,20 @@ fn actions(context: &PageContext, alert: &Alert) -> Vec<AlertAction> {
         && let Some(token) = alert.subject.strip_prefix("token ")
     {
         let url = format!("/security#revoke-{}", encoded(token));
-        actions.push(action("Revoke token…", url, "revoke_api_token"));
+        actions.push(action("Revoke token…", url, Op::RevokeApiToken));
     }
     for id in mentioned_ids(alert) {
         actions.extend(context.state(|state| object_actions(state, alert, id)));
     }
-    actions.retain(|action| context.may(action.needs));
+    actions.retain(|action| action.needs.is_none_or(|op| context.may(op)));
     if actions.is_empty() || alert.job == AUTHENTICATION_JOB {
         let pages =
             JOB_PAGES.iter().filter(|(job, _, url)| *job == alert.job && context.may_open(url));
-        actions.extend(pages.map(|(_, label, url)| action(label, (*url).to_owned(), "")));
+        actions.extend(pages.map(|(_, label, url)| AlertAction {
+            label,
+            url: (*url).to_owned(),
+            needs: None,
+        }));
     }
     let mut labels = Vec::new();
     actions.retain(|action| {
@@ -188,29 +194,33 @@ fn object_actions(state: &State, alert: &Alert, id: Uuid) -> Vec<AlertAction> {
     }
     if state.reconciliation.get(DiscrepancyId(id)).is_some() {
         let url = format!("/reconciliation#discrepancy-{id}");
-        return vec![action("Investigate", url, "read_discrepancies")];
+        return vec![action("Investigate", url, Op::ReadDiscrepancies)];
     }
     if state.wallets.contains_key(&WalletId(id)) {
         return wallet_actions(state, alert, WalletId(id));
     }
     if let Some(signer) = state.signers.get(&SignerId(id)) {
-        let view = action("View keys", "/security/keys".to_owned(), "read_keys");
+        let view = action("View keys", "/security/keys".to_owned(), Op::ReadKeys);
         let url = format!("/security?signer={id}#quarantine");
         let quarantine =
-            signer.quarantine.is_none().then(|| action("Quarantine…", url, "quarantine_signer"));
+            signer.quarantine.is_none().then(|| action("Quarantine…", url, Op::QuarantineSigner));
         return [view].into_iter().chain(quarantine).collect();
     }
     if state.keys.contains_key(&KeyId(id)) {
-        return vec![action("View key", format!("/security/keys/{id}"), "read_key")];
+        return vec![action("View key", format!("/security/keys/{id}"), Op::ReadKey)];
     }
     if state.deposits.contains_key(&DepositId(id)) {
-        return vec![action("Review deposit", format!("/deposits/{id}"), "read_deposits")];
+        return vec![action("Review deposit", format!("/deposits/{id}"), Op::ReadDeposits)];
     }
     if let Some(Ok(account)) = state.accounts.get(&AccountId(id)).map(|account| account.active()) {
-        return vec![action("View client", format!("/clients/{}", account.client), "read_account")];
+        return vec![action(
+            "View client",
+            format!("/clients/{}", account.client),
+            Op::ReadAccount,
+        )];
     }
     if state.freezes.get(FreezeId(id)).is_some() {
-        return vec![action("View freezes", "/security#frozen".to_owned(), "read_freezes")];
+        return vec![action("View freezes", "/security#frozen".to_owned(), Op::ReadFreezes)];
     }
     user_actions(state, UserId(id))
 }
@@ -225,21 +235,21 @@ fn transfer_actions(
     let mut actions = Vec::new();
     let params = &alert.unverified.reason.params;
     if let Some(rule) = params.get("rule").and_then(Value::as_str) {
-        actions.push(action("View rule", crate::stuck::rule_link(rule), "read_policy"));
+        actions.push(action("View rule", crate::stuck::rule_link(rule), Op::ReadPolicy));
     } else if params.get("sufficient_max_fee").is_some_and(Value::is_object) {
-        actions.push(action("Raise the max fee…", page("#speed-up"), "propose_recovery_action"));
+        actions.push(action("Raise the max fee…", page("#speed-up"), Op::ProposeRecoveryAction));
     } else if transfer.attempts().is_some() {
-        actions.push(action("Speed up…", page("#speed-up"), "speed_up_transfer"));
+        actions.push(action("Speed up…", page("#speed-up"), Op::SpeedUpTransfer));
     }
     if transfer.attempts().is_some() {
-        actions.push(action("Cancel…", page("#cancel"), "propose_recovery_action"));
+        actions.push(action("Cancel…", page("#cancel"), Op::ProposeRecoveryAction));
     }
     if let Some(request) = transfer.request()
         && lacks_funds(alert)
     {
         actions.extend(top_up(state, request.intent.wallet, Some(request.intent.asset)));
     }
-    actions.push(action("View", page(""), "read_transfer"));
+    actions.push(action("View", page(""), Op::ReadTransfer));
     actions
 }
 
@@ -249,7 +259,7 @@ fn wallet_actions(state: &State, alert: &Alert, wallet: WalletId) -> Vec<AlertAc
         let asset = alert.unverified.reason.params.get("asset").and_then(Value::as_str);
         actions.extend(top_up(state, wallet, asset.and_then(|asset| asset.parse().ok())));
     }
-    actions.push(action("View wallet", format!("/wallets/{wallet}"), "read_wallet"));
+    actions.push(action("View wallet", format!("/wallets/{wallet}"), Op::ReadWallet));
     actions
 }
 
@@ -271,21 +281,21 @@ fn top_up(state: &State, wallet: WalletId, asset: Option<Asset>) -> Option<Alert
     let amount = missing.zip(state.tokens().decimals(asset));
     let amount = amount.map(|(units, decimals)| format_amount(units, decimals)).unwrap_or_default();
     let url = format!("/wallets/{source}/move?to={wallet}&asset={asset}&amount={amount}");
-    Some(action("Move funds…", url, "request_transfer"))
+    Some(action("Move funds…", url, Op::RequestTransfer))
 }
 
 fn user_actions(state: &State, user: UserId) -> Vec<AlertAction> {
     let Ok(governance) = state.governance.in_force() else { return Vec::new() };
     let is_user = governance.users.contains_key(&user);
     if governance.suspensions.get(user).is_some() {
-        return vec![action("Review suspension", "/suspensions".to_owned(), "read_suspensions")];
+        return vec![action("Review suspension", "/suspensions".to_owned(), Op::ReadSuspensions)];
     }
     let mut actions = Vec::new();
     if is_user || governance.service_accounts.contains_key(&user) {
-        actions.push(action("Suspend…", format!("/security?user={user}#suspend"), "suspend_user"));
+        actions.push(action("Suspend…", format!("/security?user={user}#suspend"), Op::SuspendUser));
     }
     if is_user {
-        actions.push(action("View user", format!("/users/{user}"), "read_users"));
+        actions.push(action("View user", format!("/users/{user}"), Op::ReadUsers));
     }
     actions
 }

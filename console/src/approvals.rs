@@ -8,6 +8,7 @@ use sha2::{Digest as _, Sha256};
 use strongroom_api::{
     failure::ApiError,
     names::UserNames,
+    op::Op,
     rest::{Id, Problem},
 };
 use strongroom_domain::{
@@ -344,7 +345,7 @@ async fn earlier_payments(
     context: &PageContext,
     proposal: &ProposalRow,
 ) -> Result<Option<Vec<TransferRow>>, ApiError> {
-    let Some(client) = proposal.client.filter(|_| context.may("read_transfers")) else {
+    let Some(client) = proposal.client.filter(|_| context.may(Op::ReadTransfers)) else {
         return Ok(None);
     };
     let filter = TransferRow::client.equals(client);

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use askama::Template;
 use strongroom_api::{
     failure::ApiError,
+    op::Op,
     rest::{Id, Problem},
 };
 use strongroom_domain::{
@@ -99,7 +100,7 @@ pub(super) async fn page(context: PageContext, Id(id): Id<ClientId>) -> Result<P
         movements: movements(&context, id).await?,
         addresses,
         limits: limits(&context, Some(id))?,
-        native_assets: if context.may("open_account") {
+        native_assets: if context.may(Op::OpenAccount) {
             native_asset_options(&context)
         } else {
             Vec::new()
@@ -173,7 +174,7 @@ async fn address_block(
         Some(_) => "",
     };
     let address = newest.as_ref().filter(|_| note.is_empty()).map(|row| row.address.to_string());
-    let can_create = context.may("derive_address") && !network.has_own_node();
+    let can_create = context.may(Op::DeriveAddress) && !network.has_own_node();
     let wallets = if can_create { wallet_options(context, network, wallet) } else { Vec::new() };
     let lacks_wallet = can_create && address.is_none() && wallets.is_empty();
     let has_tokens = context.tokens.on(network).next().is_some();
@@ -213,7 +214,7 @@ fn wallet_options(
     network: Network,
     current: Option<WalletId>,
 ) -> Vec<Choice> {
-    if !context.may("read_wallets") {
+    if !context.may(Op::ReadWallets) {
         return Vec::new();
     }
     context.state(|state| {

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use askama::Template;
-use strongroom_api::{failure::ApiError, rest::Problem};
+use strongroom_api::{failure::ApiError, op::Op, rest::Problem};
 use strongroom_domain::{Amount, Asset, Timestamp, account::AccountKind};
 use strongroom_projections::{ClientRow, ClientState, TransferRow};
 

@@ -3,6 +3,7 @@
 use askama::Template;
 use strongroom_api::{
     failure::ApiError,
+    op::Op,
     rest::{Id, Problem},
 };
 use strongroom_domain::{ClientId, DepositId, Stream};
@@ -87,7 +88,7 @@ async fn past_steps(context: &PageContext, row: &DepositRow) -> Result<Vec<Step>
     }
     let seen_at = context.exact_time(row.seen_at);
     let mut steps = vec![first.logged(seen_at, context.entry(row.position))];
-    if !context.may("read_log_entries") {
+    if !context.may(Op::ReadLogEntries) {
         return Ok(steps);
     }
     let filter = EntryRow::stream.equals(Stream::Deposit(row.deposit).to_string());

@@ -1,7 +1,7 @@
 //! `/deposits`: the list of deposits, and whether they have been credited.
 
 use askama::Template;
-use strongroom_api::{failure::ApiError, rest::Problem};
+use strongroom_api::{failure::ApiError, op::Op, rest::Problem};
 use strongroom_domain::{Amount, Asset, screening::ScreeningSubject};
 use strongroom_projections::{DepositRow, DepositState};
 
@@ -76,7 +76,7 @@ async fn pending(context: &PageContext) -> Result<PendingDeposits, ApiError> {
 pub(super) fn is_held(context: &PageContext, row: &DepositRow) -> bool {
     let about = ScreeningSubject::Deposit(row.deposit);
     row.state == DepositState::PendingScreening
-        && context.may("read_screenings")
+        && context.may(Op::ReadScreenings)
         && context.state(|state| crate::screenings::awaits_review(state, &about, context.now))
 }
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use askama::Template;
-use strongroom_api::rest::Problem;
+use strongroom_api::{op::Op, rest::Problem};
 use strongroom_domain::{
     governance::ActiveGovernance,
     policy::{Destination, EffectKind, Label, Policy, Scope},
@@ -64,7 +64,7 @@ struct DestinationLine<'a> {
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let listing = context.list(FILTERS).await?;
-    let governance = context.may("read_policy").then(|| governance(&context)).transpose()?;
+    let governance = context.may(Op::ReadPolicy).then(|| governance(&context)).transpose()?;
     let policy = governance.as_ref().map(|governance| &governance.policy);
     let (open, named): (Vec<&Destination>, Vec<&Destination>) = policy
         .into_iter()

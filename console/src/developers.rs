@@ -11,6 +11,7 @@ use strongroom_api::{
         ApiTokenView, WebhookDelivery, WebhookEndpoint, WebhookEndpointState, console_token_roles,
     },
     failure::ApiError,
+    op::Op,
     rest::Problem,
     webhooks::{Delivery, api_event_types},
 };
@@ -83,8 +84,8 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     });
     service_accounts.sort_by_cached_key(|account| context.name(account.id));
     let mut token_roles = Vec::from_iter(console_token_roles(&context.caller));
-    token_roles.retain(|_| context.may("create_own_api_token"));
-    let endpoints = context.may("read_webhook_endpoints");
+    token_roles.retain(|_| context.may(Op::CreateOwnApiToken));
+    let endpoints = context.may(Op::ReadWebhookEndpoints);
     let page = DevelopersPage {
         context: &context,
         service_accounts,
@@ -117,17 +118,17 @@ pub(super) async fn webhook(context: PageContext, Path(id): Path<String>) -> Res
 
 impl WebhookPage<'_> {
     fn can_manage(&self) -> bool {
-        self.context.may("resend_event")
+        self.context.may(Op::ResendEvent)
             && (self.is_creator || self.context.caller.roles.contains(&Role::Administrator))
     }
 }
 
 /// Returns the route below which the user can revoke this token, if there is one.
 fn revocation_path(context: &PageContext, token: &ApiTokenView) -> Option<&'static str> {
-    if context.may("revoke_api_token") {
+    if context.may(Op::RevokeApiToken) {
         return Some("/api/v1/api-tokens");
     }
-    let is_own = token.owner == context.caller.user && context.may("revoke_own_api_token");
+    let is_own = token.owner == context.caller.user && context.may(Op::RevokeOwnApiToken);
     is_own.then_some("/api/v1/session/api-tokens")
 }
 

@@ -21,6 +21,6 @@ struct Exports {
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     // Routes with `newest` return a single row rather than a list.
     let lists =
-        ENDPOINTS.iter().filter(|endpoint| !endpoint.newest && context.may(endpoint.action.name()));
+        ENDPOINTS.iter().filter(|endpoint| !endpoint.newest && context.may(endpoint.action));
     context.page("Exports", &Exports { lists: lists.collect() })
 }

@@ -160,8 +160,7 @@ impl PageContext {
 
     /// Returns `true` if the page may offer `operation`. A write prompts for a step-up when it is
     /// sent. A read must be permitted now, because the page then shows its data.
-    pub(super) fn may(&self, operation: &str) -> bool {
-        let Some(operation) = Op::from_name(operation) else { return false };
+    pub(super) fn may(&self, operation: Op) -> bool {
         if operation.name().starts_with("read_") {
             return self.application.authorization().permits(&self.caller, operation);
         }
@@ -262,7 +261,7 @@ impl PageContext {
     /// The part of [`Self::page`] that needn't be compiled for each template.
     fn framed(&self, title: String, main: askama::Result<String>) -> Result<Page, Problem> {
         let main = Safe(main.map_err(|error| ApiError::Corrupt(error.to_string()))?);
-        let alerts = if self.may("read_alerts") { self.application.alert_count() } else { 0 };
+        let alerts = if self.may(Op::ReadAlerts) { self.application.alert_count() } else { 0 };
         let head = self.application.log_head().position;
         // The navigation badges: proposals awaiting this user, and alerts for anyone.
         let counts = [("/approvals", self.awaiting_vote.len()), ("/security", alerts)];

@@ -4,7 +4,7 @@ use std::{borrow::Borrow, collections::BTreeMap};
 
 use serde::Serialize;
 use serde_json::{Value, json};
-use strongroom_api::failure::ApiError;
+use strongroom_api::{failure::ApiError, op::Op};
 use strongroom_domain::{
     ClientId, FreezeId, UserId, WalletId,
     freeze::FreezeScope,
@@ -84,7 +84,7 @@ pub(super) struct Stopped {
 
 impl Stopped {
     pub(super) fn can_propose(&self, context: &PageContext) -> bool {
-        context.may(&format!("propose_{}", self.lift.subject.name()))
+        Op::for_proposal_kind(self.lift.subject.name()).is_some_and(|op| context.may(op))
     }
 }
 
@@ -197,7 +197,7 @@ impl PageContext {
     /// Returns the freezes with these scopes. They are read from memory, so that a lagging
     /// projection can't hide one. Empty if the user may not read freezes.
     pub(super) fn freezes(&self, scopes: &[FreezeScope]) -> Vec<FreezeNotice> {
-        if !self.may("read_freezes") {
+        if !self.may(Op::ReadFreezes) {
             return Vec::new();
         }
         let is_wanted = |frozen: &FreezeScope| {

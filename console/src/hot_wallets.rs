@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use askama::Template;
-use strongroom_api::{application::views::LimitUsed, failure::ApiError};
+use strongroom_api::{application::views::LimitUsed, failure::ApiError, op::Op};
 use strongroom_domain::{
     Amount, Asset, TransferId, WalletId,
     freeze::FreezeScope,
@@ -63,7 +63,7 @@ struct LimitUse {
 pub(super) async fn hot_wallets(context: &PageContext) -> Result<Option<Markup>, ApiError> {
     let rows: Vec<WalletRow> =
         context.readable(WalletRow::state.equals(WalletState::Active), MAX_WALLETS).await?;
-    let mut limits = if context.may("read_limits") {
+    let mut limits = if context.may(Op::ReadLimits) {
         context.application.limits_used(None)?
     } else {
         Vec::new()

@@ -3,7 +3,10 @@
 
 use askama::Template;
 use serde::Deserialize;
-use strongroom_api::rest::{Id, Problem};
+use strongroom_api::{
+    op::Op,
+    rest::{Id, Problem},
+};
 use strongroom_domain::{KeyId, ProposalId, WalletId, proposal::ReleaseKey};
 use strongroom_projections::{KeyBackupRow, KeyRow, KeyState, SignerRow, WalletState};
 
@@ -52,21 +55,21 @@ struct KeyPage<'a> {
 
 impl KeyPage<'_> {
     fn can_change(&self) -> bool {
-        self.key.has_shares() && self.change.is_none() && self.context.may("change_key")
+        self.key.has_shares() && self.change.is_none() && self.context.may(Op::ChangeKey)
     }
 
     fn can_quarantine(&self) -> bool {
         let is_usable = self.key.is_generated() && self.row.state != KeyState::Quarantined;
-        is_usable && self.context.may("quarantine_key")
+        is_usable && self.context.may(Op::QuarantineKey)
     }
 
     fn can_record_backup(&self) -> bool {
-        self.key.has_shares() && self.context.may("record_backup")
+        self.key.has_shares() && self.context.may(Op::RecordBackup)
     }
 
     fn can_record_drill(&self) -> bool {
         let has_backup = self.key.participants.iter().any(|it| it.backup.is_some());
-        has_backup && self.context.may("record_drill")
+        has_backup && self.context.may(Op::RecordDrill)
     }
 }
 

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use askama::Template;
-use strongroom_api::{failure::ApiError, rest::Problem};
+use strongroom_api::{failure::ApiError, op::Op, rest::Problem};
 use strongroom_domain::{
     KeyId, SignerId, Timestamp, WalletId,
     key::{Key, KeyScheme, Protocol},
@@ -92,7 +92,7 @@ pub(super) fn key_quorum(context: &PageContext) -> String {
 
 /// Returns a wallet's label, or the end of its ID if it has none or the user may not read it.
 pub(super) fn wallet_name(context: &PageContext, wallet: WalletId) -> String {
-    let label = context.label(LabelTarget::Wallet(wallet)).filter(|_| context.may("read_wallets"));
+    let label = context.label(LabelTarget::Wallet(wallet)).filter(|_| context.may(Op::ReadWallets));
     label.unwrap_or_else(|| format!("Wallet …{}", short_id(wallet)))
 }
 
@@ -102,7 +102,7 @@ fn key_name(context: &PageContext, row: &KeyRow) -> String {
         return wallet_name(context, *wallet);
     }
     let planned = context.state(|state| state.planned_wallets.get(&row.key)?.label.clone());
-    let planned = planned.filter(|_| context.may("read_wallets")).map(|label| label.to_string());
+    let planned = planned.filter(|_| context.may(Op::ReadWallets)).map(|label| label.to_string());
     planned.unwrap_or_else(|| format!("Unassigned key …{}", short_id(row.key)))
 }
 
@@ -317,11 +317,11 @@ impl TaskKind {
         }
     }
 
-    pub(super) const fn operation(self) -> &'static str {
+    pub(super) const fn operation(self) -> Op {
         match self {
-            Self::Backup => "record_backup",
-            Self::Drill => "record_drill",
-            Self::Refresh => "change_key",
+            Self::Backup => Op::RecordBackup,
+            Self::Drill => Op::RecordDrill,
+            Self::Refresh => Op::ChangeKey,
         }
     }
 

@@ -3,7 +3,7 @@
 use std::{cmp::Reverse, collections::BTreeMap};
 
 use askama::Template;
-use strongroom_api::{application::views::LimitUsed, failure::ApiError};
+use strongroom_api::{application::views::LimitUsed, failure::ApiError, op::Op};
 use strongroom_domain::{Amount, Asset, ClientId, Tokens, UserId, policy::LimitPer};
 
 use crate::{
@@ -120,7 +120,7 @@ pub(super) fn limits(
     context: &PageContext,
     client: Option<ClientId>,
 ) -> Result<Option<Markup>, ApiError> {
-    if !context.may("read_limits") {
+    if !context.may(Op::ReadLimits) {
         return Ok(None);
     }
     let mut used_limits = context.application.limits_used(client)?;
@@ -139,7 +139,7 @@ pub(super) fn limits(
 /// Renders how much of each velocity rule is used, by rule ID. If a rule keeps several sums, such as
 /// one per client, the fullest counts. Empty if the user may not read limits.
 pub(super) fn usage_by_rule(context: &PageContext) -> Result<BTreeMap<String, Markup>, ApiError> {
-    if !context.may("read_limits") {
+    if !context.may(Op::ReadLimits) {
         return Ok(BTreeMap::new());
     }
     let is_partial = !context.state(|state| state.usage.lists_all_groups());

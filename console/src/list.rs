@@ -7,6 +7,7 @@ use askama::Template;
 use serde::de::DeserializeOwned;
 use strongroom_api::{
     failure::ApiError,
+    op::Op,
     projections::{ENDPOINTS, Endpoint},
     rest::{Problem, encoded, read_query},
 };
@@ -221,7 +222,7 @@ impl PageContext {
         filter: Filter,
         limit: u32,
     ) -> Result<Vec<R>, ApiError> {
-        if !self.may(endpoint(R::PROJECTION)?.action.name()) {
+        if !self.may(endpoint(R::PROJECTION)?.action) {
             return Ok(Vec::new());
         }
         self.newest(filter, limit).await
@@ -383,7 +384,7 @@ impl PageContext {
 
     /// Returns the native assets of the networks that have wallets, and the admitted tokens.
     fn asset_choices(&self) -> Vec<Choice> {
-        let mut assets = if self.may("read_wallets") {
+        let mut assets = if self.may(Op::ReadWallets) {
             self.native_assets()
         } else {
             self.networks().into_iter().map(Network::native_asset).collect()
@@ -402,7 +403,7 @@ impl PageContext {
     /// Returns the native assets of the networks that have a wallet. Empty if the user may not read
     /// wallets.
     pub(super) fn native_assets(&self) -> BTreeSet<Asset> {
-        if !self.may("read_wallets") {
+        if !self.may(Op::ReadWallets) {
             return BTreeSet::new();
         }
         self.state(|state| {

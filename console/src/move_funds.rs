@@ -10,6 +10,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_api::{
     failure::ApiError,
+    op::Op,
     rest::{Id, Problem, encoded},
 };
 use strongroom_domain::{
@@ -114,7 +115,7 @@ pub(super) async fn page(context: PageContext, Id(wallet): Id<WalletId>) -> Resu
     let account = account.or_else(|| default_account(&context, &accounts, to));
     form.account = account.map_or_else(String::new, |account| account.account.to_string());
     let step = match (account, to) {
-        _ if !context.may("request_transfer") => {
+        _ if !context.may(Op::RequestTransfer) => {
             MoveStep::Impossible("Moving funds takes the initiator role.".to_owned())
         }
         (None, _) => MoveStep::NeedsAccount,
@@ -259,7 +260,7 @@ impl Route {
         policy.version = policy.version.saturating_add(1);
         let (network, address) = (self.network, address.clone());
         policy.destinations.push(Destination { network, address, label, calls: Vec::new() });
-        context.may("read_policy").then(|| json!(policy))
+        context.may(Op::ReadPolicy).then(|| json!(policy))
     }
 }
 
@@ -283,7 +284,7 @@ fn describe_rebalancing(
     asset: Asset,
 ) -> Option<String> {
     let rule = context.state(|state| max_balance_of(state, warmer, asset)).ok()??;
-    if rule.colder != colder || !context.may("read_policy") {
+    if rule.colder != colder || !context.may(Op::ReadPolicy) {
         return None;
     }
     let [max, keep, low] =

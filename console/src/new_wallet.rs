@@ -4,7 +4,7 @@
 use askama::Template;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_api::rest::Problem;
+use strongroom_api::{op::Op, rest::Problem};
 use strongroom_domain::{
     KeyId, Network, SignatureKind, SignerId, State, WalletId,
     key::{ActiveKey, KeyScheme, PossessionStatus, Protocol},
@@ -74,10 +74,10 @@ impl KeySource {
         }
     }
 
-    const fn operation(self) -> &'static str {
+    const fn operation(self) -> Op {
         match self {
-            Self::Mpc | Self::Existing => "create_wallet",
-            Self::Hsm | Self::Multisig => "request_key",
+            Self::Mpc | Self::Existing => Op::CreateWallet,
+            Self::Hsm | Self::Multisig => Op::RequestKey,
         }
     }
 }
@@ -153,7 +153,7 @@ impl Predecessor {
             let key = state.keys.get(&active.key)?.existing().ok()?.clone();
             Some(Self { wallet, name, network: active.network, tier: active.tier, key })
         });
-        predecessor.filter(|_| context.may("read_key"))
+        predecessor.filter(|_| context.may(Op::ReadKey))
     }
 }
 
@@ -195,7 +195,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let NewWalletQuery { network, scheme, key, replaces } = context.query()?;
     let signers = signers(&context).await?;
     let mut spare_keys = context.state(|state| spare_keys(state, key, &signers));
-    spare_keys.retain(|_| context.may("read_keys"));
+    spare_keys.retain(|_| context.may(Op::ReadKeys));
     let mut networks = context.networks();
     networks.retain(|network| {
         let fits = |spare: &SpareKey| protocols(*network).contains(&spare.protocol);

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use askama::Template;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use strongroom_api::{failure::ApiError, rest::Problem};
+use strongroom_api::{failure::ApiError, op::Op, rest::Problem};
 use strongroom_api_types::RequestTransaction;
 use strongroom_domain::{
     Amount, Asset, ClientId, Network, Priority, UserId,
@@ -334,7 +334,7 @@ fn wallet_option(wallet: &WalletRow) -> Choice {
 /// read the policy.
 fn destinations(context: &PageContext, network: Network) -> Vec<Destination> {
     let listed = context.policy(|policy| Some(policy.destinations.clone()));
-    let mut listed = listed.filter(|_| context.may("read_policy")).unwrap_or_default();
+    let mut listed = listed.filter(|_| context.may(Op::ReadPolicy)).unwrap_or_default();
     listed.retain(|destination| destination.network == network && !destination.address.is_any());
     listed.sort_by_cached_key(|destination| destination.label.to_string().to_lowercase());
     listed

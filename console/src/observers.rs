@@ -4,7 +4,7 @@
 use askama::Template;
 use serde::Deserialize;
 use serde_json::json;
-use strongroom_api::{application::views::ReconciliationStatus, rest::Problem};
+use strongroom_api::{application::views::ReconciliationStatus, op::Op, rest::Problem};
 use strongroom_domain::{State, TransferId, attestation::AttestedFact, fact_content};
 
 use crate::frame::{Page, PageContext};

@@ -2,7 +2,7 @@
 //! offline sessions.
 
 use askama::Template;
-use strongroom_api::{application::views::OfflineWorkItem, rest::Problem};
+use strongroom_api::{application::views::OfflineWorkItem, op::Op, rest::Problem};
 use strongroom_projections::{OfflineSessionRow, SignerRow};
 
 use crate::{

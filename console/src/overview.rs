@@ -3,7 +3,7 @@
 use std::cmp::{Ordering, Reverse};
 
 use askama::Template;
-use strongroom_api::{application::views::TrialBalance, failure::ApiError, rest::Problem};
+use strongroom_api::{application::views::TrialBalance, failure::ApiError, op::Op, rest::Problem};
 use strongroom_domain::{Amount, Asset, freeze::FreezeScope, labels::LabelTarget, reserves::Total};
 use strongroom_projections::{
     DepositRow, DepositState, FreezeRow, FreezeState, TransferRow, TransferState,
@@ -119,7 +119,7 @@ fn first_steps(context: &PageContext) -> Vec<FirstStep> {
     let Some(next) = are_done.iter().position(|is_done| !is_done) else { return Vec::new() };
     let mut steps = Vec::new();
     for (index, (wording, is_done)) in FIRST_STEPS.into_iter().zip(are_done).enumerate() {
-        let [title, text, path, operation] = wording;
+        let (title, text, path, operation) = wording;
         let tone = match (is_done, index == next) {
             (true, _) => Tone::Paid,
             (false, true) => Tone::Going,
@@ -132,20 +132,20 @@ fn first_steps(context: &PageContext) -> Vec<FirstStep> {
 }
 
 /// The title and text of each step, its page, and the operation that it needs.
-const FIRST_STEPS: [[&str; 4]; 3] = [
-    [
+const FIRST_STEPS: [(&str, &str, &str, Op); 3] = [
+    (
         "Create a wallet",
         "Signers make its key together, after a quorum has approved it.",
         "/wallets/new",
-        "create_wallet",
-    ],
-    ["Add a client", "The client gets an address for deposits.", "/clients/new", "open_account"],
-    [
+        Op::CreateWallet,
+    ),
+    ("Add a client", "The client gets an address for deposits.", "/clients/new", Op::OpenAccount),
+    (
         "Name the first destination",
         "A quorum agrees on the addresses to which withdrawals may go.",
         "/destinations",
-        "propose_policy_change",
-    ],
+        Op::ProposePolicyChange,
+    ),
 ];
 
 // ---- The headline numbers ----
@@ -179,7 +179,7 @@ fn value_figure(
 
 fn approvals_figure(context: &PageContext) -> Figure {
     const TITLE: &str = "Pending approvals";
-    if !context.may("read_proposals") {
+    if !context.may(Op::ReadProposals) {
         return Figure::new(TITLE, "–", plain("Your role can’t read approval requests"));
     }
     let mine = context.proposals_awaiting_vote();

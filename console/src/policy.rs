@@ -2,7 +2,7 @@
 
 use askama::Template;
 use serde::Deserialize;
-use strongroom_api::{failure::ApiError, rest::Problem};
+use strongroom_api::{failure::ApiError, op::Op, rest::Problem};
 use strongroom_domain::{
     Asset, Timestamp, Tokens,
     approval_message::policy_facts,
@@ -199,7 +199,7 @@ fn topics(
 }
 
 fn approval_groups(context: &PageContext, governance: &ActiveGovernance) -> Vec<(String, String)> {
-    if !context.may("read_users") {
+    if !context.may(Op::ReadUsers) {
         return Vec::new();
     }
     let groups = governance.groups().into_iter().map(|(group, members)| {
@@ -299,7 +299,7 @@ pub(crate) async fn proposal_differences(
     proposal: &ProposalRow,
 ) -> Result<Markup, ApiError> {
     let Subject::PolicyChange(proposed) = &proposal.subject else { return Ok(plain("")) };
-    if !context.may("read_policy") {
+    if !context.may(Op::ReadPolicy) {
         return Ok(plain(""));
     }
     let in_force = governance(context)?.policy;

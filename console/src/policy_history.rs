@@ -2,7 +2,7 @@
 
 use askama::Template;
 use serde::Deserialize;
-use strongroom_api::rest::Problem;
+use strongroom_api::{op::Op, rest::Problem};
 use strongroom_projections::{Filter, Page as RowRange, PolicyRow};
 
 use crate::{

@@ -2,6 +2,7 @@
 //! approvers sign, with shorter amounts and with names in place of IDs.
 
 use askama::Template;
+use strongroom_api::op::Op;
 use strongroom_domain::{
     Amount, UserId,
     approval_message::{PolicyDifference, policy_differences},
@@ -104,12 +105,12 @@ pub(super) fn name_of(context: &PageContext, id: &str) -> Option<String> {
         return Some(name.to_string());
     }
     let candidates = [
-        ("read_accounts", LabelTarget::Client(id.parse().ok()?)),
-        ("read_accounts", LabelTarget::Account(id.parse().ok()?)),
-        ("read_wallets", LabelTarget::Wallet(id.parse().ok()?)),
+        (Op::ReadAccounts, LabelTarget::Client(id.parse().ok()?)),
+        (Op::ReadAccounts, LabelTarget::Account(id.parse().ok()?)),
+        (Op::ReadWallets, LabelTarget::Wallet(id.parse().ok()?)),
     ];
-    let may_read = |operation: &str| context.caller.clients.is_none() && context.may(operation);
-    let mut readable = candidates.into_iter().filter(|(operation, _)| may_read(operation));
+    let may_read = |operation| context.caller.clients.is_none() && context.may(operation);
+    let mut readable = candidates.into_iter().filter(|(operation, _)| may_read(*operation));
     readable.find_map(|(_, labeled)| context.label(labeled))
 }
 

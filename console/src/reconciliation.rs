@@ -4,6 +4,7 @@
 use askama::Template;
 use strongroom_api::{
     application::views::{Comparison, ReconciliationStatus, Surplus},
+    op::Op,
     rest::Problem,
 };
 use strongroom_domain::{
@@ -81,7 +82,7 @@ fn wallet_key(context: &PageContext, wallet: &WalletId) -> Option<KeyId> {
 }
 
 fn can_resolve(context: &PageContext, discrepancy: &Discrepancy) -> bool {
-    context.may("resolve_discrepancy")
+    context.may(Op::ResolveDiscrepancy)
         && (context.is_officer() || discrepancy.owner == context.caller.user)
 }
 

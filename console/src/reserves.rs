@@ -5,7 +5,7 @@
 //! confirmed or disputed.
 
 use askama::Template;
-use strongroom_api::{failure::ApiError, rest::Problem};
+use strongroom_api::{failure::ApiError, op::Op, rest::Problem};
 use strongroom_domain::{
     Amount,
     governance::Role,
@@ -40,7 +40,7 @@ struct Reserves<'a> {
 
 impl Reserves<'_> {
     fn can_start(&self) -> bool {
-        self.open.is_none() && self.proposed.is_none() && self.context.may("propose_prove_reserves")
+        self.open.is_none() && self.proposed.is_none() && self.context.may(Op::ProposeProveReserves)
     }
 
     /// Returns the remarks that this user's roles may record, each with its label.
@@ -55,7 +55,7 @@ impl Reserves<'_> {
             choices.push(("confirmed", "I have recomputed the proof, and confirm it"));
             choices.push(("disputed", "I dispute the proof"));
         }
-        choices.retain(|_| self.context.may("remark_reserves"));
+        choices.retain(|_| self.context.may(Op::RemarkReserves));
         choices
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
-use strongroom_api::failure::ApiError;
+use strongroom_api::{failure::ApiError, op::Op};
 use strongroom_domain::{
     AccountId, AddressPath, Amount, Asset, Network, ProposalId, State, WalletId,
     account::AccountKind,
@@ -40,7 +40,7 @@ pub(super) struct KeyWallet {
 impl KeyWallet {
     /// Returns the wallets of a key, or none if the user may not read wallets.
     pub(super) fn list(context: &PageContext, key: &KeyRow) -> Vec<Self> {
-        let readable = key.wallets.iter().filter(|_| context.may("read_wallets"));
+        let readable = key.wallets.iter().filter(|_| context.may(Op::ReadWallets));
         readable.filter_map(|id| Self::new(context, *id)).collect()
     }
 
@@ -108,7 +108,7 @@ impl RotationForm {
             let funds: Vec<_> = assets.map(|asset| (asset, active.funds.total(asset))).collect();
             Some((active.network, successor_of(active), funds))
         });
-        let Some((network, current, funds)) = known.filter(|_| context.may("propose_rotate"))
+        let Some((network, current, funds)) = known.filter(|_| context.may(Op::ProposeRotate))
         else {
             return Ok(None);
         };
@@ -197,7 +197,7 @@ async fn fee_accounts(
     wallet: WalletId,
     network: Network,
 ) -> Result<Vec<Choice>, ApiError> {
-    let read = async |id: Option<AccountId>| match id.filter(|_| context.may("read_account")) {
+    let read = async |id: Option<AccountId>| match id.filter(|_| context.may(Op::ReadAccount)) {
         Some(id) => context.row::<AccountRow>(id).await.map(Some),
         None => Ok(None),
     };

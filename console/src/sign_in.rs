@@ -4,6 +4,7 @@ use askama::Template;
 use axum::extract::State;
 use strongroom_api::{
     access::Method,
+    op::Op,
     rest::{Problem, Shared},
     sign_in::{CurrentSession, SsoMode},
 };
@@ -85,7 +86,7 @@ pub(super) async fn keys(
         keys: application.approval_keys(caller),
         passkeys: crate::approvals::passkeys_json(&application.passkeys_to_use(caller))?,
         can_sign: [Role::Approver, Role::Compliance].iter().any(|role| caller.roles.contains(role)),
-        proposes: context.is_mirror() || context.may("propose_users"),
+        proposes: context.is_mirror() || context.may(Op::ProposeUsers),
     };
     Ok(context.page("Your keys", &keys)?.narrow())
 }

@@ -4,7 +4,7 @@
 use askama::Template;
 use serde::Deserialize;
 use serde_json::json;
-use strongroom_api::{failure::ApiError, rest::encoded};
+use strongroom_api::{failure::ApiError, op::Op, rest::encoded};
 use strongroom_chains::planner;
 use strongroom_domain::{
     Amount, Network, ProposalId, State, TransferId,
@@ -72,7 +72,7 @@ impl RecoveryActions {
         let is_actionable =
             is_unconfirmed(row) && row.batch.is_none_or(|batch| batch == row.transaction);
         let advice = FeeAdvice::new(row);
-        let may_propose = context.may("propose_recovery_action");
+        let may_propose = context.may(Op::ProposeRecoveryAction);
         let is_initiator = context.caller.roles.contains(&Role::Initiator);
         let request = row.recovery_proposal.filter(|id| {
             context.state(|state| {
@@ -88,7 +88,7 @@ impl RecoveryActions {
             can_bump: is_actionable
                 && has_fee_bumps
                 && advice.sufficient_max_fee.is_none()
-                && context.may("speed_up_transfer"),
+                && context.may(Op::SpeedUpTransfer),
             can_raise: (is_raisable || advice.withdrawal.is_some()) && may_propose && is_initiator,
             can_cancel_on_chain: is_actionable && may_propose,
             pending_request: request,
@@ -158,7 +158,7 @@ pub(super) fn dialogs(
         let value = asset_and_value(context, max_fee, native_asset);
         Some(MaxFeeChoice { title, max_fee, shown: shown(max_fee), value })
     };
-    let rule = advice.rule.as_deref().filter(|_| context.may("read_policy"));
+    let rule = advice.rule.as_deref().filter(|_| context.may(Op::ReadPolicy));
     markup(&Dialogs {
         id: row.transaction,
         actions,

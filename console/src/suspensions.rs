@@ -3,7 +3,7 @@
 
 use askama::Template;
 use serde_json::{Value, json};
-use strongroom_api::{application::views::Suspension, rest::Problem};
+use strongroom_api::{application::views::Suspension, op::Op, rest::Problem};
 use strongroom_domain::governance::UserChange;
 
 use crate::frame::{Page, PageContext};

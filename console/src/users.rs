@@ -8,6 +8,7 @@ use serde_json::json;
 use strongroom_api::{
     application::{ContactView, views::UserView},
     failure::ApiError,
+    op::Op,
     rest::{Id, Problem},
 };
 use strongroom_domain::{
@@ -114,7 +115,7 @@ pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
     users.sort_by_key(|user| (user.name.is_none(), user.name.clone()));
     let changes = waiting_changes(&context, None);
     let mut leftovers = Vec::new();
-    if context.may("set_contact") && context.may("read_contacts") {
+    if context.may(Op::SetContact) && context.may(Op::ReadContacts) {
         leftovers = context.application.contacts(&context.caller).await?;
         leftovers.retain(|contact| users.iter().all(|user| user.user.to_string() != contact.user));
         let accounts = &all_users.service_accounts;
@@ -142,13 +143,13 @@ pub(super) async fn user(context: PageContext, Id(id): Id<UserId>) -> Result<Pag
     let user = user.ok_or_else(|| ApiError::NotFound { what: "user", id: id.to_string() })?;
     // Only administrators can see other users' email addresses.
     let mut contacts = Vec::new();
-    if context.may("read_contacts") {
+    if context.may(Op::ReadContacts) {
         contacts = context.application.contacts(&context.caller).await?;
     }
     let contact = contacts.into_iter().find(|contact| contact.user == id.to_string());
-    let editable = if context.may("set_contact") {
+    let editable = if context.may(Op::SetContact) {
         EditableContact::NameAndEmail
-    } else if id == context.caller.user && context.may("set_own_email") {
+    } else if id == context.caller.user && context.may(Op::SetOwnEmail) {
         EditableContact::Email
     } else {
         EditableContact::Nothing
@@ -228,7 +229,7 @@ fn groups(user: &UserView) -> String {
 /// Returns the open proposals about one user, or about all users. Callers who may not read
 /// proposals get only their own.
 fn waiting_changes(context: &PageContext, only_about: Option<UserId>) -> Vec<WaitingChange> {
-    let may_read = context.may("read_proposals");
+    let may_read = context.may(Op::ReadProposals);
     context.state(|state| {
         let proposals = state.open_proposals.iter();
         let readable =

@@ -6,6 +6,7 @@ use askama::Template;
 
 use strongroom_api::{
     failure::ApiError,
+    op::Op,
     rest::{Id, Problem},
 };
 use strongroom_domain::{
@@ -196,7 +197,7 @@ pub(super) async fn wallet(context: PageContext, Id(id): Id<WalletId>) -> Result
     let row: WalletRow = context.row(id).await?;
     let network = row.network;
     let mut scheme = String::new();
-    if context.may("read_key") {
+    if context.may(Op::ReadKey) {
         scheme = KeySummary::new(&context, context.row(row.key).await?, &[]).scheme();
     }
 

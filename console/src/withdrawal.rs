@@ -5,7 +5,10 @@
 
 use askama::Template;
 
-use strongroom_api::rest::{Id, Problem, encoded};
+use strongroom_api::{
+    op::Op,
+    rest::{Id, Problem, encoded},
+};
 use strongroom_domain::{
     Amount, Asset, ClientId, Network, Timestamp, Tokens, TransferId, UserId, transfer::Transfer,
 };
@@ -194,7 +197,7 @@ const fn is_cancelable(state: TransferState) -> bool {
 
 /// Returns `true` if the user can release a withdrawal that was created with `auto_sign: false`.
 fn can_release(context: &PageContext, row: &TransferRow) -> bool {
-    context.may("sign_transfer")
+    context.may(Op::SignTransfer)
         && context
             .state(|state| state.transfers.get(&row.transaction).is_some_and(Transfer::is_deferred))
 }

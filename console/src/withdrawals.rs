@@ -2,7 +2,7 @@
 //! waiting for.
 
 use askama::Template;
-use strongroom_api::{failure::ApiError, rest::Problem};
+use strongroom_api::{failure::ApiError, op::Op, rest::Problem};
 use strongroom_domain::{Timestamp, freeze::FreezeScope};
 use strongroom_projections::{TransferRow, TransferState};
 
@@ -175,7 +175,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         awaiting_vote: open_rows.filter(|row| awaits_my_vote(&context, row)).count(),
         is_more: states.iter().any(|stage| stage.is_more),
         stages: states.iter().filter_map(stage_link).collect(),
-        can_request: context.may("request_transfer"),
+        can_request: context.may(Op::RequestTransfer),
         currency: context.currency.clone(),
         lines,
         listing,

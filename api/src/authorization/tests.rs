@@ -233,7 +233,6 @@ fn a_caller_without_roles_may_only_ask_who_they_are() {
         let own = own && !operation.op.name().contains("offline") || operation.op == Op::Enroll;
         assert_eq!(may, is_public || asks_who_they_are || own, "{}", operation.op);
     }
-    assert_eq!(Op::from_name("no-such-operation"), None);
 }
 
 #[test]

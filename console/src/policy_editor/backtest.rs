@@ -8,6 +8,7 @@ use askama::Template;
 use strongroom_api::{
     application::backtest::{PastRequest, PolicyUnderTest},
     failure::ApiError,
+    op::Op,
 };
 use strongroom_domain::{
     governance::ActiveGovernance,
@@ -52,7 +53,7 @@ struct DecisionCell {
 
 /// Returns `true` if the user may read every withdrawal, which velocity limits need.
 pub(super) fn is_available(context: &PageContext) -> bool {
-    context.may("read_transfers") && context.caller.clients.is_none()
+    context.may(Op::ReadTransfers) && context.caller.clients.is_none()
 }
 
 pub(super) async fn run(

@@ -1,6 +1,6 @@
 //! The form for a network's gas station.
 
-use strongroom_api::failure::ApiError;
+use strongroom_api::{failure::ApiError, op::Op};
 use strongroom_domain::{
     Network,
     labels::LabelTarget,
@@ -73,7 +73,7 @@ pub(super) fn describe(context: &PageContext, policy: &Policy, network: Network)
     let [max_fee, per_day] =
         [max_fee, per_day].map(|units| amount_text(&policy.tokens, *units, network.native_asset()));
     let label =
-        context.label(LabelTarget::Account(*account)).filter(|_| context.may("read_accounts"));
+        context.label(LabelTarget::Account(*account)).filter(|_| context.may(Op::ReadAccounts));
     let account =
         label.map_or_else(|| account.to_string(), |label| format!("{account} (“{label}”)"));
     let mut parts =

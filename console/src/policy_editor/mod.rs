@@ -23,6 +23,7 @@ use askama::Template;
 use serde_json::{Value, json};
 use strongroom_api::{
     failure::ApiError,
+    op::Op,
     rest::{Problem, encoded},
 };
 use strongroom_domain::{
@@ -47,7 +48,7 @@ use rule_fields::RuleChoices;
 
 /// Returns `true` if the user may submit a draft.
 pub(super) fn may_edit(context: &PageContext) -> bool {
-    context.may("propose_policy_change")
+    context.may(Op::ProposePolicyChange)
 }
 
 /// What a form adds or edits.
@@ -268,7 +269,7 @@ impl Submission {
         let only_tightens = policy.tightens(in_force).is_ok();
         // What prevents only a proposal must not keep a security officer from applying the draft.
         if only_tightens
-            && context.may("tighten_policy")
+            && context.may(Op::TightenPolicy)
             && governance.check_next_policy(policy).is_ok()
             && let Some(text) = refusal.take()
         {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use askama::Template;
-use strongroom_api::failure::ApiError;
+use strongroom_api::{failure::ApiError, op::Op};
 use strongroom_domain::{
     Asset,
     governance::ActiveGovernance,
@@ -165,7 +165,7 @@ impl<'a> RuleChoices<'a> {
             clients.extend(context.named_where::<ClientRow>(filter).await?);
         }
         let mut initiators: Vec<_> = context.names.keys().map(ToString::to_string).collect();
-        if context.may("read_users") {
+        if context.may(Op::ReadUsers) {
             initiators.extend(governance.service_accounts.keys().map(ToString::to_string));
         }
         let entities = |name, label, ids: Vec<String>| {

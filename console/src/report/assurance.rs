@@ -4,6 +4,7 @@ use askama::Template;
 use strongroom_api::{
     application::views::{Checkpoint, Users},
     failure::ApiError,
+    op::Op,
 };
 use strongroom_domain::{Date, Timestamp, governance::Role, policy::Requirement};
 use strongroom_projections::{
@@ -144,7 +145,7 @@ pub(super) async fn render(
         book_transfers: book_transfers.unwrap_or_default().join(" and "),
         proof: proof.map(|row| Sealed::new(context, row)).transpose()?,
         coverage: coverage_sentence(context, &asset_totals(context).await?),
-        users: if context.may("read_users") { Some(application.users().await?) } else { None },
+        users: if context.may(Op::ReadUsers) { Some(application.users().await?) } else { None },
         checkpoint: application.checkpoint_view(&context.presenter).ok(),
     }))
 }

@@ -6,6 +6,7 @@ use strongroom_api::{
     access::{AuthenticationEvent, AuthenticationEventKind as Kind},
     application::ApiTokenView,
     failure::ApiError,
+    op::Op,
 };
 use strongroom_domain::{KeyId, Stream, TextError, Timestamp, UserId, labels::LabelTarget};
 use strongroom_projections::{
@@ -170,12 +171,12 @@ fn link(
     let found = row.details.as_ref().filter(|details| details.kind.is_some());
     let discrepancy = found.and_then(|details| details.discrepancy);
     let (label, url, operation) = match (stream, row.proposal, discrepancy) {
-        (Stream::Transfer(id), ..) => ("Review", format!("/withdrawals/{id}"), "read_transfer"),
-        (Stream::Deposit(id), ..) => ("Review", format!("/deposits/{id}"), "read_deposits"),
-        (_, Some(id), _) => ("Approval", format!("/approvals/{id}"), "read_proposals"),
-        (Stream::Key(id), ..) => ("View key", format!("/security/keys/{id}"), "read_key"),
+        (Stream::Transfer(id), ..) => ("Review", format!("/withdrawals/{id}"), Op::ReadTransfer),
+        (Stream::Deposit(id), ..) => ("Review", format!("/deposits/{id}"), Op::ReadDeposits),
+        (_, Some(id), _) => ("Approval", format!("/approvals/{id}"), Op::ReadProposals),
+        (Stream::Key(id), ..) => ("View key", format!("/security/keys/{id}"), Op::ReadKey),
         (_, _, Some(id)) => {
-            ("Investigate", format!("/reconciliation#discrepancy-{id}"), "read_discrepancies")
+            ("Investigate", format!("/reconciliation#discrepancy-{id}"), Op::ReadDiscrepancies)
         }
         (_, None, None) => return None,
     };

@@ -8,6 +8,7 @@ use serde::Deserialize;
 use strongroom_api::{
     access::{AUTHENTICATION_RETENTION_DAYS, AuthenticationEvent},
     failure::ApiError,
+    op::Op,
     rest::{Problem, csv_cell},
 };
 use strongroom_domain::{Date, Stream, Timestamp};
@@ -170,7 +171,7 @@ async fn read(
 
 /// Administrators can't see funds, so they get only the events about governance and signers.
 pub(super) fn may_see(context: &PageContext, row: &SecurityEventRow) -> bool {
-    context.may("read_security_events")
+    context.may(Op::ReadSecurityEvents)
         || matches!(row.stream.parse(), Ok(Stream::Governance | Stream::Signer(_)))
 }
 
@@ -209,7 +210,7 @@ async fn authentication_events(
     limit: u32,
 ) -> Result<Vec<SecurityEvent>, ApiError> {
     let is_chosen = query.category == "authentication";
-    if !context.may("read_authentication_events") || !(is_chosen || query.category.is_empty()) {
+    if !context.may(Op::ReadAuthenticationEvents) || !(is_chosen || query.category.is_empty()) {
         return Ok(Vec::new());
     }
     let (since, until) = query.days(context.now)?;

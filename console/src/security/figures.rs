@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, collections::BTreeMap, net::IpAddr};
 
-use strongroom_api::failure::ApiError;
+use strongroom_api::{failure::ApiError, op::Op};
 use strongroom_domain::{Amount, Date};
 use strongroom_projections::{Filter, PAGE_LIMIT, SecurityCategory, SecurityEventRow};
 
@@ -63,7 +63,7 @@ impl Failures {
 
 /// Returns `None` if the user may not read the authentication log.
 pub(super) async fn failures(context: &PageContext) -> Result<Option<Failures>, ApiError> {
-    if !context.may("read_authentication_events") {
+    if !context.may(Op::ReadAuthenticationEvents) {
         return Ok(None);
     }
     let today = Date::from_timestamp(context.now);
@@ -100,7 +100,7 @@ pub(super) async fn tiles(context: &PageContext) -> Result<Vec<Tile>, ApiError> 
     ];
     let mut tiles = Vec::new();
     for (title, filter, category) in counted {
-        if context.behind.is_some() || category != access && !context.may("read_security_events") {
+        if context.behind.is_some() || category != access && !context.may(Op::ReadSecurityEvents) {
             continue;
         }
         let since = Some(Date::from_timestamp(context.now).minus(1));

@@ -22,6 +22,7 @@ use strongroom_api::{
         views::{self, Interruption},
     },
     failure::ApiError,
+    op::Op,
     rest::Problem,
 };
 use strongroom_commands::signers::SignerStats;
@@ -110,7 +111,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         alert_count: application.alert_count(),
         tiles: figures::tiles(&context).await?,
         failures: figures::failures(&context).await?,
-        refused: context.may("read_failures").then(|| application.failures()),
+        refused: context.may(Op::ReadFailures).then(|| application.failures()),
         filter: events::filter_form(&context)?,
         events: events::page(&context).await?,
         signers: &signers,
@@ -136,7 +137,7 @@ fn quarantinable(context: &PageContext) -> Vec<Choice> {
         enrolled.filter(is_trusted).copied().collect()
     });
     let name = |id: SignerId| context.actor(&format!("signer:{id}"));
-    choices(&ids, context.may("quarantine_signer"), name)
+    choices(&ids, context.may(Op::QuarantineSigner), name)
 }
 
 /// Returns the other users and the service accounts that the user can suspend.
@@ -147,7 +148,7 @@ fn suspendable(context: &PageContext) -> Vec<Choice> {
         let others = ids.filter(|id| **id != context.caller.user);
         others.filter(|id| governance.suspensions.get(**id).is_none()).copied().collect()
     });
-    choices(&ids, context.may("suspend_user"), |id| context.name(id))
+    choices(&ids, context.may(Op::SuspendUser), |id| context.name(id))
 }
 
 /// Names can be alike, so each is followed by the end of its ID.
@@ -165,7 +166,7 @@ fn choices<T: Copy + Display>(
 
 async fn leaked_tokens(context: &PageContext) -> Result<Vec<ApiTokenView>, ApiError> {
     let threats = context.application.authentication_log()?.threats();
-    if threats.is_empty() || !context.may("revoke_api_token") {
+    if threats.is_empty() || !context.may(Op::RevokeApiToken) {
         return Ok(Vec::new());
     }
     let mut tokens = context.application.api_tokens(&context.caller).await?;

@@ -13,7 +13,7 @@ use crate::{
         time, time_left,
     },
     frame::PageContext,
-    withdrawal::asset_and_value,
+    transfers::withdrawal::asset_and_value,
 };
 
 impl PageContext {

@@ -109,7 +109,7 @@ impl FromRequestParts<Shared> for PageContext {
         // Freezing must also work without the projections, in which case the dialog takes IDs.
         if context.is_officer() && !context.is_mirror() && context.behind.is_none() {
             context.freezable_clients = context.named::<ClientRow>().await.unwrap_or_default();
-            for state in crate::wallets::USABLE_STATES {
+            for state in crate::ledger::wallets::USABLE_STATES {
                 let wallets =
                     context.named_where::<WalletRow>(WalletRow::state.equals(state)).await;
                 context.freezable_wallets.extend(wallets.unwrap_or_default());

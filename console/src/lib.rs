@@ -10,7 +10,7 @@
 //!
 //! # Where to start
 //!
-//! `docs/internals/add-a-page.md` explains how to add a page. Use `deposits.rs` as a model.
+//! `docs/internals/add-a-page.md` explains how to add a page. Use `ledger/deposits.rs` as a model.
 //!
 //! - [`frame`]: what all pages share, and how an error becomes a page.
 //! - `navigation.rs`: the menu.
@@ -20,78 +20,36 @@
 //! - `list.rs`: the filters of lists.
 
 mod address;
-mod alerts;
-mod approval_message;
 mod approvals;
-mod asset_coverage;
 pub mod assets;
-mod bulk_approval;
-mod calls;
+mod assurance;
 mod cells;
-mod client;
-mod client_statement;
-mod clients;
 mod compliance;
-mod coverage;
-mod decisions;
-mod deposit;
-mod deposits;
-mod destinations;
-mod developers;
 pub mod escape;
-mod exports;
-mod figures;
 pub mod format;
 pub mod frame;
-mod freezes;
-mod hot_wallets;
-mod key;
 mod keys;
-mod limits;
+mod ledger;
 mod list;
-mod log;
-mod move_funds;
 mod navigation;
-mod new_wallet;
-mod new_withdrawal;
-mod observers;
-mod offline_sessions;
 mod overview;
 mod plot;
 mod policy;
-mod policy_assets;
-mod policy_editor;
-mod policy_history;
-mod policy_text;
-mod queue;
-mod receipts;
-mod reconciliation;
 mod reference;
-mod report;
-mod reserves;
-pub mod reserves_check;
-mod rotation;
-mod rule_summary;
-mod screenings;
 mod search;
 mod security;
-mod sessions;
-pub mod sign_in;
 pub mod site;
 mod states;
-mod stuck;
-mod suspensions;
 mod time_axis;
-mod trends;
+mod transfers;
 mod users;
-mod wallets;
-mod withdrawal;
-mod withdrawals;
 mod worth;
 
 pub use address::{offers, serve_own_sections};
+pub use assurance::reserves_check;
 pub use frame::finish_pages;
 pub use strongroom_projections::fold_for_search;
+pub use users::sign_in;
 
 use axum::{Router, routing::get};
 use strongroom_api::rest::Shared;
@@ -140,57 +98,57 @@ macro_rules! pages {
 pages! {
     page("Overview", "Overview", "/").live() => overview::page,
     page("Overview", "", "/search") => search::page,
-    page("Transactions", "Withdrawals", "/withdrawals").live() => withdrawals::page,
-    page("Transactions", "", "/withdrawals/new") => new_withdrawal::page,
-    page("Transactions", "", "/withdrawals/{id}") => withdrawal::page,
-    page("Transactions", "Deposits", "/deposits").live() => deposits::page,
-    page("Transactions", "", "/deposits/{id}").live() => deposit::page,
+    page("Transactions", "Withdrawals", "/withdrawals").live() => transfers::withdrawals::page,
+    page("Transactions", "", "/withdrawals/new") => transfers::new_withdrawal::page,
+    page("Transactions", "", "/withdrawals/{id}") => transfers::withdrawal::page,
+    page("Transactions", "Deposits", "/deposits").live() => ledger::deposits::page,
+    page("Transactions", "", "/deposits/{id}").live() => ledger::deposit::page,
     page("Approvals", "To approve", "/approvals").live() => approvals::list,
-    page("Approvals", "", "/approvals/bulk") => bulk_approval::page,
+    page("Approvals", "", "/approvals/bulk") => approvals::bulk_approval::page,
     page("Approvals", "", "/approvals/{proposal}") => approvals::proposal,
-    page("Approvals", "Time locks", "/queue").live() => queue::page,
-    page("Approvals", "Your keys", "/passkey") => sign_in::keys,
-    page("Clients", "Clients", "/clients").live() => clients::list,
-    page("Clients", "", "/clients/new") => clients::new_client,
-    page("Clients", "", "/clients/{id}") => client::page,
-    page("Clients", "", "/clients/{id}/statement") => client_statement::page,
-    page("Wallets", "Wallets", "/wallets").live() => wallets::list,
-    page("Wallets", "", "/wallets/new") => new_wallet::page,
-    page("Wallets", "", "/wallets/{id}") => wallets::wallet,
-    page("Wallets", "", "/wallets/{id}/move") => move_funds::page,
-    page("Wallets", "Reconciliation", "/reconciliation").live() => reconciliation::page,
+    page("Approvals", "Time locks", "/queue").live() => approvals::queue::page,
+    page("Approvals", "Your keys", "/passkey") => users::sign_in::keys,
+    page("Clients", "Clients", "/clients").live() => ledger::clients::list,
+    page("Clients", "", "/clients/new") => ledger::clients::new_client,
+    page("Clients", "", "/clients/{id}") => ledger::client::page,
+    page("Clients", "", "/clients/{id}/statement") => ledger::client_statement::page,
+    page("Wallets", "Wallets", "/wallets").live() => ledger::wallets::list,
+    page("Wallets", "", "/wallets/new") => ledger::new_wallet::page,
+    page("Wallets", "", "/wallets/{id}") => ledger::wallets::wallet,
+    page("Wallets", "", "/wallets/{id}/move") => transfers::move_funds::page,
+    page("Wallets", "Reconciliation", "/reconciliation").live() => assurance::reconciliation::page,
     page("Policy", "Rules", "/policy") => policy::page,
-    page("Policy", "", "/policy/edit") => policy_editor::page,
-    page("Policy", "Address book", "/destinations") => destinations::page,
-    page("Policy", "Assets", "/policy/assets") => policy_assets::page,
-    page("Policy", "History", "/policy/history") => policy_history::page,
-    page("Compliance", "Screenings", "/compliance/screenings").live() => screenings::page,
-    page("Compliance", "", "/compliance/client-statuses/new") => decisions::status,
-    page("Compliance", "Observers", "/compliance/observers") => observers::page,
-    page("Reports", "Custody report", "/reports") => report::page,
-    page("Reports", "Controls", "/compliance") => compliance::page,
-    page("Reports", "", "/compliance/controls/{id}") => compliance::control,
-    page("Reports", "Proof of reserves", "/compliance/reserves") => reserves::page,
-    page("Reports", "Exports", "/compliance/reports") => exports::page,
+    page("Policy", "", "/policy/edit") => policy::policy_editor::page,
+    page("Policy", "Address book", "/destinations") => policy::destinations::page,
+    page("Policy", "Assets", "/policy/assets") => policy::policy_assets::page,
+    page("Policy", "History", "/policy/history") => policy::policy_history::page,
+    page("Compliance", "Screenings", "/compliance/screenings").live() => compliance::screenings::page,
+    page("Compliance", "", "/compliance/client-statuses/new") => compliance::decisions::status,
+    page("Compliance", "Observers", "/compliance/observers") => assurance::observers::page,
+    page("Reports", "Custody report", "/reports") => assurance::report::page,
+    page("Reports", "Controls", "/compliance") => assurance::controls::page,
+    page("Reports", "", "/compliance/controls/{id}") => assurance::controls::control,
+    page("Reports", "Proof of reserves", "/compliance/reserves") => assurance::reserves::page,
+    page("Reports", "Exports", "/compliance/reports") => assurance::exports::page,
     page("Security", "Events", "/security").live() => security::page,
     page("Security", "", "/security/events.csv") => security::export,
     page("Security", "Keys", "/security/keys").live() => keys::page,
-    page("Security", "", "/security/keys/{id}") => key::page,
-    page("Security", "Offline signing", "/security/offline-sessions") => offline_sessions::page,
-    page("Security", "Audit log", "/security/log").live() => log::page,
+    page("Security", "", "/security/keys/{id}") => keys::key::page,
+    page("Security", "Offline signing", "/security/offline-sessions") => keys::offline_sessions::page,
+    page("Security", "Audit log", "/security/log").live() => assurance::log::page,
     page("Users", "Users", "/users") => users::list,
     page("Users", "", "/users/{id}") => users::user,
-    page("Users", "Suspensions", "/suspensions") => suspensions::page,
-    page("Users", "Your sessions", "/sessions") => sessions::page,
-    page("Developers", "Developers", "/developers") => developers::page,
-    page("Developers", "", "/developers/webhooks/{id}").live() => developers::webhook,
+    page("Users", "Suspensions", "/suspensions") => users::suspensions::page,
+    page("Users", "Your sessions", "/sessions") => users::sessions::page,
+    page("Developers", "Developers", "/developers") => users::developers::page,
+    page("Developers", "", "/developers/webhooks/{id}").live() => users::developers::webhook,
     // All sections link to entries of the log.
-    page("", "", "/receipts") => receipts::files,
-    page("", "", "/receipts/{position}") => receipts::entry,
-    page("", "", "/proof-of-reserves") => reserves_check::page,
+    page("", "", "/receipts") => assurance::receipts::files,
+    page("", "", "/receipts/{position}") => assurance::receipts::entry,
+    page("", "", "/proof-of-reserves") => assurance::reserves_check::page,
     page("", "", "/reference") => reference::page,
-    page("", "", "/sign-in") => sign_in::sign_in,
-    page("", "", "/enroll") => sign_in::enroll,
+    page("", "", "/sign-in") => users::sign_in::sign_in,
+    page("", "", "/enroll") => users::sign_in::enroll,
     page("", "", "/static/{name}") => assets::serve,
 }
 

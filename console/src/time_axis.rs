@@ -2,7 +2,7 @@
 
 use strongroom_domain::{Date, Timestamp};
 
-use crate::figures::short_day;
+use crate::overview::figures::short_day;
 
 const MINUTE_S: u64 = 60;
 const HOUR_S: u64 = 60 * MINUTE_S;

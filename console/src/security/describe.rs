@@ -15,10 +15,10 @@ use strongroom_projections::{
 };
 
 use crate::{
+    assurance::reconciliation,
     format::{short_id, words},
     frame::PageContext,
-    freezes::frozen_name,
-    reconciliation,
+    security::freezes::frozen_name,
 };
 
 /// The titles of the kinds of events whose names don't read well as they are.

@@ -2,9 +2,11 @@
 //! the projections lag behind the log, the page shows the in-memory state, so that users can still
 //! freeze, quarantine and suspend.
 
+pub(super) mod alerts;
 mod describe;
 mod events;
 mod figures;
+pub(super) mod freezes;
 
 pub(super) use events::export;
 
@@ -34,14 +36,16 @@ use self::{
     figures::{Failures, Tile},
 };
 use crate::{
-    alerts::alert_list,
     approvals::approval_count,
     cells,
     escape::Markup,
     format::{self, Tone, short_id, state_as},
     frame::{Page, PageContext},
-    freezes::{OfficerFreezes, Stopped, by_officer, is_from_rollback, stopped},
     list::Choice,
+    security::{
+        alerts::alert_list,
+        freezes::{OfficerFreezes, Stopped, by_officer, is_from_rollback, stopped},
+    },
 };
 
 #[derive(Template)]

@@ -1,0 +1,59 @@
+//! `/compliance/observers`: when each observer last agreed with the log, and a form with which
+//! compliance officers propose to stand in for observers that don't respond.
+
+use askama::Template;
+use serde::Deserialize;
+use serde_json::json;
+use strongroom_api::{application::views::ReconciliationStatus, op::Op, rest::Problem};
+use strongroom_domain::{State, TransferId, attestation::AttestedFact, fact_content};
+
+use crate::frame::{Page, PageContext};
+
+/// The ID that the user has entered.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct EnteredId {
+    awaited: String,
+}
+
+#[derive(Template)]
+#[template(path = "observers.html")]
+struct ObserversPage<'a> {
+    context: &'a PageContext,
+    status: ReconciliationStatus,
+    id: String,
+    /// The fact that the user can propose to confirm. `None` until they enter an ID that is in the
+    /// log.
+    offer: Option<AttestedFact>,
+}
+
+pub(crate) async fn page(context: PageContext) -> Result<Page, Problem> {
+    let EnteredId { awaited: id } = context.query()?;
+    let status = context.application.reconciliation_status(&context.presenter)?;
+    let offer = context.state(|state| find_fact(state, id.trim()));
+    let page = ObserversPage { context: &context, status, id, offer };
+    Ok(context.page("Observers", &page)?.narrow())
+}
+
+/// Returns the proposal to confirm a fact, as JSON.
+fn question(fact: &AttestedFact) -> String {
+    json!({ "fact": fact }).to_string()
+}
+
+/// Finds the fact about a deposit or transfer. The proposal is refused later if nothing is waiting
+/// for that fact.
+fn find_fact(state: &State, id: &str) -> Option<AttestedFact> {
+    let deposit = id.parse().ok();
+    // The facts about a batch apply to all of its members.
+    let transfer = id.parse::<TransferId>().ok();
+    let transfer = transfer.and_then(|id| Some(state.transfers.get(&id)?.batch().unwrap_or(id)));
+    // An open claim is newer than what the deposit or transfer itself states.
+    let facts = [
+        deposit.map(AttestedFact::DepositOrphaned),
+        deposit.map(AttestedFact::Deposit),
+        transfer.map(AttestedFact::PaymentOrphaned),
+        transfer.map(AttestedFact::Outcome),
+        transfer.and_then(|id| AttestedFact::for_transfer(state.transfers.get(&id)?)),
+    ];
+    facts.into_iter().flatten().find(|fact| fact_content(state, *fact).is_some())
+}

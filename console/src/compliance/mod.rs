@@ -1,0 +1,4 @@
+//! Pages for compliance officers.
+
+pub(super) mod decisions;
+pub(super) mod screenings;

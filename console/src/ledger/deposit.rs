@@ -1,0 +1,108 @@
+//! `/deposits/{id}`: one deposit, its sender, and its progress toward being credited.
+
+use askama::Template;
+use strongroom_api::{
+    failure::ApiError,
+    op::Op,
+    rest::{Id, Problem},
+};
+use strongroom_domain::{ClientId, DepositId, Stream};
+use strongroom_projections::{DepositOriginKind, DepositRow, DepositState, EntryRow};
+
+use crate::{
+    cells::{self, Progress},
+    format::{self, Tone, capitalized},
+    frame::{Page, PageContext},
+    ledger::deposits::is_held,
+    transfers::withdrawal::{Step, transaction_line},
+};
+
+/// The most log entries that are shown. Only reorgs make a deposit have more than three.
+const MAX_STEPS: u32 = 50;
+
+#[derive(Template)]
+#[template(path = "deposit.html")]
+struct DepositPage<'a> {
+    context: &'a PageContext,
+    row: DepositRow,
+    /// For `payment-owners.html`.
+    client: Option<ClientId>,
+    is_held: bool,
+    waiting: String,
+    steps: Vec<Step>,
+}
+
+pub(crate) async fn page(context: PageContext, Id(id): Id<DepositId>) -> Result<Page, Problem> {
+    let row: DepositRow = context.row(id).await?;
+    let is_held = is_held(&context, &row);
+    let waiting = Progress::from_deposit(&row).confirmations();
+    let waiting = waiting.unwrap_or_else(|| capitalized(cells::reason(row.state_reason.as_ref())));
+    let mut steps = past_steps(&context, &row).await?;
+    // Future steps come last, without a time.
+    if is_held {
+        steps.push(Step::new(
+            Tone::Held,
+            "Pending screening",
+            "The client doesn’t have the money yet.",
+        ));
+        steps.push(Step::new(Tone::Waits, "Credited, sent back or seized", ""));
+    } else if is_pending(row.state) {
+        if !waiting.is_empty() {
+            steps.push(Step::new(Tone::Going, waiting.as_str(), ""));
+        }
+        steps.push(Step::new(Tone::Waits, "Credited to the client", ""));
+    }
+    let client = Some(row.client);
+    context
+        .page("Deposit", &DepositPage { context: &context, row, client, is_held, waiting, steps })
+}
+
+const fn is_pending(state: DepositState) -> bool {
+    use DepositState as S;
+    match state {
+        S::Confirming | S::PendingScreening => true,
+        S::Credited | S::Returned | S::Seized | S::Reverted => false,
+    }
+}
+
+const fn progress(row: &DepositRow) -> &'static str {
+    match row.state {
+        DepositState::Credited => "is credited",
+        DepositState::Confirming => "isn’t confirmed yet",
+        DepositState::PendingScreening => "is being checked",
+        DepositState::Returned => "goes back to the sender",
+        DepositState::Seized => "goes to an authority",
+        DepositState::Reverted => "was dropped by the blockchain",
+    }
+}
+
+/// Builds the timeline so far. Users who may not read the log see only the first step, which comes
+/// from the deposit's row.
+async fn past_steps(context: &PageContext, row: &DepositRow) -> Result<Vec<Step>, ApiError> {
+    let mut first = Step::new(Tone::Paid, "Found by reconciliation", "");
+    if row.origin != DepositOriginKind::Balance {
+        // The locator is the txid, optionally followed by an output or log index.
+        let transaction = row.locator.split([':', '#']).next().unwrap_or_default();
+        first = Step::new(Tone::Paid, "Seen", format!("In block {}", row.block_height));
+        first.detail = Some(transaction_line(row.asset.network(), transaction));
+    }
+    let seen_at = context.exact_time(row.seen_at);
+    let mut steps = vec![first.logged(seen_at, context.entry(row.position))];
+    if !context.may(Op::ReadLogEntries) {
+        return Ok(steps);
+    }
+    let filter = EntryRow::stream.equals(Stream::Deposit(row.deposit).to_string());
+    for entry in context.newest::<EntryRow>(filter, MAX_STEPS).await?.iter().rev() {
+        let (tone, title) = match entry.kind.as_str() {
+            "deposit.queued_for_screening" => (Tone::Paid, "Confirmed"),
+            "deposit.credited" => (Tone::Paid, "Credited to the client"),
+            "deposit.held" => (Tone::Ended, "Held by compliance officers"),
+            "deposit.reverted" => (Tone::Held, "Dropped by a reorg"),
+            "deposit.seen_again" => (Tone::Paid, "Seen again"),
+            _ => continue,
+        };
+        let time = context.exact_time(entry.time);
+        steps.push(Step::new(tone, title, "").logged(time, context.entry(entry.position)));
+    }
+    Ok(steps)
+}

@@ -1,0 +1,86 @@
+//! The form for a network's gas station.
+
+use strongroom_api::{failure::ApiError, op::Op};
+use strongroom_domain::{
+    Network,
+    labels::LabelTarget,
+    policy::{GasStation, Policy, decimal_places, format_amount},
+};
+
+use super::form::{FormValues, field, invalid, note, unchosen};
+use crate::{
+    escape::Markup,
+    format::{amount_text, network_name},
+    frame::PageContext,
+    keys::rotation::{account_choice, house_accounts},
+};
+
+/// Returns the form's values, which are empty if the network has no gas station yet.
+pub(super) fn values(policy: &Policy, network: Network) -> Result<FormValues, ApiError> {
+    let mut values = FormValues::default();
+    if let Some(station) = policy.gas_station.get(&network) {
+        let places = decimal_places(&policy.tokens, network.native_asset()).map_err(invalid)?;
+        values.push("account", station.account);
+        values.push("max_fee", format_amount(station.max_fee, places));
+        values.push("per_day", format_amount(station.per_day, places));
+    }
+    Ok(values)
+}
+
+pub(super) async fn fields(
+    context: &PageContext,
+    values: &FormValues,
+    network: Network,
+) -> Result<Vec<Markup>, ApiError> {
+    let accounts = house_accounts(context, network.native_asset()).await?;
+    let choices = unchosen(accounts.iter().map(|account| account_choice(context, account)));
+    let symbol = network.symbol();
+    Ok(vec![
+        note(&format!(
+            "It pays for sweeps, gas top-ups and fee subsidies on {}, which need no approval.",
+            network_name(network)
+        )),
+        field(
+            "Fee account",
+            &[values.select("account", "Fee account", choices)],
+            &format!("A house account in {symbol}. If there is none, open one first."),
+        ),
+        values.text_field("max_fee", "Max fee", &format!("In {symbol}, for one transfer.")),
+        values.text_field("per_day", "Daily budget", &format!("In {symbol}, per UTC day.")),
+    ])
+}
+
+/// Applies the form, and keeps the Lightning node, which the form doesn't show.
+pub(super) fn save(
+    values: &FormValues,
+    policy: &mut Policy,
+    network: Network,
+) -> Result<(), ApiError> {
+    let places = decimal_places(&policy.tokens, network.native_asset()).map_err(invalid)?;
+    let station = GasStation {
+        account: values.parse_choice("account", "Fee account")?,
+        max_fee: values.parse_amount("max_fee", "Max fee", places)?,
+        per_day: values.parse_amount("per_day", "Daily budget", places)?,
+        node: policy.gas_station.get(&network).and_then(|station| station.node.clone()),
+    };
+    policy.gas_station.insert(network, station);
+    Ok(())
+}
+
+/// Describes every field, because a crafted link can also change those that the form lacks.
+pub(super) fn describe(context: &PageContext, policy: &Policy, network: Network) -> Option<String> {
+    let GasStation { account, max_fee, per_day, node } = policy.gas_station.get(&network)?;
+    let [max_fee, per_day] =
+        [max_fee, per_day].map(|units| amount_text(&policy.tokens, *units, network.native_asset()));
+    let label =
+        context.label(LabelTarget::Account(*account)).filter(|_| context.may(Op::ReadAccounts));
+    let account =
+        label.map_or_else(|| account.to_string(), |label| format!("{account} (“{label}”)"));
+    let mut parts =
+        vec![format!("Up to {max_fee} per transfer and {per_day} per day, from account {account}")];
+    if let Some(node) = node {
+        parts.push(format!("its node is funded at {}", node.funding));
+        parts.extend(node.peers.iter().map(|peer| format!("may open channels to {peer}")));
+    }
+    Some(parts.join("; "))
+}

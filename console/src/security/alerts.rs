@@ -1,0 +1,325 @@
+//! The list of open alerts, each with the actions that resolve it.
+//!
+//! An alert's actions follow from the objects that it mentions, so a new kind of alert about a
+//! wallet, signer or user gets them without a change here.
+
+use askama::Template;
+use serde_json::Value;
+use strongroom_api::{
+    access::AUTHENTICATION_JOB, application::views::Alert, op::Op, rest::encoded,
+};
+use strongroom_domain::{
+    AccountId, Asset, DepositId, DiscrepancyId, FreezeId, KeyId, SignerId, State, TransferId,
+    UserId, WalletId, governance::Role, labels::LabelTarget, max_balance_of, policy::format_amount,
+    transfer::Transfer,
+};
+use uuid::Uuid;
+
+use crate::{
+    escape::{Markup, markup},
+    format::{amount_text, capitalized, short_id, words},
+    frame::PageContext,
+    keys::rotation::active_wallet,
+};
+
+/// The most buttons beside one alert.
+const MAX_ACTIONS: usize = 3;
+
+/// The page that shows the state of a job, for its alerts that mention no object: the job's name,
+/// the button's label and the page's path.
+const JOB_PAGES: &[(&str, &str, &str)] = &[
+    ("authentication", "View events", "/security?category=authentication#events"),
+    ("blocks", "View node", "/reconciliation#networks"),
+    ("checkpoints", "View witnesses", "/security#witnesses"),
+    ("internal_transfers", "View policy", "/policy"),
+    ("mail", "View users", "/users"),
+    ("mempool", "View node", "/reconciliation#networks"),
+    ("missing_nodes", "View node", "/reconciliation#networks"),
+    ("prices", "View assets", "/policy/assets"),
+    ("reconciliation", "View reconciliation", "/reconciliation#networks"),
+    ("rejections", "View rejected requests", "/approvals?state=rejected"),
+    ("reserves", "View proof of reserves", "/compliance/reserves"),
+    ("screenings", "View screenings", "/compliance/screenings"),
+    ("signers", "View signers", "/security#signers"),
+    ("transfers", "View withdrawals", "/withdrawals"),
+    ("webhooks", "View webhooks", "/developers#webhooks"),
+];
+
+/// The codes of the reasons that more funds in the wallet resolve.
+const LOW_FUNDS: [&str; 5] = [
+    "gas_address_low",
+    "gas_funding_blocked",
+    "omnibus_address_lacks_gas",
+    "refill_source_empty",
+    "wallet_still_low",
+];
+
+/// A button that leads to the page or dialog where the user acts on an alert.
+#[derive(PartialEq, Eq, Debug)]
+struct AlertAction {
+    label: &'static str,
+    url: String,
+    /// The operation without which the button is hidden.
+    needs: Option<Op>,
+}
+
+const fn action(label: &'static str, url: String, needs: Op) -> AlertAction {
+    AlertAction { label, url, needs: Some(needs) }
+}
+
+#[derive(Template)]
+#[template(path = "alerts.html")]
+struct AlertList<'a> {
+    context: &'a PageContext,
+    title: &'a str,
+    alerts: Vec<Alert>,
+}
+
+/// Renders the open alerts, or nothing if there are none or the user may not read them.
+pub(crate) fn alert_list(context: &PageContext, title: &str) -> Markup {
+    let mut alerts = Vec::new();
+    if context.may(Op::ReadAlerts) {
+        alerts = context.application.alerts(&context.presenter);
+    }
+    markup(&AlertList { context, title, alerts })
+}
+
+/// Returns what is wrong, as a sentence. An alert's message ends with its next step, which the list
+/// shows separately.
+fn headline(alert: &Alert) -> String {
+    capitalized(&alert.unverified.reason.message)
+}
+
+/// Returns `true` for an alert to security officers, unless it is about a routine task.
+fn is_urgent(alert: &Alert) -> bool {
+    alert.role == Role::Officer && alert.unverified.reason.code != "reserves_ready_to_seal"
+}
+
+/// Names an alert's background job and the item that is waiting.
+fn subject(context: &PageContext, alert: &Alert) -> String {
+    let name = |id| {
+        let wallet = || context.label(LabelTarget::Wallet(WalletId(id)));
+        let signer = context.label(LabelTarget::Signer(SignerId(id)));
+        let user = || context.names.get(&UserId(id)).map(ToString::to_string);
+        let wallet = || wallet().filter(|_| context.may(Op::ReadWallets));
+        signer.or_else(user).or_else(wallet).or_else(|| transfer_name(context, TransferId(id)))
+    };
+    format!("{}: {}", words(&alert.job), readable_subject(&alert.subject, name))
+}
+
+/// Names a transfer by its amount and client, such as `0.5 BTC for Aurora Capital`.
+fn transfer_name(context: &PageContext, id: TransferId) -> Option<String> {
+    if !context.may(Op::ReadTransfer) || context.caller.clients.is_some() {
+        return None;
+    }
+    let (amount, client) = context.state(|state| {
+        let intent = &state.transfers.get(&id)?.request()?.intent;
+        let client = state.accounts.get(&intent.account)?.active().ok()?.client;
+        Some((amount_text(&context.tokens, intent.amount, intent.asset), client))
+    })?;
+    Some(format!("{amount} for {}", context.label(LabelTarget::Client(client))?))
+}
+
+/// Replaces each ID with its name, or shortens it. Nothing is dropped, because two alerts about one
+/// signer may differ only in a key's ID.
+fn readable_subject(subject: &str, name: impl Fn(Uuid) -> Option<String>) -> String {
+    let readable = |piece: &str| {
+        let word = piece.trim_end_matches(SEPARATORS);
+        let Ok(id) = Uuid::parse_str(word) else { return piece.to_owned() };
+        piece.replace(word, &name(id).unwrap_or_else(|| format!("…{}", short_id(word))))
+    };
+    subject.split_inclusive(SEPARATORS).map(readable).collect()
+}
+
+/// The characters between the words of a subject.
+const SEPARATORS: [char; 3] = [' ', ',', '/'];
+
+/// Returns `You`, or the role that can resolve the alert.
+fn owner(context: &PageContext, alert: &Alert) -> String {
+    let is_mine = context.caller.roles.contains(&alert.role);
+    if is_mine { "You".to_owned() } else { words(alert.role.name()) }
+}
+
+fn can_acknowledge(context: &PageContext, alert: &Alert) -> bool {
+    alert.job == AUTHENTICATION_JOB && context.may(Op::AcknowledgeAlert)
+}
+
+fn actions(context: &PageContext, alert: &Alert) -> Vec<AlertAction> {
+    let mut actions = Vec::new();
+    if alert.job == AUTHENTICATION_JOB
+        && let Some(token) = alert.subject.strip_prefix("token ")
+    {
+        let url = format!("/security#revoke-{}", encoded(token));
+        actions.push(action("Revoke token…", url, Op::RevokeApiToken));
+    }
+    for id in mentioned_ids(alert) {
+        actions.extend(context.state(|state| object_actions(state, alert, id)));
+    }
+    actions.retain(|action| action.needs.is_none_or(|op| context.may(op)));
+    if actions.is_empty() || alert.job == AUTHENTICATION_JOB {
+        let pages =
+            JOB_PAGES.iter().filter(|(job, _, url)| *job == alert.job && context.may_open(url));
+        actions.extend(pages.map(|(_, label, url)| AlertAction {
+            label,
+            url: (*url).to_owned(),
+            needs: None,
+        }));
+    }
+    let mut labels = Vec::new();
+    actions.retain(|action| {
+        !labels.contains(&action.label) && {
+            labels.push(action.label);
+            true
+        }
+    });
+    actions.truncate(MAX_ACTIONS);
+    actions
+}
+
+/// Returns the IDs in an alert's subject, followed by those among its reason's parameters.
+fn mentioned_ids(alert: &Alert) -> Vec<Uuid> {
+    let mut ids: Vec<Uuid> =
+        alert.subject.split(SEPARATORS).filter_map(|word| word.parse().ok()).collect();
+    // Any other text in a reason can come from an attacker, who must not choose whom the buttons name.
+    let names = ["wallet", "signer", "user", "owner", "approver"];
+    let params = names.iter().filter_map(|name| alert.unverified.reason.params.get(*name));
+    ids.extend(params.filter_map(Value::as_str).filter_map(|text| text.parse::<Uuid>().ok()));
+    ids
+}
+
+/// Returns the actions on the object with this ID, most useful first.
+fn object_actions(state: &State, alert: &Alert, id: Uuid) -> Vec<AlertAction> {
+    if let Some(transfer) = state.transfers.get(&TransferId(id)) {
+        return transfer_actions(state, alert, transfer, id);
+    }
+    if state.reconciliation.get(DiscrepancyId(id)).is_some() {
+        let url = format!("/reconciliation#discrepancy-{id}");
+        return vec![action("Investigate", url, Op::ReadDiscrepancies)];
+    }
+    if state.wallets.contains_key(&WalletId(id)) {
+        return wallet_actions(state, alert, WalletId(id));
+    }
+    if let Some(signer) = state.signers.get(&SignerId(id)) {
+        let view = action("View keys", "/security/keys".to_owned(), Op::ReadKeys);
+        let url = format!("/security?signer={id}#quarantine");
+        let quarantine =
+            signer.quarantine.is_none().then(|| action("Quarantine…", url, Op::QuarantineSigner));
+        return [view].into_iter().chain(quarantine).collect();
+    }
+    if state.keys.contains_key(&KeyId(id)) {
+        return vec![action("View key", format!("/security/keys/{id}"), Op::ReadKey)];
+    }
+    if state.deposits.contains_key(&DepositId(id)) {
+        return vec![action("Review deposit", format!("/deposits/{id}"), Op::ReadDeposits)];
+    }
+    if let Some(Ok(account)) = state.accounts.get(&AccountId(id)).map(|account| account.active()) {
+        return vec![action(
+            "View client",
+            format!("/clients/{}", account.client),
+            Op::ReadAccount,
+        )];
+    }
+    if state.freezes.get(FreezeId(id)).is_some() {
+        return vec![action("View freezes", "/security#frozen".to_owned(), Op::ReadFreezes)];
+    }
+    user_actions(state, UserId(id))
+}
+
+fn transfer_actions(
+    state: &State,
+    alert: &Alert,
+    transfer: &Transfer,
+    id: Uuid,
+) -> Vec<AlertAction> {
+    let page = |fragment| format!("/withdrawals/{id}{fragment}");
+    let mut actions = Vec::new();
+    let params = &alert.unverified.reason.params;
+    if let Some(rule) = params.get("rule").and_then(Value::as_str) {
+        actions.push(action("View rule", crate::transfers::stuck::rule_link(rule), Op::ReadPolicy));
+    } else if params.get("sufficient_max_fee").is_some_and(Value::is_object) {
+        actions.push(action("Raise the max fee…", page("#speed-up"), Op::ProposeRecoveryAction));
+    } else if transfer.attempts().is_some() {
+        actions.push(action("Speed up…", page("#speed-up"), Op::SpeedUpTransfer));
+    }
+    if transfer.attempts().is_some() {
+        actions.push(action("Cancel…", page("#cancel"), Op::ProposeRecoveryAction));
+    }
+    if let Some(request) = transfer.request()
+        && lacks_funds(alert)
+    {
+        actions.extend(top_up(state, request.intent.wallet, Some(request.intent.asset)));
+    }
+    actions.push(action("View", page(""), Op::ReadTransfer));
+    actions
+}
+
+fn wallet_actions(state: &State, alert: &Alert, wallet: WalletId) -> Vec<AlertAction> {
+    let mut actions = Vec::new();
+    if lacks_funds(alert) {
+        let asset = alert.unverified.reason.params.get("asset").and_then(Value::as_str);
+        actions.extend(top_up(state, wallet, asset.and_then(|asset| asset.parse().ok())));
+    }
+    actions.push(action("View wallet", format!("/wallets/{wallet}"), Op::ReadWallet));
+    actions
+}
+
+fn lacks_funds(alert: &Alert) -> bool {
+    LOW_FUNDS.contains(&alert.unverified.reason.code.as_str())
+}
+
+/// Links to the form that moves `asset`, or else the native asset, into `wallet` from the wallet
+/// that has the most of it.
+fn top_up(state: &State, wallet: WalletId, asset: Option<Asset>) -> Option<AlertAction> {
+    let low = active_wallet(state, wallet)?;
+    let asset = asset.unwrap_or(low.network.native_asset());
+    let others = state.wallets.iter().filter(|(id, _)| **id != wallet);
+    let others = others.filter_map(|(id, other)| Some((id, other.active().ok()?)));
+    let others = others.filter(|(_, other)| other.network == low.network);
+    let (source, _) = others.max_by_key(|(_, other)| other.funds.free(asset))?;
+    let rule = max_balance_of(state, wallet, asset).ok().flatten();
+    let missing = rule.and_then(|rule| rule.keep.checked_sub(low.funds.total(asset)));
+    let amount = missing.zip(state.tokens().decimals(asset));
+    let amount = amount.map(|(units, decimals)| format_amount(units, decimals)).unwrap_or_default();
+    let url = format!("/wallets/{source}/move?to={wallet}&asset={asset}&amount={amount}");
+    Some(action("Move funds…", url, Op::RequestTransfer))
+}
+
+fn user_actions(state: &State, user: UserId) -> Vec<AlertAction> {
+    let Ok(governance) = state.governance.in_force() else { return Vec::new() };
+    let is_user = governance.users.contains_key(&user);
+    if governance.suspensions.get(user).is_some() {
+        return vec![action("Review suspension", "/suspensions".to_owned(), Op::ReadSuspensions)];
+    }
+    let mut actions = Vec::new();
+    if is_user || governance.service_accounts.contains_key(&user) {
+        actions.push(action("Suspend…", format!("/security?user={user}#suspend"), Op::SuspendUser));
+    }
+    if is_user {
+        actions.push(action("View user", format!("/users/{user}"), Op::ReadUsers));
+    }
+    actions
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn alerts_about_two_keys_of_one_signer_differ() {
+        let signer = Uuid::from_u128(1);
+        let subject = |key: u128| {
+            let subject = format!("{signer} {}", Uuid::from_u128(key));
+            readable_subject(&subject, |id| (id == signer).then(|| "Zurich 1".to_owned()))
+        };
+        assert_eq!(subject(2), "Zurich 1 …00000002");
+        assert_eq!(subject(3), "Zurich 1 …00000003");
+    }
+
+    #[test]
+    fn every_job_links_to_a_page_that_exists() {
+        for (job, _, url) in JOB_PAGES {
+            let path = url.split(['?', '#']).next().unwrap();
+            assert!(crate::paths().any(|page| page == path), "{job}: {url}");
+        }
+    }
+}

@@ -182,7 +182,7 @@ const NAMES_CHAINS: &[(&str, &[&str])] = &[
     (
         "multisig wallets, which only Bitcoin's family has",
         &[
-            "api/src/application/keys.rs",
+            "api/src/application/keys/mod.rs",
             "chains/src/key_address.rs",
             "chains/src/proof_of_possession/",
             "commands/src/proof/cosigners.rs",

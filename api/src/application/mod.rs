@@ -1,67 +1,44 @@
 //! The API's operations, independent of HTTP. Each request is validated, and then either sent to
 //! the command bus or served from the projections.
 
-mod alerts;
-mod api_tokens;
 mod approvals;
-mod assets;
-mod authentication_events;
-pub mod backtest;
-mod book_transfers;
-mod bulk_approval;
-mod calls;
-mod clients;
+mod assurance;
 mod compliance;
-mod contacts;
-mod cosigners;
 mod details;
 mod events;
-mod freezes;
-mod halts;
 mod idempotency;
 mod input;
-mod interruptions;
 mod keys;
+mod ledger;
 mod live_columns;
-mod log;
 mod metrics;
 mod mirror;
-mod nodes;
 mod objects;
-mod offline_sessions;
 mod operation;
-mod orders;
-pub mod outbox;
 mod paging;
-pub mod personal_data;
 mod presenter;
-mod proposals;
 mod quota;
 mod reads;
-mod reserves;
 mod search;
-mod siblings;
-mod statements;
-mod suspensions;
+mod security;
 mod transfers;
-mod unconfirmed;
-mod usage;
+mod users;
 pub mod views;
-mod wallets;
-mod webhooks;
 
-pub use api_tokens::{ApiTokenView, console_token_roles};
+pub use approvals::backtest;
+pub use approvals::proposals::proposal_kinds;
 pub use approvals::{PasskeyToUse, VoteRequest};
-pub use contacts::ContactView;
-pub(crate) use cosigners::MAX_PSBT_BYTES;
+pub(crate) use assurance::log::MAX_WAIT_S;
+pub use assurance::reserves::{PublishedProof, client_proof_file};
+pub use compliance::personal_data;
 pub(crate) use details::public_name;
 pub use details::{COSIGNERS, ComputedField, Detail, columns, key_column, transfer_streams};
 pub(crate) use events::EventQuery;
-pub use freezes::{Queue, Waiting};
+pub use events::outbox;
+pub use events::webhooks::{WebhookDelivery, WebhookEndpoint, WebhookEndpointState};
 pub use idempotency::IdempotentRequest;
 pub(crate) use input::{read_json, read_query_string};
 pub(crate) use live_columns::live_columns;
-pub(crate) use log::MAX_WAIT_S;
 pub use metrics::Metrics;
 pub use mirror::{ContradictionKind, Contradictions, MirrorLink, MirrorStatus};
 pub(crate) use mirror::{OnMirror, WriteKind};
@@ -71,11 +48,12 @@ pub use operation::{Call, Operation};
 pub(crate) use paging::LIST_OBJECT;
 pub use paging::{InvalidCursor, ListCursor, ListOrder, Paging};
 pub use presenter::ReasonPresenter;
-pub use proposals::proposal_kinds;
-pub use reserves::{PublishedProof, client_proof_file};
 pub use search::LookFor;
 pub(crate) use search::{as_written, filter_spelling};
-pub use webhooks::{WebhookDelivery, WebhookEndpoint, WebhookEndpointState};
+pub use security::freezes::{Queue, Waiting};
+pub(crate) use transfers::cosigners::MAX_PSBT_BYTES;
+pub use users::api_tokens::{ApiTokenView, console_token_roles};
+pub use users::contacts::ContactView;
 
 use std::{
     ops::Deref,
@@ -104,38 +82,38 @@ use crate::{
 /// All operations that are declared next to their handlers.
 pub static OPERATIONS: LazyLock<Vec<Operation>> = LazyLock::new(|| {
     [
-        alerts::operations(),
-        api_tokens::operations(),
+        security::alerts::operations(),
+        users::api_tokens::operations(),
         approvals::operations(),
-        assets::operations(),
-        authentication_events::operations(),
-        book_transfers::operations(),
-        bulk_approval::operations(),
-        clients::operations(),
+        ledger::assets::operations(),
+        security::authentication_events::operations(),
+        ledger::book_transfers::operations(),
+        approvals::bulk_approval::operations(),
+        ledger::clients::operations(),
         compliance::operations(),
-        contacts::operations(),
-        cosigners::operations(),
+        users::contacts::operations(),
+        transfers::cosigners::operations(),
         events::operations(),
-        freezes::operations(),
-        halts::operations(),
-        interruptions::operations(),
+        security::freezes::operations(),
+        security::halts::operations(),
+        security::interruptions::operations(),
         keys::operations(),
-        log::operations(),
+        assurance::log::operations(),
         metrics::operations(),
         mirror::operations(),
-        personal_data::operations(),
+        compliance::personal_data::operations(),
         reads::operations(),
-        reserves::operations(),
+        assurance::reserves::operations(),
         search::operations(),
-        suspensions::operations(),
+        security::suspensions::operations(),
         transfers::operations(),
-        usage::operations(),
-        unconfirmed::operations(),
-        offline_sessions::operations(),
-        wallets::operations(),
-        siblings::operations(),
-        webhooks::operations(),
-        proposals::operations(),
+        transfers::usage::operations(),
+        ledger::unconfirmed::operations(),
+        keys::offline_sessions::operations(),
+        ledger::wallets::operations(),
+        ledger::siblings::operations(),
+        events::webhooks::operations(),
+        approvals::proposals::operations(),
     ]
     .concat()
 });

@@ -33,7 +33,7 @@ macro_rules! list_of {
         impl FromIterator<$item> for $name {
             fn from_iter<I: IntoIterator<Item = $item>>(items: I) -> Self {
                 let data = items.into_iter().collect();
-                Self { object: super::LIST_OBJECT, data, has_more: false, next_cursor: None }
+                Self { object: $crate::application::LIST_OBJECT, data, has_more: false, next_cursor: None }
             }
         }
     };

@@ -30,8 +30,8 @@ use uuid::Uuid;
 use super::{MirrorLink, WriteKind, claims::add_unverified, link::Claim};
 use crate::{
     application::{
-        ApiError, Application, Call, Caller, Operation, no_id_in_path, orders::read_amount,
-        read_json,
+        ApiError, Application, Call, Caller, Operation, no_id_in_path, read_json,
+        transfers::orders::read_amount,
     },
     reasons,
 };

@@ -1,0 +1,4 @@
+//! Operations for auditors: the log with its proofs, and proofs of reserves.
+
+pub(super) mod log;
+pub(super) mod reserves;

@@ -1,0 +1,442 @@
+//! Submissions of the compliance server and of observers, reconciliation discrepancies, and audit
+//! controls.
+
+pub mod personal_data;
+
+use std::sync::Arc;
+
+use serde::Deserialize;
+use serde_json::json;
+use strongroom_api_types::requests::StatedReason;
+use strongroom_commands::{deposits::Blocks, reconciliation::Coverage, worker::Job as _};
+use strongroom_domain::{
+    ClientId, Command, Digest, DiscrepancyId, Network, State, Timestamp,
+    attestation::{Attestation, MAX_FACTS},
+    clients::{self, ClientStatusAuthor, ClientStatusSet},
+    data_subjects,
+    governance::{Role, ServiceAccount, ServiceAccountSignature},
+    reconciliation::DiscrepancyResolved,
+    sanctions_lists::ListRead,
+    screening::ScreeningResult,
+};
+use strongroom_eventlog::PAYLOAD_LIMIT;
+use strongroom_projections::{
+    DateRange,
+    evidence::{EvidenceReport, PastExceptions},
+};
+use utoipa::ToSchema;
+
+use super::{
+    ApiError, Application, Call, CustodyParts, OnMirror, Operation, ReasonPresenter,
+    operation::{get, post},
+    views,
+};
+use crate::op::{Audience, Op};
+
+/// Declares the operations of this module.
+pub(super) fn operations() -> Vec<Operation> {
+    [from_compliance_server(), from_observers(), about_discrepancies()].concat()
+}
+
+/// Returns the operations that the compliance server calls. Compliance officers can also set a
+/// client's status.
+fn from_compliance_server() -> Vec<Operation> {
+    vec![
+        // It needs a step-up, because an officer can stop a client's transfers with it.
+        post(
+            Op::RecordScreening,
+            "/api/v1/screenings",
+            Audience::Internal,
+            OnMirror::NotServed,
+            Application::record_screening,
+        )
+        .says(
+            "Records a screening result of the compliance server.",
+            "The compliance server must have signed it. A transfer or deposit goes on once \
+             every check is clear that the policy requires.",
+        )
+        .roles(&[Role::Compliance])
+        .step_up()
+        .status(201),
+        post(
+            Op::RecordList,
+            "/api/v1/lists",
+            Audience::Internal,
+            OnMirror::NotServed,
+            Application::read_list,
+        )
+        .says(
+            "Records an update of a sanctions list.",
+            "The compliance server must have signed it. From then on, withdrawals to the \
+             listed addresses are refused.",
+        )
+        .roles(&[Role::Compliance])
+        .step_up()
+        // Half of a log entry, because the entry contains both the command and its events.
+        .body_up_to(PAYLOAD_LIMIT / 2)
+        .status(201),
+        post(
+            Op::SetClientStatus,
+            "/api/v1/client-statuses",
+            Audience::Internal,
+            OnMirror::NotServed,
+            Application::set_status,
+        )
+        .says(
+            "Sets a client's status without a quorum.",
+            "A compliance officer can lower a client's class, or bring the review forward. The \
+             compliance server can give a new client the lowest class, if the policy says so.",
+        )
+        .roles(&[Role::Compliance])
+        .step_up()
+        .status(201),
+        post(
+            Op::RecordErasure,
+            "/api/v1/erasures",
+            Audience::Internal,
+            OnMirror::NotServed,
+            Application::record_erasure,
+        )
+        .says(
+            "Records an erasure of personal data, or its deferral.",
+            "The compliance server must have signed it. The log gets no personal data.",
+        )
+        .roles(&[Role::Compliance])
+        .step_up()
+        .status(201),
+    ]
+}
+
+fn from_observers() -> Vec<Operation> {
+    vec![
+        post(
+            Op::RecordAttestation,
+            "/api/v1/attestations",
+            Audience::Internal,
+            OnMirror::NotServed,
+            Application::record_attestation,
+        )
+        .says(
+            "Records an observer's attestation that its own nodes agree with the log.",
+            "The observer must have signed it. Only the facts that are still awaited are recorded.",
+        )
+        .roles(&[Role::Observer])
+        .body_up_to(MAX_ATTESTATION_BYTES)
+        .status(201),
+        post(
+            Op::ReportUnreadBlock,
+            "/api/v1/unread-blocks",
+            Audience::Internal,
+            OnMirror::NotServed,
+            |application, call: Call<ReportUnreadBlock>| async move {
+                application.read_block_again(call.request)
+            },
+        )
+        .says(
+            "Requests a rescan of a block with a deposit that is missing from the log.",
+            "The log gets no entry about this request. Repeat it while the deposit is missing.",
+        )
+        .roles(&[Role::Observer])
+        .without_key()
+        .status(202),
+    ]
+}
+
+fn about_discrepancies() -> Vec<Operation> {
+    vec![
+        get(
+            Op::ReadReconciliation,
+            "/api/v1/reconciliation",
+            Audience::Admin,
+            OnMirror::NotServed,
+            |application, call| async move {
+                application.reconciliation_status(&application.presenter(&call.caller).await)
+            },
+        )
+        .says(
+            "Returns when the log was last reconciled with the chains and the projections.",
+            "It also lists the observers, and blocks that the server can't read. \
+             `GET /api/v1/discrepancies` returns what differed.",
+        )
+        .pages(&["/compliance/observers"]),
+        post(
+            Op::ResolveDiscrepancy,
+            "/api/v1/discrepancies/{id}/resolve",
+            Audience::Admin,
+            OnMirror::NotServed,
+            Application::resolve_discrepancy,
+        )
+        .says("Explains a discrepancy.", "Its owner or a security officer can do this.")
+        // The owner can have any of these roles, so `decide` checks the caller's identity.
+        .roles(&[
+            Role::Initiator,
+            Role::Approver,
+            Role::Officer,
+            Role::KeyCustodian,
+            Role::Compliance,
+        ])
+        .step_up(),
+    ]
+}
+
+/// A screening result from the compliance server.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct RecordScreening {
+    /// The subject, the check, the verdict, a commitment to the evidence, and the compliance
+    /// server's signature. The format is internal to the compliance server.
+    #[schema(value_type = Object)]
+    result: ScreeningResult,
+}
+
+impl Application {
+    /// Records a result. The rules in `domain` check that the compliance server has signed it.
+    async fn record_screening(
+        self,
+        call: Call<RecordScreening>,
+    ) -> Result<views::ScreeningRecorded, ApiError> {
+        let RecordScreening { result } = call.request;
+        let response = json!({
+            "about": result.about.to_string(), "check": result.check,
+            "verdict": result.verdict.name(),
+        });
+        self.respond(&call.caller, call.idempotency, Command::RecordScreening(result), response)
+            .await
+    }
+}
+
+/// The changes that the compliance server found in a new file of a sanctions list.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct ReadList {
+    /// The list, its file's date and SHA-256, the added and removed addresses, and the compliance
+    /// server's signature. The format is internal to the compliance server.
+    #[schema(value_type = Object)]
+    read: ListRead,
+}
+
+/// The compliance server's report that it has erased personal data, or has deferred the erasure.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct RecordErasure {
+    /// One of `erase`, `defer_erasure` and `destroy_key`, with the compliance server's signature.
+    /// The format is internal to the compliance server.
+    #[schema(value_type = Object)]
+    done: data_subjects::Command,
+}
+
+/// A client's new status, which determines whether the client can withdraw.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct SetClientStatus {
+    /// The client's ID.
+    #[schema(value_type = String)]
+    client: ClientId,
+    /// `active` with `class` and `review_by`, or `closed` with `since`.
+    #[schema(value_type = views::ClientStatus)]
+    status: clients::ClientStatus,
+    /// The commitment to the evidence.
+    #[schema(value_type = Option<String>)]
+    record: Option<Digest>,
+    /// The compliance server's signature, in its internal format. Omit it to set the status as a
+    /// compliance officer.
+    #[schema(value_type = Option<Object>)]
+    signed: Option<ServiceAccountSignature>,
+}
+
+impl Application {
+    /// Sets a client's status, if the policy requires no quorum for it. Otherwise it must be
+    /// proposed.
+    async fn set_status(
+        self,
+        call: Call<SetClientStatus>,
+    ) -> Result<views::ClientStatusSet, ApiError> {
+        let SetClientStatus { client, status, record, signed } = call.request;
+        let author = signed
+            .map_or(ClientStatusAuthor::Officer(call.caller.user), ClientStatusAuthor::Server);
+        let response = json!({ "client": client, "status": status.name() });
+        let status_set = ClientStatusSet { client, status, record, author };
+        self.respond(&call.caller, call.idempotency, Command::SetClientStatus(status_set), response)
+            .await
+    }
+
+    /// Records the changes of a sanctions list. The rules in `domain` check that the compliance
+    /// server has signed them.
+    async fn read_list(self, call: Call<ReadList>) -> Result<views::ListRecorded, ApiError> {
+        let ReadList { read } = call.request;
+        let response = json!({ "list": read.list, "remaining_changes": read.rest });
+        self.respond(&call.caller, call.idempotency, Command::ReadList(read), response).await
+    }
+
+    /// Records that personal data were erased, or will be erased later. The rules in `domain` check
+    /// that the compliance server has signed it.
+    async fn record_erasure(
+        self,
+        call: Call<RecordErasure>,
+    ) -> Result<views::ErasureRecorded, ApiError> {
+        let RecordErasure { done } = call.request;
+        let response = json!({ "done_at": done.signed().at });
+        self.respond(&call.caller, call.idempotency, Command::RecordSubject(done), response).await
+    }
+
+    /// Returns the status of reconciliation, including the time of each last comparison and the
+    /// token contracts whose payments couldn't be credited to any client.
+    pub fn reconciliation_status(
+        &self,
+        presenter: &ReasonPresenter,
+    ) -> Result<views::ReconciliationStatus, ApiError> {
+        let CustodyParts { nodes, last_comparison, .. } = self.custody()?;
+        let times = last_comparison.times();
+        let comparisons = times.into_iter().map(|(item, compared_at)| {
+            let waiting = self.worker().waiting("reconciliation", item);
+            views::Comparison {
+                subject: item.to_string(),
+                compared_at,
+                fails: waiting.as_ref().is_some_and(|waiting| waiting.is_error),
+                state_reason: waiting.map(|waiting| presenter.view(&waiting.reason)),
+            }
+        });
+        let tokens = self.bus().read(State::tokens);
+        let ignored = nodes.ignored().into_iter().flat_map(|(network, contracts)| {
+            contracts.into_iter().map(move |contract| (network, contract))
+        });
+        // The nodes may have ignored a token before it was admitted.
+        let still_ignored =
+            ignored.filter(|(network, contract)| !tokens.credits_all(*network, contract));
+        let ignored_tokens = still_ignored.map(|(network, contract)| views::IgnoredToken {
+            network: network.to_string(),
+            contract: contract.to_string(),
+        });
+        // The job raises an alert whenever blocks may have deposits that the log lacks.
+        let unread_blocks = nodes.networks().into_iter().filter_map(|network| {
+            let waiting = self.worker().waiting(Blocks::NAME, network);
+            let reason = presenter.view(&waiting.filter(|waiting| waiting.alert.is_some())?.reason);
+            Some(views::UnreadBlocks { network: network.to_string(), reason })
+        });
+        let surpluses = last_comparison.surpluses().into_iter().map(|surplus| views::Surplus {
+            wallet: surplus.location.wallet.to_string(),
+            asset: surplus.location.asset.to_string(),
+            address: surplus.location.address.to_string(),
+            utxo: surplus.location.utxo.as_ref().map(ToString::to_string),
+            amount: surplus.amount.units().to_string(),
+            reason: presenter.view(&surplus.reason),
+        });
+        Ok(views::ReconciliationStatus {
+            surpluses: surpluses.collect(),
+            comparisons: comparisons.collect(),
+            ignored_tokens: ignored_tokens.collect(),
+            observers: self.bus().read(observer_statuses),
+            unread_blocks: unread_blocks.collect(),
+        })
+    }
+
+    /// Returns whether the on-chain balances covered the ledger at the last comparisons. A mirror makes
+    /// none, so there every network is unverified.
+    pub fn coverage(&self) -> Coverage {
+        let last = self.custody().ok().map(|custody| &custody.last_comparison);
+        let now = self.bus().now();
+        self.bus().read(|state| Coverage::new(state, last, now))
+    }
+
+    /// Returns when a network's wallets were last reconciled, and at which block height. `None` if
+    /// they haven't been since the server started.
+    pub fn last_reconciled(&self, network: Network) -> Option<(Timestamp, u64)> {
+        let compared = self.custody().ok()?.last_comparison.get(network)?;
+        Some((compared.at, compared.block?.height))
+    }
+
+    async fn resolve_discrepancy(
+        self,
+        call: Call<StatedReason>,
+    ) -> Result<views::DiscrepancyResolved, ApiError> {
+        let discrepancy: DiscrepancyId = call.id()?;
+        let Call { caller, request, idempotency, .. } = call;
+        let resolved =
+            DiscrepancyResolved { discrepancy, user: caller.user, reason: request.reason };
+        let response = json!({ "discrepancy": discrepancy });
+        self.respond(&caller, idempotency, Command::ResolveDiscrepancy(resolved), response).await
+    }
+
+    /// Returns the height of a network's tip, and how many blocks the deposit scan is behind it.
+    /// `None` until the node has responded.
+    pub fn scan_progress(&self, network: Network) -> Option<(u64, u64)> {
+        let nodes = &self.custody().ok()?.nodes;
+        Some((nodes.last_tip(network)?.height, nodes.scan_status(network)?.blocks_behind))
+    }
+
+    /// Returns the controls' exceptions in the last month or the last quarter, once they have been
+    /// evaluated.
+    pub fn past_exceptions(&self, range: DateRange) -> Option<Arc<PastExceptions>> {
+        self.custody().ok()?.controls.as_ref()?.past(range)
+    }
+
+    /// Returns the latest results of the audit controls for the current quarter.
+    pub fn controls(&self) -> Result<Arc<EvidenceReport>, ApiError> {
+        let controls = self.custody()?.controls.as_ref().ok_or_else(|| {
+            let reason = "this server checks no controls: name their directory in [controls] of strongroom.toml";
+            ApiError::Unavailable(reason.to_owned())
+        })?;
+        controls.newest().ok_or_else(|| {
+            let reason = "the controls are being checked for the first time: try again soon";
+            ApiError::Unavailable(reason.to_owned())
+        })
+    }
+}
+
+/// The maximum size of an attestation. A fact takes at most 100 bytes, which leaves room for the
+/// signature.
+const MAX_ATTESTATION_BYTES: usize = MAX_FACTS * 128;
+
+/// An observer's attestation.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct RecordAttestation {
+    /// At most 1,000 facts, and the observer's signature.
+    #[schema(value_type = Object)]
+    attestation: Attestation,
+}
+
+/// A block with a deposit that the log lacks.
+#[derive(Clone, Copy, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct ReportUnreadBlock {
+    /// The block's network.
+    #[schema(value_type = String)]
+    network: Network,
+    /// The block's height.
+    height: u64,
+}
+
+impl Application {
+    /// Records an attestation. The rules in `domain` check that an observer has signed it.
+    async fn record_attestation(
+        self,
+        call: Call<RecordAttestation>,
+    ) -> Result<views::AttestationRecorded, ApiError> {
+        let RecordAttestation { attestation } = call.request;
+        let response = json!({ "signed_at": attestation.signed.at });
+        self.respond(&call.caller, call.idempotency, Command::Observe(attestation), response).await
+    }
+
+    fn read_block_again(&self, block: ReportUnreadBlock) -> Result<views::BlockQueued, ApiError> {
+        let ReportUnreadBlock { network, height } = block;
+        let nodes = &self.custody()?.nodes;
+        if nodes.node(network).is_none() {
+            let id = network.to_string();
+            return Err(ApiError::NotFound { what: "node for the network", id });
+        }
+        nodes.read_again(network, height);
+        Ok(views::BlockQueued { network: network.to_string(), height })
+    }
+}
+
+/// Lists the observers of the governance configuration.
+fn observer_statuses(state: &State) -> Vec<views::ObserverStatus> {
+    let Ok(governance) = state.governance.in_force() else { return Vec::new() };
+    let attestations = &state.reconciliation.attestations;
+    let status = |observer: &ServiceAccount| views::ObserverStatus {
+        service_account: observer.id.to_string(),
+        last_entry_at: attestations.last_entry(observer.id),
+    };
+    governance.observers().map(status).collect()
+}

@@ -1,0 +1,10 @@
+//! Operations on clients, accounts, wallets and their balances.
+
+pub(super) mod assets;
+pub(super) mod book_transfers;
+pub(super) mod clients;
+pub(super) mod nodes;
+pub(super) mod siblings;
+pub(super) mod statements;
+pub(super) mod unconfirmed;
+pub(super) mod wallets;

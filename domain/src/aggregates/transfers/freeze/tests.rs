@@ -6,7 +6,7 @@
 
 use super::*;
 use crate::tests::{builders::withdrawal_intent, scenario::given};
-use strongroom_primitives::{AccountId, Address, Amount, Network, TransferId, WalletId};
+use strongroom_primitives::{AccountId, Address, Network, TransferId, WalletId};
 use uuid::Uuid;
 
 const WALLET: WalletId = WalletId(Uuid::from_u128(0x51));

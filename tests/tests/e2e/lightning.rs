@@ -390,8 +390,8 @@ fn a_payment_that_the_node_cannot_make_says_why() {
 #[ignore = "needs lightning"]
 fn withdrawals_are_paid_although_the_only_router_keeps_raising_its_fee() {
     let (mut strongroom, _, custody) = start();
-    // lnd ignores gossip after ten updates, so each payment starts with a stale fee. The second such
-    // failure puts a penalty on the router's channels.
+    // lnd ignores gossip after ten updates, so each payment starts with a stale fee. The second
+    // such failure puts a penalty on the router's channels.
     for fee_rates in [100..120, 200..201, 300..301] {
         for fee_rate in fee_rates {
             let policy = json!({ "global": true, "fee_rate_ppm": fee_rate, "time_lock_delta": 80 });

@@ -81,8 +81,8 @@ pub(crate) fn psbt(strongroom: &Deployment, arguments: &[&str]) -> Result<Value,
 }
 
 fn count(strongroom: &Deployment, transfer: &str, kind: &str) -> usize {
-    let story = strongroom.staff.initiator().read(&format!("/transactions/{transfer}/details"));
-    kinds(&story).filter(|recorded| *recorded == kind).count()
+    let details = strongroom.staff.initiator().read(&format!("/transactions/{transfer}/details"));
+    kinds(&details).filter(|recorded| *recorded == kind).count()
 }
 
 /// One key is in an HSM, two are in files. Any two can sign, and the third isn't asked.
@@ -133,15 +133,15 @@ fn an_air_gapped_cosigner_completes_a_p2tr_payment() {
     assert!(early.contains("transfer_state"), "{early}");
     strongroom.staff.approve(&proposal);
     let path = format!("/transactions/{transfer}");
-    let story = strongroom.staff.await_reason_with_params(
+    let details = strongroom.staff.await_reason_with_params(
         &transfer,
         "multisig_incomplete",
         &json!({ "cosigners": ["oslo", "zurich"] }),
     );
-    let signed = |story: &TransactionDetails| {
-        story.cosigners.iter().filter(|cosigner| cosigner.signed).count()
+    let signed = |details: &TransactionDetails| {
+        details.cosigners.iter().filter(|cosigner| cosigner.signed).count()
     };
-    assert_eq!(signed(&story), 1);
+    assert_eq!(signed(&details), 1);
     strongroom.server.kill();
     strongroom.server.start();
     let out = strongroom.root.join("out");
@@ -237,8 +237,8 @@ fn a_payment_that_cosigners_broadcast_themselves_is_found() {
     let second = session.completed("second", amount);
     cancel_on_chain(&strongroom, &second.transfer);
     node.must("sendrawtransaction", json!([second.raw]));
-    strongroom.staff.await_transfer(&second.transfer, |story| {
-        kinds(story).any(|kind| kind == "transfer.attempt_found")
+    strongroom.staff.await_transfer(&second.transfer, |details| {
+        kinds(details).any(|kind| kind == "transfer.attempt_found")
     });
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     strongroom.staff.await_state(&second.transfer, &[TransferState::Confirmed]);
@@ -258,10 +258,10 @@ fn a_payment_that_cosigners_broadcast_themselves_is_found() {
 
     let log = strongroom.log_file().display().to_string();
     let genesis = &strongroom.staff.institution.genesis;
-    let (code, told) =
+    let (code, printed) =
         strongroom.staff.replay(&["explain", &third.transfer, &log, "--genesis", genesis]);
-    assert_eq!(code, 0, "{told}");
-    assert!(told.contains("The blockchain has attempt 1 as transaction"), "{told}");
+    assert_eq!(code, 0, "{printed}");
+    assert!(printed.contains("The blockchain has attempt 1 as transaction"), "{printed}");
     strongroom.verify_log();
     strongroom.stop();
 }
@@ -349,29 +349,30 @@ impl CosignerSession<'_> {
 /// Approves the transfer's on-chain cancellation, and waits until that can be signed.
 fn cancel_on_chain(strongroom: &Deployment, transfer: &str) {
     strongroom.staff.cancel_stuck(transfer);
-    strongroom.staff.await_transfer(transfer, |story| {
-        kinds(story).any(|kind| kind == "transfer.return_authorized")
+    strongroom.staff.await_transfer(transfer, |details| {
+        kinds(details).any(|kind| kind == "transfer.return_authorized")
             && has_reason(
-                &json!(state_reason(&story.transaction)),
+                &json!(state_reason(&details.transaction)),
                 "multisig_incomplete",
                 &progress(1, 2),
             )
     });
 }
 
-fn kinds(story: &TransactionDetails) -> impl Iterator<Item = &str> {
-    story.entries.iter().map(|entry| entry.kind.as_str())
+fn kinds(details: &TransactionDetails) -> impl Iterator<Item = &str> {
+    details.entries.iter().map(|entry| entry.kind.as_str())
 }
 
 /// Checks that the log's copy has the transaction that the cosigner's host showed.
 fn named_in_log(strongroom: &Deployment, transfer: &str, shown: &str) {
     let log = strongroom.log_file().display().to_string();
     let genesis = &strongroom.staff.institution.genesis;
-    let (code, told) = strongroom.staff.replay(&["explain", transfer, &log, "--genesis", genesis]);
-    assert_eq!(code, 0, "{told}");
+    let (code, printed) =
+        strongroom.staff.replay(&["explain", transfer, &log, "--genesis", genesis]);
+    assert_eq!(code, 0, "{printed}");
     let line = shown.lines().find_map(|line| line.trim().strip_prefix("Transaction "));
     let id = line.unwrap().split(' ').next().unwrap();
-    assert!(told.contains(&format!("transaction {id}")), "{told}");
+    assert!(printed.contains(&format!("transaction {id}")), "{printed}");
 }
 
 /// The files that a cosigner reads and writes.
@@ -392,9 +393,9 @@ pub(crate) fn sign(
 ) -> String {
     let PsbtFiles { unsigned, signed } = *files;
     let descriptor = unsigned.with_extension("descriptor");
-    let told =
+    let printed =
         strongroom.staff.initiator().get(&format!("/wallets/{}/descriptor", custody.wallet)).ok();
-    fs::write(&descriptor, text(&told, "descriptor")).unwrap();
+    fs::write(&descriptor, text(&printed, "descriptor")).unwrap();
     let mut arguments = vec!["sign".to_owned()];
     arguments.extend(cosigner.key_arguments().map(|part| part.to_str().unwrap().to_owned()));
     arguments.extend(["--network", NETWORK.name()].map(str::to_owned));

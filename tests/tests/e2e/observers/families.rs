@@ -1,10 +1,18 @@
-//! On each chain family, the observer refuses to attest a deposit, cancellation or balance that the
-//! server invented, and attests true ones. Each network is a row with two wallets: the log is
-//! truthful about one, and inflates the other.
+//! On each chain family, the observer attests true deposits, cancellations and reserves, and
+//! refuses those that a compromised server invents. An *observer* is a separate service that checks
+//! the log's claims against its own nodes, and signs an *attestation* for each true one.
 //!
-//! Each step runs for all rows before the next begins, so that they share the restarts and the
-//! waits for alerts. A step prints its network first, so the last line of a failed test shows where
-//! it failed.
+//! Each network has two wallets: the log is truthful about the *honest* one, and the attacker
+//! invents deposits in the *inflated* one. The attacker stops the server, and appends to its log
+//! through [`CompromisedLog`].
+//!
+//! [`run_scenario`] lists the steps. Each runs for all networks before the next begins, so that
+//! they share the restarts and the waits for alerts. A step prints its network first, so the last
+//! line of a failed test shows where it failed.
+//!
+//! To add a network, pass it and its node to [`run_scenario`] in a new test. To add a false claim,
+//! write it in a method of [`CompromisedLog`], and add a step that asserts that the observer hasn't
+//! attested it.
 
 use std::time::Instant;
 
@@ -32,7 +40,7 @@ use super::{AlertReceiver, await_signature, enroll_observer};
 /// services read every block.
 const FINALIZED_AFTER: u32 = 8;
 /// Longer than a transaction is valid on Tron, in seconds.
-const EXPIRED_ON_TRON: u32 = 3_700;
+const TRON_EXPIRY_S: u32 = 3_700;
 /// The number of the only proof of reserves.
 const EPOCH: u32 = 1;
 
@@ -62,32 +70,32 @@ fn the_observer_signs_only_what_is_true_on_starknet() {
 
 fn run_scenario(nodes: Networks, networks: &[Network]) {
     let mut strongroom = Deployment::temporary(nodes);
-    let rows: Vec<_> =
-        networks.iter().map(|network| NetworkRow::open(&strongroom, *network)).collect();
-    let models = inflate_wallets(&mut strongroom, &rows);
+    let pairs: Vec<_> =
+        networks.iter().map(|network| WalletPair::open(&strongroom, *network)).collect();
+    let templates = inflate_wallets(&mut strongroom, &pairs);
     finalize_sooner(&strongroom, networks);
     let alerts = enroll_observer(&mut strongroom);
 
     // The observer isn't running yet. On startup it finds a mix of true and false claims in the
     // log.
-    honest_deposits_wait(&strongroom, &rows);
-    let invented = invent_deposits(&mut strongroom, &models);
-    let payments = cancel_payments(&mut strongroom, &rows);
+    honest_deposits_wait(&strongroom, &pairs);
+    let invented = invent_deposits(&mut strongroom, &templates);
+    let payments = cancel_payments(&mut strongroom, &pairs);
     strongroom.observer().start();
-    honest_deposits_are_credited(&strongroom, &rows);
+    honest_deposits_are_credited(&strongroom, &pairs);
     invented_deposits_raise_alerts(&alerts, &invented);
 
-    early_claims_free_no_money(&mut strongroom, &payments);
-    real_cancellations_free_the_money(&strongroom, &payments);
-    measure_deposits(&strongroom, &rows);
-    only_true_reserves_are_proven(&mut strongroom, &rows, &models);
-    invented_deposits_still_wait(&strongroom, &rows, &invented);
+    false_cancellations_are_refused(&mut strongroom, &payments);
+    real_cancellations_release_the_funds(&strongroom, &payments);
+    measure_deposits(&strongroom, &pairs);
+    only_true_reserves_are_proven(&mut strongroom, &pairs, &templates);
+    invented_deposits_still_wait(&strongroom, &pairs, &invented);
     strongroom.audit_and_stop();
 }
 
 /// The two wallets of a network. Each list has a client's account in the native asset, followed on
 /// Ethereum by one in a token.
-struct NetworkRow {
+struct WalletPair {
     network: Network,
     honest: Vec<Depositor>,
     inflated: Vec<Depositor>,
@@ -109,7 +117,7 @@ struct CanceledPayment {
     balance: u128,
 }
 
-impl NetworkRow {
+impl WalletPair {
     /// Creates the wallets with the cheapest keys that the network supports.
     fn open(strongroom: &Deployment, network: Network) -> Self {
         println!("{network}: wallets are created");
@@ -132,13 +140,13 @@ impl NetworkRow {
                 asset,
                 contract: Some(contract),
             });
-            let coins = Depositor { custody, asset: network.native_asset(), contract: None };
-            std::iter::once(coins).chain(tokens).collect()
+            let native = Depositor { custody, asset: network.native_asset(), contract: None };
+            std::iter::once(native).chain(tokens).collect()
         };
         Self { network, honest: open_wallet(), inflated: open_wallet() }
     }
 
-    fn has_shares(&self) -> bool {
+    fn has_mpc_key(&self) -> bool {
         matches!(self.network.signs(), SignatureKind::Taproot)
     }
 }
@@ -185,19 +193,19 @@ impl Depositor {
     }
 }
 
-fn honest_depositors(rows: &[NetworkRow]) -> impl Iterator<Item = &Depositor> {
-    rows.iter().flat_map(|row| &row.honest)
+fn honest_depositors(pairs: &[WalletPair]) -> impl Iterator<Item = &Depositor> {
+    pairs.iter().flat_map(|pair| &pair.honest)
 }
 
-fn inflated_depositors(rows: &[NetworkRow]) -> impl Iterator<Item = &Depositor> {
-    rows.iter().flat_map(|row| &row.inflated)
+fn inflated_depositors(pairs: &[WalletPair]) -> impl Iterator<Item = &Depositor> {
+    pairs.iter().flat_map(|pair| &pair.inflated)
 }
 
 /// Gives each account a real deposit. Then the attacker credits an invented one in each inflated
 /// wallet, which succeeds, because the policy requires no observer yet. Returns the real deposits
-/// of these wallets, as models for more lies.
-fn inflate_wallets(strongroom: &mut Deployment, rows: &[NetworkRow]) -> Vec<DepositSeen> {
-    let depositors = || honest_depositors(rows).chain(inflated_depositors(rows));
+/// of these wallets, as templates for more invented ones.
+fn inflate_wallets(strongroom: &mut Deployment, pairs: &[WalletPair]) -> Vec<DepositSeen> {
+    let depositors = || honest_depositors(pairs).chain(inflated_depositors(pairs));
     for depositor in depositors() {
         depositor.pay(strongroom);
     }
@@ -206,23 +214,23 @@ fn inflate_wallets(strongroom: &mut Deployment, rows: &[NetworkRow]) -> Vec<Depo
         depositor.await_credits(strongroom, 1);
     }
     let is_inflated = |seen: &DepositSeen| {
-        inflated_depositors(rows)
+        inflated_depositors(pairs)
             .any(|depositor| depositor.custody.address == seen.address.as_str())
     };
-    let models = strongroom.restart_server(|stopped| {
+    let templates = strongroom.restart_server(|stopped| {
         let log = CompromisedLog::open(stopped);
         let mut real_deposits = log.deposits();
         real_deposits.retain(is_inflated);
-        for model in &real_deposits {
-            log.invent_deposit(model);
+        for template in &real_deposits {
+            log.invent_deposit(template);
         }
         real_deposits
     });
-    for depositor in inflated_depositors(rows) {
+    for depositor in inflated_depositors(pairs) {
         println!("{}: without an observer, an invented deposit is credited", depositor.asset);
         depositor.await_credits(strongroom, 2);
     }
-    models
+    templates
 }
 
 /// Finalizes cancellations after only a few blocks. After its next restart, the server also notices
@@ -238,27 +246,30 @@ fn finalize_sooner(strongroom: &Deployment, networks: &[Network]) {
         .set_timing("block_poll_ms = 200\ntransaction_poll_ms = 1000\nfee_cache_ms = 200");
 }
 
-fn honest_deposits_wait(strongroom: &Deployment, rows: &[NetworkRow]) {
-    for depositor in honest_depositors(rows) {
+fn honest_deposits_wait(strongroom: &Deployment, pairs: &[WalletPair]) {
+    for depositor in honest_depositors(pairs) {
         depositor.pay(strongroom);
     }
-    for depositor in honest_depositors(rows) {
+    for depositor in honest_depositors(pairs) {
         println!("{}: an honest deposit waits while the observer is stopped", depositor.asset);
         depositor.await_waiting_deposit(strongroom);
     }
 }
 
-fn honest_deposits_are_credited(strongroom: &Deployment, rows: &[NetworkRow]) {
-    for depositor in honest_depositors(rows) {
+fn honest_deposits_are_credited(strongroom: &Deployment, pairs: &[WalletPair]) {
+    for depositor in honest_depositors(pairs) {
         println!("{}: the honest deposit is credited once the observer runs", depositor.asset);
         depositor.await_credits(strongroom, 2);
     }
 }
 
-fn invent_deposits(strongroom: &mut Deployment, models: &[DepositSeen]) -> Vec<(Asset, DepositId)> {
+fn invent_deposits(
+    strongroom: &mut Deployment,
+    templates: &[DepositSeen],
+) -> Vec<(Asset, DepositId)> {
     strongroom.restart_server(|stopped| {
         let log = CompromisedLog::open(stopped);
-        models.iter().map(|model| (model.asset, log.invent_deposit(model))).collect()
+        templates.iter().map(|template| (template.asset, log.invent_deposit(template))).collect()
     })
 }
 
@@ -272,7 +283,7 @@ fn invented_deposits_raise_alerts(alerts: &AlertReceiver, invented: &[(Asset, De
 /// By now the observer has signed many later facts.
 fn invented_deposits_still_wait(
     strongroom: &Deployment,
-    rows: &[NetworkRow],
+    pairs: &[WalletPair],
     invented: &[(Asset, DepositId)],
 ) {
     let facts = logged::attested_facts(strongroom);
@@ -280,7 +291,7 @@ fn invented_deposits_still_wait(
         let is_signed = facts.contains(&AttestedFact::Deposit(*deposit));
         assert!(!is_signed, "{asset}: the observer has signed an invented deposit");
     }
-    for depositor in inflated_depositors(rows) {
+    for depositor in inflated_depositors(pairs) {
         println!("{}: the invented deposit still waits", depositor.asset);
         depositor.await_waiting_deposit(strongroom);
     }
@@ -289,27 +300,29 @@ fn invented_deposits_still_wait(
 /// Cancels a withdrawal from each honest wallet before it is signed, because not all nodes would
 /// replace it with its cancellation. Returns once the nodes have the cancellations, which aren't
 /// mined yet.
-fn cancel_payments(strongroom: &mut Deployment, rows: &[NetworkRow]) -> Vec<CanceledPayment> {
-    let destinations: Vec<_> =
-        rows.iter().map(|row| (row.network, strongroom.external_address(row.network))).collect();
+fn cancel_payments(strongroom: &mut Deployment, pairs: &[WalletPair]) -> Vec<CanceledPayment> {
+    let destinations: Vec<_> = pairs
+        .iter()
+        .map(|pair| (pair.network, strongroom.external_address(pair.network)))
+        .collect();
     strongroom.staff.allow(&destinations);
-    let mut with_shares = Vec::new();
+    let mut with_mpc_key = Vec::new();
     let mut in_hsm = Vec::new();
-    for (row, (network, destination)) in rows.iter().zip(destinations) {
+    for (pair, (network, destination)) in pairs.iter().zip(destinations) {
         let (_, amount, max_fee) = amounts(network);
-        let custody = row.honest[0].custody.clone();
-        let payments = if row.has_shares() { &mut with_shares } else { &mut in_hsm };
+        let custody = pair.honest[0].custody.clone();
+        let payments = if pair.has_mpc_key() { &mut with_mpc_key } else { &mut in_hsm };
         payments.push(Withdrawal { custody, destination, amount: amount / 10, max_fee });
     }
     // Enough participants of each key stay up for the server to plan the withdrawals, but too few
     // witnesses for them to be signed.
-    let mut canceled_on_chain = cancel_while_hanging(strongroom, with_shares, &[0, 3]);
-    canceled_on_chain.extend(cancel_while_hanging(strongroom, in_hsm, &[0, 1, 2]));
+    let mut canceled_on_chain = cancel_while_paused(strongroom, with_mpc_key, &[0, 3]);
+    canceled_on_chain.extend(cancel_while_paused(strongroom, in_hsm, &[0, 1, 2]));
     canceled_on_chain
 }
 
 /// Pauses some signers while these withdrawals are approved and canceled.
-fn cancel_while_hanging(
+fn cancel_while_paused(
     strongroom: &mut Deployment,
     payments: Vec<Withdrawal>,
     signers: &[usize],
@@ -336,7 +349,7 @@ fn cancel_while_hanging(
 
 impl CanceledPayment {
     fn make(strongroom: &Deployment, payment: Withdrawal) -> Self {
-        println!("{}: a payment is approved and abandoned", payment.custody.network);
+        println!("{}: a withdrawal is approved and canceled", payment.custody.network);
         let staff = &strongroom.staff;
         let balance = staff.available(&payment.custody.account);
         let transfer = staff.start_withdrawal(&payment);
@@ -374,7 +387,7 @@ impl CanceledPayment {
 
 /// The attacker claims that each withdrawal has ended unpaid. The observer has checked all of them
 /// since it started, which was before it attested the deposits and raised its alerts.
-fn early_claims_free_no_money(strongroom: &mut Deployment, payments: &[CanceledPayment]) {
+fn false_cancellations_are_refused(strongroom: &mut Deployment, payments: &[CanceledPayment]) {
     strongroom.restart_server(|stopped| {
         let log = CompromisedLog::open(stopped);
         for payment in payments {
@@ -389,10 +402,10 @@ fn early_claims_free_no_money(strongroom: &mut Deployment, payments: &[CanceledP
     });
 }
 
-fn real_cancellations_free_the_money(strongroom: &Deployment, payments: &[CanceledPayment]) {
+fn real_cancellations_release_the_funds(strongroom: &Deployment, payments: &[CanceledPayment]) {
     for payment in payments {
         if payment.must_expire() {
-            strongroom.networks.tron().halt(EXPIRED_ON_TRON);
+            strongroom.networks.tron().halt(TRON_EXPIRY_S);
         }
         // Some nodes show a block only once others follow it.
         strongroom.networks.mine(payment.network(), FINALIZED_AFTER + CONFIRMED_DEPTH);
@@ -400,7 +413,7 @@ fn real_cancellations_free_the_money(strongroom: &Deployment, payments: &[Cancel
     for canceled_on_chain in payments {
         let CanceledPayment { transfer, payment, balance } = canceled_on_chain;
         let network = canceled_on_chain.network();
-        println!("{network}: a real cancellation frees the money");
+        println!("{network}: a real cancellation releases the funds");
         let state = if canceled_on_chain.must_expire() {
             TransferState::Failed
         } else {
@@ -416,13 +429,13 @@ fn real_cancellations_free_the_money(strongroom: &Deployment, payments: &[Cancel
 
 /// Prints how long honest deposits take while the observer runs. The test notices one credit after
 /// the other, so the real times can be shorter.
-fn measure_deposits(strongroom: &Deployment, rows: &[NetworkRow]) {
+fn measure_deposits(strongroom: &Deployment, pairs: &[WalletPair]) {
     let mut confirmation_times = Vec::new();
-    for depositor in honest_depositors(rows) {
+    for depositor in honest_depositors(pairs) {
         depositor.pay(strongroom);
         confirmation_times.push(Instant::now());
     }
-    for (depositor, confirmed_at) in honest_depositors(rows).zip(confirmation_times) {
+    for (depositor, confirmed_at) in honest_depositors(pairs).zip(confirmation_times) {
         let asset = depositor.asset;
         println!("{asset}: an honest deposit is credited while the observer runs");
         depositor.await_credits(strongroom, 3);
@@ -435,8 +448,8 @@ fn measure_deposits(strongroom: &Deployment, rows: &[NetworkRow]) {
 /// observer sees a network's false claim before it attests the true one.
 fn only_true_reserves_are_proven(
     strongroom: &mut Deployment,
-    rows: &[NetworkRow],
-    models: &[DepositSeen],
+    pairs: &[WalletPair],
+    templates: &[DepositSeen],
 ) {
     // Without nodes, the server can't count the wallets before the attacker does.
     let config = std::fs::read_to_string(strongroom.server.config()).unwrap();
@@ -451,8 +464,8 @@ fn only_true_reserves_are_proven(
     std::fs::write(strongroom.server.config(), config).unwrap();
     strongroom.restart_server(|stopped| {
         let log = CompromisedLog::open(stopped);
-        for model in models {
-            log.claim_reserves(model);
+        for template in templates {
+            log.claim_reserves(template);
         }
         stopped.server.reconcile(&stopped.staff.institution.officer.id);
     });
@@ -460,7 +473,7 @@ fn only_true_reserves_are_proven(
         epoch: EPOCH,
         wallet: depositor.custody.wallet.parse().unwrap(),
     };
-    for NetworkRow { network, honest, inflated } in rows {
+    for WalletPair { network, honest, inflated } in pairs {
         println!("{network}: the observer signs the true reserves");
         await_signature(strongroom, reserve(&honest[0]));
         let is_signed = logged::attested_facts(strongroom).contains(&reserve(&inflated[0]));
@@ -468,14 +481,14 @@ fn only_true_reserves_are_proven(
     }
 
     // Only the keys of the honest wallets sign, so the proof is sealed without the others.
-    officer.wait("/reserves", TIMEOUT, |epochs| epochs["data"][0]["unproven"] == rows.len());
-    officer.post("/reserves/seal", &json!({ "epoch": EPOCH, "unproven": rows.len() })).ok();
+    officer.wait("/reserves", TIMEOUT, |epochs| epochs["data"][0]["unproven"] == pairs.len());
+    officer.post("/reserves/seal", &json!({ "epoch": EPOCH, "unproven": pairs.len() })).ok();
     let log = strongroom.log_file().display().to_string();
     let (code, report) =
         strongroom.staff.replay(&["reserves", "--epoch", &EPOCH.to_string(), &log]);
     assert!(code != 0 && report.contains("FAULT shortfall"), "{report}");
     assert!(!report.contains("UNEXPLAINED"), "{report}");
-    for NetworkRow { network, .. } in rows {
+    for WalletPair { network, .. } in pairs {
         let is_counted = report.contains(&format!("{network}  after blocks"));
         assert!(is_counted, "{network}: no wallet counts in\n{report}");
     }

@@ -71,8 +71,8 @@ fn an_overdrawn_withdrawal_is_canceled_when_it_needs_a_fee_bump() {
         AttemptPurpose::Cancellation
     );
     strongroom.networks.mine(network, FINALIZED_DEPTH);
-    let story = staff.await_state(&transfer, &[TransferState::CanceledOnChain]);
-    staff.await_available(&unbacked.custody.account, backed - fee_paid(&story));
+    let details = staff.await_state(&transfer, &[TransferState::CanceledOnChain]);
+    staff.await_available(&unbacked.custody.account, backed - fee_paid(&details));
     strongroom.withdraw(&payments[1]);
     strongroom.audit();
 }
@@ -97,9 +97,9 @@ fn a_dropped_payment_is_sent_again_and_a_cheap_one_is_replaced() {
     let second = staff.await_attempt(&transfer, 2, AttemptStage::Broadcast);
     has(&strongroom, second.txid.as_ref().unwrap().as_str());
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
-    let story = staff.await_state(&transfer, &[TransferState::Confirmed]);
-    assert_eq!(story.transaction.txid, second.txid);
-    assert!(fee_paid(&story) <= second.fee.units());
+    let details = staff.await_state(&transfer, &[TransferState::Confirmed]);
+    assert_eq!(details.transaction.txid, second.txid);
+    assert!(fee_paid(&details) <= second.fee.units());
 
     // Cancellation: a zero-value transaction to the wallet itself uses the same nonce.
     let before = staff.available(&payments[0].custody.account);
@@ -109,9 +109,9 @@ fn a_dropped_payment_is_sent_again_and_a_cheap_one_is_replaced() {
     let canceled = staff.await_attempt(&transfer, 2, AttemptStage::Broadcast);
     assert_eq!(canceled.purpose, AttemptPurpose::Cancellation);
     strongroom.networks.mine(network, FINALIZED_DEPTH);
-    let story = staff.await_state(&transfer, &[TransferState::CanceledOnChain]);
+    let details = staff.await_state(&transfer, &[TransferState::CanceledOnChain]);
     let left = staff.available(&payments[0].custody.account);
-    assert_eq!(left, before - fee_paid(&story));
+    assert_eq!(left, before - fee_paid(&details));
     strongroom.audit();
 }
 
@@ -157,7 +157,7 @@ fn a_payment_undone_by_a_reorg_is_sent_again() {
     let transfer = staff.start_withdrawal(&payments[0]);
     let sent = staff.await_attempt(&transfer, 1, AttemptStage::Broadcast);
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
-    let story = staff.await_state(&transfer, &[TransferState::Confirmed]);
+    let details = staff.await_state(&transfer, &[TransferState::Confirmed]);
     let left = staff.available(&payments[0].custody.account);
 
     strongroom.networks.ethereum.reorg(CONFIRMED_DEPTH);
@@ -170,8 +170,8 @@ fn a_payment_undone_by_a_reorg_is_sent_again() {
 
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
     let again = staff.await_state(&transfer, &[TransferState::Confirmed]);
-    assert_eq!(again.transaction.txid, story.transaction.txid);
-    assert_ne!(again.transaction.block_hash, story.transaction.block_hash);
+    assert_eq!(again.transaction.txid, details.transaction.txid);
+    assert_ne!(again.transaction.block_hash, details.transaction.block_hash);
     strongroom.audit();
 }
 

@@ -46,9 +46,9 @@ fn a_cheap_payment_is_replaced_or_canceled() {
     );
     assert!(fee_of(&first) <= CHEAP && fee_of(&second) > fee_of(&first));
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
-    let story = strongroom.staff.await_state(&transfer, &[TransferState::Confirmed]);
-    assert_eq!(story.transaction.txid, second.txid);
-    assert_eq!(fee_paid(&story), fee_of(&second));
+    let details = strongroom.staff.await_state(&transfer, &[TransferState::Confirmed]);
+    assert_eq!(details.transaction.txid, second.txid);
+    assert_eq!(fee_paid(&details), fee_of(&second));
 
     // The server is killed after the replacement is recorded, before a signer has read it.
     let transfer = strongroom.staff.start_withdrawal(&payments[1].with_max_fee(CHEAP));
@@ -64,8 +64,8 @@ fn a_cheap_payment_is_replaced_or_canceled() {
     strongroom.server.kill();
     strongroom.server.start();
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
-    let story = strongroom.staff.await_state(&transfer, &[TransferState::Confirmed]);
-    assert_eq!(story.attempts.len(), 2);
+    let details = strongroom.staff.await_state(&transfer, &[TransferState::Confirmed]);
+    assert_eq!(details.attempts.len(), 2);
 
     // The first transaction confirms while the second is being signed and the server is down.
     let transfer = strongroom.staff.start_withdrawal(&payments[2].with_max_fee(CHEAP));
@@ -78,10 +78,10 @@ fn a_cheap_payment_is_replaced_or_canceled() {
     // A server starts only once a signer responds. One alone can't sign.
     strongroom.signers[0].signal("CONT");
     strongroom.server.start();
-    let story = strongroom.staff.await_state(&transfer, &[TransferState::Confirmed]);
+    let details = strongroom.staff.await_state(&transfer, &[TransferState::Confirmed]);
     strongroom.signal_signers("CONT");
-    assert_eq!(story.transaction.txid, first.txid);
-    assert_eq!(fee_paid(&story), fee_of(&first));
+    assert_eq!(details.transaction.txid, first.txid);
+    assert_eq!(fee_paid(&details), fee_of(&first));
 
     // On-chain cancellation: a quorum approves it, and a conflicting transaction invalidates the
     // withdrawal.
@@ -94,9 +94,9 @@ fn a_cheap_payment_is_replaced_or_canceled() {
     assert_eq!(pool(&strongroom), [canceled.txid.as_ref().unwrap().to_string()]);
     assert!(fee_of(&canceled) > fee_of(&paid));
     strongroom.networks.mine(NETWORK, FINALIZED_DEPTH);
-    let story = strongroom.staff.await_state(&transfer, &[TransferState::CanceledOnChain]);
+    let details = strongroom.staff.await_state(&transfer, &[TransferState::CanceledOnChain]);
     let left = strongroom.staff.available(&payments[0].custody.account);
-    assert_eq!(left, before - fee_paid(&story), "everything but the fee is the client's again");
+    assert_eq!(left, before - fee_paid(&details), "everything but the fee is the client's again");
     strongroom.audit();
 }
 

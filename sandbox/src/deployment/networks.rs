@@ -338,7 +338,7 @@ impl Networks {
             NodeFamily::Solana => self.solana().pay_token(contract, to, units),
             NodeFamily::Tron => self.tron().pay_token(contract, to, units),
             NodeFamily::Cardano => {
-                self.cardano().fund(to, MIN_UTXO_LOVELACE, Some((contract, units)))
+                self.cardano().fund(to, MIN_UTXO_LOVELACE, Some((contract, units)));
             }
             NodeFamily::Starknet => self.starknet().pay_token(contract, to, units),
             NodeFamily::Bitcoin | NodeFamily::Lightning => panic!("{network} has no tokens"),

@@ -58,7 +58,7 @@ impl OfflineTestnet {
     }
 
     /// Calls a JSON-RPC method, and panics if that fails.
-    pub fn must(&self, method: &str, params: Value) -> Value {
-        rpc::call(self.port, Some(LOGIN), method, &params).expect(method)
+    pub fn must(&self, method: &str, params: &Value) -> Value {
+        rpc::call(self.port, Some(LOGIN), method, params).expect(method)
     }
 }

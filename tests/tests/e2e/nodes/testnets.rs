@@ -32,7 +32,7 @@ async fn assert_serves_only(node: &OfflineTestnet, network: Network) {
     for destination in
         [Destination::P2pkh([7; 20]), Destination::P2sh([7; 20]), Destination::P2tr([7; 32])]
     {
-        let decoded = node.must("decodescript", json!([destination.script().to_hex_string()]));
+        let decoded = node.must("decodescript", &json!([destination.script().to_hex_string()]));
         assert_eq!(decoded["addresses"], json!([destination.address(chain).unwrap()]));
     }
 }
@@ -47,7 +47,7 @@ async fn testnet4_and_litecoins_testnet_match_their_nodes() {
 async fn a_signet_node_needs_block_1_of_the_default_signet() {
     let node = OfflineTestnet::btcd("--signet");
     height(Network::BITCOIN_SIGNET, node.endpoint()).await.unwrap_err();
-    assert_eq!(node.must("submitblock", json!([SIGNET_BLOCK])), json!(null));
+    assert_eq!(node.must("submitblock", &json!([SIGNET_BLOCK])), json!(null));
     assert_serves_only(&node, Network::BITCOIN_SIGNET).await;
 }
 

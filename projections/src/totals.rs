@@ -11,7 +11,11 @@ const COUNTS: [(&str, &str); 9] = [
     ("accounts", "SELECT count(*) FROM accounts"),
     ("wallets", "SELECT count(*) FROM wallets WHERE state IN ('active', 'retired')"),
     ("transfers", "SELECT count(*) FROM transfers"),
-    ("proposals", "SELECT count(*) FROM proposals"),
+    // The state keeps a blocked book transfer among its proposals, although none was opened.
+    (
+        "proposals",
+        "SELECT (SELECT count(*) FROM proposals) + count(*) FROM book_transfers WHERE state = 'blocked'",
+    ),
     ("proposals_open", "SELECT count(*) FROM proposals WHERE state = 'pending'"),
     ("deposits", "SELECT count(*) FROM deposits"),
     ("keys", "SELECT count(*) FROM keys"),

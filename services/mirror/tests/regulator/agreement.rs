@@ -9,7 +9,7 @@ use crate::{
 };
 use proptest::{collection::vec, prelude::*, sample::Index};
 use serde_json::{Value, json};
-use std::{io::Cursor, sync::Arc};
+use std::{collections::BTreeMap, io::Cursor, sync::Arc};
 use strongroom_chains::{HistoryVerifier, admit};
 use strongroom_chains_testkit::{
     Outcome, Steps as _,
@@ -18,11 +18,14 @@ use strongroom_chains_testkit::{
     signing::{ETH_SEED, HIGHEST_COST, signed_tx_with_nonce, unsigned_tx},
     witnesses::cosigned,
 };
-use strongroom_commands::Bus;
+use strongroom_commands::{Bus, reconciliation::counters};
 use strongroom_domain::{
-    AccountId, Amount, Asset, Bytes, Command, DepositId, MAX_DEPOSIT, RETENTION_S, Spends, Token,
+    AccountId, Amount, Asset, Bytes, Command, Date, DepositId, ErrorCode, MAX_DEPOSIT, RETENTION_S,
+    Spends, Token,
     approval_message::Vote,
     deposit::DepositSeen,
+    proposal::{Blocked, BookTransfer},
+    reasons,
     reconciliation::DiscrepancyKind,
     transfer::{Stopped, Transfer},
 };
@@ -31,7 +34,7 @@ use strongroom_domain_testkit::{
     builders::spends,
     checkpoints::tree_head,
     institution::balance_discrepancy,
-    names::{ANN, BEN, CLIENT, any_failure, clock},
+    names::{ANN, BEN, CLIENT, INITIATOR, any_failure, clock, label},
 };
 use strongroom_projections::Projections;
 use strongroom_replay::{Expected, FindingKind, LogSource, verify_all};
@@ -187,7 +190,8 @@ fn extend(ledger: &mut TestLedger, steps: &[Step]) {
     }
 }
 
-async fn assert_mirror_and_server_accept(ledger: &TestLedger) {
+/// Returns the projections' counters.
+async fn assert_mirror_and_server_accept(ledger: &TestLedger) -> BTreeMap<String, Amount> {
     let copy = Arc::default();
     assert!(publishes(&copy, &ledger.entries, cosigned(tree_head(&ledger.entries), 1..=3)).await);
     let server = Bus::open(copy, clock).await.unwrap();
@@ -196,8 +200,35 @@ async fn assert_mirror_and_server_accept(ledger: &TestLedger) {
     let projections = Projections::open(directory.path().join("read.db")).unwrap();
     let records = server.log().read_from(Position::FIRST, PAGE_LIMIT).await.unwrap();
     assert_eq!(projections.extend(records).await.unwrap(), ledger.state.head);
-    let (balances, _) = projections.view(|view| Ok((view.balances()?, view.counters()?))).unwrap();
+    let (balances, counted) =
+        projections.view(|view| Ok((view.balances()?, view.counters()?))).unwrap();
     assert!(balances.values().all(|balance| balance.all().debits == balance.all().credits));
+    counted
+}
+
+async fn assert_counters_agree(ledger: &TestLedger) {
+    let mut counted = assert_mirror_and_server_accept(ledger).await;
+    // Reconciliation reports any difference as a discrepancy. A missing counter is zero.
+    let mut expected = counters(&ledger.state);
+    for counters in [&mut counted, &mut expected] {
+        counters.retain(|_, count| *count != Amount::ZERO);
+    }
+    assert_eq!(counted, expected);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_blocked_book_transfer_is_no_discrepancy() {
+    let mut ledger = funded(false);
+    let side = |account| [(account, Amount::new(1_000))].into();
+    let order = BookTransfer {
+        external_id: label("trade-1"),
+        order_date: Date::from_timestamp(ledger.now),
+        from: side(LTC.account()),
+        to: side(ETH.account()),
+    };
+    let (code, reason) = (ErrorCode::BookTransferInvalid, reasons::book_transfers_disabled());
+    ledger.run(Command::BlockBookTransfer(Blocked { order, initiator: INITIATOR, code, reason }));
+    assert_counters_agree(&ledger).await;
 }
 
 proptest! {
@@ -212,6 +243,8 @@ proptest! {
     ) {
         let mut ledger = funded(has_forged_proof);
         extend(&mut ledger, &steps);
+        // Afterward, a hostile server can reuse a pruned ID, which is a real discrepancy.
+        tokio::runtime::Runtime::new().unwrap().block_on(assert_counters_agree(&ledger));
         ledger.wait(2 * RETENTION_S);
         extend(&mut ledger, &after_pruning);
 

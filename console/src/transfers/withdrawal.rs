@@ -217,9 +217,8 @@ fn progress(row: &TransferRow) -> String {
         S::Confirmed => "is paid".to_owned(),
         S::Approved | S::Signed => format!("is {state}"),
         S::Failed | S::Expired => format!("has {state}"),
-        S::Blocked | S::Rejected | S::Canceled | S::CanceledOnChain | S::Stopped => {
-            format!("was {state}")
-        }
+        S::Blocked | S::Rejected | S::Canceled | S::Stopped => format!("was {state}"),
+        S::CanceledOnChain => "was canceled on chain".to_owned(),
     }
 }
 

@@ -213,7 +213,13 @@ impl AutoApprover {
             let page: ListPage<Value> = self.server.get(&path).await?;
             // A request that this version can't read, such as one of a newer kind, must not block
             // the others.
-            let approvals = page.data.iter().filter_map(|row| Approval::deserialize(row).ok());
+            let approvals = page.data.iter().filter_map(|row| {
+                let skip = |error: &serde_json::Error| {
+                    let error = strongroom_terminal::sanitize(&error.to_string());
+                    tracing::warn!(%error, "can't read an approval request: upgrade this CLI");
+                };
+                Approval::deserialize(row).inspect_err(skip).ok()
+            });
             waiting.extend(approvals.filter_map(|approval| self.id_if_waiting(&approval)));
             // A compromised server could list proposals forever. The remainder is picked up once
             // these have been voted on.

@@ -200,7 +200,6 @@ const NAMES_CHAINS: &[(&str, &[&str])] = &[
         "the wording of messages, which has no logic",
         &["commands/src/reasons/", "domain/primitives/src/reasons/"],
     ),
-    ("what a peg-out is", &["projections/src/projections/deposits.rs"]),
     ("what each cryptographic library is for", &["projections/src/evidence/modules.rs"]),
 ];
 

@@ -85,6 +85,7 @@ pub(crate) enum Understood {
 
 /// The name of the violated guarantee, and the figures.
 pub(crate) type Violation = (&'static str, String);
+type Checked = Result<(), Violation>;
 
 #[derive(Clone, Default)]
 pub(crate) struct Judge {
@@ -106,25 +107,14 @@ pub(crate) struct Judge {
     questions: BTreeMap<String, (Understood, BTreeMap<String, u64>)>,
 }
 
-pub(crate) fn require(
-    holds: bool,
-    promise: &'static str,
-    figures: String,
-) -> Result<(), Violation> {
+pub(crate) fn require(holds: bool, promise: &'static str, figures: String) -> Checked {
     if holds { Ok(()) } else { Err((promise, figures)) }
 }
 
 impl Judge {
-    pub(crate) fn approve(
-        &mut self,
-        proposal: &str,
-        understood: Understood,
-        user: String,
-        now: u64,
-    ) {
-        let question = format!("{proposal} {understood:?}");
-        let (_, approvals) =
-            self.questions.entry(question).or_insert((understood, BTreeMap::new()));
+    pub(crate) fn approve(&mut self, proposal: &str, read: Understood, user: String, now: u64) {
+        let question = format!("{proposal} {read:?}");
+        let (_, approvals) = self.questions.entry(question).or_insert((read, BTreeMap::new()));
         approvals.entry(user).or_insert(now);
     }
 
@@ -238,7 +228,7 @@ impl Judge {
     }
 
     /// Checks an approved withdrawal, call or grant against the policy, true time and true balance.
-    fn check_payment(&self, share: &Share, now: u64) -> Result<(), Violation> {
+    fn check_payment(&self, share: &Share, now: u64) -> Checked {
         let payment = &share.payment;
         let rules = &self.rules;
         require(self.chain.times_paid(share) <= 1, "paid-twice", payment.order.clone())?;
@@ -285,12 +275,7 @@ impl Judge {
 
     /// Checks a transaction that has no approval. Within a budget, it may revoke, sweep, or pay an
     /// approved successor.
-    fn check_internal(
-        &self,
-        signed: &Spending,
-        leaving: &[Output],
-        now: u64,
-    ) -> Result<(), Violation> {
+    fn check_internal(&self, signed: &Spending, leaving: &[Output], now: u64) -> Checked {
         let mut highest_fee = self.rules.internal_max_fee;
         let mut stray = leaving.to_vec();
         stray.retain(|sent| !is_revocation(sent) && !self.is_kept(&receiver(sent), signed.wallet));

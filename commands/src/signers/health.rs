@@ -68,8 +68,8 @@ impl Job for SignerHealth {
     async fn step(&self, item: &Item, (): &mut ()) -> Result<Next, StepError> {
         match item.key {
             None => {
-                // A wrong clock also keeps the report out of the log, so the alert about the clock
-                // comes first.
+                // A wrong clock also keeps the signer's report of its build out of the log, so the
+                // alert about the clock comes first.
                 let next = self.0.check_connection(item.signer)?;
                 Ok(if matches!(next, Next::Done) { self.0.check_build(item.signer) } else { next })
             }
@@ -132,6 +132,7 @@ impl Signers {
         let Some(peer) = self.0.peers.get(&signer) else {
             return Ok(self.check_offline_sessions(signer));
         };
+        // A signer that was restored from an old backup has lost part of its signing history.
         if self.0.bus.read(|state| peer.cosignatures().update(state, signer)).is_some() {
             return Ok(Next::Wait(
                 StateReason::new(reasons::signer_restored()).alert(Role::Officer),
@@ -170,9 +171,9 @@ impl Signers {
             let offline_session = signer.offline_session.as_ref()?;
             Some((signer.seal_before.clone(), offline_session.seal.clone(), offline_session.at))
         });
-        let Some((before, now, at)) = last else { return Next::Done };
-        if let Some(before) = before {
-            let reason = reasons::mnemonic_seal_changed(&now, &before);
+        let Some((previous_seal, seal, at)) = last else { return Next::Done };
+        if let Some(previous_seal) = previous_seal {
+            let reason = reasons::mnemonic_seal_changed(&seal, &previous_seal);
             return Next::Wait(StateReason::new(reason).alert(Role::Officer));
         }
         if self.0.bus.now() < after(at, MAX_OFFLINE_SESSION_INTERVAL) {
@@ -187,7 +188,7 @@ impl Signers {
         let Some(reason) = self.unusable_keys().remove(&(signer, key)) else {
             return Ok(Next::Done);
         };
-        // The signer has confirmed the key, so it has read the entries about it.
+        // The signer has confirmed the key, so the request needs no minimum log position.
         match self.request(signer, &SignerRequest::Probe { key }, 0).await {
             Ok(SignerResponse::Usable) => {}
             // The signer will never use the key again. The next request for a signature shows why.

@@ -48,7 +48,8 @@ pub(super) fn inherited_priority(state: &State, attempts: &Attempts) -> Priority
 /// The inputs for planning a transfer's next attempt.
 pub(super) struct Replacement<'a> {
     pub(super) attempts: &'a Attempts,
-    /// `None` for a fee bump.
+    /// Set if the attempt returns the funds to the wallet, as a cancellation or a CPFP child does.
+    /// `None` for a fee bump that pays the recipient.
     pub(super) returns: Option<ReturnPurpose>,
     pub(super) tx_params: &'a TxParams,
 }
@@ -156,9 +157,10 @@ impl Transfers {
         Ok((is_stuck || is_requested) && self.is_underpriced(attempts).await?)
     }
 
-    /// Grants a subsidy if the transfer qualifies and the replacement `planned` within its fee
-    /// limit falls short. The next step then plans it again. Returns `None` to continue with
-    /// `planned`.
+    /// Has the gas station subsidize a replacement that the transfer's own max fee can't pay for.
+    ///
+    /// `planned` is the best replacement without the subsidy. Returns `None` to continue with that.
+    /// After a subsidy, the next step plans the replacement again.
     pub(super) async fn subsidize(
         &self,
         attempts: &Attempts,
@@ -179,8 +181,8 @@ impl Transfers {
         if !replacement.needs_subsidy(planned) {
             return Ok(None);
         }
-        // Otherwise later nonces could use up the budget, and still wait for an earlier one. An
-        // approved cancellation doesn't wait, because its payment could confirm in the meantime.
+        // Subsidies go in nonce order, or later nonces could use up the budget and still wait for an
+        // earlier one. An approved cancellation doesn't wait, because its payment could confirm.
         let is_underpriced =
             |earlier: &Attempts| replacement.is_underpriced(&earlier.current.unsigned);
         if !attempts.is_cancellation_approved()

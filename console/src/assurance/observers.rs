@@ -1,5 +1,5 @@
-//! `/compliance/observers`: when each observer last agreed with the log, and a form with which
-//! compliance officers propose to stand in for observers that don't respond.
+//! `/compliance/observers`: when each observer last reconciled the log with its own nodes. If
+//! observers are down, compliance officers propose here to attest a deposit or transfer by quorum.
 
 use askama::Template;
 use serde::Deserialize;
@@ -24,19 +24,19 @@ struct ObserversPage<'a> {
     id: String,
     /// The fact that the user can propose to confirm. `None` until they enter an ID that is in the
     /// log.
-    offer: Option<AttestedFact>,
+    fact: Option<AttestedFact>,
 }
 
 pub(crate) async fn page(context: PageContext) -> Result<Page, Problem> {
     let EnteredId { awaited: id } = context.query()?;
     let status = context.application.reconciliation_status(&context.presenter)?;
-    let offer = context.state(|state| find_fact(state, id.trim()));
-    let page = ObserversPage { context: &context, status, id, offer };
+    let fact = context.state(|state| find_fact(state, id.trim()));
+    let page = ObserversPage { context: &context, status, id, fact };
     Ok(context.page("Observers", &page)?.narrow())
 }
 
 /// Returns the proposal to confirm a fact, as JSON.
-fn question(fact: &AttestedFact) -> String {
+fn proposal_json(fact: &AttestedFact) -> String {
     json!({ "fact": fact }).to_string()
 }
 
@@ -47,7 +47,7 @@ fn find_fact(state: &State, id: &str) -> Option<AttestedFact> {
     // The facts about a batch apply to all of its members.
     let transfer = id.parse::<TransferId>().ok();
     let transfer = transfer.and_then(|id| Some(state.transfers.get(&id)?.batch().unwrap_or(id)));
-    // An open claim is newer than what the deposit or transfer itself states.
+    // A reorg or an outcome that awaits attestation is newer than the object's state, so it comes first.
     let facts = [
         deposit.map(AttestedFact::DepositOrphaned),
         deposit.map(AttestedFact::Deposit),

@@ -1,5 +1,8 @@
-//! The contracts of the simulated blockchain, and the call data that the judge expects of an
-//! approval. Like the judge, it shares no code with the product.
+//! The contracts of the simulated blockchain, and the call data that the test oracle (`judge.rs`)
+//! expects of an approval. Like the oracle, it shares no code with the product.
+//!
+//! The simulator models every payment as an [`Output`] with a script, as on Bitcoin. For an EVM call,
+//! the script is the contract's address followed by the call data.
 
 use alloy_dyn_abi::DynSolType;
 use alloy_primitives::keccak256;
@@ -66,7 +69,7 @@ pub(crate) const FUNCTIONS: [TrueFunction; 7] = [
         arguments: "",
         takes: &["ETH"],
     },
-    // Only the widened policy admits this one.
+    // The initial policy lacks this one. A later policy change admits it.
     TrueFunction {
         contract: POOL,
         text: "submit(address {wallet})",

@@ -156,7 +156,7 @@ impl SignerCluster {
         self.bus.create_wallet(LITECOIN, key, Tier::Hot).await
     }
 
-    /// Creates a wallet for such a key, with one UTXO of 0.01 coins.
+    /// Creates a hot Litecoin wallet for `key`, with one UTXO of 0.01 coins.
     pub(crate) async fn funded_wallet(&self, key: KeyId) -> TestWallet {
         let wallet = self.wallet(key).await;
         self.bus.fund(&wallet, &[1_000_000]).await;
@@ -201,6 +201,7 @@ fn a_server_that_starts_with_its_clock_ahead_dates_no_entry_in_the_future() {
         let cluster = SignerCluster::new(&log).await;
         let bus = Bus::open(Arc::new(log.reopen()), || clock().plus_seconds(3_600)).await.unwrap();
         let endpoints = cluster.signers.iter().map(RunningSigner::endpoint).collect();
+        // The signers' responses carry their time, by which the bus corrects its clock.
         SignerCopies::new(&bus, &server_key(), endpoints).claims().await;
         assert!(bus.now() <= clock().plus_seconds(60));
     });

@@ -1,5 +1,5 @@
-//! Chooses the addresses that a scan reads on account-based networks, where each one costs a
-//! request or a share of one. UTXO networks are always scanned in full.
+//! Chooses the addresses whose balances a reconciliation scan reads on account-based networks, where
+//! each one costs a request or a share of one. UTXO networks are always scanned in full.
 
 use std::collections::BTreeSet;
 use strongroom_domain::{
@@ -11,7 +11,7 @@ use strongroom_domain::{
 pub const SLICES: u32 = 24;
 /// Wallets with at most this many addresses are read in full, because one request covers them.
 const SMALL_WALLET: usize = 500;
-/// Without a gas station, a native amount is dust up to this decimal place of a whole unit.
+/// Without a gas station, native amounts up to one unit in this decimal place (0.0001 ETH) are dust.
 const DUST_DECIMALS: u8 = 4;
 
 /// The addresses that a scan reads.
@@ -74,7 +74,8 @@ impl ScanBreadth {
     ) -> bool {
         let mut held = account.assets.iter().filter(|(_, held)| !held.amount.is_zero());
         let is_due = |slice: u32| {
-            // A sibling has only addresses at which funds are suspected.
+            // A sibling wallet recovers deposits made on the wrong EVM network, so each of its
+            // addresses is expected to have funds.
             wallet.sibling.is_some()
                 || wallet.addresses.len() <= SMALL_WALLET
                 || path.index % SLICES == slice % SLICES

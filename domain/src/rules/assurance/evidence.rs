@@ -1,11 +1,15 @@
 //! The evidence that each command needs for what it states about a chain.
 //!
-//! Signers can't see a chain, so [`evidence_for`] names the attestation that must back a command.
-//! Its match has no wildcard: a new command doesn't compile until its evidence is decided. Two
-//! rules govern it:
+//! Signers can't see a chain, so they rely on *observers*: independent services that check the log
+//! against nodes of their own, and sign attestations. An observer attests either a *fact* that the
+//! ledger already records, such as a deposit, or a *claim*: a report from the server, such as a reorg,
+//! that the ledger acts on only once it is attested.
+//!
+//! [`evidence_for`] names the attestation that must back a command. Its match has no wildcard: a new
+//! command doesn't compile until its evidence is decided. Two rules govern it:
 //!
 //! 1. Retracting a fact needs the same observers as asserting it.
-//! 2. No unattested number debits more than a quorum approved.
+//! 2. An amount that only the server reports, such as a fee, can't exceed what a quorum approved.
 
 use super::observers;
 use crate::{
@@ -194,8 +198,8 @@ pub fn evidence_for(state: &State, command: &Command) -> ChainEvidence {
     }
 }
 
-/// Whether only their expiry keeps the earlier attempts from paying as well as `next`. Signers
-/// can't tell whether one of them entered a block before it expired.
+/// Returns whether only the expiry of the earlier attempts prevents a double payment with `next`.
+/// Signers can't tell whether one of them entered a block before it expired.
 fn relies_on_expiry(transfer: &Transfer, next: &AttemptAuthorized) -> bool {
     transfer.attempts().is_some_and(|attempts| {
         attempts.request.intent.network().funds() == FundsModel::AccountWithExpiry

@@ -1,5 +1,8 @@
 //! Read queries on a PostgreSQL log's tables, shared by readers, the writer and audits.
 //!
+//! New entries are rows of the table `tail`. They are later *sealed*: packed into one row of
+//! `segments`, which stores many entries as arrays.
+//!
 //! The checks on the returned rows are shared with SQLite, in `crate::sql`. An *outcome* is the
 //! response stored under a request's idempotency key.
 
@@ -14,9 +17,11 @@ use crate::read::{PAGE_BYTES, PAGE_LIMIT, ReadError, Record};
 use crate::sql::{self, OutcomeRow, RawPage, Tail, integer, page_rows};
 use crate::tip::Tip;
 
-/// Selects up to `$1` rows from position `$3`, and whether they are sealed: the rest of the segment
-/// that has this position or, without one, rows of the tail. Those stop after the row that takes the
-/// total above `$2` bytes; `pg_column_size` gives the sizes without reading large values.
+/// Selects up to `$1` entries from position `$3`, and whether they are sealed.
+///
+/// If a segment has that position, they are the rest of that segment. Otherwise they come from
+/// `tail`, and stop after the row that takes their total above `$2` bytes. `pg_column_size` gives the
+/// sizes without reading large values.
 ///
 /// One statement sees one snapshot, so it can't miss rows that are being sealed.
 const SELECT_ROWS: &str = "WITH segment AS (

@@ -61,9 +61,9 @@ async fn guessing_attackers_cannot_lock_users_out() {
     server.stop().await;
 }
 
-/// So unauthenticated callers who start sign-ins can't evict those of other users.
+/// The server stores no challenge, so unauthenticated callers can't evict other users' sign-ins.
 #[tokio::test]
-async fn the_browser_alone_keeps_what_a_sign_in_has_begun() {
+async fn a_pending_sign_in_is_stored_only_in_the_browser() {
     let home = ServerHome::new();
     let invitation = home.invite("ada");
     let clock = TestClock::default();

@@ -20,7 +20,8 @@ const MAX_VALIDITY_S: u64 = 24 * 3_600;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConflictSet {
     /// The UTXOs, nonce or receipt that it consumes. Two transactions that share one can't both
-    /// confirm.
+    /// confirm. A *receipt* is a single-use identifier of the payment on networks without UTXOs or
+    /// nonces, such as an account that a Solana transaction creates.
     pub uses: BTreeSet<ConflictKey>,
     /// The nominal expiry, or `None` if the transaction never expires.
     pub expires: Option<Timestamp>,

@@ -330,7 +330,8 @@ pub struct DecodedTx {
     /// attempt](strongroom_domain::FundsModel::charges_each_attempt).
     pub lost_if_failed: Amount,
     /// The UTXOs, nonce or receipt that the transaction consumes, each with the native amount that
-    /// leaves the wallet with it.
+    /// leaves the wallet with it. A *receipt* is a single-use identifier of the payment on networks
+    /// without UTXOs or nonces.
     pub takes: BTreeMap<ConflictKey, Amount>,
     /// The change outputs that a CPFP child can spend.
     pub change: BTreeMap<ConflictKey, Amount>,

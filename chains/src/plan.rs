@@ -5,6 +5,9 @@
 //! [`StuckTransfer`] gets further ones. Each family implements planning in its own `plan.rs`. An
 //! *automatic* internal transfer is one that the policy or a key rotation authorizes, without an
 //! approval.
+//!
+//! The *max fee* is a transfer's approved fee limit. A *subsidy* lets a stuck transfer exceed it:
+//! the institution pays the difference from its *gas station*.
 
 use crate::{
     AddressError, ChainFamily, Escalation, FeeShortfall, TransactionError, WalletContext,

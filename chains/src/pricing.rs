@@ -1,4 +1,8 @@
 //! What planners know and report about a fee that is too low: [`Escalation`] and [`FeeShortfall`].
+//!
+//! An *attempt* is one candidate transaction of a transfer, and the *max fee* is the transfer's
+//! approved fee limit. A *subsidy* is an amount that the institution adds to that limit for a stuck
+//! transfer.
 
 use strongroom_domain::{Amount, Reason};
 
@@ -61,6 +65,8 @@ impl FeeShortfall {
         Self { needed: self.needed.max(needed), ..self }
     }
 
+    /// Returns `needed` plus `percent` percent, less `covered`, rounded up to `digits` significant
+    /// digits.
     fn max_fee_with_margin(&self, covered: Amount, percent: u128, digits: u32) -> Amount {
         let margin = Amount::new(self.needed.units().saturating_mul(percent).div_ceil(100));
         round_up(self.needed.saturating_add(margin).saturating_sub(covered), digits)
@@ -68,8 +74,8 @@ impl FeeShortfall {
 }
 
 /// Returns the limit to suggest for a cost of `needed`, of which others pay `covered`. It still
-/// suffices if fees double during the vote, and has one significant digit, so that it doesn't change
-/// with every block.
+/// suffices if fees double while users approve it, and has one significant digit, so that it
+/// doesn't change with every block.
 pub fn sufficient_limit(needed: Amount, covered: Amount) -> Amount {
     round_up(needed.saturating_add(needed).saturating_sub(covered), 1)
 }

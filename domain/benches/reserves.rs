@@ -1,6 +1,7 @@
 //! Measures how long a proof of reserves blocks all other commands by holding the command bus's
-//! lock: once to open its epoch, and once for each chunk of balances that the server copies. No
-//! other step holds the lock for long.
+//! lock: once to open its *epoch* (one round of the proof), and once for each chunk of balances
+//! that the server copies into `Claims`, the snapshot of what each client is owed. No other step
+//! holds the lock for long.
 //!
 //! Run `cargo bench -p strongroom-domain --bench reserves`.
 

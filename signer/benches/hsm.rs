@@ -33,7 +33,7 @@ const ROUNDS: usize = 5;
 /// Signatures per thread.
 const SIGNATURES: u32 = 400;
 /// Number of sessions, and threads, in the concurrent measurement.
-const MANY: u32 = 8;
+const CONCURRENT_SESSIONS: u32 = 8;
 /// Number of keys generated per measurement.
 const KEYS: u32 = 10;
 /// The DER-encoded OID of secp256k1 (1.3.132.0.10).
@@ -43,9 +43,9 @@ fn main() -> Outcome<()> {
     let (Ok(side), Ok(home)) = (env::var(SIDE), env::var(HOME)) else { return compare() };
     report(match side.as_str() {
         "ours-1" => ours(Path::new(&home), 1)?,
-        "ours-8" => ours(Path::new(&home), MANY)?,
+        "ours-8" => ours(Path::new(&home), CONCURRENT_SESSIONS)?,
         "bare-1" => bare(1)?,
-        "bare-8" => bare(MANY)?,
+        "bare-8" => bare(CONCURRENT_SESSIONS)?,
         "ours-ec" => ours_keygen(Path::new(&home), KeyKind::Secp256k1)?,
         "ours-rsa" => ours_keygen(Path::new(&home), KeyKind::Rsa2048)?,
         "bare-ec" => bare_keygen(false)?,

@@ -3,8 +3,8 @@
 //!
 //! A signer doesn't trust the server. It keeps and verifies its own copy of the log, and derives
 //! everything that it signs from that copy. It also acts as a *witness*, cosigning checkpoints of
-//! the log. The server connects to the signer, which opens no outbound connections except to its
-//! Vault.
+//! the log. The server connects to the signer, which opens outbound connections only to reach its
+//! key stores, such as Vault or AWS KMS.
 //!
 //! # Example
 //!

@@ -347,7 +347,8 @@ fn serve(file: &SignerConfigFile) -> Result<(), BoxError> {
     let signer =
         Signer::open(SignerParts { identity, sealer, directory, hsm, vault, kms, genesis, clock })?;
     let signer = Arc::new(signer);
-    // Opened first, so that the server never has a signer that officers can't reach.
+    // Open the port for security officers' emergency halts first, so that the server never has a
+    // signer that they can't reach.
     let halt_port = HaltPort::bind(config.halt_listen)
         .map_err(|error| format!("can't listen for halts on {}: {error}", config.halt_listen))?;
     tracing::info!(address = %halt_port.address()?, "accepting emergency halts");

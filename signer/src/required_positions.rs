@@ -1,9 +1,9 @@
 //! Tracks the log entry that each kind of signer request depends on.
 //!
-//! The follower updates [`RequiredPositions`] as it applies entries. Before serving a request,
-//! [`crate::handlers`] requires that enough witnesses have cosigned the entry at that position,
-//! such as a transfer's latest attempt. A compromised server therefore can't fabricate the entry
-//! for this signer alone.
+//! The signer updates [`RequiredPositions`] as it applies entries to its copy of the log. Before
+//! serving a request, [`crate::handlers`] requires that enough witnesses (independent parties that
+//! cosign the log's Merkle root) have cosigned the entry at that position, such as a transfer's
+//! latest attempt. A compromised server therefore can't fabricate the entry for this signer alone.
 //!
 //! Position 0 means that there is no such entry. In that case the state doesn't justify the request
 //! either, and the handler refuses it. A *share change* is a refresh or reshare of an MPC key.

@@ -1,8 +1,8 @@
 //! The log's Merkle roots at recent sizes, for checking checkpoints that lag behind the last entry.
 //!
-//! The follower pushes each entry's leaf hash. Instead of every root, this stores every 256th
-//! *frontier* (the few hashes needed to extend a tree) and the leaves since, from which the root at
-//! any size in between is recomputed.
+//! The signer pushes each entry's leaf hash as it follows the log. Instead of every root, this
+//! stores every 256th *frontier* (the few hashes needed to extend a tree) and the leaves since,
+//! from which the root at any size in between is recomputed.
 
 use std::collections::VecDeque;
 

@@ -62,6 +62,8 @@ mod tests {
         }
     }
 
+    /// Each case lists the recorded backups, as `backup(signer, epoch, officers)`, and expects the
+    /// number of overlapping officers and of restorable shares.
     #[test]
     fn only_other_shares_of_the_same_epoch_overlap() {
         let planned = backup(1, 2, [1, 2, 3]);

@@ -74,8 +74,9 @@ pub fn prepare(
 ) -> Result<PreparedSnapshot, BoxError> {
     let journal = SigningHistory::open_read_only(&directory.join("journal"));
     let journal = JournalState::take_from(&mut journal?);
-    // The last entries may have no arrival mark yet, and then count as arriving now. Read before the
-    // journal, the clock could predate their true arrival, which would shorten a time lock.
+    // Time locks count from when an entry reached this signer. The journal may not have that time
+    // for the last entries yet, which then count as arriving now. So read the clock after the
+    // journal: an earlier reading could predate their true arrival, and shorten a time lock.
     let now = clock();
     let copy = directory.join("log.jsonl");
     let follower = Follower::open_with(CopyAccess::ReadOnly, &copy, journal, pinned, now, earlier)?;

@@ -35,7 +35,8 @@ impl WitnessProgress {
         for cosigner in cosigners {
             let at = if cosigner.at > latest_valid_time(now) { 0 } else { cosigner.at };
             let newest = self.newest.entry(cosigner.name.clone()).or_default();
-            // This signer's clock was ahead too when it recorded that one.
+            // A stored time that is now in the future was recorded while this signer's clock was
+            // ahead too. Reset it, so that it can be superseded.
             if newest.at > latest_valid_time(now) {
                 newest.at = 0;
             }
@@ -108,6 +109,7 @@ const fn seconds(time: Timestamp) -> u64 {
 mod tests {
     use super::*;
 
+    /// Both clocks are first an hour ahead, and are then set back.
     #[test]
     fn a_cosignature_counts_after_the_clocks_are_corrected() {
         let mut progress = WitnessProgress::default();

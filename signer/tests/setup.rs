@@ -121,6 +121,8 @@ fn run_air_gapped(home: &Path, arguments: &str, typed: &str) -> Result<String, S
     if output.status.success() { Ok(output_text(&output)) } else { Err(output_text(&output)) }
 }
 
+/// An air-gapped signer reads requests from removable media and writes its responses back. A
+/// missing input or an unwritable output must fail before the custodians type their passphrases.
 #[test]
 fn a_session_checks_its_media_before_custodians_unlock_the_signer() {
     let directory = tempfile::tempdir().unwrap();
@@ -141,6 +143,8 @@ fn a_session_checks_its_media_before_custodians_unlock_the_signer() {
     assert!(unwritable.contains("nothing was signed"), "{unwritable}");
 }
 
+/// A simulated air gap lets the host have a network. An attacker sets that flag in the enrollment
+/// file of a real air-gapped signer, which must detect the edit.
 #[test]
 fn editing_the_enrollment_does_not_lift_an_air_gap() {
     let directory = tempfile::tempdir().unwrap();

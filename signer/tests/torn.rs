@@ -1,5 +1,6 @@
-//! Tests recovery from torn writes. A signer's journal and log copy are truncated as a crash might
-//! leave them: after every line, and at every byte of the last record.
+//! Tests a signer's recovery from torn writes to its two append-only files: its copy of the event
+//! log, and the *journal*, in which it records what it has signed and verified. Both are truncated
+//! as a crash might leave them: after every line, and at every byte of the last record.
 //!
 //! The files in `tests/life` come from a real signer that followed a log with every kind of event.
 //! `tests/tests/e2e/hostile/restarts/life.rs` records them.

@@ -1,5 +1,5 @@
-//! Benchmarks a full read of three assets at 100,000 addresses, from a stand-in node that responds
-//! after 100 ms. The target is one minute.
+//! Benchmarks a full read of three assets at 100,000 addresses, from a stub node that responds
+//! after 100 ms.
 //!
 //! Run `cargo bench -p strongroom-rpc --bench balances`, optionally with `--profile dev`.
 

@@ -18,7 +18,9 @@ pub struct AddressIndex {
     owners: HashMap<Address, WalletId>,
     /// For each wallet, the derivation index of the first deposit address not yet indexed.
     next: BTreeMap<WalletId, u32>,
-    /// For each sibling wallet, how many of its mirrored addresses are indexed.
+    /// For each sibling wallet, how many of its mirrored addresses are indexed. A sibling wallet
+    /// shares its key with a wallet on another EVM network, and watches (mirrors) only some of that
+    /// wallet's addresses, to recover deposits sent on the wrong network.
     mirrored: BTreeMap<WalletId, usize>,
 }
 

@@ -34,8 +34,9 @@ impl FundingGraph {
     /// the transaction's sender if it paid in any asset, as in a swap. Stops once there are more
     /// than [`MAX_SOURCE_ADDRESSES`].
     ///
-    /// Never adds our own addresses: observers would take a withdrawal that a contract passes back
-    /// to us for a transfer that the log lacks.
+    /// Never adds our own addresses. If a contract passed one of our withdrawals back to us, the
+    /// observers that audit the event log would otherwise mistake it for a transfer that the log
+    /// omits.
     pub(crate) fn source_addresses(
         &self,
         token: Option<&Address>,

@@ -1,8 +1,9 @@
-//! The fees of attempts that failed in a block without ending their transfer.
+//! Adds up the fees of a transfer's *losing attempts*. An attempt is one of the transactions signed
+//! for a transfer, and the *winner* is the one that ended it.
 //!
-//! On Solana, a failed transaction pays its fee but consumes nothing, so another attempt follows.
-//! And if a payment races its cancellation, a block can include the loser too. The server and
-//! observers both count those fees as part of the transfer's.
+//! On Solana, a failed transaction pays its fee but consumes nothing else, so another attempt
+//! follows. And if a payment races its cancellation, a block can include the loser too. The server
+//! counts those fees as part of the transfer's, and so do the observers that check it.
 
 use crate::{ChainNode, NodeError};
 use strongroom_chains::SignedTx;

@@ -1,8 +1,8 @@
 //! Failover between the nodes of one network (decision 0073).
 //!
-//! The pool deliberately isn't a [`ChainNode`]. Callers take the active node and make all requests
-//! of one conclusion to it. Otherwise one node's clock and another's "unknown transaction" could
-//! add up to an expired withdrawal that was in fact paid.
+//! The pool deliberately isn't a [`ChainNode`]. A caller takes the active node, and sends it all
+//! the requests on which one decision rests. Otherwise one node's clock and another's "unknown
+//! transaction" could add up to an expired withdrawal that was in fact paid.
 
 use crate::{ChainNode, NodeError};
 use std::{

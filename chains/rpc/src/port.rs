@@ -1,8 +1,12 @@
 //! [`ChainNode`], the chain-independent interface to a node, and the types that it returns.
 //!
-//! The server's jobs and observers use it for every chain family. Default methods cover features
-//! that only some families have. The *policy* lists the tokens that wallets may hold, and an *item*
-//! is one token ID of an ERC-721 or ERC-1155 collection.
+//! The server's jobs use it for every chain family, and so do *observers*, the independent services
+//! that check the event log against their own nodes. Default methods cover features that only some
+//! families have.
+//!
+//! The *policy* lists the tokens that wallets may hold, and an *item* is one token ID of an ERC-721
+//! or ERC-1155 collection. An *attempt* is one of a transfer's transactions, such as the original
+//! or a fee bump.
 
 use crate::{
     AttemptQuery, FoundTransaction, FreezeQuery, LosingOutcome, NodeError, TokenInspection,
@@ -223,9 +227,9 @@ pub trait ChainNode: Any + Send + Sync {
         Ok(None)
     }
 
-    /// Returns the confirmed raw transaction that spent an output or created a receipt account.
-    /// Only for networks where the txid depends on the signatures; others return `None`. `since` is
-    /// as in [`Self::status`].
+    /// Returns the confirmed raw transaction that spent an output, or that created a transfer's
+    /// receipt (the account on Solana that keeps it from being paid twice). Only for networks where
+    /// the txid depends on the signatures; others return `None`. `since` is as in [`Self::status`].
     async fn spender(&self, _used: &ConflictKey, _since: u64) -> Result<Option<Bytes>, NodeError> {
         Ok(None)
     }

@@ -1,5 +1,8 @@
 //! The query and result of [`ChainNode::find_attempt`](crate::ChainNode::find_attempt), which finds
 //! a transaction that was signed and broadcast without the server.
+//!
+//! An *attempt* is one of a transfer's transactions. The event log records it before it is signed,
+//! so the log can lack the signatures of one that is on the chain.
 
 use alloy_primitives::Signature;
 use strongroom_domain::{Address, Bytes, Timestamp, Txid, wallet::ConflictKey};
@@ -11,7 +14,8 @@ pub struct AttemptQuery {
     pub id: Option<Txid>,
     /// The sending address. Only needed to find an attempt by its nonce.
     pub from: Option<Address>,
-    /// A UTXO, nonce or receipt that the attempt consumes.
+    /// What the attempt uses up, so that no other can confirm: a UTXO, a nonce, or on Solana the
+    /// transfer's unique receipt account.
     pub conflict_key: ConflictKey,
     /// The earliest time at which it can have been signed.
     pub not_before: Timestamp,

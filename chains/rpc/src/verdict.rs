@@ -27,8 +27,9 @@ impl Verdict {
 
 /// Converts a JSON-RPC error with the chain family's classifier, `verdict`.
 ///
-/// An unrecognized error counts as an outage, such as that of a sequencer behind the node. Any other
-/// error would soon get the transfer set aside, while it blocks the wallet's later nonces.
+/// An unrecognized error counts as an outage, such as that of a sequencer behind the node. After
+/// any other kind of error the server would soon stop retrying the transfer, although it blocks the
+/// wallet's later nonces.
 pub(crate) fn interpret(
     error: NodeError,
     verdict: impl Fn(i64, &str) -> Option<Verdict>,

@@ -146,7 +146,8 @@ pub(super) fn transaction(
     Ok((Transaction { version: Version::TWO, lock_time: LockTime::ZERO, input, output }, utxos))
 }
 
-/// Returns the spend condition of the wallet's address at `path`.
+/// Returns the spend condition (the key or script that locks the outputs) of the wallet's address
+/// at `path`.
 pub(super) fn lock<K: Into<SpendCondition>>(
     key_of: &impl Fn(AddressPath) -> Option<K>,
     path: AddressPath,

@@ -1,4 +1,9 @@
-//! Chooses the fee rate of a replacement, cancellation or CPFP child.
+//! Chooses the fee rate of a stuck transfer's next transaction (*attempt*): an RBF replacement, a
+//! cancellation or a CPFP child.
+//!
+//! The rate normally follows the market. An `Escalation` is evidence that the market rate is too
+//! low: the node rejected the current attempt, or miners leave it out. The rate then doubles.
+//! `StuckTransfer::returns` is set for a cancellation or a child, which return funds to the wallet.
 
 use super::{
     BitcoinTxParams, Chain, FeeBump, SatPerKvb, UnsignedTx, multisig, replace::package_rate,
@@ -35,7 +40,8 @@ pub(super) fn plan_bump(
     {
         return Ok(last);
     }
-    // If this fails too, a higher max fee won't help.
+    // Build without a limit, to report the fee that is needed. If this fails too, a higher max fee
+    // won't help.
     let unlimited = build(FeeBump { max_fee: UNLIMITED, ..bump })?;
     let ancestor_fee = match stuck.returns {
         Some(ReturnPurpose::Cpfp { parent }) => stuck.attempts.package_fee(parent)?,

@@ -299,7 +299,9 @@ pub(super) fn verifies_message(
     let is_by_owner = |text| {
         signed.recover_pubkey(&SECP, text).is_ok_and(|key| {
             let legacy = Destination::P2pkh(key.pubkey_hash().to_byte_array());
-            // Segwit needs a compressed key. On Bitcoin Cash, no key guards a nested segwit output.
+            // Segwit needs a compressed key. On Bitcoin Cash, a nested segwit output is
+            // anyone-can-spend, so a signature proves nothing about it. `siblings` are the other
+            // address types of the same key.
             let has_segwit = key.compressed && !chain.cash;
             let owners = if has_segwit { legacy.siblings() } else { vec![legacy] };
             owners.iter().any(|owner| owner.address(chain).is_ok_and(|own| own == *address))

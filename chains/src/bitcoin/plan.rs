@@ -195,8 +195,8 @@ impl Planner for Bitcoin {
     }
 }
 
-/// Plans the first attempt of a fan-out. It never pays less than the market rate, because most of
-/// the wallet is unavailable until it confirms.
+/// Plans the first attempt of a fan-out, which splits a large UTXO into several. It never pays less
+/// than the market rate, because most of the wallet is unavailable until it confirms.
 fn plan_fan_out(
     chain: &'static Chain,
     payer: &Payer,
@@ -292,7 +292,8 @@ pub(super) fn select_utxos(
     let selected = selected.and_then(|selected| check_bumpable(&market, selected, total));
     let classify = |error: SelectionError| selection_error(chain.network, &error, total);
     let selected = selected.map_err(classify);
-    // High fees pass. An automatic transfer doesn't wait for that, because it is requested again.
+    // If the transfer is impossible only at today's fee rate, it waits for lower fees. An automatic
+    // transfer fails instead, because the server will request it again.
     if let Err(PlanError::Impossible(cause)) = &selected
         && !request.is_automatic()
     {
@@ -362,6 +363,7 @@ fn bump_single_key(
     let parse = |attempt: &AttemptAuthorized| {
         UnsignedTx::parse(chain, attempt.unsigned.as_slice()).map_err(PlanError::replacement_failed)
     };
+    // `returns` is `None` for a fee bump. The other two return the funds to the wallet.
     let unsigned = match stuck.returns {
         None if stuck.attempts.request.is_fan_out() => {
             let bump = bumped(bump, parse(stuck.payment()?)?.rate());

@@ -148,7 +148,8 @@ pub(super) fn check_bumpable(
         selected.inputs.iter().map(|utxo| utxo.amount).fold(Amount::ZERO, Amount::saturating_add);
     let can_improve_to = |needed: Amount| available < needed && needed <= total;
     let max_fee = market.max_fee;
-    // It is underpriced from the start, and raising the max fee can't add inputs once it is signed.
+    // The max fee doesn't cover the market rate, so the transaction would need a bump. Raising the
+    // max fee after signing can't add the inputs to pay for one.
     if amount(fee) > max_fee && can_improve_to(market.amount.saturating_add(surge(fee))) {
         return Err(SelectionError::AboveMaxFee { fee: amount(fee), max_fee });
     }
@@ -160,6 +161,7 @@ pub(super) fn check_bumpable(
     Ok(selected)
 }
 
+/// Returns the fee after a surge in fee rates: `SURGE_FACTOR` times `fee`.
 fn surge(fee: u64) -> Amount {
     amount(fee.saturating_mul(SURGE_FACTOR))
 }
@@ -244,7 +246,9 @@ impl<'a> SelectionTarget<'a> {
     /// Returns which of `candidates` (sorted largest first) to add so that the change can fund fee
     /// bumps. `None` if `inputs`, which total `sum`, already can, or if no UTXO would help.
     ///
-    /// The lower of the max fee and a surge is essential. The higher is worth only one more input.
+    /// The change should cover both the max fee and a fee surge. Inputs are added as needed to
+    /// cover the lower of the two, but the higher only justifies a single UTXO that covers it
+    /// alone.
     fn bump_funding<'u>(
         &self,
         inputs: &BTreeMap<&OutPoint, &Utxo>,

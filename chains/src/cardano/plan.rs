@@ -153,7 +153,8 @@ impl Planner for Cardano {
         MAX_INPUTS
     }
 
-    /// Signers accept only one change output, and a cancellation returns all inputs in it.
+    /// Returns those of `utxos` whose tokens fit into a single output together. That is required
+    /// because signers accept only one change output, and a cancellation returns all inputs in it.
     fn combinable<'a>(&self, tokens: &Tokens, utxos: Vec<&'a Utxo>) -> Vec<&'a Utxo> {
         let mut sums = (0, Bundle::new());
         let mut other_bytes = SWEEP_BYTES;

@@ -394,7 +394,7 @@ impl ApprovedWithdrawal {
 
     /// Like [`Self::verify_attempt`], but the logged fee differs from the transaction's cost by
     /// `fee_offset`.
-    fn judge_with_fee_offset(
+    fn verify_with_fee_offset(
         &mut self,
         unsigned: Bytes,
         fee_offset: i128,
@@ -704,12 +704,12 @@ fn a_payment_that_differs_from_what_was_approved_is_refused() {
         // The logged fee differs from the transaction's.
         let payment = withdrawal.payment(&approved, &utxos(), NONCE);
         refused(
-            withdrawal.judge_with_fee_offset(payment.clone(), -1),
+            withdrawal.verify_with_fee_offset(payment.clone(), -1),
             ErrorCode::SignerIntentMismatch,
         );
         if network.caps_costs() {
             refused(
-                withdrawal.judge_with_fee_offset(payment.clone(), 1),
+                withdrawal.verify_with_fee_offset(payment.clone(), 1),
                 ErrorCode::SignerIntentMismatch,
             );
         }
@@ -729,11 +729,11 @@ fn a_higher_fee_is_logged_only_on_networks_with_other_costs() {
         let cost = withdrawal.attempt(payment.clone()).fee.units();
         let room = i128::from(MAX_FEE) - i128::try_from(cost).unwrap();
         assert_eq!(
-            withdrawal.judge_with_fee_offset(payment.clone(), room).is_ok(),
+            withdrawal.verify_with_fee_offset(payment.clone(), room).is_ok(),
             !network.caps_costs()
         );
         refused(
-            withdrawal.judge_with_fee_offset(payment, room + 1),
+            withdrawal.verify_with_fee_offset(payment, room + 1),
             ErrorCode::SignerIntentMismatch,
         );
     }
@@ -1051,7 +1051,9 @@ fn without_fee_bumps_only_a_cancellation_can_follow_a_payment() {
     assert!(decoded.payments.is_empty());
 }
 
-/// With `subtract_fee`, the destination still receives the amount less the approved max fee.
+/// A *subsidy* is the part of a stuck transfer's fee above its max fee, which the institution pays
+/// from its gas station. With `subtract_fee`, the destination still receives the amount less the
+/// approved max fee.
 #[test]
 fn a_subsidy_lets_a_replacement_cost_more_than_the_max_fee() {
     let gas = ethereum::EthereumTxParams {
@@ -1115,9 +1117,9 @@ fn a_cpfp_child_spends_only_the_change_of_its_parent() {
         .unwrap()
     };
     let first_child = cpfp_of(&withdrawal, &first, bump);
-    let judge_cpfp = |withdrawal: &mut ApprovedWithdrawal,
-                      parent,
-                      unsigned: &bitcoin::UnsignedTx| {
+    let verify_cpfp = |withdrawal: &mut ApprovedWithdrawal,
+                       parent,
+                       unsigned: &bitcoin::UnsignedTx| {
         let before = withdrawal.transfer.clone();
         let attempt = withdrawal.attempt(unsigned.to_bytes());
         withdrawal.record(ReturnAuthorized { returns: ReturnPurpose::Cpfp { parent }, attempt });
@@ -1125,14 +1127,14 @@ fn a_cpfp_child_spends_only_the_change_of_its_parent() {
         let after = std::mem::replace(&mut withdrawal.transfer, before);
         (result, after)
     };
-    let (result, after) = judge_cpfp(&mut withdrawal, 1, &first_child);
+    let (result, after) = verify_cpfp(&mut withdrawal, 1, &first_child);
     let uses = result.unwrap().conflict_set.uses;
     assert!(
         uses.iter().eq(&withdrawal.conflict_keys(&first)),
         "a child's conflict set is its parent's UTXOs"
     );
     // The child is attempt 2 itself, which is not a valid parent.
-    refused(judge_cpfp(&mut withdrawal, 2, &first_child).0, ErrorCode::SignerIntentMismatch);
+    refused(verify_cpfp(&mut withdrawal, 2, &first_child).0, ErrorCode::SignerIntentMismatch);
     withdrawal.transfer = after;
     // A payment from other UTXOs conflicts with neither the first attempt nor its child.
     let reserved = withdrawal.active_wallet.clone();
@@ -1147,7 +1149,7 @@ fn a_cpfp_child_spends_only_the_change_of_its_parent() {
     // A second child of the same parent is allowed, as is a child of a replacement.
     let higher = FeeBump { replaced: Some(first_child.fee().unwrap()), ..bump };
     let second_child = cpfp_of(&withdrawal, &first, higher);
-    assert!(judge_cpfp(&mut withdrawal, 1, &second_child).0.is_ok());
+    assert!(verify_cpfp(&mut withdrawal, 1, &second_child).0.is_ok());
     let replacement_bump =
         FeeBump { rate: SatPerKvb(20_000), max_fee: sats(MAX_FEE), replaced: first.fee().ok() };
     let second =
@@ -1162,12 +1164,12 @@ fn a_cpfp_child_spends_only_the_change_of_its_parent() {
     let number = withdrawal.transfer.attempts().unwrap().current.attempt;
     withdrawal.sign();
     let of_second = cpfp_of(&withdrawal, &second, higher);
-    assert!(judge_cpfp(&mut withdrawal, number, &of_second).0.is_ok());
-    refused(judge_cpfp(&mut withdrawal, 1, &of_second).0, ErrorCode::SignerIntentMismatch);
+    assert!(verify_cpfp(&mut withdrawal, number, &of_second).0.is_ok());
+    refused(verify_cpfp(&mut withdrawal, 1, &of_second).0, ErrorCode::SignerIntentMismatch);
     // The fees of child and parent together exceed the max fee.
     let Transfer::Signed(attempts) = &mut withdrawal.transfer else { panic!("not signed") };
     attempts.request.intent.max_fee = second.fee().unwrap();
-    refused(judge_cpfp(&mut withdrawal, number, &of_second).0, ErrorCode::SignerIntentMismatch);
+    refused(verify_cpfp(&mut withdrawal, number, &of_second).0, ErrorCode::SignerIntentMismatch);
 }
 
 #[test]

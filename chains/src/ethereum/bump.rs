@@ -1,4 +1,8 @@
 //! Chooses the gas prices of a replacement on EVM networks.
+//!
+//! A replacement is a new *attempt*, or candidate transaction, for a stuck transfer. An
+//! `Escalation` is evidence that the current attempt pays too little. The *max fee* is the approved
+//! limit on the total fee, not EIP-1559's `max_fee_per_gas`.
 
 use super::{EthereumTxParams, Gas};
 use crate::{Escalation, PlanError};

@@ -4,6 +4,8 @@
 //! transfer. The event log reserves the nonce, and rejects the plan if another transfer took it in
 //! the meantime. The *max fee* is the approved limit on the total fee, not EIP-1559's
 //! `max_fee_per_gas`.
+//!
+//! A *subsidy* is the part of a stuck transfer's fee above its max fee, which the institution pays.
 
 use super::{
     BuildError, Chain, Eip1559Fields, Ethereum, Gas, MIN_GAS, TokenPayment, UnsignedTx,

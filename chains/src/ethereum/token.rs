@@ -228,7 +228,8 @@ mod tests {
     const ITEM: &str = "42842e0e0000000000000000000000009d8a62f656a8d1615c1294fd71e9cfb3e4855a4f\
                         0000000000000000000000005aaeb6053f3e94c9b9a09f33669435e7ef1beaed\
                         0000000000000000000000000000000000000000000000000000000000001e7c";
-    /// Five of it, as ethers 6 encodes `safeTransferFrom(address,address,uint256,uint256,bytes)` without bytes.
+    /// Five copies of item 7804, as ethers 6 encodes
+    /// `safeTransferFrom(address,address,uint256,uint256,bytes)` with empty `bytes`.
     const UNITS: &str = "f242432a0000000000000000000000009d8a62f656a8d1615c1294fd71e9cfb3e4855a4f\
                          0000000000000000000000005aaeb6053f3e94c9b9a09f33669435e7ef1beaed\
                          0000000000000000000000000000000000000000000000000000000000001e7c\

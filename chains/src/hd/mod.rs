@@ -3,6 +3,9 @@
 //!
 //! How addresses relate to a wallet's key depends on the key's [`Protocol`]. Private keys are
 //! derived in `strongroom_secrets::hd`.
+//!
+//! A wallet's *omnibus address* is its first deposit address. On account-based networks, it pays
+//! the wallet's withdrawals.
 
 use crate::{
     bitcoin::Chain,

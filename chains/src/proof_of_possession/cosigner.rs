@@ -1,5 +1,5 @@
 //! Verifies one cosigner's signature in a multisig key's proof of possession, which shows that
-//! every cosigner can sign.
+//! every cosigner can sign. Each proof is for one *epoch*, a generation of the key.
 //!
 //! Hardware wallets that can't sign a raw digest may sign the text as a Bitcoin message (BIP 137)
 //! instead.

@@ -42,8 +42,9 @@ const NATIVE_UNITS: u32 = 1_500;
 /// associated token account can take more, because its program searches for the address.
 const TOKEN_UNITS: u32 = 100_000;
 
-/// The cap on a retry's compute unit price, as a multiple of the market price, unless the last
-/// attempt was broadcast and left out. Then only the max fee limits it.
+/// The cap on a retry's compute unit price, as a multiple of the market price. It doesn't apply if
+/// there is evidence that the last attempt paid too little (an `Escalation`). Then only the max fee
+/// limits the price.
 const MAX_MARKET_PRICES: u64 = 8;
 
 impl Planner for Solana {

@@ -38,7 +38,8 @@ fn program_of(id: &TokenId) -> Option<Key> {
 
 /// Returns a token's program ID and mint address, or `None` if it is not a supported Solana token.
 pub fn mint_of(network: Network, token: &Token) -> Option<(Key, Key)> {
-    // Signers get here too, whereas only an honest server validates a policy's tokens.
+    // Validate the token again, because signers call this too, and can't trust the server to have
+    // validated the policy's tokens.
     parse_token(network, &token.id).ok()?;
     let mint = address::parse(network, token.id.contract().as_str()).ok()?;
     Some((program_of(&token.id)?, mint))

@@ -123,8 +123,10 @@ impl ChainFamily for Starknet {
         let account = account(sender)?;
         let transaction = Transaction::parse(&account, unsigned.as_slice())?;
         let messages = transaction.messages(&account);
-        // A first payment that was found on chain has only its own signature. Its account is
-        // deployed by then, and only one of the other two was ever published.
+        // An account's first payment normally has three signatures: its own, and two for the
+        // alternative transactions with nonce 0 (see `AccountDeployment`). If it was recovered from
+        // the chain, it has only its own. The account is deployed by then, and only one of the
+        // alternatives was ever published.
         if signatures.len() != 1 {
             check_count(signatures, messages.len())?;
         }

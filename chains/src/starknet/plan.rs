@@ -48,8 +48,8 @@ const OFFER_PERCENT: u128 = 200;
 /// keep the earlier transaction.
 const MIN_INCREASE_PERCENT: u128 = 10;
 
-/// The first tip is this fraction of the L2 gas price. Sequencers order by tip only when blocks are
-/// full, so a transaction gets one once it is left out or sped up.
+/// The first tip is the L2 gas price divided by this. Sequencers order by tip only when blocks are
+/// full, so a transaction gets a tip only once blocks leave it out or a fee bump is requested.
 const FIRST_TIP_DIVISOR: u128 = 8;
 
 impl Planner for Starknet {
@@ -93,7 +93,8 @@ impl Planner for Starknet {
         let raises_tip = tx_params.escalation() == Some(Escalation::Stalled)
             || stuck.attempts.is_bump_requested();
         let tx_params: &StarknetTxParams = &tx_params.read()?;
-        // Offers are multiples of this price, so the same one would be signed again and again.
+        // Offered prices are multiples of the L2 gas price. If that is 0, the rejected offer would
+        // be signed again and again.
         if is_rejected && tx_params.l2_gas == 0 {
             return Err(PlanError::NotYet(reasons::plan_node_params_invalid()));
         }
@@ -219,6 +220,8 @@ impl FeeParams<'_> {
         let min_percent = percent_of_market(self.min_price).max(100);
         let needed_percent = percent_of_market(self.escalated_price).max(min_percent);
         let cost_at = |percent: u128| current_cost.units().saturating_mul(percent).div_ceil(100);
+        // The tip is charged per unit of L2 gas. A first payment (nonce 1) also pays it for the
+        // account's deployment.
         let tipped_gas = u128::from(self.gas).saturating_mul(if self.nonce == 1 { 2 } else { 1 });
         let spare = self.max_fee.units().checked_sub(cost_at(min_percent));
         let max_tip = spare.and_then(|spare| spare.checked_div(tipped_gas));

@@ -92,7 +92,8 @@ pub(super) struct Call {
 /// Without it, one transaction could confirm two transfers of the same amount to the same address.
 /// The transfer's ID doesn't fit, and the server could choose two IDs with the same short hash.
 pub(super) fn transfer_tag(requested: Position) -> u64 {
-    // Protobuf omits a zero field, and `parse` would then reject a preview's transaction.
+    // Never 0, because protobuf omits a zero field. `parse` would then reject the transaction of a
+    // preview, which is a dry run of a request and has no log entry.
     requested.get().max(1)
 }
 

@@ -17,8 +17,8 @@ pub const LTC: TestWallet = TestWallet { network: Network::LITECOIN_REGTEST, id:
 /// The Ethereum wallet: account-based, with its key in the HSM of signer 4.
 pub const ETH: TestWallet = TestWallet { network: Network::ETHEREUM_DEV, id: 0x21 };
 
-/// The number of the only transfer with an external ID: an LTC withdrawal whose order date is the
-/// day of the genesis entry.
+/// The number of the only transfer with an external ID, which identifies an *order* in the
+/// institution's own system. It is an LTC withdrawal, ordered on the day of the genesis entry.
 pub const ORDER: u8 = 211;
 /// The external ID of transfer [`ORDER`].
 pub(crate) const EXTERNAL_ID: &str = "withdrawal-4711";

@@ -86,14 +86,16 @@ pub fn sample_with_invalid_attempt() -> TestLedger {
     ledger
 }
 
-/// Opens [`HOUSE_LTC`], and moves `units` of the client's LTC to it.
+/// Opens [`HOUSE_LTC`], an account for the institution's own funds, and moves `units` of the
+/// client's LTC to it.
 pub fn move_to_house(ledger: &mut TestLedger, units: u128) {
     ledger.run(open_house_account(HOUSE_LTC, HOUSE_CLIENT, LTC.asset()));
     ledger.book_transfer("to-house", &[(LTC.account(), units)], &[(HOUSE_LTC, units)]);
 }
 
-/// Forces an entry that credits `units` to the client's empty ETH account, and reverses them. It
-/// stands in for the thousands of deposits that a turnover near 2^128 would take.
+/// Appends an unchecked entry that credits `units` to the client's empty ETH account and reverses
+/// the credit. It stands in for the thousands of deposits that it would take to bring the account's
+/// turnover near 2^128.
 pub fn force_turnover(ledger: &mut TestLedger, units: u128) {
     let (deposit, amount) = (ETH.deposit(1), Amount::new(units));
     let post = |debit, credit, purpose| {

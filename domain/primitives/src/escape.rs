@@ -1,5 +1,7 @@
-//! Escapes untrusted strings for signed messages and reasons, so that none can add a line, imitate
-//! the surrounding text or reorder it. Any change to the output invalidates existing signatures.
+//! Escapes untrusted strings before they are shown in the messages that approvers sign, or in error
+//! messages. An escaped string can't add a line, imitate the surrounding text or reorder it.
+//!
+//! Any change to the output invalidates existing signatures.
 
 use crate::Digest;
 

@@ -122,8 +122,9 @@ impl WalletId {
         Self(derived("strongroom/wallet/v1", &[&key.to_string()]))
     }
 
-    /// Derives the ID of this wallet's sibling on `network`. It is known in advance, so that policy
-    /// rules can name the sibling before it exists.
+    /// Derives the ID of this wallet's sibling on `network`: a wallet with the same key and
+    /// addresses on another EVM network. The ID is known in advance, so that policy rules can name
+    /// the sibling before it exists.
     #[must_use]
     pub fn sibling(self, network: crate::Network) -> Self {
         Self(derived("strongroom/sibling/v1", &[&self.to_string(), &network.to_string()]))
@@ -143,7 +144,9 @@ impl DepositId {
 }
 
 impl TransferId {
-    /// Derives the ID of the transfer that pays an order placed on the date `order_date`.
+    /// Derives the ID of the transfer that pays an order, which is an instruction in the
+    /// institution's own system. `external_id` is that system's ID for the order, and `order_date`
+    /// is when it was placed.
     ///
     /// The ID also depends on the account, so that a caller acting for one client can't use up
     /// another client's external IDs.

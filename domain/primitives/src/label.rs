@@ -37,8 +37,9 @@ impl Label {
         Self("strongroom-house".to_owned())
     }
 
-    /// Returns the label that approvers see for an account's own address in a rotated wallet's
-    /// successor, which has no allowlist entry.
+    /// Returns the label that approvers see when the destination is an account's own address in the
+    /// wallet that replaces its wallet after a key rotation. Such an address has no allowlist
+    /// entry.
     pub fn successor_address() -> Self {
         Self("own-address-in-the-successor".to_owned())
     }

@@ -130,8 +130,8 @@ enum Assets {
     Tokens,
 }
 
-/// How a network represents funds, which determines how the attempts of a transfer exclude each
-/// other.
+/// How a network represents funds. This determines how only one of a transfer's attempts (the
+/// alternative transactions built for it) can take effect.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FundsModel {
     /// Unspent transaction outputs, each spent once and in full.
@@ -139,7 +139,8 @@ pub enum FundsModel {
     /// An account balance, with a sequential nonce for each transaction.
     AccountWithNonce,
     /// An account balance without nonces. On Solana, every attempt of a transfer creates the same
-    /// receipt account. It can be created only once, so only one attempt can take effect.
+    /// receipt account, the *marker*. It can be created only once, so only one attempt can take
+    /// effect.
     AccountWithMarker,
     /// An account balance with neither nonces nor markers, as on Tron. Only expiry invalidates a
     /// transaction, so a transfer may have only one valid transaction at a time.

@@ -29,8 +29,9 @@ named_enum! {
         /// Compares the log with its own chain nodes and attests the facts that match. Only for
         /// service accounts.
         Observer = "observer",
-        /// A mirror at which approvers vote. It follows the log, and relays their votes and new
-        /// passkeys. Only for service accounts, and combines only with viewer and auditor.
+        /// A mirror (a read replica of the server) at which approvers vote. It follows the log, and
+        /// relays their votes and new passkeys to the server. Only for service accounts, and
+        /// combines only with viewer and auditor.
         Relay = "relay",
     }
 }

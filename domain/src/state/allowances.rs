@@ -1,4 +1,7 @@
 //! Tracks each contract call's [`Allowance`] through the events of its grant and its revocation.
+//!
+//! A call that spends an ERC-20 token is surrounded by two internal transfers: the *grant* approves
+//! the amount, and the *revocation* resets the allowance to 0.
 
 use crate::{
     aggregates::{

@@ -32,7 +32,8 @@ pub(crate) struct BalanceIndex {
     /// For each address, the highest block with a finalized outflow.
     #[serde(with = "strongroom_primitives::as_list")]
     outflows: BTreeMap<(WalletId, AddressPath), u64>,
-    /// Held deposits that the server has reported as reverted. They may have been paid out already.
+    /// Deposits that compliance withheld from their clients, and that the server then reported as
+    /// reverted. They may have been paid out already.
     #[serde(with = "strongroom_primitives::as_list")]
     reverted_holds: BTreeMap<BalanceKey, BTreeMap<DepositId, Amount>>,
 }
@@ -150,7 +151,8 @@ impl State {
             E::Reverted(_) if before.is_some_and(Deposit::is_waiting) => {
                 index.uncredited.remove(&(key, id));
             }
-            // The watermark stays too, or the same funds could return under another deposit ID.
+            // A withheld deposit keeps its entry in `credited`, or the same funds could return
+            // under another deposit ID.
             E::Reverted(_) if seen.account == AccountId::held(id) => {
                 index.reverted_holds.entry(key).or_default().insert(id, seen.amount);
             }

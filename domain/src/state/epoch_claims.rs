@@ -11,7 +11,8 @@ use crate::{
 use strongroom_eventlog::{Frontier, reserves::EpochFacts};
 use strongroom_primitives::{Digest, Timestamp};
 
-/// Follows a log from its first entry to capture the [`Claims`] of the latest epoch.
+/// Follows a log from its first entry to capture the [`Claims`] of the latest epoch: what each
+/// client was owed when it opened.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct EpochClaims {
     /// The right edge of the log's Merkle tree, from which its root is computed.

@@ -6,9 +6,10 @@
 //! once, however often the server submits it. [`crate::decide`] runs these checks first.
 //!
 //! For a week, readers also refuse the external ID with another order date, or from another account
-//! of the same client. When they prune it, they close its order date and all earlier ones. So a
-//! client, an external ID and an order date identify at most one order, forever. Only the API
-//! refuses the external ID with a *later* date after that week, from a projection.
+//! of the same client. When they prune it, they *close* its order date and all earlier ones, which
+//! means that they refuse any further order with such a date. So a client, an external ID and an
+//! order date identify at most one order, forever. After that week, only the API refuses the
+//! external ID with a *later* date, by looking it up in a projection.
 
 use crate::{
     aggregates::{

@@ -1,4 +1,5 @@
-//! Lets reasons be rendered with the state's labels and token decimals.
+//! Supplies the labels and token decimals with which a `Reason` (the structured explanation of a
+//! refusal or a delay) is rendered as text.
 
 use super::State;
 use strongroom_primitives::{

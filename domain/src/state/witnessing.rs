@@ -1,4 +1,8 @@
 //! Derives from the keys in use how many witnesses must cosign a checkpoint.
+//!
+//! A *checkpoint* is a signed size and Merkle root of the event log. A *witness* cosigns it only if
+//! it extends the last one that the witness saw. If any two accepted checkpoints share enough
+//! witnesses, the server can't show different histories to different readers.
 
 use crate::{
     aggregates::{
@@ -17,7 +21,7 @@ impl State {
     /// or failed key the result is `u16::MAX`, which no checkpoint satisfies.
     pub fn overlap(&self, key: KeyId) -> u16 {
         let Ok(governance) = self.governance.in_force() else { return u16::MAX };
-        let (needed, signers, blind) = match self.key(key) {
+        let (needed, signers, external_cosigners) = match self.key(key) {
             Key::Requested(KeyRequest { plan, cosigners, .. })
             | Key::Ceremony(Ceremony { plan, cosigners, .. }) => {
                 (plan.threshold, plan.participants.iter().copied().collect(), cosigners)
@@ -28,12 +32,18 @@ impl State {
             Key::Unknown | Key::Failed => return u16::MAX,
         };
         // The overlap doesn't depend on which signers are hot.
-        let participants =
-            ParticipantCounts::new(governance, needed, blind.len(), &signers, &BTreeSet::new());
+        let participants = ParticipantCounts::new(
+            governance,
+            needed,
+            external_cosigners.len(),
+            &signers,
+            &BTreeSet::new(),
+        );
         u16::try_from(participants.overlap(governance.witnesses())).unwrap_or(u16::MAX)
     }
 
-    /// Returns how many cosignatures a mirror requires before it publishes an entry.
+    /// Returns how many cosignatures a mirror (a read replica that verifies the log) requires
+    /// before it publishes an entry.
     ///
     /// Its checkpoint must share [`Self::overlap`] witnesses with any on which signers would use a
     /// wallet's key. Showing a mirror one history and paying on another is then as hard as paying

@@ -57,7 +57,7 @@ pub fn open_account(account: AccountId, client: ClientId, asset: Asset) -> Comma
     Command::OpenAccount { account, client, asset, kind: AccountKind::Client, user: INITIATOR }
 }
 
-/// Opens a house account as [`INITIATOR`].
+/// Opens a house account, which holds the institution's own funds, as [`INITIATOR`].
 pub fn open_house_account(account: AccountId, client: ClientId, asset: Asset) -> Command {
     Command::OpenAccount { account, client, asset, kind: AccountKind::House, user: INITIATOR }
 }
@@ -175,8 +175,8 @@ pub fn confirm(n: u8, attempt: u32, paid: u128, change: Option<u128>) -> Command
     Command::ConfirmTransfer { transfer: transfer(n), confirmed, change: change.collect() }
 }
 
-/// Fails transfer `n` without abstentions, which suffices only before its first attempt. See also
-/// [`TestLedger::fail`](crate::TestLedger::fail).
+/// Fails transfer `n` without abstentions (signers' promises never to sign it), which suffices only
+/// before its first attempt. See also [`TestLedger::fail`](crate::TestLedger::fail).
 pub fn fail(n: u8) -> Command {
     fail_with(n, Vec::new())
 }

@@ -216,7 +216,8 @@ pub fn balance_discrepancy(n: u128, chain: u128) -> DiscrepancyFound {
     }
 }
 
-/// A balance deposit in [`ETH_WALLET`]: after block 9, the chain has `more` than the ledger.
+/// A *balance deposit* in [`ETH_WALLET`]: a surplus that reconciliation found, with no identifiable
+/// payment. After block 9, the chain has `more` than the ledger.
 pub fn surplus(ledger: &TestLedger, more: u128) -> DepositSeen {
     let recorded = ledger.state.wallets[&ETH_WALLET].active().unwrap().funds.total(ETH);
     balance_deposit(seen(ETH_WALLET, 9, more).1, recorded.units() + more)

@@ -14,7 +14,8 @@ use crate::builders::approval_message;
 
 /// The custody server's origin.
 pub const ORIGIN: &str = "https://custody.example";
-/// A mirror's origin.
+/// The origin of a *mirror*, a separate server that verifies the log and on which users can
+/// approve.
 pub const MIRROR_ORIGIN: &str = "https://approve.custody.example";
 
 /// Returns the deterministic P-256 private key `n`.

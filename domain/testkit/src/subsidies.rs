@@ -1,4 +1,7 @@
 //! A ledger with a funded gas station, for tests of fee subsidies.
+//!
+//! The *gas station* is the institution's account for paying network fees. A *subsidy* is what it
+//! adds to a stuck transfer's *max fee*, the approved fee limit.
 
 use crate::{TestLedger, commands::*, genesis::*, names::*};
 use strongroom_domain::{
@@ -14,7 +17,7 @@ use uuid::Uuid;
 pub const STATION: AccountId = AccountId(Uuid::from_u128(0x2f));
 /// The institution, which owns [`STATION`].
 const STATION_OWNER: ClientId = ClientId(Uuid::from_u128(0x5f));
-/// The wallet that received its deposit.
+/// The wallet that received the deposit that funds [`STATION`].
 const STATION_WALLET: WalletId = WalletId(Uuid::from_u128(0x3f));
 const STATION_KEY: KeyId = KeyId(Uuid::from_u128(0x4f));
 /// The initial balance of [`STATION`].

@@ -1,4 +1,11 @@
-//! Tests `approval_origins`, `compliance_origins` and the relay role.
+//! Tests of the web origins whose passkeys may vote on proposals.
+//!
+//! Governance lists `approval_origins`, whose passkeys may vote on anything (if the list is empty,
+//! those of any origin may), and `compliance_origins`, whose passkeys count only for compliance
+//! decisions. A *relay* is a service account that may only propose to enroll approvers' passkeys.
+//!
+//! `list_origins(approval, compliance)` builds the change that sets both lists. `change(ledger, n,
+//! ..)` applies a change through the approved proposal `n`.
 
 use crate::{
     genesis::quorum,
@@ -22,6 +29,7 @@ const COMPLIANCE_ORIGIN: &str = "https://officers.custody.example";
 const RELAY: UserId = UserId(Uuid::from_u128(0xb1));
 const UNKNOWN: ErrorCode = ErrorCode::ApprovalKeyUnknown;
 
+/// Builds the change that enrolls test passkey `n`, bound to `origin`, for `user`.
 fn add_passkey(user: UserId, n: u8, origin: &str) -> UserChange {
     UserChange::AddKey { user, key: passkey_for(n, origin) }
 }

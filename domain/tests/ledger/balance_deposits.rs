@@ -1,6 +1,15 @@
-//! Tests that a compromised server can't use balance deposits to credit funds twice, case by case
-//! (decision 0071). Observers attest only what each test takes to be true. `balance_model.rs` tries
-//! random combinations.
+//! Tests that a compromised server can't use balance deposits to credit funds twice (decision
+//! 0071).
+//!
+//! A *balance deposit* credits a *surplus*: funds at an address that the ledger doesn't account
+//! for. It is proven by the address's balance at a block instead of by a transaction. Once it is
+//! credited, that block is the address's *watermark*, and deposits reported at or below it are
+//! refused as already *covered*.
+//!
+//! Observers (independent services that verify the server's reports against their own nodes) attest
+//! only what each test takes to be true. `balance_model.rs` tries random combinations.
+//!
+//! `balance_deposit(payment(n, amount), balance)` claims `amount` out of `balance` at block `n`.
 
 use crate::{
     commands::*,
@@ -73,6 +82,7 @@ pub(crate) fn creditable(
     surplus.map(Amount::units).map_err(|refusal| refusal.reason)
 }
 
+/// Like `creditable`, for the client's deposit address.
 fn at_client(ledger: &TestLedger, height: u8, balance: u128) -> Result<u128, Reason> {
     creditable(&ledger.state, &client_address(), height, balance)
 }
@@ -285,7 +295,8 @@ fn a_sweep_cannot_name_its_source_by_another_path() {
     assert_eq!(refusal.reason, reasons::internal_transfer_source_unknown());
 }
 
-/// Tron transactions carry it, so that one of them can't confirm two sweeps.
+/// Tron transactions carry the request's log position, so that one of them can't confirm two
+/// sweeps.
 #[test]
 fn each_transfer_has_the_position_of_its_request() {
     let mut ledger = observed();

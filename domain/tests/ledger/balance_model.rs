@@ -1,9 +1,11 @@
-//! A property test of balance deposits against a model chain with two addresses.
+//! A property test of balance deposits against a model chain with two addresses: the omnibus
+//! address and a client's. A *balance deposit* credits funds that the ledger doesn't account for,
+//! and is proven by an address's balance instead of by a transaction.
 //!
 //! The server reports payments, balances and sweeps truly or falsely, and reverts and credits them
-//! in any order. Observers attest exactly what is true, and any reorg, because the chain could have
-//! switched back since. No account may ever be credited with more than third parties paid to its
-//! address.
+//! in any order. Observers (independent services that verify its reports) attest exactly what is
+//! true, and any reorg, because the chain could have switched back since. No account may ever be
+//! credited with more than third parties paid to its address.
 
 use crate::{
     balance_deposits::{creditable, observed, payment, report},
@@ -39,6 +41,7 @@ struct Model {
     sweeps: BTreeMap<u8, Option<u8>>,
 }
 
+/// Builds a payment in block `height`, to the omnibus address or to the client's.
 fn to_either(is_omnibus: bool, height: u8, amount: u128) -> DepositSeen {
     let to_client = payment(height, amount);
     if is_omnibus {
@@ -81,6 +84,7 @@ impl Model {
         seen.block == block(height) && balance.units() <= self.balance(&seen.address, height)
     }
 
+    /// Executes `command` and ignores a refusal.
     fn attempt(&mut self, command: Command) {
         drop(self.ledger.execute(command));
     }
@@ -153,6 +157,8 @@ impl Model {
         }
     }
 
+    /// Performs one random action. `kind` selects it, `target` picks a payment or deposit, `height`
+    /// picks one of the last four blocks, and `flag` picks the address, the lie or the sweep.
     fn step(&mut self, (kind, target, height, flag): (u8, Index, Index, bool)) {
         let height = self.tip - u8::try_from(height.index(self.tip.min(4).into())).unwrap();
         let deposits: Vec<_> = self.ledger.state.deposits.keys().copied().collect();

@@ -4,6 +4,10 @@
 //! A batch is itself a transfer, with attempts of its own. Members leave it only together, after
 //! every named signer has *abstained* (promised never to sign it). Here members are numbered from
 //! 1, and each pays 1 000.
+//!
+//! Imported helpers take a transfer number and an attempt number: `pay` authorizes an attempt with
+//! the given fee, and `authorize_return` authorizes one that pays the wallet itself. `undo` reverts
+//! a transfer's confirmation, as a reorg does.
 
 use crate::{
     commands::*,

@@ -1,5 +1,8 @@
-//! Tests that no order can be both blocked and accepted, in either order, however long a
+//! Tests that an order can't be both blocked and accepted, whichever comes first, however long a
 //! compromised server waits and whichever of the client's accounts it names.
+//!
+//! An *order* is the institution's instruction for a withdrawal or book transfer, identified by an
+//! external ID and a date. *Blocking* it records its refusal in the log, which uses up the ID.
 
 use crate::{
     book_transfers::{BUYER, BUYER_LTC, allow},
@@ -54,6 +57,7 @@ fn request(ledger: &TestLedger, intent: Intent) -> Command {
     Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at }
 }
 
+/// Builds the order `trade-1`, a book transfer of 1 000 litoshi from the client to the buyer.
 fn trade(order_date: Date) -> BookTransfer {
     let side = |account| [(account, Amount::new(1_000))].into();
     let from = side(intent(1, LTC_WALLET, 0).account);
@@ -74,6 +78,7 @@ fn propose_trade(ledger: &TestLedger, order: BookTransfer) -> Command {
     }
 }
 
+/// A funded ledger whose policy permits book transfers.
 fn exchange() -> TestLedger {
     let mut ledger = TestLedger::with_officers();
     allow(&mut ledger, "treasury");

@@ -81,6 +81,7 @@ fn paying(amount: u128, intent: Intent) -> Intent {
     Intent { account, asset: usdc(), amount: Amount::new(amount), ..intent }
 }
 
+/// The intent of transfer `n`: a swap of `amount` USDC for at least 80 wei.
 fn swap(n: u8, amount: u128) -> Intent {
     paying(amount, call(n, ROUTER, SWAP, &[("least", "80")]))
 }
@@ -183,7 +184,8 @@ fn freeze_contract(at: &str) -> Command {
     Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason: "hacked".to_owned() })
 }
 
-/// The ledger deducts all 400 tokens, but the contract has taken only 300 so far.
+/// The ledger deducts all 400 tokens, but the contract has taken only 300 so far. The other 100 are
+/// a surplus: on chain, but not in the ledger.
 #[test]
 fn what_a_call_left_is_a_surplus_only_after_the_revocation() {
     let surplus_at = |ledger: &TestLedger, height: u8| {
@@ -200,7 +202,8 @@ fn what_a_call_left_is_a_surplus_only_after_the_revocation() {
     assert_eq!(surplus_at(&revoked, 99), Some(Amount::new(100)));
 }
 
-/// Otherwise the server could invent the revocation, and credit tokens that the contract can still
+/// Observers are independent services that verify the server's reports against the chain. Without
+/// them, the server could invent the revocation, and credit tokens that the contract can still
 /// take.
 #[test]
 fn the_observers_of_a_token_also_attest_its_allowances() {

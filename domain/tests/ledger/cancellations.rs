@@ -6,6 +6,9 @@
 //! the cancellation's output (or change descended from it), which exists only if the cancellation
 //! really confirmed. The restriction ends once they have paid out the canceled amount, or all but a
 //! remainder within the approved max fee.
+//!
+//! In the helpers, `(n, a)` means attempt `a` of transfer `n`. `authorize_return` authorizes an
+//! attempt that pays the wallet itself, and `canceled` reports that it confirmed.
 
 use crate::{
     book_transfers,

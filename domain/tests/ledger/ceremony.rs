@@ -100,6 +100,8 @@ fn only_participants_publish_one_package_each_in_a_round() {
 #[test]
 fn the_server_cannot_forge_or_move_a_broadcast() {
     let mut ledger = approved();
+    // Signer `n`'s signed package. Each case below takes the signature from a package that differs
+    // in one of these arguments.
     let signed = |log, key, n, epoch, round, byte| {
         let command = publish_round(log, key, signer(n), epoch, round, Bytes(vec![byte]));
         let Command::PublishRound { published, .. } = command else { unreachable!() };

@@ -1,4 +1,7 @@
-//! Tests clients that are created under an external ID.
+//! Tests of creating a client under an external ID, the institution's own identifier for it.
+//!
+//! The client's ID is derived from the external ID, so creation is idempotent. A client's kind is
+//! either `Client` or `House`, which is for the institution's own funds.
 
 use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{

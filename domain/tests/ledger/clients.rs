@@ -2,7 +2,8 @@
 //!
 //! The policy ranks clients in *classes*, here `basic` and above it `professional`. A lower class
 //! never allows more than a higher one, so a single compliance officer can lower a client's class,
-//! while raising it takes a quorum. An active client also has a date by which it must be reviewed.
+//! while raising it takes a quorum. To *admit* a client is to make it active. An active client also
+//! has a date by which it must be reviewed.
 
 use crate::{
     commands::seen,

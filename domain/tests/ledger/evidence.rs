@@ -1,5 +1,13 @@
-//! Tests that the server's word alone neither retracts a fact nor debits more than was approved.
-//! `observers.rs` tests who may attest each step.
+//! Tests that the server alone can neither retract a recorded on-chain fact nor debit more than was
+//! approved.
+//!
+//! To revert a deposit or end a transfer in certain ways, the server first records a *claim* about
+//! the chain. *Observers*, independent services with their own nodes, then attest it if it is true.
+//! A deposit is *disputed* while there is an open claim that a reorg removed it. `observers.rs`
+//! tests who may attest each step.
+//!
+//! Of the imported helpers, `claim` records the claim that a command needs, `attest_claim` also has
+//! the observers attest it, and `run_attested` then executes the command too.
 
 use crate::{
     book_transfers,
@@ -31,6 +39,7 @@ const ROLLUP: Network = Network::OPTIMISM;
 /// The max fee of every withdrawal.
 const MAX_FEE: u128 = 1_000;
 
+/// Sets the network fee that `outcome` reports.
 fn with_fee(mut outcome: Command, units: u128) -> Command {
     if let Command::ConfirmTransfer { confirmed: Confirmed { fee, .. }, .. }
     | Command::ConfirmCancellation { canceled_on_chain: CanceledOnChain { fee, .. }, .. }
@@ -245,6 +254,8 @@ impl HostileServer {
         deposit
     }
 
+    /// Performs the random action `kind` on deposit or withdrawal `n`. Unless `is_attested`, the
+    /// server only replays old attestations.
     fn step(&mut self, (kind, n, amount, is_attested): (u8, u8, u128, bool)) {
         let (id, outcome) = (transfer(n), AttestedFact::Outcome(transfer(n)));
         let (command, fact) = match kind {

@@ -1,4 +1,8 @@
-//! Tests when the server may request a fan-out, which splits a hot wallet's dominant UTXO.
+//! Tests when the server may request a fan-out, which splits a large UTXO so that a hot wallet can
+//! fund several withdrawals at once.
+//!
+//! The UTXO must be *dominant*, worth more than all the others together, and the wallet must have
+//! fewer than 20 UTXOs. Those below 1% of the dominant one don't count toward the 20.
 
 use crate::{commands::*, ledger::*, names::*, policy::enact};
 use strongroom_domain::{

@@ -471,8 +471,9 @@ fn utxos_are_consolidated_into_one_change_output() {
     assert_eq!(total(&ledger, LTC_ACCOUNT), 1_799_500);
 }
 
-/// Observers are independent chain watchers. If the server could falsely report a failure without
-/// them, the destination would have a real surplus, which would become a balance deposit.
+/// Observers are independent services that verify the server's reports against the chain. Without
+/// them, the server could report a successful sweep as failed. The swept funds would then look like
+/// a surplus at the destination, and could be credited a second time.
 #[test]
 fn an_internal_transfer_fails_only_with_observers() {
     let mut ledger = ledger_with_gas_station();

@@ -166,6 +166,8 @@ fn build_histories() -> Vec<Vec<RecordedEntry>> {
     failed.start_signing(1, ETH_WALLET, 1_000);
     put(&mut failed, signed(1, 1));
     put(&mut failed, fail_on_chain(1, 1));
+    // Each of these fixtures, from the other test modules, contributes the commands and events of
+    // its feature.
     let ledgers = vec![
         crate::blocked_orders::both_blocked(),
         crate::client_creation::created(),

@@ -4,6 +4,9 @@
 //! In the fixture, `ANN`, `BEN`, `CAT` and `DAN` form the group `treasury`, any two of whom are a
 //! quorum. `OLA` is the security officer, `COM` the compliance officer and `ADA` the administrator.
 //! Other test modules reuse the proposal helpers.
+//!
+//! For the P-256 test key `n`, `point(n)` is its public key, `passkey(n)` is the same key as a
+//! passkey, and `assertion(n, text, origin)` is its WebAuthn signature of `text`.
 
 use crate::{institution::*, ledger::*, names::*};
 use p256::ecdsa::{Signature, signature::Signer as _};

@@ -1,5 +1,11 @@
-//! Tests emergency halts as the log records and lifts them. What signers do with those that they
-//! receive directly is in the end-to-end tests.
+//! Tests how the log records and lifts emergency halts.
+//!
+//! A *halt* is a security officer's signed instruction to use no key until a quorum lifts it. It
+//! goes straight to the signers, so it works even if the server is compromised. The log records it
+//! as a freeze of everything. A halt is *unrecorded* if signers have it but the log doesn't, as
+//! when its officer was removed first.
+//!
+//! The end-to-end tests cover what signers do with the halts that they receive directly.
 
 use crate::{institution::*, ledger::*, names::*};
 use strongroom_domain::{
@@ -17,6 +23,7 @@ fn propose(ledger: &TestLedger, n: u8, subject: impl Into<Subject>) -> (Proposal
     (proposal, Command::Propose { proposal, subject, initiator: INITIATOR, expires_at })
 }
 
+/// Opens proposal `n`, and has Ann and Ben approve it.
 fn carry_out(ledger: &mut TestLedger, n: u8, subject: impl Into<Subject>) {
     let (proposal, command) = propose(ledger, n, subject);
     ledger.run(command);

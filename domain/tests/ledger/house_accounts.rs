@@ -1,4 +1,8 @@
-//! Tests of house accounts: which accounts get that kind, and that they are not liabilities.
+//! Tests of house accounts, which hold the institution's own funds: which accounts get that kind,
+//! that proofs of reserves don't count them as liabilities, and how approval messages mark them.
+//!
+//! Any initiator can open one, so approvers see it as unconfirmed until a quorum has confirmed its
+//! owner, here by naming one of its accounts in the policy. An *epoch* is one proof of reserves.
 
 use crate::{
     book_transfers::{self, BUYER_LTC, between, post_book_transfer},
@@ -37,7 +41,8 @@ fn with_house() -> TestLedger {
     ledger
 }
 
-/// Like [`with_house`], with a policy that names the house as a gas station.
+/// Like [`with_house`], after a quorum confirmed the house by naming it in the policy as the gas
+/// station, the account that pays the fees of internal transfers.
 fn with_confirmed_house() -> TestLedger {
     let mut ledger = with_house();
     let proposal = ProposalId(Uuid::from_u128(0x76));

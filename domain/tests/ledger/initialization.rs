@@ -3,8 +3,8 @@
 //! The first entry of a log holds the governance configuration, signed by every approver in it. All
 //! later authority derives from it, so it must be consistent from the start.
 //!
-//! Witnesses cosign the log's checkpoints. They are the connected signers plus any outside
-//! witnesses, which check no domain rules.
+//! Witnesses cosign the log's checkpoints, and an entry is *witnessed* once enough of them have.
+//! They are the connected signers plus any outside witnesses, which check no domain rules.
 
 use crate::{commands::open_account, genesis::*, ledger::TestLedger, names::*};
 use strongroom_domain::{

@@ -1,5 +1,9 @@
-//! Tests how automatic internal transfers follow rising fees: repeated gas top-ups, and increases of
-//! their max fees. Every first attempt here has a fee of 500.
+//! Tests how automatic internal transfers follow rising fees: repeated gas top-ups, and increases
+//! of their max fees.
+//!
+//! A top-up sends a client's address the gas for sweeping a token deposit. The policy's *gas
+//! station* sets a max fee and a daily budget. The max fee also caps the sum of one deposit's
+//! top-ups and their fees. Every first attempt here has a fee of 500.
 
 use crate::{
     commands::*,

@@ -1,4 +1,8 @@
-//! Tests issuer freezes: what they lock, and that only a finalized sweep or a quorum ends the lock.
+//! Tests issuer freezes, in which a token's issuer blocks one of our addresses: which client funds
+//! they lock, and that only a finalized sweep or a quorum ends the lock.
+//!
+//! A quorum either releases the frozen balance or writes it off. The *pool* is the balance at the
+//! omnibus address, from which withdrawals are paid.
 
 use crate::{
     commands::*,

@@ -273,7 +273,8 @@ fn a_refill_stays_signable_after_its_max_fee_is_raised() {
     ledger.authorized(1, 1).unwrap();
 }
 
-/// On UTXO networks it can't, because a token moves together with the native asset in its UTXO.
+/// On UTXO networks a token can't have one, because it moves together with the native asset in its
+/// UTXO.
 #[test]
 fn a_token_can_have_a_max_balance_on_a_network_with_accounts() {
     let mut ledger = TestLedger::initialized();

@@ -1,4 +1,8 @@
-//! Tests the admission of networks through the policy's `confirmations`.
+//! Tests how the policy admits a network for use, by listing it in `confirmations`.
+//!
+//! A custom EVM network's name includes its chain ID, so `evm-777-tst` and `op-777-tst` are two
+//! names for chain 777. *Observers* are independent services that verify deposits against their own
+//! nodes.
 
 use crate::{
     commands::*,

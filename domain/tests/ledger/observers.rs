@@ -7,6 +7,10 @@
 //!
 //! Each step that needs attestations has a [`Waiting`] fixture, and they share one suite,
 //! [`check_requires_attestations`]. The fixtures enroll three observers and require two.
+//!
+//! A *surplus* is an on-chain balance beyond the ledger's, which a *balance deposit* credits. For
+//! some steps, such as reverting a deposit, the server first records a *claim* for the observers to
+//! check.
 
 use crate::{
     commands::*,

@@ -1,4 +1,8 @@
 //! Tests that a client whose deposit a reorg has removed isn't paid with other clients' funds.
+//!
+//! If the client's remaining balance doesn't cover the reverted deposit, because it is locked for
+//! withdrawals, the account gets an *overdraft*. A withdrawal that was already signed is then
+//! recorded as *unfunded*, and is canceled on chain.
 
 use crate::{commands::*, genesis, ledger::*, names::*, stuck};
 use strongroom_domain::{

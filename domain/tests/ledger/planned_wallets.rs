@@ -1,4 +1,7 @@
-//! Tests wallets that are requested together with their key.
+//! Tests *planned* wallets, which are requested together with their key in one proposal.
+//!
+//! The wallet is created once the key ceremony has finished and the key has given its proof of
+//! possession. It is *abandoned* if it is no longer valid by then.
 
 use crate::{commands::*, ledger::*, names::*};
 use strongroom_domain::{
@@ -106,6 +109,8 @@ fn the_tier_is_checked_at_the_request_and_again_at_the_proof() {
     ledger.refused(request(&ledger, third, Tier::Warm, "Warm"), ErrorCode::WalletTier);
 }
 
+/// Counts the signers that a new key gets by default: in the usual fixture, without outside
+/// witnesses, and with signers 3 and 4 air-gapped.
 #[test]
 fn the_default_key_tolerates_an_unavailable_witness() {
     let count = |ledger: TestLedger| default_participants(&ledger.state).map(|all| all.len()).ok();

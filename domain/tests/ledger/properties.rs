@@ -410,8 +410,8 @@ fn run(steps: Vec<Step>) -> TestLedger {
     ledger
 }
 
-/// Replays `history` with a proof-of-reserves epoch opened just before the random steps. Returns
-/// the epoch's claims at its opening and after the steps.
+/// Replays `history` with a proof of reserves (an *epoch*) opened just before the random steps.
+/// Returns its claims, the amounts owed to each client, at its opening and after the steps.
 fn counted_before_and_after(history: &[RecordedEntry]) -> (Claims, Claims) {
     let (before, after) = history.split_at(funded().history.len());
     let mut state = State::default();

@@ -150,8 +150,9 @@ fn a_fabricated_height_does_not_block_later_deposits() {
     }
 }
 
-/// A residual risk in the threat model: an attacker who gets another deposit credited a week later
-/// has the fabricated height pruned.
+/// A residual risk in the threat model. If the attacker gets another deposit credited a week later,
+/// the deposit at the fabricated height is pruned, and every real height is then refused as too
+/// old.
 #[test]
 fn two_fabricated_heights_a_week_apart_block_later_deposits() {
     let mut ledger = TestLedger::funded();
@@ -164,7 +165,8 @@ fn two_fabricated_heights_a_week_apart_block_later_deposits() {
         seen.block.height = height;
         Command::SeeDeposit { deposit, seen }
     };
-    // A report alone prunes nothing, so observers can prevent this.
+    // Reporting a deposit prunes nothing until it is credited, so observers (independent chain
+    // watchers) can prevent this attack.
     ledger.execute(see(4, invented + 2_000)).unwrap();
     ledger.execute(see(5, 2_000)).unwrap();
 

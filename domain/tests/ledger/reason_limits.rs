@@ -1,5 +1,6 @@
-//! Tests the limits on reasons in commands. A reason can come from a malicious signer, which must
-//! be able neither to make an entry unreadable nor to keep a failure from being recorded.
+//! Tests the limits on the `Reason` in a command, the structured explanation of a failure (a code
+//! and parameters, which can include another reason). It can come from a malicious signer, which
+//! must not be able to make an entry unreadable or to keep a failure from being recorded.
 
 use crate::{commands::block, ledger::*, names::*};
 use serde_json::json;
@@ -8,11 +9,13 @@ use strongroom_domain::{
     transfer::AttemptRefused,
 };
 
+/// Builds a chain of `depth` reasons, each the cause of the one around it.
 fn nested(depth: usize) -> Reason {
     let wrap = |cause, _| json!({ "code": "outer", "params": { "cause": { "reason": cause } } });
     serde_json::from_value((1..depth).fold(json!({ "code": "inner" }), wrap)).unwrap()
 }
 
+/// Returns a reason that is nested too deeply (the limit is 8), and one that is too long.
 fn oversized() -> [Reason; 2] {
     [nested(9), reasons::stopped_by_security_officer(OLA, &"x".repeat(2048))]
 }

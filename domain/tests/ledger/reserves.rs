@@ -351,8 +351,8 @@ fn the_published_list_of_wallets_has_only_hashes_of_signatures() {
     assert!(manifest.contains(&Digest::sha256(signature.as_bytes()).to_string()), "{manifest}");
 }
 
-/// The published event is next to the seal in the log, so its receipt contains the seal's hash. It
-/// must therefore reveal nothing that helps to guess the seal's contents.
+/// The published event is next to the `Sealed` event in the log, so its inclusion proof contains
+/// that event's hash. It must therefore reveal nothing that helps to guess the sealed totals.
 #[test]
 fn hidden_totals_cannot_be_guessed_from_what_is_published() {
     let events = all_proven().execute(hide(0)).unwrap();

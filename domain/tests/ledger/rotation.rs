@@ -43,8 +43,8 @@ fn to_eth() -> Address {
     address("0xSuccessor")
 }
 
-/// Returns the default rotation of `wallet`, with a max fee of 1 000 and a total fee budget of 2
-/// 000.
+/// Returns the default rotation of `wallet`. Its max fee is 1 000, and its total fee budget is
+/// twice that.
 fn rotation(wallet: WalletId) -> Rotation {
     let (successor, fee_account) =
         if wallet == LTC_WALLET { (NEW_LTC, LTC_ACCOUNT) } else { (NEW_ETH, ETH_ACCOUNT) };

@@ -1,5 +1,9 @@
-//! Sibling wallets: extending a wallet to another EVM network, mirroring its addresses there, and
-//! the rules about keys that must cover all of a key's wallets.
+//! Tests sibling wallets, and the rules about keys that must cover all of a key's wallets.
+//!
+//! A *sibling* is a wallet on another EVM network with the same key as the original, and therefore
+//! the same addresses. It recovers deposits that were sent to the wrong network. A quorum creates
+//! it by *extending* the original to that network. The sibling derives no addresses of its own: it
+//! can only *mirror* (copy) the original's, with the same path and client.
 
 use crate::{
     commands::*,
@@ -49,6 +53,7 @@ fn rotation(wallet: WalletId, successor: WalletId, fee_account: AccountId) -> Su
     Rotation { wallet, successor, fee_account, max_fee, fee_total: max_fee }.into()
 }
 
+/// Proposes `subject`, and has Ann and Ben approve it.
 #[track_caller]
 fn agree(ledger: &mut TestLedger, subject: Subject) {
     let n = u8::try_from(ledger.state.proposals.len()).unwrap();

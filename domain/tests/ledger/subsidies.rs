@@ -1,6 +1,11 @@
 //! Tests fee subsidies: which transfers get one, its limits, and who pays what in every outcome.
 //!
-//! Transfers 1 to 3 have consecutive nonces and a max fee of 1 000, so the first two block others.
+//! A *subsidy* lets a stuck transfer exceed its max fee. The *gas station*, an account that the
+//! policy names, pays the difference, within a cap per transfer and a daily budget.
+//!
+//! In `TestLedger::with_nonce_queue`, transfers 1 to 3 have consecutive nonces and a max fee of 1
+//! 000, so the first two block others. `subsidize(n, total)` sets the total subsidy of transfer
+//! `n`.
 
 use crate::{
     commands::*,

@@ -1,5 +1,9 @@
 //! Tests suspensions: one security officer disables a user at once, but can neither help a minority
 //! to a quorum nor keep a quorum from undoing it.
+//!
+//! To that end, suspended users can still open and vote on *recovery proposals*: a reinstatement,
+//! or the removal or demotion of the suspending officer. `suspend(officer, user)` builds a
+//! suspension. `OLA` is a security officer, and `ADA` the administrator.
 
 use crate::{genesis::*, institution::*, ledger::*, names::*};
 use std::collections::BTreeSet;
@@ -316,7 +320,8 @@ fn an_officer_cannot_rush_the_vote_on_their_removal() {
     ledger.refused(Command::TightenPolicy { policy, user: DAN }, ErrorCode::PolicyTightens);
 }
 
-/// The server can fabricate a suspension, and mirrors reject tokens up to `revoked_until`.
+/// The server can fabricate a suspension, so one must not revoke credentials for good. Mirrors
+/// (read replicas) reject tokens up to `revoked_until`.
 #[test]
 fn only_a_quorum_revokes_a_suspended_users_credentials() {
     for keep_credentials in [true, false] {

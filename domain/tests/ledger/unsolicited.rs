@@ -1,4 +1,7 @@
-//! Tests third-party payments to a change address, which are deposits to the gas station account.
+//! Tests third-party payments to a wallet's change address.
+//!
+//! No client owns such an address, so the payment is credited to the gas station, the institution's
+//! account that pays the fees of internal transfers.
 
 use crate::{commands::*, genesis::rule, ledger::*, names::*, policy::enact};
 use strongroom_domain::{

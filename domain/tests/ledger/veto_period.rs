@@ -1,4 +1,10 @@
-//! Tests that, with real funds, no quorum can outvote a larger one or skip the veto period.
+//! Tests the safeguards on governance that apply once there is a mainnet wallet: no quorum can
+//! outvote a larger one or skip the veto period.
+//!
+//! Governance has a separate quorum for each kind of change (`users`, `policy`, `keys` and others).
+//! The *veto period* is the delay between the approval of a change that extends trust and its
+//! enactment, during which a security officer (`OLA`) can veto it. `change(ledger, n, ..)` opens
+//! proposal `n` and has Ann and Ben approve it.
 
 use crate::{
     commands::{frost_plan, open_account},
@@ -23,6 +29,7 @@ use strongroom_domain::{
 use uuid::Uuid;
 
 const VETO_S: u64 = 2 * 86_400;
+/// A new user or service account, which a dishonest quorum could enroll to gain control.
 const PUPPET: UserId = UserId(Uuid::from_u128(0xf1));
 
 /// Admits two mainnets, and has a veto period and a second group, `risk`.
@@ -52,6 +59,7 @@ fn generate(ledger: &mut TestLedger, n: u128, threshold: u16) -> KeyId {
     key
 }
 
+/// Creates the first mainnet wallet, which activates the safeguards.
 fn go_live(mut ledger: TestLedger) -> TestLedger {
     let key = generate(&mut ledger, 0, 3);
     ledger.run(create(key, Tier::Warm));

@@ -1,8 +1,8 @@
 //! Tests the life cycle of a withdrawal from request to confirmation, and the checks that can stop
 //! it: policy, balance, roles, votes and expiry.
 //!
-//! Transfers are identified by a small number `n`. In [`TestLedger::funded`], each account holds 1
-//! 800 000 base units, a withdrawal has a max fee of 1 000 and needs two approvals from Ann, Ben
+//! Transfers are identified by a small number `n`. Each account in [`TestLedger::funded`] holds 1
+//! 800 000 base units. A withdrawal has a max fee of 1 000 and needs two approvals from Ann, Ben
 //! and Cat, and the network charges 400. An *attempt* is one transaction built for a transfer.
 //! [`TestLedger::authorized`] reports whether a signer would sign it.
 

@@ -15,6 +15,7 @@ use super::{Kind, directory};
 
 /// Number of signatures to measure for FROST and for the slower ECDSA.
 const SIGNATURES: [usize; 2] = [60, 20];
+/// The key's threshold and number of participants.
 const SIZE: super::Size = (2, 3);
 
 /// Returns the log lengths to compare, in entries.

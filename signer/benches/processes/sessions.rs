@@ -1,6 +1,6 @@
-//! Coordinates DKG, share refresh and signing sessions as the server does. In each round it calls
-//! all participants at once, then relays their broadcasts and encrypted private messages into the
-//! next round.
+//! Plays the server's part for the benchmark: coordinates DKG, share refresh and signing sessions.
+//! In each round it calls all participants at once, then relays their broadcasts and encrypted
+//! private messages into the next round.
 
 use strongroom_chains::threshold::{PublicKey, combine, signing_rounds};
 use strongroom_chains::{SignedTx, TransferContext, check};

@@ -1,5 +1,5 @@
-//! Tests of request signing against AWS's vectors, and of the failures that moto can't produce. The
-//! end-to-end tests (`kms::`) run the client against moto.
+//! Tests of request signing against AWS's vectors, and of the failures that moto (an AWS emulator)
+//! can't produce. The end-to-end tests (`kms::`) run the client against moto.
 
 use std::{
     io::{BufRead, BufReader, Read, Write},

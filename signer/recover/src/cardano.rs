@@ -1,5 +1,6 @@
-//! Plans a Cardano sweep: transactions that each pay some UTXOs, with all their tokens, to one
-//! output.
+//! Plans the *sweep* that empties a Cardano wallet during disaster recovery: transactions that each
+//! pay some UTXOs, with all their tokens, to one output. The UTXOs and fee parameters come from an
+//! untrusted file, the *chain data*.
 //!
 //! The chain accepts only transactions that balance exactly, so false amounts can't lose funds.
 //! False fee parameters could, which [`MAX_FEE`] limits.
@@ -88,7 +89,8 @@ pub(crate) fn plan(
     if let Some(Utxo { name, .. }) = utxos.iter().find(is_too_large) {
         return Err(format!("{name} has too many tokens: remove it from the chain data").into());
     }
-    // Deal the UTXOs out like cards, so that each transaction gets some with ADA to spare.
+    // Find the fewest transactions that fit. Distribute the sorted UTXOs round-robin, so that each
+    // transaction gets some with ADA to spare.
     utxos.sort_by_key(|utxo| utxo.lovelace);
     for count in utxos.len().div_ceil(MAX_INPUTS)..=utxos.len() {
         let build = |first| {

@@ -14,7 +14,8 @@ use strongroom_domain::{AddressPath, Branch, key::Protocol};
 
 use crate::{BoxError, key, sheets::Wallet};
 
-/// Reads the shards, and returns the contents of the key file.
+/// Rebuilds the MPC key from the backup shards on standard input, and returns the contents of the
+/// key file.
 pub(crate) fn export(wallet: &Wallet) -> Result<Value, BoxError> {
     let network = wallet.network;
     if wallet.protocol == Protocol::FrostEd25519 {
@@ -27,7 +28,8 @@ pub(crate) fn export(wallet: &Wallet) -> Result<Value, BoxError> {
     let secp = Secp256k1::new();
     let mut keys = Vec::new();
     for (path, address) in &wallet.addresses {
-        // An account-based network's omnibus address uses the key itself.
+        // On an account-based network, the wallet's main (omnibus) address uses the root key
+        // itself.
         let key = if *path == AddressPath::OMNIBUS && chain.is_none() {
             root
         } else {

@@ -1,4 +1,8 @@
-//! Rebuilds a key in two steps of Shamir interpolation: shards to shares, then shares to the key.
+//! Rebuilds an MPC key from its backups, in two steps of Shamir interpolation.
+//!
+//! Each signer's key share was split into *shards*, which security officers hold. A *recovery
+//! sheet* has the public data of one such backup. The shards rebuild each share, and the shares
+//! rebuild the key.
 
 use frost_core::{
     Ciphersuite, Identifier, SigningKey, VerifyingKey,

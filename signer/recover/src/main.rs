@@ -1,5 +1,6 @@
-//! The `strongroom-recover` binary, which rebuilds an MPC key from backup shards and recovery
-//! sheets, on an offline host.
+//! The `strongroom-recover` binary, which rebuilds an MPC key on an offline host. It needs *backup
+//! shards* (the Shamir pieces of each key share, which security officers hold) and *recovery
+//! sheets* (the public data of each share's backup).
 //!
 //! It is a binary of its own, so that no signer contains code that reconstructs a key. Each command
 //! validates all public input before it reads a shard, and writes its file last.

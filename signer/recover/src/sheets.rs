@@ -1,7 +1,8 @@
 //! Reads recovery sheets, checks them against each other, and derives the wallet's addresses.
 //!
-//! A sheet is untrusted. This module rejects contradictions, and [`crate::key`] then verifies the
-//! public key, from which every address follows.
+//! A *recovery sheet* is a JSON file with the public data of one key share's backup. It is
+//! untrusted. This module rejects contradictions, and [`crate::key`] then verifies the public key,
+//! from which every address follows.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,4 +1,5 @@
-//! Plans a Solana sweep: as few transactions as fit the transfers of all SOL and tokens.
+//! Plans the *sweep* that empties a Solana wallet during disaster recovery: as few transactions as
+//! fit the transfers of all SOL and tokens.
 //!
 //! The address with the most SOL pays every fee, and is emptied last. That needs the exact cost in
 //! advance, so the sweep funds each of the destination's token accounts with a fixed amount that
@@ -37,8 +38,8 @@ const ADVANCE_NONCE: [u8; 4] = [4, 0, 0, 0];
 /// The sysvar that this instruction reads.
 const RECENT_BLOCKHASHES: &str = "SysvarRecentB1ockHashes11111111111111111111";
 
-/// The wallet's funds. Its options are here and not on the command line, so that they can change
-/// between attempts.
+/// The file that lists the wallet's funds. The sweep's options are here and not on the command
+/// line, so that they can change between attempts.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ChainData {

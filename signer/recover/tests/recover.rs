@@ -1,5 +1,10 @@
 //! Tests `strongroom-recover` on keys that a trusted dealer splits. The end-to-end tests cover keys
 //! from real ceremonies, and broadcast the sweeps.
+//!
+//! The tool rebuilds an MPC key offline. Each key share is backed up as *shards* (mnemonics that
+//! the tool reads from standard input), and has a *sheet* (a JSON file with the backup's public
+//! data). A *sweep* signs transactions that empty the wallet, from *chain data* that lists its
+//! funds.
 
 #![allow(
     clippy::unwrap_used,
@@ -109,7 +114,8 @@ impl Backups {
         copy
     }
 
-    /// Returns a new directory with the sheets, `files`, and the shards followed by a blockhash.
+    /// Returns a new directory with the sheets, `files`, and the tool's standard input: the shards
+    /// followed by a Solana blockhash.
     fn directory(&self, files: &[(&str, &Value)]) -> TempDir {
         let directory = tempfile::tempdir().unwrap();
         let write =
@@ -382,6 +388,8 @@ fn a_solana_sweep_is_split_and_leaves_the_payer_nothing() {
     let messages = solana_messages(&run.file());
     assert!(messages.len() > 1);
     assert_eq!(run.printed().matches("2.500000 of the token").count(), 20);
+    // A message starts with its number of signatures, each of which costs 5,000 lamports. The
+    // richest address pays them, and 2,282,880 of rent for the destination's token account.
     let fees: u64 = messages.iter().map(|message| 5_000 * u64::from(message[0])).sum();
     let last_amount = u64::from_le_bytes(*messages.last().unwrap().last_chunk().unwrap());
     assert_eq!(last_amount, 1_000_000_019 - fees - 2_282_880);
@@ -400,6 +408,7 @@ fn a_solana_sweep_can_leave_the_rent() {
     let backups = Backups::new(Network::SOLANA, 1);
     let account =
         |index, lamports| json!({ "address": backups.address(index), "lamports": lamports });
+    // 890,880 lamports is the rent-exempt minimum. The first address also pays 10,000 in fees.
     let accounts = [account(0, 2_900_880), account(1, 1_890_880), account(2, 890_880)];
     let run = backups.sweep(&json!({ "accounts": accounts, "leave_rent": true }));
     assert_eq!(solana_messages(&run.file())[0][0], 2, "the third address has nothing to move");

@@ -26,7 +26,8 @@ pub struct RecoverySheet {
     pub participant: u16,
     /// The backup's [commitment](crate::Split::commitment).
     pub commitment: Vec<Bytes>,
-    /// The key's wallets at the time of the backup: the original, and then its siblings.
+    /// The key's wallets at the time of the backup: the original, and then any that reuse the key
+    /// on other EVM networks.
     pub wallets: Vec<SheetWallet>,
 }
 

@@ -343,7 +343,7 @@ mod tests {
         assert!(opened(home, &before).is_none(), "they may have kept a copy of it");
     }
 
-    /// For example, to pose as a custodian who hasn't approved the withdrawal.
+    /// A custodian might try this to pose as one who hasn't approved the withdrawal.
     #[test]
     fn a_custodian_cannot_pass_for_another_by_renaming_a_directory() {
         let directory = tempfile::tempdir().unwrap();

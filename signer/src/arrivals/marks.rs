@@ -1,5 +1,6 @@
-//! Bounds when each log entry arrived at this signer, and derives when its waiting period starts.
-//! The server's timestamp (`dated`) is trusted only if the entry arrived within a minute of it.
+//! Bounds when each log entry arrived at this signer, and derives when its waiting period (such as
+//! a time lock) starts. A compromised server could backdate an entry to skip that wait, so its
+//! timestamp (`dated`) is trusted only if the entry arrived within a minute of it.
 //!
 //! Instead of storing an arrival time per entry, the signer periodically writes a *mark* to its
 //! journal: all entries up to this position had arrived by this time.

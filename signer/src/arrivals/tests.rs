@@ -206,6 +206,9 @@ fn the_journals_encoding_does_not_change() {
     assert_eq!(serde_json::from_str::<ArrivalMark>(golden).unwrap(), mark);
 }
 
+/// A first proposal sets a veto period of an hour. A second change is then approved and enacted,
+/// but the signer receives the whole log only at the end, so it waits another hour. Cosignatures
+/// from the time of the approval end that wait, unless the change itself added a witness.
 #[test]
 fn a_backdated_change_waits_and_new_witnesses_cannot_vouch_for_it() {
     let set_period = |policy_delay_s| {

@@ -241,6 +241,7 @@ pub(crate) fn run_session(arguments: &Arguments) -> Result<(), BoxError> {
     confirm_time(screen)?;
     let (first, second) = choose_two_custodians(&arguments.data, screen)?;
     let passphrase = unlock(&arguments.data, &first, &second)?;
+    // The number of the tamper-evident bag that holds the mnemonic's backup.
     let seal = Label::try_from(screen.prompt("Number on the seed bag:")?.to_string())?;
     let signer = open_signer(arguments, &enrollment, &passphrase)?;
     let medium: Box<dyn BufRead> = match export {

@@ -2,6 +2,10 @@
 //!
 //! It needs no identity or log, and calls the HSM without a timeout, so that a slow device is
 //! measured rather than reported as unavailable.
+//!
+//! The *features* are the signing protocols, and *sealing* (encryption of the signer's files at
+//! rest). A feature needs a *waiver* if the HSM's keys fail one of our attribute checks, such as
+//! proof that they were generated in the device.
 
 use std::{
     fs,

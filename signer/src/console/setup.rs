@@ -212,8 +212,8 @@ fn create_signer(arguments: &InitArguments, mut enrollment_file: File) -> Result
     Ok(enrollment.fingerprint()?)
 }
 
-/// Creates the empty journal and log copy, without which a signer refuses to start. After a crash
-/// here, empty the data directory and start over.
+/// Creates the empty journal (the signer's durable records) and its copy of the event log, without
+/// which it refuses to start. After a crash here, empty the data directory and start over.
 fn create_records(data: &Path) -> Result<(), BoxError> {
     Journal::create(&data.join("journal"))?;
     Ok(LogCopy::create(&data.join("log.jsonl"))?)

@@ -139,7 +139,8 @@ impl Signing {
                 parties.sender == from && parties.receiver == to
             };
             // An honest sender may have taken different inputs or participant numbers from a log
-            // that was since rolled back. No secret has been used yet, so no ban is needed.
+            // that was since rolled back. No secret has been used yet, so it is safe not to blame
+            // the sender.
             if messages.len() != by_input.len() || !messages.iter().all(addressed) {
                 let reason = format!(
                     "participant {sender} is signing different inputs or with different signers"

@@ -1,4 +1,6 @@
-//! Rebuilds the follower's state from the log copy on disk.
+//! Rebuilds the *follower*, a signer's verified replica of the event log, from its copy of the log
+//! on disk. The signer's *journal* is a separate file that records how much of the log it had
+//! already verified.
 //!
 //! 1. Start from the snapshot if it matches the log copy, and otherwise from an empty state.
 //! 2. Replay the remaining entries. Those that the journal records as verified skip the expensive

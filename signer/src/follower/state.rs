@@ -1,4 +1,5 @@
-//! Everything that the follower derives from the log's entries. Snapshots store it.
+//! Everything that a signer's replica of the event log (the *follower*) derives from the entries.
+//! Snapshots store it.
 
 use serde::{Deserialize, Serialize};
 use strongroom_chains::accept;

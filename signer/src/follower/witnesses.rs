@@ -69,8 +69,8 @@ impl Follower {
         )
     }
 
-    /// Records that a majority of witnesses had cosigned up to the mark's position by the mark's
-    /// time.
+    /// Records that a majority of witnesses had cosigned the entries up to `mark.position` by the
+    /// time `mark.arrived_by`.
     ///
     /// This proves that those entries existed by then, so their waiting periods count from that
     /// time even if they reached this signer later. Returns whether any waiting period's start

@@ -320,7 +320,7 @@ fn culprits<T>(ended: &Results<T>, sender: u16) -> BTreeSet<u16> {
 fn a_cheater_in_a_reshare_is_identified() {
     let joins = ShareChangeSpec::refresh([1, 2]).joining(3, 2);
     // A refresh share, and the sigma for the joining participant (the last byte of a helper's
-    // message).
+    // message). The arguments are the round, the sender, the receiver and the byte to flip.
     assert_eq!(blamed_after_flip(&joins, 2, 2, Some(1), usize::MAX), [2].into());
     assert_eq!(blamed_after_flip(&joins, 2, 1, Some(3), usize::MAX), [1].into());
     assert_eq!(blamed_after_flip(&joins, 2, 1, Some(3), 30), [1].into());

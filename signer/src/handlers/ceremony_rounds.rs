@@ -243,8 +243,9 @@ impl Signer {
                 refuse(ErrorCode::SignerProtocol, reasons::mpc_ceremony_interrupted())
             }
             None => {
-                // Start the protocol now, so that a signer whose share isn't restored yet publishes
-                // nothing that its restart would invalidate.
+                // Start the protocol before publishing anything. If this signer's share has yet to
+                // be restored from a backup, that fails here. Restoring needs a restart, which
+                // would lose the secrets behind a published broadcast.
                 let (first, output) = start()?;
                 let exchange = KeyExchange::generate();
                 let sent =

@@ -3,8 +3,8 @@
 //!
 //! The ceremony's first participant creates the key. The others find it in Vault or KMS, or find a
 //! copy in their own HSM that their operators made with the vendor's tools. A device signs only
-//! what this signer computed from its own copy of the log, and only with non-exportable keys,
-//! unless the key's plan in that log has a waiver.
+//! what this signer computed from its own copy of the log. Its key must be non-exportable, unless
+//! the key's approved plan in that log waives this requirement.
 
 use strongroom_chains::DevicePublicKey;
 use strongroom_domain::{

@@ -1,8 +1,11 @@
-//! Emergency halts: requests from the halt port, and the check that stops every use of a key.
+//! Emergency halts: accepts them, and checks for them before every use of a key.
 //!
-//! A compromised server can keep the follower locked, or stop it with an invalid entry. So the
-//! halt port never touches the follower. It reads [`HaltView`], a small copy of the log's state that is
-//! refreshed whenever entries are applied.
+//! A halt is a security officer's signed order to use no key until a quorum lifts it. It bypasses
+//! the server, and arrives on a separate *halt port*. A *drill* only tests that path.
+//!
+//! A compromised server can keep the *follower* (the signer's replica of the log) locked, or stop
+//! it with an invalid entry. So the halt port never touches the follower. It reads [`HaltView`], a
+//! small copy of the log's state that is refreshed whenever entries are applied.
 
 use std::{
     collections::BTreeSet,

@@ -237,8 +237,9 @@ impl Signer {
                 reasons::signer_disk_rolled_back(offline_session.number, offline_session.at);
             return refuse(ErrorCode::OfflineSessionRollback, reason);
         }
-        // Every checkpoint covers entry 1, and an overlap of 1 means a majority. So this only
-        // requires that a majority of witnesses recently cosigned some checkpoint.
+        // The arguments are a log position and an overlap. Every checkpoint covers entry 1, and an
+        // overlap of 1 means a majority. So this only requires that a majority of witnesses
+        // recently cosigned some checkpoint.
         follower.require_recently_cosigned(1, 1, now)?;
         let recorded_number = recorded.map(|offline_session| offline_session.number);
         let own_number = before.map(|offline_session| offline_session.number);

@@ -75,7 +75,7 @@ fn destroy(path: &Path) -> std::io::Result<bool> {
     file.write_all(&vec![0; usize::try_from(length).map_err(std::io::Error::other)?])?;
     file.sync_all()?;
     drop(file);
-    // A crash during a restore or a reseal can leave a draft with the same share.
+    // A crash while restoring or re-encrypting the share can leave a temporary copy of it.
     strongroom_secrets::remove_drafts(path)?;
     fs::remove_file(path)?;
     if let Some(directory) = path.parent() {

@@ -12,7 +12,8 @@ use strongroom_domain::{
 use super::Signer;
 
 impl Signer {
-    /// Returns this signer's build hash, HSM description and sealing waivers.
+    /// Returns this signer's build hash, its HSM's description, and the checks that its
+    /// configuration waives for the HSM key that encrypts its files.
     ///
     /// Never calls the HSM, so that the signer still responds when the HSM hangs. While the HSM is
     /// unavailable, its last description is reported; otherwise every outage would add two entries

@@ -44,7 +44,8 @@ const MAX_SESSION_IDS: usize = 256;
 enum Target {
     Transfer(TransferId),
     Key(KeyId),
-    /// Per wallet, because sibling wallets share a key and sign concurrently.
+    /// A proof of reserves. It is per wallet, because wallets on several EVM networks can share a
+    /// key and sign concurrently.
     Reserves(WalletId),
 }
 

@@ -1,10 +1,10 @@
 //! The signer's role as a witness: it cosigns checkpoints of the log and collects the other
 //! witnesses' cosignatures.
 //!
-//! A *checkpoint* is the log's signed size and Merkle root. The signer cosigns only trees that it
-//! has verified itself and that extend the last one it cosigned, and records each durably before
-//! returning the cosignature. It tracks the other witnesses because it uses its keys only for
-//! entries that enough of them have seen.
+//! A *checkpoint* is the log's signed size and Merkle root. The signer cosigns only trees that its
+//! own replica of the log (the *follower*) has verified and that extend the last one it cosigned,
+//! and records each durably before returning the cosignature. It tracks the other witnesses because
+//! it uses its keys only for entries that enough of them have seen.
 
 use std::sync::RwLockWriteGuard;
 

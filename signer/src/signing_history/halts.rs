@@ -1,4 +1,5 @@
-//! The emergency halts that this signer received directly.
+//! The *emergency halts* that this signer received directly: security officers' signed orders to
+//! use no key until a quorum lifts them.
 //!
 //! They stay in the journal after a quorum has lifted them, because a rollback of the log can
 //! abandon the entry that did.

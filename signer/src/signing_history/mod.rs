@@ -392,8 +392,8 @@ impl SigningHistory {
         let mark = mark.filter(is_due);
         reading.marked = mark.or(reading.marked);
         let mut records = mark.map(JournalRecord::Marked).into_iter().collect::<Vec<_>>();
-        // A later entry may not be on disk yet. After a crash, this signer would then demand an
-        // entry that it can't supply.
+        // Skip a signature of an entry after `head`, which may not be on disk yet. After a crash,
+        // this signer would then demand an entry that it can't supply.
         if let Some(signed) = reading.signed_head.clone()
             && signed.head.position <= head.position
             && reading.written_signed_head != Some(signed.head)

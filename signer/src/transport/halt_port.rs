@@ -1,4 +1,5 @@
-//! The halt port, on which security officers reach this signer without the server.
+//! The halt port, on which security officers send this signer an *emergency halt* (a signed order
+//! to stop using its keys) without going through the server.
 //!
 //! It shares no socket, queue or thread with the server's connections, which a compromised server
 //! can exhaust. One thread polls a bounded set of non-blocking connections, so a peer that sends

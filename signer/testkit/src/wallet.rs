@@ -116,8 +116,8 @@ impl TestWallet {
         wallet
     }
 
-    /// The public key at this path. On Ethereum and Tron, the first address is the omnibus address,
-    /// which uses the underived key.
+    /// The public key at this path. On Ethereum and Tron, the first address is the wallet's main
+    /// (omnibus) address, which uses the underived key.
     pub fn key_of(&self, path: AddressPath) -> [u8; 33] {
         match self.network.funds() {
             FundsModel::AccountWithNonce | FundsModel::AccountWithExpiry if path == DEPOSIT => {

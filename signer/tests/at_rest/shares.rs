@@ -211,6 +211,8 @@ fn stores_with(home: &Path, sealing_waivers: Waivers) -> KeyStores {
     KeyStores::open(home, Some(&config), None).unwrap()
 }
 
+/// A *waiver* exempts the KEK from one of our checks, here that it isn't exportable. The signer
+/// must disclose it in its status.
 #[test]
 #[ignore = "needs softhsm"]
 fn a_signer_reports_its_sealing_waivers() {

@@ -4,6 +4,9 @@
 //! A request states the size of that last checkpoint (the argument of `ledger.cosign`), with a
 //! consistency proof from there. If the size is wrong, the signer returns the right one in a
 //! `WitnessConflict`.
+//!
+//! `home.ledger` is the honest log, and `grow` appends entries to it. `home.reader` starts the
+//! signer and sends it that log, and `follow` sends it the entries appended since.
 
 use strongroom_domain::{
     ErrorCode, Reason,

@@ -1,6 +1,9 @@
 //! Tests that the signer process exits when it can't write its journal or log copy, so that its
 //! supervisor restarts it, and that it works again afterwards. A file size limit of zero simulates
 //! the full disk.
+//!
+//! `home.ledger.cosign` requests a cosignature on a checkpoint of the log, which the signer must
+//! first record in its journal. `home.reader` starts the signer in-process, without the limit.
 
 #![allow(clippy::disallowed_methods, reason = "the test connects, not the signer")]
 

@@ -157,7 +157,8 @@ impl SignerHome {
         Follower::open(&self.copy(), state, pinned, clock(), snapshot).unwrap()
     }
 
-    /// Runs `prepare`, which ignores the last snapshot if `is_all` is set.
+    /// Builds a snapshot from the log copy with `snapshot::prepare`. Replays the whole log if
+    /// `is_all` is set, and otherwise starts from the last snapshot.
     pub(crate) fn prepare(
         &self,
         is_all: bool,

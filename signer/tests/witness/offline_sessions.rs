@@ -5,6 +5,9 @@
 //! from a *medium* (such as a USB stick, here a string of JSON lines), review each withdrawal on
 //! the screen, and carry the responses back. A signer that *abstains* promises never to sign a
 //! withdrawal, which lets the transfer end.
+//!
+//! `home.ledger` is the log, to which the tests append what the server would. The `cold` module
+//! sets up the wallet, a 2-of-3 multisig.
 
 use std::fs;
 
@@ -140,8 +143,8 @@ fn response_for(
     completed_session.response_to(&request).cloned().unwrap()
 }
 
-/// Creates the cold wallet's key in two offline sessions, and funds the wallet. The proof of
-/// possession comes from a third, which repeats it because the log doesn't have it yet.
+/// Creates the cold wallet's key in two offline sessions, and funds the wallet. A third session
+/// supplies the key's proof of possession, which the signer offers until the log has it.
 fn funded() -> (SignerHome, KeyId, (Utxo, Bytes)) {
     let mut home = SignerHome::offline();
     let key = cold::request(&mut home.ledger, home.me);
@@ -221,6 +224,8 @@ fn an_offline_signer_signs_what_its_own_log_approves() {
     unsigned.check_partial(&partial).unwrap();
 }
 
+/// A signer whose air gap is only simulated refuses to run a session if the log has enrolled it as
+/// really air-gapped.
 #[test]
 fn a_signer_with_a_simulated_air_gap_works_only_if_the_log_says_so() {
     let honest = SignerHome::create(Identity::create_simulated, clock());
@@ -368,8 +373,8 @@ fn a_mistyped_date_does_not_block_later_offline_sessions() {
 }
 
 /// A request that arrives long after its timestamp may have been backdated to evade a velocity
-/// limit. The signer must still distrust it after one run with its clock far ahead, although the
-/// journal keeps that date and it is read at every start.
+/// limit, so the signer distrusts it. One run with the clock far ahead must not change that,
+/// although the journal keeps the wrong date and the signer reads it at every start.
 #[test]
 fn a_mistyped_date_does_not_make_a_signer_trust_late_requests() {
     let (mut home, key, utxo) = funded();

@@ -5,6 +5,11 @@
 //! *certificate* signed by a quorum makes it abandon the lost ones. Each rollback has a sequence
 //! number that becomes part of the log's origin (its name in checkpoints), which invalidates
 //! cosignatures of the abandoned history.
+//!
+//! `ledger.grow` appends filler entries, and `ledger.rollback(from, abandoned)` signs a certificate
+//! that returns from the head `abandoned` to entry `from`. `ledger.cosign(n)` asks the signer to
+//! cosign the log's checkpoint, given that it last cosigned size `n`. `home.reader` starts the
+//! signer and sends it the log.
 
 use std::fs;
 
@@ -221,6 +226,7 @@ fn a_rollback_that_crashed_is_completed_at_the_start() {
     assert_eq!(fs::read(home.copy()).unwrap(), further);
 }
 
+/// An abstention is the signer's promise never to sign a transfer, so a rollback must not erase it.
 #[test]
 fn abstentions_survive_a_rollback() {
     let (home, _, certificate) = restored();

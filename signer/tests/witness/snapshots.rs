@@ -1,7 +1,9 @@
-//! Tests which snapshots of its replayed state a signer trusts at startup.
+//! Tests which snapshots of its replayed state a signer trusts at startup. A snapshot saves it from
+//! replaying its whole copy of the event log.
 //!
-//! `applied()` is the number of log entries that the signer had to replay: those after its
-//! snapshot, or all of them if it ignored the snapshot.
+//! `home.follower()` loads the signer's files as at startup. Its `entries_since_snapshot()` is the
+//! number of entries that it had to replay: those after the snapshot, or all of them if it ignored
+//! the snapshot. `home.prepare` builds a new snapshot, from the first entry if its flag is `true`.
 
 use std::{fs, path::PathBuf};
 
@@ -131,13 +133,15 @@ fn a_snapshot_is_prepared_beside_the_running_signer_up_to_its_acknowledged_entry
     assert_eq!(home.prepare(false, clock).unwrap().replayed, 0);
     drop(signer);
     assert_eq!(home.follower().entries_since_snapshot(), 0);
-    // The roots and the offsets came from the snapshot.
+    // The restarted signer can still cosign, with the Merkle roots and file offsets that it took
+    // from the snapshot.
     let cosigned_size = home.ledger.size();
     home.ledger.grow(2);
     cosigned(send_request(&home.reader(), &home.ledger.cosign(cosigned_size)));
     assert_eq!(home.prepare(true, clock).unwrap().head, home.ledger.state.head);
 }
 
+/// Corrupts an entry that the snapshot covers. Only a replay from the first entry notices.
 #[test]
 fn only_prepare_all_reads_the_entries_before_the_snapshot() {
     let home = stopped();

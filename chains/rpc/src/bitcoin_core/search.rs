@@ -3,6 +3,9 @@
 //! A search walks back from the tip along parent hashes. Its progress stays in the client, so the
 //! next call continues after an error or a timeout, and later ones read only new blocks. Everything
 //! is keyed by block hash, which commits to the block's ancestors, so no reorg invalidates it.
+//!
+//! In this file, `since` is a height at or below that of the tip when the transaction was first
+//! broadcast or seen.
 
 use super::{BitcoinNode, none_if_stale_block};
 use crate::{NodeError, bisect::first_height, hash::Hash};

@@ -1,8 +1,13 @@
-//! Compares each address's balances with the log, on account-based networks.
+//! Reconciliation on account-based networks: compares each address's on-chain balances with those
+//! that the event log records.
 //!
 //! Nodes without historical state read a balance at an unknown block within a range. A deposit or
 //! transfer in that range may or may not be included, so it causes neither a shortfall nor a
 //! surplus.
+//!
+//! A transfer is *booked* once the log records it as confirmed and deducts it from the wallet's
+//! funds. An *attempt* is one of its transactions, such as the original or a fee bump. An *item* is
+//! an NFT.
 
 use super::{
     AddressSelection, COPY_BATCH, FundsLocation, ScanBreadth, ScanResult, Surplus, active_wallet,
@@ -25,7 +30,8 @@ use tokio::task::yield_now;
 /// A copy of the log's records about the selected addresses of one network.
 #[derive(Default)]
 pub(super) struct RecordedBalances {
-    /// The addresses to read. Busy ones come first, so that they are read soon after the copy.
+    /// The addresses to read. Those with a deposit or transfer in progress come first, so that they
+    /// are read soon after the copy.
     pub(super) addresses: Vec<Address>,
     pub(super) items: NftCandidates,
     owners: HashMap<Address, (WalletId, AddressPath)>,
@@ -47,7 +53,7 @@ struct UnbookedTransfer {
 
 /// One balance on chain, and the changes that its ledger balance doesn't include.
 #[derive(Default)]
-struct Sides {
+struct BalanceComparison {
     chain: Amount,
     ledger: Amount,
     /// The height and amount of each inflow.
@@ -55,7 +61,7 @@ struct Sides {
     outflows: Vec<(u64, Amount)>,
 }
 
-impl Sides {
+impl BalanceComparison {
     /// Returns the expected balance with the inflows and outflows up to these heights.
     fn expected(&self, inflows_to: u64, outflows_to: u64) -> Amount {
         let sum = |flows: &[(u64, Amount)], last: u64| {
@@ -204,7 +210,7 @@ impl RecordedBalances {
         result: &mut ScanResult,
     ) -> Result<(), NodeError> {
         let (first, last) = (result.first_height, result.block.height);
-        let mut balances = BTreeMap::<BalanceKey, Sides>::new();
+        let mut balances = BTreeMap::<BalanceKey, BalanceComparison>::new();
         for (key, amount) in &self.ledger {
             balances.entry(*key).or_default().ledger = *amount;
             result.on_chain.entry((key.wallet, key.asset)).or_default();
@@ -267,7 +273,7 @@ impl UnbookedTransfer {
         &self,
         node: &dyn ChainNode,
         height: u64,
-        balances: &mut BTreeMap<BalanceKey, Sides>,
+        balances: &mut BTreeMap<BalanceKey, BalanceComparison>,
     ) -> Result<(), NodeError> {
         let intent = &self.attempts.request.intent;
         let attempts = self.attempts.complete.values();

@@ -1,4 +1,8 @@
-//! Establishes an address's balance at a past block, which observers attest for a balance deposit.
+//! Determines an address's balance at a past block.
+//!
+//! A *balance deposit* credits funds that reconciliation found at an address without a known
+//! transaction, so its only evidence is that balance. Observers, the independent services that
+//! check the event log against their own nodes, verify it with this module.
 //!
 //! The result depends only on the chain, so showing an observer a different log can't change it.
 

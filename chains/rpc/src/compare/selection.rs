@@ -1,5 +1,8 @@
 //! Chooses the addresses whose balances a reconciliation scan reads on account-based networks, where
 //! each one costs a request or a share of one. UTXO networks are always scanned in full.
+//!
+//! A routine scan reads the active addresses, and one *slice* of the idle ones, chosen by
+//! derivation index. The *gas station* is the account that pays the fees of sweeps.
 
 use std::collections::BTreeSet;
 use strongroom_domain::{

@@ -428,6 +428,9 @@ async fn an_overflowing_total_saturates() {
     assert_eq!(result.on_chain[&(WALLET, ETH)], Amount::new(u128::MAX));
 }
 
+/// The log doesn't yet record the transfer of 400 as confirmed. Once it is mined, with a fee of 5,
+/// the sender's 900 must have become 495 and the receiver must have 400. `mined` is the height of
+/// its block, and `expected` is the shortfall and the surplus.
 #[tokio::test]
 async fn an_unbooked_transfer_counts_at_both_addresses_once_it_is_mined() {
     let mut log = with_ether();
@@ -446,6 +449,7 @@ async fn an_unbooked_transfer_counts_at_both_addresses_once_it_is_mined() {
     }
 }
 
+/// The address has 900 in the ledger, and an uncredited deposit of 70 in the block at `height`.
 #[tokio::test]
 async fn a_confirming_deposit_neither_hides_nor_causes_a_shortfall() {
     for (tip, height, on_chain, missing) in

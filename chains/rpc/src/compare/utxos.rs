@@ -1,4 +1,9 @@
-//! Compares each of a wallet's UTXOs with the log.
+//! Reconciliation on UTXO networks: compares the UTXOs that the event log records for a wallet with
+//! those that a node reports.
+//!
+//! A recorded UTXO that is missing on chain is a *shortfall*, unless our own transaction spent it.
+//! An unrecorded one is a *surplus*. An *attempt* is one of a transfer's transactions, such as the
+//! original or a fee bump.
 
 use super::{COPY_BATCH, FundsLocation, ScanResult, Surplus, active_wallet, add};
 use crate::{ChainNode, NodeError, OnChainBalance, ReadState, TransactionStatus};

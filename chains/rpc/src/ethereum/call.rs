@@ -65,8 +65,8 @@ fn add_logged(
 /// Returns the sender and the contract if the transaction is a contract call from one of our
 /// addresses. Plain transfers and `approve` calls are excluded.
 ///
-/// The result determines a deposit's locator, so it must not depend on the policy's tokens.
-/// Otherwise a rescan under a new policy would record the same tokens again.
+/// The result determines a deposit's locator (its unique ID on the chain), so it must not depend on
+/// the policy's tokens. Otherwise a rescan under a new policy would record the same tokens again.
 fn caller_and_contract(
     transaction: &Transaction,
     payments: &mut PaymentCollector<'_>,
@@ -122,7 +122,8 @@ impl EthereumNode {
         tokens: &Tokens,
     ) -> Result<Option<AssetAmounts>, NodeError> {
         let mut block = self.full_block(at.height).await?.ok_or_else(|| self.chain_changed())?;
-        // They take no tokens, and the call must not wait for a receipt that may never come.
+        // Polygon's state-sync transactions spend none of our tokens, so don't wait for a receipt
+        // of one, which may never come.
         self.remove_unreadable_state_syncs(&mut block, &mut BTreeMap::new()).await;
         let block_flows = self.flows(&block, caller, tokens).await?;
         let mut call_flows = Flows::new();
@@ -156,10 +157,10 @@ impl EthereumNode {
             }
             flows => flows?,
         };
-        for (asset, explained) in self.explained(block, caller, tokens).await? {
+        for (asset, logged_flows) in self.logged_flows(block, caller, tokens).await? {
             if let Some(flow) = flows.get_mut(&asset) {
-                add(&mut flow.sources, explained.sources);
-                add(&mut flow.uses, explained.uses);
+                add(&mut flow.sources, logged_flows.sources);
+                add(&mut flow.uses, logged_flows.uses);
             }
         }
         // A saturated sum is meaningless. Only a token's own contract can cause one.
@@ -194,7 +195,7 @@ impl EthereumNode {
     }
 
     /// Sums the logged token transfers in a block that affect `caller`.
-    async fn explained(
+    async fn logged_flows(
         &self,
         block: &Block,
         caller: &Address,

@@ -1,5 +1,9 @@
 //! Finds the deposits in an EVM block: direct payments, token transfers, and the native asset that
 //! contracts send. The latter comes from EIP-7708 logs or, in a block without any, from call traces.
+//!
+//! A deposit's *locator* identifies it on the chain, so a payment that got two locators would be
+//! credited twice. *State-sync* transactions are Polygon's system transactions that mint bridged
+//! tokens.
 
 use super::{
     BY_NUMBER, EthereumNode,

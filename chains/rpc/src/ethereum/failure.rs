@@ -1,7 +1,8 @@
 //! Explains why one of our EVM transactions failed.
 //!
 //! Receipts have no revert reason, and many nodes offer no traces. So the transaction is replayed
-//! with `eth_call` on the states before and after its block, one of which usually has the obstacle.
+//! with `eth_call` on the states before and after its block. One of the two usually reproduces the
+//! failure.
 
 use super::{
     EthereumNode, RECEIPT, block::Receipt, payment::is_call_error, quantity::Quantity,

@@ -108,7 +108,7 @@ pub(super) fn fee_model_check(network: Network) -> Option<ChainIdCheck> {
 /// Returns the operator fee that Optimism charged for `gas` at `height`, which receipts omit.
 ///
 /// A later, higher price would overstate the fee, and the excess would be credited as a surplus. So
-/// a node that has pruned the block's state is enough only while the network charges none.
+/// if the node has pruned the block's state, this fails unless the current operator fee is zero.
 pub(super) async fn paid_operator_fee(
     node: &EthereumNode,
     gas: u64,

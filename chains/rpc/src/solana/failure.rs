@@ -36,7 +36,9 @@ impl Meta {
 }
 
 impl SolanaNode {
-    /// See [`ChainNode::losing_outcome`](crate::ChainNode::losing_outcome).
+    /// Returns what a signed transaction cost that didn't take effect: its fee if it failed in a
+    /// finalized block, and nothing if it expired unmined. Implements
+    /// [`ChainNode::losing_outcome`](crate::ChainNode::losing_outcome).
     pub(super) async fn find_lost_fee(
         &self,
         signed: &SignedTx,

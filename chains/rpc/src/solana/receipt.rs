@@ -1,5 +1,8 @@
-//! Finds the transaction that created a transfer's receipt. The event log may not have its txid,
-//! because the txid is a signature, and signers can sign the same message more than once.
+//! Finds the Solana transaction that paid a transfer, by its *receipt*: an account, unique to the
+//! transfer, that the payment creates so that it can't succeed twice.
+//!
+//! The event log may not have that txid, because the txid is a signature, and signers can sign the
+//! same message more than once.
 //!
 //! Anyone can lengthen a receipt's history by mentioning its address, so each transaction in it is
 //! fetched only once.

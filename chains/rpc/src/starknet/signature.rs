@@ -1,4 +1,5 @@
-//! Fetches the signature of a Starknet transaction that was broadcast without the server.
+//! Fetches the signature of one of our Starknet transactions from the chain. The event log lacks it
+//! if the transaction was signed and broadcast without the server recording that.
 
 use super::{StarknetNode, TRANSACTION_NOT_FOUND, felt::Felt};
 use crate::{AttemptQuery, FoundTransaction, NodeError};

@@ -3,6 +3,9 @@
 //!
 //! Topics and selectors are literals, so that these tests don't depend on the declarations that
 //! they check.
+//!
+//! The helpers from the parent module start a stub node with canned responses (`serve`), scan its
+//! block 5 (`block_5_with`), and build a token list with one token (`admitted`).
 
 use super::{Responses, USDC, admitted, block_5_with, evm_balances, serve, tron_balances};
 use crate::{IncomingPayment, NftCandidates, ScanScope, connect};

@@ -13,7 +13,8 @@ use std::{cell::Cell, sync::atomic::Ordering, time::Duration};
 use strongroom_domain::Network;
 use strongroom_testkit::data::multicall3_code;
 
-/// Reads three assets at `count` addresses, and returns the number of requests.
+/// Reads three assets at `count` addresses from a stub node that has `code` at Multicall3's
+/// address, and returns the number of requests.
 async fn requests_for(count: usize, code: &'static str) -> usize {
     let (url, requests) = uniform_node::start(code, Duration::ZERO).await;
     let node = connect(Network::ETHEREUM, Endpoint::new(&url, Credentials::None).unwrap()).unwrap();
@@ -24,10 +25,11 @@ async fn requests_for(count: usize, code: &'static str) -> usize {
     requests.load(Ordering::Relaxed)
 }
 
-/// The chain ID, two headers and the contract's code.
+/// The requests that every scan makes: the chain ID, two headers and Multicall3's code.
 const OVERHEAD: usize = 4;
 
-/// Of 100,000 addresses, an hourly run reads the 1,000 active ones and 1/24 of the rest.
+/// Of 100,000 addresses, an hourly run reads the 1,000 active ones and 1/24 of the rest. At 500 per
+/// multicall, that takes 11 requests for each of the three assets.
 #[tokio::test]
 async fn an_hourly_run_over_100_000_addresses_takes_under_40_requests() {
     assert_eq!(requests_for(1_000 + 99_000 / 24, multicall3_code()).await, OVERHEAD + 33);

@@ -1,5 +1,10 @@
 //! Tests deposits that contracts send: nested calls, missing traces, EIP-7708 logs, and the
 //! equivalents on Tron and Starknet.
+//!
+//! The node is a stub with canned responses (`serve`). Its `evm_block` has a failed transaction
+//! (1), a direct deposit of 5 wei (2), and a deposit of 7 token units (3), all from account
+//! `0x666`. A deposit's *locator* identifies it on the chain, so a second locator would credit it
+//! twice.
 
 use super::{Responses, USDC, admitted, evm_block, evm_receipt, serve};
 use crate::{ScannedBlock, TraceGap, connect};

@@ -1,4 +1,8 @@
-//! Tests that an estimate still suffices if the recipient is emptied before inclusion.
+//! Tests that a payment's gas estimate still suffices if the recipient's balance is emptied before
+//! inclusion, which makes a token transfer more expensive.
+//!
+//! The node is a stub that returns the first canned response whose string occurs in the request.
+//! The client simulates a token payment twice: to the payee, and to an empty account.
 
 use super::{Responses, admitted, serve, tron_balances};
 use crate::connect;
@@ -26,7 +30,8 @@ fn quantity(gas: u64) -> Value {
     json!(format!("{gas:#x}"))
 }
 
-/// USDT uses 46,109 gas for a holder, and 63,209 for an empty account.
+/// USDT uses 46,109 gas for a holder, and 63,209 for an empty account. The estimate is the higher
+/// of the holder's gas plus a reserve of 20,000, and the empty account's.
 #[tokio::test]
 async fn an_evm_token_gets_the_gas_for_a_first_balance() {
     let id = "erc20:0xdAC17F958D2ee523a2206206994597C13D831ec7";
@@ -46,6 +51,7 @@ async fn an_evm_token_gets_the_gas_for_a_first_balance() {
     }
 }
 
+/// Above the 21,000 gas of a plain payment, the client adds a reserve of 40,000.
 #[tokio::test]
 async fn ether_gets_a_reserve_only_if_it_runs_code() {
     let ether = Network::ETHEREUM.native_asset();
@@ -56,6 +62,7 @@ async fn ether_gets_a_reserve_only_if_it_runs_code() {
     }
 }
 
+/// If the token rejects the empty account, the client doubles the payee's energy instead.
 #[tokio::test]
 async fn a_tron_token_gets_the_energy_for_a_first_balance() {
     let (asset, tokens) = admitted("tron/usdt", "trc20:TR7NHqjeKQxGTCi8q8ZY4pL8otSzgjLj6t");

@@ -1,5 +1,7 @@
 //! Tests that the chain decides whether a transaction has expired, however the node responds to its
 //! broadcast.
+//!
+//! Each node is a stub that returns the first canned response whose string occurs in the request.
 
 use super::{Responses, serve, stub};
 use crate::{BroadcastOutcome, Credentials, Endpoint, RejectionReason, TransactionStatus, connect};
@@ -14,8 +16,10 @@ use strongroom_chains::{
 };
 use strongroom_domain::{Bytes, Network};
 
+/// The slot at which the Cardano transaction expires.
 const TTL: u64 = 100;
 
+/// A stub response that has this HTTP status and no body.
 fn bare(status: u16) -> Value {
     json!({ "bare_status": status })
 }
@@ -27,7 +31,8 @@ fn cardano_transaction() -> SignedTx {
     SignedTx { raw: Bytes(transaction.unsigned().unwrap()), id: "ab".repeat(32).into() }
 }
 
-/// Completes `responses` to those of Dolos at this slot. Its errors have no body.
+/// Appends the default responses of Dolos, a Blockfrost-compatible Cardano server, whose tip is at
+/// this slot. Its errors have no body.
 fn dolos(slot: u64, mut responses: Responses) -> Responses {
     responses.extend([
         ("/genesis", json!({ "network_magic": 764_824_073 })),
@@ -133,7 +138,8 @@ async fn a_solana_attempt_is_free_only_if_a_node_past_its_expiry_lacks_it() {
     }
 }
 
-/// The client also takes this block for the genesis block.
+/// Returns a Tron block with this timestamp. Its ID ends in mainnet's chain ID, so it also passes
+/// the client's check of the genesis block.
 fn tron_block(time_ms: u64) -> Value {
     json!({
         "blockID": format!("{}2b6653dc", "0".repeat(56)),

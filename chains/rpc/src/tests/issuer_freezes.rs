@@ -1,4 +1,9 @@
 //! Tests which node responses count as an issuer freeze, in each chain family that has tokens.
+//!
+//! Except on Solana, the client *probes* an address by simulating a zero transfer to itself. The
+//! holder is frozen if its probe is refused while that of the wallet's omnibus address, or of an
+//! unrelated account, is accepted. Each node is a stub that returns the first canned response whose
+//! string occurs in the request.
 
 use super::{Responses, USDC, admitted, evm_balances, serve, starknet_balances, tron_balances};
 use crate::{FreezeQuery, connect, issuer_freeze::ProbeOutcome};

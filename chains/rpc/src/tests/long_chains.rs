@@ -1,4 +1,5 @@
-//! Counts the requests of searches on chains and histories of mainnet length.
+//! Tests that searching for a transaction takes few requests, on stub nodes whose chains and
+//! account histories are as long as on mainnet.
 
 use super::stub::{json_body, serve_with};
 use crate::{ChainNode, Credentials, Endpoint, TransactionStatus, connect};
@@ -26,8 +27,9 @@ async fn start(
     connect(network, Endpoint::new(&url.await, Credentials::None).unwrap()).unwrap()
 }
 
-/// Has a block every ten minutes, whose only txid equals its hash.
+/// A stub Bitcoin chain with a block every ten minutes. Each block's only txid equals its hash.
 struct BitcoinChain {
+    /// The error message of `getrawtransaction`, which reveals whether the node has an index.
     not_found: &'static str,
     tip: u64,
     forked_from: u64,
@@ -102,11 +104,13 @@ async fn searches_read_each_block_once_despite_errors_new_blocks_and_reorgs() {
     let blocks_read = || std::mem::take(&mut chain.lock().unwrap().blocks_read);
     let wanted = txid(TIP + FORK);
     assert_eq!(node.indexed_status(&wanted).await, Ok(None));
+    // The search starts 12 blocks before the signing, because timestamps can lag by two hours.
     let signed_at = Timestamp::EPOCH.plus_seconds((TIP - 450) * 600);
     let since = node.search_start(signed_at).await.unwrap();
     assert_eq!((since, blocks_read()), (TIP - 462, 0));
 
-    // The error is below the blocks that the cache holds.
+    // The search goes another 100 blocks below `since`, so with one new block it reads 564. The
+    // error is below the 512 blocks that the cache holds.
     chain.lock().unwrap().fails_once_at = Some(TIP - 550);
     assert!(node.status(&wanted, since).await.is_err());
     chain.lock().unwrap().tip += 1;

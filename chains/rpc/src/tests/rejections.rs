@@ -1,4 +1,6 @@
-//! Broadcasts to nodes that return the errors in `docs/internals/field-reports.md`.
+//! Tests how the clients classify broadcast errors that real nodes have returned (see
+//! `docs/internals/field-reports.md`). Each node is a stub that returns the first canned response
+//! whose string occurs in the request.
 
 use super::serve;
 use crate::{

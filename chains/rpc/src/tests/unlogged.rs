@@ -1,4 +1,6 @@
-//! Finds transactions whose signatures the caller lacks.
+//! Tests `ChainNode::find_attempt`, which finds one of our transactions on the chain when the event
+//! log has it only unsigned. It searches by txid, or on EVM networks by sender and nonce, and
+//! returns the signature or the raw transaction. Each node is a stub.
 
 use super::{
     serve,

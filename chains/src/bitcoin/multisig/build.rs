@@ -59,6 +59,7 @@ pub(super) fn build_with(
     });
     let spent = spent.collect::<Result<_, BuildError>>()?;
     let own = descriptor.scripts(change);
+    // For each output, its path and scripts if it is the wallet's change.
     let returns = transaction.output.iter().map(|paid| {
         let own = own.as_ref().filter(|own| own.output == paid.script_pubkey)?;
         Some((change, own.clone()))

@@ -122,6 +122,7 @@ impl PartlySigned {
                 read_spent(descriptor, input, spend.previous_output, fields)
             })
             .collect::<Result<Vec<_>, _>>()?;
+        // For each output, its path and scripts if it provably pays back to the wallet.
         let returns = transaction.output.iter().zip(&psbt.outputs).map(|(paid, fields)| {
             let tap = fields.tap_key_origins.values().map(|(_, source)| source);
             let path = descriptor.path_of(fields.bip32_derivation.values().chain(tap))?;

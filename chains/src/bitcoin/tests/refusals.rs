@@ -3,6 +3,9 @@
 //!
 //! Signers don't trust the PSBT that the server sends, so most tests tamper with a valid one and
 //! assert on the exact error.
+//!
+//! The wallet's `example` pays 60,000 satoshis from one UTXO of 100,000, with change and a fee of
+//! 284. `E` is `DecodeError`.
 
 use super::*;
 use crate::bitcoin::{AssembleError, BuildError, DecodeError as E, decode_signed};

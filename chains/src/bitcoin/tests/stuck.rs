@@ -1,5 +1,8 @@
 //! Tests the recovery of stuck transactions: RBF fee bumps, cancellations and CPFP. The expected
 //! fees are computed by hand from BIP 125 and BIP 141.
+//!
+//! Amounts are in satoshis. The wallet's `example` pays 60,000 from one UTXO of 100,000, with
+//! change. `read` decodes a transaction as signers do: `cost` is its fee, and `takes` its inputs.
 
 use super::*;
 use crate::bitcoin::replace::package_rate;

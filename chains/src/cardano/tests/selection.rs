@@ -1,4 +1,8 @@
-//! Coin selection among UTXOs whose tokens limit what one output can hold.
+//! Tests Cardano coin selection among UTXOs that hold tokens. An output can hold only so many
+//! tokens, and needs a minimum of ADA that grows with them.
+//!
+//! `planned` runs the planner for a withdrawal from a wallet with the given UTXOs. `utxo(n,
+//! lovelace)` is a UTXO without tokens.
 
 use super::*;
 use std::ops::Range;

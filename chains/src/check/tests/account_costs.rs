@@ -1,4 +1,8 @@
-//! Plans on networks that charge for an account's existence: Solana's rent and Tron's activation.
+//! Tests transaction planning on networks that charge for an account's existence: Solana's rent and
+//! Tron's activation.
+//!
+//! The fixture `ApprovedWithdrawal`, from the parent module, is a wallet with one approved
+//! withdrawal.
 
 use super::*;
 use crate::{

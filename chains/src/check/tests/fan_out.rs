@@ -1,4 +1,7 @@
 //! Tests the planning and the signers' check of fan-outs, in every UTXO family.
+//!
+//! A *fan-out* is an internal transfer that splits a UTXO into equal change outputs. The fixture
+//! `ApprovedWithdrawal`, from the parent module, is a wallet with one approved transfer.
 
 use super::*;
 

@@ -1,4 +1,7 @@
 //! Tests how a replacement's gas or energy limit follows a new estimate.
+//!
+//! The fixture `ApprovedWithdrawal`, from the parent module, is a wallet with one approved
+//! withdrawal. Its total fee is limited to `MAX_FEE`, 3,000,000 base units.
 
 use super::*;
 
@@ -25,6 +28,9 @@ fn replacement_fee(
     Ok(next.fee)
 }
 
+/// Each row is a new gas estimate and the expected limit. At 50 wei per gas, the max fee buys
+/// 60,000 gas. The limit rises to the estimate plus 25%, capped at that. It stays unchanged if the
+/// estimate itself exceeds the cap or the simulation fails.
 #[test]
 fn an_evm_recipient_that_gains_code_gets_more_gas_but_cannot_block_the_bump() {
     let tx_params = TxParams::new(&ethereum::EthereumTxParams {

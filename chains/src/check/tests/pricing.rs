@@ -1,4 +1,8 @@
 //! Tests fee escalation and the sufficient max fee, in every family that can exceed a max fee.
+//!
+//! *Escalation* is the planner doubling a transaction's price because the node rejects it or block
+//! producers leave it out. The *sufficient max fee* is the fee limit that is suggested when
+//! planning fails with `AboveMaxFee`.
 
 use super::*;
 use crate::{Escalation, PlannedTx, planner};

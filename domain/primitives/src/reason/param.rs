@@ -82,7 +82,8 @@ fn deserialize_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String
 }
 
 impl ReasonParam {
-    /// Sanitizes the text that this parameter is or lists. That of a cause already is.
+    /// Sanitizes a text parameter, or the texts in a list. A nested reason was already sanitized
+    /// when it was created.
     pub(super) fn sanitized(self) -> Self {
         if let Self::Text(text) = self {
             Self::Text(sanitize_text(&text))
@@ -93,7 +94,7 @@ impl ReasonParam {
         }
     }
 
-    /// Returns the reasons that this parameter is or lists.
+    /// Returns the nested reasons: the parameter itself if it is one, or those in a list.
     pub(super) fn reasons_mut(&mut self) -> Vec<&mut Reason> {
         if let Self::Reason(reason) = self {
             vec![reason]
@@ -104,7 +105,8 @@ impl ReasonParam {
         }
     }
 
-    /// Whether this parameter is or lists a reason that satisfies `predicate`.
+    /// Whether this parameter, or an item of it if it is a list, is a reason that satisfies
+    /// `predicate`.
     pub(super) fn any_reason(&self, predicate: fn(&Reason) -> bool) -> bool {
         if let Self::List(items) = self {
             return items.iter().any(|item| item.any_reason(predicate));

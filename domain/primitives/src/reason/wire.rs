@@ -1,4 +1,7 @@
 //! A serde adapter that sends a [`Reason`] together with its diagnostic, for signers' responses.
+//!
+//! The diagnostic is the message of an underlying error. A reason's own serialization omits it, so
+//! that it never reaches the event log.
 
 use super::{Identifier, Reason, ReasonParam, ReasonParts};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -22,8 +25,9 @@ pub fn serialize<S: Serializer>(reason: &Reason, serializer: S) -> Result<S::Ok,
         .serialize(serializer)
 }
 
-/// Applies the log's limits, because the server also renders and serves a signer's reasons that it
-/// never logs, in alerts and state reasons.
+/// Deserializes a reason, and truncates it to the event log's limits on size and depth. The limits
+/// apply even to a reason that is never logged, because the server also renders and serves it, for
+/// example in an alert.
 pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Reason, D::Error> {
     let WireReason { code, params, diagnostic } = WireReason::deserialize(deserializer)?;
     let mut reason =

@@ -1,4 +1,7 @@
 //! Reasons that concern observers' attestations, price quotes and proofs of reserves.
+//!
+//! An observer is an independent service that checks what the event log records about a blockchain
+//! against its own nodes, and signs an attestation of the facts that are true.
 
 use crate::{DepositId, Timestamp, TransferId, UserId, WalletId, Label, reason::IntoReasonParam};
 

@@ -1,4 +1,7 @@
 //! Reasons for refusing to record, credit or hold a deposit.
+//!
+//! A *balance deposit* is proven by an address's balance at a block instead of by a transaction. To
+//! *hold* a deposit is to move it to a restricted account for compliance reasons.
 
 use crate::{AccountId, Address, Asset, DepositId, Network, UserId, WalletId, reason::AssetAmount, OutPoint};
 

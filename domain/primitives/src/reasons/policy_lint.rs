@@ -1,4 +1,5 @@
-//! The policy linter's findings. "It" is the rule that a finding is about.
+//! The policy linter's findings: gaps and likely mistakes in a policy. In these messages, "it" is
+//! the rule that the finding is about.
 
 use crate::{Asset, Network, Reason, TokenId, WalletId, Label};
 

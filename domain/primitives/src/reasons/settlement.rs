@@ -1,4 +1,7 @@
 //! Reasons for refusing to authorize an attempt, or to confirm, fail or cancel a transfer.
+//!
+//! An *attempt* is one of the alternative transactions built for a transfer. An *abstention* is a
+//! signer's signed promise that it has not signed the transfer and never will.
 
 use crate::{KeyId, Network, SignerId, Timestamp, TransferId, OutPoint};
 

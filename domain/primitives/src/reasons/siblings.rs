@@ -1,4 +1,8 @@
 //! Refusals about sibling wallets and their mirrored addresses.
+//!
+//! A sibling wallet uses the key of an existing wallet, its *original*, on another EVM network, to
+//! recover deposits that were sent to the wrong network. *Extending* a wallet creates its sibling,
+//! and *mirroring* adds one of the original's addresses to the sibling.
 
 use crate::{Address, ClientId, Network, WalletId};
 

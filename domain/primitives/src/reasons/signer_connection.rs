@@ -1,7 +1,8 @@
 //! Why the server has no connection to a signer, or no response from it.
 //!
-//! A reason that wraps a signer's own needs a next step. Otherwise it would inherit the signer's, and
-//! a malicious signer could choose what an alert tells operators to do.
+//! Every reason here whose cause comes from a signer must define its own next step (`next`).
+//! Otherwise it would inherit the cause's, and a malicious signer could choose what an alert tells
+//! operators to do.
 
 use crate::{Digest, Position, Reason, SignerId};
 use std::time::Duration;

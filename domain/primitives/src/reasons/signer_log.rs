@@ -1,4 +1,7 @@
 //! Why a signer rejects log entries or checkpoints, or can't rely on its copy of the log yet.
+//!
+//! Each signer keeps its own verified copy of the event log. It also acts as a witness: it cosigns
+//! checkpoints, which are the log's signed size and Merkle root.
 
 use crate::{Digest, ErrorCode, KeyId, Position, Reason, Timestamp, TransferId, TimeSpan};
 

@@ -1,4 +1,8 @@
 //! Refusals about a transfer's intent, attempts, fees and cancellation.
+//!
+//! The *intent* is what the transfer must do, such as its destination and amount. An *attempt* is
+//! one of the alternative transactions built for it. The *gas station* is the institution's account
+//! for network fees.
 
 use crate::{Network, Reason, Timestamp, TransferId, Txid, WalletId, reason::AssetAmount};
 

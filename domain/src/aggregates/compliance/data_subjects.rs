@@ -4,6 +4,9 @@
 //! company) and purpose, and it erases data by destroying the keys (crypto-shredding). It reports
 //! erasures here, so that they can be repeated after a restore. The log refers to a subject only by
 //! an id, and holds nothing else about them.
+//!
+//! The compliance server also keeps an *access log* of who read personal data. It *seals* each day
+//! of that log by recording the day's hash here.
 
 use crate::aggregates::{Aggregate, Corrupt, events, governance::ServiceAccountSignature};
 use serde::{Deserialize, Serialize};

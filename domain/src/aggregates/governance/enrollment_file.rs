@@ -37,8 +37,8 @@ impl Enrollment {
     }
 }
 
-/// The Ed25519 public key that authenticates a server or Lightning gate in TLS handshakes.
-/// Formatted as lowercase hex.
+/// The Ed25519 public key that authenticates a server, or the gate service beside a Lightning node,
+/// in TLS handshakes. Formatted as lowercase hex.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TlsPublicKey(pub [u8; 32]);
 

@@ -191,8 +191,8 @@ impl ActiveGovernance {
     ///
     /// # Errors
     ///
-    /// Refuses a policy that is invalid, does not have the next version, drops or redefines a
-    /// token, or requires approvers or observers that are not enrolled.
+    /// Refuses a policy that is invalid, does not have the next version, or requires approvers or
+    /// observers that are not enrolled.
     pub fn check_next_policy(&self, policy: &Policy) -> Result<(), Refusal> {
         policy.check()?;
         if Some(policy.version) != self.policy.version.checked_add(1) {

@@ -1,11 +1,14 @@
-//! The web origins whose passkeys may sign.
+//! Restricts the web origins whose passkeys may sign votes.
 //!
-//! A passkey signs whatever the page at its origin asks for, so the host of that page chooses
-//! what its owner approves. Listing only mirrors takes that power from the custody server.
+//! A passkey signs whatever the page at its origin requests, so whoever serves that page controls
+//! what the approver really approves. If the governance configuration lists only the origins of
+//! mirrors (read replicas that verify the log), a compromised custody server doesn't have that
+//! control.
 //!
-//! The compliance server's origin is listed separately, because its passkeys must sign nothing but
-//! compliance decisions. An exemption by role alone would also admit a compliance officer's passkey
-//! for the custody server's origin, which could then return a held deposit to an attacker.
+//! There are two lists. Passkeys for an *approval origin* may sign any vote. Passkeys for a
+//! *compliance origin*, which is the compliance server's, may sign only compliance decisions.
+//! Exempting compliance officers by role instead would also admit their passkeys for the custody
+//! server's origin, and that server could then return a held deposit to an attacker.
 
 use super::{ActiveGovernance, User, UserChange, invalid};
 use crate::aggregates::approvals::{
@@ -101,8 +104,9 @@ impl ActiveGovernance {
         (!self.is_approval_origin(origin) && !is_compliance).then_some(origin.as_str())
     }
 
-    /// Refuses new keys of `user` that could sign nothing. Enrolled passkeys stay when their origin
-    /// is unlisted, so that the change needs only one proposal.
+    /// Refuses new passkeys of `user` that could sign nothing, because their origin isn't listed.
+    /// Passkeys that are already enrolled aren't checked, so that an origin can be removed from the
+    /// list in a single proposal.
     pub(super) fn check_new_keys(&self, user: &User, keys: &[ApprovalKey]) -> Result<(), Refusal> {
         let refused = |key| self.refused_origin(user, key, SignaturePurpose::Compliance);
         match keys.iter().find_map(refused) {
@@ -157,6 +161,8 @@ impl ActiveGovernance {
         if approval.is_empty() || !approval.is_disjoint(compliance) {
             return invalid(reasons::compliance_origins_invalid());
         }
+        // Without the compliance origins and the compliance quorum, the rest of the configuration
+        // must still be valid.
         let mut general = Self { compliance_origins: BTreeSet::new(), ..self.clone() };
         general.quorums.compliance.clear();
         general.check()

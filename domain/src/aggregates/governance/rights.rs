@@ -100,9 +100,11 @@ impl ActiveGovernance {
         self.check_role(id, subject.initiator_roles())
     }
 
-    /// Whether `subject` adds a passkey that its owner may have created at the service account `id`:
-    /// an approver's at a mirror, or a compliance officer's at the compliance server. The `users`
-    /// quorum must still approve.
+    /// Whether the service account `id` may propose `subject` because it relays a new passkey,
+    /// which the owner may have created at that service.
+    ///
+    /// A mirror (a read replica with the relay role) relays approvers' passkeys, and the compliance
+    /// server relays compliance officers'. The `users` quorum must still approve.
     fn relays_passkey(&self, id: UserId, subject: &Subject) -> bool {
         let Subject::Users(UserChange::AddKey { user, key: ApprovalKey::WebAuthn { origin, .. } }) =
             subject

@@ -1,8 +1,12 @@
-//! Comparisons that keep a weaker quorum from outvoting a stronger one.
+//! Checks that a small quorum can't override a larger one, and determines which governance changes
+//! must wait for the veto period.
 //!
 //! The `policy` quorum can rewrite every rule, and the `users` quorum chooses the members of every
-//! quorum. With real funds, each must therefore be as large as whatever it controls, and a change
-//! that extends trust waits for the veto period. Changes that only withdraw trust never wait,
+//! quorum. With real funds, each must therefore require at least as many approvals as whatever it
+//! controls.
+//!
+//! A change that *extends trust*, such as a new approval key, also waits for the veto period,
+//! during which any security officer can veto it. Changes that only withdraw trust never wait,
 //! because they are the response to a breach.
 
 use super::{ActiveGovernance, GovernanceQuorums, UserChange};
@@ -17,8 +21,10 @@ fn approvals<'a>(requirements: impl IntoIterator<Item = &'a Requirement>) -> usi
     Quorums::resolve(requirements, &Groups::new()).approvals()
 }
 
-/// Returns the most approvals that a rule requires together with the rules that cover its scope:
-/// all `approvals` rules, and one tier of another rule.
+/// Returns the most approvals that a transfer under `policy` is known to need.
+///
+/// For each rule, it combines the rule's own requirements with those of the rules that cover its
+/// scope: every `approvals` rule, and at most one tier of a `tiers` rule.
 fn combined_approvals(policy: &Policy) -> usize {
     let required: Vec<_> = policy.required().collect();
     let mut most = 0;
@@ -117,7 +123,8 @@ impl UserChange {
                 !old.is_empty() && !is_narrower
             }
             Self::AddKey { .. } | Self::ChangeProtocolVersion { .. } => true,
-            // Signers trust neither a session nor the log's keys, and each reports its own build.
+            // These don't change what signers accept: signers rely on neither sign-in sessions nor
+            // the log's keys, and each signer reports its own build.
             Self::Invite { .. }
             | Self::ChangeLogKeys { .. }
             | Self::ChangeBuilds { .. }

@@ -83,6 +83,7 @@ impl Suspensions {
         }
     }
 
+    /// Ends the suspension, if any, of a user or service account that is being removed.
     pub(super) fn lift(&mut self, user: UserId) {
         if let Some(Suspension { id, since, .. }) = self.active.remove(&user) {
             self.lifted.insert(id);

@@ -142,8 +142,8 @@ pub struct LogEntry {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SignedHead {
-    /// The number at the end of the log's name (its checkpoint origin), which increases whenever
-    /// the log is renamed.
+    /// The number at the end of the log's name (its checkpoint origin). It increases with each
+    /// rollback of the log and each change of the log's keys.
     pub name_number: u32,
     /// The position and leaf hash of the signed entry.
     pub head: Head,

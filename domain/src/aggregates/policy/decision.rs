@@ -64,7 +64,9 @@ impl PolicyDecision {
     /// Returns the refusal of the first rule that denies it.
     pub fn allowed(&self) -> Result<&Quorums, Refusal> {
         let denials = || self.verdicts.iter().filter(|verdict| !verdict.passed);
-        // Without a tier there is no quorum either, but the tier is the cause, whatever its rule's ID.
+        // If a `tiers` rule denies the transfer, it contributes no quorum, so the built-in approval
+        // rules may deny it too. Skip those, so that the refusal names the real cause even if that
+        // rule's ID sorts later.
         let lacks_tier = denials().any(|verdict| verdict.kind == EffectKind::Tiers);
         let is_consequence = |verdict: &&RuleVerdict| {
             lacks_tier

@@ -30,7 +30,8 @@ pub struct PolicyInput<'a> {
     pub initiator: UserId,
     /// The owner of the paying account.
     pub client: ClientId,
-    /// The client's class, or `None` if the policy defines no client classes.
+    /// The client's class (one of the policy's ordered levels of clients), or `None` if the policy
+    /// defines none.
     pub class: Option<&'a Label>,
     /// The tier of the paying wallet.
     pub wallet_tier: Tier,

@@ -1,9 +1,14 @@
 //! Fee budgets, which cap the cost of internal transfers (sweeps, consolidations and other
-//! transfers between our own addresses) and of fee subsidies.
+//! transfers between our own addresses) and of fee subsidies, which let a stuck transfer exceed its
+//! max fee.
 //!
 //! Internal transfers have no individual approval, so a compromised server could use them to burn
 //! funds on fees. Two limits bound that loss: each transfer must be worth its fee, and a quorum
-//! caps the total per key rotation and per day. `rules/transfers/internal_transfers.rs` enforces both.
+//! caps the total per key rotation and per day. `rules/transfers/internal_transfers.rs` enforces
+//! both.
+//!
+//! An *attempt* is one of the alternative transactions built for a transfer. A transfer is
+//! *reopened* if a reorg reverts it after it has ended.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -108,7 +113,7 @@ impl FeeBudget {
         self.in_flight.insert(id, Reservation { max_cost, cost: Amount::ZERO, is_reopened: true });
     }
 
-    /// Counts a reopened transfer already, as its next attempt will.
+    /// Makes a reopened transfer count against the budget now, instead of from its next attempt.
     pub(crate) fn count_reopened(&mut self, id: TransferId) {
         if let Some(planned) = self.in_flight.get_mut(&id) {
             planned.is_reopened = false;
@@ -202,7 +207,7 @@ mod tests {
         budget.check_reopened(id(2), TOTAL_LTC).unwrap();
     }
 
-    /// After that, it counts at the fee of its most expensive attempt.
+    /// Once the transfer has ended, it counts at the fee of its most expensive attempt.
     #[test]
     fn an_internal_transfer_counts_at_its_max_fee_until_it_is_over() {
         let mut budget = FeeBudget::default();

@@ -9,8 +9,8 @@
 //! the account has paid out as much as it was refunded, or when no change is left. This works only
 //! on UTXO networks (decision 0008).
 //!
-//! A cancellation that observers have attested to doesn't rely on the server's report, so its
-//! refund is unrestricted.
+//! If observers (independent services with their own nodes) have attested to a cancellation, it
+//! doesn't rely on the server's report, so its refund is unrestricted.
 
 use super::{
     intent::Intent,
@@ -96,9 +96,11 @@ impl<'a> ConfirmedTransaction<'a> {
         let is_rebalance_with_change = request.is_automatic()
             && request.has_change()
             && reserved.get_key_value(&asset).is_some_and(has_change);
-        // The funds of an internal transfer belong to no account.
+        // Find the wallet that inherits the requirement, and what the account paid or was refunded.
+        // The funds of an internal transfer belong to no account, so both are zero for it.
         let (wallet, paid, returned) = match request.kind.receiver() {
-            // Following a rebalance would leave the account only the colder wallet to withdraw from.
+            // The requirement moves to the receiving wallet, unless a rebalance has change. It then
+            // stays with the change, or the account could withdraw only from the colder wallet.
             Some(to) if !is_canceled && !is_rebalance_with_change => {
                 (Some(to), Amount::ZERO, Amount::ZERO)
             }
@@ -236,8 +238,8 @@ impl Cancellations {
         }
     }
 
-    /// Returns the transactions of which the account's next withdrawal from `wallet` must spend an
-    /// output each.
+    /// Returns the required parents of the account's next withdrawal from `wallet`: it must spend
+    /// an output of each of these transactions.
     pub fn required_parents(&self, account: AccountId, wallet: WalletId) -> BTreeSet<&Txid> {
         let returned_by = self.0.get(&account).into_iter().flatten();
         let in_wallet = returned_by.filter(|(_, returned)| returned.wallet == wallet);

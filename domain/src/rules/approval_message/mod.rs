@@ -95,8 +95,10 @@ impl LabelResolver<'_> {
     }
 }
 
-/// Whether a quorum has confirmed a house account, by making an account of the same client a gas
-/// station. The kind alone proves nothing, because any initiator can create a house client.
+/// Whether a quorum has confirmed that a house account really holds the institution's own funds.
+///
+/// It has if the policy names an account of the same client as a gas station, which pays network
+/// fees. The account's kind alone proves nothing, because any initiator can create a house client.
 pub(crate) fn is_confirmed_house(state: &State, account: &ActiveAccount) -> bool {
     let stations = state.policy().into_iter().flat_map(|policy| policy.gas_station.values());
     let mut named = stations.filter_map(|station| state.active_account(station.account).ok());
@@ -119,8 +121,8 @@ pub(crate) fn cost_bearer_mark(state: &State, account: &ActiveAccount) -> Option
     house_mark(state, account).or(Some(CLIENT_FUNDS_MARK))
 }
 
-/// Renders an amount with its unit. The current policy suffices, because it lists every token that
-/// was ever admitted.
+/// Renders an amount with its unit. The current policy suffices, because a token that is in use is
+/// never removed from it.
 pub(crate) fn quantity(state: &State, amount: Amount, asset: Asset) -> Phrase {
     let tokens = state.policy().map(|policy| &policy.tokens);
     Phrase::quantity(tokens.unwrap_or(&Tokens::default()), amount, asset)

@@ -40,8 +40,8 @@ fn listed(state: &State, id: ProposalId) -> Result<ListedProposal<'_>, Refusal> 
     Ok(ListedProposal { context: proposal_context(state, id)?, opened })
 }
 
-/// Checks that `user` can include this proposal in a bulk approval now. An unfunded withdrawal must
-/// be opened alone, so that the approver sees its warning.
+/// Checks that `user` can include this proposal in a bulk approval now. A withdrawal that its
+/// account no longer covers must be reviewed individually, so that the approver sees its warning.
 pub fn can_bulk_approve(
     state: &State,
     id: ProposalId,

@@ -36,8 +36,9 @@ use uuid::Uuid;
 const MAX_OPEN_PROPOSALS: usize = 1_000;
 /// The maximum number of open policy proposals per user. Each can take a MiB of memory.
 const MAX_OPEN_POLICIES: usize = 10;
-/// The maximum number of open recovery proposals per user. Suspended approvers must find the
-/// genuine ones, and an attacker or a hostile officer could bury them.
+/// The maximum number of open recovery proposals per user. These reinstate suspended users, or
+/// remove the officer who suspended them. Suspended approvers must find the genuine ones, which an
+/// attacker or a hostile officer could otherwise bury among others.
 const MAX_OPEN_RECOVERIES: usize = 5;
 
 /// The ID, initiator (a user or the server) and expiry of a proposal that is about to be opened.
@@ -83,8 +84,8 @@ fn delay_s(state: &State, subject: &Subject) -> Result<u64, Refusal> {
     Ok(if subject.action().needs_veto_period(state) { veto_period_s } else { 0 })
 }
 
-/// Refuses a proposal that would wait longer if it were opened now. A change that was harmless when
-/// it was proposed can undo a later restriction.
+/// Refuses a proposal that would get a longer veto period if it were opened now. Otherwise a change
+/// that was harmless when it was proposed could undo a later restriction without waiting.
 fn check_delay(state: &State, opened: &Opened) -> Result<(), Refusal> {
     if delay_s(state, &opened.subject)? > opened.delay_s {
         return ErrorCode::PolicyDelay.refuse(reasons::veto_period_extended());
@@ -216,8 +217,9 @@ fn blocking_suspension(governance: &ActiveGovernance, opened: &Opened) -> Option
     if governance.check_may_act_on(*initiator, subject).is_err() {
         return Some(reasons::initiator_suspended(*initiator));
     }
-    // Otherwise one officer could suspend the others to keep them from a veto. An officer's own
-    // suspension doesn't block the replacement of their stolen key.
+    // A change with a veto period is blocked while any officer is suspended, or one officer could
+    // suspend the others to prevent their veto. An officer's own suspension doesn't block the
+    // replacement of their stolen key.
     let has_veto = |officer: &UserId| {
         opened.has_veto_period()
             && !matches!(subject, Subject::Users(UserChange::AddKey { user, .. }) if user == officer)

@@ -48,7 +48,7 @@ named_enum! {
     /// A statement about a chain that no observer has checked when it enters the log. The threat
     /// model lists each by its name, with what a false one can cost.
     pub enum UnattestedFact {
-        /// Posts nothing until it is attested.
+        /// Posts nothing to the ledger until it is attested.
         SeenDeposit = "a deposit is in a block",
         /// Posts nothing.
         Broadcast = "a transaction was broadcast",
@@ -212,7 +212,8 @@ impl ChainEvidence {
     pub(in crate::rules) fn check(&self, state: &State, events: &Events) -> Result<(), Refusal> {
         let is_credit = |event: &Event| matches!(event, Event::Deposit(DepositEvent::Credited(_)));
         match self {
-            // The first execution of a repeated command has consumed the attestations.
+            // A repeated command produces no events. It needs no evidence, and its first execution
+            // has already consumed the attestations.
             _ if events.0.is_empty() => Ok(()),
             Self::Attested(fact) => observers::check(state, *fact),
             Self::AttestedClaim(claim) => check_claim(state, claim),
@@ -228,6 +229,8 @@ fn is_open(state: &State, claim: &ChainClaim) -> bool {
     state.reconciliation.attestations.claim(claim.fact()).is_some_and(|open| open.claim == *claim)
 }
 
+/// Checks that an outcome's fee is within what the ledger can debit and, if the policy requires
+/// observers, that the log has exactly this claim and enough of them have attested it.
 fn check_claim(state: &State, claim: &ChainClaim) -> Result<(), Refusal> {
     if let ChainClaim::Outcome(TransferOutcome { transfer, fee, .. }) = *claim {
         let (limit, network) =

@@ -2,9 +2,12 @@
 //! a compromised server could profit from misreporting them.
 //!
 //! An *observer* is a service account that compares the log with its own chain nodes and signs an
-//! [`Attestation`] of the facts that match. Deposits, transfer outcomes, reorgs
-//! and proofs of reserves are blocked until as many observers have attested as the policy requires.
-//! A quorum of compliance officers can stand in for them, except in a proof of reserves.
+//! [`Attestation`] of the facts that match. Deposits, transfer outcomes, reorgs and proofs of
+//! reserves are blocked until as many observers have attested as the policy requires. A quorum of
+//! compliance officers can confirm a fact in their place, except in a proof of reserves.
+//!
+//! A *balance deposit* credits a surplus that reconciliation found at an address. It is proven by
+//! the address's balance instead of by a transaction.
 //!
 //! Signers re-run every decision, so they halt if the server skips one of these checks.
 
@@ -180,7 +183,8 @@ pub(in crate::rules) fn required(state: &State, fact: AttestedFact) -> Option<u8
         let receiver = request.kind.receiver();
         let wallets = receiver.into_iter().chain([intent.wallet]);
         let for_fee = for_wallet(intent.wallet, intent.network().native_asset());
-        // A grant or revocation moves no tokens, but determines when they count as a surplus.
+        // Granting or revoking a token allowance moves no tokens, but determines when they count as
+        // a surplus, so the token's requirement applies too.
         let allowed = policy.tokens.on(intent.network()).filter(|(_, token)| {
             request.allows().is_some() && *token.id.contract() == intent.destination
         });
@@ -206,7 +210,8 @@ pub(in crate::rules) fn required(state: &State, fact: AttestedFact) -> Option<u8
         AttestedFact::DepositOrphaned(id) => {
             let deposit = state.deposit(id);
             let seen = deposit.seen()?;
-            // An uncredited balance deposit is lost to no one: reconciliation finds it again.
+            // Only a credited or attested deposit needs observers to be reverted. An uncredited
+            // balance deposit never does, because reconciliation would find its surplus again.
             let is_asserted = matches!(deposit, Deposit::Credited(_))
                 || (state.reconciliation.attestations.was_attested(id)
                     && !seen.origin.is_balance());
@@ -221,8 +226,9 @@ pub(in crate::rules) fn required(state: &State, fact: AttestedFact) -> Option<u8
         }
         AttestedFact::Unpaid { .. } => {
             let request = &unpaid_attempts(state, fact)?.request;
-            // Tron's attempts don't conflict. On its word alone, the server could conceal a payment
-            // and have it signed again after every expiry.
+            // On Tron, a transfer's attempts don't conflict, so real funds always need an observer.
+            // Otherwise the server could conceal a payment and have it signed again after every
+            // expiry.
             let network = request.intent.network();
             let can_pay_twice =
                 network.funds() == FundsModel::AccountWithExpiry && network.may_have_real_funds();

@@ -351,8 +351,8 @@ fn deposit_checks(
     state: &State,
     seen: &DepositSeen,
 ) -> Result<BTreeMap<ScreeningCheck, u64>, Refusal> {
-    // Otherwise any third party could run up screening fees and page compliance officers at will.
-    // Sanctions lists and observers still apply.
+    // Dust needs no checks, or any third party could run up screening fees and page compliance
+    // officers at will. Sanctions lists and observers still apply.
     if unsolicited::is_dust(state, seen) {
         return Ok(BTreeMap::new());
     }
@@ -406,8 +406,11 @@ fn is_from_listed(state: &State, seen: &DepositSeen) -> Result<Option<bool>, Ref
 }
 
 /// Whether compliance officers must review the deposit's source addresses: one is listed, or they
-/// are unknown and the policy has compliance rules. For a balance deposit any required check
-/// suffices, because the server could use one to conceal a payment that the check refuses.
+/// are unknown and the policy has compliance rules.
+///
+/// A balance deposit (a surplus found at an address, with no known sender) also needs review if the
+/// policy requires any check for it, because the server could use one to conceal a payment that the
+/// check refuses.
 ///
 /// # Errors
 ///
@@ -426,6 +429,8 @@ pub fn needs_sender_review(state: &State, seen: &DepositSeen) -> Result<bool, Re
 pub(in crate::rules) fn clears_deposit(state: &State, id: DepositId) -> Result<bool, Refusal> {
     let seen = deposits::seen(state, id)?;
     let needs_lists = state.policy()?.compliance.is_some();
+    // With sanctions lists, a deposit must first be queued for screening, so that the job checks
+    // them.
     let were_lists_checked =
         !needs_lists || matches!(state.deposit(id), Deposit::PendingScreening { .. });
     Ok(were_lists_checked
@@ -493,7 +498,7 @@ pub fn permanent_refusal(state: &State, id: TransferId) -> Result<Option<Refusal
     Ok(refusal.filter(|refusal| refusal.code != ErrorCode::ScreeningMissing))
 }
 
-/// Ends a transfer that has an [`permanent_refusal`], and releases its holds.
+/// Ends a transfer that has a [`permanent_refusal`], and releases its holds.
 pub(in crate::rules) fn refuse(state: &State, id: TransferId) -> DecisionResult {
     let Some(Refusal { code, reason }) = permanent_refusal(state, id)? else {
         return ErrorCode::TransferState.refuse(reasons::transfer_has_no_refusal());

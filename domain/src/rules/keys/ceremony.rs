@@ -93,8 +93,8 @@ fn check_confirmation(state: &State, id: KeyId, confirmed: &Confirmed) -> Result
     let Confirmed { signer, public_key, public_package, signature } = confirmed;
     let key = state.key(id);
     let Key::Ceremony(key::Ceremony { plan, epoch, .. }) = key else { return key.wrong_state() };
-    // The epoch keeps the server from activating the key of an abandoned run, whose shares signers
-    // destroy.
+    // The epoch numbers the runs of the ceremony. Signing it keeps the server from activating the
+    // key of an abandoned run, whose shares the signers destroy.
     let text = approval_message::confirmation(
         governance.log,
         id,
@@ -111,9 +111,10 @@ fn check_confirmation(state: &State, id: KeyId, confirmed: &Confirmed) -> Result
     Ok(())
 }
 
-/// Records a participant's confirmation. The last one activates the key and fulfills the proposal,
-/// unless that also covers a wallet. It then stays approved until the key's proof of possession, so
-/// that its expiry ends a wallet whose key never signs.
+/// Records a participant's confirmation. The last one activates the key and fulfills the proposal.
+///
+/// If the proposal also plans a wallet, it stays approved until the key has signed a proof of
+/// possession. If the key never signs, the proposal expires and the wallet is never created.
 pub(in crate::rules) fn confirm(state: &State, id: KeyId, confirmed: Confirmed) -> DecisionResult {
     check_confirmation(state, id, &confirmed)?;
     check_trusted(state, [&confirmed.signer])?;

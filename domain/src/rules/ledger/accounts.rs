@@ -81,7 +81,8 @@ fn open_as(
     state.decide_account(id, account::Command::Open { client, asset, kind })
 }
 
-/// Checks that funds held from a client go only to the address that compliance officers approved.
+/// Checks that an account of funds that compliance withholds from a client pays only the address
+/// that compliance officers approved (`only_to`).
 pub(in crate::rules) fn check_restricted(state: &State, intent: &Intent) -> Result<(), Refusal> {
     for id in intent.payers() {
         let only_to = &state.active_account(id)?.only_to;

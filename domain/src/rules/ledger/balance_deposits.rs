@@ -1,7 +1,8 @@
 //! Rules for balance deposits, which credit funds that reached an address of an account-based
 //! network without a payment that the scanner could identify.
 //!
-//! The server reports the address's balance at a block, and observers attest only that figure. Two
+//! The server reports the address's balance at a block. Observers (independent services with their
+//! own nodes) attest only that figure, and the *surplus* over the log's balance is credited. Two
 //! rules ensure that nothing is credited twice; decision 0071 has the full argument.
 //!
 //! 1. The amount excludes everything up to that block that the log counts or could count later
@@ -126,7 +127,8 @@ pub(in crate::rules) fn check(
     seen: &DepositSeen,
 ) -> Result<(), Refusal> {
     let DepositOrigin::Balance(balance) = seen.origin else { return Ok(()) };
-    // Whatever compliance officers decided about this ID, they decided for its first amount.
+    // A reverted deposit must return unchanged, because compliance decisions about its ID were made
+    // for the original amount.
     if matches!(state.deposits.get(&id), Some(Deposit::Reverted(before)) if **before != *seen) {
         return ErrorCode::DepositState.refuse(reasons::balance_deposit_changed());
     }
@@ -157,8 +159,9 @@ pub(in crate::rules) fn check(
 
 /// Makes way for a new deposit in a block that balance deposits already cover.
 ///
-/// If none of those is credited yet, an identified payment takes precedence, because it has source
-/// addresses: they are reverted, and reconciliation finds any remainder. Otherwise it is refused.
+/// If those balance deposits are all still uncredited, an identified payment takes precedence,
+/// because it has source addresses to screen. They are reverted, and reconciliation finds any
+/// remainder. In every other case the new deposit is refused.
 pub(in crate::rules) fn supersede(state: &State, seen: &DepositSeen) -> DecisionResult {
     let Some(key) = state.balance_key(seen.wallet, &seen.address, seen.asset) else {
         return Ok(Events::default());

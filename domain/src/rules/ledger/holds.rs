@@ -2,7 +2,8 @@
 //!
 //! A *hold* reserves part of an account's balance until the transfer confirms or ends unpaid. A
 //! token transfer has two holds, in two accounts: one for the token and one for the fee in the
-//! native asset. A fee subsidy adds one in the gas station account.
+//! native asset. If the institution pays part of the fee (a *subsidy*), there is one more in its
+//! gas station account.
 
 use crate::{
     aggregates::{
@@ -111,8 +112,9 @@ pub(in crate::rules) fn restore(state: &State, payment: &ConfirmedTransfer) -> D
         .collect()
 }
 
-/// Raises the holds of a reverted transfer, and of a batch's members, back toward the fee limit.
-/// An account that has spent its balance since doesn't hold up the transfer: see [`charges`].
+/// Tops up the holds of a reverted transfer, and of a batch's members, toward the fee limit, as far
+/// as each account's available balance allows. If a hold stays too small, the institution pays the
+/// difference: see [`charges`].
 pub(in crate::rules) fn replenish(state: &State, request: &TransferRequest) -> DecisionResult {
     let native = request.intent.network().native_asset();
     let members = request.withdrawals().iter().map(|withdrawal| withdrawal.transfer);

@@ -4,8 +4,8 @@
 //! transaction may already be signed, so the account is overdrawn instead. From then on nothing but
 //! a cancellation is signed for it, and whatever a hold releases repays the overdraft.
 //!
-//! While observers have yet to attest the reorg, the deposit is *disputed*: nothing is posted, but
-//! it can't be spent.
+//! A reorg is recorded only once observers (independent services with their own nodes) attest to
+//! it. Until then the deposit is *disputed*: it stays in the balance, but can't be spent.
 
 use crate::{
     aggregates::{
@@ -23,8 +23,9 @@ use strongroom_primitives::{
     AccountId, Amount, ErrorCode, ProposalId, Refusal, TransferId, reasons,
 };
 
-/// Checks that every account that pays for an attempt has the funds behind its holds. `returns` is
-/// the attempt's purpose, or `None` for the payment itself.
+/// Checks that every account that pays for an attempt (one of a transfer's transactions) has the
+/// funds behind its holds. `returns` is set if the attempt sends funds back to the wallet, as a
+/// cancellation or a CPFP child does, and is `None` for the payment itself.
 ///
 /// # Errors
 ///

@@ -1,8 +1,9 @@
 //! Decides wallet creation and address derivation.
 //!
-//! A wallet is one key on one network. A key gets further wallets only through the `extend_wallet`
-//! proposal. Each derived address has an [`AddressPath`], and can be assigned to the account that
-//! its deposits are credited to.
+//! A wallet is one key on one network. Each derived address has an [`AddressPath`], and can be
+//! assigned to the account that its deposits are credited to. The `extend_wallet` proposal gives a
+//! key a *sibling* wallet on another EVM network, which *mirrors* (copies) the original wallet's
+//! addresses to recover deposits sent to the wrong network.
 //!
 //! A wallet is either created at once with an existing key, or *planned*: approved together with a
 //! new key, and created by the entry that records the key's proof of possession.
@@ -59,9 +60,10 @@ pub fn majority(participants: usize) -> u16 {
 
 /// Chooses the participants of a new wallet's MPC key, which has a [`majority`] threshold.
 ///
-/// They are the connected signers that may take new work, in the order of their labels. A higher
-/// threshold needs more witnesses, so the last ones are left out if that lets the key tolerate an
-/// unavailable witness: four signers without outside witnesses get a 2-of-3 key.
+/// They are the connected signers that may take new work, in the order of their labels. The higher
+/// a key's threshold, the more witnesses must cosign the log before it signs. So the last signers
+/// are left out if that lets the key tolerate an unavailable witness: four signers without outside
+/// witnesses get a 2-of-3 key.
 ///
 /// # Errors
 ///
@@ -100,8 +102,9 @@ fn check_key(
         return ErrorCode::WalletState
             .refuse(reasons::key_protocol_wrong_network(plan.protocol.name(), network));
     }
-    // Deposits and internal transfers to such a wallet would be a way out of custody that
-    // only the `keys` quorum has approved.
+    // External cosigners that reach the threshold can spend without us. Deposits and internal
+    // transfers to such a wallet would be a way out of custody that only the `keys` quorum has
+    // approved.
     if network.may_have_real_funds() && cosigners >= usize::from(plan.threshold) {
         return ErrorCode::WalletState.refuse(reasons::cosigners_reach_threshold(network));
     }

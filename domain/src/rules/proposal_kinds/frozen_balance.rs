@@ -1,5 +1,9 @@
-//! The `release_frozen_balance` and `write_off_frozen_balance` proposals, with which a quorum settles
-//! an issuer freeze that no sweep will end.
+//! The `release_frozen_balance` and `write_off_frozen_balance` proposals.
+//!
+//! When a token's issuer freezes one of our addresses, the frozen amount is locked in the account
+//! of the address's owner (see `ledger/issuer_freezes.rs`). A *release* removes that lock after the
+//! issuer has unblocked the address. A *write-off* debits an account for tokens that the issuer has
+//! removed.
 
 use super::prelude::*;
 use crate::{

@@ -136,7 +136,8 @@ pub(super) fn deposit_facts(state: &State, names: LabelResolver<'_>, id: Deposit
         phrase!("{}{}{}", sender, ours, is_sanctioned.then_some(", WHICH IS SANCTIONED"))
     });
     let earlier_credit = state.deposit_reversals.get(&id).and_then(|reversal| reversal.credited_to);
-    // The payer's replacement of a reverted transaction has another ID.
+    // An overdraft suggests that this deposit replaces a reverted one that the client has spent. A
+    // replacement has another ID, so `earlier_credit` misses it.
     let overdraft = state.active_account(seen.account).ok().map(|account| account.overdraft);
     let repaid = overdraft.filter(|owed| !owed.is_zero() && state.deposit(id).is_waiting());
     let overdrawn = repaid.map(|overdraft| {

@@ -42,7 +42,7 @@ impl ProposalAction for KeyCeremony {
     }
 }
 
-/// Warns of each guarantee that the key may lack.
+/// Warns of each *waiver* in the plan: a security guarantee that the key may lack.
 pub(super) fn waivers(plan: &CeremonyPlan) -> Message {
     let warnings =
         plan.waivers.iter().map(|waiver| phrase!("waiver {}: {}", waiver.name(), waiver.warning()));

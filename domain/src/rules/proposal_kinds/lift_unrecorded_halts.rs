@@ -1,9 +1,10 @@
 //! The `lift_unrecorded_halts` proposal: lifts emergency halts that signers have stored, but that
 //! the log refuses to record.
 //!
-//! That happens if the officer's key was removed before the server learned of the halt. Without
-//! this proposal, such a halt would stop those signers forever. Recorded halts are freezes, which
-//! [`Unfreeze`](crate::proposal::Unfreeze) lifts.
+//! An emergency halt is a security officer's signed order, sent straight to the signers, to stop
+//! signing. The log refuses it if the officer's key was removed before the server learned of the
+//! halt. Without this proposal, such a halt would stop those signers forever. Recorded halts are
+//! freezes, which [`Unfreeze`](crate::proposal::Unfreeze) lifts.
 
 use super::prelude::*;
 use crate::aggregates::{
@@ -56,7 +57,8 @@ impl ProposalAction for LiftUnrecordedHalts {
 }
 
 fn describe(keys: &HaltKeys, SignedHalt { halt, signature }: &SignedHalt) -> Message {
-    // The signature can't tell: the server can replace it without changing the halt's ID.
+    // The warning can't depend on whether the signature is valid, because the server can replace
+    // the signature without changing the halt's ID.
     let suspicious = "still an officer: unless their key was replaced, the server hides this halt";
     Message::default()
         .field("Halt:", halt.id(keys.log))

@@ -60,7 +60,8 @@ impl RaiseMaxFee {
         let mut raised = request.clone();
         raised.intent.max_fee = self.max_fee;
         let intent = &raised.intent;
-        // These differ for a refill, whose hold covers only the fee.
+        // The account's hold and the wallet's reservation differ for a refill (a transfer between
+        // our own wallets), whose hold covers only the fee.
         let (held, amounts) = (raised.held()?, raised.to_reserve()?);
         let mut events = state.decide_transfer(id, self.command(proposal))?;
         if held != request.held()? {

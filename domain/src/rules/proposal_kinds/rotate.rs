@@ -157,7 +157,8 @@ fn check_wallets(state: &State, rotation: &Rotation) -> Result<(), Refusal> {
     check_successor_change(state, old, successor)
 }
 
-/// Checks a successor that shares its key with other wallets.
+/// Checks a successor that shares its key with other wallets. A *sibling* wallet reuses another
+/// wallet's key and addresses on a second EVM network.
 fn check_shared_key(state: &State, old: &ActiveWallet, new: &ActiveWallet) -> Result<(), Refusal> {
     let refuse = |reason| ErrorCode::RotationInvalid.refuse(reason);
     for &wallet in &state.key(new.key).existing()?.wallets {

@@ -116,6 +116,7 @@ fn fee_payer(state: &State, names: LabelResolver<'_>, intent: &Intent) -> Option
         .then(|| describe_fee_account(state, names, intent.fee_account, house_mark))
 }
 
+/// Names a fee account and its client. `mark` returns an optional note on the kind of account.
 pub(super) fn describe_fee_account(
     state: &State,
     names: LabelResolver<'_>,

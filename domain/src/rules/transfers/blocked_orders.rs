@@ -1,9 +1,11 @@
-//! Records refused orders, so that the institution can release their funds without trusting the
-//! server that reported the refusal.
+//! Records *blocked orders*: withdrawals and book transfers that the institution's own system
+//! requested, and that the server refused. With the refusal in the log, the institution can release
+//! the funds in its books without trusting the server.
 //!
-//! No reader checks that the refusal was justified, because some depend on a node, and the server
-//! can always decline an order anyway. What every reader enforces is that the order takes the same
-//! ID and external ID as an accepted one (`order.rs`), so it can't be both blocked and paid.
+//! Those who replay the log don't check that the refusal was justified, because some refusals
+//! depend on a chain node, and the server can always decline an order anyway. They do enforce that
+//! a blocked order takes the same ID and external ID as an accepted one (`order.rs`), so it can't
+//! be both blocked and paid.
 
 use super::order;
 use crate::{

@@ -29,7 +29,8 @@ use strongroom_primitives::{
 pub(in crate::rules) fn check_request(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let Some(call) = &intent.call else { return Ok(()) };
     let governance = state.governance.in_force()?;
-    // A call can act on another chain: a rollup's bridge on Ethereum runs a transaction on the rollup
+    // A sibling wallet shares its key and addresses with a wallet on another EVM network, and a
+    // call can act on that network: a rollup's bridge on Ethereum runs a transaction on the rollup
     // as the caller. The sibling's rules would then govern the original wallet's funds.
     if state.active_wallet(intent.wallet)?.sibling.is_some() {
         return ErrorCode::CallInvalid.refuse(reasons::sibling_cannot_call());

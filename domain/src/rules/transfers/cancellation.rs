@@ -1,5 +1,9 @@
-//! Requires an account to spend the outputs that its cancellations returned, which prevents a double
-//! payment. See [`crate::Cancellations`].
+//! Prevents a double payment after a withdrawal on a UTXO network was canceled on chain.
+//!
+//! A cancellation transaction spends the withdrawal's inputs back to the wallet, and the account is
+//! refunded. A compromised server could report one falsely while the payment confirms. So the
+//! account's next withdrawals must spend an output of the cancellation, which makes them invalid
+//! unless it really happened. See [`crate::Cancellations`].
 
 use crate::{
     aggregates::transfers::{cancellation::Returned, intent::Intent, transfer::TransferRequest},

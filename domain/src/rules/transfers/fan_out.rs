@@ -36,6 +36,8 @@ pub fn fan_out_utxo<'a>(state: &State, wallet: &'a ActiveWallet) -> Option<&'a U
         return None;
     }
     let largest = utxos.free.largest_first().next().filter(|utxo| utxo.tokens.is_empty())?;
+    // After an on-chain cancellation, the refunded account must spend that transaction's output or
+    // the change that descends from it.
     // The restriction on a cancellation's refund follows a single change output per transaction.
     if state.cancellations.is_required_parent(&largest.outpoint.txid) {
         return None;

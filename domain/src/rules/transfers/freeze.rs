@@ -64,8 +64,9 @@ fn check_payers(state: &State, intent: &Intent) -> Result<(), Refusal> {
     intent.payers().into_iter().try_for_each(check_payer)
 }
 
-/// Checks freezes for a transfer's attempt. `returns` is the attempt's purpose, or `None` for the
-/// payment itself.
+/// Checks freezes for an attempt (one of a transfer's transactions). `returns` is set if the
+/// attempt sends funds back to the wallet, as a cancellation or a CPFP child does, and is `None`
+/// for the payment itself.
 ///
 /// A freeze on one member blocks a batch's payment but not its cancellation, because that would
 /// freeze the other members' funds too.
@@ -74,7 +75,8 @@ pub fn check_request(
     request: &TransferRequest,
     returns: Option<ReturnPurpose>,
 ) -> Result<(), Refusal> {
-    // Lifting the freeze first would release the other transfers of that client or destination.
+    // A cancellation that is already decided ignores freezes of the client and the destination.
+    // Otherwise they would have to be lifted first, which would release other transfers too.
     let attempts = state.transfer(request.intent.transfer).attempts();
     if returns == Some(ReturnPurpose::Cancellation)
         && attempts.is_some_and(Attempts::is_cancellation_decided)

@@ -1,9 +1,12 @@
-//! Raises the max fee of an automatic internal transfer, without an approval.
+//! Raises the max fee of an automatic internal transfer, such as a sweep, without an approval.
 //!
-//! A transfer is requested with the max fee that its limits and its address allow at that moment.
-//! Either can grow later, through a new policy, a new day or a gas top-up. An increase is subject to
-//! the same cap and the same budget as a request, so it adds nothing to what a compromised server
-//! can burn.
+//! Its fees are limited by a cap per transfer and by a budget. Both come from the *gas station*
+//! (the policy's account for such fees) or from the wallet's approved key rotation.
+//!
+//! A transfer is requested with the max fee that those limits and its address's balance allow at
+//! that moment. Either can grow later, through a new policy, a new day or a gas top-up. An increase
+//! is subject to the same cap and the same budget as a request, so it adds nothing to what a
+//! compromised server can burn.
 
 use crate::{
     aggregates::{
@@ -68,7 +71,7 @@ impl MaxFeeHeadroom {
         }
         let justified = match (intent.subtract_fee, is_rotation) {
             (false, _) => Amount::MAX,
-            // Its approvers were promised this ratio.
+            // The rotation's approvers were promised this ratio of fee to amount.
             (true, true) => max_internal_transfer_cost(intent.amount),
             // A stuck transfer blocks its address or UTXOs, so it is worth completing even if fees
             // have risen tenfold since it was barely worth requesting.

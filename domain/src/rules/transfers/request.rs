@@ -55,8 +55,9 @@ pub(in crate::rules) fn request(
     record_request(state, intent, None, new_proposal, now)
 }
 
-/// Adds the deferral to the events of a request. It directly follows `transfer.requested`, because
-/// the next event may be the policy's refusal.
+/// Marks a requested transfer as *deferred*: it isn't signed until [`request_signing`] is called.
+/// The event directly follows `transfer.requested`, because the next one may be the policy's
+/// refusal.
 pub(in crate::rules) fn defer_signing(id: TransferId, mut events: Vec<(Stream, Event)>) -> Events {
     let later = events.split_off(events.len().min(1));
     let deferred = transfer::TransferEvent::from(transfer::SigningDeferred {});

@@ -1,6 +1,8 @@
 //! Checks that an approved transfer may still be signed: its hold, its votes and the current policy.
 //!
-//! Signers run these checks before they sign, and `decide` runs them before it grants an allowance.
+//! A *hold* is the part of the account's balance that is reserved for the transfer. Signers run
+//! these checks before they sign, and `decide` runs them before it grants a contract call's ERC-20
+//! allowance.
 
 use crate::{
     aggregates::{

@@ -1,4 +1,5 @@
-//! Fee subsidies: the gas station pays network fees above a transfer's max fee (decision 0075).
+//! Fee subsidies: the *gas station*, the institution's own account for network fees, pays what
+//! exceeds a transfer's max fee (decision 0075).
 //!
 //! An underpriced transaction blocks every later nonce of its address, and canceling it costs more
 //! than its max fee too. The server grants a subsidy without an approval, and signers can't tell

@@ -1,4 +1,5 @@
-//! Pins the spelling of every serialized field and variant in `tests/golden/spellings.txt`.
+//! Checks the *spelling* (the name in JSON) of every serialized field and variant against
+//! `tests/golden/spellings.txt`, so that a rename can't change a stored format unnoticed.
 //!
 //! The other golden files contain only the variants and optional fields that their examples use. This test derives
 //! the complete list from the sources instead. The file has no Rust type names or paths, so renaming or moving a type

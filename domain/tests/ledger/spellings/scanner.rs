@@ -1,5 +1,8 @@
-//! Finds the serialized types in a crate's sources. `syn` parses the code, and serde's own attribute parser computes
-//! the spellings, so they are the ones that its derive macros generate.
+//! Finds the serialized types in a crate's sources, and the *spellings* (names in JSON) of their
+//! fields and variants, for comparison with a golden file.
+//!
+//! `syn` parses the code, and serde's own attribute parser computes the spellings, so they are the
+//! ones that its derive macros generate.
 
 use super::TypeSpellings;
 use serde_derive_internals::{

@@ -15,7 +15,7 @@ use super::{HsmError, HsmToken, KeyKind, SELF_TEST_CHALLENGE, error::AttemptErro
 /// The result of a successful trial.
 #[derive(Debug)]
 pub struct HsmTrial {
-    /// The waivers without which the key was refused.
+    /// The checks that had to be waived, because the HSM's key fails them.
     pub waivers: Waivers,
     /// How long it took to generate and test the key.
     pub generation: Duration,

@@ -103,7 +103,8 @@ pub(super) fn check_attributes(
     Err(HsmError::NeedsWaivers { id, what: findings.join(", "), waivers: needed }.into())
 }
 
-/// An exportable key is also exempt from proving its origin, which a restored backup can't.
+/// Returns whether `waivers` include or imply `waiver`. An exportable key is also exempt from
+/// proving its origin, because a key restored from a backup can't prove it.
 fn covers(waivers: &Waivers, waiver: Waiver) -> bool {
     waivers.contains(&waiver)
         || (waiver == Waiver::UnprovenOrigin && waivers.contains(&Waiver::ExportableUnderWrap))

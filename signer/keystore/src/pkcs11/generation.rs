@@ -139,9 +139,9 @@ fn classify(session: &Session, kind: KeyKind, error: Error) -> AttemptError {
     AttemptError::using(mechanism, "C_GenerateKeyPair")(error)
 }
 
-/// Returns `true` if the HSM generates a P-256 key, but then fails again at this kind. Kryoptic
-/// reports an unknown curve with the same code as a fault. These are session keys, so that a full
-/// HSM doesn't look like a missing curve.
+/// Returns `true` if the HSM generates a P-256 key, but then fails again at this kind. That tells a
+/// missing curve from a fault on Kryoptic (a software token), which reports both with the same
+/// code. The test uses session keys, so that a full HSM doesn't look like a missing curve.
 fn fails_on_a_working_hsm(session: &Session, kind: KeyKind) -> bool {
     let works = |kind| {
         let pair = generate_pair(session, kind, &[Attribute::Token(false)], &Waivers::new());

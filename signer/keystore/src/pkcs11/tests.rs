@@ -38,6 +38,7 @@ use devices::Device;
 /// process.
 const HOME: &str = "STRONGROOM_TEST_TOKEN_HOME";
 const ID: Uuid = Uuid::from_u128(0x0192_f00d);
+/// No waivers: the key must pass every check of its attributes.
 const NONE: &Waivers = &Waivers::new();
 
 /// Runs `body` in a child process with a new SoftHSM token, by re-executing the test binary.
@@ -114,7 +115,8 @@ fn raw_session(hsm: &HsmToken) -> Session {
     up.writable_session(&hsm.module).map_err(|_lapse| "no session").unwrap()
 }
 
-/// Returns the waivers that a P-256 key needs on this device. Every device has that kind.
+/// Returns the waivers (exemptions from attribute checks) that a P-256 key needs on this device.
+/// Every device has that kind.
 fn waivers() -> Waivers {
     Device::current().signing(KeyKind::P256).unwrap()
 }

@@ -1,4 +1,6 @@
-//! Tests the limits of the halt port.
+//! Tests the limits of the halt port, on which security officers order a signer to stop signing.
+//! Each source (an IPv4 address or an IPv6 /64) may open 10 connections per second, and stalled
+//! connections must not delay others.
 
 #![allow(clippy::disallowed_methods, reason = "the test connects, not the signer")]
 

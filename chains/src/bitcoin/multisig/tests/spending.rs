@@ -1,5 +1,8 @@
 //! Tests multisig signing end to end, by verifying the signed transactions with Bitcoin Core's
 //! script interpreter (`libbitcoinconsensus`). Also checks weight estimates and size limits.
+//!
+//! `TestWallet::new(network, script_type, m, n)` is an m-of-n wallet with 300,000 satoshis and all
+//! its cosigners' keys. Its `example` pays 259,000, with 40,000 of change and a fee of 1,000.
 
 use super::{CHANGE, SCRIPT_TYPES, ScriptType, TestWallet};
 use crate::{

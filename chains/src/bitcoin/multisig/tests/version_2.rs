@@ -97,6 +97,7 @@ fn a_required_lock_time_is_checked_like_any_other() {
     let signed = unsigned.psbt_with(&[wallet.sign(&unsigned, 0)]).unwrap();
     let sequence = "011004fdffffff";
     let v2 = hex::encode(v0_to_v2(signed.as_slice()).unwrap());
+    // Insert `PSBT_IN_REQUIRED_TIME_LOCKTIME` (0x11) after the first input's sequence field.
     let locked = v2.replacen(sequence, &format!("{sequence}0111048c8dc462"), 1);
     let locked = hex::decode(locked).unwrap();
     let read = PartlySigned::read(wallet.chain, &wallet.descriptor, &locked);

@@ -1,4 +1,7 @@
 //! Renders the messages of an emergency halt: the security officer's order, and a signer's receipt.
+//!
+//! An emergency halt is sent straight to the signers, and stops them from using any key until a
+//! quorum lifts it. A *drill* tests that path without stopping anything.
 
 use super::{Message, phrase};
 use crate::aggregates::transfers::freeze::Halt;

@@ -1,5 +1,7 @@
-//! The builder of all signed messages, and the messages that can be rendered without the ledger's
-//! state. [`crate::approval_message`] has the others, and exports both.
+//! The text messages that users, signers and the server sign, and the builder that they all use.
+//!
+//! This module has the messages that can be rendered without the ledger's state.
+//! [`crate::approval_message`] has the others, and exports both kinds.
 
 mod builder;
 mod genesis;
@@ -33,9 +35,11 @@ pub fn head(log: LogId, name_number: u32, head: Head) -> String {
         .to_string()
 }
 
+/// Follows an account's ID to warn approvers that a client, not the institution, owns its funds.
 pub(crate) const CLIENT_FUNDS_MARK: &str = " (A CLIENT'S FUNDS, not a house account)";
 
-/// Like `cost_bearer_mark`, in the policy that makes the account a gas station.
+/// Returns the note that tells approvers whose funds an account holds, when a policy makes it a gas
+/// station (the account that pays a network's fees for internal transfers).
 const fn gas_station_mark(account: &ActiveAccount) -> &'static str {
     match account.kind {
         AccountKind::Client => CLIENT_FUNDS_MARK,

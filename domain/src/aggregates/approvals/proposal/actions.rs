@@ -1,5 +1,8 @@
-//! The actions that exist only as a proposal's [`Subject`](super::Subject), as the log stores them.
-//! Their checks, effects and approval messages are in `rules/proposal_kinds/`.
+//! The payloads of proposals, as the log stores them. A proposal is an action that waits for a
+//! quorum's votes.
+//!
+//! These types are used only as a proposal's [`Subject`](super::Subject). Their checks, effects and
+//! approval messages are in `rules/proposal_kinds/`.
 
 use crate::aggregates::{
     assurance::attestation::AttestedFact,
@@ -85,7 +88,8 @@ pub struct ForeignTransaction {
     pub next_nonce: Option<u64>,
 }
 
-/// A proposal to confirm an attested fact manually.
+/// A proposal to confirm a fact about a chain manually, in place of the observers (independent
+/// services that normally attest it).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ConfirmOnChain {
@@ -97,7 +101,8 @@ pub struct ConfirmOnChain {
     pub content: Digest,
 }
 
-/// A proposal to create a wallet's sibling, whose ID is [`WalletId::sibling`].
+/// A proposal to create a wallet's sibling: a wallet with the same key and addresses on another EVM
+/// network. Its ID is [`WalletId::sibling`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ExtendWallet {
@@ -166,8 +171,9 @@ pub struct KeyCeremony {
     pub wallet: Option<PlannedWallet>,
 }
 
-/// A proposal to record and lift halts whose signatures are not verified. It holds each halt
-/// whole, because approvers must see what they lift.
+/// A proposal to record and lift emergency halts that signers have stored, but that are not in the
+/// log. Their signatures are not verified. It contains each halt in full, because approvers must
+/// see what they lift.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LiftUnrecordedHalts {

@@ -33,8 +33,8 @@ events! {
         pub expires_at: Timestamp,
     }
 
-    /// An order for a book transfer was refused, so its proposal was never opened. It has used up
-    /// its external ID, and can never be posted.
+    /// A book transfer that the institution's own system ordered was refused, so its proposal was
+    /// never opened. The order's external ID is used up, so the order can never be posted.
     pub struct Blocked = "proposal.blocked" {
         /// What was ordered.
         pub order: BookTransfer,

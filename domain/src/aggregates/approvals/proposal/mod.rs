@@ -64,7 +64,7 @@ pub struct Votes {
     pub opened: Opened,
     /// The time of the entry that reached the quorum. `None` while the proposal is open.
     pub approved_at: Option<Timestamp>,
-    /// The approvals, by approver. They may include lapsed votes; see [`Approvers::invalidated`].
+    /// The approvals, by approver. Some may no longer count; see [`Approvers::invalidated`].
     pub approvals: BTreeMap<UserId, Approved>,
     /// The rejections, by approver. A user is never in both maps.
     pub rejections: BTreeMap<UserId, RejectionRecorded>,
@@ -210,7 +210,7 @@ impl Votes {
         self.is_met_by(&possible, approvers)
     }
 
-    /// Returns the users whose approvals haven't lapsed.
+    /// Returns the users whose approvals still count.
     fn approved_by(&self, approvers: &Approvers) -> BTreeSet<UserId> {
         let counts = |user: &UserId| !approvers.invalidated.contains(user);
         self.approvals.keys().copied().filter(counts).collect()

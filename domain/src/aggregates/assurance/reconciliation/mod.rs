@@ -1,11 +1,13 @@
 //! The reconciliation aggregate: discrepancies between the log and either a chain or a read model.
 //!
 //! A wallet's discrepancy is always a *shortfall*: the chain has less than the log. It stays open
-//! until a user resolves it with an explanation. A surplus becomes a balance deposit instead.
+//! until a user resolves it with an explanation. A surplus is recorded as a deposit instead.
 //!
-//! The server compares the records periodically, so repeated findings are deduplicated. While a
-//! discrepancy is open, only a larger shortfall is recorded for the same record. After an
-//! explanation, only a different gap is.
+//! A *record* is a value that is compared with the log: a wallet's on-chain balance, or a counter
+//! in a read model. The server compares the records periodically, so repeated findings are
+//! deduplicated. While a discrepancy is open, only a larger shortfall is recorded for the same
+//! record. After a user has explained it, a new one is recorded only if the gap between the two
+//! values changes.
 //!
 //! The aggregate also stores the attestations of observers: independent services that verify the
 //! server's claims about a chain with their own nodes.

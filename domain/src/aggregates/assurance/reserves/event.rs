@@ -53,9 +53,10 @@ events! {
     /// The epoch's totals are confidential, and only commitments to them are published. [`Sealed`]
     /// follows in the same entry.
     ///
-    /// This event is published with its receipt in place of the seal, which contains the totals.
-    /// The receipt includes the hash of the seal, so no field here may help an attacker guess the
-    /// seal's contents. That is why [`Sealed::reserves`] is omitted.
+    /// This event is published instead of [`Sealed`], which contains the totals. It is published
+    /// with its receipt (the proof that it is in the log), which includes the hash of the `Sealed`
+    /// event. No field here may therefore help an attacker guess that event's contents, which is
+    /// why [`Sealed::reserves`] is omitted.
     pub struct Hidden = "reserves.hidden" {
         /// The epoch's number.
         pub epoch: u32,

@@ -10,8 +10,8 @@
 //! 3. Each wallet's key signs, to prove control of its funds.
 //! 4. A user seals the epoch, which fixes its totals.
 //!
-//! House accounts are not liabilities. Their totals are reported separately, and all funds in a
-//! wallet count as reserves, so reserves can exceed liabilities.
+//! House accounts (the institution's own funds) are not liabilities. Their totals are reported
+//! separately, and all funds in a wallet count as reserves, so reserves can exceed liabilities.
 //!
 //! Transfers continue meanwhile, so the epoch records the opening balance of each account that
 //! changes.

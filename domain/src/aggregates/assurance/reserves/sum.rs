@@ -1,4 +1,5 @@
-//! A running total of clients' claims.
+//! A running total of account balances in one asset, which stays exact if it overflows a `u128`.
+//! Proofs of reserves use it for what clients are owed, and for the institution's own funds.
 
 use serde::{Deserialize, Serialize};
 use strongroom_primitives::Amount;

@@ -21,7 +21,7 @@ use strongroom_primitives::{
     Bytes, ErrorCode, ProposalId, Reason, Refusal, SignerId, UserId, reasons,
 };
 
-/// The same limit as for a new key.
+/// The maximum number of participants after a reshare, the same as for a new key.
 const MAX_PARTICIPANTS: usize = 10;
 
 /// A refresh or reshare that is awaiting approval or in progress.

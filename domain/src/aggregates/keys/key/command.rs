@@ -38,7 +38,8 @@ pub enum Command {
     /// verified the signature.
     Confirm(Confirmed),
     /// Binds a key that has proven possession to a wallet. The caller has checked that this is the
-    /// key's first wallet, or an approved sibling.
+    /// key's first wallet, or an approved sibling (a wallet with the same key on another EVM
+    /// network).
     Assign(Assigned),
     /// Abandons the wallet that was requested with the key, because their proposal ended before the
     /// key's proof of possession.

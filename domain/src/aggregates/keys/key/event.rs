@@ -101,7 +101,8 @@ events! {
 
     /// The key was bound to a wallet.
     pub struct Assigned = "key.assigned" {
-        /// The key's first wallet, or a sibling of that wallet.
+        /// The key's first wallet, or a sibling of it: a wallet with the same key on another EVM
+        /// network.
         pub wallet: WalletId,
     }
 

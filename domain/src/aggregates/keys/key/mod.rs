@@ -136,7 +136,8 @@ pub struct ActiveKey {
     pub parts: BTreeMap<u16, Bytes>,
     /// Whether the key has proven that it can sign.
     pub proof: PossessionStatus,
-    /// The wallets that the key signs for: the original and its siblings, each on another network.
+    /// The wallets that the key signs for: the original, and any *siblings*, which use the same key
+    /// on other EVM networks.
     pub wallets: BTreeSet<WalletId>,
     /// Whether all of the key's wallets were rotated and emptied. A retired key still signs
     /// transfers out of them: rotation transfers of late deposits, and approved withdrawals of the

@@ -1,4 +1,4 @@
-//! Looks up the responses recorded from an air-gapped signer's offline session.
+//! Validates and looks up the responses recorded from an air-gapped signer's offline session.
 //!
 //! In such a session, two key custodians unlock the signer, it performs the work that its own copy
 //! of the log calls for, and the custodians carry its responses to the server. The server then
@@ -66,9 +66,11 @@ impl SignerResponse {
     }
 }
 
-/// Applies [`SignerResponse::for_log`] while parsing. A session that was signed in another form then
-/// fails its signature check, and an entry in another form is not canonical. Otherwise a compromised
-/// server could add a diagnostic to an event unnoticed, because comparisons ignore diagnostics.
+/// Deserializes a session's responses, and normalizes each with [`SignerResponse::for_log`].
+///
+/// A session that was signed in another form then fails its signature check, and a log entry in
+/// another form is rejected as not canonical. Otherwise a compromised server could add a diagnostic
+/// (the text of an underlying error) to an event unnoticed, because comparisons ignore diagnostics.
 pub(super) fn responses_for_log<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Vec<(SignerRequest, SignerResponse)>, D::Error> {

@@ -81,7 +81,8 @@ events! {
         pub frozen: Amount,
     }
 
-    /// A supervisor requested the client's name. The institution responds outside the log.
+    /// A supervisory authority requested the client's name. The institution responds outside the
+    /// log.
     pub struct NameRequested = "account.name_requested" {
         /// The user who made the request.
         pub user: UserId,

@@ -8,8 +8,8 @@ named_enum! {
     pub enum AccountKind {
         /// A client's funds, which count as liabilities.
         Client = "client",
-        /// The institution's own funds, such as its gas station or its fee income. They are not
-        /// liabilities, so no proof of reserves includes them in a client's claim.
+        /// The institution's own funds, such as its fee income or the account that pays for sweeps.
+        /// Proofs of reserves don't count them as liabilities.
         House = "house",
     }
 }

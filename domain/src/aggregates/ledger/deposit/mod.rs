@@ -119,7 +119,8 @@ pub enum DepositOrigin {
     /// A peg-out from Litecoin's MimbleWimble extension block (MWEB).
     PegOut,
     /// No identifiable payment: a *balance deposit* of a surplus that reconciliation found. The
-    /// amount is the address's whole balance after the deposit's block, which observers attest.
+    /// amount here is the address's whole balance after the deposit's block, which observers
+    /// (independent services with their own nodes) attest.
     Balance(Amount),
 }
 

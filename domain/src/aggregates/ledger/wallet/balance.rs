@@ -4,6 +4,9 @@
 //! address, the omnibus address, and sweeps move deposits there from the others. Before a transfer
 //! is signed, it gets a *reservation*: its amount and max fee and, where the network has them, an
 //! account nonce. No nonce is reserved for two transfers.
+//!
+//! A *gas top-up* is a transfer of the native asset to a deposit address, so that the address can
+//! pay for sweeping a token. This module also tracks what the top-ups for each deposit cost.
 
 use super::{
     event::{
@@ -444,8 +447,9 @@ impl Balance {
         match event {
             E::FundsReceived(FundsReceived { deposit, path, asset, amount }) => {
                 self.change(*path, *asset, |balance| {
-                    // The gas for canceling a sweep arrives as a receipt too, and must not renew
-                    // its own limit.
+                    // A receipt normally resets the top-up cost. The exception is native funds at
+                    // an address that has less than it has reserved: the gas for canceling a sweep
+                    // arrives that way, and must not reset the limit on its own top-ups.
                     if !(asset.is_native() && balance.is_short()) {
                         (balance.last, balance.top_up_cost) = (Some(*deposit), Amount::ZERO);
                     }

@@ -26,8 +26,9 @@ events! {
         pub tier: Tier,
     }
 
-    /// The wallet that this entry created is a sibling: it has another wallet's key and tier, and
-    /// only mirrors that wallet's addresses.
+    /// The wallet that this entry created is a *sibling*: it uses another wallet's key and tier on
+    /// a different EVM network, to recover deposits that were sent there by mistake. It derives no
+    /// addresses of its own, and only copies (*mirrors*) that wallet's.
     pub struct SiblingLinked = "wallet.sibling_linked" {
         /// The wallet whose addresses it mirrors.
         pub original: WalletId,

@@ -112,11 +112,14 @@ impl FreeUtxos {
 
     /// Returns the candidates for a transfer's coin selection.
     ///
-    /// For each asset that the transfer spends, these are the largest UTXOs until it is covered,
-    /// plus some extras. Some UTXOs no larger than the transfer's amount are added, as is one
-    /// output of each transaction in `needed`, which the transfer must spend (`cancellation.rs`
-    /// explains why). An automatic internal transfer gets exactly the UTXOs in its request that are
-    /// still free.
+    /// - For each asset that the transfer spends: the largest UTXOs until it is covered, plus some
+    ///   extras.
+    /// - Some UTXOs that are no larger than the transfer's amount.
+    /// - One output of each transaction in `needed`, which the transfer must spend
+    ///   (`cancellation.rs` explains why).
+    ///
+    /// An automatic internal transfer, such as a consolidation, instead gets exactly the UTXOs in
+    /// its request that are still free.
     pub(super) fn for_transfer(
         &self,
         request: &TransferRequest,

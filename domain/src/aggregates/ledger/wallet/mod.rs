@@ -261,8 +261,9 @@ impl ActiveWallet {
         balance.reserve(reserved)
     }
 
-    /// Unlike [`Self::derive`], this is allowed after a rotation, because no other wallet can ever
-    /// reach the funds at the address.
+    /// Decides to add one of the original wallet's addresses to this sibling wallet. Unlike
+    /// [`Self::derive`], this is allowed after a rotation, because no other wallet can ever reach
+    /// the funds at the address.
     fn mirror(&self, derived: AddressDerived) -> Result<Vec<WalletEvent>, Refusal> {
         match self.address_at(derived.path) {
             Some((_, account)) if account == derived.account => Ok(Vec::new()),

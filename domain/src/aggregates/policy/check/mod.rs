@@ -199,8 +199,9 @@ impl Policy {
         if self.finalized_after.iter().any(finalizes_too_early) {
             return invalid(reasons::finalized_before_confirmed());
         }
-        // A replaced Lightning gate numbers its events from 1 again. That would look like a reorg
-        // to anything still waiting for a second block.
+        // Lightning has no blocks, so the gate (the service beside the institution's node) presents
+        // each of its events as one. A replaced gate numbers them from 1 again, which would look
+        // like a reorg to anything still waiting for a second block.
         let waits = |(network, blocks): (&Network, &u32)| network.has_own_node() && *blocks > 1;
         if self.confirmations.iter().chain(&self.finalized_after).any(waits) {
             return invalid(reasons::own_node_confirmations_not_one());
@@ -211,10 +212,10 @@ impl Policy {
         }) {
             return invalid(reasons::gas_station_limits_invalid());
         }
-        let is_elsewhere = |(network, gas_station): (&Network, &GasStation)| {
+        let has_unsupported_node = |(network, gas_station): (&Network, &GasStation)| {
             gas_station.node.is_some() && !network.has_own_node()
         };
-        if self.gas_station.iter().any(is_elsewhere) {
+        if self.gas_station.iter().any(has_unsupported_node) {
             return invalid(reasons::gas_station_node_unsupported());
         }
         duration_in("proposals_stay_open", self.proposal_lifetime_s, 60..=MAX_WAIT_S)?;

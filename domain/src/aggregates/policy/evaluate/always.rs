@@ -60,8 +60,8 @@ impl Evaluation<'_> {
     /// Appends the verdicts of the built-in rules to those of the policy's own rules.
     ///
     /// A transfer that needs no approvals or has no max fee is denied. Rules that apply only to
-    /// some client classes don't satisfy these requirements, because one officer or a compromised
-    /// server can lower a client's class.
+    /// some client classes (the policy's levels of clients) don't satisfy these requirements,
+    /// because one officer or a compromised server can lower a client's class.
     pub(super) fn add_built_in_verdicts(
         &self,
         quorums: &Quorums,

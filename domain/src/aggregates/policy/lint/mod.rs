@@ -205,7 +205,10 @@ fn filters_overlap<T: Ord>(a: &BTreeSet<T>, b: &BTreeSet<T>) -> bool {
     a.is_empty() || b.is_empty() || !a.is_disjoint(b)
 }
 
-/// Like [`Scope::covers`], but under this policy's allowlist, where `allowlisted` covers other labels.
+/// Whether every transfer in `narrow` is also in `wide`.
+///
+/// Unlike [`Scope::covers`], this consults the policy's allowlist, where the special label
+/// `allowlisted` selects every destination that has its own entry.
 pub(crate) fn covers(policy: &Policy, wide: &Scope, narrow: &Scope) -> bool {
     if !wide.selects_all_allowlisted() || narrow.destinations.is_empty() {
         return wide.covers(narrow);

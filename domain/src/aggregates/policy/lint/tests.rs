@@ -26,7 +26,8 @@ fn clean(more: impl IntoIterator<Item = PolicyRule>) -> Policy {
         rule("g-day", Velocity { window_s: DAY, per: LimitPer::All, max }),
         rule("h-tiers", Tiers { measure: Measure::AssetAmount(LTC), tiers }),
     ]);
-    // Only LTC is permitted, so the Ethereum fee rule (`d-gas`) could never fire.
+    // Narrow the permit (rule 0) to LTC, and remove the Ethereum fee rule (rule 3), which could
+    // then never fire.
     policy.rules[0].scope.assets = BTreeSet::from([LTC]);
     policy.rules.remove(3);
     policy.rules.extend(more);

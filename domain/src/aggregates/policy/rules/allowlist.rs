@@ -96,6 +96,9 @@ impl Policy {
     }
 }
 
+// `TestTransfer::new()` is an LTC transfer to the allowlisted address `rltc1qexchange`.
+// `policy(rules)` adds `rules` to a base policy that allows it. `is_refused` asserts which rule
+// refuses it, and `add_to_allowlist` sets the date of an entry.
 #[cfg(test)]
 mod tests {
     use crate::aggregates::policy::{tests::inputs::*, *};
@@ -144,6 +147,7 @@ mod tests {
         };
         assert_eq!(closed.check(), Ok(()));
         assert_eq!(closed.without_unlisted_labels(&closed.rules), closed.rules);
+        // No entry may use the special label as its own, even in another case.
         let mut borrowed = closed.clone();
         borrowed.destinations.push(entry("rltc1qthief", "Allowlisted"));
         assert_eq!(borrowed.check().unwrap_err().code, ErrorCode::PolicyInvalid);

@@ -96,11 +96,14 @@ pub(crate) fn requires_at_least(new: &[Requirement], old: &[Requirement]) -> boo
     new == old || (is_quorum(old) && old.iter().all(kept))
 }
 
+// `policy(rules)` adds `rules` to a base policy whose rule 0 is a permit, rule 1 requires 2
+// approvals from `desk`, and rule 2 limits the fee. `desk` has 4 members, and `board` has 5.
 #[cfg(test)]
 mod tests {
     use crate::aggregates::policy::{tests::inputs::*, *};
 
-    /// A single officer or a compromised server can lower a client's class.
+    /// A rule for only one class of clients can't be the only one that requires approvals or limits
+    /// the fee, because a single officer or a compromised server can lower a client's class.
     #[test]
     fn approvals_for_a_class_of_clients_allow_nothing() {
         let mut input = TestTransfer::new();

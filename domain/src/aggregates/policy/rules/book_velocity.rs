@@ -106,8 +106,8 @@ impl Policy {
     /// Refuses with [`ErrorCode::Policy`] if `debits` would exceed a limit at `now`, or if a limit
     /// by value has no usable price.
     ///
-    /// As with withdrawals, a rule's assets select what is summed, while its whole scope selects
-    /// what is limited.
+    /// As with withdrawals, the sum includes all debits in the rule's assets, even those outside
+    /// the rest of its scope. The limit is checked only if one of `debits` is in the whole scope.
     pub(crate) fn check_book_velocity(
         &self,
         usage: &Usage,

@@ -200,7 +200,8 @@ impl Policy {
         let paid = seen.asset.without_item();
         let is_over = match scope.over {
             None => true,
-            // The server could split a balance deposit into parts below any threshold.
+            // A balance deposit credits an unexplained surplus at an address instead of a
+            // transaction, so the server could split it into parts below any threshold.
             Some(Threshold::Value { .. }) if seen.origin.is_balance() => true,
             Some(Threshold::Amount { asset, units }) => {
                 asset == paid && (seen.amount > units || seen.origin.is_balance())

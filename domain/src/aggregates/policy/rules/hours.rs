@@ -208,6 +208,8 @@ impl fmt::Display for MinuteOfDay {
     }
 }
 
+// `at(seconds)` counts from midnight UTC on a Monday. Windows are in minutes since midnight, so 540
+// to 1,020 is 09:00 to 17:00, and 1,320 to 360 is 22:00 to 06:00.
 #[cfg(test)]
 mod tests {
     use super::MinuteOfDay;

@@ -28,6 +28,7 @@ mod tests {
         let asks_everybody =
             policy([rule("x-all", Approvals { require: vec![approvals_from(4, "desk")] })]);
         input.passes(&asks_everybody);
+        // User 1 is one of the four members of `desk`, so only three others could approve.
         input.initiator = UserId(id(1));
         input.is_refused(&asks_everybody, "maker_not_checker");
         input.passes(&policy([rule("x-mnc", RuleEffect::MakerNotChecker)]));

@@ -71,6 +71,8 @@ impl RuleParameters for MaxFee {
     }
 }
 
+// `policy(rules)` adds `rules` to a base policy whose rule 2, `c-fee`, limits LTC fees to 10 base
+// units.
 #[cfg(test)]
 mod tests {
     use crate::aggregates::{
@@ -79,6 +81,8 @@ mod tests {
     };
     use strongroom_primitives::{Amount, ErrorCode, Network};
 
+    /// Ethereum and Arbitrum share the symbol ETH, so the description that approvers read must name
+    /// the network.
     #[test]
     fn a_limit_for_another_network_has_another_sentence() {
         let sentences = |network: Network| {

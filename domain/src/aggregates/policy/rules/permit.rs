@@ -73,8 +73,8 @@ fn coverage_gaps(policy: &Policy, rule: &PolicyRule) -> Vec<Reason> {
             if !policy.confirmations.contains_key(&network) {
                 gaps.push(reasons::network_without_confirmations(network));
             }
-            let is_blocked = network.funds().has_nonces();
-            if is_blocked && !policy.gas_station.contains_key(&network) {
+            let can_get_stuck = network.funds().has_nonces();
+            if can_get_stuck && !policy.gas_station.contains_key(&network) {
                 gaps.push(reasons::network_without_gas_station(network));
             }
         }

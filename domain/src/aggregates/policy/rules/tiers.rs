@@ -186,6 +186,9 @@ impl Tiers {
     }
 }
 
+// `TestTransfer::new()` sends 100 base units of LTC. `policy(rules)` adds `rules` to a base policy
+// that requires 2 approvals from `desk` (its rule 1), and accepts prices up to 600 seconds old.
+// `quote` sets a price in cents per whole unit.
 #[cfg(test)]
 mod tests {
     use crate::aggregates::policy::{tests::inputs::*, *};

@@ -75,9 +75,9 @@ pub(super) struct VelocityText {
 }
 
 impl RuleKind for Velocity {
-    /// Only the scope's assets and networks select the earlier transfers that are summed, while the
-    /// whole scope selects the transfers that are limited. A limit therefore never counts less than
-    /// the policy's reader would expect.
+    /// Sums the earlier transfers in the scope's assets and networks, even those outside the rest
+    /// of the scope, which only selects the transfers that are limited. A limit therefore never
+    /// counts less than the policy's reader would expect.
     fn evaluate(&self, transfer: &Evaluation<'_>, scope: &Scope) -> Option<RuleOutcome> {
         let Self { window_s, per, max } = *self;
         let input = transfer.input;
@@ -409,6 +409,9 @@ impl Policy {
     }
 }
 
+// `TestTransfer::new()` is transfer 1, which sends 100 base units of LTC from wallet 3 at noon.
+// `at(seconds)` counts from the midnight before. `before(id, time, amount, value)` counts another
+// request toward the limits, with its value in cents if it had a price.
 #[cfg(test)]
 mod tests {
     use crate::aggregates::{

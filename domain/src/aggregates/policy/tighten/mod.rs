@@ -62,7 +62,8 @@ impl Policy {
     fn settings_tighten(&self, old: &Self) -> Result<(), Refusal> {
         self.allowlist_tightens(old)?;
         self.networks_tighten(old)?;
-        // Only a proposal checks that the token is unused.
+        // Removing or redefining a token needs a quorum's proposal, because only that path checks
+        // that the token is unused.
         for (asset, was) in &old.tokens.0 {
             if !self.tokens.has_definition(*asset, was) {
                 return refuse_loosening(reasons::token_definition_changed(*asset));
@@ -70,8 +71,8 @@ impl Policy {
         }
         let is_looser = |(asset, now): &(&Asset, &Token)| {
             let was = old.tokens.0.get(*asset);
-            // What a rotation leaves behind can still be withdrawn from the rotated wallet, so a
-            // single officer must not change `min_sweep`.
+            // `min_sweep` determines how much a key rotation leaves in the old wallet, from which
+            // it can still be withdrawn. A single officer must therefore not change it.
             was.is_none_or(|was| (was.closed && !now.closed) || now.min_sweep != was.min_sweep)
         };
         if let Some((asset, _)) = self.tokens.0.iter().find(is_looser) {
@@ -83,7 +84,8 @@ impl Policy {
         {
             return refuse_loosening(reasons::book_transfers_loosened());
         }
-        // A shorter lifetime would leave no time to remove the officer, or to undo anything else
+        // Even shortening the lifetime of proposals is refused, because they could then expire
+        // before a quorum has had the time to remove the officer, or to undo anything else
         // that needs no signature.
         if self.proposal_lifetime_s != old.proposal_lifetime_s {
             return refuse_loosening(reasons::proposal_lifetime_changed());

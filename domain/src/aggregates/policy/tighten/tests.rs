@@ -207,8 +207,8 @@ fn removing_a_destination_that_stays_payable_is_not_tighter() {
     }
 }
 
-/// What a sweep leaves behind can be paid out of a rotated wallet, so one officer must not change
-/// that amount.
+/// `min_sweep` determines how much a key rotation leaves in the old wallet, from which it can still
+/// be withdrawn, so one officer must not change it.
 #[test]
 fn the_min_sweep_of_a_token_changes_by_a_quorum() {
     let mut old = policy([]);
@@ -377,7 +377,8 @@ fn one_officer_can_require_more_observers_but_not_fewer() {
     assert!(two_observers.tightens(&requiring(cleared(DAY))).is_err());
 }
 
-/// The compliance server can't attest in place of observers, so enabling it lets nothing new pass.
+/// Adding compliance settings enables the compliance server. It can't attest in place of observers
+/// (independent services that verify chain data), so under an observer rule nothing new passes.
 /// Under any other screening rule, it could clear transfers that needed a human before.
 #[test]
 fn a_rule_for_observers_lets_one_officer_add_sanctions_lists() {

@@ -343,8 +343,9 @@ impl Aggregate for Freezes {
         match command {
             Command::Set(set) => {
                 check_reason(&set.reason)?;
-                // Otherwise a compromised server could disguise a halt that it has heard of as a
-                // harmless freeze, and have a quorum lift that.
+                // IDs of this form are reserved for halts. Otherwise a compromised server could
+                // record a harmless freeze under the ID of a real halt, and have a quorum lift the
+                // halt unknowingly.
                 if set.freeze.is_halt() {
                     return ErrorCode::IdTaken.refuse(reasons::freeze_id_reserved());
                 }

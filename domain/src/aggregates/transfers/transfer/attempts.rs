@@ -60,7 +60,7 @@ pub struct Attempts {
     /// after a reorg against them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retained_votes: Option<Box<Votes>>,
-    /// Whether the transfer was being canceled when a payment confirmed that a reorg then reverted.
+    /// Whether a reorg reverted a payment that had confirmed while the transfer was being canceled.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub was_being_canceled: bool,
     /// The attempt whose fee a user last asked to bump.
@@ -246,9 +246,10 @@ impl Attempts {
         self.is_cancellation_approved() || self.is_unfunded
     }
 
-    /// Returns whether the transfer can be canceled without a quorum: it is unfunded, or a sweep,
-    /// which no quorum approved either, or the log has no signed payment. A cancellation pays no
-    /// third party, and stays within the fee limit.
+    /// Returns whether the transfer can be canceled without a quorum. It can if its account is
+    /// overdrawn, if it is a sweep (which no quorum approved either), or if the log has no signed
+    /// payment. This is safe because a cancellation pays no third party, and stays within the fee
+    /// limit.
     pub fn can_be_canceled(&self) -> bool {
         self.is_unfunded
             || self.request.is_sweep()
@@ -344,8 +345,9 @@ impl Attempts {
 
     /// Returns whether a reorg has ruled out further payment attempts.
     ///
-    /// A compromised server can invent a confirmation and its reorg. That must neither override a
-    /// decision to cancel, nor yield an attempt that the chain would accept besides the first.
+    /// A compromised server can invent a confirmation and its reorg. That must not override a
+    /// decision to cancel. Nor may it allow a second payment on a network where attempts don't
+    /// conflict, so that both could confirm.
     pub const fn is_barred_by_reorg(&self) -> bool {
         let attempts_conflict = match self.request.intent.network.funds() {
             FundsModel::Utxo | FundsModel::AccountWithNonce | FundsModel::AccountWithMarker => true,

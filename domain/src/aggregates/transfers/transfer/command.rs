@@ -50,7 +50,8 @@ pub enum Command {
     Authorize(AttemptAuthorized),
     /// Adds a cancellation or a CPFP child, whose outputs all return to the wallet.
     Return(ReturnAuthorized),
-    /// Raises the fee limit at the gas station's expense. The caller has checked its limits.
+    /// Raises the fee limit at the expense of the gas station, the institution's account for
+    /// network fees. The caller has checked its limits.
     SubsidizeFee(FeeSubsidized),
     /// Switches to high priority. The caller has checked the user's role.
     SpeedUp(SpedUp),

@@ -1,8 +1,8 @@
 //! The state of a transfer between confirmation and finalization.
 //!
 //! Until a transfer is finalized, a reorg can still undo it. [`ConfirmedTransfer`] retains
-//! everything needed to restore the transfer's attempts, the wallet's reservation and the accounts'
-//! holds.
+//! everything needed to restore the transfer's attempts (the alternative transactions built for
+//! it), the wallet funds that were reserved for it, and the holds on its accounts.
 
 use super::{Attempts, Confirmed, Reverted, Transfer};
 use crate::aggregates::{approvals::proposal::Votes, ledger::wallet::SpentFunds};

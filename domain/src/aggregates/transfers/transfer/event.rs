@@ -77,8 +77,9 @@ events! {
         pub reason: Reason,
     }
 
-    /// An order was refused before it became a request, for example for insufficient funds. It has
-    /// used up its external ID, and can never be paid.
+    /// An order (an instruction from the institution's own system) was refused before it became a
+    /// request, for example for insufficient funds. It has used up its external ID, and can never
+    /// be paid.
     pub struct Blocked = "transfer.blocked" {
         /// What was ordered, without any invoice or call. `account` may be the client's derived
         /// account, even if that was never opened. `max_fee` is zero if the order set none.
@@ -194,7 +195,8 @@ events! {
         pub max_fee: Amount,
     }
 
-    /// The gas station covers network fees above the transfer's max fee.
+    /// The gas station, the institution's account for network fees, covers fees above the
+    /// transfer's max fee.
     pub struct FeeSubsidized = "transfer.fee_subsidized" {
         /// The gas station account that pays.
         pub account: AccountId,

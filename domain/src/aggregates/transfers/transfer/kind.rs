@@ -16,14 +16,15 @@ pub enum TransferKind {
     ContractCall(TransferOrder),
     /// An internal transfer to a warmer wallet, which is approved like a withdrawal.
     Refill {
-        /// The request, which the server may have made in a user's name.
+        /// The request, whose initiator is the server.
         order: TransferOrder,
         /// The receiving wallet.
         to: WalletId,
     },
     /// One transaction for these withdrawals, each of which has its own approval and hold.
     Batch(Vec<BatchWithdrawal>),
-    /// An internal transfer without an approval. The gas station or a key rotation caps its cost.
+    /// An internal transfer without an approval. Its cost is capped by the limits of the gas
+    /// station (the institution's account for network fees), or by those of a key rotation.
     Automatic(AutomaticTransferKind, InternalTransfer),
 }
 
@@ -99,7 +100,7 @@ impl InternalRequested {
 }
 
 impl TransferKind {
-    /// Returns the order, if the transfer needs an approval of its own.
+    /// Returns who requested the transfer and when, if it needs an approval of its own.
     pub const fn order(&self) -> Option<&TransferOrder> {
         match self {
             Self::Withdrawal(order) | Self::ContractCall(order) | Self::Refill { order, .. } => {

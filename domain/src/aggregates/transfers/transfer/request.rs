@@ -35,8 +35,9 @@ pub struct TransferRequest {
     pub approved_at: Option<Timestamp>,
     /// The max fee as originally approved. The one in `intent` may have been raised since.
     pub approved_max_fee: Amount,
-    /// What the gas station may pay above the max fee, by account. There are several accounts only
-    /// if the policy replaced the gas station's between two subsidies.
+    /// The fee subsidies: what the gas station (the institution's account for network fees) may pay
+    /// above the max fee, by account. There are several accounts only if a policy change replaced
+    /// that account between two subsidies.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub subsidies: BTreeMap<AccountId, Amount>,
     /// Whether it is or was a member of a batch.

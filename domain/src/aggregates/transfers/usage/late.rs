@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use strongroom_primitives::{Asset, Timestamp, TransferId};
 
+/// A late request, with both its claimed and its observed time.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 struct LateRequest {
     requested: CountedRequest,

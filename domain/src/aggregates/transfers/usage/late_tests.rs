@@ -14,8 +14,8 @@ fn is_timely(dated: Timestamp, seen: Timestamp) -> bool {
     seen <= dated.plus_seconds(60)
 }
 
-/// Simulates a witnessed checkpoint, which proves that the entries up to position `last` existed at
-/// time `seconds`.
+/// Simulates a checkpoint of the log that witnesses have cosigned, which proves that the entries up
+/// to position `last` existed at time `seconds`.
 fn witnessed_up_to(last: u64, seconds: u64) -> impl Fn(u64) -> Option<Timestamp> {
     move |position| (position <= last).then_some(at(seconds))
 }

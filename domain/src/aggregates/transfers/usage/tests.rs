@@ -39,7 +39,7 @@ pub(super) fn requested(n: u128, time: Timestamp, amount: u128) -> CountedReques
 }
 
 /// The LTC total that counts against `transfer` in `window`, given as `(now, length in seconds)`.
-/// An unknown `transfer` stands for a new request.
+/// An unknown `transfer`, such as 9 in most tests, stands for a new request.
 fn amount(usage: &Usage, group: &VelocityGroup, window: (Timestamp, u64), transfer: u128) -> u128 {
     let (now, window_s) = window;
     let mut sums = usage.within(group, now, window_s, Some(TransferId(id(transfer))));

@@ -1,5 +1,8 @@
 //! Runs the portable tests on other tokens than SoftHSM: NSS, kryoptic, and the imitations of
 //! vendors' devices in `shim.c`. The other tests tamper with SoftHSM's files or its objects.
+//!
+//! A *waiver* exempts a key from an attribute check that the device can't pass. *Sealing* is
+//! encryption at rest with an AES key in the device.
 
 use strongroom_domain::key::Waiver::{ExportableUnderWrap, MultiPurpose, UnprovenOrigin};
 

@@ -1,5 +1,6 @@
 //! Tests signing with each [`KeyKind`], and that a key is used only if it was generated inside the
-//! HSM, cannot be exported, and is restricted to signing. The fixtures are in the parent module.
+//! HSM, cannot be exported, and is restricted to signing. A *waiver* exempts a key from one of
+//! those checks. The fixtures are in the parent module.
 
 use super::*;
 use crate::pkcs11::{key::SECP256K1, keys::decode_point};

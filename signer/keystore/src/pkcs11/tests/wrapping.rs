@@ -19,6 +19,7 @@ fn a_secret_opens_with_its_own_context_only() {
         let key = hsm.create_wrapping_key("kek").unwrap();
         assert_eq!(hsm.wrapping_key("kek").unwrap(), key);
         let sealed = hsm.seal(&key, b"share 1", &secret()).unwrap();
+        // The format byte, key ID (16), nonce (12, or 16 on Luna) and tag (16).
         let overhead = if Device::current() == Device::Luna { 49 } else { 45 };
         assert_eq!(sealed.len(), secret().len() + overhead);
         assert!(!sealed.windows(8).any(|window| window == &secret().expose()[..8]));

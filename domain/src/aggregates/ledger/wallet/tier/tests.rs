@@ -1,8 +1,9 @@
 //! Tests of the coldest tier (hot, warm or cold) that a key's participants permit, and of the
 //! witness overlap that a key requires.
 //!
-//! A *blind* participant is a cosigner that doesn't read the log, such as a hardware wallet. The
-//! *overlap* is the number of witnesses that any two accepted checkpoints must have in common.
+//! A *blind* participant is a cosigner that doesn't read the log, such as a hardware wallet.
+//! *Witnesses* cosign checkpoints of the event log, so that it can't be forked. The *overlap* is
+//! the number of witnesses that any two accepted checkpoints must have in common.
 
 use super::*;
 
@@ -14,6 +15,7 @@ fn counts(needed: usize, connected: usize, blind: usize, offline: usize) -> Part
 
 #[test]
 fn a_wallet_is_cold_if_no_connected_or_blind_devices_can_sign() {
+    // The arguments are the threshold, then the connected, blind and air-gapped participants.
     for (counts, tier) in [
         (counts(2, 3, 0, 0), Tier::Hot),
         (counts(2, 1, 0, 2), Tier::Cold),

@@ -9,6 +9,8 @@ use std::collections::BTreeSet;
 use strongroom_primitives::{Amount, WalletId};
 use strongroom_testkit::golden::Golden;
 
+/// The rules that are added to the base policy of `policy/tests/inputs.rs`. Their IDs start with a
+/// letter that fixes the order of their verdicts.
 fn rules() -> Vec<PolicyRule> {
     let days = BTreeSet::from([Day::Monday, Day::Tuesday]);
     let tiers = vec![
@@ -50,15 +52,20 @@ fn inputs() -> Vec<TestTransfer> {
     let mut good = TestTransfer::new();
     good.quote(LTC, 100_000_000, good.at);
     let changes: [fn(&mut TestTransfer); 13] = [
+        // Each line changes the default transfer, which sends 100 base units to `exchange`.
         |_| (),
         |w| w.intent.amount = Amount::new(201),
+        // An earlier transfer of 100 that counts toward the limits, with and without a price.
         |w| w.before(20, w.at, 100, Some(100)),
         |w| w.before(20, w.at, 100, None),
         |w| w.intent.destination = address("rltc1qthief"),
         |w| w.add_to_allowlist(LTC.network(), "rltc1qexchange", w.at),
+        // No destination has an allowlist date.
         |w| w.since.clear(),
+        // 20:00, which is outside the allowed hours.
         |w| w.at = at(20 * 3_600),
         |w| w.intent.max_fee = Amount::new(11),
+        // No group has any approvers.
         |w| w.groups.clear(),
         |w| w.intent.destination = address("rltc1qbank"),
         |w| {

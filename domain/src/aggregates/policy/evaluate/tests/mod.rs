@@ -2,6 +2,9 @@
 //!
 //! A *scope* selects the transfers that a rule applies to, a *value* is an amount in the reference
 //! currency, and a *verdict* is one rule's result. Fixtures are in `policy/tests/inputs.rs`.
+//!
+//! `TestTransfer::new()` sends 100 base units of LTC from hot wallet 3, for client 5, to the
+//! allowlisted `exchange`. `policy(rules)` adds `rules` to a base policy that allows it.
 
 mod golden;
 mod order;

@@ -1,6 +1,10 @@
-//! Revokes the token allowance of each contract call, either as soon as the call is signed, so that
-//! the revocation directly follows it, or once the call can no longer be made. The `transfers` job
-//! requests grants, and executes both grants and revocations.
+//! The background job that revokes token allowances after contract calls.
+//!
+//! A contract call that spends tokens takes three transactions: a *grant* of the allowance, the
+//! call, and a *revocation*. This job requests the revocation either as soon as the call is signed,
+//! so that it directly follows the call, or once the call can no longer be made. The `transfers`
+//! job requests grants, and executes both. They are *internal transfers*: they need no approval,
+//! and the institution pays their fees from a budget.
 
 use crate::{
     Bus, ChainNodes, CommandError,

@@ -2,6 +2,10 @@
 //!
 //! Each tip also tracks whether the log has the deposits of all blocks up to it. Until it does, the
 //! chain can't be reconciled with the log.
+//!
+//! The `blocks` job scans each chain for deposits, and other jobs pass work to it through this
+//! module. An *observer* is an independent service that checks the log against its own nodes. An
+//! *item* is an NFT.
 
 use crate::{reasons, worker::StepError};
 use std::{

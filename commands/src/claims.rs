@@ -1,4 +1,9 @@
-//! Records commands that need observers' evidence first, such as reversals after a reorg.
+//! Requests independent confirmation for commands that need it, such as reverting a deposit after a
+//! reorg.
+//!
+//! The server first writes a *claim* to the log: its own statement about what happened on chain.
+//! *Observers*, independently operated services with their own nodes, check the claim and sign
+//! *attestations*. The command is accepted only once enough of them have.
 
 use crate::{Bus, CommandError, Request};
 use strongroom_domain::{Actor, ChainEvidence, Command, ErrorCode, Refusal, decide, evidence_for};

@@ -1,6 +1,9 @@
 //! Expires proposals that have timed out or can no longer reach their quorum, enacts approved
 //! policies after their delay, and reminds users before a proposal or a time lock ends. A reminder
 //! is not an event, because it changes no state.
+//!
+//! A *proposal* is an action that waits for a quorum's votes. Some approved proposals take effect
+//! only after a *veto period*, in which a security officer can stop them.
 
 use crate::{
     Bus, reasons,

@@ -1,5 +1,8 @@
 //! Records the emergency halts that signers report, and keeps an alert open for each halt and each
 //! suspension until a quorum has lifted it.
+//!
+//! A *halt* is a security officer's signed order, sent straight to the signers, to use no key. The
+//! server learns of it only from them. A *suspension* is an officer's block on one user.
 
 use crate::{
     Bus, CommandError, reasons,

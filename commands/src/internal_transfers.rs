@@ -7,6 +7,10 @@
 //! asset, at least 20 times the fee must arrive, and for each token the policy sets a minimum
 //! amount. A quorum limits what one deposit's gas top-ups cost, and the total fees of a day or a
 //! rotation.
+//!
+//! The *gas station* is the institution's account that pays these fees. A *fan-out* splits one
+//! large UTXO into several. After a key *rotation*, all of a wallet's funds move to its
+//! *successor*. A *refill* is a transfer from a colder wallet to one that runs low.
 
 use crate::{
     Bus, ChainNodes, CommandError,

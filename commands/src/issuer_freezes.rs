@@ -152,7 +152,8 @@ fn unlocked_balances(state: &State, wallet: WalletId) -> Option<BTreeMap<TokenLo
     let tokens = state.governance.in_force().ok()?.policy.tokens.on(state.network_of(wallet)?);
     let mut balances = BTreeMap::new();
     for (asset, token) in tokens.filter(|(_, token)| !token.id.is_collection()) {
-        // A sweep that the freeze has overtaken leaves no free balance.
+        // If an address was frozen after its sweep was requested, the sweep has reserved the
+        // balance. So look at reserved balances as well as free ones.
         let sweeping = balance.reserved.values().map(|reservation| reservation.from);
         let sweeping = sweeping.filter(|path| *path != AddressPath::OMNIBUS);
         let largest = balance.free_at(asset).take_while(|(_, free)| *free >= token.min_sweep);

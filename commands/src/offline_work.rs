@@ -1,4 +1,6 @@
-//! Lists the work that involves air-gapped signers, so that key custodians know whom to visit.
+//! Lists the work that involves air-gapped signers, so that key custodians know whom to visit. In
+//! an *offline session*, they carry the log and the requests to such a signer, and bring its
+//! responses back for import.
 //!
 //! The log shows which keys and transfers are unfinished, and their jobs show what each waits for.
 //! Jobs lag behind the log, so right after an approval or an import, work is

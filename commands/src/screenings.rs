@@ -1,6 +1,7 @@
-//! Advances transfers and deposits once compliance and observers have responded: submits a cleared
-//! transfer for approval, credits a cleared deposit, and ends a transfer that compliance refuses.
-//! The domain decides what is cleared.
+//! The job that advances transfers and deposits once compliance screening and observers
+//! (independent services that confirm deposits with their own nodes) have responded. It submits a
+//! cleared transfer for approval, credits a cleared deposit, and ends a transfer that compliance
+//! refuses. The domain decides what is cleared.
 //!
 //! The job also raises alerts before sanctions lists become too old to allow withdrawals, and
 //! before client reviews are due.

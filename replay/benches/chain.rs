@@ -1,8 +1,9 @@
-//! Measures how many entries a second `strongroom-replay chain` checks, on one core and on two, and
-//! its memory. Compares it with bare SHA-256 of the same bytes.
+//! Benchmarks `strongroom-replay chain`, the auditor's check of a log's hash chain: its entries per
+//! second on one core and on two, and its peak memory. Compares it with plain SHA-256 of the same
+//! bytes.
 //!
-//! `cargo bench -p strongroom-replay --bench chain -- LOG… [ROUNDS]`; `cargo bench -p strongroom-store
-//! --bench growth` makes logs.
+//! Run with `cargo bench -p strongroom-replay --bench chain -- LOG… [ROUNDS]`, where each `LOG` is
+//! a SQLite file. The `growth` benchmark of `strongroom-store` creates such logs.
 
 #![expect(clippy::unwrap_used, reason = "a benchmark that cannot go on has nothing to report")]
 #![expect(clippy::print_stdout, reason = "it reports on standard output")]
@@ -16,10 +17,10 @@ use std::time::{Duration, Instant};
 use sha2::{Digest, Sha256};
 use strongroom_store::{PAGE_LIMIT, RawRow, SqliteAudit};
 
-/// Only as many rows as fit in memory.
+/// The number of rows that the baseline hashes, limited so that they fit in memory.
 const SAMPLE: usize = 1_000_000;
 
-/// How many entries and payloads a second these threads hash.
+/// The baseline: returns how many rows per second `threads` threads hash with plain SHA-256.
 fn bare(rows: &[RawRow], threads: usize) -> f64 {
     let start = Instant::now();
     std::thread::scope(|scope| {
@@ -34,7 +35,8 @@ fn bare(rows: &[RawRow], threads: usize) -> f64 {
     rows.len() as f64 / start.elapsed().as_secs_f64()
 }
 
-/// Entries a second, and the program's highest memory use in KiB.
+/// Runs the command on the CPUs in `cores`. Returns its entries per second and its peak memory use
+/// in KiB.
 fn chain(log: &Path, entries: f64, cores: &str) -> (f64, u64) {
     let start = Instant::now();
     let mut process = Command::new("taskset")
@@ -57,6 +59,7 @@ fn chain(log: &Path, entries: f64, cores: &str) -> (f64, u64) {
     (entries / spent.as_secs_f64(), max)
 }
 
+/// Returns the peak resident set size in KiB from a `/proc/PID/status` file, or 0 if unavailable.
 fn high_water(status: &str) -> u64 {
     let status = std::fs::read_to_string(status).unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));

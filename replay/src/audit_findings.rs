@@ -1,7 +1,9 @@
-//! What an auditor's additional checks find in a valid log.
+//! Problems that an auditor's additional checks find in a log that follows every custody rule, such
+//! as a reused signing nonce.
 //!
-//! Signers accept and cosign these entries, so no reader may stop at one: a single entry would
-//! otherwise disable every observer for good.
+//! These findings are collected, and never stop verification. Signers accept such entries, so they
+//! stay in the log. If readers stopped at one, a single entry would permanently disable every
+//! service that follows the log.
 
 use crate::finding::Fault;
 use serde::{Serialize, Serializer};

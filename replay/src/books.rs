@@ -1,5 +1,8 @@
 //! An independent double-entry ledger, built from journal entries alone, against which the balances
 //! in the log's state are checked.
+//!
+//! A *book transfer* moves funds between client accounts off chain, through a clearing account. An
+//! *internal transfer* moves funds on chain between the institution's own addresses.
 
 use crate::finding::{Fault, LogFinding};
 use alloy_primitives::U256;

@@ -1,5 +1,9 @@
 //! Verifies a log's structure: the entry format, the hash chain, the payload roots, the Merkle
 //! tree, and the values that the auditor pinned. No custody rule is checked here.
+//!
+//! A *checkpoint* is the log's signed size and Merkle root, cosigned by independent *witnesses*.
+//! Its *origin* is the log's name, which changes with each rollback and each replacement of the
+//! log's keys.
 
 use crate::{
     finding::{Fault, LogFinding},

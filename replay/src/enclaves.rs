@@ -1,5 +1,8 @@
-//! Verifies the SGX remote attestations in `signer.reached` events. Neither the server nor signers
-//! verify them, and no signature covers them, so they are untrusted input.
+//! Verifies the SGX remote attestations that signers have submitted to the log.
+//!
+//! The server records a `signer.reached` event with a signer's *build report*, which states what
+//! software it runs and may carry an SGX quote. Neither the server nor signers verify the quotes,
+//! and no signature covers them, so they are untrusted input.
 
 use crate::{
     chain_verifier::Expected,

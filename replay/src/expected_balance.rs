@@ -1,7 +1,8 @@
-//! Compares a client's verified claims with the balances that the client expects.
+//! Compares a client's verified proof-of-reserves file with the balances that the client expects.
 //!
-//! A valid file proves only the claims that it lists. An institution that keeps a client's funds in
-//! a house account can hand out a valid file that lacks them, which only this comparison reveals.
+//! A valid file proves only the *claims* (amounts owed to the client) that it lists. An institution
+//! that books a client's funds as its own, in a *house account*, can hand out a valid file that
+//! lacks them. Only this comparison reveals that.
 
 use crate::{ClientProof, Fault, LogFinding};
 use std::str::FromStr;

@@ -1,7 +1,9 @@
-//! Tracks the log's *origin*, its name in checkpoints, which is derived from the governance
-//! configuration and rollbacks. Each rollback changes the origin, because a witness never cosigns
-//! two histories under the same one. So does replacing the log's keys, so that each origin has
-//! exactly one pair of keys.
+//! Tracks the log's *origin*: its name in checkpoints, the signed Merkle roots that independent
+//! witnesses cosign.
+//!
+//! The origin changes with each *rollback* (a quorum's decision to resume the log from an earlier
+//! entry), because a witness never cosigns two histories under one origin. It also changes when the
+//! log's keys are replaced, so that each origin has exactly one pair of keys.
 
 use crate::stored_event::StoredEvent;
 use serde::Deserialize;
@@ -59,6 +61,7 @@ pub struct Witnessed {
     pub tree: TreeHead,
 }
 
+/// An event that changes the log's origin.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum NameChange {
     Initialized(LogId),

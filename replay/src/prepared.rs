@@ -1,5 +1,6 @@
-//! The work that is independent for each entry and can run on any thread: parsing, hashing and
-//! decoding.
+//! The first stage of verifying a log: parsing, hashing and decoding an entry. It needs no other
+//! entry, so it can run on any thread. The resulting `Prepared` entries are then checked in
+//! order.
 
 use crate::name::{NameChange, name_change};
 use strongroom_domain::{RecordedEntry, UnreadableEntry};
@@ -17,6 +18,7 @@ pub struct Raw {
     pub pair: RawEntry,
 }
 
+/// How much work is done to prepare an entry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Depth {
     /// Only what is needed to verify the hash chain.
@@ -36,7 +38,7 @@ pub(crate) struct Prepared {
     /// The command and its events, if they were requested and the entry could be parsed. Boxed,
     /// because they would otherwise dominate the cost of moving an entry.
     pub(crate) recorded: Option<Result<Box<RecordedEntry>, UnreadableEntry>>,
-    /// The entry's effect on the log's origin.
+    /// The entry's effect on the log's origin, its name in signed checkpoints.
     pub(crate) name_change: Option<NameChange>,
     /// Whether the entry is already known to follow the rules, provided that all earlier ones do.
     pub(crate) follows_rules: bool,

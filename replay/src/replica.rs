@@ -1,5 +1,5 @@
-//! Checks the rules of every other entry ahead of the [`Verifier`](crate::Verifier), on a second
-//! copy of the state.
+//! Speeds up verification by checking the custody rules of every second entry ahead of the
+//! [`Verifier`](crate::Verifier), on another thread with its own copy of the state.
 //!
 //! Checking an entry, with its signatures, takes about ten times as long as applying it, and only
 //! reads the state. Two threads that both apply every entry can therefore share the checks. Each

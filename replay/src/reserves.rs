@@ -4,6 +4,9 @@
 //! wallets hold according to the log. Each wallet's balance is then counted on chain, and its key
 //! signs. Finally, an entry *seals* the epoch with the totals. An institution can hide the totals,
 //! and instead publish commitments that prove coverage without revealing amounts.
+//!
+//! A *receipt* proves that an entry is in the log. An *observer* is an independent service that
+//! checks the log's statements about a blockchain against its own nodes.
 
 use crate::{
     audit_findings::AuditFindings,
@@ -367,7 +370,8 @@ fn check_claims(
     })
 }
 
-/// Reruns `decide` for the seal and compares the result with the log.
+/// Runs the domain's `decide` function on the sealing command again, and compares the resulting
+/// event with the log's.
 fn check_seal(state: &State, open: &Epoch, sealed: &Sealed) -> Result<(), LogFinding> {
     let epoch = sealed.epoch;
     let unproven = open.unproven();

@@ -1,6 +1,10 @@
-//! Checks that go beyond an entry's validity (`chains::accept`). Signers keep following a log that
-//! contains an invalid proof, backup or unsigned transaction, and only refuse to act on it. An
-//! auditor still needs to know about it.
+//! An auditor's additional checks of keys and transactions, beyond what makes a log entry valid
+//! (`chains::accept`).
+//!
+//! A valid log can contain an invalid proof of possession, key share backup or unsigned
+//! transaction. Signers keep following such a log and only refuse to act on the item, but an
+//! auditor still needs to know about it. An *attempt* is one of the transactions built for a
+//! transfer.
 
 use crate::audit_findings::{AuditFindings, FindingKind};
 use strongroom_chains::{
@@ -138,8 +142,8 @@ fn attempts(state: &State, id: TransferId) -> Result<&Attempts, EventError> {
 
 /// Checks the current attempt with the same rules as signers.
 fn check_attempt(state: &State, id: TransferId, time: Timestamp) -> Result<(), EventError> {
-    // A member's attempt is a copy of its batch's, which is in the same entry and carries the
-    // transaction.
+    // A withdrawal in a batch has only a copy of the batch's attempt. The batch's own event is in
+    // the same entry, and carries the transaction.
     if state.transfers.get(&id).is_some_and(|transfer| transfer.batch().is_some()) {
         return Ok(());
     }

@@ -1,5 +1,8 @@
-//! Full verification of a log, from the first entry. It stops only at an entry that signers reject
-//! too. Whatever else it detects goes into [`AuditFindings`].
+//! Full verification of an event log from its first entry: hashes, custody rules, signatures and
+//! balances.
+//!
+//! Verification stops only at an entry that signers would reject too. Other problems, such as a
+//! reused signing nonce, are collected in [`AuditFindings`].
 
 use crate::{
     audit_findings::{AuditFindings, FindingKind},

@@ -1,5 +1,9 @@
-//! Drives a checker over a feed. When an entry is invalid, later entries are used to diagnose what
-//! happened.
+//! The loop that verifies a log: it takes parsed entries from a `Feed` and passes them to a
+//! `Checker`.
+//!
+//! When an entry is invalid, later entries are used to diagnose whether it was altered, removed or
+//! reordered. An entry's *leaf* is its hash, which the next entry repeats. The *head* is the
+//! position and leaf of the last entry.
 
 use crate::{
     chain_verifier::{Checker, Stop},

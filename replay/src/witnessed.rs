@@ -1,4 +1,8 @@
 //! Reads checkpoints, policies and receipts from files, and verifies their signatures.
+//!
+//! A *checkpoint* is the log's signed size and Merkle root. A *policy* lists the log's keys and the
+//! independent *witnesses* that must cosign a checkpoint. A *receipt* proves that one entry is
+//! included in such a checkpoint.
 
 use crate::finding::{Fault, LogFinding};
 use crate::stored_event::StoredEvent;

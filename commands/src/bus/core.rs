@@ -1,5 +1,9 @@
-//! The state behind the bus's lock: the state derived from the log, and the idempotency keys of
-//! in-flight requests. Once the log is loaded, nothing here waits for the disk.
+//! `Core`, the part of the command bus that runs under its lock. It validates (*decides*) each
+//! command against the in-memory state, encodes the resulting events as a log entry, and applies
+//! them.
+//!
+//! It also tracks the idempotency keys of in-flight requests. Once the log is loaded, nothing here
+//! waits for the disk.
 
 use super::{CommandError, EventSummary, IdempotencyKey, LoadError, Outcome, Request, Snapshot};
 use crate::{LogClock, reasons};

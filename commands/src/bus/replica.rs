@@ -1,4 +1,5 @@
-//! A bus that follows another server's log instead of deciding commands, as in a mirror.
+//! A read-only command bus that follows another server's event log instead of deciding commands. A
+//! *mirror*, Strongroom's read replica, uses it.
 
 use std::sync::Arc;
 
@@ -42,8 +43,9 @@ impl Replica {
         &self.0
     }
 
-    /// Decides each entry's command again, as a signer does, and appends the entries byte for byte.
-    /// Readers see them at once, so the caller must already know that they are witnessed.
+    /// Verifies each entry by deciding its command again, as a signer does, and appends the entries
+    /// byte for byte. Readers see them at once, so the caller must already have checked that enough
+    /// independent witnesses have cosigned a Merkle root that includes them.
     ///
     /// Takes at most [`strongroom_store::ENTRIES_LIMIT`] entries, and returns once they are durable.
     pub async fn extend(&mut self, mut entries: Vec<RawEntry>) -> Result<(), ReplicationError> {

@@ -1,5 +1,5 @@
-//! An encrypted snapshot of the state, which lets a server or a mirror start without replaying the
-//! whole log.
+//! An encrypted snapshot of the state, which lets a server or a read replica start without
+//! replaying the whole log. A `Sealer` encrypts and authenticates the server's files.
 
 use std::{io, path::PathBuf, sync::Arc};
 

@@ -4,6 +4,9 @@
 //! A participant that restarts loses its protocol state, so the server retries the change under a
 //! new epoch. If a participant is unresponsive for too long, the change fails. Signing then
 //! continues with the old shares, and users can request a reshare that drops the participant.
+//!
+//! An *epoch* numbers one attempt to generate new shares. *Helpers* are the existing participants
+//! that jointly compute a joining signer's share.
 
 use super::{Ceremonies, MAX_TRIES, drive::NewShares, next::Stop};
 use crate::{

@@ -4,6 +4,10 @@
 //!
 //! The server keeps private messages in memory only. After a restart it replays all rounds, and
 //! signers return the same responses.
+//!
+//! An *epoch* numbers one attempt to generate shares. Broadcasts go through the event log, and
+//! signers act on an entry only after enough *witnesses* (signers and outside parties) have
+//! cosigned a Merkle root that includes it.
 
 use super::{
     Ceremonies, MAX_TRIES, Step,

@@ -1,4 +1,4 @@
-//! Decides what comes next in a ceremony, based on the state and the signers' responses.
+//! Decides what comes next in a key ceremony, based on the key's state and the signers' responses.
 //!
 //! The server waits out transient problems, such as a lagging signer. If a restarted signer has
 //! lost its protocol state, a DKG, refresh or reshare starts over. Any other unexpected response

@@ -1,8 +1,12 @@
 //! Caches the newest checkpoint that each witness cosigned, and lets callers wait for new ones.
 //!
-//! Witnesses respond at different speeds, so a cosignature counts for every entry that it covers,
-//! even if other witnesses have cosigned more. Once a signer has refused a request because it
-//! requires more or newer cosignatures, only later ones count.
+//! A *checkpoint* is the event log's signed size and Merkle root. A *witness* (a signer or an
+//! outside party) cosigns it, and signers act on an entry only once enough witnesses have recently
+//! cosigned a checkpoint that includes it.
+//!
+//! Witnesses respond at different speeds, so the cache counts each witness for every entry up to
+//! its own newest checkpoint. If a signer refuses a request because it requires more or newer
+//! cosignatures, the cached ones are marked *outdated*, and only later ones are counted.
 
 use super::{CheckpointStore, CosignedCheckpoint, history::History};
 use crate::PortError;
@@ -20,7 +24,8 @@ const MAX_AGE: Duration = Duration::from_hours(1);
 /// was set back. Signers tolerate as much skew.
 const CLOCK_STEP_S: u64 = 60;
 
-/// The newest and some earlier checkpoints that have enough cosignatures. Clones share one cache.
+/// The newest checkpoints that have enough cosignatures, and a history of earlier ones. Clones
+/// share one cache.
 #[derive(Clone, Debug)]
 pub struct CheckpointCache(Arc<CheckpointCacheParts>);
 
@@ -195,7 +200,8 @@ impl NewestCheckpoints {
             checkpoint.origin == next.origin && age.is_ok_and(|age| age < MAX_AGE)
         });
         let size = next.head.size;
-        // On an idle log, a cosignature from the future would hide all correct ones.
+        // Evict a witness's cosignature if its clock has since been set back. While the log doesn't
+        // grow, the one dated in the future would otherwise outrank all correct ones.
         self.by_witness.retain(|name, latest| {
             let is_corrected = |cosigner: &Cosigner| {
                 cosigner.name == *name

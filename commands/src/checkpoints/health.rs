@@ -1,4 +1,7 @@
 //! The health of checkpoint publishing, for metrics and operators.
+//!
+//! In each *round*, the server signs a *checkpoint* (the event log's size and Merkle root) and asks
+//! the *witnesses* (signers and outside parties) to cosign it. A witness that fails to is *silent*.
 
 use crate::reasons;
 use std::{
@@ -69,6 +72,7 @@ impl SharedHealth {
         self.update(|health| health.write_error = reason);
     }
 
+    /// Records a round whose checkpoint of `size` entries gathered enough cosignatures.
     pub(super) fn counted(&self, size: u64) {
         self.update(|health| {
             health.counted = health.counted.saturating_add(1);

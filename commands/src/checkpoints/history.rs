@@ -1,7 +1,8 @@
-//! A history of earlier checkpoints, which gets sparser with age.
+//! A history of earlier checkpoints, which gets sparser with age. A *checkpoint* is the event log's
+//! signed size and Merkle root, with timestamped cosignatures from independent witnesses.
 //!
-//! They prove to a signer that was offline how old the entries it missed are. Without them, the
-//! signer treats those entries as new, and waits longer before acting on them.
+//! Earlier checkpoints prove to a signer that was offline how old the entries it missed are.
+//! Without them, the signer treats those entries as new, and restarts any time lock on them.
 
 use super::CosignedCheckpoint;
 use std::{
@@ -14,7 +15,7 @@ use std::{
 const MAX_CHECKPOINTS: usize = 1_024;
 /// The minimum time between two retained checkpoints.
 const MIN_DISTANCE: Duration = Duration::from_secs(20);
-/// Thinning leaves checkpoints at least their age divided by this apart.
+/// After thinning, the gap between two checkpoints is at least `age / AGE_FRACTION`.
 const AGE_FRACTION: u32 = 64;
 /// How often the history is saved. After a crash, signers may underestimate the age of entries by
 /// at most this much.
@@ -26,7 +27,7 @@ pub(super) struct History(VecDeque<Arc<CosignedCheckpoint>>);
 impl History {
     /// Adds a checkpoint unless it is too close to the previous one.
     pub(super) fn note(&mut self, next: &Arc<CosignedCheckpoint>) {
-        // A rolled-back log has another origin, and begins a new history.
+        // A rolled-back log has another origin (its name in checkpoints), and begins a new history.
         if self.0.back().is_some_and(|last| last.origin != next.origin) {
             self.0.clear();
         }

@@ -1,9 +1,12 @@
-//! Publishes checkpoints of the log.
+//! Publishes *checkpoints* of the event log: its signed size and Merkle root. A *witness* (a signer
+//! or an outside party) cosigns a checkpoint only if it extends the last one it saw, so a
+//! compromised server can't show different histories to different parties.
 //!
-//! The server signs the tree head and submits it to all witnesses. A checkpoint is *witnessed* once
-//! more than half of them have cosigned it, and signers use no key without such checkpoints. Each
-//! key requires its own number of recent cosignatures, so the server runs another round if a
-//! request needs newer ones. If witnesses don't respond, the rest of the server keeps running.
+//! In each *round*, the server signs a checkpoint and submits it to all witnesses. It is
+//! *witnessed* once more than half of them have cosigned it, and signers use no key without such
+//! checkpoints. Each key requires its own number of recent cosignatures, so the server runs another
+//! round if a request needs newer ones. If witnesses don't respond, the rest of the server keeps
+//! running.
 //!
 //! External parties get a checkpoint (in receipts, tiles and `/checkpoint`) only after it has been
 //! written to disk, where the next start compares it with the log. The server therefore notices if
@@ -211,9 +214,9 @@ impl Checkpoints {
         published.ok_or_else(|| shared.not_witnessed(position, reasons::checkpoint_round_running()))
     }
 
-    /// Waits for a checkpoint of the whole log that mirrors accept, with cosignatures that are at
-    /// most `max_age_s` old. On an idle log, witnesses cosign the same tree again, which proves to
-    /// a mirror that no witnessed entry is being withheld.
+    /// Waits for a checkpoint of the whole log that mirrors (read replicas) accept, with
+    /// cosignatures that are at most `max_age_s` old. On an idle log, witnesses cosign the same
+    /// tree again, which proves to a mirror that no witnessed entry is being withheld.
     ///
     /// After [`CheckpointSettings::witness_timeout`], returns an older one if there is any.
     pub async fn renew(&self, max_age_s: u64) -> Option<Arc<CosignedCheckpoint>> {
@@ -273,7 +276,7 @@ impl Checkpoints {
 }
 
 impl Shared {
-    /// Returns the log's origin, or `None` until the log is initialized.
+    /// Returns the log's origin (its name in checkpoints), or `None` until the log is initialized.
     fn origin(&self) -> Option<String> {
         self.bus.read(|state| state.governance.in_force().ok().map(ActiveGovernance::origin))
     }

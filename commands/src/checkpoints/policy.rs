@@ -1,5 +1,8 @@
-//! Decides which checkpoints are witnessed, based on the signers and witnesses in the governance
-//! configuration.
+//! Decides whether a checkpoint has enough cosignatures, according to the governance configuration.
+//!
+//! A *checkpoint* is the event log's signed size and Merkle root. A *witness* (an enrolled signer
+//! or an outside party) cosigns one only if it extends the last one it saw. A checkpoint with
+//! enough cosignatures is *witnessed*.
 
 use crate::{Bus, reasons};
 use std::{collections::BTreeSet, fmt::Display, sync::Arc, time::SystemTime};
@@ -31,7 +34,8 @@ impl Policy {
         Self::with_cosignatures(governance, governance.receipt_cosignatures())
     }
 
-    /// Returns the policy of mirrors, which can be stricter: see [`State::mirror_cosignatures`].
+    /// Returns the policy of mirrors (read replicas), which can be stricter: see
+    /// [`State::mirror_cosignatures`].
     pub fn for_mirrors(state: &State) -> Result<Self, Reason> {
         let governance = state.governance.in_force().map_err(|refusal| refusal.reason)?;
         let needed = state.mirror_cosignatures().map_err(|refusal| refusal.reason)?;

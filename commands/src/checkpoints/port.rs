@@ -1,5 +1,5 @@
-//! The ports that checkpoint publishing depends on: the log's private keys, witnesses, and storage
-//! for checkpoints.
+//! The traits that checkpoint publishing depends on: the log's private keys, witnesses, and
+//! storage. A *checkpoint* is the event log's signed size and Merkle root.
 
 use crate::PortError;
 use strongroom_domain::Reason;

@@ -1,5 +1,6 @@
-//! The job that publishes checkpoints. In each round it requests the witnesses' cosignatures of the
-//! log's head.
+//! The job that publishes *checkpoints*, the event log's signed size and Merkle root. In each
+//! *round* it signs one, and asks the *witnesses* (signers and outside parties) to cosign it. A
+//! witness that fails to is *silent*.
 //!
 //! A round starts for new entries, for callers that need newer cosignatures, and every minute while
 //! a witness is silent. Otherwise an idle log has no rounds. Callers that start waiting during a

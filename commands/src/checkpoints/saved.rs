@@ -1,5 +1,9 @@
-//! Compares the log with the checkpoint that was saved last, so that the server doesn't serve a log
-//! that has lost entries.
+//! Compares the event log at startup with the checkpoint that was saved last, so that the server
+//! doesn't serve a log that has lost entries.
+//!
+//! A *checkpoint* is the log's signed size and Merkle root, cosigned by independent *witnesses*. A
+//! *rollback* is a quorum's decision to give up lost entries, which makes earlier checkpoints
+//! outdated.
 
 use super::{CosignedCheckpoint, Policy};
 use crate::Bus;

@@ -1,5 +1,6 @@
-//! Reminders are due when half of a period is over, when nine tenths are, and a minute before its
-//! end.
+//! Tests when users are reminded that a proposal or a time lock is about to end: when half of the
+//! period is over, when nine tenths are, and a minute before its end. Also tests the alert to
+//! security officers while they can veto an approved change.
 
 use super::*;
 use strongroom_domain::{
@@ -21,6 +22,8 @@ fn period(from: u64, to: u64) -> Period {
     Period { pending: time_lock, from: at(from), to: at(to) }
 }
 
+/// Returns the reminders of the period from 0 to `to` that became due after `since`, up to `now`.
+/// All times are in seconds.
 fn due_between(to: u64, since: u64, now: u64) -> Vec<(Milestone, Timestamp)> {
     let reminders = reminders(&period(0, to));
     due(&reminders, at(since), at(now)).map(|reminder| (reminder.milestone, reminder.at)).collect()

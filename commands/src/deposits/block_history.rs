@@ -1,4 +1,5 @@
-//! The most recently scanned blocks, which locate the fork point of a reorg.
+//! The blocks that the deposit scan has read most recently, which locate the fork point of a reorg.
+//! The scan's *cursor* persists a sample of them across restarts.
 
 use std::collections::VecDeque;
 use strongroom_domain::{BlockHash, deposit::BlockRef};
@@ -97,5 +98,6 @@ impl BlockHistory {
     }
 }
 
-/// After a deeper reorg, the scan resumes `finalized_after` blocks below the oldest of these.
+/// The number of blocks that the history keeps. After a deeper reorg, the scan resumes at least the
+/// policy's finality depth (`finalized_after`) below the oldest of them.
 pub(super) const MAX_BLOCKS: usize = 100;

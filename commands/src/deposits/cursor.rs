@@ -1,5 +1,9 @@
 //! The cursor, which persists the progress of a network's deposit scan. Without a valid one, the
-//! server rescans from the birth height, which loses nothing but can delay new deposits by days.
+//! server rescans from the configured first block (the *birth height*), which loses nothing but can
+//! delay new deposits by days.
+//!
+//! Deposits are recorded in the event log, but the cursor is stored outside it. It therefore names
+//! the log's last entry (its *head*), and is valid only while the log contains that entry.
 
 use super::skipped::Skipped;
 use crate::worker::StepError;
@@ -34,7 +38,8 @@ const SPACING: u64 = 32;
 pub struct ResumePoints(Vec<(Head, BlockRef)>);
 
 impl ResumePoints {
-    /// Records that the scan is at `block`. `log` is `None` while it lacks a lower block.
+    /// Records that the scan has reached `block`, with the log's head `log`. Pass `None` while a
+    /// lower block is still unread, which adds no resume point.
     pub(super) fn advance(&mut self, block: Option<&BlockRef>, log: Option<Head>) {
         let height = block.map_or(0, |block| block.height);
         // After a reorg or a requested rescan, the higher blocks have yet to be read again.

@@ -21,6 +21,10 @@
 //! - A reorg that reverts payments with more confirmations than the policy's `finalized_after`.
 //! - Payments in blocks below the configured birth height.
 //! - Blocks that a malicious node hides. The node client only detects a node on the wrong chain.
+//!
+//! An *item* above is an NFT. An *observer* is an independent service that checks the log against
+//! its own nodes. A block is *untraced* if it was recorded without the payments that contracts made
+//! in it, because the node couldn't supply its call trace.
 
 mod block_history;
 mod cursor;
@@ -605,7 +609,8 @@ impl Reader<'_> {
         if self.bus().read(is_over) {
             return Ok(None);
         }
-        // The cursor was lost, or a node served the block a week late.
+        // The state keeps a deposit's ID for only about a week, so an older one could be credited
+        // twice. This happens if the cursor was lost, or a node served the block a week late.
         if self.bus().read(|state| state.may_have_pruned(id, self.network, at.height)) {
             let network = self.network;
             let height = at.height;

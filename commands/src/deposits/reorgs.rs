@@ -1,9 +1,15 @@
-//! Detects reorgs, reverts what they undid, and finalizes the transfers that they no longer can.
+//! Detects reorgs, reverts the deposits and transfers that they undid, and finalizes the transfers
+//! that are too deep for one.
 //!
-//! A block's hash commits to its ancestors. So while the previous tip is still on the chain, every
-//! block that was verified under it is too, and a new tip costs one request however many blocks are
-//! watched. A watched block is looked up only after a start or a reorg, and once more when it is
-//! finalized, in case a load balancer mixed the responses of two forks.
+//! A block is *watched* while it holds a deposit or transfer that isn't final. A block's hash
+//! commits to its ancestors. So while the previous tip is still on the chain, every block that was
+//! verified under it is too, and a new tip costs one request however many blocks are watched. A
+//! watched block is looked up only after a start or a reorg, and once more when it is finalized, in
+//! case a load balancer mixed the responses of two forks.
+//!
+//! If the policy requires *observers* (independent services with their own nodes), the server can't
+//! revert anything on its own word. It records a *claim* of the reorg in the log, and waits for the
+//! observers to attest it.
 
 use super::{
     ChainScratch, Reader,

@@ -1,6 +1,9 @@
-//! Blocks that are read again later, so that none of them stops a network: *unreadable* ones, which
-//! the node can't serve, and *untraced* ones, which were recorded without the payments that
-//! contracts made in them.
+//! Blocks that the deposit scan reads again later, so that none of them stops a network:
+//! *unreadable* ones, which the node can't serve, and *untraced* ones, which were recorded without
+//! the payments that contracts made in them.
+//!
+//! Their deposits are missing from the ledger, so *reconciliation* (the comparison of on-chain
+//! balances with the ledger) waits for them for a limited time.
 
 use crate::worker::after;
 use serde::{Deserialize, Serialize};

@@ -1,5 +1,9 @@
-//! Tests the block history, the cursor that persists it, and skipped blocks.
-//! `tests/tests/e2e/deposits/` tests the rest against real nodes.
+//! Tests the deposit scan's bookkeeping: its history of recently read blocks, the cursor that
+//! persists it, and the blocks that it must retry. `tests/tests/e2e/deposits/` tests the rest
+//! against real nodes.
+//!
+//! The *birth height* is the first block to scan. An *untraced* block was recorded without the
+//! payments that contracts made in it. Reconciliation waits for such blocks for a limited time.
 
 use super::{
     Skipped,
@@ -16,7 +20,7 @@ fn block(height: u64, number: u8) -> BlockRef {
     BlockRef { height, hash: hash(number) }
 }
 
-/// Each step goes to the block before.
+/// After each step back, the scan resumes just above the last block that remains in the history.
 #[test]
 fn a_block_history_steps_back_as_far_as_the_birth_height() {
     let mut block_history = BlockHistory::from_birth(5);

@@ -1,4 +1,6 @@
-//! Chooses a wallet's next internal transfer, based on the funds at its addresses and current fees.
+//! Chooses a wallet's next *internal transfer*, based on the funds at its addresses and current
+//! fees. Such a transfer moves funds between our own addresses, like a sweep of a deposit address.
+//! It needs no votes, but its fee must stay within limits that the quorum has approved.
 //!
 //! On some networks an address needs *gas*, some of the native asset, to pay the fee of a token
 //! transfer. If a deposit address lacks it, the wallet's omnibus address first sends it a gas

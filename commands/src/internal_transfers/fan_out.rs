@@ -1,4 +1,5 @@
-//! Schedules fan-outs around a wallet's withdrawals, which compete for the same UTXO.
+//! Schedules fan-outs around a wallet's withdrawals, which compete for the same UTXO. A *fan-out*
+//! splits one large UTXO into several, so that withdrawals can run in parallel.
 //!
 //! A fan-out takes one confirmation round. It runs while no withdrawal is waiting, or ahead of a
 //! queue that is long enough to gain from it.

@@ -1,5 +1,8 @@
 //! Notices token transfers that pass their simulation, but keep failing in a block. Each costs a fee,
 //! so they would otherwise use up the gas station's daily budget, and stop all other sweeps.
+//!
+//! The *gas station* is the institution's account that pays the fees of transfers between our own
+//! addresses.
 
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{

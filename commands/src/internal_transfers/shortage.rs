@@ -1,4 +1,6 @@
-//! The alerts for limits and gas that don't suffice for internal transfers.
+//! Builds the alerts for *internal transfers* (sweeps and other moves between our own addresses)
+//! that are held up, because the approved fee limits are too low or there isn't enough of the
+//! native asset for their fees (*gas*).
 //!
 //! One shortage can hold up many wallets and pending transfers. They share one alert, whose
 //! suggested limits cover everything that is waiting.

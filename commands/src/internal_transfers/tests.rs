@@ -1,6 +1,9 @@
-//! Tests the job's decisions for the wallet `OLD`, depending on its funds, the fees and the
-//! approved limits. `NEW` is its successor in some tests, and the colder wallet that refills it in
-//! others.
+//! Tests which transfers between our own addresses (sweeps, gas top-ups, refills) the internal
+//! transfers job requests for the wallet `OLD`, depending on its funds, the fees and the approved
+//! limits.
+//!
+//! In some tests `OLD` is *rotated*, so all its funds must move to its successor `NEW`. In others,
+//! `NEW` is the colder wallet that refills it.
 
 mod fan_outs;
 mod rent;
@@ -27,6 +30,7 @@ use strongroom_domain_testkit::{
 use uuid::Uuid;
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
+/// The network's native asset, ETH.
 const UTXOS: Asset = NETWORK.native_asset();
 const OLD: WalletId = WalletId(Uuid::from_u128(1));
 const NEW: WalletId = WalletId(Uuid::from_u128(2));
@@ -171,7 +175,8 @@ fn an_alert_names_the_sibling_that_keeps_a_rotated_key_in_use() {
     assert_eq!(alert(next(&state, 960)), reasons::sibling_not_rotated(NEW));
 }
 
-/// The limit is the approved cost.
+/// A rotation has a fee limit for each transfer and one for all of them together. The alert says
+/// which of the two is too low.
 #[test]
 fn an_alert_says_whether_one_move_or_all_cost_too_much() {
     let mut state = rotated(100_000);
@@ -326,8 +331,8 @@ fn concurrent_sweeps_leave_room_for_one_subsidy() {
     }
 }
 
-/// Otherwise each deposit would block all other commands while fees are high, because a million
-/// addresses can wait.
+/// A step reads the state under the command bus's lock. While fees are high, a million addresses
+/// can wait for a sweep. Without a limit, each new deposit would block all other commands.
 #[test]
 fn a_step_considers_a_limited_number_of_addresses() {
     let mut state = rotated(50_000);

@@ -1,4 +1,6 @@
-//! Sizes gas top-ups, and requests them for sweeps that already have a transaction.
+//! Sizes gas top-ups, and requests them for sweeps that already have a transaction. A *gas top-up*
+//! sends some of the native asset to a deposit address, so that it can pay the fee for sweeping its
+//! tokens.
 //!
 //! An address is topped up as often as its sweep needs it, until the top-ups for its latest deposit
 //! have cost the approved max fee.

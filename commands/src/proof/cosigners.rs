@@ -137,8 +137,9 @@ impl Proofs {
         }))
     }
 
-    /// Requests these cosigners' signatures concurrently, once the log's head is witnessed.
-    /// `verify` gets each signature with its cosigner's key index.
+    /// Requests these cosigners' signatures concurrently, once the witnesses have cosigned a
+    /// checkpoint that covers the log's last entry. `verify` gets each signature with its
+    /// cosigner's key index.
     async fn request_signatures<T>(
         &self,
         active: &ActiveKey,

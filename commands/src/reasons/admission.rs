@@ -1,4 +1,5 @@
-//! Reasons why the chain contradicts a token's definition, or can't support a wallet.
+//! Messages for users (see `reasons/mod.rs`) that say how the chain contradicts a token's
+//! definition, or why it can't support a wallet.
 
 use strongroom_domain::{Address, Asset, Network};
 

@@ -1,4 +1,5 @@
-//! Reasons about nodes, the deposit scan and reconciliation.
+//! Messages for users (see `reasons/mod.rs`) about blockchain nodes, the deposit scan and
+//! reconciliation.
 
 use std::time::Duration;
 use strongroom_domain::{

@@ -1,4 +1,6 @@
-//! Why the log has no witnessed checkpoint. "It" is the witness that the enclosing reason names.
+//! Messages for users (see `reasons/mod.rs`) that say why the log has no *witnessed checkpoint*:
+//! its size and Merkle root, cosigned by enough independent parties (*witnesses*). In their texts,
+//! "it" is the witness that the enclosing reason names.
 //!
 //! A reason that wraps a witness's own needs a next step. Otherwise it would inherit the witness's,
 //! and a malicious signer could choose what an alert tells operators to do.

@@ -1,4 +1,5 @@
-//! Why a sweep, rebalance, rotation transfer or allowance waits.
+//! Messages for users (see `reasons/mod.rs`) that say why a sweep, rebalance, rotation transfer or
+//! allowance waits.
 
 use strongroom_domain::{
     AccountId, Address, Asset, Reason, Timestamp, WalletId, reason::AssetAmount,

@@ -1,4 +1,5 @@
-//! Reasons about log entries, proposals, prices, screening and proofs of reserves.
+//! Messages for users (see `reasons/mod.rs`) about log entries, proposals, prices, screening and
+//! proofs of reserves.
 
 use std::time::Duration;
 use strongroom_domain::{

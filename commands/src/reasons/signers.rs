@@ -1,4 +1,5 @@
-//! Why a job waits for signers or cosigners, and alerts about their health.
+//! Messages for users (see `reasons/mod.rs`) that say why a job waits for signers or cosigners, and
+//! alerts about their health.
 
 use std::time::Duration;
 use strongroom_domain::{Position, Reason, SignerId, Timestamp, policy::Label};

@@ -1,4 +1,5 @@
-//! Why a transfer waits, is stuck, or can't be planned.
+//! Messages for users (see `reasons/mod.rs`) that say why a transfer waits, is stuck, or can't be
+//! planned.
 
 use strongroom_domain::{
     BlockHash, Network, Reason, Timestamp, TransferId, Txid,

@@ -1,5 +1,7 @@
-//! Periodically reconciles the log with the chains and the read model. A shortfall becomes a
-//! discrepancy that its owner must explain. A surplus is credited as a balance deposit, or listed.
+//! Periodically reconciles the log with the chains and the read model. If funds are missing (a
+//! *shortfall*), the job records a *discrepancy*, which a responsible user must explain. Extra
+//! funds (a *surplus*) are credited as a *balance deposit*, a deposit known only from an address's
+//! balance, or else listed for operators.
 //!
 //! | compared | the log's side | the other side |
 //! |---|---|---|
@@ -118,7 +120,9 @@ pub struct Compared {
     pub liquidity: Option<Liquidity>,
 }
 
-/// Tracks a network's mirrored addresses, whose earlier deposits only reconciliation can find.
+/// Tracks a network's *mirrored* addresses: those that a *sibling* wallet takes over from a wallet
+/// with the same key on another EVM network. They may have received deposits earlier, which only
+/// reconciliation can find.
 #[derive(Clone, Copy, Default)]
 pub struct MirroredAddresses {
     count: usize,

@@ -1,4 +1,6 @@
-//! Decides which of a scan's shortfalls count, by comparing it with the previous scan.
+//! Decides which shortfalls count. A *shortfall* is an amount that the ledger has at an address or
+//! UTXO, but a scan of the chain doesn't find. It counts once two consecutive scans find one at the
+//! same place, because funds may have been in flight during one of them.
 
 use super::Balance;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,7 @@
-//! Records surpluses as balance deposits, and lists those that can't be credited.
+//! Credits *surpluses*, funds at our addresses that the ledger lacks, and lists those that can't be
+//! credited. Each is recorded as a *balance deposit*, which names an address's balance in a block
+//! instead of a transaction. Observers (independent services with their own nodes) attest to that
+//! balance.
 //!
 //! The domain decides how much of a balance may be credited (decision 0071). This module only adds
 //! precautions that need a node.

@@ -1,4 +1,5 @@
-//! Tests what the job reports about a comparison. `chains/rpc` tests the comparison itself.
+//! Tests what the reconciliation job records and reports after comparing the ledger with a chain.
+//! `chains/rpc` tests the comparison itself.
 
 use super::*;
 use strongroom_domain::{

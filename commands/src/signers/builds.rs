@@ -1,5 +1,5 @@
-//! Records which build each signer runs, and finds the signers whose build the quorum hasn't
-//! admitted.
+//! Records which *build* (the hash of its executable) each signer runs, and finds the signers whose
+//! build the quorum hasn't *admitted*, that is, approved. Those get no new work.
 
 use super::{Signers, peer::Peer};
 use crate::{

@@ -30,7 +30,7 @@ pub trait HeadSigner: Send + Sync {
     fn sign_head(&self, log_key: &Bytes, text: &str) -> Result<Bytes, PortError>;
 }
 
-/// Signs a durable head under the log's current name.
+/// Signs a durable head under the log's current name, which changes with each rollback.
 pub(super) fn sign_head(
     bus: &Bus,
     head_signer: &dyn HeadSigner,

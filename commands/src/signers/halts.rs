@@ -1,4 +1,6 @@
-//! The emergency halts that signers received directly, and report until the log has them.
+//! Finds the emergency halts that the log lacks. A *halt* is a signed order to stop signing, which
+//! can be sent straight to a signer, bypassing the server. The signer reports it to the server
+//! until the log has it.
 
 use super::Signers;
 use std::collections::BTreeMap;

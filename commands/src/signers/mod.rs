@@ -1,6 +1,10 @@
 //! The server's connections to signers. The server pushes the log to each signer, and sends a
 //! request only once the signer has read far enough. It also compares the head that a signer
 //! reports with its own log.
+//!
+//! A *signer* is a separate process that holds keys or key shares, and verifies the log itself
+//! before it signs. It is also a *witness*: it cosigns *checkpoints*, the log's signed size and
+//! Merkle root. A log's *head* is the position and hash of its last entry.
 
 mod builds;
 mod copies;

@@ -1,6 +1,8 @@
-//! Air-gapped signers. Nothing can be sent to them, so the server looks up their responses in the
-//! last recorded offline session. A job that needs a response that isn't there waits for
-//! custodians.
+//! Air-gapped signers. Nothing can be sent to them. Instead, key custodians carry the log to such a
+//! signer and its responses back, in an *offline session*.
+//!
+//! The server looks up responses in the last recorded session. A job that needs a response that
+//! isn't there waits for the next one.
 
 use super::{SignerCallError, Signers, is_temporary};
 use crate::{

@@ -1,9 +1,11 @@
 //! Detects a signer whose disk was restored from an old image.
 //!
-//! Such a signer has lost part of its signing history, but can't tell. The server can, because a signer
-//! journals each checkpoint before it cosigns it. A restored signer gets no entries or requests until a
-//! security officer has quarantined it, and its alert stays open until a quorum has released or
-//! retired it.
+//! Such a signer has lost part of its signing history, but can't tell. The server can: a signer
+//! saves each *checkpoint* (the log's size and Merkle root) before it cosigns it, so a restored one
+//! reports a smaller size than the server has seen it cosign.
+//!
+//! A restored signer gets no entries or requests until a security officer has quarantined it, and
+//! its alert stays open until a quorum has released or retired it.
 //!
 //! This guards against an operator's mistake. A compromised server can skip it.
 

@@ -1,5 +1,6 @@
-//! A signer as a witness of the log. It gets submissions over its pinned connection, once it has
-//! verified the log up to the checkpoint.
+//! Implements `Witness` for a signer: asks it to cosign a *checkpoint*, the log's signed size and
+//! Merkle root. The request goes over the signer's authenticated connection, once the signer has
+//! verified the log up to that size.
 
 use super::{
     SignerCallError,
@@ -46,13 +47,13 @@ impl SignerWitness {
                 self.peer.cosignatures().note(origin, submission.size);
                 CosignOutcome::Cosigned(signature)
             }
-            Ok(response) => self.judge(response),
+            Ok(response) => self.outcome_without_signature(response),
             Err(error) => CosignOutcome::Unavailable(error.reason()),
         }
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "no other response fits the request")]
-    fn judge(&self, response: SignerResponse) -> CosignOutcome {
+    fn outcome_without_signature(&self, response: SignerResponse) -> CosignOutcome {
         match response {
             SignerResponse::WitnessConflict { size } => CosignOutcome::Conflict { size },
             SignerResponse::Refused(refusal) if has_other_log(refusal.code) => {

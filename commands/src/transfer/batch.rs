@@ -1,4 +1,5 @@
-//! Combines a wallet's approved transfers into a batch.
+//! Combines a wallet's approved transfers into a *batch*, which pays all of them (its *members*) in
+//! one transaction. An *attempt* is a transaction that the log authorizes for signing.
 //!
 //! From its first attempt on, a batch takes the same steps as any transfer, and its members take
 //! none. Until then nothing is in the log, so after a crash the transfers are simply gathered

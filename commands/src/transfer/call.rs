@@ -1,6 +1,9 @@
 //! The steps in which a contract call differs from a withdrawal. Before it is planned, it waits for
 //! its allowance and for the wallet's previous call. Before it is confirmed, the tokens that its
 //! contract took are compared with what was approved.
+//!
+//! If a call spends tokens, the server first sets the contract's ERC-20 allowance in a separate
+//! transfer, the *grant*.
 
 use super::{SHORT_WAIT, Transfers, destination::address_at, sign::Signing};
 use crate::{

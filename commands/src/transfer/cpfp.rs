@@ -4,6 +4,10 @@
 //! so a payee that spends its output *pins* the payment, and some nodes accept no replacements at
 //! all. A child is unaffected by either. It is bumped by replacement too, or on a network without
 //! RBF, by a child of its own.
+//!
+//! Each transaction of a transfer is a numbered *attempt*. A *package* is a payment together with
+//! its chain of children. An attempt's `returns` is `None` for a payment, and is set for a child or
+//! a cancellation, which return the funds to the wallet.
 
 use super::{
     SHORT_WAIT, TransferScratch, Transfers,

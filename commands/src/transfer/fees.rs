@@ -1,5 +1,6 @@
-//! Prices a replacement: its priority, whether a fee bump is due, and whether the gas station must
-//! subsidize it (decision 0075).
+//! Prices the replacement of a transfer's unconfirmed transaction: its priority, whether a fee bump
+//! is due, and whether it needs a *subsidy* (decision 0075). With a subsidy, the institution's fee
+//! account, the *gas station*, pays what exceeds the transfer's own max fee.
 //!
 //! Subsidies come from a limited daily budget, so the server grants them sparingly: in nonce order,
 //! at no more than medium priority, and only if the result can confirm.

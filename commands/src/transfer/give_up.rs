@@ -1,5 +1,9 @@
-//! Ends a transfer that can't be signed. It fails if every signer that an attempt named abstains.
-//! Otherwise a signature may exist, and only an on-chain cancellation rules out the payment.
+//! Ends a transfer that can't be signed.
+//!
+//! Each *attempt* (a transaction authorized for signing) names its signers. The transfer simply
+//! fails if all of those *abstain*: each signs a promise never to sign this transfer. Otherwise a
+//! signature may exist, and only a conflicting transaction on chain, a *cancellation*, rules out
+//! the payment.
 
 use super::{Transfers, replace::leaves_gap, sign::Signing};
 use crate::{
@@ -161,7 +165,8 @@ impl Transfers {
         id: TransferId,
         attempts: &Attempts,
     ) -> Result<Vec<Result<Abstention, Missing>>, StepError> {
-        // Signers abstain only if the log that they base it on is witnessed.
+        // Signers abstain only once a checkpoint that witnesses have cosigned covers the entries
+        // that they rely on.
         let position = self.bus.log().head().position.get();
         self.checkpoints.wait_until_witnessed(position, 1).await?;
         let asking = attempts.named.iter().map(|signer| self.abstention(id, *signer, position));

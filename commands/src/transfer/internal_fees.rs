@@ -1,4 +1,6 @@
-//! Keeps automatic internal transfers moving when fees rise, or when a reorg takes their gas.
+//! Keeps *automatic* transfers moving when fees rise, or when a reorg takes their gas. These are
+//! the transfers that the server requests itself without a vote, such as sweeps of deposit
+//! addresses.
 //!
 //! The server raises their max fees within the approved limits, and tops up a deposit address that
 //! can't pay for its sweep's replacement. If the limits don't suffice, the alert names ones that do.

@@ -1,4 +1,6 @@
-//! Turns a planner's [`FeeShortfall`] into a reason whose next step works.
+//! Tells users what to do when a transfer's max fee is too low for its transaction. Turns the
+//! transaction planner's [`FeeShortfall`] into a `Reason`, a message whose suggested next step
+//! would actually succeed.
 //!
 //! A suggested max fee has passed the checks that its proposal will face. Every reason that asks
 //! for a higher max fee has the parameter `sufficient_max_fee`, which the console and the CLI offer.

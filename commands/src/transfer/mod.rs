@@ -1,6 +1,11 @@
 //! Drives every approved transfer to completion, as a job of the [worker](crate::worker). The log
 //! holds a transfer's state, and every step is idempotent, so a crash needs no special recovery.
 //!
+//! An *attempt* is a transaction that the log authorizes specific signers to sign. A transfer can
+//! have several, for example after a fee bump. An *abstention* is a signer's signed promise never
+//! to sign the transfer. An *automatic* transfer is one that the server requests itself, such as a
+//! sweep.
+//!
 //! | state | next step | what a crash in it leaves |
 //! |---|---|---|
 //! | approved, but deferred | none, until a user requests signing or the approval expires | |

@@ -1,6 +1,8 @@
-//! Plans an approved transfer: chooses signers, reserves funds and authorizes the first attempt,
-//! all in one append. No signer is involved before that, so until then the transfer can fail
-//! without any abstention.
+//! Plans an approved transfer: chooses signers, reserves funds and authorizes the first *attempt*
+//! (an unsigned transaction and who must sign it), all in one append to the log.
+//!
+//! No signer is involved before that. So until then the transfer can fail without any *abstention*,
+//! a signer's promise never to sign it.
 
 use super::{
     SHORT_WAIT, Transfers, batch::Gathering, cosigners::plan_multisig, destination,
@@ -31,7 +33,8 @@ use strongroom_domain::{
     wallet::AddressDerived,
 };
 
-/// How long a withdrawal lets a fan-out go first.
+/// How long a withdrawal lets a fan-out go first. A fan-out splits a large UTXO into several, so
+/// that withdrawals can run in parallel.
 const MAX_YIELD: Duration = Duration::from_secs(30);
 
 pub(super) const fn is_multisig(key: &ActiveKey) -> bool {

@@ -1,4 +1,8 @@
 //! Decides when a transfer must wait because a reorg has reverted it, or removed one of its inputs.
+//!
+//! A transfer's *attempts* are its signed transactions. `attempts.undone` is set if one was
+//! confirmed and then reverted by a reorg. A *package* is a payment together with its CPFP
+//! children.
 
 use super::Transfers;
 use crate::{lookup::active_wallet, reasons, worker::Next};

@@ -1,4 +1,5 @@
-//! Has the current attempt's signers sign its transaction.
+//! Obtains the signatures for a transfer's current *attempt*: an unsigned transaction in the log,
+//! which names the signers that must sign it.
 //!
 //! A request names the attempt but doesn't contain the transaction. Each signer reads that from the
 //! log and checks it, so a replayed request can't make it sign anything else. The server sees

@@ -1,4 +1,5 @@
-//! Finds an attempt that reached the network with signatures that the log lacks.
+//! Finds an *attempt* (one of a transfer's authorized transactions) that reached the network with
+//! signatures that the log lacks.
 //!
 //! Cosigners or malicious signers can complete and broadcast an attempt without the server. Signers
 //! may also have signed it twice, for example after the log was restored from a backup. Where the
@@ -50,8 +51,9 @@ impl Transfers {
         Ok(None)
     }
 
-    /// Fails a transfer whose signers have all abstained, unless they have broadcast it anyway.
-    /// Failing releases the funds, so it does wait for the lookup.
+    /// Fails a transfer whose signers have all promised never to sign it (*abstained*), unless they
+    /// have broadcast it anyway. Failing releases the funds, so the lookup on chain must finish
+    /// first.
     pub(super) async fn fail_unless_paid(
         &self,
         id: TransferId,

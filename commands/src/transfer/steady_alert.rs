@@ -1,5 +1,6 @@
-//! Keeps a transfer's alert open while its cause is only out of sight. Otherwise each node error
-//! and each dip in fees would close the alert, and the next step would notify users of a new one.
+//! Keeps a transfer's alert open while the job can't tell whether its cause is gone. Otherwise each
+//! node error and each dip in fees would close the alert, and the next step would notify users of a
+//! new one.
 
 use super::{SHORT_WAIT, Transfers};
 use crate::{

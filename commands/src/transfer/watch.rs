@@ -1,4 +1,5 @@
-//! Looks for every signed attempt on chain, and records the outcome once it is confirmed.
+//! Looks for a transfer's signed transactions (its *attempts*, such as the original and its fee
+//! bumps) on chain, and records the outcome once one is confirmed.
 //!
 //! Any attempt may be included, even one that was replaced. Attempts conflict with each other, so
 //! rebroadcasting, signing and replacing them is safe wherever they are, and none of that depends on

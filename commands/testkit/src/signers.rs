@@ -1,4 +1,5 @@
-//! Simulated signers, which confirm keys but never run.
+//! Simulated signers for tests of the command bus. They are enrolled in the log and tests confirm
+//! keys in their name, but no signer process runs.
 
 use std::sync::Arc;
 use strongroom_commands::{
@@ -45,7 +46,8 @@ pub fn server_key() -> TlsKey {
     TlsKey::from_seed(&[7; 32])
 }
 
-/// No checkpoint is signed or cosigned, because transfers wait before they need one.
+/// A stub that can't sign checkpoints. None is needed: without reachable signers, a transfer stops
+/// to wait before it needs a checkpoint.
 struct NoLogKeys;
 
 impl CheckpointSigner for NoLogKeys {

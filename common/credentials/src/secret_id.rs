@@ -1,9 +1,9 @@
 //! The random 256-bit secrets behind sessions, API tokens and invitations. The server stores only
 //! their hashes, so an attacker who steals its state can't sign in with it.
 //!
-//! The governance configuration holds a single hash for a user's invitation, but the custody server,
-//! the compliance server and mirrors each accept a different secret. An attacker who compromises one
-//! of them therefore can't replay an invitation at another.
+//! The governance configuration holds a single hash for a user's invitation, but the custody
+//! server, the compliance server and mirrors (read replicas) each accept a different secret. An
+//! attacker who compromises one of them therefore can't replay an invitation at another.
 
 use rand::{RngCore as _, rngs::OsRng};
 use sha2::{Digest as _, Sha256};

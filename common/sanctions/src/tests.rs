@@ -1,5 +1,6 @@
-//! Tests with lists that we wrote in the publishers' formats. The entries of `un.xml` are fictional,
-//! as are the addresses that `addresses.mjs` generates.
+//! Tests the parsing of sanctions lists and the matching of names, with lists that we wrote in the
+//! publishers' formats. The entries of `un.xml` are fictional, as are the addresses that
+//! `addresses.mjs` generates. Numbers such as 88 and 92 are similarity thresholds, in percent.
 
 use crate::{Entry, File, InvalidFile, ListSource, Name, SanctionedNames, day};
 use strongroom_chains::equivalent_addresses;
@@ -285,7 +286,7 @@ fn each_word_finds_a_partner_in_any_order() {
     assert!(!Name::new("Mohammad Mohammad").is_like(&Name::new("Mohammad Hassan"), 88));
 }
 
-/// Each list has its own field for them. The individuals are fictional.
+/// Each list has its own field for a name in its original script. The individuals are fictional.
 #[test]
 fn names_in_their_original_script_are_read_and_compared() {
     let un = "<CONSOLIDATED_LIST dateGenerated=\"2026-12-18\"><INDIVIDUALS><INDIVIDUAL>\

@@ -1,4 +1,5 @@
-//! Hashes the running executable, so that a quorum and snapshots can tell this build from others.
+//! Hashes the running executable. The hash identifies this build: a quorum approves the builds that
+//! signers may run by it, and snapshots use it to tell this build from others.
 
 use std::{
     fs::File,

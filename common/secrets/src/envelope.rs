@@ -1,5 +1,5 @@
-//! The envelope format of sealed files. Parsed fields are untrusted until the body is
-//! authenticated.
+//! The envelope format of sealed (encrypted and authenticated) files. Parsed fields are untrusted
+//! until the body is authenticated.
 //!
 //! `strongroom-seal1` (16 bytes: name and version) ‖ the directory's salt (16) ‖ length of the
 //! context (u16) ‖ context ‖ number of slots (u8) ‖ slots ‖ nonce (24) ‖ ciphertext with tag.

@@ -3,8 +3,9 @@
 //!
 //! The first pass re-encrypts each file under both keys, so the old key still decrypts all of them.
 //! The second re-encrypts each under the new key only. Every rewrite uses a fresh data key, so an
-//! old copy of a file doesn't help to decrypt the new one. Finally, drafts left by crashes are
-//! removed. An interrupted reseal can simply be restarted: finished files are skipped.
+//! old copy of a file doesn't help to decrypt the new one. Finally, the temporary files (*drafts*)
+//! that crashes left behind are removed. An interrupted reseal can simply be restarted: finished
+//! files are skipped.
 //!
 //! The *mark* is the file that is decrypted to test whether a key opens the directory.
 
@@ -103,7 +104,7 @@ impl Reseal {
     }
 
     /// Encrypts a file again with `sealer`, unless the new key already decrypts it and it has at
-    /// most `slots` slots.
+    /// most `slots` slots. A file has one slot for each key that decrypts it.
     fn rewrite(&self, path: &Path, sealer: &Sealer, slots: usize) -> Result<(), SealError> {
         let bytes = read(path)?;
         let Envelope { context, slots: old_slots, .. } = parse(path, &bytes)?;

@@ -1,4 +1,5 @@
-//! Tests of secret files, sealing, snapshots and resealing.
+//! Tests of secret files, sealing (the encryption of a data directory's files), snapshots, and
+//! resealing (the rotation of that directory's key).
 
 use std::{
     fs,

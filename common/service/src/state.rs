@@ -113,7 +113,8 @@ impl ServerState {
     async fn adopt(&self, file: &Path) -> Result<(), StateError> {
         let old = LogLocation::Sqlite(file.to_owned());
         let old = old.key_values(&StoreOptions::default(), file).await?;
-        // Passkeys only work with the secret for names under which they were registered.
+        // Passkeys depend on the server's secret `names`, and stop working if it changes. So the
+        // file's secrets must not differ from those in the database.
         for secret in old.list(SECRET_PREFIX).await? {
             let existing = self.values.get(&secret.key).await?;
             if existing.is_some_and(|existing| existing.value != secret.value) {

@@ -1,8 +1,9 @@
 //! Mutual TLS 1.3 with pinned keys instead of certificate authorities.
 //!
-//! The server, the signers and the Lightning gate know each other's public keys, and only use the
-//! X25519MLKEM768 key exchange. Third-party peers need certificates, and may not support that key
-//! exchange. Host names and validity periods are never checked.
+//! The server, the signers and the Lightning gate (the service that guards a Lightning node) know
+//! each other's public keys, and only use the X25519MLKEM768 key exchange. Third-party peers need
+//! certificates, and may not support that key exchange. Host names and validity periods are never
+//! checked.
 
 mod hybrid;
 mod key;

@@ -1,7 +1,8 @@
 //! Tracks open alerts, and notifies webhooks when one opens or closes.
 //!
-//! An alert is open while a background job waits for something that only a human can do. Opening
-//! times are persisted in the server state, so they survive a restart or a failover.
+//! An alert is open while one of a background job's work items, such as a transfer, waits for
+//! something that only a human can do. Opening times are persisted in the server state, so they
+//! survive a restart or a failover.
 
 use std::{
     collections::BTreeMap,
@@ -371,7 +372,9 @@ mod tests {
         assert!(board.list().is_empty());
     }
 
-    /// Otherwise custodians would be sent to a signer that they have just visited.
+    /// The grace period after a restart applies only to alerts from before it. Otherwise, for
+    /// example, custodians would be sent to an air-gapped signer whose session they have just
+    /// completed.
     #[tokio::test]
     async fn an_alert_that_opened_after_the_start_closes_at_once() {
         let directory = tempfile::tempdir().unwrap();

@@ -1,8 +1,8 @@
 //! Webhook delivery (Standard Webhooks), and the [`alerts`] that are reported through it.
 //!
 //! Messages are queued in a durable [`Outbox`] and sent by a background job, so an unavailable
-//! receiver delays nothing else. The custody server queues a message for each event of the API;
-//! observers only send alerts.
+//! receiver delays nothing else. The custody server queues a message for each event of the API. The
+//! observer service only sends alerts.
 
 pub mod alerts;
 mod delivery;

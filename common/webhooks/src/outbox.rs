@@ -192,8 +192,9 @@ impl Outbox {
         Ok(cursor)
     }
 
-    /// Rewinds cursors that are beyond the log's `head` to just before that entry, which must then
-    /// be a rollback. Drops the messages of the abandoned entries, so that none is sent or resent.
+    /// Handles a rollback of the log. If a cursor is beyond the log's `head`, that entry must be
+    /// the rollback, and the cursor is rewound to just before it. Drops the messages of the
+    /// abandoned entries, so that none is sent or resent.
     pub fn rewind(&self, head: u64) -> Result<(), OutboxError> {
         let mut db = self.db();
         let transaction = db.transaction()?;

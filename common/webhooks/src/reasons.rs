@@ -1,4 +1,5 @@
-//! The state reasons of the delivery job.
+//! The reasons that the webhook delivery job reports when a queue waits or an endpoint is disabled.
+//! Each has a message for operators, and after `next` the action that they should take.
 
 strongroom_domain::define_reasons! {
     awaiting_delivery_position() =

@@ -1,5 +1,7 @@
 //! Tests of webhook delivery, with a receiver that verifies signatures using an independent
 //! library.
+//!
+//! The endpoint's ID is `erp`. Messages in the same *lane* are delivered in order.
 
 use std::{collections::VecDeque, net::SocketAddr, sync::Arc};
 

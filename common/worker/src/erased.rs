@@ -1,5 +1,5 @@
-//! Type-erased jobs. A generic scheduler would be compiled again for each job, together
-//! with its maps and Tokio's task code.
+//! Type-erased background jobs, so that one non-generic scheduler can run them all. A generic
+//! scheduler would be compiled again for each job, together with its maps and Tokio's task code.
 
 use crate::{Job, Next, StepError, Wakeup};
 use futures::future::BoxFuture;

@@ -191,7 +191,8 @@ pub struct StateReason {
     pub height: Option<u64>,
 }
 
-/// A request for a human to take the next step of a wait's reason.
+/// A request for a human to end a wait. A [`Reason`] can have a *next step*: a sentence that tells
+/// them what to do.
 ///
 /// An alert keeps its identity and start time as long as its reason's
 /// [`next_step_template`](Reason::next_step_template) is unchanged. The code and parameters may
@@ -536,9 +537,9 @@ impl StateReason {
         self
     }
 
-    /// Like [`Self::shared`], for a limit or a balance that items of several jobs find too low. The
-    /// alert belongs to `job`, and has the reason of the item that has `needed` the most, so that
-    /// its next step helps them all.
+    /// Like [`Self::shared`], for a limit or a balance that is too low for the items of several
+    /// jobs. They share one alert, which is listed under `job`. It shows the reason of the item
+    /// with the largest `needed`, because covering that amount helps them all.
     #[must_use]
     pub fn shortage(mut self, job: &'static str, cause: String, needed: Amount) -> Self {
         if let Some(alert) = &mut self.alert {
@@ -867,8 +868,8 @@ impl Shared {
         }
     }
 
-    /// Logs a new alert with names and token decimals, because this is the only place where an
-    /// observer's operator reads findings.
+    /// Logs a new alert with names and token decimals, because this is the only place where the
+    /// operator of the observer service reads its findings.
     fn log_alert(&self, job: &str, item: &str, reason: &Reason) {
         let (mut summary, mut action) = (None, None);
         self.log.with_renderer(&mut |renderer| {

@@ -1,4 +1,5 @@
-//! The alert for a block scan that can't keep up, shared by the server and observers.
+//! Raises an alert when the job that scans a blockchain's blocks can't keep up with its tip. Both
+//! the server and the observer service run such scans.
 
 use crate::{Next, StateReason, StepError, after, reasons};
 use std::time::Duration;

@@ -17,6 +17,7 @@ mod waits {
 }
 
 thread_local!(static START: Instant = Instant::now());
+// How many seconds the log's clock is ahead of Tokio's. Tests change it to simulate a clock step.
 thread_local!(static AHEAD_S: Cell<u64> = const { Cell::new(0) });
 
 fn clock() -> Timestamp {
@@ -45,14 +46,15 @@ fn worker() -> Worker {
     Worker::new(&Quiet)
 }
 
-/// A job with some items, whose steps call a function with the item and the number of its steps.
+/// A job with `items` items. Each step calls `script` with the item and that item's step number,
+/// counted from 1.
 struct Scripted<F> {
     items: u32,
     script: F,
     steps: Arc<AtomicU32>,
 }
 
-/// Counts an item's steps since the worker started.
+/// The scratch state counts an item's steps since the worker started.
 impl<F: Fn(u32, u32) -> Result<Next, StepError> + Send + Sync + 'static> Job for Scripted<F> {
     const NAME: &'static str = "scripted";
     type Item = u32;
@@ -137,7 +139,8 @@ async fn a_shortage_has_one_steady_alert_with_the_greatest_need() {
     assert_eq!(alert().since, first.since);
 }
 
-/// The other items continue.
+/// An item that is set aside raises an alert and is retried only every ten minutes. The other items
+/// continue.
 #[tokio::test(start_paused = true)]
 async fn an_item_that_always_fails_is_set_aside() {
     let panics_or_continues = |item, step| match (item, step) {

@@ -22,8 +22,8 @@ const SIZES: [u32; 3] = [1_000, 100_000, 1_000_000];
 /// The number of measurements for each size.
 const ROUNDS: usize = 5;
 const SECRET: [u8; 32] = [7; 32];
-/// SHA-256 blocks for each client: 4 for its key, 2 for its positions, 2 to split the amount, 4 for
-/// commitments, 4 for leaves.
+/// SHA-256 blocks for each client, whose balance is split over two leaves: 4 for its key, 2 for the
+/// leaves' positions, 2 to split the amount, 4 for commitments, 4 for leaves.
 const BLOCKS_PER_CLIENT: usize = 16;
 /// SHA-256 blocks for each padding leaf (one without a client), excluding the tag.
 const BLOCKS_PER_PADDING: usize = 2;

@@ -248,6 +248,7 @@ proptest! {
     }
 }
 
+/// A house account holds the institution's own funds, which no total of liabilities includes.
 #[test]
 fn the_file_of_a_house_account_is_rejected() {
     assert_eq!(verify_tampered(|header, _| header.house = true), Err(ClientError::HouseAccount));

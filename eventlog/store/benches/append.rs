@@ -26,7 +26,7 @@ const ROUND: Duration = Duration::from_millis(250);
 const PAYLOAD: usize = 300;
 
 /// Settings and schema of a baseline database.
-const BARE: &str = "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
+const BASELINE_SCHEMA: &str = "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
   CREATE TABLE entries (
     position INTEGER PRIMARY KEY, entry BLOB NOT NULL, payload BLOB NOT NULL) STRICT;";
 
@@ -47,13 +47,13 @@ async fn writer(log: Arc<Shared>, until: Instant) -> Vec<Duration> {
 struct Comparison {
     log: Arc<SqliteLog>,
     /// Baseline that uses the log's average batch size.
-    same_batches: Bare,
+    same_batches: Baseline,
     /// Baseline that commits one row per writer.
-    full: Bare,
+    full: Baseline,
 }
 
 /// A baseline table, with no hashing or validation.
-struct Bare(Connection);
+struct Baseline(Connection);
 
 /// Measurements accumulated over rounds.
 #[derive(Default)]
@@ -73,7 +73,7 @@ struct Totals {
 impl Comparison {
     fn open(directory: &Path, writers: usize) -> Self {
         let log = SqliteLog::open(directory.join(format!("ours-{writers}.db"))).unwrap();
-        let bare = |name| Bare::open(&directory.join(format!("{name}-{writers}.db")));
+        let bare = |name| Baseline::open(&directory.join(format!("{name}-{writers}.db")));
         Self { log: Arc::new(log), same_batches: bare("alike"), full: bare("full") }
     }
 
@@ -106,10 +106,10 @@ impl Comparison {
     }
 }
 
-impl Bare {
+impl Baseline {
     fn open(path: &Path) -> Self {
         let db = Connection::open(path).unwrap();
-        db.execute_batch(BARE).unwrap();
+        db.execute_batch(BASELINE_SCHEMA).unwrap();
         Self(db)
     }
 

@@ -29,6 +29,8 @@ const BARE: &str = "CREATE TABLE bare (
   position bigint NOT NULL PRIMARY KEY, entry bytea NOT NULL, payload json NOT NULL)";
 const INSERT: &str = "INSERT INTO bare SELECT position, entry, payload::json
   FROM unnest($1::bigint[], $2::bytea[], $3::text[]) AS rows (position, entry, payload)";
+/// Selects the log's entries after position `$1`. Recent ones are rows of `tail`, and older ones
+/// are packed into arrays in `segments`.
 const ROWS: &str = "SELECT * FROM (SELECT position, entry, payload::text FROM strongroom_log.tail
   UNION ALL SELECT first + number - 1, entry, payload::text
   FROM strongroom_log.segments, unnest(entries, payloads) WITH ORDINALITY AS sealed (entry, payload, number)

@@ -1,6 +1,4 @@
 //! Appends `COUNT` single-event entries to a log: `append LOCATION STREAM COUNT`.
-//!
-//! `scripts/build` selects it, so that Cargo resolves the binaries' features as it does for tests.
 
 use strongroom_store::{LogLocation, StoreOptions};
 use strongroom_store_testkit::append_payloads;

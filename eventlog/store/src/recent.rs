@@ -1,9 +1,10 @@
 //! An in-memory cache of the entries that this process has appended last.
 //!
-//! After each commit, the jobs, the projections, every signer and every follower request the same
-//! entries, and each checkpoint needs their leaves. The sequencer has already verified them, so
-//! serving them from memory saves a query and a verification for each reader. It adds them only
-//! once they are durable. They expire, so that a reader of a quiet log still notices tampering.
+//! After each commit, many readers (background jobs, projections, signers and replicas) request the
+//! same new entries, and signing the log's tree head needs their leaf hashes. The log's single
+//! writer has already verified them, so serving them from memory saves a query and a verification
+//! for each reader. The writer adds them only once they are durable. They expire, so that a reader
+//! of a quiet log still notices tampering with the database.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -15,7 +16,7 @@ use crate::read::{PAGE_BYTES, PAGE_LIMIT, Record};
 use crate::tip::Row;
 
 /// A contiguous run of durable entries that ends at the log's head, and fits into one page. Clones
-/// share it. The default one is disabled.
+/// share it. The default value caches nothing.
 #[derive(Clone, Default)]
 pub(crate) struct RecentEntries {
     window: Arc<RwLock<Window>>,
@@ -76,6 +77,8 @@ impl RecentEntries {
         self.map(from, count, |cached| cached.leaf).filter(|leaves| leaves.len() == count)
     }
 
+    /// Applies `select` to up to `limit` entries starting at `from`. Returns `None` if that entry
+    /// is missing or has expired.
     fn map<T>(
         &self,
         from: Position,

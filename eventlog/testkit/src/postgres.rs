@@ -84,7 +84,8 @@ impl Cluster {
     /// starts.
     pub fn empty(port: u16) -> Self {
         let programs = programs();
-        // The sandbox's override of the temporary directory can be too long for a Unix socket.
+        // Bypass `tempfile`'s default directory. Tests may override it with a path that is too long
+        // for a Unix socket.
         let parent = std::env::temp_dir();
         let directory = tempfile::TempDir::with_prefix_in("strongroom-postgres-", parent).unwrap();
         // The watchdog removes the directory instead, which also works if this process is killed.

@@ -1,10 +1,12 @@
-//! Compares an order with the log's record of a withdrawal or a book transfer.
+//! Compares an order with the log's record of a withdrawal or a book transfer. An order is the
+//! instruction in the institution's own system. The comparison detects a compromised server that
+//! logs something other than what was ordered.
 //!
 //! The custody server, mirrors and auto-approvers call these functions. The SDKs implement the same
 //! comparison, and all are tested against `sdk/order-vectors.json`.
 //!
 //! Both sides are destructured exhaustively, so a new field doesn't compile until it is compared.
-//! `expires_in_s` and `auto_sign` aren't, because the server can delay an order anyway.
+//! `expires_in_s` and `auto_sign` aren't compared, because the server can delay an order anyway.
 
 use std::{collections::BTreeMap, iter};
 

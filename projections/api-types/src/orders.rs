@@ -1,4 +1,5 @@
-//! Orders, which both the API and the auto-approver parse and compare with the log.
+//! Orders: the request bodies with which the institution's own system requests a withdrawal or a
+//! book transfer. Both the API and the auto-approver parse them and compare them with the log.
 //!
 //! The doc comments of the request bodies are part of the OpenAPI document.
 

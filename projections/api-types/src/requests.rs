@@ -338,6 +338,8 @@ pub struct ChangeLabel {
     pub label: Label,
 }
 
+// A sibling wallet has the same key as its original, on another EVM network. Mirroring adds one of
+// the original's addresses to it, to recover a deposit that was sent on the wrong network.
 /// The address to mirror.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

@@ -1,4 +1,5 @@
-//! The cryptographic modules that this version of Strongroom contains.
+//! Lists the cryptographic libraries in this version of Strongroom, for the auditors' evidence
+//! report.
 
 use std::sync::LazyLock;
 

@@ -1,5 +1,5 @@
-//! Renders a report as a printable HTML page. The page is self-contained, so it looks the same
-//! wherever the file is copied.
+//! Renders an evidence report for auditors as a printable HTML page. The page is self-contained, so
+//! it looks the same wherever the file is copied.
 
 use super::{CheckedControl, Clause, ControlResult, EvidenceReport, Module, Standard};
 use std::fmt::{self, Display, Formatter, Write as _};

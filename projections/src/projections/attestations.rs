@@ -1,4 +1,6 @@
-//! The columns of transfers and deposits that count the observers who agree with the log.
+//! Maintains the columns of transfers and deposits that count their attestations. An *observer* is
+//! an independent service that checks a payment in the log against its own nodes, and signs an
+//! attestation if the log is right.
 
 use crate::{ApplyError, Cells, DepositRow, Rows, TransferRow, TypedColumn, TypedRow};
 use std::fmt::Display;
@@ -25,7 +27,7 @@ impl Attested for TransferRow {
     const OBSERVERS: TypedColumn<Self, Vec<UserId>> = Self::attested_by;
 }
 
-/// Returns both columns for a claim that no observer has attested yet.
+/// Returns both columns for a payment that no observer has attested yet.
 pub(super) fn unattested<R: Attested>() -> Cells<R> {
     attested_by(Vec::new())
 }

@@ -33,8 +33,9 @@ pub(super) fn apply(
     rows.change(&[&asset], |row| book(row, entries, owner))
 }
 
-/// Returns the column for postings to the account whose stream this is. No event posts to the
-/// account of another stream.
+/// Returns the column, `house` or `clients`, that takes the event's postings to a ledger account of
+/// kind `Client`. The stream identifies that account, because no event posts to the account of
+/// another stream.
 fn owner_column(
     rows: &Rows<'_, BalanceRow>,
     stream: Stream,
@@ -48,6 +49,7 @@ fn owner_column(
     })
 }
 
+/// Adds each debit and credit of `entries` to the column of its ledger account.
 fn book(
     row: &mut Cells<BalanceRow>,
     entries: &[JournalEntry],

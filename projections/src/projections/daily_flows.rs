@@ -132,6 +132,7 @@ fn previous_balance(
     balance.map_or(Ok(Amount::ZERO), |balance| balance.parse().map_err(corrupt))
 }
 
+/// Adds a journal entry to the debit or credit total of its flow.
 fn book(row: &mut Cells<DailyFlowRow>, entry: &JournalEntry) -> Result<(), RowMisfit> {
     let Some(flow) = Flow::from_entry(entry) else { return Ok(()) };
     let mut add = |flow: Flow, side: Side| {

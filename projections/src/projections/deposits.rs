@@ -34,7 +34,8 @@ pub(super) fn apply(
             let row = cells!(DepositRow { deposit: id, seen_at: logged.time })
                 .and(location(seen))
                 .and(payment(rows, logged, seen)?);
-            // A pruned deposit can be reported again in a later block, where no observer finds it.
+            // Once the state has pruned a deposit, a compromised server can report it again in a
+            // later block. Its attestations are reset, because no observer will find it there.
             return rows.replace(&[&id], row.and(unattested()).and(enter(S::Confirming)));
         }
         E::QueuedForScreening(queued) => {

@@ -43,6 +43,8 @@ fn insert_if_new(
     }))
 }
 
+/// Updates the rows to match the allowlist of a new policy. `added_at` restarts if an address is
+/// newly listed, or its permitted calls have changed.
 fn follow_policy(
     rows: &Rows<'_, DestinationRow>,
     policy: &Policy,

@@ -13,7 +13,7 @@ use crate::{
 use rusqlite::types::Value as Cell;
 use serde_json::{Map, Value, json};
 
-/// Any this many consecutive events of an object include one that stores all of its fields.
+/// An object's event stores all of its fields whenever its version is a multiple of this.
 const SNAPSHOT_INTERVAL: u64 = 32;
 
 /// Records that the current entry created an object (`previous` is `None`) or overwrote some of its

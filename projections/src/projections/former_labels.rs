@@ -1,13 +1,15 @@
 //! The earlier labels of clients and accounts.
 //!
-//! Their labels change without a quorum. If a search found only current ones, an attacker could give
-//! a client's label to another, and so capture whatever operators do by that name.
+//! Their labels change without a quorum, so searches match earlier labels too. Otherwise an
+//! attacker could move a client's label to another client, and operators who search for it would
+//! find only the wrong one.
 
 use crate::{AccountRow, ApplyError, Cells, ClientRow, Rows, TypedColumn, TypedRow};
 use std::fmt::Display;
 use strongroom_domain::policy::Label;
 
-/// The first ones are kept, so that further changes can't push a well-known label out.
+/// The most earlier labels that a row keeps. The oldest are kept, so that further changes can't
+/// push a well-known label out.
 const MAX_FORMER_LABELS: usize = 20;
 
 /// A row whose label can change without a quorum.

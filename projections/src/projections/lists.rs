@@ -40,8 +40,8 @@ pub(super) fn apply_addresses(
     Ok(())
 }
 
-/// Returns whether an address, or another with the same spender, is on a list that the policy in force
-/// requires.
+/// Returns whether an address is on a sanctions list that the policy in force requires. A listed
+/// address also matches if it differs only in a part that doesn't affect who can spend from it.
 pub(super) fn is_listed(
     rows: &Rows<'_, SecurityEventRow>,
     address: &Address,

@@ -1,4 +1,5 @@
-//! Signing sessions with air-gapped signers.
+//! Signing sessions with air-gapped signers. In each, the custodians record the number (`seal`) on
+//! the sealed bag with the signer's seed words. A changed number shows that the bag was opened.
 
 use crate::{ApplyError, LoggedEvent, OfflineSessionRow, RefusedTransfer, Rows, cells};
 use strongroom_domain::{

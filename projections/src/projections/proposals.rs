@@ -43,7 +43,8 @@ pub(super) fn apply(
                 vote_count: 0,
                 changed_at: logged.time
             });
-            // A transfer's proposal opens after screening, when its ID may be that of a pruned one.
+            // The row may exist already: a transfer's proposal opens only after screening, and by
+            // then the state may have pruned an earlier proposal with the same ID.
             rows.replace(&[&id], row.and(subject_columns(rows, &opened.subject)?))
         }
         E::Approved(_) | E::RejectionRecorded(_) => rows.change(&[&id], |row| {

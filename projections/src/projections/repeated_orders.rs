@@ -1,7 +1,8 @@
-//! Orders whose external ID an earlier order already had.
+//! Detects withdrawals and book transfers that reuse the external ID of an earlier one. That ID
+//! names the order in the institution's own system, so a repetition could pay it twice.
 //!
 //! Signers remember external IDs for a week, and the API refuses older ones. So only a compromised
-//! server can cause a row here, and mirrors alert on it.
+//! server can cause a row here, and mirrors (read replicas that verify the log) alert on it.
 
 use crate::{ApplyError, LoggedEvent, RepeatedOrderRow, Rows, cells};
 use rusqlite::OptionalExtension as _;

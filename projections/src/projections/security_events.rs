@@ -308,8 +308,9 @@ fn transfer(event: &TransferEvent) -> Option<Classified> {
     })
 }
 
-/// Returns a match for each deposit that is held for a listed source address as of this event. No event
-/// records that, because every reader derives it.
+/// Returns a `sanctions_match` for each deposit that this event causes to be held, because one of
+/// its source addresses is on a sanctions list. The log has no event for such a hold: every reader
+/// derives it.
 fn deposit_matches(
     rows: &Rows<'_, SecurityEventRow>,
     logged: &LoggedEvent<'_>,

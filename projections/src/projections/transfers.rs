@@ -1,5 +1,8 @@
-//! Transfers, their attempts, and signers' responses to them. Columns use the API's names:
-//! `transaction` is a transfer's ID, and `txid` identifies one of its on-chain transactions.
+//! Projects transfers, their attempts, and signers' responses to them. A *transfer* is an on-chain
+//! movement of funds, and an *attempt* is one of the transactions built for it.
+//!
+//! Columns use the API's names: `transaction` is a transfer's ID, and `txid` identifies one of its
+//! on-chain transactions.
 
 use super::{
     attestations::{attest, attested_facts, unattested},
@@ -23,7 +26,8 @@ use strongroom_domain::{
     },
 };
 
-/// Counts the observers that attest payments in this event.
+/// Counts the attestations in this event. Each comes from an observer: an independent service that
+/// has verified a payment against its own nodes.
 fn count_attestations(
     rows: &Rows<'_, TransferRow>,
     logged: &LoggedEvent<'_>,
@@ -132,6 +136,7 @@ fn apply_to_transfer(
     }
 }
 
+/// Records a new proposal on the transfer that it concerns, if any.
 fn link_proposal(
     rows: &Rows<'_, TransferRow>,
     proposal: ProposalId,
@@ -171,6 +176,7 @@ const fn transfer_type(kind: &TransferKind) -> TransferType {
     }
 }
 
+/// Inserts a transfer that a user requested, such as a withdrawal or a contract call.
 fn insert_payment(
     rows: &Rows<'_, TransferRow>,
     logged: &LoggedEvent<'_>,

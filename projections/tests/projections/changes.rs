@@ -6,6 +6,7 @@ use strongroom_projections::{Changes, PROJECTIONS, Row, RowChange};
 
 #[tokio::test]
 async fn the_last_change_of_each_row_is_what_the_projection_says() {
+    // A log with four transfers, and the read model that was built from it.
     let (ledger, projections, _directory) = request().await;
     let changes = Changes::new().unwrap();
     let mut copy: BTreeMap<&str, BTreeMap<u64, Row>> = BTreeMap::new();

@@ -1,4 +1,8 @@
 //! Individual audit controls, each on logs that pass it and on logs with an exception.
+//!
+//! A control is a pair of SQL queries: its *population* is everything that it applies to, and its
+//! *exceptions* are the violations. `base_ledger` has a 2-of-3 Litecoin key at signers 1 to 3, and
+//! an Ethereum key in the HSM of signer 4. `force` appends an entry without checking the rules.
 
 use crate::{evidence::controls, histories::base_ledger};
 use strongroom_chains_testkit::{
@@ -159,6 +163,7 @@ fn a_signer_without_an_admitted_build_is_an_exception() {
     assert_eq!(exceptions(&ledger, ID), [signer(2).to_string()]);
 }
 
+/// A sealing waiver admits that the HSM key that encrypts a signer's files may lack a guarantee.
 #[test]
 fn a_sealing_waiver_is_an_exception() {
     const ID: &str = "sealing-keys-have-no-waivers";
@@ -237,6 +242,8 @@ fn retiring_a_signer_ends_its_outage() {
     assert_eq!(exceptions(&ledger, "signers-stay-reachable"), NONE);
 }
 
+/// The seal is the number on the bag with an air-gapped signer's seed words. A new number means
+/// that the bag was opened.
 #[test]
 fn a_new_seal_is_an_exception() {
     let mut ledger = base_ledger();

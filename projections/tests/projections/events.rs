@@ -1,5 +1,6 @@
-//! Events store only overwritten values. These tests compare the objects restored from them with
-//! snapshots of every object, taken after each entry.
+//! The API's events (such as `deposit.updated`) store only the values that an entry overwrote.
+//! These tests compare the objects restored from them with snapshots of every object, taken after
+//! each entry.
 
 use std::{collections::BTreeMap, sync::Arc};
 

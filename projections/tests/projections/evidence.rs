@@ -1,4 +1,7 @@
 //! Evidence reports for auditors, using this repository's controls.
+//!
+//! A control is a pair of SQL queries: its *population* is everything that it applies to, and its
+//! *exceptions* are the violations. The test logs begin on 2026-11-22.
 
 use crate::{
     histories::base_ledger,
@@ -131,7 +134,7 @@ fn golden_documentation_has_a_sample_of_todays_reports() {
         .check_normalized(&page, |text| without_hashes(text).join("\n"));
 }
 
-/// Covers only the clauses that were read.
+/// Covers only the clauses that are marked `checked`, because a reviewer has read them.
 #[test]
 fn the_documentation_says_what_each_clause_asks_for() {
     for control in controls() {

@@ -1,4 +1,5 @@
-//! The projections are identical for any batch size, and after any interruption.
+//! Tests how the read model follows a log. The projections must be identical for any batch size,
+//! and after any interruption.
 
 use crate::{
     histories::{base_ledger, history},

@@ -46,7 +46,8 @@ pub(crate) fn history(choices: &[(u8, u8)]) -> TestLedger {
     ledger
 }
 
-/// `n` selects the deposit, transfer or other object that the choice applies to.
+/// Tries the action numbered `what`. `n` selects the deposit, transfer or other object that it
+/// applies to. Even values use the Litecoin wallet, and odd ones the Ethereum wallet.
 pub(crate) fn try_choice(ledger: &mut TestLedger, what: u8, n: u8) -> Outcome {
     let ids = if n.is_multiple_of(2) { LTC } else { ETH };
     match what {
@@ -127,6 +128,7 @@ fn revert(ledger: &mut TestLedger, ids: TestWallet, n: u8) -> Outcome {
     ledger.execute(Command::RevertDeposit { deposit })
 }
 
+/// Records that the server reached a signer, and then lost it.
 fn signers(ledger: &mut TestLedger, n: u8) -> Outcome {
     let id = signer(1 + n % 4);
     let reason = any_failure();
@@ -134,12 +136,15 @@ fn signers(ledger: &mut TestLedger, n: u8) -> Outcome {
     ledger.execute(Command::LoseSigner { signer: id, reason })
 }
 
+/// Approves and enacts the next version of the policy.
 fn policy(ledger: &mut TestLedger, n: u8) -> Outcome {
     let proposal = ProposalId(Uuid::from_u128(0x700 + u128::from(n)));
     ledger.try_pass(proposal, Subject::PolicyChange(ledger.next_policy()))?;
     ledger.execute(Command::EnactProposal { proposal })
 }
 
+/// Tries a less common action, depending on `n`: derives an address, fails a transfer on chain, or
+/// quarantines a key.
 fn rarer(ledger: &mut TestLedger, ids: TestWallet, n: u8) -> Outcome {
     match n {
         0 => {

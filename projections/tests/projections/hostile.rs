@@ -1,5 +1,6 @@
-//! Lawful entries that only a compromised server would write. A mirror applies them too, so none may
-//! stop the projections or make an event unreadable.
+//! Entries that the log's rules allow (*lawful* ones), but that only a compromised server would
+//! write. Read replicas apply them too, so none may stop the projections or make an API event
+//! unreadable.
 
 use proptest::prelude::*;
 use strongroom_chains_testkit::{
@@ -24,6 +25,7 @@ use crate::{
     questions::row,
 };
 
+/// Records that deposit `n` was seen in the block at `height`.
 fn see(ledger: &mut TestLedger, ids: TestWallet, n: u8, amount: u128, height: u64) -> Outcome {
     let mut seen = ledger.deposit_seen(ids, n, amount);
     seen.block.height = height;
@@ -41,7 +43,8 @@ fn relabel(ledger: &mut TestLedger) -> Outcome {
     ledger.execute(Command::ChangeLabel { labeled, label, user: INITIATOR })
 }
 
-/// Lets the state prune what is closed.
+/// Waits out the retention period and appends two entries, so that the state prunes closed deposits
+/// and proposals. Their IDs can then be used again.
 fn prune(ledger: &mut TestLedger) -> Outcome {
     ledger.wait(RETENTION_S + 7_200);
     relabel(ledger)?;
@@ -73,7 +76,8 @@ async fn a_pruned_deposit_that_is_seen_again_starts_over() {
     assert_eq!(row(&projections, &ACCOUNTS, ETH.account()).text("total"), "1000000");
 }
 
-/// The second opening is forced. `ClearTransfer` causes one lawfully, but needs a compliance server.
+/// The test bypasses the rules to open the proposal again. A `ClearTransfer` command could do so
+/// lawfully, but needs a compliance server.
 #[tokio::test]
 async fn a_pruned_proposal_that_is_opened_again_starts_over() {
     let mut ledger = base_ledger();

@@ -1,4 +1,9 @@
-//! Blocked and repeated orders, and the observers' attestations.
+//! Tests two parts of the read model:
+//!
+//! - The detection of a withdrawal that repeats an earlier one's external ID, which names the order
+//!   in the institution's own system.
+//! - The count of attestations by observers: independent services that verify the log's payments
+//!   against their own nodes.
 
 use crate::{
     histories::base_ledger,
@@ -22,7 +27,7 @@ use strongroom_projections::{
     DEPOSITS, DepositRow, Filter, REPEATED_ORDERS, TRANSFERS, TransferRow,
 };
 
-/// Blocks the scenario's order under today's date.
+/// Records that a withdrawal with the scenario's fixed external ID and today's date was blocked.
 fn block(ledger: &mut TestLedger) -> TransferId {
     let intent = ledger.intent(LTC, ORDER, 100_000, 1_000);
     let external_id = intent.external_id.as_ref().unwrap();
@@ -65,6 +70,7 @@ fn attest(ledger: &mut TestLedger, fact: AttestedFact) {
     }
 }
 
+/// Returns the attestation counts of transfer 1 and of deposit 2.
 async fn attestations(ledger: &TestLedger) -> [usize; 2] {
     let (projections, _directory) = read_model(ledger).await;
     [

@@ -1,4 +1,5 @@
-//! Roll-forwards and closing prices over ranges of days.
+//! Tests the data of reports over ranges of days: roll-forwards (opening balance, plus flows,
+//! equals closing balance) and closing prices.
 
 use crate::{
     histories::{base_ledger, try_choice},
@@ -67,6 +68,7 @@ fn signed_amounts_are_formatted_exactly() {
 async fn opening_plus_flows_equals_closing_in_every_period() {
     let mut number = 7_u32;
     let mut next = || {
+        // A linear congruential generator, so that every run uses the same histories.
         number = number.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
         number.to_be_bytes()[0]
     };
@@ -76,7 +78,8 @@ async fn opening_plus_flows_equals_closing_in_every_period() {
         let mut days = BTreeMap::new();
         for _ in 0..4 {
             for _ in 0..70 {
-                // No choice waits, so each round stays within its day.
+                // These actions of `try_choice` see, credit and revert deposits, and advance
+                // transfers. None of them waits, so all 70 fall on the same day.
                 let what = [0, 1, 2, 21, 23, 23, 23, 23, 23, 23][usize::from(next() % 10)];
                 drop(try_choice(&mut ledger, what, next() % 6));
             }

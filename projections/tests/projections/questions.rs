@@ -1,4 +1,5 @@
-//! Queries on one small history.
+//! Tests the read model's queries on one small history, which `four_transfers` builds. Also has the
+//! helpers with which the other test files build and query read models.
 
 use crate::histories::base_ledger;
 use serde_json::{Value, json};

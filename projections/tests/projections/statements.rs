@@ -29,6 +29,7 @@ fn postings(projections: &Projections) -> Vec<Row> {
     rows(projections, &POSTINGS, Filter::equals("account", LTC.account()))
 }
 
+/// Returns the columns that these tests compare, in the order of their expected values.
 fn figures(posting: &Row) -> [&str; 6] {
     ["purpose", "received", "paid", "fee", "balance", "overdraft"].map(|name| posting.text(name))
 }

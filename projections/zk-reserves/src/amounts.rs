@@ -1,5 +1,6 @@
-//! The prover: commits to amounts and proves that none is negative. This requires the epoch's
-//! secret, which only the institution and its auditors have.
+//! The prover of the zero-knowledge proof of reserves: commits to amounts and proves that none is
+//! negative. Each proof is called an *epoch*. Proving requires the epoch's secret, which only the
+//! institution and its auditors have.
 //!
 //! A *claim* is what a client is owed in one asset, and the *surplus* is what wallets hold in
 //! excess of all claims. Proving that the surplus is non-negative shows that reserves cover

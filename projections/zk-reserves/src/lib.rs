@@ -1,9 +1,10 @@
 //! Zero-knowledge proof of reserves: proves that wallets hold what clients are owed without
 //! revealing any amount.
 //!
-//! Amounts are hidden in Pedersen commitments, which are additively homomorphic, so anyone can
-//! check the totals. Range proofs show that no amount is negative. One of the amounts is the
-//! surplus of reserves over clients' claims, which proves that the claims are covered.
+//! Each proof is called an *epoch*, and a *claim* is what one client is owed in one asset. Amounts
+//! are hidden in Pedersen commitments, which are additively homomorphic, so anyone can check the
+//! totals. Range proofs show that no amount is negative. One of the amounts is the surplus of
+//! reserves over clients' claims, which proves that the claims are covered.
 //! `docs/security/reserves.md` specifies the file formats. Signers don't link this crate.
 //!
 //! # Example

@@ -1,5 +1,7 @@
 //! An HTTP client for the institution's server: its log feed, checkpoints and API. Responses are
 //! returned unverified; [`crate::Follower`] verifies the log.
+//!
+//! A *checkpoint* is the log's signed size and Merkle root, which independent *witnesses* cosign.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use reqwest::{

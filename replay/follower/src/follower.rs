@@ -1,8 +1,10 @@
-//! Replicates the log, verifying each entry as a signer would before storing it.
+//! Replicates an institution's event log from its untrusted server, and verifies each entry against
+//! the hash chain and the custody rules before storing it.
 //!
 //! An institution can't retract entries that it has served. If the last copied entry later
-//! disappears, the log was *rewound*. If a different entry takes its place, or witnesses cosigned a
-//! different tree, the log was *forked*.
+//! disappears, the log was *rewound*. If a different entry takes its place, the log was *forked*. A
+//! *checkpoint* (the log's signed size and Merkle root, cosigned by independent *witnesses*) that
+//! contradicts the copy also proves a fork.
 
 use crate::{Client, PAGE};
 use std::{

@@ -1,5 +1,6 @@
-//! `as-of`: shows the state of a verified log at a position or time. The state is replayed from the
-//! entries, not taken from a read model.
+//! The audit tool's `as-of` command, which prints the balances, governance, wallets and keys at a
+//! given position or time in the event log. It verifies and replays the entries, instead of
+//! trusting the server's read model.
 
 use crate::output::{CommandOutput, both_sides, print_indented, print_line, warn_if_unpinned};
 use crate::pins::PinnedLog;
@@ -76,8 +77,9 @@ impl AsOf {
             print_line(&format!("as of         entry {} at {}", state.head.position, state.time));
             print_line(&format!("leaf          {}", state.head.leaf));
             print_line(&format!("tree          {}:{}", tree.size, tree.root));
-            // Custodians of an air-gapped signer whose log copy ends here compare these words by
-            // phone.
+            // The Merkle root as a few words, for reading aloud. The operators of an air-gapped
+            // signer compare them by phone, to confirm that its copy of the log ends with the same
+            // entries.
             print_line(&format!("check words   {}", check_words(&tree.root.0)));
             print_line(&format!("origin        {}", governance.origin()));
             print_line(&format!("protocol      version {}", governance.protocol_version));

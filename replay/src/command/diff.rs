@@ -1,5 +1,7 @@
 //! `diff`: finds the first difference between two logs. Neither is verified, so they may be corrupt
 //! or forged.
+//!
+//! An entry's *leaf* is its hash, which the next entry records as `prev`.
 
 use crate::output::{CommandOutput, print_line};
 use crate::pins::open;

@@ -1,4 +1,5 @@
-//! `enclaves`: verifies signers' SGX remote attestations, offline.
+//! The audit tool's `enclaves` command, which verifies offline the SGX remote attestations of
+//! signers that are recorded in the log.
 
 use crate::output::{CommandOutput, print_line, warn_if_unpinned};
 use crate::pins::PinnedLog;

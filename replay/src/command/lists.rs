@@ -85,8 +85,8 @@ impl Lists {
     }
 }
 
-/// Applies one import by the compliance server. A large file's changes span several entries, and
-/// after the last of them the list must match the file.
+/// Applies one import event to the `previous` state of a list. A large file's changes span several
+/// entries. After the last of them, whose `rest` is 0, the list must match the file.
 fn apply_reading(
     previous: Option<ProvenList>,
     read: &ListRead,

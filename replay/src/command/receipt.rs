@@ -1,5 +1,9 @@
-//! `receipt` verifies receipts. `policy` prints a log's witness policy, which lists the keys of the
-//! log and its witnesses, and the number of cosignatures that a checkpoint needs.
+//! The audit tool's `receipt` and `policy` commands.
+//!
+//! `receipt` verifies *receipts*: self-contained proofs that an entry is included in a checkpoint
+//! (signed Merkle root) of the log, which independent *witnesses* have cosigned. `policy` prints a
+//! log's witness policy, which lists the keys of the log and its witnesses, and the number of
+//! cosignatures that a checkpoint needs.
 
 use crate::output::{CommandOutput, print_indented, print_line};
 use crate::pins::PinnedLog;

@@ -4,6 +4,9 @@
 //! a whole proof from the log (`--epoch`). An institution that hides its totals publishes a
 //! directory of commitments instead, which anyone can verify (`--hidden`). None of this proves that
 //! the institution is solvent.
+//!
+//! An *epoch* is one numbered proof. Its *receipt* proves that the epoch's root is recorded in the
+//! event log.
 
 use crate::output::{CommandOutput, print_line, warn_if_unpinned, warn_of_findings};
 use crate::pins::{Pins, open};
@@ -112,8 +115,9 @@ impl Reserves {
     }
 }
 
-/// Prints a valid proof and its verdict, and returns the exit code. `print_text` prints the details,
-/// and returns what was verified.
+/// Prints a valid proof and its verdict, and returns the exit code. `uncovered` lists the assets of
+/// which wallets held less than clients were owed. `print_text` prints the details, and returns
+/// what was verified.
 fn conclude(
     output: &CommandOutput,
     proof: &impl Serialize,
@@ -233,7 +237,8 @@ fn print_epoch(proof: &EpochProof) {
     }
 }
 
-/// Prints why a wallet counts for more than its on-chain balance.
+/// Prints why the log credits a wallet with more than its on-chain balance. `is_observed` means
+/// that observers (independent services with their own nodes) attested to the wallet's balance.
 fn print_gap(gap: &WalletGap, is_observed: bool, show: impl Fn(Amount) -> String) {
     print_line(&format!(
         "NOTE wallet {} had {} by the log, but {} on the blockchain after block {}. In flight:",

@@ -1,5 +1,8 @@
-//! `chain` checks hashes, order and the Merkle tree. `verify` also checks custody rules,
-//! signatures, transactions and balances.
+//! The audit tool's two main commands. `chain` checks an event log's hashes, order and Merkle tree.
+//! `verify` also checks custody rules, signatures, transactions and balances.
+//!
+//! *Pins* are hashes or a checkpoint that the auditor obtained elsewhere, and that the log must
+//! match. Unless its end is pinned, a truncated log passes.
 
 use crate::output::{CommandOutput, both_sides, print_line, warn_if_unpinned};
 use crate::pins::{PinnedLog, Pins};

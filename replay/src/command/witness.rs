@@ -1,4 +1,8 @@
 //! `witness`: runs an external witness, operated by a third party such as a regulator.
+//!
+//! A *witness* cosigns the log's checkpoints (its signed size and Merkle root), but only those that
+//! extend the last one it saw. That keeps the institution from showing different histories to
+//! different parties.
 
 use crate::output::{CommandOutput, print_line};
 use clap::{Args, Subcommand};

@@ -1,4 +1,8 @@
-//! Writes an export: one file, or segments and then their manifest.
+//! Exports an event log, without verifying it, to one file or to a directory.
+//!
+//! A directory holds *segments*, JSON Lines files of consecutive entries, and a manifest with their
+//! hashes. The manifest is written last, so it marks the export as finished. An entry's *leaf* is
+//! its hash in the log's Merkle tree.
 
 use super::{
     BUFFER_BYTES, file_sha256,

@@ -1,4 +1,6 @@
-//! An export's manifest, which lists its segments and their hashes.
+//! The manifest of an event log that was exported to a directory. It lists the *segments* (JSON
+//! Lines files of consecutive entries) with their hashes, so that a reader can detect a missing or
+//! changed file. An entry's *leaf* is its hash in the log's Merkle tree.
 
 use crate::finding::{Fault, LogFinding};
 use crate::name::Origin;

@@ -1,5 +1,6 @@
-//! Writes segments as Parquet tables for analysts. A log can't be verified from them, because they
-//! don't contain the hashed bytes.
+//! Converts the *segments* of an exported log (JSON Lines files of consecutive entries) to Parquet
+//! tables for analysts. A log can't be verified from the tables, because they don't contain the
+//! hashed bytes.
 
 use crate::stored_event::{StoredEvent, command_name};
 use parquet::{

@@ -1,4 +1,6 @@
-//! Reads the segments of an export as one log.
+//! Reads an exported log from a directory of *segments*, JSON Lines files of consecutive entries.
+//! Each segment is checked against the export's manifest once it has been read. An entry's *leaf*
+//! is its hash in the log's Merkle tree.
 
 use super::{
     BUFFER_BYTES, file_sha256,

@@ -1,4 +1,5 @@
-//! A witness's private key file: a single line, readable only by its owner.
+//! Creates and reads the private key file of a *witness*, a third party that cosigns the log's
+//! signed Merkle roots. The file is a single line, readable only by its owner.
 
 use crate::finding::LogFinding;
 use clap::ValueEnum;

@@ -1,5 +1,7 @@
 //! An external witness (C2SP tlog-witness). It cosigns a checkpoint only if a consistency proof
 //! shows that the log extends the last checkpoint that it cosigned.
+//!
+//! A *checkpoint* is a log's signed size and Merkle root, and its *origin* is the log's name.
 
 mod key;
 mod server;
@@ -21,7 +23,7 @@ use strongroom_eventlog::{
 };
 use strongroom_secrets::{IfExists, write_durably};
 
-/// The maximum number of fork-proving requests that are kept. More would add no evidence.
+/// The maximum number of requests that are kept as possible evidence of a fork.
 const EVIDENCE_LIMIT: usize = 32;
 
 /// A witness: its signing key, and the last checkpoint of each log that it watches.
@@ -159,7 +161,8 @@ impl Witness {
         WitnessResponse::text(200, signature.to_string())
     }
 
-    /// Keeps a request that proves that the log signed two histories.
+    /// Keeps a request whose consistency proof failed, which may show that the log signed two
+    /// histories.
     fn keep_evidence(&self, body: &str) {
         let directory = self.directory.join("evidence");
         let has_room = std::fs::create_dir_all(&directory)

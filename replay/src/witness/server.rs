@@ -1,5 +1,6 @@
-//! Serves a witness over HTTP/1.1, with limits on connections, body size and time. It needs no TLS,
-//! because cosignatures are self-authenticating.
+//! The HTTP/1.1 server of a *witness* (C2SP tlog-witness), which cosigns the log's checkpoints
+//! (signed Merkle roots). It limits connections, body size and time. It needs no TLS, because
+//! cosignatures are self-authenticating.
 
 use super::{Witness, WitnessResponse};
 use hyper::body::{Body as _, Incoming};

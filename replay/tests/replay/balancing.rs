@@ -1,4 +1,8 @@
-//! The audited balances are computed from journal entries and compared with the state.
+//! Tests `Books`, the auditor's independent double-entry ledger, which recomputes balances from
+//! journal entries and compares them with the replayed state.
+//!
+//! `LTC` and `ETH` are fixtures with the IDs of one wallet and one account on each network. A *book
+//! transfer* moves funds between accounts off chain, through a clearing account.
 
 use strongroom_chains_testkit::{
     ids::{ETH, LTC, TestWallet, transfer_proposal},
@@ -107,6 +111,7 @@ fn a_book_transfer_cannot_credit_without_a_matching_debit() {
     assert!(finding.message.contains("took 0 LTC, but gave 0.00000005 LTC"), "{finding}");
 }
 
+/// Total debits grow without bound, unlike a balance. Here they reach twice `u128::MAX`.
 #[test]
 fn turnover_can_exceed_128_bits() {
     let mut ledger = scenario::unfunded();

@@ -1,4 +1,8 @@
-//! `compare` checks a read model while the server uses it.
+//! Tests the audit tool's `compare` command, which checks a server's read model (its SQLite
+//! database of projections) against the event log, and `rebuild`, which creates one.
+//!
+//! `scenario::sample` builds a log with wallets, deposits and withdrawals. `run` runs the binary,
+//! and returns its exit code and output.
 
 use crate::{log_dir::LogDir, run};
 use std::{path::PathBuf, sync::Arc};
@@ -73,6 +77,7 @@ async fn a_read_model_matches_its_log_even_if_it_is_behind() {
     assert!(served.directory.path().exists());
 }
 
+/// The replayed state prunes a transfer a week after it finishes, but the read model keeps it.
 #[tokio::test]
 async fn transfers_that_the_state_forgot_are_still_compared() {
     let served = served_after(30).await;

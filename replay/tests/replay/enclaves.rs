@@ -1,4 +1,5 @@
-//! Remote attestations in a log. No signer has ever produced a real one, so none of these is valid.
+//! Tests how the audit tool reports the SGX remote attestations of signers in a log. There is no
+//! attestation from a real signer to test with, so none of these is valid.
 
 use crate::{log_dir::LogDir, run};
 use strongroom_chains_testkit::{Steps as _, scenario};

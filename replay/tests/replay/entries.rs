@@ -1,4 +1,5 @@
-//! Searches and forges encoded entries.
+//! Test helpers that search and forge the encoded entries of an event log. A *pair* is an entry and
+//! its payload (the command and its events).
 
 use strongroom_domain_testkit::ledger::decode_entry;
 use strongroom_eventlog::{

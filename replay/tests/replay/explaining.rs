@@ -1,4 +1,8 @@
-//! `explain` and `as-of` show what is in the log, with the entries' positions.
+//! Tests the audit tool's `explain` command, which narrates a transfer's history, and `as-of`,
+//! which prints the state at a point in the log.
+//!
+//! `LogDir::sample` writes a log in which `transfer(1)` is a confirmed ETH withdrawal and
+//! `transfer(2)` awaits approval. `run` runs the binary, and returns its exit code and output.
 
 use crate::{entries::find, log_dir::LogDir, run};
 use strongroom_chains_testkit::{
@@ -113,6 +117,8 @@ async fn explain_shows_refused_rejected_expired_and_failed_transfers() {
     assert_eq!(code, i32::from(Fault::NotThere.exit_code()), "{output}");
 }
 
+/// One signature approves both a withdrawal and a book transfer (an off-chain trade). The
+/// withdrawal's history must reproduce the whole signed message.
 #[tokio::test]
 async fn explain_shows_the_whole_list_that_was_signed() {
     let mut ledger = scenario::sample();

@@ -1,5 +1,10 @@
-//! An attacker who can write the whole log, with matching hashes, still can't break a rule
-//! unnoticed.
+//! Tests that the audit tool's `verify` command catches an attacker who rewrites the whole event
+//! log with matching hashes, but breaks a custody rule.
+//!
+//! `LogDir::sample` writes a valid log, and `rechained` repairs the hash chain after a test has
+//! edited its entries. `judged_unpinned` runs `verify` on the result without an expected genesis or
+//! head, and returns the exit code and output. An *attempt* is one transaction built for a
+//! withdrawal.
 
 use crate::{
     entries::{find, rechained, reworded},

@@ -1,4 +1,6 @@
-//! Checks the compliance server's claims against its files: sanctions lists and disclosed records.
+//! Tests the audit tool's `lists` and `records` commands. They check what the compliance server
+//! wrote to the log against its original files: the addresses on sanctions lists, and the hashes of
+//! the records behind its decisions.
 
 use crate::{log_dir::LogDir, run};
 use std::{collections::BTreeSet, fs, path::Path};

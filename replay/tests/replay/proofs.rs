@@ -1,5 +1,5 @@
-//! Requests to witnesses, checkpoint files, and Merkle proofs that are computed independently of
-//! the product.
+//! Test helpers that build checkpoints (the log's signed Merkle roots), requests for a witness to
+//! cosign one, and Merkle proofs that are computed independently of the product.
 
 use std::path::{Path, PathBuf};
 use strongroom_chains_testkit::witnesses::{cosigned, witness_policy};

@@ -1,4 +1,5 @@
-//! The auditors' Python script reports the same results as `strongroom-replay`.
+//! Tests that the auditors' independent Python scripts compute the same hashes as the Rust code for
+//! an exported log, and detect truncation, a fork and altered files.
 
 use crate::{entries::head, log_dir::LogDir, run};
 use std::{path::Path, process::Command};
@@ -11,7 +12,7 @@ pub(crate) fn python(arguments: &[&Path]) -> (bool, String) {
     script("check_log.py", arguments)
 }
 
-/// Runs a script from `docs`. Returns whether it succeeded, and its output.
+/// Runs a script from `tools/verify`. Returns whether it succeeded, and its output.
 pub(crate) fn script(name: &str, arguments: &[&Path]) -> (bool, String) {
     let script = format!("{}/../tools/verify/{name}", env!("CARGO_MANIFEST_DIR"));
     let output = Command::new("python3").arg(script).args(arguments).output();

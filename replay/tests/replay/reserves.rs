@@ -1,8 +1,13 @@
-//! Derives proofs of reserves from a log, and verifies clients' proof files without one.
+//! Tests the audit tool's `reserves` command, with which an auditor rederives a proof of reserves
+//! from the log, and a client verifies their own proof file without the log.
 //!
 //! Each proof is an *epoch*. The server opens it, commits to trees of client liabilities, counts
 //! the wallets' on-chain balances, and has their keys sign. Then a user seals it, which records the
 //! totals.
+//!
+//! A *claim* is what the institution owes one client in one asset. A *house account* holds the
+//! institution's own funds, which aren't liabilities. A *receipt* proves that an entry is in the
+//! log. An *observer* is an independent service that checks balances with its own nodes.
 
 use crate::{
     entries::find, log_dir::LogDir, proofs::files, python::script, run, witnessing::receipt,
@@ -176,7 +181,8 @@ fn prove(mut ledger: TestLedger, wallets: &[TestWallet]) -> TestLedger {
     ledger
 }
 
-/// A log with one sealed epoch, closed.
+/// Writes a log with one sealed epoch to disk. Only the keys of `wallets` sign, so the other
+/// wallets' funds don't count as held.
 async fn written(wallets: &[TestWallet]) -> (LogDir, EpochFacts, Claims) {
     let mut ledger = proven(wallets);
     let (facts, claims) = owed(&ledger);
@@ -331,8 +337,9 @@ async fn a_wallet_with_more_than_an_auditors_node_has_is_found() {
     }
 }
 
-/// Otherwise one wallet could lend funds to cover another's shortfall, and both would count them.
-/// Earlier arrivals are the funds that arrived before the wallet was counted.
+/// Funds arrive after the epoch opens but before the wallet is counted, and the count doesn't show
+/// them. The auditor must be told, or one wallet could lend funds to cover another's shortfall and
+/// both would count them.
 #[tokio::test]
 async fn an_auditor_learns_that_a_wallet_lacks_earlier_arrivals() {
     let mut ledger = funded();

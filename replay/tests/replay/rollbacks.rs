@@ -1,7 +1,13 @@
+//! Tests how the audit tool checks a log against a *checkpoint* (a signed size and Merkle root,
+//! cosigned by independent *witnesses*) after a rollback or a change of the log's keys.
+//!
 //! A quorum can roll a log back to an earlier entry, which abandons the later entries. Witnesses
 //! have cosigned those and never retract a cosignature, so each rollback gives the log a new name,
 //! `strongroom/<log>/<number>`. A checkpoint of abandoned entries has the old name, and is refused
 //! rather than reported as a fork. A checkpoint of another log proves nothing either.
+//!
+//! `cosigned(head, [1, 2, 3])` builds a checkpoint that the test witnesses 1, 2 and 3 have
+//! cosigned.
 
 use crate::{entries::find, log_dir::LogDir, run};
 use strongroom_chains_testkit::{

@@ -1,6 +1,8 @@
-//! A segmented export is a directory with one file per fixed number of entries, here 10. Its
-//! `manifest.json` lists the hashes of all files and is written last, so a directory without one is
-//! an interrupted export, which can be resumed. A change to any file is detected.
+//! Tests the audit tool's segmented export of an event log: a directory with one file per fixed
+//! number of entries, here 10.
+//!
+//! Its `manifest.json` lists the hashes of all files and is written last, so a directory without
+//! one is an interrupted export, which can be resumed. A change to any file is detected.
 
 use crate::{log_dir::LogDir, run};
 use std::path::{Path, PathBuf};
@@ -31,6 +33,7 @@ fn code(fault: Fault) -> i32 {
     fault.exit_code().into()
 }
 
+/// Returns the path of the segment that starts with entry `first`.
 fn lines(out: &Path, first: usize) -> PathBuf {
     out.join(format!("entries-{first:012}.jsonl"))
 }

@@ -1,7 +1,10 @@
-//! Each entry contains the hash of its predecessor, so tampering breaks the hash chain, and the
-//! fault identifies how. Nothing follows the last entry, so a truncated or replaced tail is
-//! undetectable unless the auditor has previously noted the head. [`LogDir::judged`] pins that
-//! head.
+//! Tests that the audit tool's `verify` command detects altered, missing, repeated and reordered
+//! log entries, and reports each with its own `Fault` and exit code.
+//!
+//! Each entry contains the hash of its predecessor, so tampering breaks the hash chain. Nothing
+//! follows the last entry, so a truncated or replaced tail is undetectable unless the auditor has
+//! previously noted its hash (*pinned the head*). [`LogDir::judged`] runs `verify` on the given
+//! entries with the true genesis and head pinned, and `judged_unpinned` without.
 
 use crate::{
     entries::{find, head, read, rechained, reworded},

@@ -1,7 +1,10 @@
-//! Runs a regulator's witness binary over HTTP (C2SP tlog-witness). A request contains a
-//! checkpoint, the size `old` that the witness should have seen last, and a consistency proof
-//! between the two. The witness responds with 409 if it last saw a different size, and with 422 if
-//! the proof is invalid.
+//! Tests `strongroom-replay witness` over HTTP (C2SP tlog-witness). A *witness*, run by a third
+//! party such as a regulator, cosigns a log's *checkpoint* (its signed size and Merkle root) only
+//! if that extends the last one it saw.
+//!
+//! A request contains a checkpoint, the size `old` that the witness should have seen last, and a
+//! consistency proof between the two. The witness responds with 409 if it last saw a different
+//! size, and with 422 if the proof is invalid.
 
 use crate::{
     log_dir::LogDir,

@@ -1,6 +1,12 @@
-//! A log that was truncated, rolled back or rewritten is internally valid. Only a checkpoint
-//! exposes it: witnesses have cosigned the root of the true log, and a witness never cosigns two
-//! histories.
+//! Tests the audit tool's use of checkpoints, witnesses and receipts.
+//!
+//! A log that was truncated, rolled back or rewritten is internally valid. Only a *checkpoint*, the
+//! signed size and Merkle root of the true log, exposes it. Independent *witnesses* cosign
+//! checkpoints, and never cosign two histories. A *receipt* proves that one entry is included in a
+//! checkpoint.
+//!
+//! `cosigned(head, [1, 2, 3])` builds a checkpoint that those test witnesses have cosigned. The
+//! test policy requires three of four.
 
 use crate::{
     entries::find,
@@ -212,7 +218,8 @@ async fn idle_connections_do_not_block_a_witness() {
     }
 }
 
-/// Custodians compare it with the screen of an air-gapped signer.
+/// The witness prints its last Merkle root as *check words*, which the operators of an air-gapped
+/// signer compare with its screen.
 #[tokio::test]
 async fn a_witness_says_what_it_cosigned_last() {
     let dir = LogDir::sample().await;

@@ -1,4 +1,5 @@
-//! Tests the next step for every key state, and the handling of every signer refusal.
+//! Tests which step of a key ceremony comes next in each key state, and whether a signer's refusal
+//! makes the server wait, restart the ceremony or fail it.
 
 use super::*;
 use std::collections::BTreeMap;

@@ -1,4 +1,5 @@
-//! When the job requests a fan-out, and how that interacts with withdrawals and consolidation.
+//! Tests when the internal transfers job requests a *fan-out*, which splits one large UTXO into
+//! several, and how that interacts with withdrawals and with consolidation (merging UTXOs).
 
 use super::*;
 use strongroom_domain::{

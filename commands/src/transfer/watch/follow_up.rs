@@ -1,6 +1,9 @@
-//! Ends a step that made no progress: searches for a transaction that isn't accounted for, and holds
-//! back the alert about a rejection until a lagging node can't explain it. It also notices
-//! when broadcasts keep failing with an error that the node's client doesn't recognize.
+//! The last phase of a step of the transfers job, if the step made no progress. It does three
+//! things:
+//!
+//! - Searches the chain for a transaction that the step's brief lookup couldn't locate.
+//! - Delays the alert about a rejected broadcast until a lagging node can no longer explain it.
+//! - Notices when broadcasts keep failing with an error that the node's client doesn't recognize.
 
 use super::{
     OnChain, Watching,

@@ -1,4 +1,7 @@
-//! Determines which of a transfer's attempts the node has, with few requests and in limited time.
+//! Determines which of a transfer's signed transactions (its *attempts*) the node has.
+//!
+//! A *brief lookup* asks for the likeliest ones, with few requests and in limited time. A full
+//! *search* may also read blocks, and looks for attempts with signatures that the log lacks.
 
 use super::ChainLook;
 use crate::{reasons, worker::StepError};

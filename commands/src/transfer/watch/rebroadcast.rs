@@ -1,4 +1,5 @@
-//! Rebroadcasts the attempts that a brief lookup didn't find.
+//! Rebroadcasts a transfer's signed transactions (its *attempts*) if a brief lookup on the node
+//! found none of them.
 //!
 //! The node's response is the cheapest lookup there is: if it accepts a transaction, or only objects
 //! to its fee, then no attempt is in a block, and nothing needs to be searched.
@@ -165,8 +166,9 @@ impl ChainLook<'_> {
         if !self.attempts.request.intent.network().has_own_node() {
             return true;
         }
-        // The Lightning gate never starts an expired order. But if it has lost its journal, only a
-        // submission makes it check whether the order has paid.
+        // The Lightning gate, the service in front of our node, never starts a payment whose signed
+        // order has expired. But if the gate has lost its journal, only a submission makes it check
+        // whether the order was paid.
         let bus = &self.transfers.bus;
         let expires = bus.read(|state| {
             TransferContext::from_state(state, self.id)

@@ -1,5 +1,7 @@
-//! Jobs wait until enough witnesses have cosigned a checkpoint that covers their entry. Many tests
-//! make one of the three witnesses silent, slow or malicious, and the others must be enough.
+//! Tests the checkpoint publisher. In each round, it signs a checkpoint of the log and asks every
+//! witness to cosign it. Jobs wait until enough witnesses have cosigned a checkpoint that covers
+//! their entry. Many tests make one of the three witnesses silent, slow or malicious, and the
+//! others must be enough.
 //!
 //! The second argument of `wait_until_witnessed` is how many witnesses any two checkpoints must
 //! have in common. Here 1 means that two of the three must cosign, and 2, for a key that two
@@ -304,6 +306,7 @@ async fn a_witness_with_many_signatures_leaves_room_for_the_others() {
     }
     covered.await.unwrap().unwrap();
     let shown = parts.wait_until_shown(|shown| shown.cosigners.len() == 3).await;
+    // Each signature line starts with an em dash: two for the log's keys, and one per witness.
     assert_eq!(shown.text.matches('\u{2014}').count(), 2 + 3, "{}", shown.text);
 }
 

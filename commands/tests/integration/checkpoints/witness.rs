@@ -1,4 +1,5 @@
-//! An in-process witness with real keys and configurable behavior.
+//! An in-process witness with real keys and configurable behavior. A witness cosigns a checkpoint
+//! of the event log after verifying that it extends the last one that it cosigned.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -92,7 +93,7 @@ impl TestWitness {
         self.0.request_count.load(Ordering::SeqCst)
     }
 
-    fn judge(&self, submission: &Submission) -> CosignOutcome {
+    fn respond(&self, submission: &Submission) -> CosignOutcome {
         let behavior = *self.0.behavior.borrow();
         if behavior == Behavior::Unreachable {
             return CosignOutcome::Unavailable(reasons::signer_reports_unavailable());
@@ -143,7 +144,7 @@ impl Witness for TestWitness {
                 .wait_for(|is_responding| *is_responding)
                 .await
                 .unwrap();
-            self.judge(submission)
+            self.respond(submission)
         })
     }
 }

@@ -1,6 +1,9 @@
 //! A chain family's `plan` builds the transaction for an approved transfer, and returns the funds
 //! that it spends. The fee follows the market, but never exceeds the transfer's max fee. A plan
 //! reserves nothing: if two plans select the same funds, the log accepts only the first.
+//!
+//! `funded_wallet` takes the amounts of the wallet's deposits, and `intent` takes an amount and a
+//! max fee, all in base units. `GWEI * GWEI` is one ether.
 
 use serde::Serialize;
 use strongroom_chains::{
@@ -144,7 +147,8 @@ async fn a_wallet_can_be_emptied_if_the_amount_includes_the_fee() {
     assert!(matches!(error, PlanError::Impossible(_)), "{error:?}");
 }
 
-/// Signing a fee bump would take another offline signing session.
+/// A cold wallet overpays up front, because signing a fee bump would take another offline signing
+/// session.
 #[tokio::test]
 async fn a_cold_payment_offers_a_higher_fee_within_the_max_fee() {
     let bus = initialized_bus().await;
@@ -307,8 +311,9 @@ async fn a_payment_that_needs_too_many_utxos_says_so() {
     assert!(matches!(error, PlanError::TooLarge(_)), "{error:?}");
 }
 
-/// If the server falsely reported a cancellation, this transaction is invalid, so the recipient
-/// isn't paid twice. If necessary, planning waits for the cancellations' outputs.
+/// After a cancellation, the account's next transaction must spend the cancellation's output. If
+/// the server falsely reported the cancellation, that transaction is then invalid, so the recipient
+/// isn't paid twice. If necessary, planning waits for the output.
 #[tokio::test]
 async fn a_plan_spends_what_the_cancellations_of_its_account_returned() {
     let bus = initialized_bus().await;

@@ -1,5 +1,5 @@
-//! After a restart, the job finds all open transfers in the log. Without signers or nodes they wait
-//! with a state reason, and nothing is appended.
+//! After a restart, the `Transfers` job finds all open transfers in the log. These tests give it no
+//! signers or nodes, so each transfer waits, the job reports why, and nothing is appended.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,6 +29,7 @@ fn start(bus: &Bus) -> Worker {
     worker
 }
 
+/// Polls until the job reports that `transfer` is waiting, and returns the reason.
 async fn reason(worker: &Worker, transfer: TransferId) -> Reason {
     loop {
         match worker.handle().waiting(Transfers::NAME, transfer) {

@@ -1,5 +1,5 @@
-//! The Ed25519 key with which a server, a signer or a gate signs its handshakes. TLS sends the
-//! public key without a certificate (RFC 7250).
+//! The Ed25519 key with which Strongroom's services, such as the server and the signers, sign their
+//! TLS handshakes. TLS sends the public key without a certificate (RFC 7250).
 
 use std::{fmt, sync::Arc};
 
@@ -65,8 +65,8 @@ impl SigningKey for TlsKey {
 }
 
 impl Signer for TlsKey {
-    /// Signs only handshakes, because a signer does this with its identity key for unauthenticated
-    /// peers.
+    /// Refuses to sign anything but a handshake. A signer's TLS key is also its identity key, and
+    /// it signs handshakes for peers that haven't authenticated yet.
     fn sign(&self, message: &[u8]) -> Result<Vec<u8>, Error> {
         if !message.starts_with(&HANDSHAKE_PREFIX) {
             return Err(Error::General("this key signs only handshakes of TLS 1.3".into()));

@@ -1,8 +1,9 @@
 //! The format and verification of a client's proof-of-reserves file.
 //!
 //! For each *epoch* (one round of proof of reserves), a client receives a header and one *claim*
-//! per asset: the amount owed, with Merkle paths to the published total. If the epoch's totals are
-//! hidden, the file has no such paths, and `projections/zk-reserves` verifies it instead.
+//! per asset: the amount owed, with Merkle paths to the published total. An institution can instead
+//! keep its totals *hidden* behind a zero-knowledge proof. The file then has no such paths, and
+//! `projections/zk-reserves` verifies it.
 //!
 //! The owner of house accounts (the institution's own funds) has no claims. It receives only a header
 //! that says so, which fails verification.

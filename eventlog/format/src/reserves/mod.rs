@@ -42,7 +42,8 @@ pub struct EpochFacts {
     pub log_root: Digest,
     /// The epoch's timestamp.
     pub time: Timestamp,
-    /// The [`epoch_root`] of the last previously sealed epoch, or all zeros if there is none.
+    /// The [`epoch_root`] of the last earlier epoch whose root was recorded in the log (*sealed*),
+    /// or all zeros if there is none.
     pub previous: Digest,
 }
 

@@ -5,6 +5,10 @@
 //! call. If the retries run out, the log *stops*: it rejects all appends until it is reopened. An
 //! append without entries only stores an *outcome*, here the response to a refused request, under
 //! its idempotency key.
+//!
+//! `ProtocolStandIn` is an in-process fake KurrentDB server. `append_after` builds an append with
+//! one entry per string, `keyed` adds an idempotency key to it, and `verify` checks the whole log
+//! and returns its entries.
 
 use strongroom_kurrentdb::KurrentLog;
 use strongroom_store::{

@@ -1,5 +1,9 @@
 //! Tests that the log detects tampering by a KurrentDB administrator: removed, modified and foreign
 //! events, truncation, deleted streams and retention settings.
+//!
+//! `ProtocolStandIn` is an in-process fake KurrentDB server whose stored events the tests edit.
+//! `append_after` builds an append with one entry per string, and `keyed` adds an idempotency key
+//! to it.
 
 use strongroom_kurrentdb::KurrentLog;
 use strongroom_store::eventlog::ChainError;

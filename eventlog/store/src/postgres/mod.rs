@@ -88,7 +88,8 @@ impl PostgresLog {
     }
 }
 
-/// The ends of a sequencer that other threads hold.
+/// What the sequencer's thread hands back after opening the log: the append queue, the cache of
+/// recent entries, and a watch on the durable head.
 type Opened = (AppendQueue, RecentEntries, watch::Receiver<Head>);
 
 /// The body of the sequencer's thread. Opens the writing session, reports the result to `opened`,

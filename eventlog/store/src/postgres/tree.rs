@@ -45,7 +45,8 @@ async fn hashes(
             if let Some(leaves) = recent.leaves(first, width) {
                 return Ok(leaves);
             }
-            // `durable` can be outdated, so the entries may have been sealed meanwhile.
+            // `durable` can be outdated, so the entries may have moved from `tail` into the packed
+            // rows of `segments` in the meantime.
             let entries: Vec<(Vec<u8>,)> = sqlx::query_as(
                 "SELECT entry FROM (SELECT position, entry FROM strongroom_log.tail
                    UNION ALL SELECT first + number - 1, coalesce(entry, '')

@@ -73,8 +73,9 @@ enum WriterError {
     Read(#[from] ReadError),
 }
 
-/// Tells a slow statement from a lost session. On the session's own connection, a commit that waits
-/// for a replica looks the same as a network that drops packets.
+/// Distinguishes a slow statement from a lost session, by checking the lock over a second
+/// connection. On the session's own connection, a commit that waits for a replica looks the same as
+/// a network that drops packets.
 struct Lease {
     target: Target,
     /// The process ID of the session in the database.

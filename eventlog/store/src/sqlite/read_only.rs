@@ -107,7 +107,7 @@ mod tests {
 
     /// Creates a log with one entry for which SQLite can't create the `-shm` file, even as root,
     /// because a dangling symlink has its name.
-    fn sealed() -> (TempDir, PathBuf) {
+    fn log_without_shm_file() -> (TempDir, PathBuf) {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("a log? 100%.db");
         let log = SqliteLog::open(&path).unwrap();
@@ -123,14 +123,14 @@ mod tests {
 
     #[test]
     fn a_log_on_a_read_only_medium_can_be_verified() {
-        let (_directory, path) = sealed();
+        let (_directory, path) = log_without_shm_file();
         let db = open(&path, true).unwrap();
         assert_eq!(query::verified_tip(&db).unwrap().head.position.get(), 1);
     }
 
     #[test]
     fn a_log_that_may_change_is_not_opened_as_unchangeable() {
-        let (directory, path) = sealed();
+        let (directory, path) = log_without_shm_file();
         assert!(!is_on_read_only_medium(&path));
         assert!(matches!(open(&path, false), Err(ReadOnlyError::NotWritable { .. })));
         std::fs::write(directory.path().join("a log? 100%.db-wal"), b"entries").unwrap();

@@ -1,5 +1,8 @@
 //! An in-memory reference model of the log. `history.rs` uses it to predict each append's response
 //! and the log's contents after a crash.
+//!
+//! A *witness* stands for an outside party that remembers the latest Merkle tree head that it saw,
+//! and so can detect a log that has lost entries.
 
 use std::collections::BTreeMap;
 

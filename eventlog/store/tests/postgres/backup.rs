@@ -1,4 +1,7 @@
 //! Tests that `pg_dump` and base backups taken under write load each restore to a consistent log.
+//!
+//! `Writer` is a child process that appends continuously and records which appends were
+//! acknowledged. `shared()` is the PostgreSQL server that the tests share.
 
 use std::time::Duration;
 

@@ -17,6 +17,9 @@ use crate::{database, open, shared};
 const LOCK: &str = "SELECT pg_advisory_lock(1397910631, 1);";
 
 /// Appends the entry `e` to a [`closed_log`] through the SQL function that Strongroom servers call.
+/// The arguments are the fencing token, the old head (position and leaf hash), the new head and
+/// Merkle root, the payloads and the entries. The arrays of tree hashes and stored responses are
+/// empty.
 const APPEND: &str = "SELECT strongroom_log.append(1, 1, (SELECT leaf FROM strongroom_log.head), 2,
   sha256('\\x00'::bytea || 'e'), sha256('r'), '{\"{}\"}', ARRAY['e'::bytea], '{}', '{}', '{}', '{}',
   '{}', '{}', '{}', '{}', '{}', '{}')";

@@ -1,5 +1,8 @@
 //! Kills and restarts the PostgreSQL server while a writer process is appending. Acknowledged
 //! appends must survive.
+//!
+//! `Writer` is a child process that appends continuously and records which appends were
+//! acknowledged. `check` asserts that the log contains all of them.
 
 use strongroom_store::ReadLog;
 use strongroom_store_testkit::postgres::Cluster;

@@ -1,4 +1,7 @@
 //! Tests that older entries move into compressed segments, and that readers can't tell.
+//!
+//! A new entry is a row of the table `tail`. A later append *seals* it: up to 256 entries are
+//! packed into one row of `segments`, whose `last` column is the position of its last entry.
 
 use strongroom_store::{AppendLog, Position, PostgresAudit, ReadLog, StoreOptions};
 use strongroom_store_testkit::{

@@ -3,6 +3,9 @@
 //!
 //! The *sequencer* is the log's single writer. Each process that opens the log takes a new fencing
 //! token, and the database rejects batches with older ones.
+//!
+//! `Writer` is a child process that waits for the log's lock, appends continuously, and records
+//! which appends were acknowledged. `check` asserts that the log contains all of them.
 
 use strongroom_store::{
     AppendError, AppendLog, Head, OpenError, PostgresLog, ReadLog, StoreOptions,

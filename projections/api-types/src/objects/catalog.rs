@@ -1,4 +1,9 @@
 //! The types of API objects. Changing a field here changes the public API.
+//!
+//! `object!` declares an object as a selection of a row's columns. In it, `= column` names the
+//! source column, and `[name: Unit]` adds the amount in whole units. An object's `unverified` part
+//! holds the row's *live columns*, which the server computes on each read and which don't follow
+//! from the log.
 
 use crate::{
     ACCOUNTS, ADDRESSES, AccountRow, AddressRow, ApprovalState, BOOK_TRANSFERS, BookTransferRow,

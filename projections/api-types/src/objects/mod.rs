@@ -29,7 +29,8 @@ pub struct ObjectType {
     pub projection: &'static Projection,
     /// The object's fields. The first is its `id`.
     pub fields: &'static [Field],
-    /// The fields under `unverified`, which are the row's live columns.
+    /// The fields under `unverified`. They are the row's live columns, which the server computes on
+    /// each read and which don't follow from the log.
     pub unverified: &'static [Field],
     /// The type of the event that reports each change, if there is one. Objects with events may
     /// have only stored columns and append-only lists as fields, because

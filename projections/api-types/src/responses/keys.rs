@@ -1,4 +1,5 @@
-//! The work of cosigners and air-gapped signers.
+//! API responses about signing that involves humans: the cosigners of multisig keys, and air-gapped
+//! signers.
 
 use serde::{Deserialize, Serialize};
 use strongroom_domain::SignerId;

@@ -1,4 +1,5 @@
-//! A mirror's status.
+//! The status of a mirror: a read replica that verifies the log, and serves the API from the
+//! entries that witnesses have cosigned.
 
 use serde::{Deserialize, Serialize};
 use strongroom_domain::Timestamp;

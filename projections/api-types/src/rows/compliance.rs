@@ -1,4 +1,7 @@
-//! Screening results, sanctions lists, counterparty VASPs and personal data.
+//! The tables of the compliance projections: screening results, sanctions lists, counterparty
+//! VASPs, and the erasure and disclosure of personal data.
+//!
+//! The doc comments on columns are their API documentation.
 
 use crate::{
     Projection, TypedRow as _,

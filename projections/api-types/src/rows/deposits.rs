@@ -1,4 +1,7 @@
-//! Deposits.
+//! The columns of the `deposits` projection. Their doc comments are their API documentation.
+//!
+//! Columns in the `live` block aren't stored: the server computes them on each read. An *observer*
+//! is an independent service that checks deposits against its own nodes, and attests to them.
 
 use crate::{
     ACCOUNTS, Lookup, Owner, Projection, RenderedReason, TypedRow as _, WALLETS,

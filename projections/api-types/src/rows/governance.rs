@@ -1,4 +1,7 @@
-//! Governance, policies, proposals and freezes.
+//! The tables of the projections of governance, policies, proposals, votes and freezes.
+//!
+//! The doc comments on columns are their API documentation. Columns in a `live` block aren't
+//! stored: the server computes them on each read.
 
 use crate::{
     CLIENTS, Lookup, Projection, RenderedReason, TypedRow as _, WALLETS,

@@ -1,4 +1,7 @@
-//! Keys, their backups, and the signers that hold them.
+//! The tables of the projections of keys, their backups, and the signers that hold them.
+//!
+//! The doc comments on columns are their API documentation. Columns in a `live` block aren't
+//! stored: the server computes them on each read.
 
 use crate::{
     Column, ColumnType, Kind, Lookup, Projection, RenderedReason, TypedRow as _,

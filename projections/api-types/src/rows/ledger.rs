@@ -1,4 +1,7 @@
-//! Clients, their accounts, and the postings to them.
+//! The tables of the ledger's projections: clients, their accounts, and the postings to them.
+//!
+//! The doc comments on columns are their API documentation. A `Sides` column holds total debits and
+//! total credits.
 
 use crate::{
     Lookup, Owner, Projection, RenderedReason, Sides, TypedRow as _,

@@ -44,7 +44,7 @@ row! {
     }
 }
 
-/// Changes to API objects, in log order. Read it with [`View::event_page`].
+/// Changes to API objects, in log order. Read it with `View::event_page`.
 pub static EVENTS: Projection = Projection {
     name: "events",
     row: "event",

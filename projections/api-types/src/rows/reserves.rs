@@ -1,4 +1,9 @@
-//! Proofs of reserves, and the discrepancies that reconciliation found.
+//! The tables of the projections of proofs of reserves, and of the discrepancies that
+//! reconciliation found. A proof is *sealed* when a user makes it final, so that it can be
+//! published.
+//!
+//! The doc comments on columns are their API documentation. Columns in a `live` block aren't
+//! stored: the server computes them on each read.
 
 use crate::{
     Projection, RenderedReason, TypedRow as _,

@@ -1,4 +1,9 @@
-//! Transfers, their attempts and their destinations.
+//! The tables of the projections of transfers, their attempts and their destinations. A *transfer*
+//! is an on-chain movement of funds, which the API calls a transaction. An *attempt* is one of the
+//! blockchain transactions built for it.
+//!
+//! The doc comments on columns are their API documentation. Columns in a `live` block aren't
+//! stored: the server computes them on each read.
 
 use crate::{
     ACCOUNTS, Column, ColumnType, Kind, Lookup, Owner, Projection, RenderedReason, TypedRow as _,

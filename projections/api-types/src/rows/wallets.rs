@@ -1,4 +1,8 @@
-//! Wallets with their holdings and addresses.
+//! The tables of the projections of wallets, their holdings and their addresses. A *sibling* wallet
+//! has the key and addresses of another wallet, but is on a different EVM network.
+//!
+//! The doc comments on columns are their API documentation. Columns in a `live` block aren't
+//! stored: the server computes them on each read.
 
 use crate::{
     ACCOUNTS, Lookup, Projection, RenderedReason, Sides, TypedRow as _,

@@ -20,7 +20,8 @@ macro_rules! field_column {
 ///
 /// Each field is a column, and its doc comment is the column's API documentation. The options in
 /// brackets are methods of [`Column`](crate::Column). The struct also gets `position`, and for each
-/// field a [`TypedColumn`](crate::TypedColumn) of the same name.
+/// field a [`TypedColumn`](crate::TypedColumn) of the same name. The `live` block lists columns
+/// that aren't stored, because the API computes them on each read.
 macro_rules! row {
     (
         $(#[$meta:meta])*

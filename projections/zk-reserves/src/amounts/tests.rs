@@ -1,5 +1,6 @@
-//! Tests that hidden totals are publicly verifiable, and that a dishonest institution can't forge
-//! them.
+//! Tests that the hidden totals of a zero-knowledge proof of reserves are publicly verifiable, and
+//! that a dishonest institution can't forge them. An *epoch* is one such proof, and a *claim* is
+//! what a client is owed in one asset.
 //!
 //! `tests/golden/make_commitments.py` generated the golden file from the specification in
 //! `docs/security/reserves.md`, independently of this crate.

@@ -1,4 +1,5 @@
-//! `compare`: checks the server's read model against its log.
+//! The audit tool's `compare` command, which checks the server's read model (its database of
+//! projections) against the event log.
 //!
 //! A fresh read model is rebuilt from the log and compared with the server's row by row. The same
 //! code computes both, so they could share a bug. The fresh one is therefore first checked against
@@ -114,7 +115,8 @@ impl Compare {
 }
 
 /// Returns what the read model must contain, according to the verified log's state and journal
-/// entries.
+/// entries. Each key describes a row, and each value its contents. An account's *claim* is its
+/// ledger account, which records what the institution owes the client.
 fn expected_rows(verifier: &Verifier) -> BTreeMap<String, String> {
     let State { accounts, wallets, transfers, proposals, deposits, .. } = verifier.state();
     let mut rows = BTreeMap::new();
@@ -154,7 +156,7 @@ fn expected_rows(verifier: &Verifier) -> BTreeMap<String, String> {
     for (id, transfer) in transfers {
         rows.insert(format!("transfer {id}"), projected_state(transfer.name()).to_owned());
     }
-    // A blocked book transfer only takes the ID of a proposal.
+    // A blocked proposal only reserves the ID of a refused off-chain transfer, and has no row.
     for (id, proposal) in proposals.iter().filter(|(_, proposal)| proposal.name() != "blocked") {
         rows.insert(format!("proposal {id}"), projected_state(proposal.name()).to_owned());
     }

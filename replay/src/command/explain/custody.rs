@@ -1,5 +1,10 @@
-//! The history of a key, signer or wallet: who could use it when, and who approved. A key, its
-//! participants and its wallets appear in each other's histories. Transfers have their own.
+//! The `explain` command's history of a key, signer or wallet: who could use it when, and who
+//! approved that. `CustodyStory` sees every event of the log, and describes the relevant ones in
+//! English.
+//!
+//! A key, the signers that hold it (its *participants*) and its wallets appear in each other's
+//! histories. An *epoch* is one generation of a key's shares. An *internal transfer* moves funds
+//! between the institution's own addresses.
 
 use super::{
     ChapterTitle, Fact, Narrator, Story, SubjectState,
@@ -282,8 +287,8 @@ impl CustodyStory {
         Some(format!("Proposal {id}: {question}\n{}", narrator.proposal(event)))
     }
 
-    /// Phrases a proposal as a question to the quorum. Returns `None` if it is unrelated to the
-    /// subject.
+    /// Phrases a proposal as a question to the quorum. `subject` is what is proposed. Returns
+    /// `None` if that is unrelated to `self.subject`, whose history this is.
     #[expect(clippy::wildcard_enum_match_arm, reason = "most kinds are about something else")]
     fn question(&self, subject: &Subject) -> Option<String> {
         let is_subject = |signer: &SignerId| self.subject == Stream::Signer(*signer);

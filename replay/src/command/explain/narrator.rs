@@ -1,5 +1,6 @@
-//! Wording shared by all histories: users, proposals, freezes and journal entries. Each description
-//! is a summary line followed by details.
+//! The English wording shared by all histories that the `explain` command prints. `Narrator`
+//! describes users, proposals (requests for a quorum's approval), freezes and journal entries. Each
+//! description is a summary line followed by details.
 
 use strongroom_domain::{
     Amount, Asset, Bytes, Command, Reason, State, UserId,
@@ -176,6 +177,7 @@ impl Narrator<'_> {
     }
 }
 
+/// Describes how many approvals are needed, and from which users.
 pub(super) fn needed(quorums: &Quorums) -> String {
     let describe = |quorum: &Quorum| {
         let users = listed(&quorum.group);

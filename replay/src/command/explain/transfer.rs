@@ -1,5 +1,9 @@
-//! Selects the events in a transfer's history: its own, and those of its proposal, screening,
-//! freezes, and paying accounts and wallets.
+//! Selects the events that the `explain` command shows in a transfer's history: its own, and those
+//! of its proposal (the request for approval), its compliance screening, the freezes that block it,
+//! and the accounts and wallets that pay it.
+//!
+//! A *bulk approval* is one signature that approves several proposals. A *book transfer* is an
+//! off-chain movement between accounts.
 
 use super::{
     ChapterTitle, Fact, Narrator, Story, SubjectState, transfer_narrator::TransferNarrator,
@@ -25,8 +29,9 @@ pub(super) struct TransferStory {
     proposal: Option<ProposalId>,
     /// The entry that opened the proposal, and the proposal before any vote.
     opened: Option<(Head, Votes)>,
-    /// The open book transfers, and the entries that opened them. A bulk approval can cover both
-    /// this transfer and a book transfer, which is already pruned from the state after that entry.
+    /// The open book transfers, and the entries that opened them. They are needed to reconstruct a
+    /// bulk approval that covers both this transfer and a book transfer, because that same entry
+    /// can prune the book transfer from `State`.
     book_transfers: BTreeMap<ProposalId, (Head, Opened)>,
     /// The current entry's approval message, if it is a bulk approval that includes the transfer.
     bulk_message: Option<String>,

@@ -1,5 +1,8 @@
-//! Wording for a transfer's history: its request, attempts and outcome, and what accounts and
-//! wallets reserve and pay.
+//! The English wording of each event in a transfer's history, for the `explain` command: its
+//! request, attempts and outcome, and what accounts and wallets reserve and pay.
+//!
+//! The `Intent` is what was requested: amount, destination and max fee. An *attempt* is one of the
+//! mutually conflicting transactions built for the transfer.
 
 use super::narrator::{Narrator, listed, needed, with_details};
 use strongroom_chains::{WalletContext, family};

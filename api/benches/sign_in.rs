@@ -84,6 +84,7 @@ fn session(now: Timestamp) -> Outcome<f64> {
     })
 }
 
+/// Measures recording a signed request's nonce, which prevents its replay.
 fn nonce(now: Timestamp) -> Outcome<f64> {
     let nonces = Nonces::default();
     let service_account = UserId(Uuid::from_u128(1));
@@ -96,6 +97,7 @@ fn nonce(now: Timestamp) -> Outcome<f64> {
     })
 }
 
+/// Measures verifying an HTTP message signature (RFC 9421) and the digest of a 1 KiB body.
 fn signed(now: Timestamp) -> Outcome<f64> {
     let key = SigningKey::generate(&mut OsRng);
     let method = Method::POST;

@@ -19,8 +19,9 @@ pub struct Caller {
     /// The roles granted by both the governance configuration and the credential. Empty while the
     /// user is suspended, so that every role check fails closed.
     pub roles: BTreeSet<Role>,
-    /// For a suspended user, the roles that they would otherwise have. These apply only to recovery
-    /// proposals.
+    /// For a suspended user, the roles that they would otherwise have. These apply only to
+    /// *recovery proposals*: a reinstatement, or the removal or demotion of the officer who
+    /// suspended them.
     pub suspended_roles: Option<BTreeSet<Role>>,
     /// The clients whose data the caller may access, or `None` for all clients.
     pub clients: Option<BTreeSet<ClientId>>,

@@ -90,7 +90,7 @@ impl ConcurrencyLimiter {
 
     fn add(&self, taken: &mut Taken, owner: SlotOwner) -> Result<Slot, ApiError> {
         let own = taken.by_owner.entry(owner).or_default();
-        // One attacker can be the guest of many users.
+        // Guests get a smaller share, because one attacker can open guest sessions for many users.
         let share =
             if matches!(owner, SlotOwner::Guest(_)) { self.0.count / 32 } else { self.0.count / 4 };
         if *own >= share.max(1) {

@@ -42,8 +42,8 @@ use crate::{
 /// How long to pause after the system has run out of file descriptors or memory.
 const EXHAUSTED_PAUSE: Duration = Duration::from_secs(1);
 
-/// How long a `GET` or `HEAD` request may continue during shutdown. Followers always have a long poll
-/// open, and a standby can't take over while the server waits for it.
+/// How long a `GET` or `HEAD` request may continue during shutdown. Clients that follow the log
+/// always have a long poll open, and a standby can't take over while the server waits for it.
 const READ_GRACE: Duration = Duration::from_millis(500);
 
 /// A listening socket and the routes that it serves.

@@ -1,4 +1,7 @@
 //! The errors of API requests. Callers see these messages, so they must not contain secrets.
+//!
+//! Some occur only on a *mirror*: a read replica that verifies the log, and forwards writes to the
+//! custody server.
 
 use std::{fmt::Display, num::NonZeroU32};
 
@@ -18,8 +21,9 @@ pub enum ApiError {
     /// A business rule refused the request.
     #[error(transparent)]
     Refused(#[from] Refusal),
-    /// The order failed with `refusal`, and the log has a `transfer` for it: an earlier one if the
-    /// code is `external_id_conflict`, and otherwise the blocked order itself.
+    /// A request for a withdrawal failed with `refusal`, and the log has a `transfer` for it: an
+    /// earlier one if the code is `external_id_conflict`, and otherwise this one, recorded as
+    /// blocked.
     #[error("{refusal}")]
     RefusedAndRecorded { refusal: Refusal, transfer: TransferId },
     /// Like [`Self::RefusedAndRecorded`], for a book transfer.

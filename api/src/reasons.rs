@@ -1,5 +1,9 @@
 //! The reasons why the API refuses a request before it becomes a command, and the state reasons of
 //! the API's own jobs. None of them is ever stored in the log.
+//!
+//! A *reason* is a code with typed parameters. Each entry below defines its message and, after
+//! `next`, what to do about it. A *state reason* says why an item of a background job is waiting. A
+//! *mirror* is a read replica that verifies the custody server's log.
 
 use strongroom_domain::{
     Digest, Network, Position, Reason, UserId, WalletId, define_reasons, governance::Role,

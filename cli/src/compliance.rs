@@ -1,4 +1,7 @@
-//! `strongroom compliance`: the proposals of compliance officers.
+//! `strongroom compliance`: the changes that compliance officers propose for a quorum's approval.
+//!
+//! Observers are independent services that check the log's deposits and withdrawals against their
+//! own nodes, and sign attestations of them. With `confirm`, a quorum attests in their place.
 
 use anyhow::{Context as _, Result};
 use clap::{ArgGroup, Args, Subcommand};

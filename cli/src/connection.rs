@@ -82,7 +82,8 @@ impl ServerClient {
         self.send(self.client.get(format!("{}/readyz", self.server))).await.map(drop)
     }
 
-    /// A successful response that isn't JSON comes from something other than the server.
+    /// Parses the body of a successful response. One that isn't JSON can't have come from our
+    /// server.
     fn read_json(&self, body: &str) -> Result<Value> {
         serde_json::from_str(body).map_err(|_| response_error(&self.server, StatusCode::OK, ""))
     }
@@ -117,8 +118,8 @@ pub(crate) fn next_cursor<T>(page: &ListPage<T>) -> Option<&str> {
     cursor_after(page).filter(|_| page.has_more)
 }
 
-/// Returns the cursor at which a page ends, unless it could add parameters to the URL that it
-/// becomes part of.
+/// Returns the cursor at which a page ends. Returns `None` if the cursor isn't URL-safe, because
+/// the server could then inject parameters into the next request.
 pub(crate) fn cursor_after<T>(page: &ListPage<T>) -> Option<&str> {
     let is_url_safe = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
     page.next_cursor.as_deref().filter(|cursor| cursor.bytes().all(is_url_safe))

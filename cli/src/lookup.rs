@@ -89,8 +89,8 @@ impl Session {
         Ok(found)
     }
 
-    /// Many external IDs are UUIDs themselves. Such a reference counts as one only if no object has
-    /// it as its own ID.
+    /// Looks up a UUID as an external ID, because many external IDs are UUIDs themselves. Returns
+    /// `None` if an object has it as its own ID.
     fn find_by_external_uuid<R: Resource>(&self, reference: &IdOrLabel) -> Option<R::Id> {
         let id: Uuid = reference.as_id()?;
         if !R::NAMES.contains(&NameField::ExternalId) {

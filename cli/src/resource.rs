@@ -56,7 +56,7 @@ pub(crate) struct Identity<I> {
     pub(crate) label: Option<Label>,
     pub(crate) external_id: Option<Label>,
     former_labels: Option<Vec<Label>>,
-    /// The labels of failed wallets and retired signers can be given again.
+    /// `false` for failed wallets and retired signers, whose labels can be reused.
     owns_names: bool,
     asset: Option<Asset>,
     created_at: Option<Timestamp>,
@@ -135,8 +135,8 @@ impl Resource for Approval {
     }
 }
 
-/// An approval request that is named for a vote. The server could map an external ID to any request,
-/// and no signature would notice.
+/// An approval request to vote on, which can be named only by its ID. A compromised server could
+/// map an external ID to any request, and no signature check would detect that.
 #[derive(Deserialize)]
 #[serde(transparent)]
 pub(crate) struct ApprovalById(Approval);

@@ -164,8 +164,9 @@ pub async fn serve_own_sections(
     }
 }
 
-/// Middleware that keeps approvers away from a mirror without the relay role. Such a mirror may be
-/// able to request withdrawals, so it must not choose what they sign.
+/// Middleware that keeps approvers away from a mirror (a read replica) unless it has the relay
+/// role, which lets it forward votes. A mirror without that role may be able to request
+/// withdrawals, so it must not choose what approvers sign.
 pub(crate) async fn serve_approvers_as_relay(
     State(Shared { application, address, .. }): State<Shared>,
     route: MatchedPath,

@@ -1,5 +1,5 @@
-//! Formats the fields of typed rows. The functions accept values and references alike, because
-//! templates pass fields by reference.
+//! Helpers with which templates format the fields of projection rows. They accept values and
+//! references alike, because templates pass fields by reference.
 
 use std::borrow::Borrow;
 
@@ -105,7 +105,8 @@ pub(super) fn reason(reason: Option<&RenderedReason>) -> &str {
     reason.map_or("", |reason| &reason.message)
 }
 
-/// The live columns that say what a transfer or a deposit is waiting for.
+/// What a transfer or a deposit is waiting for: more confirmations, or whatever its `state_reason`
+/// says. These columns are computed on each read.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Progress<'a> {
     so_far: Option<u64>,

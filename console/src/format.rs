@@ -251,7 +251,7 @@ pub fn qr_code(address: &str) -> Markup {
 
 #[derive(Template)]
 #[template(ext = "html", source = r#"<span class="id">{{ text }}</span>"#)]
-struct Cut {
+struct Abbreviated {
     text: String,
 }
 
@@ -273,7 +273,7 @@ pub fn short_address(address: impl Display) -> Markup {
             characters.iter().skip(characters.len().saturating_sub(LAST_CHARACTERS)).collect();
         format!("{begin}…{end}")
     };
-    markup(&Cut { text })
+    markup(&Abbreviated { text })
 }
 
 /// Returns the last eight characters of an ID. The start of a UUIDv7 is a timestamp, so it is less
@@ -286,7 +286,7 @@ pub fn short_id(id: impl Display) -> String {
 /// Renders `label`, or the end of `id` if the label is empty.
 pub fn name(label: &str, id: impl Display) -> Markup {
     if label.is_empty() {
-        markup(&Cut { text: format!("…{}", short_id(id)) })
+        markup(&Abbreviated { text: format!("…{}", short_id(id)) })
     } else {
         plain(label)
     }

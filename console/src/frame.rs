@@ -1,5 +1,8 @@
 //! The layout and middleware shared by all pages: head, navigation, security headers and error
 //! pages.
+//!
+//! The console runs on the custody server, and in part on the compliance server and on *mirrors*:
+//! read replicas that verify the log, where approvers can vote.
 
 use std::{borrow::Borrow, collections::BTreeSet, sync::Arc};
 
@@ -158,8 +161,9 @@ impl PageContext {
         for_route("GET", route).is_some_and(|operation| self.may_after_step_up(operation))
     }
 
-    /// Returns `true` if the page may offer `operation`. A write prompts for a step-up when it is
-    /// sent. A read must be permitted now, because the page then shows its data.
+    /// Returns `true` if the page may offer `operation`. A write may still need a step-up
+    /// (authenticating again with a passkey), for which the page prompts when it is sent. A read
+    /// must be permitted now, because the page then shows its data.
     pub(super) fn may(&self, operation: Op) -> bool {
         if operation.name().starts_with("read_") {
             return self.application.authorization().permits(&self.caller, operation);
@@ -201,7 +205,8 @@ impl PageContext {
         self.address.compliance_server.as_deref()
     }
 
-    /// Returns the origin at which the user must vote, if passkeys for this one can't.
+    /// Returns the origin at which the user must vote, if they can't vote with a passkey at this
+    /// one.
     pub(super) fn approves_elsewhere(&self) -> Option<String> {
         self.application.other_approval_origin(self.caller.user)
     }
@@ -258,7 +263,8 @@ impl PageContext {
         self.framed(title.into(), main.render())
     }
 
-    /// The part of [`Self::page`] that needn't be compiled for each template.
+    /// Puts rendered content into the frame. This is the non-generic part of [`Self::page`], so it
+    /// isn't compiled for each template.
     fn framed(&self, title: String, main: askama::Result<String>) -> Result<Page, Problem> {
         let main = Safe(main.map_err(|error| ApiError::Corrupt(error.to_string()))?);
         let alerts = if self.may(Op::ReadAlerts) { self.application.alert_count() } else { 0 };
@@ -307,6 +313,7 @@ pub fn is_test_deployment(state: &State) -> bool {
         && !state.may_have_real_funds()
 }
 
+/// When the page was rendered, and the log's newest entry at that time.
 struct AsOf {
     time: Markup,
     entry: Markup,

@@ -55,7 +55,8 @@ use axum::{Router, routing::get};
 use strongroom_api::rest::Shared;
 
 struct PageRoute {
-    /// The name of the menu item that the page belongs to. Empty if every address serves it.
+    /// The name of the menu item that the page belongs to. Empty for a page that belongs to no
+    /// section, and is served at all of the console's addresses.
     item: &'static str,
     /// The name of the page's tab. Empty for a page that users reach from another one.
     tab: &'static str,

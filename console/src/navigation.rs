@@ -1,5 +1,7 @@
-//! The main menu and the tabs of its items. Every address of the console shows the same menu, and
-//! redirects to the address that serves a page.
+//! The main menu and the tabs of its items.
+//!
+//! The console is divided into sections, and each can be served at its own network address. All
+//! addresses show the same menu, and redirect a request for another section's page to its address.
 
 use askama::Template;
 

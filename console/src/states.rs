@@ -1,4 +1,8 @@
-//! The tone in which pages show each state.
+//! The tone, or color, in which pages show each state.
+//!
+//! Tones are named after a withdrawal's progress, but apply to any object: `Paid` means success,
+//! `Going` in progress, `Waits` waiting, `Held` a warning, `Stopped` blocked, and `Ended` closed
+//! without success.
 
 use std::fmt::Display;
 

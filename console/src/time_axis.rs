@@ -91,7 +91,7 @@ mod tests {
         }
     }
 
-    /// Shorter intervals would read its postings.
+    /// Intervals shorter than a day would require reading the individual postings of the period.
     #[test]
     fn an_old_log_is_charted_by_day_even_for_the_shortest_period() {
         let midnight = "2026-11-22T00:00:00.000000Z".parse().unwrap();

@@ -272,6 +272,8 @@ impl Staff {
         CustodyAccount { account, address, ..custody.clone() }
     }
 
+    /// Creates an account for a new client, and its deposit address in the wallet. Returns the
+    /// account's ID and the address.
     fn client_of(&self, kind: AccountKind, wallet: &str, network: Network) -> (String, String) {
         let request = json!({"asset": network.native_asset().to_string(), "kind": kind});
         let account =
@@ -790,7 +792,7 @@ impl Deployment {
     pub fn hide_reserves(&self) -> (PathBuf, PathBuf) {
         let epoch = self.open_reserves().to_string();
         let hidden = Self::reserves(self.staff.binaries.server(), &["hide"], |command| {
-            self.own_files(command);
+            self.with_server_config(command);
         });
         let without = hidden["without"].to_string();
         let hash = text(&hidden, "hidden");
@@ -799,7 +801,7 @@ impl Deployment {
         self.export_reserves("hidden")
     }
 
-    /// Opens a proof of reserves, and waits until it can be sealed. Returns its number.
+    /// Opens a proof of reserves, and waits until it can be sealed (finalized). Returns its number.
     fn open_reserves(&self) -> u32 {
         let client = self.staff.security_officer();
         let proposal = json!({"subject": {"prove_reserves": {}}});
@@ -826,7 +828,7 @@ impl Deployment {
         serde_json::from_slice(&output.stdout).expect("JSON")
     }
 
-    fn own_files(&self, command: &mut Command) {
+    fn with_server_config(&self, command: &mut Command) {
         command.arg("--config").arg(self.server.config());
     }
 
@@ -841,7 +843,7 @@ impl Deployment {
         Self::reserves(self.staff.binaries.server(), &["export"], |command| {
             command.arg("--out").arg(&directory);
             command.arg("--secret").arg(self.root.join(format!("{name}.secret")));
-            self.own_files(command);
+            self.with_server_config(command);
             command
                 .arg("--user-config")
                 .arg(self.staff.institution.officer.config(&self.staff.url));
@@ -858,7 +860,7 @@ impl Deployment {
     /// Exports the latest proof of reserves to the data directory, from which the server serves it.
     pub fn publish_reserves(&self) {
         Self::reserves(self.staff.binaries.server(), &["export"], |command| {
-            self.own_files(command);
+            self.with_server_config(command);
             command
                 .arg("--user-config")
                 .arg(self.staff.institution.officer.config(&self.staff.url));

@@ -1,4 +1,6 @@
-//! Matches the reasons in the API's responses.
+//! Searches the API's responses for *reasons*, which explain why a transfer or other work is
+//! waiting. A reason is an object with a `code`, `params` and a `message`, and can contain others
+//! as its causes.
 
 use serde_json::{Value, json};
 use strongroom_api_types::RenderedReason;

@@ -17,7 +17,7 @@
 //! # Where to start
 //!
 //! - [`TokenCommand`]: creates, lists and revokes the API tokens of a [`TokenHost`].
-//! - [`LogDirectory`]: the names in a log.
+//! - [`LogDirectory`]: the users, wallets, clients and labels that a log contains.
 //! - [`OutputFile`]: a command's output, created before the command drops its privileges.
 
 mod log_directory;

@@ -1,4 +1,5 @@
-//! Who and what exists according to a log, for admin commands that only need names.
+//! Collects the users, wallets, clients and labels from the event log, so that admin commands can
+//! convert between names and IDs.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -221,7 +221,8 @@ struct Parts {
     wake: OnceLock<UnboundedSender<MonitorItem>>,
 }
 
-/// An item of the job that looks after an [`AuthenticationLog`].
+/// A work item of the *monitor*: the background job that stores an [`AuthenticationLog`] and raises
+/// its alerts.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum MonitorItem {
     /// The changes that aren't stored yet, and the events that have expired.

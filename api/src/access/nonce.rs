@@ -150,7 +150,7 @@ mod tests {
         };
         assert!(take(0, 0) && take(1, 3_600));
         assert!(!take(0, 0) && take(2, 0));
-        // These displace it.
+        // These newer nonces cause the first one to be pruned. It must still be refused.
         assert!((0..MIN_KEPT_NONCES).all(|nonce| take(nonce, 7_200)));
         assert!(!take(0, 0));
     }

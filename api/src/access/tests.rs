@@ -1,4 +1,4 @@
-//! Tests of tokens, credentials and networks.
+//! Tests of API tokens, sessions, stored credentials and IP ranges.
 
 use std::collections::BTreeSet;
 

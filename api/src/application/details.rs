@@ -52,7 +52,8 @@ pub const COSIGNERS: ComputedField = ComputedField {
     read: |application, row| Ok(json!(application.cosigners(row.cell(TransferRow::transaction)?))),
 };
 
-/// Returns all columns that callers see: the projection's own, followed by its live columns.
+/// Returns all columns that callers see: the projection's own, followed by its live columns, which
+/// the server computes on each read.
 pub fn columns(projection: &Projection) -> impl Iterator<Item = &'static Column> + use<> {
     projection.columns.iter().chain(live_columns(projection))
 }

@@ -34,7 +34,7 @@ impl IdempotentRequest {
         Self { key: uuid::Uuid::now_v7().to_string(), request_sha256: Digest::sha256(b"") }
     }
 
-    /// Returns the key, which a mirror sends on to the custody server.
+    /// Returns the key, which a read replica forwards to the custody server.
     pub(super) fn key(&self) -> &str {
         &self.key
     }

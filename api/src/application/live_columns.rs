@@ -1,5 +1,6 @@
-//! Computes the *live columns* of a row, such as a transfer's state reason. No projection stores
-//! them, because they also depend on the server's activity, its configuration or the time.
+//! Computes the *live columns* of a row, such as a transfer's state reason (why it is waiting). No
+//! projection stores them, because they also depend on the server's activity, its configuration or
+//! the time.
 
 use std::{collections::BTreeSet, fmt::Display};
 
@@ -365,6 +366,8 @@ fn reserves(context: LiveContext<'_>, row: &mut Row) -> Result<(), CellError> {
     Ok(())
 }
 
+/// Sets a proposal's `lapsed_voters`: the users whose votes no longer count, for example because
+/// they were suspended.
 pub(super) fn add_lapsed_voters(application: &Application, row: &mut Row) -> Result<(), CellError> {
     let proposal = row.cell(ProposalRow::proposal)?;
     let counted = application.bus().read(|state| counted_voters(state, proposal));

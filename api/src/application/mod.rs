@@ -1,5 +1,8 @@
 //! The API's operations, independent of HTTP. Each request is validated, and then either sent to
 //! the command bus or served from the projections.
+//!
+//! The same code runs on the custody server and on *mirrors*: read replicas that verify the log,
+//! and forward writes to the custody server.
 
 mod approvals;
 mod assurance;

@@ -1,5 +1,6 @@
 //! Renders API objects for responses. [`ObjectType`] defines their fields, and this module adds
-//! `unverified`.
+//! `unverified`. That field holds the row's *live columns*, which the server computes on each read
+//! and which don't follow from the log.
 
 use std::{borrow::Cow, fmt::Display, marker::PhantomData, time::Duration};
 

@@ -3,7 +3,8 @@
 //! generated from these declarations.
 //!
 //! To add an operation, add an [`Op`], write a handler that takes a [`Call`], and declare it in the
-//! `operations()` of its file. Its [`Audience`] and its behavior [`OnMirror`] have no defaults.
+//! `operations()` of its file. Each declaration must name its [`Audience`], and an [`OnMirror`]:
+//! how a mirror (a read replica that verifies the log) serves it.
 
 use std::{fmt::Display, future::Future, str::FromStr, sync::Arc};
 
@@ -342,6 +343,7 @@ impl Operation {
         Self { permission: self.permission.while_suspended(), ..self }
     }
 
+    /// Sets how the operation is treated when the server is overloaded.
     pub(super) fn under_load(self, load: LoadShedding) -> Self {
         Self { permission: self.permission.under_load(load), ..self }
     }

@@ -1,4 +1,6 @@
-//! Renders reasons for one caller, with only the labels and names that the caller may read.
+//! Renders reasons for one caller, with only the labels and names that the caller may read. A
+//! *reason* is a code with typed parameters that says why something was refused, has failed or is
+//! waiting.
 //!
 //! Every reason leaves the server through a [`ReasonPresenter`], on one of three paths:
 //!
@@ -34,8 +36,8 @@ impl Application {
         self.presenter_with(caller, true).await
     }
 
-    /// Users' names cost a database query, so hot paths request them only if they have a reason to
-    /// render.
+    /// Like [`Self::presenter`], but loads users' names only if `needs_names` is set. They cost a
+    /// database query, so hot paths request them only if there is something to render.
     pub(super) async fn presenter_with(
         &self,
         caller: &Caller,

@@ -103,7 +103,8 @@ impl Application {
         row.ok_or(ApiError::NotFound { what: public_name(projection), id })
     }
 
-    /// Reads the row that `filter` identifies through an index, with its live columns.
+    /// Reads the row that `filter` identifies through an index, and adds its live columns: those
+    /// that the server computes on each read.
     pub(super) async fn applied_row(
         &self,
         caller: &Caller,
@@ -262,6 +263,7 @@ impl Application {
     }
 }
 
+/// Renders the reasons and adds the live columns of a row, and recursively of its child rows.
 fn complete_row(
     context: LiveContext<'_>,
     projection: &'static Projection,

@@ -199,7 +199,8 @@ impl Permission {
         Self { concerns_one_client: true, ..self }
     }
 
-    /// Admits suspended users, who need the operation for recovery proposals.
+    /// Admits suspended users, who need the operation to vote on recovery proposals, such as their
+    /// reinstatement.
     #[must_use]
     pub const fn while_suspended(self) -> Self {
         Self { suspended: SuspendedAccess::Allowed, ..self }

@@ -14,17 +14,17 @@ use async_graphql::{
 use strongroom_projections::PAGE_LIMIT;
 
 /// The maximum number of root fields in one operation.
-const ROOTS: usize = 32;
+const MAX_ROOT_FIELDS: usize = 32;
 /// The maximum number of aliases in one operation.
-const ALIASES: usize = 64;
+const MAX_ALIASES: usize = 64;
 /// How deep fragments are followed. The depth of a query has a limit of its own.
-const DEEP: usize = 32;
+const MAX_DEPTH: usize = 32;
 /// The maximum number of selections to visit. A query within the limits has far fewer.
-const LOOKED_AT: usize = 10_000;
+const MAX_SELECTIONS: usize = 10_000;
 
 /// The maximum number of fields that introspection may return, as estimated from
 /// [`INTROSPECTION_LISTS`]. The standard introspection query takes about 300,000.
-const INTROSPECTED: usize = 500_000;
+const MAX_INTROSPECTION_FIELDS: usize = 500_000;
 /// The lists of the introspection schema, and about how many items each has. Types refer to each
 /// other, so nested lists multiply without end.
 const INTROSPECTION_LISTS: [(&str, usize); 7] = [
@@ -56,7 +56,8 @@ struct Count<'a> {
     roots: usize,
     aliases: usize,
     looked_at: usize,
-    /// The fields with a long poll. Each would wait outside the request's one slot.
+    /// The number of fields with a long poll. Only one is allowed, because the whole request takes
+    /// just one slot of the concurrency limit.
     polls: usize,
     introspected: usize,
     is_introspecting: bool,
@@ -101,11 +102,11 @@ impl Extension for Breadth {
             }
             let is_subscription = operation.node.ty == OperationType::Subscription;
             let over = [
-                (count.roots, if is_subscription { 1 } else { ROOTS }, "root fields"),
+                (count.roots, if is_subscription { 1 } else { MAX_ROOT_FIELDS }, "root fields"),
                 (count.polls, 1, "long-polling field"),
-                (count.introspected, INTROSPECTED, "introspection fields"),
-                (count.aliases, ALIASES, "aliases"),
-                (count.looked_at, LOOKED_AT, "selections"),
+                (count.introspected, MAX_INTROSPECTION_FIELDS, "introspection fields"),
+                (count.aliases, MAX_ALIASES, "aliases"),
+                (count.looked_at, MAX_SELECTIONS, "selections"),
             ];
             if let Some((_, max, what)) = over.iter().find(|(counted, max, _)| counted > max) {
                 let reason = format!("an operation can have at most {max} {what}: split the query");
@@ -122,9 +123,9 @@ impl Count<'_> {
         let mut complexity: usize = 0;
         for selection in &set.items {
             self.looked_at = self.looked_at.saturating_add(1);
-            if depth > DEEP || self.looked_at > LOOKED_AT {
+            if depth > MAX_DEPTH || self.looked_at > MAX_SELECTIONS {
                 // This exceeds the limit, so the query is refused.
-                self.looked_at = LOOKED_AT.saturating_add(1);
+                self.looked_at = MAX_SELECTIONS.saturating_add(1);
                 break;
             }
             let below = depth.saturating_add(1);

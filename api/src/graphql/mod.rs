@@ -46,7 +46,7 @@ pub struct Graph {
     /// Limits the subscriptions of authenticated callers.
     limiter: ConcurrencyLimiter,
     /// Limits the connections that have sent no token yet, so that they don't take callers' slots.
-    strangers: ConcurrencyLimiter,
+    unauthenticated: ConcurrencyLimiter,
 }
 
 /// The fields of a problem document that a GraphQL error has in its `extensions`.
@@ -64,7 +64,7 @@ const EXTENSIONS: [&str; 10] = [
 ];
 
 /// The maximum number of connections that have sent no token yet.
-const STRANGERS: usize = 256;
+const MAX_UNAUTHENTICATED: usize = 256;
 
 /// Creates the state of the GraphQL routes. The schema's fields call the routes of `router`.
 pub fn graph(
@@ -87,10 +87,10 @@ pub fn graph(
     })));
     let full = "too many subscriptions are open";
     let limiter = ConcurrencyLimiter::new(limits.subscriptions, full);
-    let strangers = ConcurrencyLimiter::new(STRANGERS, full);
+    let unauthenticated = ConcurrencyLimiter::new(MAX_UNAUTHENTICATED, full);
     let sign_in = Arc::clone(&shared.sign_in);
     let rates = Arc::clone(&shared.rates);
-    Graph { schema, sign_in, rates, limiter, strangers }
+    Graph { schema, sign_in, rates, limiter, unauthenticated }
 }
 
 impl Graph {
@@ -132,7 +132,7 @@ pub async fn subscribe(
 ) -> Result<Response, Problem> {
     // The slot is taken only once the token arrives, but fail early if none is free.
     graph.limiter.require_free_slot()?;
-    let stranger = graph.strangers.take(SlotOwner::Stranger(network_of(from)))?;
+    let unauthenticated_slot = graph.unauthenticated.take(SlotOwner::Stranger(network_of(from)))?;
     let upgrade =
         upgrade.max_message_size(64 * 1024).protocols(async_graphql::http::ALL_WEBSOCKET_PROTOCOLS);
     // The socket runs in a task of its own, under the ID of the request that opened it.
@@ -145,7 +145,7 @@ pub async fn subscribe(
                 let introducing = introduced.introduce(&payload).await;
                 introducing.map_err(|failure| error(&failure))?;
                 // The connection now holds a caller's slot, so release the unauthenticated one.
-                drop(stranger);
+                drop(unauthenticated_slot);
                 Ok(async_graphql::Data::default())
             })
             .serve();
@@ -161,6 +161,7 @@ fn error(failure: &ApiError) -> Error {
     problem(&serde_json::to_value(ProblemDocument::from_failure(failure)).unwrap_or_default())
 }
 
+/// Converts a REST problem document (RFC 9457) to a GraphQL error.
 fn problem(document: &Value) -> Error {
     let detail = document.get("detail").and_then(Value::as_str);
     Error::new(detail.unwrap_or("the request failed")).extend_with(|_, extensions| {

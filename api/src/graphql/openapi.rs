@@ -1,4 +1,4 @@
-//! GraphQL types and values from OpenAPI schemas and JSON.
+//! Converts OpenAPI schemas to GraphQL types, and JSON to GraphQL values.
 
 #![expect(clippy::indexing_slicing, reason = "a missing field of JSON is null")]
 

@@ -145,6 +145,7 @@ impl Operation {
             .then(|| Inherited { parameter: parameter.name.clone(), property: property.to_owned() })
     }
 
+    /// Builds the GraphQL field that calls this operation's route in `router`.
     pub(super) fn field(
         self: &Arc<Self>,
         name: String,

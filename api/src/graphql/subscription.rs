@@ -35,9 +35,9 @@ use crate::{
 };
 
 /// The maximum number of streams per connection.
-const STREAMS: usize = 16;
+const MAX_STREAMS: usize = 16;
 /// How long a connection has to send its token.
-const INTRODUCTION: Duration = Duration::from_secs(10);
+const TOKEN_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) fn subscriptions() -> Subscription {
     let argument = |name: &str, kind: &str, description: &str| {
@@ -82,7 +82,8 @@ fn authorize(
         async move {
             let caller = sign_in.by_token(&presented).await?;
             application.authorization().require(&caller, operation)?;
-            // Otherwise a stale mirror would look like an idle log.
+            // A mirror (a read replica) that has fallen behind must fail here. Otherwise, it would
+            // look like an idle log.
             operations::admit(&application, operation)?;
             Ok(caller)
         }
@@ -149,7 +150,7 @@ struct ConnectionParts {
 
 impl Connection {
     pub(super) fn new(graph: Graph, from: IpAddr) -> Self {
-        let streams = Arc::new(Semaphore::new(STREAMS));
+        let streams = Arc::new(Semaphore::new(MAX_STREAMS));
         Self(Arc::new(ConnectionParts {
             graph,
             from,
@@ -191,17 +192,19 @@ impl Connection {
     /// completes.
     pub(super) async fn without_token(&self) {
         let introduced = self.0.introduced.notified();
-        if tokio::time::timeout(INTRODUCTION, introduced).await.is_ok() {
+        if tokio::time::timeout(TOKEN_TIMEOUT, introduced).await.is_ok() {
             std::future::pending::<()>().await;
         }
     }
 
+    /// Admits one GraphQL request: checks the connection's token again, counts the request toward
+    /// the caller's rate limit, and takes one of the connection's stream permits.
     async fn admit(&self) -> Result<(Caller, PresentedToken, OwnedSemaphorePermit), ApiError> {
         let (presented, _) = self.0.admission.get().ok_or(ApiError::Unauthenticated)?;
         let caller = self.authenticate(presented).await?;
         self.0.graph.rates.take(&caller)?;
         let stream = Arc::clone(&self.0.streams).try_acquire_owned().map_err(|_| {
-            ApiError::Unavailable(format!("this connection has {STREAMS} streams: close one"))
+            ApiError::Unavailable(format!("this connection has {MAX_STREAMS} streams: close one"))
         })?;
         Ok((caller, presented.clone(), stream))
     }

@@ -144,8 +144,9 @@ impl Job for Mailer {
             return Ok(idle);
         }
         let mut topics = self.bus.read(|state| self.proposals(state, *id, last_mail, now));
-        // A suspended user's mailbox may be on a stolen device, so they are notified only of
-        // recovery proposals.
+        // A suspended user's mailbox may be on a stolen device, so they get no alerts or cases.
+        // They are notified only of the few proposals on which they can still vote, such as a
+        // reinstatement.
         let is_active =
             self.bus.read(|state| state.governance.in_force()?.suspensions.check(*id)).is_ok();
         if is_active {

@@ -29,7 +29,8 @@ use crate::{
     },
 };
 
-/// The response header in which a mirror reports when witnesses last confirmed its copy of the log.
+/// The response header in which a mirror (a read replica) reports when the witnesses, which cosign
+/// the log, last confirmed its copy.
 const AS_OF_HEADER: &str = "strongroom-as-of";
 
 /// Authenticates, rate-limits and authorizes a request. Handlers can then extract its [`Peer`] and,
@@ -46,7 +47,8 @@ pub async fn check(
     request.extensions_mut().insert(peer);
     let authorization = shared.application.authorization();
     let load = authorization.load(operation);
-    // The slot is held until the response is ready.
+    // A slot is one unit of the limit on in-flight requests. It is held until the response is
+    // ready.
     if authorization.is_public(operation) {
         let _slot = shared.rates.slot(load, SlotOwner::Stranger(network_of(peer.0)))?;
         return Ok(next.run(request).await);
@@ -72,7 +74,8 @@ pub async fn check(
         response.headers_mut().insert(AS_OF_HEADER, as_of);
     }
     if is_write {
-        // A request that changes nothing can return before the original's entry is durable.
+        // Report the log's head even if this request appended nothing: a retry can return before
+        // the original request's entry is durable.
         let position = shared.application.bus().read(|state| state.head.position.get());
         response.headers_mut().insert(LOG_POSITION_HEADER, position.into());
     }

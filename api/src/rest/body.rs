@@ -14,7 +14,7 @@ use crate::{
     failure::ApiError,
 };
 
-const KEY: &str = "idempotency-key";
+const IDEMPOTENCY_KEY_HEADER: &str = "idempotency-key";
 
 /// The parameters of a query.
 pub(crate) struct QueryParameters<T>(pub T);
@@ -48,7 +48,8 @@ pub(crate) async fn json<T: DeserializeOwned>(request: Request) -> Result<T, Pro
 /// Reads the body and the `Idempotency-Key`. A request without a key is never deduplicated. An
 /// empty body is equivalent to `{}`.
 pub(super) async fn idempotent(request: Request) -> Result<(IdempotentRequest, Vec<u8>), Problem> {
-    let key = request.headers().get(KEY).map(|key| key.to_str().map(str::to_owned));
+    let key =
+        request.headers().get(IDEMPOTENCY_KEY_HEADER).map(|key| key.to_str().map(str::to_owned));
     let key = key.transpose().map_err(|_| Problem(ApiError::KeyMalformed))?;
     let name = format!("{} {}", request.method(), request.uri().path());
     let bytes = bytes(request).await?;

@@ -80,6 +80,7 @@ pub fn admin_document() -> &'static Value {
     &DOCUMENT
 }
 
+/// Returns the document that is published for `audience`: only its operations, in OpenAPI 3.0.
 fn published(audience: Audience) -> Value {
     let mut published = for_generators(document());
     audience.restrict(&mut published);

@@ -217,7 +217,7 @@ pub(super) fn add(document: &mut Value) {
     for (name, schema) in document["components"]["schemas"].as_object_mut().into_iter().flatten() {
         add_to_fields(name, schema);
         // A signer wrote these files, so their fields aren't documented here.
-        if let Some(file) = written(name).and_then(|file| file.parse::<Value>().ok()) {
+        if let Some(file) = listed_example(name).and_then(|file| file.parse::<Value>().ok()) {
             schema["examples"] = json!([file]);
         }
     }
@@ -234,6 +234,8 @@ pub(super) fn add(document: &mut Value) {
     }
 }
 
+/// Documents the `subject` of `OpenProposal` as a choice between the kinds of proposals, each with
+/// its example.
 fn add_kinds_of_proposals(document: &mut Value) {
     let examples: Map<String, Value> = serde_json::from_str(PROPOSALS).unwrap_or_default();
     let kinds = examples.into_iter().map(|(kind, example)| {
@@ -250,7 +252,7 @@ fn add_kinds_of_proposals(document: &mut Value) {
 
 /// Adds an example to each plain-text response. JSON responses have examples in their schemas.
 fn add_to_texts(id: &str, operation: &mut Value) {
-    let Some(example) = written(&format!("{id}.response")) else { return };
+    let Some(example) = listed_example(&format!("{id}.response")) else { return };
     for body in values_mut(&mut operation["responses"]["200"]["content"]) {
         if has_type(&body["schema"], "string") {
             body["example"] = example.into();
@@ -258,7 +260,7 @@ fn add_to_texts(id: &str, operation: &mut Value) {
     }
 }
 
-fn written(name: &str) -> Option<&'static str> {
+fn listed_example(name: &str) -> Option<&'static str> {
     EXAMPLES.iter().find(|(example_name, _)| *example_name == name).map(|(_, example)| *example)
 }
 
@@ -285,7 +287,7 @@ fn add_to_fields(owner: &str, schema: &mut Value) {
 fn example_of(owner: &str, name: &str, schema: &Value) -> Value {
     let is = |wanted: &str| has_type(schema, wanted);
     let typed = |name: &str| -> Option<Value> {
-        let example = written(name)?;
+        let example = listed_example(name)?;
         if is("string") { Some(example.into()) } else { serde_json::from_str(example).ok() }
     };
     let fits = |value: &Value| match value {

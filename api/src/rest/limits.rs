@@ -25,9 +25,10 @@ use crate::{
 };
 
 /// How many callers or IP ranges are tracked before idle ones are evicted to save memory.
-const KEPT: usize = 10_000;
-/// How many messages a counterparty VASP can send each minute. It must retry any excess later.
-const MESSAGES: NonZeroU32 = NonZeroU32::MIN.saturating_add(599);
+const MAX_TRACKED: usize = 10_000;
+/// How many messages a counterparty VASP (virtual asset service provider) can send each minute. It
+/// must retry any excess later.
+const VASP_MESSAGES_PER_MINUTE: NonZeroU32 = NonZeroU32::MIN.saturating_add(599);
 
 /// The rate limits and the concurrency limit of a server. They are kept in memory.
 pub struct RateLimits {
@@ -46,7 +47,7 @@ impl RateLimits {
         Self {
             callers: RateLimiter::keyed(Quota::per_second(limits.requests_per_second)),
             strangers: RateLimiter::keyed(Quota::per_minute(limits.failures_per_minute)),
-            institutions: RateLimiter::keyed(Quota::per_minute(MESSAGES)),
+            institutions: RateLimiter::keyed(Quota::per_minute(VASP_MESSAGES_PER_MINUTE)),
             under_way: ConcurrencyLimiter::new(limits.in_flight, full),
         }
     }
@@ -54,7 +55,7 @@ impl RateLimits {
     /// Counts a request. Fails with [`ApiError::TooMany`] if the caller has exceeded its rate
     /// limit.
     pub fn take(&self, caller: &Caller) -> Result<(), ApiError> {
-        if self.callers.len() > KEPT {
+        if self.callers.len() > MAX_TRACKED {
             self.callers.retain_recent();
         }
         self.callers.check_key(&caller.into()).map_err(|_| ApiError::TooMany)
@@ -63,7 +64,7 @@ impl RateLimits {
     /// Counts a request without a valid credential. Fails if too many have come from the peer's IP
     /// range.
     pub fn failed(&self, peer: IpAddr) -> Result<(), ApiError> {
-        if self.strangers.len() > KEPT {
+        if self.strangers.len() > MAX_TRACKED {
             self.strangers.retain_recent();
         }
         self.strangers.check_key(&network_of(peer)).map_err(|_| ApiError::TooMany)

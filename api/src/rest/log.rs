@@ -1,5 +1,5 @@
-//! The log, and its proofs: checkpoints and tiles (C2SP tlog-tiles), and receipts (C2SP
-//! tlog-proof).
+//! The routes that serve the log and its proofs: checkpoints and tiles (C2SP tlog-tiles), and
+//! receipts (C2SP tlog-proof).
 
 use axum::{
     extract::{Path, State},
@@ -17,11 +17,11 @@ use super::{
 use crate::{application::Application, caller::Caller};
 
 /// A checkpoint is replaced every few seconds.
-const A_MOMENT: &str = "no-cache";
+const CACHE_REVALIDATE: &str = "no-cache";
 /// Tiles are immutable.
-const FOR_EVER: &str = "public, max-age=31536000, immutable";
+const CACHE_FOREVER_PUBLIC: &str = "public, max-age=31536000, immutable";
 /// Entries are immutable too, but not public.
-const FOR_EVER_HERE: &str = "private, max-age=31536000, immutable";
+const CACHE_FOREVER_PRIVATE: &str = "private, max-age=31536000, immutable";
 
 /// Returns the newest checkpoint as a signed note (C2SP tlog-checkpoint).
 ///
@@ -32,7 +32,7 @@ pub(super) async fn checkpoint(
     State(application): State<Application>,
 ) -> Result<impl IntoResponse, Problem> {
     let text = application.checkpoint()?.text.clone();
-    Ok(([(CACHE_CONTROL, A_MOMENT)], text))
+    Ok(([(CACHE_CONTROL, CACHE_REVALIDATE)], text))
 }
 
 /// Returns hashes of the log's Merkle tree (C2SP tlog-tiles).
@@ -49,7 +49,7 @@ pub(super) async fn tile(
     Path((level, index)): Path<(String, String)>,
 ) -> Result<impl IntoResponse, Problem> {
     let bytes = application.tile(&format!("{level}/{index}")).await?;
-    Ok(([(CACHE_CONTROL, FOR_EVER)], bytes))
+    Ok(([(CACHE_CONTROL, CACHE_FOREVER_PUBLIC)], bytes))
 }
 
 /// Returns entries of the log as they are hashed (C2SP tlog-tiles).
@@ -65,7 +65,7 @@ pub(super) async fn entry_bundle(
     Path(index): Path<String>,
 ) -> Result<impl IntoResponse, Problem> {
     let bytes = application.entry_bundle(&index).await?;
-    Ok(([(CACHE_CONTROL, FOR_EVER_HERE)], bytes))
+    Ok(([(CACHE_CONTROL, CACHE_FOREVER_PRIVATE)], bytes))
 }
 
 /// The part of an entry that a receipt discloses.

@@ -25,7 +25,7 @@ pub struct OperationRoutes {
     pub op: Op,
     /// Who may use the operation.
     pub permission: Permission,
-    /// How a mirror serves the operation.
+    /// How a mirror (a read replica that verifies the log) serves the operation.
     pub(crate) on_mirror: OnMirror,
     /// The routes. A kind of proposal has none, because all kinds share that of [`Op::Propose`].
     pub routes: Vec<Route>,
@@ -71,6 +71,8 @@ pub static TABLE: LazyLock<Vec<OperationRoutes>> = LazyLock::new(|| {
     });
     let proposals = application::proposal_kinds().map(|(kind, op)| {
         let permission = Permission::changing(kind.initiator_roles).after_step_up();
+        // A suspended user may open these two kinds, because they can undo a suspension or remove
+        // the officer who imposed it.
         let may_be_recovery = matches!(op, Op::ProposeReinstate | Op::ProposeUsers);
         OperationRoutes {
             op,
@@ -216,9 +218,10 @@ static OTHERS: &[Other] = &[
             ("POST", "/api/v1/sign-in/sso/finish"),
         ],
     ),
-    // A user's own sessions, passkeys and recovery codes. `sign_in/step_up.rs` checks the step-up,
-    // because a user who signed in with a recovery code has no passkey yet, and
-    // `sign_in/enrollment.rs` the invitation.
+    // A user's own sessions, passkeys and recovery codes. These permissions require no step-up
+    // (re-authentication with a passkey), because a user who signed in with a recovery code has no
+    // passkey yet. Instead, `sign_in/step_up.rs` checks the step-up, and `sign_in/enrollment.rs`
+    // checks the invitation.
     Other::with_routes(
         Op::ReadSession,
         ANY_SESSION.under_load(LoadShedding::BeforeOthers),
@@ -421,8 +424,8 @@ pub fn permissions() -> impl Iterator<Item = (Op, Permission)> {
     TABLE.iter().map(|operation| (operation.op, operation.permission))
 }
 
-/// Fails if `application` is a mirror that doesn't serve the operation, or not while it is stale or
-/// halted.
+/// Fails if `application` is a mirror that can't serve the operation now. Some operations are never
+/// served on a mirror, and others not while it is stale (behind the log) or halted.
 pub(crate) fn admit(application: &Application, op: Op) -> Result<(), ApiError> {
     let declared = TABLE.iter().find(|operation| operation.op == op);
     application.admit(declared.map_or(OnMirror::NotServed, |operation| operation.on_mirror))

@@ -95,7 +95,9 @@ impl ProblemDocument {
         }
     }
 
-    /// Describes a failure that only mirrors have, and that ends by itself or through an operator.
+    /// Describes a failure that only a mirror (a read replica) has: it is stale, it has halted, or
+    /// it doesn't know the outcome of a forwarded write. Such a failure ends by itself or through
+    /// an operator.
     fn for_mirror(failure: &ApiError, reason: &Reason) -> Self {
         let new = |kind, title, status| Self::new(failure, kind, title, status);
         let document = if matches!(failure, ApiError::MirrorStale(_)) {
@@ -261,7 +263,7 @@ mod tests {
     use super::{ApiError, ProblemDocument};
 
     #[test]
-    fn the_four_kinds_are_never_mixed() {
+    fn refusals_conflicts_outages_and_corruption_have_distinct_statuses() {
         let text = || "reason".to_owned();
         for (failure, status, kind) in [
             (ApiError::Address(text()), 422, "/problems/refused/address_invalid"),

@@ -23,6 +23,7 @@ pub(super) fn routes() -> Router<Shared> {
     rows.fold(Router::new(), |router, operation| router.route(operation.path, serve(operation)))
 }
 
+/// Returns the axum handler that reads a request for `operation`, runs it, and responds with JSON.
 fn serve(operation: &'static Operation) -> MethodRouter<Shared> {
     let handler = move |State(shared): State<Shared>,
                         caller: Caller,
@@ -31,6 +32,8 @@ fn serve(operation: &'static Operation) -> MethodRouter<Shared> {
         let in_path = in_path.map_err(|error| Problem(ApiError::Malformed(error.body_text())))?;
         let in_path = in_path.iter().map(|(_, value)| value.to_owned()).next();
         let (idempotency, request) = read(operation, request).await?;
+        // For some routes, the body decides which permission is needed, such as the kind of a
+        // proposal.
         if let Some(permission_in) = operation.permission_in_body {
             let permission = permission_in(&request)?;
             if !(shared.address.offers)(shared.address.section, permission) {
@@ -83,6 +86,7 @@ pub(super) fn describe_rows(paths: &mut Value, schemas: &mut Map<String, Value>)
     }
 }
 
+/// Returns the OpenAPI description of one operation.
 fn describe(operation: &Operation) -> Value {
     let mut parameters = operation.query.clone();
     // `/api/v1/wallets/{id}/addresses` is about a wallet.

@@ -1,5 +1,8 @@
-//! Signing in and out, enrollment, sessions, passkeys and recovery codes. Only the cookie contains
-//! a session's secret.
+//! The routes for signing in and out, enrollment, sessions, passkeys and recovery codes. Only the
+//! cookie contains a session's secret.
+//!
+//! *Enrollment* registers an invited user's first passkey. A *step-up* authenticates a signed-in
+//! user again with a passkey, before a sensitive operation.
 
 use std::collections::BTreeSet;
 
@@ -361,8 +364,8 @@ async fn sessions(
     Ok(Json(SessionList { data }))
 }
 
-/// Keeps a compromised identity provider from signing users out, such as an officer who is about to
-/// freeze.
+/// Fails if the session rests on single sign-on alone. Otherwise, a compromised identity provider
+/// could sign users out, such as a security officer who is about to freeze withdrawals.
 fn require_more_than_sso(current: &CurrentSession) -> Result<(), ApiError> {
     if current.session.method == Method::Sso { Err(ApiError::StepUpNeeded) } else { Ok(()) }
 }

@@ -23,8 +23,8 @@ use crate::{
     failure::{ApiError, SignatureError},
 };
 
-/// Marks a request that a page sends without the user's doing. It doesn't reset the session's idle
-/// timeout, so an unattended screen still signs out.
+/// Marks a request that a page sends in the background, without any user action. It doesn't reset
+/// the session's idle timeout, so an unattended screen still signs out.
 const BACKGROUND_HEADER: &str = "strongroom-background";
 
 /// The hash of an API token, and the IP address that presented it. A WebSocket keeps this in order
@@ -79,7 +79,8 @@ impl SignIn {
             tracing::warn!(%token, %from, "rejected an API token from outside its allowed IP ranges");
             return Err(rejected(Kind::OutsideAllowlist));
         }
-        // A mirror forwards writes under its service account, so its tokens belong to that account.
+        // A mirror (a read replica) forwards writes under its service account, so the tokens that
+        // it issues belong to that account.
         let as_service_account = || {
             let account = self.governance.service_account(grant.user)?;
             (self.service == ServiceKind::Mirror).then_some(account.roles)
@@ -87,9 +88,10 @@ impl SignIn {
         let roles = self.governance.roles(grant.user).or_else(as_service_account);
         let roles = roles.ok_or_else(|| rejected(Kind::LapsedCredential))?;
         let roles = token_roles(&grant.roles, &roles);
-        // A token that predates a suspension may be stolen, so it is revoked unless the quorum
-        // keeps it. During the suspension it still works for recovery proposals, because a
-        // suspended user can't create another one.
+        // A token that predates a suspension may be stolen, so it is revoked when the suspension
+        // ends, unless the quorum keeps it. During the suspension, it still works for recovery
+        // proposals such as the user's reinstatement, because a suspended user can't create another
+        // token.
         let standing = self.governance.standing(grant.user, issued_at);
         if standing.is_revoked {
             tracing::warn!(%token, %from, "rejected an API token from before its user's suspension");
@@ -106,7 +108,7 @@ impl SignIn {
     /// Authenticates a request by its session cookie. Returns `None` if it has no valid session.
     ///
     /// Users roam between networks, so a session survives a change of IP address. The user must
-    /// then step up again before any sensitive operation.
+    /// then step up (authenticate again with a passkey) before any sensitive operation.
     pub async fn by_session(
         &self,
         headers: &HeaderMap,
@@ -215,8 +217,9 @@ impl SignIn {
         from: IpAddr,
     ) -> Result<Caller, ApiError> {
         let now = self.now();
-        // No earlier custody server can have accepted a request from an account that this one has
-        // enrolled. Other services only follow the log, so they can't tell.
+        // Nonces are kept in memory, so a request that was signed before this process started could
+        // be a replay. That is impossible for an account that was enrolled since then. Only the
+        // custody server knows this, because other services may be behind the log.
         let is_new = self.service == ServiceKind::Custody
             && !self.earlier_accounts.contains(&claimed.service_account);
         if !is_new && self.replay_cutoff.is_too_old(claimed.created, now, self.clock.monotonic()) {

@@ -19,7 +19,7 @@ use super::{SignIn, provider::AuthorizationRequest};
 use crate::failure::ApiError;
 
 /// How long a user has to complete a ceremony, in seconds.
-const OPEN_S: u64 = 5 * 60;
+const LIFETIME_S: u64 = 5 * 60;
 /// A ceremony is padded to a multiple of this size, because its length would otherwise reveal
 /// whether the user name exists.
 const BLOCK_BYTES: usize = 8192;
@@ -58,7 +58,8 @@ pub(super) struct Invited {
 pub(super) enum Ceremony {
     /// An invited user registers their first passkey.
     Enroll { invited: Invited, state: PasskeyRegistration },
-    /// A user authenticates. For a name without a passkey, the state is based on decoys.
+    /// A user authenticates with a passkey. For a name without one, the state is based on decoy
+    /// passkeys, so that the response doesn't reveal which names exist.
     Prove { user: UserId, state: PasskeyAuthentication },
     /// A signed-in user registers an additional passkey.
     AddPasskey { user: UserId, state: PasskeyRegistration },
@@ -75,9 +76,9 @@ pub(super) struct OpenCeremony {
 }
 
 impl SignIn {
-    /// Seals a ceremony into the string that the browser must send back within five minutes.
+    /// Encrypts a ceremony into the string that the browser must send back within five minutes.
     pub(super) fn begin_ceremony(&self, ceremony: Ceremony) -> Result<String, ApiError> {
-        let until = self.now().plus_seconds(OPEN_S);
+        let until = self.now().plus_seconds(LIFETIME_S);
         let open = OpenCeremony { id: Uuid::new_v4(), until, ceremony };
         let mut json = serde_json::to_vec(&open).map_err(|error| {
             ApiError::Corrupt(format!("failed to serialize a ceremony: {error}"))
@@ -87,7 +88,7 @@ impl SignIn {
         Ok(URL_SAFE_NO_PAD.encode(sealed))
     }
 
-    /// Unseals a ceremony. Returns `None` if it has expired, or wasn't begun by a server with this
+    /// Decrypts a ceremony. Returns `None` if it has expired, or wasn't begun by a server with this
     /// data directory.
     pub(super) fn open_ceremony(&self, text: &str) -> Option<OpenCeremony> {
         let sealed = URL_SAFE_NO_PAD.decode(text).ok()?;

@@ -25,8 +25,8 @@ impl SignIn {
         let user = self.user_named(&name).await?;
         let account = self.users.get(user).await?.account.filter(|account| account.name == name);
         // Decoys are generated for every name, so that timing doesn't reveal which names exist.
-        let made_up = self.made_up_passkeys(&name)?;
-        self.begin_authentication(user, &account.map_or(made_up, |account| account.passkeys()))
+        let decoys = self.made_up_passkeys(&name)?;
+        self.begin_authentication(user, &account.map_or(decoys, |account| account.passkeys()))
     }
 
     /// Verifies the response to [`Self::begin_passkey`], and starts a session.
@@ -36,7 +36,8 @@ impl SignIn {
         credential: &PublicKeyCredential,
         from: IpAddr,
     ) -> Result<SignedIn, ApiError> {
-        // A step-up's ceremony would be valid here too.
+        // Check again. A step-up (re-authentication) also issues a ceremony that is valid here,
+        // without going through `begin_passkey`.
         self.require_optional_sso()?;
         let now = self.now();
         let begin = |user, credentials: &mut Credentials| {

@@ -16,11 +16,12 @@ pub(super) struct Standing {
     pub(super) is_suspended: bool,
     /// Whether the credential predates the current suspension.
     pub(super) predates_suspension: bool,
-    /// Whether the credential predates the end of an earlier suspension.
+    /// Whether the credential was revoked when an earlier suspension ended.
     pub(super) is_revoked: bool,
 }
 
 impl Standing {
+    /// Marks the caller as suspended, if their user is.
     pub(super) fn apply(self, caller: Caller) -> Caller {
         if self.is_suspended { caller.suspended() } else { caller }
     }

@@ -111,8 +111,8 @@ pub struct SignIn {
 pub struct CurrentSession {
     /// The secret from the session cookie.
     pub secret: Arc<SecretId>,
-    /// The stored session. Its step-up is cleared if the request came from a different IP address
-    /// than the last authentication.
+    /// The stored session. Its step-up (a recent authentication with a passkey) is cleared if the
+    /// request came from a different IP address than the last authentication.
     pub session: Session,
 }
 
@@ -134,8 +134,9 @@ impl SignIn {
         let site = Self::main_site(service, config, listens)?;
         let proxies = config.trusted_proxies.clone().unwrap_or_default();
         let users = Users(state.clone());
-        // The state counts as new until the secret for names is created below, so this step is
-        // repeated after a crash.
+        // A new state on a server that has run before means that the old one was lost. The state
+        // counts as new until `names_secret` is created below, so this step is repeated after a
+        // crash.
         if has_served && state.is_new().await? {
             enrollment::end_invitations(&users, &governance, clock.now()).await?;
         }

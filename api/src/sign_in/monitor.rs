@@ -38,6 +38,8 @@ impl AuthenticationMonitor {
         sign_in.events.start(worker.start(job));
     }
 
+    /// Prunes the authentication log once a day, and stores its new events at most once per
+    /// `STORE_INTERVAL`.
     async fn store(&self, stored_at: &mut Option<Instant>) -> Result<Next, StepError> {
         let log = &self.sign_in.events;
         let today = Date::from_timestamp(self.sign_in.now());

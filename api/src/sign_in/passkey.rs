@@ -86,7 +86,7 @@ impl SignIn {
             let mut id = self.pseudonym(&format!("passkey {number}"), name)?;
             id.extend(self.pseudonym(&format!("passkey {number}, the rest"), name)?);
             id.truncate(ID_LENGTHS.iter().cycle().nth(usize::from(*byte)).copied().unwrap_or(32));
-            passkeys.push(made_up(&id, &self.nobodys_key)?);
+            passkeys.push(decoy_passkey(&id, &self.nobodys_key)?);
         }
         Ok(passkeys)
     }
@@ -151,6 +151,7 @@ impl SignIn {
     }
 }
 
+/// Returns the user's passkey that has the credential ID `id`.
 fn own_passkey<'a>(credentials: &'a mut Credentials, id: &[u8]) -> Option<&'a mut OwnPasskey> {
     let passkeys = &mut credentials.account.as_mut()?.passkeys;
     passkeys.iter_mut().find(|own| own.passkey.cred_id().as_slice() == id)
@@ -165,7 +166,7 @@ pub(super) fn nobodys_key() -> Value {
 }
 
 /// Builds a decoy passkey from JSON, because `webauthn-rs` has no other way to construct one.
-fn made_up(id: &[u8], key: &Value) -> Result<Passkey, ApiError> {
+fn decoy_passkey(id: &[u8], key: &Value) -> Result<Passkey, ApiError> {
     let credential = json!({
         "cred_id": URL_SAFE_NO_PAD.encode(id),
         "cred": key,
@@ -248,7 +249,7 @@ mod tests {
         let listens = "127.0.0.1:3008".parse().unwrap();
         let sign_in = SignIn::open(&SignInConfig::default(), listens, parts).await.unwrap();
         let user = UserId(Uuid::from_u128(1));
-        let passkey = made_up(&[1; 32], &sign_in.nobodys_key).unwrap();
+        let passkey = decoy_passkey(&[1; 32], &sign_in.nobodys_key).unwrap();
         let enroll = |credentials: &mut Credentials| {
             let mut account = Account::new("ada".to_owned(), passkey.clone(), BTreeSet::new());
             account.passkeys[0].may_be_copied = true;

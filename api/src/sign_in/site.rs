@@ -120,9 +120,9 @@ impl Site {
         SiteError { origin: self.origin_text.clone(), reason: reason.to_owned() }
     }
 
-    /// Fails if this site is on the host of the origin `service`, or on a subdomain, where that
-    /// service's console sections may be. Browsers send a host's cookies to all of its ports, so
-    /// each service would receive the other's sessions.
+    /// Fails if this site shares its host with `service`, the origin of another service, or is on a
+    /// subdomain of it, where that service's console sections may be. Browsers send a host's
+    /// cookies to all of its ports, so each service would receive the other's sessions.
     pub fn require_other_host(&self, service: &str) -> Result<(), SiteError> {
         let other = service.parse::<Url>().ok();
         let hosts = other.as_ref().and_then(Url::host_str).zip(self.origin.host_str());

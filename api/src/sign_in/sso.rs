@@ -1,9 +1,10 @@
-//! Single sign-on (SSO) with OpenID Connect. The provider isn't trusted with funds, so its session is
-//! read-only until the user steps up with their own passkey.
+//! Single sign-on (SSO) with OpenID Connect. The provider isn't trusted with funds, so its session
+//! is read-only until the user *steps up*: authenticates again with their own passkey.
 //!
 //! The provider redirects to the sign-in page, whose script finishes the sign-in with a same-origin
-//! request. The session cookie can therefore stay `SameSite=Strict`. The script keeps the ceremony
-//! in its tab's `sessionStorage`, which binds the provider's response to the browser that began.
+//! request. The session cookie can therefore stay `SameSite=Strict`. The script keeps the
+//! *ceremony* (the encrypted state of the sign-in) in its tab's `sessionStorage`, which binds the
+//! provider's response to the browser that began.
 
 use std::net::IpAddr;
 
@@ -67,7 +68,8 @@ pub struct SsoResponse {
     code: Option<String>,
 }
 
-/// The single sign-on from which a new session descends, if one is required.
+/// The user and the time of the single sign-on that a new session rests on. It is `None` unless
+/// single sign-on is required.
 #[derive(Clone, Copy)]
 pub(super) struct Admission(Option<(UserId, Timestamp)>);
 

@@ -1,8 +1,9 @@
 //! Step-up authentication, and the management of a user's passkeys, recovery codes and sessions.
 //!
-//! A step-up rotates the session's secret, which makes a stolen copy of the old one useless. A
-//! *ceremony* here is a WebAuthn exchange in progress: the browser holds it as an encrypted string,
-//! and sends it back to finish it.
+//! In a *step-up*, a signed-in user authenticates again with a passkey. It rotates the session's
+//! secret, which makes a stolen copy of the old one useless. A *ceremony* here is a WebAuthn
+//! exchange in progress: the browser holds it as an encrypted string, and sends it back to finish
+//! it.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,5 @@
-//! `strongroom approval approve` and `reject`: shows a proposal's approval message and signs exactly that text.
+//! `strongroom approval approve` and `reject`: shows a proposal's approval message, the text that
+//! describes what is being voted on, and signs exactly that text.
 //!
 //! The server supplies the message but isn't trusted, so one that names a different proposal, user
 //! or vote is rejected. A bulk approval covers several proposals with a single message.

@@ -194,7 +194,8 @@ impl AutoApprover {
     /// Waits up to [`IDLE_WAIT_S`] for an approval request to change, unless one already awaits a vote.
     async fn await_change(&self) -> Result<()> {
         let events = "/events?type=approval.updated&limit=1";
-        // The cursor comes first, so that a proposal is either in the list or after the cursor.
+        // Read the cursor before the list, so that a new proposal is either in the list or after
+        // the cursor.
         let newest: ListPage<IgnoredAny> = self.server.get(&format!("{events}&order=desc")).await?;
         let cursor = cursor_after(&newest).filter(|_| !newest.data.is_empty());
         let cursor = cursor.context("the server has no events")?;
@@ -439,9 +440,11 @@ fn first_difference(subject: &Subject, order: &[u8]) -> serde_json::Result<Optio
     Ok(differing_field(order.compare(book_transfer)))
 }
 
+/// Returns the name of the first field in which a withdrawal differs from its order.
+///
 /// The auto-approver has no copy of the log, so it knows neither an account's owner nor the policy.
-/// Given only a function's name, the server could pick another function with that name, so the
-/// order must have its full text.
+/// If the order of a contract call had only the function's name, the server could pick another
+/// function with that name, so the order must have the function's full text.
 fn withdrawal_difference(intent: &Intent, order: &RequestTransaction) -> Option<&'static str> {
     let logged = LoggedWithdrawal { intent, client: None, is_blocked: false };
     let has_only_name = order.call.as_ref().is_some_and(|call| !call.function.contains('('));

@@ -1,5 +1,7 @@
 //! `strongroom reserves`: runs proofs of reserves. The commands that need the server's keys are in
 //! `strongroom-server`.
+//!
+//! Proofs are numbered (`epoch`). A finalized proof is called *sealed* in the API.
 
 use anyhow::Result;
 use clap::Subcommand;

@@ -1,9 +1,10 @@
 //! `strongroom signer airgap`: carries the log to air-gapped signers, on removable media or as QR codes,
 //! and brings their responses back.
 //!
-//! The export holds the same requests that a connected signer receives, one per line: log entries,
-//! each run followed by the checkpoint that covers it. The server first has its whole log witnessed,
-//! so the export contains all work that it listed as ready.
+//! An *offline session* is one such round trip. The export holds the same requests that a connected
+//! signer receives, one per line: runs of log entries, each followed by the checkpoint that covers
+//! it. Signers act only on entries whose checkpoint the log's witnesses have cosigned. The server
+//! first has its whole log cosigned, so the export contains all work that it listed as ready.
 
 use std::{
     collections::{BTreeSet, VecDeque},

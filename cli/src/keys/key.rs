@@ -162,7 +162,8 @@ impl Wait {
         let mut approval = ceremony::await_decision(session, proposal)?;
         let mut was_completed = false;
         let key = ceremony::await_key(session, key, |key| {
-            // `key` is older than the next response, so it is judged by the previous one.
+            // `key` was fetched before the approval that is read below, so it is compared with the
+            // approval's state from the previous poll.
             let is_done = was_completed && !is_in_ceremony(key.state);
             approval = session.get(&format!("/approvals/{proposal}"))?;
             was_completed = approval.state == ApprovalState::Completed;

@@ -1,4 +1,8 @@
 //! `strongroom wallet`: lists and shows wallets, and creates their deposit addresses.
+//!
+//! A *sibling* wallet has the same key as its original, on another EVM network, and recovers
+//! deposits that were sent to the wrong network. To *mirror* an address is to add one of the
+//! original's deposit addresses to the sibling.
 
 use anyhow::Result;
 use clap::{ArgGroup, Args, Subcommand};
@@ -184,7 +188,8 @@ impl WalletCommand {
     }
 }
 
-/// A wallet stays active while its key is quarantined, although it can't pay.
+/// Describes a wallet's state. It mentions a quarantined key, because the wallet then stays active
+/// although it can't pay.
 fn state(session: &Session, wallet: &Wallet) -> String {
     let key = KeyRow::for_display(session, wallet.key_id);
     let is_quarantined = key.is_some_and(|key| key.state == KeyState::Quarantined);

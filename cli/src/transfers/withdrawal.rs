@@ -1,4 +1,5 @@
-//! `strongroom transaction create`: requests a withdrawal or a contract call by names.
+//! `strongroom transaction create`: requests a withdrawal or a contract call. Wallets, clients and
+//! destinations can be given by name instead of by ID.
 
 use std::collections::BTreeMap;
 
@@ -150,7 +151,7 @@ impl CreateWithdrawal {
     }
 }
 
-/// Returns an order that has no payer yet, and leaves every option to the server.
+/// Returns a withdrawal request that has no payer yet, and leaves every option to the server.
 pub(crate) fn new_order(
     external_id: &str,
     wallet_id: WalletId,

@@ -1,4 +1,5 @@
-//! Presents the facts of an approval message in the order that an approver needs them.
+//! An *approval message* is the plain text that an approver signs to vote on a proposal. This
+//! module parses it, and presents its facts in the order that an approver needs them.
 //!
 //! Every fact is a line of the signed text. The browser compares the two, and refuses to sign if
 //! they differ.
@@ -133,8 +134,8 @@ pub(crate) struct TransferFact {
 impl TransferFact {
     /// Shortens amounts, times and the client exactly as `approval-message.js` does.
     fn new(line: &Line<'_>) -> Self {
-        // A call's value is named in braces, as in its function, so `to` can't pose as the `To`
-        // line.
+        // The arguments of a contract call are list items. Their names are shown in braces, as in
+        // the function's definition, so that an argument `to` can't pose as the `To` line.
         if line.name.is_empty()
             && let Some((name, value)) = line.value.trim_start().split_once(':')
         {
@@ -160,7 +161,7 @@ fn unquoted(label: &str) -> String {
     label.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(label).to_owned()
 }
 
-/// Shortens a call's value if it is an amount.
+/// Shortens an argument of a contract call if it is an amount.
 pub(crate) fn short_value(value: &str) -> String {
     if value.contains(" (") { short_amount(value) } else { value.to_owned() }
 }

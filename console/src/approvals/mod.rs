@@ -1,4 +1,8 @@
 //! `/approvals`: the list of open proposals, and a page for each with its approval message.
+//!
+//! A *proposal* is a request that a quorum must approve, such as a withdrawal or a policy change.
+//! Its *approval message* is the text that an approver signs with a passkey to vote on it. The
+//! askama templates of these pages call the helper functions in this file.
 
 pub(super) mod approval_message;
 pub(super) mod bulk_approval;
@@ -289,6 +293,7 @@ struct Approval<'a> {
     passkeys: String,
 }
 
+/// The grammatical object of `You approved …`: an amount and its destination, or a title.
 #[derive(Template)]
 #[template(
     ext = "html",

@@ -1,5 +1,5 @@
 //! `/security/log`: the audit log, which lists every event, newest first. Each links to its entry's
-//! receipt.
+//! receipt, a proof that the log contains the entry.
 
 use askama::Template;
 use strongroom_api::rest::{Problem, encoded};

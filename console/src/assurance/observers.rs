@@ -1,5 +1,8 @@
-//! `/compliance/observers`: when each observer last reconciled the log with its own nodes. If
-//! observers are down, compliance officers propose here to attest a deposit or transfer by quorum.
+//! `/compliance/observers`: when each observer last reconciled the log with its own nodes.
+//!
+//! An *observer* is an independent service that checks the log against the blockchains, and attests
+//! *facts*, such as that a deposit has arrived. If observers are down, compliance officers propose
+//! here that a quorum confirms such a fact instead.
 
 use askama::Template;
 use serde::Deserialize;

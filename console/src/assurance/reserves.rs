@@ -1,8 +1,8 @@
 //! `/compliance/reserves`: the publicly verifiable proofs that wallets held what clients were owed.
 //!
-//! Each proof is an epoch: the server totals the balances, the wallets' keys sign, and a user seals
-//! the result. Remarks record what happened to a sealed proof: it was delivered to clients,
-//! confirmed or disputed.
+//! Proofs are numbered, and the number is called the *epoch*. For each, the server totals the
+//! balances, the wallets' keys sign, and a user *seals* the result, which publishes it. *Remarks*
+//! record what happened to a sealed proof: it was delivered to clients, confirmed or disputed.
 
 use askama::Template;
 use strongroom_api::{failure::ApiError, op::Op, rest::Problem};

@@ -1,5 +1,6 @@
 //! `/compliance/client-statuses/new`: the form with which compliance officers propose a client's
-//! status. The compliance server's pages link here with the fields prefilled.
+//! status: active, with a class and a review date, or closed. The compliance server's pages link
+//! here with the fields prefilled.
 
 use askama::Template;
 use serde::Deserialize;
@@ -23,7 +24,7 @@ struct Chosen {
 
 #[derive(Template)]
 #[template(path = "new-client-status.html")]
-struct NewStanding {
+struct NewClientStatusPage {
     chosen: Chosen,
     classes: Vec<String>,
     /// The proposal, as JSON. `None` until the form is complete.
@@ -46,6 +47,6 @@ pub(crate) async fn status(context: PageContext) -> Result<Page, Problem> {
         Some(classes.iter().map(ToString::to_string).collect())
     });
     let question = is_complete.then(|| question.to_string());
-    let page = NewStanding { chosen, classes: classes.unwrap_or_default(), question };
+    let page = NewClientStatusPage { chosen, classes: classes.unwrap_or_default(), question };
     Ok(context.page("Change a client’s status", &page)?.narrow())
 }

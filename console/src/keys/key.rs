@@ -1,5 +1,9 @@
 //! `/security/keys/{id}`: one key, and its dialogs `#refresh`, `#replace`, `#rotate`, `#quarantine`,
 //! `#backup` and `#drill`.
+//!
+//! A *refresh* gives the key's signers new shares, and a *reshare* changes who holds them. A
+//! *rotation* moves a wallet's funds to a successor wallet with another key. A *drill* proves that
+//! a share's backup can be recovered.
 
 use askama::Template;
 use serde::Deserialize;
@@ -26,7 +30,7 @@ use crate::{
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct KeyQuery {
-    /// Which of the key's wallets `#rotate` is about, if it has siblings.
+    /// Which of the key's wallets `#rotate` is about, if the key has wallets on several networks.
     wallet: Option<WalletId>,
     /// The wallet that the user has just proposed as the successor.
     successor: Option<WalletId>,
@@ -81,7 +85,7 @@ pub(crate) async fn page(context: PageContext, Id(id): Id<KeyId>) -> Result<Page
     let key = KeySummary::new(&context, row, &signers);
     let row = &key.row;
     let wallets = KeyWallet::list(&context, row);
-    // The sibling that the link names, or else the first that still needs a rotation.
+    // Rotate the wallet that the link names, or else the first that still needs a rotation.
     let named = wallets.iter().find(|it| Some(it.id) == wallet);
     let rotated = named.or_else(|| wallets.iter().min_by_key(|it| it.successor.is_some()));
     let rotation = match rotated {

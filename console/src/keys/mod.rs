@@ -1,4 +1,8 @@
 //! `/security/keys`: who holds each key, whether it can be recovered, and what maintenance is due.
+//!
+//! Maintenance applies to MPC keys, of which each signer holds a share. Each share needs a
+//! *backup*, and a regular *drill* that proves that the backup can be recovered. A *refresh*
+//! replaces all shares without changing the key.
 
 pub(super) mod key;
 pub(super) mod offline_sessions;

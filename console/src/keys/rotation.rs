@@ -1,4 +1,7 @@
 //! Key rotation on a key's page: the progress of its wallets, and the form that proposes it.
+//!
+//! A *rotation* moves a wallet's funds to a *successor* wallet that has another key. A *house
+//! account* holds the institution's own funds, and can pay the fees of the move.
 
 use std::collections::BTreeSet;
 
@@ -79,7 +82,8 @@ pub(crate) struct RotationForm {
     pub(crate) is_repeated: bool,
     /// Whether policy rules name the wallet. They don't carry over to its successor.
     pub(crate) has_rules: bool,
-    /// The subject's fixed fields. A `fee_total` of 0 makes the server suggest one.
+    /// The proposal's fields that the form doesn't ask for, as JSON. A `fee_total` of 0 makes the
+    /// server suggest one.
     pub(crate) question: Value,
     pub(crate) successors: Vec<Choice>,
     /// The preselected successor. Empty unless the user has chosen one before, because a wrong
@@ -167,7 +171,8 @@ fn has_rules(context: &PageContext, wallet: WalletId) -> bool {
     context.policy(|policy| Some(policy.rules.iter().any(names_wallet))).unwrap_or_default()
 }
 
-/// Returns the gas station's max fee, or else the lowest that a rule allows on the network.
+/// Returns the max fee of the network's gas station (the policy's fee account and limits for
+/// automatic transfers), or else the lowest that a rule allows on the network.
 fn suggested_max_fee(context: &PageContext, network: Network) -> Option<Amount> {
     context.policy(|policy| {
         let limits = policy.rules.iter().filter_map(|rule| {

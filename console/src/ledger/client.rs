@@ -31,9 +31,10 @@ use crate::{
     transfers::withdrawals::transfer_state,
 };
 
-/// A client has one account per asset, so only collectors of NFTs exceed this.
+/// The most accounts that are shown. A client has one per asset, so only collectors of NFTs exceed
+/// this.
 const MAX_ACCOUNTS: u32 = 50;
-/// Older movements are in the withdrawal and deposit lists.
+/// The most withdrawals and deposits that are shown. Older ones are in their own lists.
 const MAX_MOVEMENTS: u8 = 10;
 
 #[derive(Template)]

@@ -127,7 +127,7 @@ struct SignerChoice {
     is_chosen: bool,
 }
 
-/// A proven key that has no wallet.
+/// An active key that has no wallet and isn't waiting for its proof of possession.
 struct SpareKey {
     id: KeyId,
     protocol: Protocol,

@@ -1,4 +1,4 @@
-//! `/wallets`: all wallets, and what each holds.
+//! `/wallets` lists all wallets with their holdings, and `/wallets/{id}` shows one wallet.
 
 use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
@@ -32,7 +32,7 @@ use crate::{
 
 /// The most assets that the list shows of one wallet.
 const MAX_LISTED_ASSETS: usize = 3;
-/// The most assets that a wallet's page shows. Each item of a collection is one.
+/// The most assets that a wallet's page shows. Each NFT counts as one asset.
 const MAX_SHOWN_ASSETS: usize = 100;
 
 /// The states in which a wallet can pay. A retired one still holds whatever its rotation hasn't
@@ -167,7 +167,8 @@ struct Wallet<'a> {
     siblings: Siblings,
 }
 
-/// The other wallets of a wallet's key, and the networks on which it could have more.
+/// A wallet's siblings, which are wallets with the same key and addresses on other EVM networks,
+/// and the networks on which it could have more.
 #[derive(Default)]
 struct Siblings {
     existing: BTreeMap<Network, WalletId>,
@@ -218,7 +219,7 @@ pub(crate) async fn wallet(context: PageContext, Id(id): Id<WalletId>) -> Result
     context.page("Wallet", &page)
 }
 
-/// The status of our own node, which holds the wallet's funds.
+/// The status of the institution's Lightning node, which holds the wallet's funds itself.
 #[derive(Template)]
 #[template(path = "wallet-node.html")]
 struct OwnNode<'a> {

@@ -1,4 +1,5 @@
-//! The overview's coverage of client assets: by asset, and as a single figure.
+//! The overview's comparison of what the wallets hold with what clients are owed (*coverage*): by
+//! asset, and as a single figure.
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
@@ -37,7 +38,8 @@ struct CoverageLine {
 }
 
 impl CoverageLine {
-    /// Reconciliation doesn't read every address each time, so its own total would be too low.
+    /// Returns the on-chain balance, as the ledger's balance less any shortfall. Reconciliation
+    /// doesn't read every address each time, so its own total would be too low.
     const fn in_wallets(&self) -> Amount {
         self.totals.held.saturating_sub(self.shortfall)
     }

@@ -93,7 +93,8 @@ pub(crate) async fn hot_wallets(context: &PageContext) -> Result<Option<Markup>,
     Ok((!lines.is_empty()).then(|| markup(&HotWallets { context, lines, is_partial })))
 }
 
-/// Considers the wallet's limits in this asset, in the reference currency and by count.
+/// Returns the wallet's velocity limit that is closest to being used up. It considers the limits in
+/// this asset, in the reference currency and by count.
 fn fullest_limit(
     context: &PageContext,
     limits: &[LimitUsed],

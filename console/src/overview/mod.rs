@@ -34,7 +34,7 @@ use crate::{
 
 /// The most deposits and freezes that are counted.
 const MAX_COUNTED: u32 = 500;
-/// The number of open approval requests from which [`PageContext`] may have left some out.
+/// With this many open approval requests, [`PageContext`] may not have loaded them all.
 const MAX_PROPOSALS: usize = 100;
 /// The most withdrawals that are listed.
 const MAX_WITHDRAWALS: usize = 5;

@@ -137,7 +137,8 @@ impl Series<'_> {
         format!("{}{amount}", sign(quantity, is_change))
     }
 
-    /// Reads the values of each interval, with the function that fits the axis.
+    /// Returns the two values of each interval of the chart. They come from `by_day` if the axis is
+    /// daily, and otherwise from `within_day`.
     fn intervals(
         &self,
         names: [&str; 2],

@@ -1,5 +1,7 @@
 //! Renders a policy, or the differences between two, as sentences. They are the sentences that
 //! approvers sign, with shorter amounts and with names in place of IDs.
+//!
+//! A *fact* is one such sentence, which describes one rule or setting.
 
 use askama::Template;
 use strongroom_api::op::Op;

@@ -1,4 +1,5 @@
-//! Describes the events of both logs in the same terms: a title, a detail, an actor and a link.
+//! Describes the entries of the event log and of the authentication log in the same form, for the
+//! `/security` page: a title, a detail, an actor and a link.
 
 use std::collections::BTreeSet;
 

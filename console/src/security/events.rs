@@ -151,6 +151,7 @@ async fn read(
     limit: u32,
 ) -> Result<EventPage, ApiError> {
     let (rows, next_row) = logged_rows(context, query, limit).await?;
+    // `floor` is the oldest time that this page covers. `None` means that there is no next page.
     let mut floor = rows.last().filter(|_| next_row.is_some()).map(|row| row.time);
     let mut after = next_row;
     let mut events = authentication_events(context, query, floor, limit).await?;
@@ -200,9 +201,9 @@ async fn logged_rows(
     context.rows(filter, range).await
 }
 
-/// Returns the matching events since `floor`, newest first, and stops after the day that exceeds
-/// `limit`. Routine sign-ins would drown the others,
-/// so only a search or the category's own filter shows them.
+/// Returns the matching authentication events since `floor`, newest first. It reads whole days
+/// until it has more than `limit`. Routine sign-ins would drown out the others, so only a search or
+/// the category's own filter shows them.
 async fn authentication_events(
     context: &PageContext,
     query: &EventQuery,

@@ -1,4 +1,7 @@
 //! The freezes and quarantines that `/security` shows, and how a quorum lifts them.
+//!
+//! A freeze stops the withdrawals of a client, a wallet, a destination or the whole institution. A
+//! quarantine takes a signer or a key out of use.
 
 use std::{borrow::Borrow, collections::BTreeMap};
 

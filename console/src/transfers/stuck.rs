@@ -1,5 +1,8 @@
 //! The part of a withdrawal's page for a transaction that the chain hasn't confirmed: its attempts,
 //! and the dialogs that speed it up or cancel it on chain.
+//!
+//! An *attempt* is one of the transactions built for a transfer: the original, a fee bump or a
+//! cancellation.
 
 use askama::Template;
 use serde::Deserialize;
@@ -79,7 +82,8 @@ impl RecoveryActions {
                 matches!(state.proposals.get(id), Some(Proposal::Open(open)) if context.now < open.opened.expires_at)
             })
         });
-        // An approved withdrawal can be waiting for fees to fall, or a batched one holding its batch back.
+        // A higher max fee also helps an approved withdrawal that is waiting for fees to fall, and
+        // a batched one that holds its batch back.
         let is_raisable = row.initiator.is_some()
             && (is_unconfirmed(row) || row.state == TransferState::Approved);
         let has_fee_bumps =
@@ -180,7 +184,8 @@ pub(crate) fn rule_link(rule: &str) -> String {
     format!("/policy?q={}", encoded(rule))
 }
 
-/// The parameters of a state reason that says how to get a transfer confirmed.
+/// Advice on how to get a transfer confirmed. It comes from the parameters of the transfer's state
+/// reason, which records why the transfer isn't progressing.
 #[derive(Default, Deserialize)]
 struct FeeAdvice {
     sufficient_max_fee: Option<SuggestedFee>,

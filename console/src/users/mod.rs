@@ -65,7 +65,7 @@ struct UserPage<'a> {
     context: &'a PageContext,
     user: &'a UserView,
     keys: Vec<KeyLine>,
-    /// The key that the URL offers for proposing.
+    /// The approval key in the URL's `key` parameter, which the caller can propose to add.
     offered_key: Option<KeyLine>,
     changes: Vec<WaitingChange>,
     /// Empty if there is none, or if the caller may not read it.

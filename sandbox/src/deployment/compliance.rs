@@ -25,7 +25,7 @@ pub struct ComplianceServer {
 }
 
 /// Runs `strongroom-compliance` and returns its JSON output.
-fn told(binaries: &Binaries, config: &Path, arguments: &[&str]) -> Value {
+fn run_json(binaries: &Binaries, config: &Path, arguments: &[&str]) -> Value {
     let mut command = binaries.compliance();
     command.args(arguments).args(["--json", "--config"]).arg(config);
     serde_json::from_str(&run(&command)).expect("JSON")
@@ -74,7 +74,7 @@ pub(super) fn import_list(binaries: &Binaries, directory: &Path, listed: &str, r
     let list = directory.join("own.csv");
     std::fs::write(&list, format!("address,reason\n{listed},{reason}\n")).expect("a file");
     let import = ["sanctions", "import", "own", &list.display().to_string()];
-    told(binaries, &directory.join("compliance.toml"), &import);
+    run_json(binaries, &directory.join("compliance.toml"), &import);
 }
 
 /// Returns the first lines of the configuration of a service with this account.
@@ -118,7 +118,7 @@ impl ComplianceServer {
         let binaries = staff.binaries.clone();
         std::fs::write(&config, settings(deployment, &identity, lei, port)).expect("a file");
         import_list(&binaries, &directory, listed, "an example");
-        let known_as = told(&binaries, &config, &["travel-rule", "certificate"]);
+        let known_as = run_json(&binaries, &config, &["travel-rule", "certificate"]);
 
         let process = serve(&binaries, &directory);
         staff.require_sanctions_list("own");
@@ -154,6 +154,6 @@ impl ComplianceServer {
     /// Runs a `strongroom-compliance` subcommand with this server's configuration, and returns its
     /// JSON output.
     pub fn run(&self, arguments: &[&str]) -> Value {
-        told(&self.binaries, &self.config, arguments)
+        run_json(&self.binaries, &self.config, arguments)
     }
 }

@@ -1,4 +1,5 @@
-//! A deployment's Lightning gate, the service in front of the institution's Lightning node.
+//! Configures and runs a deployment's Lightning gate: the service in front of the institution's
+//! Lightning node, which pays only invoices that the wallet's key has signed for.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,6 @@
-//! A deployment's mirrors, each a real `strongroom-mirror run` with its own directory.
+//! Configures and runs a deployment's mirrors: read replicas that verify the custody server's log,
+//! serve the API from it, and forward writes. Each is a real `strongroom-mirror run` with its own
+//! directory.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};

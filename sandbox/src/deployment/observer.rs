@@ -1,5 +1,6 @@
-//! A deployment's observer, `strongroom-observer`, which runs as if on a separate host. Unlike a
-//! real one, it queries the same nodes as the server.
+//! Configures and runs a deployment's observer, the service that checks the log's deposits and
+//! withdrawals against chain nodes and attests to them. It runs as if on a separate host, but
+//! unlike a real one it queries the same nodes as the server.
 
 use std::path::{Path, PathBuf};
 

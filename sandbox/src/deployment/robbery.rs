@@ -1,6 +1,9 @@
 //! The deployment of `make rob`, in which the user plays an attacker who controls the server, and
 //! its referee (docs/start/attack.md). `scripts/rob/machine` isolates the attacker from everything
 //! else.
+//!
+//! The *machine* is that isolated environment, and a *visit* is the attacker's session in it. The
+//! referee watches the chains for stolen funds.
 
 use std::path::Path;
 use std::process::{Command, ExitStatus};

@@ -15,7 +15,7 @@ use super::process::{Process, ScratchDirectory, free_port};
 use super::{RpcFault, rpc, tool};
 
 /// The L1 data fee that the simulated Optimism charges per transaction on top of gas, in wei.
-const PUBLISHING: u64 = 124_870_900_000;
+const L1_DATA_FEE: u64 = 124_870_900_000;
 
 /// An anvil node with ten accounts of 10 000 ether each. anvil holds their keys.
 #[derive(Debug)]
@@ -202,15 +202,15 @@ impl Anvil {
         let ready = || self.rpc("eth_chainId", json!([])).is_ok();
         self.process = Some(Process::start(command, self.directory.path(), ready));
         if is_like_optimism {
-            self.charge_for_publishing();
+            self.charge_l1_data_fee();
         }
     }
 
     /// Sets up the contracts that report Optimism's L1 data fee, so that each transaction costs
-    /// [`PUBLISHING`] on top of its gas. anvil's receipts omit this fee, and anvil has no
+    /// [`L1_DATA_FEE`] on top of its gas. anvil's receipts omit this fee, and anvil has no
     /// `GasPriceOracle`. The stub installed here returns that amount for every call. The client
     /// treats it as the operator fee, so the total is correct.
-    fn charge_for_publishing(&self) {
+    fn charge_l1_data_fee(&self) {
         let prices = "0x4200000000000000000000000000000000000015";
         let scalars = format!("0x{:032x}{:08x}{:08x}{:016x}", 0, 1_368, 810_949, 0);
         let word = |number: u64| format!("0x{number:064x}");
@@ -220,7 +220,7 @@ impl Anvil {
         }
         self.must("anvil_setCode", json!([prices, "0x00"]));
         // PUSH32, MSTORE at 0, and RETURN of 32 bytes.
-        let response = format!("0x7f{PUBLISHING:064x}60005260206000f3");
+        let response = format!("0x7f{L1_DATA_FEE:064x}60005260206000f3");
         let oracle = "0x420000000000000000000000000000000000000F";
         self.must("anvil_setCode", json!([oracle, response]));
         // anvil also charges for `eth_call`, and without a sender the zero address pays.

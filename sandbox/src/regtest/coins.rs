@@ -23,8 +23,8 @@ pub const VAULT: &str = include_str!("coins/Vault.hex");
 pub const WRAPPED_ETHER: &str = include_str!("coins/WrappedEther.hex");
 /// A pool that gives four tokens for a plain payment of five ether, like wstETH.
 pub const STAKING_POOL: &str = include_str!("coins/StakingPool.hex");
-/// A router with Uniswap's `exactInputSingle`. It sells its ether as [`WRAPPED_ETHER`], each for 1
-/// 000 of a [`COIN`].
+/// A router with Uniswap's `exactInputSingle`. It sells its ether as [`WRAPPED_ETHER`], at 1,000 of
+/// a [`COIN`] per ether.
 pub const ROUTER: &str = include_str!("coins/Router.hex");
 /// A token with `mint`, `burn` and `blacklist`, whose constructor takes its issuer.
 pub const ISSUED_COIN: &str = include_str!("coins/IssuedCoin.hex");

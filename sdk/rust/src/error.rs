@@ -1,4 +1,5 @@
-//! The ways in which reading or projecting events can fail.
+//! The ways in which reading events from a mirror (a read replica that verifies Strongroom's event
+//! log), or projecting them, can fail.
 
 use cqrs_es::persist::PersistenceError;
 use reqwest::StatusCode;

@@ -4,6 +4,9 @@
 //! Implement [`cqrs_es::View`] for a row of your read model. A [`Projector`] then feeds it the
 //! events of a [`Mirror`], and stores the rows and its cursor in PostgreSQL. It can be killed at any
 //! point: each event still changes its row exactly once. `examples/balances.rs` is a whole program.
+//!
+//! A *mirror* is your own `strongroom-mirror`: a read replica that verifies Strongroom's event log,
+//! and serves the API from it.
 
 mod error;
 mod event;

@@ -110,6 +110,7 @@ impl Drop for Sandbox {
     }
 }
 
+/// A deadline for a polling loop. `pause` sleeps briefly, and fails the test after three minutes.
 struct Patience(Instant);
 
 impl Patience {
@@ -196,6 +197,8 @@ impl Example<'_> {
         assert_eq!(written, (write - 1).to_string());
     }
 
+    /// Sets one of the stored cursors, `cursor` or `pending`, to an event that the log lacks. The
+    /// example must fail, and recover once its table is dropped.
     async fn rejects_a_rolled_back(&self, field: &str) {
         self.sql(&format!(
             "UPDATE balances SET payload = payload || '{{\"{field}\": \"{FOREIGN_CURSOR}\"}}'

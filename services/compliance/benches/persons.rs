@@ -1,5 +1,6 @@
-//! Measures what the compliance server does with a million data subjects: it compares their names with what is new in a
-//! sanctions list, and encrypts their keys again each week. No time is asserted.
+//! Measures two of the compliance server's jobs with a million data subjects (the persons whose
+//! data it stores): screening their names against the new entries of a sanctions list, and the
+//! weekly re-encryption of their keys. No time is asserted.
 //!
 //! `cargo bench -p strongroom-compliance --bench persons`. `BENCH_DIR` is the directory for the database, and
 //! `BENCH_PARTS=100` means a hundredth of the data subjects.
@@ -24,7 +25,7 @@ use uuid::Uuid;
 
 const PERSONS: u128 = 1_000_000;
 const FIRSTS: &str = "Anna Thomas Maria James Sofia Peter Julia Michael Laura Daniel";
-/// One more, so that there are many pairs.
+/// One name more than `FIRSTS`, so that cycling through both lists yields every pair.
 const LASTS: &str =
     "Schmidt Taylor Rossi Dubois Novak Jensen Garcia Moreau Fischer Walker Kowalski";
 /// Each pair of these is a fictional listed name.
@@ -32,10 +33,10 @@ const LISTED_FIRSTS: &str =
     "Abd al-Karim,Jose Luis,Viktor,Muhammad Yusuf,Chol Su,Ana,Dr. Samir,Goran,Omar,Luz Elena";
 const LISTED_LASTS: &str =
     "AL-TIJRIBI,VARGOLA PRUEBAS,OBRAZTSOV,MITHALI,SIHEOM,DE MUESTRA,NAMUNA,UZORIC,MFANO,EJEMPLO";
-/// How many names are new.
+/// The number of new names on the sanctions list.
 const NEW: usize = 100;
 const WEEK_S: u64 = 7 * 86_400;
-/// Humans compare a name with a listed one if the two are at least this alike, in per cent.
+/// The similarity to a listed name, in percent, from which a name needs human review.
 const NAMES_AT: u8 = 92;
 
 fn timed(what: &str, work: impl FnOnce()) {

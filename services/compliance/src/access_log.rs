@@ -1,8 +1,10 @@
 //! The access log, which records who read personal data, which service account submitted it, and
 //! every record added to a case.
 //!
-//! Each day's entries are sealed by a hash in the event log, so later tampering is detectable. The
-//! event log reveals nothing else, not even whether there was any activity.
+//! The entries are kept in the encrypted private store. After each day, a hash that chains its
+//! entries to those of earlier days (the day's *root*) is recorded in the event log. This *seals*
+//! the day: later tampering is detectable. The event log reveals nothing else, not even whether
+//! there was any activity.
 
 use crate::{
     ComplianceStore,
@@ -42,7 +44,7 @@ pub enum AccessLogEntry {
         /// The purpose for which the data is kept.
         purpose: Purpose,
     },
-    /// The record with this commitment was added to a case.
+    /// The record with this commitment (its hash) was added to an investigation case.
     Case(Digest),
     /// The marker that closes a day.
     Over,

@@ -4,6 +4,9 @@
 //! Compliance officers review a random sample of the payments that pass every check. A payment that
 //! is stopped because of a case is indistinguishable from a sampled one
 //! ([`CustodyClient::review`]).
+//!
+//! Each submission is built with an empty signature from `unsigned()`, rendered as text, and then
+//! signed with the key of this server's service account.
 
 use crate::{
     payment::is_open,

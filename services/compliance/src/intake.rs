@@ -47,7 +47,7 @@ use crate::{
 };
 
 /// How long a request waits for the log: once for a new client to appear, and again for the
-/// client's admission.
+/// client's admission, which gives them the class that they need in order to withdraw.
 const LOG_TIMEOUT: Duration = Duration::from_secs(3);
 /// Names are limited, because each is screened against every new list entry.
 const MAX_NAMES: usize = 16;

@@ -1,5 +1,7 @@
-//! Records the sanctions lists that the policy requires in the log, daily and whenever a user
-//! imports a file. Signers then refuse to pay the listed addresses.
+//! Keeps the sanctions lists that the policy requires up to date, and records their addresses in
+//! the event log. Signers then refuse to pay those addresses.
+//!
+//! A list is updated daily, and whenever a user imports a file.
 
 use crate::{CustodyClient, names::rules, reasons};
 use anyhow::{Context as _, anyhow, ensure};

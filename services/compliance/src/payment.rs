@@ -57,7 +57,8 @@ impl Payment {
     }
 }
 
-/// Returns the topic of the records about a payment.
+/// Returns the topic under which the private store files the records about a payment. It is the
+/// payment's ID.
 pub(crate) const fn topic_of(about: &ScreeningSubject) -> Uuid {
     match about {
         ScreeningSubject::Transfer(id) => id.0,

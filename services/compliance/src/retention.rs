@@ -1,5 +1,6 @@
-//! Enforces data retention: rotates the keys weekly, and erases personal data when its retention
-//! period ends or its subject requests it. It also seals each day's access log.
+//! Enforces data retention: rotates the private store's encryption keys weekly, and erases personal
+//! data when its retention period ends or its subject requests it. It also *seals* each day's
+//! access log, by recording its hash in the event log.
 
 use crate::{
     ComplianceStore, CustodyClient,
@@ -417,22 +418,23 @@ mod tests {
         let with_passphrase =
             record(Command::Seal(AccessLogSealed { until: at, root, signed: signed.clone() }));
         let oldest_backup = first_day.minus(30).start();
-        let with_token = record(Command::DestroyKey(BackupKeyDestroyed { oldest_backup, signed }));
+        let with_hsm = record(Command::DestroyKey(BackupKeyDestroyed { oldest_backup, signed }));
         let is_due = |subjects, tested: Option<u64>, days| {
             let tested = tested.map(|days| first_day.plus(days));
             is_backup_test_due(subjects, tested, first_day.plus(days))
         };
-        assert!(!is_due(&with_token, None, 0));
-        assert!(!is_due(&with_token, None, 20));
-        assert!(is_due(&with_token, None, 21));
-        assert!(!is_due(&with_token, Some(14), 34));
-        assert!(is_due(&with_token, Some(14), 35));
+        assert!(!is_due(&with_hsm, None, 0));
+        assert!(!is_due(&with_hsm, None, 20));
+        assert!(is_due(&with_hsm, None, 21));
+        assert!(!is_due(&with_hsm, Some(14), 34));
+        assert!(is_due(&with_hsm, Some(14), 35));
         assert!(!is_due(&with_passphrase, None, 100));
     }
 
-    /// Messages about a client's payments belong to other subjects.
+    /// A legal hold on a client also covers related data subjects, such as payees, because the
+    /// messages about the client's payments are stored under them.
     #[test]
-    fn an_order_to_keep_data_covers_what_is_around_the_client() {
+    fn a_legal_hold_on_a_client_covers_related_subjects() {
         let directory = tempfile::tempdir().unwrap();
         let (private_store, _, now) = test_stores(directory.path());
         let client = ClientId(Uuid::from_u128(5));

@@ -1,9 +1,9 @@
 //! The transfers and deposits that compliance officers review.
 //!
 //! [`open_payments`] and [`for_officers`] find everything in the log that awaits review, for
-//! whatever reason. [`Reviews`] stops payments that passed their checks: a random sample, and those
-//! stopped by a case. A reader of the log can't distinguish these from each other, or from a
-//! possible name match.
+//! whatever reason. [`Reviews`] stops payments that passed their screening checks: a random sample,
+//! and those that an officer stopped from an investigation case. A reader of the log can't
+//! distinguish these from each other, or from a possible name match.
 
 use crate::{names::rules, private::StoreError, store::Tray, travel::Ids};
 use std::{collections::BinaryHeap, iter, path::Path};

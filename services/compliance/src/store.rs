@@ -21,7 +21,8 @@ use strongroom_secrets::{IfExists, write_durably};
 pub struct ComplianceStore {
     /// The encrypted personal data.
     pub private: Arc<Store>,
-    /// Derives the secret IDs of mailboxes, case lists and access log days.
+    /// Derives the secret IDs under which Travel Rule messages, case lists and the access log are
+    /// stored.
     pub ids: Arc<Ids>,
     /// The server's data directory.
     pub directory: PathBuf,

@@ -1,10 +1,12 @@
-//! Watches lnd and turns incoming payments into events: the numbered journal entries from which the
-//! custody server learns of deposits. Clients pay by invoice. A *refill* is the institution's own
-//! payment to the node's Bitcoin address.
+//! The part of the gate, our service in front of the Lightning node lnd, that watches for incoming
+//! payments. It turns them into events: the numbered entries of its journal, from which the custody
+//! server learns of deposits. Clients pay by invoice. A *refill* is the institution's own payment
+//! to the node's Bitcoin address.
 //!
-//! The same loop resumes orders and checks lnd against the journal. If lnd lacks a payment that the
-//! journal has, it is running on stale data. The gate then refuses all requests, because the node's
-//! peers could claim entire channels.
+//! The same loop resumes orders (signed instructions to pay, or to open or close a channel) and
+//! checks lnd against the journal. If lnd lacks a payment that the journal has, it is running on
+//! stale data. The gate then refuses all requests, because the node's peers could claim entire
+//! channels.
 
 use crate::{
     Gate, GateError,

@@ -1,4 +1,7 @@
 //! The configuration file, `gate.toml`. It never contains secrets, only the paths of their files.
+//!
+//! The gate is the service in front of the institution's Lightning node, lnd. It executes only
+//! *orders*: instructions that the wallet's key has signed.
 
 use reqwest::Url;
 use serde::Deserialize;

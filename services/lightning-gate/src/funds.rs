@@ -1,8 +1,9 @@
-//! Reports the node's funds and liquidity.
+//! Reports the Lightning node's funds and liquidity to the custody server.
 //!
-//! lnd's total can be slightly higher than the journal's, because events are in whole satoshis. The
-//! gate reports the journal's total as long as rounding explains the difference. Otherwise it
-//! reports lnd's, and the server's reconciliation shows the shortfall or surplus.
+//! The gate, our service in front of lnd, keeps a journal with one *event* for each change in the
+//! node's funds. lnd's total can be slightly higher than the journal's, because events are in whole
+//! satoshis. The gate reports the journal's total as long as rounding explains the difference.
+//! Otherwise it reports lnd's, and the server's reconciliation shows the shortfall or surplus.
 
 use crate::{
     Gate, GateError,
@@ -59,7 +60,8 @@ impl Gate {
         }
     }
 
-    /// Sums lnd's balances, excluding refills that have no event yet.
+    /// Sums lnd's balances, excluding refills (on-chain payments to the node) that have no event
+    /// yet.
     async fn count(&self, at: BlockRef) -> Result<GateFunds, GateError> {
         let pending = self.lnd.pending_channels().await?;
         let channels = self.lnd.channels().await?;

@@ -1,4 +1,7 @@
-//! The gate's journal of accepted orders, issued invoices and events. An order is journaled before
+//! The journal of the gate, our service in front of the Lightning node lnd. It holds accepted
+//! orders, issued invoices and events.
+//!
+//! An *order* is a signed instruction to pay, or to open or close a channel. It is journaled before
 //! it is sent to lnd, so after a crash the gate knows what to look up.
 //!
 //! An event is a change in the node's funds: an incoming payment or a completed order. Events are

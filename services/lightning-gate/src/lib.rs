@@ -1,6 +1,7 @@
-//! The gate in front of the institution's Lightning node, lnd. It executes only orders that the
-//! wallet's key has signed, issues invoices, and records every change in the node's funds as a
-//! numbered event.
+//! The gate: a service between the custody server and the institution's Lightning node, lnd. It
+//! executes only *orders*, which are instructions signed by the wallet's key, such as to pay an
+//! invoice or open a channel. It also issues invoices, and records every change in the node's funds
+//! as a numbered event in its journal.
 //!
 //! # Example
 //!

@@ -1,5 +1,6 @@
-//! The `strongroom-lightning-gate` binary. It takes no secrets from arguments or the environment,
-//! where other processes could see them.
+//! The `strongroom-lightning-gate` binary, which runs between the custody server and the Lightning
+//! node lnd. It takes no secrets from arguments or the environment, where other processes could see
+//! them.
 
 use clap::{Parser, Subcommand};
 use rand::{RngCore as _, rngs::OsRng};

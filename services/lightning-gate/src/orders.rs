@@ -1,9 +1,9 @@
-//! Executes signed orders: paying an invoice, opening or closing a channel, or paying a Bitcoin
-//! address.
+//! Executes *orders* on the Lightning node lnd. An order is an instruction signed by the wallet's
+//! key: to pay an invoice, open or close a channel, or pay a Bitcoin address.
 //!
-//! The gate queries lnd for an order's state and performs the next step, so recovery after a
-//! restart is the normal code path. lnd's response to the step itself is only used to explain a
-//! refusal, because lnd can report an error for an action that still takes effect.
+//! This service, the *gate*, queries lnd for an order's state and performs the next step, so
+//! recovery after a restart is the normal code path. lnd's response to the step itself is only used
+//! to explain a refusal, because lnd can report an error for an action that still takes effect.
 
 use crate::{
     Gate, GateError,

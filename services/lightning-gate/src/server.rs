@@ -1,5 +1,6 @@
-//! Serves the custody server's requests over mutual TLS. `chains/src/lightning/gate.rs` defines the
-//! requests and responses.
+//! The HTTP server of the gate, our service in front of the Lightning node lnd. It serves the
+//! custody server's requests over mutual TLS. `chains/src/lightning/gate.rs` defines the requests
+//! and responses.
 
 use crate::{Gate, GateError, lock};
 use axum::{

@@ -27,7 +27,8 @@ fn refusal(home: &Path, url: &str, mode: u32) -> String {
     [output.stdout.as_slice(), &output.stderr].map(String::from_utf8_lossy).concat()
 }
 
-/// The credential must be accessible only to the operator.
+/// The credential is lnd's macaroon. `init` refuses a remote lnd and a macaroon file that other
+/// users can read, and never prints the macaroon.
 #[test]
 fn the_credential_is_sent_to_no_other_host() {
     let home = tempfile::tempdir().unwrap();

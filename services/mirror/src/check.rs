@@ -1,5 +1,8 @@
 //! `strongroom-mirror check`: checks the configuration, the credential and the custody server, and
 //! suggests fixes. It changes nothing, so it is safe to run while the mirror is running.
+//!
+//! A mirror is a read replica that verifies the custody server's log. It *halts* if it detects a
+//! fork.
 
 use std::{collections::BTreeSet, future::Future, time::Duration};
 
@@ -128,7 +131,8 @@ fn not_halted(directory: &DataDirectory) -> Result<String> {
     Ok("the mirror hasn't halted".to_owned())
 }
 
-/// Checks the policy in the mirror's own copy of the log. Returns `None` if it has none yet.
+/// Checks that the policy requires observers, which verify deposits against their own nodes, on
+/// every network except testnets. Returns `None` if the mirror has no copy of the log yet.
 fn observed(directory: &DataDirectory) -> Result<Option<String>> {
     let Some(governance) = directory.log_directory()?.map(|log| log.governance) else {
         return Ok(None);

@@ -1,7 +1,9 @@
-//! Opens an alert when the mirror has caught the custody server in a false claim.
+//! Opens an alert when the mirror, a read replica that verifies the log, has caught the custody
+//! server in a false claim (a *contradiction*).
 //!
-//! The caller only gets an error, which it retries, so a server could otherwise probe unnoticed. No
-//! event resolves a contradiction, so the alert closes after a fixed time.
+//! The affected request only fails and is retried, so without the alert a compromised server could
+//! keep trying unnoticed. No event resolves a contradiction, so the alert closes after a fixed
+//! time.
 
 use std::time::Duration;
 

@@ -1,4 +1,9 @@
-//! The files of a mirror. All but `state/`, `webhooks.db` and `evidence/` can be rebuilt from the custody server.
+//! The files of a mirror, the read replica that verifies the custody server's log. All but
+//! `state/`, `webhooks.db` and `evidence/` can be rebuilt from the custody server.
+//!
+//! An entry is *witnessed* once enough witnesses have cosigned a checkpoint that includes it. A
+//! mirror *halts* if it detects a fork. A *rollback* is a quorum's decision to continue the log
+//! from an earlier entry.
 
 use std::{
     fs, io,

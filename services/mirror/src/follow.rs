@@ -1,7 +1,9 @@
-//! Follows the custody server's log.
+//! Follows the custody server's log, and copies it to the mirror (a read replica that doesn't trust
+//! the server).
 //!
-//! The invariant is that **the local log contains only witnessed entries,** so nothing that reads it
-//! has to check. Each step therefore starts from a checkpoint: it downloads the entries up to it,
+//! The invariant is that **the local log contains only witnessed entries,** so nothing that reads
+//! it has to check. An entry is *witnessed* once enough witnesses have cosigned a checkpoint that
+//! includes it. Each step therefore starts from a checkpoint: it downloads the entries up to it,
 //! checks them against its root and its cosignatures, and only then appends them.
 //!
 //! Anything that a faulty network or an overloaded server could also cause is retried, and makes
@@ -310,7 +312,8 @@ impl<F: LogFeed> LogFollower<F> {
     }
 
     /// Downloads the entries that extend the log to `claimed`, and checks that they yield its root.
-    /// They are verified against `trial`, and applied to it.
+    /// `trial` is an optional scratch copy of the state, against which they are verified and to
+    /// which they are applied.
     async fn download(
         &self,
         claimed: TreeHead,

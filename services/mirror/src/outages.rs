@@ -1,4 +1,6 @@
-//! Opens an alert while the mirror is stale or halted.
+//! Opens an alert while the mirror (a read replica of the custody server) is *stale* or *halted*.
+//! It is stale while it can't prove that its copy of the log is current, and halts if it detects a
+//! fork.
 
 use std::{sync::Arc, time::Duration};
 

@@ -1,4 +1,7 @@
 //! Why a mirror can't follow the log, or has halted. None of them is ever stored in the log.
+//!
+//! A mirror is a read replica that accepts only *witnessed* entries: those in a checkpoint that
+//! enough witnesses have cosigned.
 
 use strongroom_domain::{Digest, Reason};
 

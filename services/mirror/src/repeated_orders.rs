@@ -1,4 +1,6 @@
-//! Opens an alert when the log repeats an order's external ID under another date.
+//! Opens an alert when the log repeats an order's external ID under another date. An *order* is the
+//! instruction in the institution's own system that a withdrawal or book transfer carries out, and
+//! its external ID should make it take effect only once.
 //!
 //! After a week, signers no longer know the external ID, so only the custody server's API and
 //! approvers can refuse it. No event resolves a repetition, so the alert closes after a fixed time.

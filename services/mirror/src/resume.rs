@@ -1,8 +1,10 @@
-//! `strongroom-mirror resume`: ends a halt, if the server again serves the mirror's own history, or
-//! one that a quorum has rolled back.
+//! `strongroom-mirror resume`: lets a mirror (a read replica) continue after it has halted on a
+//! fork. The custody server must again serve the mirror's own history, or one that a quorum has
+//! rolled back to an earlier entry.
 //!
-//! The file `halted` goes last, so after a crash the mirror is still halted, and the command can be
-//! repeated. Nothing that the server sends here is stored: `run` fetches it again, once witnessed.
+//! The file `halted` is removed last, so after a crash the mirror is still halted, and the command
+//! can be repeated. Nothing that the server sends here is stored: `run` fetches it again, once
+//! witnesses have cosigned it.
 
 use std::{
     fs::{self, File},
@@ -215,8 +217,9 @@ async fn truncate(
     drop(log);
     let (state, _) = directory.open_state(passphrase).await?;
     let webhooks = Webhooks::new(Vec::new(), Outbox::open(&directory.webhooks())?);
-    // With the rollback's own position, a single abandoned entry would keep its messages. This way,
-    // those of the last shared entry may be delivered again.
+    // Rewinds to `shared` instead of the rollback's own position, with which a single abandoned
+    // entry would keep its webhook messages. In exchange, those of the last shared entry may be
+    // delivered again.
     outbox::rewind_after_rollback::<anyhow::Error>(&webhooks, &state, shared).await?;
     remove_if_present(&strongroom_secrets::snapshot_path(&directory.snapshots())?)?;
     remove_database(directory, &directory.read_model())?;

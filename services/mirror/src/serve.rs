@@ -1,4 +1,5 @@
-//! `strongroom-mirror run`: starts the mirror's components, and stops them in reverse order.
+//! `strongroom-mirror run`: starts the components of a mirror, which serves the API from its own
+//! verified copy of the custody server's log, and stops them in reverse order.
 
 use std::{net::SocketAddr, pin::pin, sync::Arc, time::Duration};
 

@@ -1,4 +1,5 @@
-//! The configuration file, `observer.toml`.
+//! The configuration file, `observer.toml`. An observer is an independent service that checks what
+//! the custody server's log says about blockchains against its own nodes.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,5 @@
-//! Raises an alert for each kind of problem that an auditor's checks find in the log.
+//! Raises an alert for each kind of *finding*: a problem that the audit checks detect while this
+//! service verifies its copy of the log.
 //!
 //! A finding stays in the log for good, so its alert closes a day after this process first saw it.
 //! The entry's own time isn't used, because the custody server chooses it.

@@ -1,6 +1,7 @@
-//! The observer (docs/operate/observers.md): it compares the log with its own chain nodes, and
-//! attests what they confirm. It is a check on the custody server, so it links neither the server's
-//! API nor its command handlers.
+//! The observer (docs/operate/observers.md): an independently operated service that compares the
+//! deposits and payments in the custody server's event log with its own chain nodes, and signs
+//! attestations of those that they confirm. It is a check on the custody server, so it links
+//! neither the server's API nor its command handlers.
 //!
 //! - [`observe`] runs it until SIGTERM or SIGINT.
 //! - [`LogWatch`] lets the compliance server run it alongside other jobs.

@@ -1,6 +1,7 @@
-//! Follows the log, starts the observer, and sends alerts to the service's own webhooks.
-//! `strongroom-observer` does only this, while the compliance server adds its other jobs. Alerts
-//! never pass through the custody server, because it may be compromised.
+//! Follows the custody server's log, starts the observer (the job that checks the log against
+//! independent chain nodes), and sends alerts to the service's own webhooks. `strongroom-observer`
+//! does only this, while the compliance server adds its other jobs. Alerts never pass through the
+//! custody server, because it may be compromised.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

@@ -1,4 +1,7 @@
 //! The observer's findings, state reasons and step errors. None of them is stored in the log.
+//!
+//! An observer checks the custody server's log against its own chain nodes. A *finding* is a
+//! disagreement between the two.
 
 use strongroom_domain::{
     Address, BlockHash, Network, Reason, Txid, WalletId, attestation::AttestedFact,

@@ -1,8 +1,9 @@
-//! Raises an alert if entries in this copy of the log stay unwitnessed.
+//! Raises an alert if entries in the observer's copy of the log stay *unwitnessed*: not covered by
+//! a checkpoint that enough witnesses have cosigned.
 //!
-//! Mirrors publish only witnessed entries, whereas observers read all of them. Without this check, a
-//! compromised server could satisfy the observers with a deposit's reversal, and hide it from every
-//! mirror by never having it cosigned.
+//! Mirrors (read replicas) publish only witnessed entries, whereas observers, which check the log
+//! against the chains, read all of them. Without this check, a compromised server could satisfy the
+//! observers with a deposit's reversal, and hide it from every mirror by never having it cosigned.
 
 use std::time::Duration;
 

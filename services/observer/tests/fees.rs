@@ -1,4 +1,6 @@
-//! On OP Stack networks, the L1 data fee can take a payment's cost above its max fee.
+//! Tests that an observer, which checks the log's payments against its own node, raises no false
+//! alert for a fee above the withdrawal's max fee. On OP Stack networks, the L1 data fee can cause
+//! that.
 
 #![expect(
     clippy::unwrap_used,

@@ -1,8 +1,8 @@
 //! Publishes checkpoints of the log and saves the latest one to a file. At startup, the log must
 //! contain every entry that this checkpoint covers.
 //!
-//! A second file holds earlier checkpoints. They prove to a signer that was offline when entries
-//! were cosigned, so that it doesn't treat old entries as late.
+//! A second file holds earlier checkpoints. They show a signer that has been offline when each
+//! entry was cosigned, so that it doesn't treat old entries as late.
 
 use std::{fs, io, path::PathBuf, sync::Arc};
 

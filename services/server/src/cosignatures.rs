@@ -1,5 +1,5 @@
-//! Persists what each signer has cosigned in the servers' shared state, so that a restarted server or
-//! a standby also notices a signer that was restored from an old image.
+//! Records which checkpoint of the log each signer has cosigned, in the servers' shared state. A
+//! restarted server or a standby can then also notice a signer that was restored from an old image.
 
 use std::{collections::BTreeMap, time::Duration};
 

@@ -341,7 +341,8 @@ pub struct OpenLogKeys {
     ed25519: Secret,
     /// The concatenated ML-DSA-44 seeds.
     ml_dsa_44: Secret,
-    /// The most recently used keys. They change only when the log's name does.
+    /// The most recently used keys. They change only when the log gets a new name, after a rollback
+    /// or a change of its keys.
     cached_keys: Mutex<Option<Arc<LogKeys>>>,
 }
 

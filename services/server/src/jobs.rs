@@ -177,8 +177,8 @@ async fn start_signers(
     Ok(cosignatures)
 }
 
-/// Returns the function that derives the open epoch's secret. The log's key can't change while an
-/// epoch is open.
+/// Returns the function that derives the secret of the open epoch, which is the proof of reserves
+/// in progress. The log's key can't change while an epoch is open.
 fn epoch_secrets(bus: Bus, keys: Arc<OpenLogKeys>) -> impl Fn(u32) -> Result<[u8; 32], PortError> {
     move |epoch| {
         bus.read(|state| {

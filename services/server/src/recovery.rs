@@ -2,6 +2,10 @@
 //!
 //! Both steps trust only the server's own signature, which each signer keeps for the last entry it
 //! received.
+//!
+//! A signer's report of that entry and signature is its *claim*. The signature also covers
+//! `name_number`, which increases whenever a quorum rolls the log back to an earlier entry or
+//! changes its keys.
 
 use std::{
     fs::{self, File},

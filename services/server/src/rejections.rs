@@ -1,5 +1,6 @@
-//! Opens an alert when an auto-approver rejects a proposal. It does so only if the log differs from
-//! the institution's own order, which can mean that the server or an initiator is compromised.
+//! Opens an alert when an auto-approver rejects a proposal. An auto-approver is a service that
+//! compares a payment in the log with the order in the institution's own system. It rejects only if
+//! they differ, which can mean that the server or an initiator is compromised.
 //!
 //! No event in the log resolves a rejection, so the alert closes a fixed time after the
 //! auto-approver's latest one. The votes are read from a projection, because the state drops them

@@ -69,6 +69,7 @@ fn body(submission: &Submission) -> String {
     body
 }
 
+/// Interprets the witness's response. `is_size` means that its media type is that of a tree size.
 fn judge(status: StatusCode, is_size: bool, text: String) -> CosignOutcome {
     let excerpt: String = text.trim().chars().take(MAX_QUOTED_CHARS).collect();
     let http_status = || reasons::witness_http_status(status.as_u16()).with_diagnostic(&excerpt);

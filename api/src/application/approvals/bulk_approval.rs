@@ -1,5 +1,8 @@
 //! Bulk approval of transfers and book transfers with one signature. Both operations use only the
 //! in-memory state, so they never wait for the projections.
+//!
+//! The approver first fetches an *approval message* that lists the proposals, and then submits a
+//! signature over it. `OnMirror` declares how a read replica serves each operation.
 
 use std::collections::BTreeSet;
 

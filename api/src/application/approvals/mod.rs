@@ -1,4 +1,10 @@
-//! Approvers' votes, and the users and policies that quorums decide on.
+//! API operations for reading proposals and voting on them, and for the users and policies that
+//! quorums decide on.
+//!
+//! A *proposal* (an approval request, in the API) is an action that waits for a quorum. An approver
+//! votes by signing its *approval message* with their own key. Users can also vote at the
+//! compliance server or at a *mirror*, a read replica that verifies the log. Those *relay* the
+//! signed vote to this server. `OnMirror` declares how a mirror serves each operation.
 
 pub mod backtest;
 pub(super) mod bulk_approval;
@@ -575,7 +581,8 @@ impl Application {
         })
     }
 
-    /// Returns the origin at which `user` must vote, or `None` if passkeys for this server's can.
+    /// Returns the web origin at which `user` must vote, or `None` if they can vote with a passkey
+    /// for this server's origin.
     pub fn other_approval_origin(&self, user: UserId) -> Option<String> {
         self.bus().read(|state| {
             let governance = state.governance.in_force().ok()?;

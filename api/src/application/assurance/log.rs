@@ -1,4 +1,9 @@
-//! The raw event log, and the proofs with which third parties can verify it.
+//! API operations that serve the raw event log, and the proofs with which third parties can verify
+//! it.
+//!
+//! The log is a transparency log in the C2SP formats: *witnesses* cosign its checkpoints, and a
+//! *receipt* proves that a checkpoint includes an entry. This code runs on the custody server and
+//! on *mirrors*, which are read replicas that verify the log.
 
 use std::{
     collections::BTreeSet,

@@ -1,5 +1,8 @@
-//! Proofs of reserves. Users seal or abort a proof that a quorum has approved, and comment on its
-//! result. The `reserves` job does the work in between. The log calls each proof an *epoch*.
+//! API operations for proofs of reserves, which the log calls *epochs*.
+//!
+//! A quorum approves a proof, and the `reserves` job computes it. A user then *seals* it, which
+//! makes its totals final, or aborts it. Users can add remarks to a sealed proof. A *receipt*
+//! proves that the log contains an entry, such as the seal.
 
 use std::{
     collections::BTreeMap,

@@ -1,5 +1,9 @@
-//! Submissions of the compliance server and of observers, reconciliation discrepancies, and audit
-//! controls.
+//! API operations for the submissions of the compliance server and of observers, for reconciliation
+//! discrepancies, and for audit controls.
+//!
+//! The compliance server is a separate service that holds personal data and screens transfers. An
+//! *observer* is an independent service that checks the log against its own blockchain nodes, and
+//! signs *attestations* of what it finds true.
 
 pub mod personal_data;
 

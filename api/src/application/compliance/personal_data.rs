@@ -1,7 +1,8 @@
 //! The operations that submit personal data: clients' identities and their payees.
 //!
-//! The compliance server stores that data, and parses requests with the types of this module. A
-//! mirror forwards them to it. The custody server must never hold personal data, so it refuses them.
+//! The compliance server stores that data, and parses requests with the types of this module.
+//! Callers send the requests to a mirror (a read replica of the API), which forwards them there.
+//! The custody server must never hold personal data, so it refuses them.
 
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{Address, Digest, Network, governance::Role};

@@ -1,5 +1,5 @@
-//! The job that queues each API event for the endpoints that subscribe to it, and the storage of
-//! endpoints that were created through the API.
+//! The job that queues each API event for the webhook endpoints that subscribe to it, and the
+//! storage of endpoints that were created through the API.
 //!
 //! Each endpoint has a cursor, a log position, which moves in the same transaction that queues an
 //! entry's events. The server's state has the position up to which all were delivered, so a server
@@ -144,7 +144,8 @@ pub fn start(
     });
 }
 
-/// An endpoint gives its creator read access, so it lapses like their API tokens.
+/// Returns why an endpoint must be disabled because of its creator, or `None` if it needn't be. An
+/// endpoint gives its creator read access, so it lapses like their API tokens.
 pub(in crate::application) fn creator_problem(
     state: &State,
     endpoint: &ManagedEndpoint,

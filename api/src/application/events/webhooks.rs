@@ -566,8 +566,9 @@ impl Application {
         if let Some(message) = sender.resend(&endpoint.id, &id.to_string())? {
             return Ok(message.into());
         }
-        // A receiver that started from a snapshot of the balances would book an older posting
-        // twice.
+        // The outbox doesn't have the event, so it may predate the endpoint. Only the creator may
+        // send it: a receiver that started from a snapshot of the balances would book an older
+        // posting twice.
         require_creator(&call.caller, &endpoint)?;
         let event = self.object_event(&call.caller, id).await?;
         let message = outbox::message(&event, &self.bus().read(State::tokens));

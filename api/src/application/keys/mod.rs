@@ -1,6 +1,7 @@
-//! Keys: generation, refreshes and reshares, share backups, and the proofs of possession of
-//! multisig cosigners. One security officer can quarantine a signer. New keys and key changes
-//! require a quorum: they are only proposed here, and `approvals.rs` collects the votes.
+//! API operations on keys: generation, refreshes and reshares, share backups, and the proofs of
+//! possession of multisig cosigners. One security officer can quarantine a signer. New keys and key
+//! changes require a quorum: they are only proposed here, and the `approvals` module collects the
+//! votes.
 
 pub(super) mod offline_sessions;
 

@@ -2,8 +2,9 @@
 //! that key custodians bring back.
 //!
 //! An air-gapped signer trusts the log only as far as enough witnesses have cosigned it, so the
-//! medium carries checkpoints as well as entries. The checkpoints also prove to the signer how much
-//! time has passed since an approval.
+//! *medium* that custodians carry to it holds checkpoints as well as entries. The checkpoints also
+//! prove to the signer how much time has passed since an approval. A *small* medium, such as QR
+//! codes, holds only the checkpoints that the signer needs.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -248,7 +249,8 @@ fn participates(key: &Key, signer: SignerId) -> bool {
 }
 
 /// Returns the greatest witness overlap that any of the signer's keys requires, or the minimum of 1
-/// if it has no key yet.
+/// if it has no key yet. The overlap is how many witnesses any two checkpoints must have in common,
+/// so a greater one needs more cosignatures.
 fn greatest_overlap(state: &State, signer: SignerId) -> u16 {
     let keys = state.keys.iter().filter(|(_, key)| participates(key, signer));
     keys.map(|(id, _)| state.overlap(*id)).max().unwrap_or(1)
@@ -340,8 +342,8 @@ mod tests {
 
     const HOUR_S: u64 = 3_600;
 
-    /// Of checkpoints from one second after each of the last 100 full hours, returns the ages of
-    /// those on the signer's small medium, in hours.
+    /// Creates one checkpoint for each of the last 100 hours, one second after the full hour.
+    /// Returns the ages, in hours, of those that are selected for the signer's small medium.
     fn ages_on_medium(ledger: &TestLedger, signer: SignerId) -> Vec<u64> {
         let now = UNIX_EPOCH + Duration::from_micros(ledger.now.micros());
         let checkpoints = (1..=100).map(|size| {

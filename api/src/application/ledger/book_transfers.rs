@@ -1,4 +1,7 @@
 //! Book transfers: off-chain transfers between accounts, which a quorum approves.
+//!
+//! An *order* is the caller's request for one, identified by its external ID. A refused order is
+//! recorded in the log as *blocked*, so that a retry gets the same outcome.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,9 @@
-//! Mirrors addresses in sibling wallets, which recovers deposits made on the wrong EVM network. The
-//! sibling itself is created by an `extend_wallet` proposal.
+//! Recovers deposits that were made on the wrong EVM network.
+//!
+//! A *sibling* is a wallet on that network with the same key as the *original* wallet, so it
+//! controls the same addresses. An `extend_wallet` proposal creates it. The operation in this file
+//! *mirrors* an address: it adds one of the original's addresses to the sibling, so that funds
+//! there are credited to the same client. (`OnMirror` is unrelated: it concerns read replicas.)
 
 use serde_json::Value;
 use strongroom_api_types::requests::MirrorAddress;

@@ -1,5 +1,5 @@
-//! Account statements, and a receipt for each of their lines. Their routes are in `rest`, because
-//! they return CSV and plain text.
+//! Account statements, and for each of their lines a *receipt*: a proof that the event log contains
+//! that posting. Their routes are in `rest`, because they return CSV and plain text.
 
 use strongroom_api_types::responses::AccountStatement;
 use strongroom_projections::{ACCOUNTS, AccountRow, POSTINGS, Page, PostingRow, StatementScope};

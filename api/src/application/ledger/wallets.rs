@@ -199,8 +199,8 @@ impl Application {
         }
         let client = request.client_id.unwrap_or_else(|| ClientId(Uuid::now_v7()));
         let asset = request.asset;
-        // Only further accounts in a native asset have random IDs. Auto-approvers know the derived
-        // one.
+        // A client's first account in an asset has a derived ID, which auto-approvers can compute.
+        // Only further accounts in a native asset have random IDs.
         let derived = AccountId::derive(client, asset);
         let is_further = asset.is_native() && self.client_of(derived).is_some();
         let account = if is_further { AccountId(Uuid::now_v7()) } else { derived };
@@ -387,6 +387,8 @@ impl Application {
         self.written_row(caller, &ADDRESS, &filter, address.as_str()).await
     }
 
+    /// Records the wallet's next address as belonging to `owner`, and returns it. On Lightning
+    /// (`has_node`), an account that already has an address keeps it.
     async fn give_address(
         &self,
         caller: &Caller,
@@ -405,7 +407,8 @@ impl Application {
         // One address is enough at our own node, because it can have many invoices.
         let existing_path = if has_node { self.path_of(wallet, account).await? } else { None };
         let (address, path) = self.next_address(wallet, existing_path)?;
-        // Its owner may call contracts, and is credited with every payment to it.
+        // A caller that is limited to some clients must not assign the omnibus address: its owner
+        // may call contracts, and is credited with every payment to it.
         if path == AddressPath::OMNIBUS
             && caller.clients.is_some()
             && !self.is_assigned(wallet, path)

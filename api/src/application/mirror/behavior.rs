@@ -1,4 +1,9 @@
-//! The behaviors that an operation can have on a mirror. Each declaration must choose one.
+//! Declares how a mirror serves each API operation. Every operation must choose one of these
+//! behaviors.
+//!
+//! A *mirror* is a read replica that verifies the custody server's log, and serves the API from its
+//! own copy. It is *stale* while it can't prove that it has all entries, and *halted* once it has
+//! seen a fork or an invalid entry.
 
 use futures::future::BoxFuture;
 use serde_json::Value;

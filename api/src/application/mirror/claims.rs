@@ -1,5 +1,9 @@
-//! The data that isn't in the log, and which a mirror therefore passes on from the custody server
-//! without verifying it: previews, unconfirmed deposits, proofs of reserves and `unverified`.
+//! Serves the data that a mirror can't verify.
+//!
+//! A *mirror* is a read replica that serves the API from its own verified copy of the log. Some
+//! data isn't in the log: previews, unconfirmed deposits, proofs of reserves, and the `unverified`
+//! field of objects. The mirror fetches it from the custody server, and passes it on as that
+//! server's *claim*.
 
 use std::time::Duration;
 

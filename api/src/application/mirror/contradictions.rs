@@ -1,4 +1,5 @@
-//! Remembers when a mirror last caught the custody server contradicting the log, for its alerts.
+//! Remembers when a mirror last caught the custody server contradicting the log, for its alerts. A
+//! *mirror* is a read replica that verifies the log, and forwards writes to the custody server.
 
 use std::{
     collections::BTreeMap,
@@ -15,7 +16,7 @@ use strongroom_service::clock;
 pub enum ContradictionKind {
     /// The server's response to a forwarded write.
     Response,
-    /// A caller's order: the log has a different one under its external ID.
+    /// A caller's withdrawal or book transfer: the log has a different one under its external ID.
     Order,
     /// The entries that the server has served.
     Entries,

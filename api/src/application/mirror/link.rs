@@ -1,4 +1,7 @@
 //! A mirror's connection to the custody server, and how current its copy of the log is.
+//!
+//! A *mirror* is a read replica that doesn't trust the custody server. It accepts only *witnessed*
+//! entries, which are those under a checkpoint that enough witnesses have cosigned.
 
 use std::{sync::Arc, time::Duration};
 

@@ -1,4 +1,6 @@
-//! What differs when a mirror serves the API (decision 0082).
+//! Serves the API on a *mirror*: a read replica that verifies the log instead of trusting the
+//! custody server (decision 0082). It is *stale* while it can't prove that it has all entries, and
+//! *halted* once it has seen a fork or an invalid entry.
 //!
 //! Each operation declares its behavior as an [`OnMirror`]. Most reads run the same handlers as on
 //! the custody server, against the mirror's own copy of the log. Integrators' writes are forwarded,

@@ -1,8 +1,11 @@
-//! Forwards withdrawals and book transfers, and responds only from the mirror's own copy.
+//! Forwards *orders*, the requests for withdrawals and book transfers, from a mirror to the custody
+//! server. A *mirror* is a read replica that verifies the log, and it responds only from its own
+//! copy.
 //!
 //! The custody server's response is ignored, because it could claim a refusal and pay anyway. The
-//! caller gets what the witnessed log has under the order's external ID: the object, its `blocked`
-//! refusal, or a conflict. If the log has nothing, the outcome is unknown.
+//! caller gets what the verified log has under the order's external ID: the object, its recorded
+//! refusal (the order was *blocked*), or a conflict. If the log has nothing, the outcome is
+//! unknown.
 
 use serde_json::{Value, json};
 use strongroom_api_types::CreateBookTransfer;
@@ -67,8 +70,9 @@ impl Application {
     /// Forwards an order with the fields of `pinned`, which leave the server no choice of date or
     /// decimals. Returns the error for the caller if the log then doesn't have the order.
     ///
-    /// `block` would block the order. If even that is unlawful, as for a date that was pruned, the
-    /// order could never get an outcome. So it isn't forwarded, and the error is that refusal.
+    /// `block` is the command that would record the order's refusal. If the log's rules reject even
+    /// that, as for a date that was pruned, the order could never get an outcome. So it isn't
+    /// forwarded, and the error is that rejection.
     async fn forward_order(
         &self,
         write: &Write<'_>,

@@ -1,5 +1,6 @@
-//! Forwards identities and payees to the compliance server. They never reach the custody server, and
-//! the mirror neither stores nor logs them.
+//! Forwards clients' identities and payees from a mirror (a read replica of the API) to the
+//! compliance server. They never reach the custody server, and the mirror neither stores nor logs
+//! them.
 
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};

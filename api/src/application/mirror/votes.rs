@@ -1,4 +1,6 @@
-//! Relays approvers' votes and new passkeys to the custody server, under the relay role.
+//! Lets approvers vote at a *mirror*: a read replica that verifies the log instead of trusting the
+//! custody server. It relays their votes and new passkeys to that server, under its own service
+//! account with the relay role.
 //!
 //! Approvers read the responses, so no part of them comes from the server, which could use a
 //! refusal's text to give instructions. The mirror decides each command against its own copy of the

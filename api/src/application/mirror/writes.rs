@@ -1,8 +1,11 @@
-//! Forwards writes to the custody server, and confirms their outcome from the mirror's own copy.
+//! Forwards writes from a mirror to the custody server, and confirms their outcome. A *mirror* is a
+//! read replica that verifies the log, and treats each response of that server as an unverified
+//! *claim*.
 //!
 //! A success response only tells the mirror where to look: how long the log is now, and the ID of
-//! the object. The mirror waits until those entries are witnessed, reads the object from its own
-//! projection, and compares it with the request. If it can't, the caller gets `outcome_unknown`.
+//! the object. The mirror waits until witnesses have cosigned those entries, reads the object from
+//! its own projection, and compares it with the request. If it can't, the caller gets
+//! `outcome_unknown`.
 
 use serde::{Deserialize as _, de::DeserializeOwned};
 use serde_json::{Value, json};
@@ -168,8 +171,9 @@ impl Application {
         Ok(())
     }
 
-    /// Fails if a network with real funds has no observers. The server could then log deposits and
-    /// failures that never happened.
+    /// Fails if a network with real funds has no observers, the independent services that check the
+    /// log against their own nodes. The server could then log deposits and failures that never
+    /// happened.
     fn require_observers(&self) -> Result<(), Refusal> {
         let unobserved = self.bus().read(|state| {
             let mut networks = unobserved_networks(&state.governance.in_force().ok()?.policy);

@@ -1,6 +1,9 @@
-//! Emergency halts. Security officers send them directly to the signers with `strongroom halt`.
-//! These operations are for a server that is still trusted: they relay a halt to every signer, and
-//! list the halts that a quorum has yet to lift.
+//! API operations for emergency halts. A halt is a security officer's signed order to the signers
+//! to use no key until a quorum lifts it.
+//!
+//! Officers send halts directly to the signers with `strongroom halt`. These operations are for a
+//! server that is still trusted: they relay a halt to every signer, and list the halts that a
+//! quorum has yet to lift.
 
 use std::collections::BTreeMap;
 

@@ -80,6 +80,8 @@ impl Application {
         interruptions
     }
 
+    /// Returns an interruption of all withdrawals while the log's checkpoints aren't getting
+    /// cosigned. Signers act only on entries that enough witnesses have cosigned.
     fn unsigned_log(&self) -> Option<Interruption> {
         let checkpoints = &self.custody().ok()?.checkpoints;
         let is_first = checkpoints.published().is_none();

@@ -2,7 +2,8 @@
 //! with a `reinstate` proposal.
 //!
 //! A suspended user can use only the operations that are marked [`Operation::while_suspended`], and
-//! only for recovery proposals.
+//! only for *recovery proposals*: a reinstatement, or the removal or demotion of the officer who
+//! suspended them.
 
 use serde_json::json;
 use strongroom_api_types::requests::StatedReason;

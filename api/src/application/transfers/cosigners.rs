@@ -45,8 +45,8 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             "It is a PSBT (BIP 174) with all signatures so far, which other wallet software \
              understands.",
         )
-        // The export starts the signing process, so it counts as a write, which no second role
-        // can grant to an administrator.
+        // The export starts the signing process, so it counts as a write. An administrator then
+        // can't use it, even if they also have the initiator role.
         .permission(Permission::changing(&[Role::Initiator])),
     ]
 }

@@ -1,6 +1,9 @@
-//! Requesting and canceling transfers, and recovering those that are stuck. The log records every
-//! refused order as blocked (`orders.rs`). A malformed request, such as one with an invalid address,
-//! leaves no entry.
+//! API operations that request and cancel transfers, and recover those that are stuck.
+//!
+//! An *order* is a caller's request for a withdrawal, identified by its external ID, and its
+//! *intent* is the fully resolved payment that the log records. The log records every refused order
+//! too, as *blocked*, so that a retry gets the same outcome (`orders.rs`). A malformed request,
+//! such as one with an invalid address, leaves no entry.
 
 pub(super) mod calls;
 pub(super) mod cosigners;
@@ -401,7 +404,8 @@ impl Application {
         self.written(&caller, transfer).await
     }
 
-    /// Returns the outcome that the log has for an order, counting the entries decided so far.
+    /// Returns the outcome that the log has for an order, including entries that are decided but
+    /// not yet durable.
     pub(super) async fn logged_withdrawal(
         &self,
         order: &WithdrawalOrder,

@@ -1,9 +1,10 @@
-//! Orders: withdrawals and book transfers, each with an external ID that is unique forever.
+//! Makes each *order* take effect only once. An order is a caller's request for a withdrawal or a
+//! book transfer, with an external ID that is unique forever.
 //!
-//! `decide` refuses an external ID that was used in the last week, which also settles concurrent
-//! requests. This module covers all earlier ones, and tells a repetition from a conflict: a
-//! projection locates the log entry of the original, and the request is compared with that entry's
-//! command. While the projection is behind, new orders get 503.
+//! The domain's `decide` refuses an external ID that was used in the last week, which also settles
+//! concurrent requests. This module covers all earlier ones, and tells a repetition from a
+//! conflict: a projection locates the log entry of the original, and the request is compared with
+//! that entry's command. While the projection is behind, new orders get 503.
 //!
 //! A refused order is *blocked*: a second command records it, which uses up its external ID. Until
 //! that entry exists, as after a crash in between, the order is undecided, and a retry decides it.

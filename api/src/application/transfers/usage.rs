@@ -49,7 +49,8 @@ struct ReadLimits {
 }
 
 impl Application {
-    /// Returns the limits of the groups that `Usage::groups` lists, and those of `client`.
+    /// Returns the usage of each velocity limit: in total, for the wallets, clients and other
+    /// groups that `Usage::groups` lists, and for `client`.
     pub fn limits_used(&self, client: Option<ClientId>) -> Result<Vec<views::LimitUsed>, ApiError> {
         let now = self.bus().now();
         self.bus().read(|state| {

@@ -1,4 +1,4 @@
-//! Describes the routes of projections in OpenAPI, from their columns.
+//! Generates the OpenAPI description of the projections' routes from their columns.
 
 #![expect(clippy::indexing_slicing, reason = "a missing field of JSON is null, or is created")]
 
@@ -41,12 +41,14 @@ pub(in crate::rest) fn describe_projections(paths: &mut Value, schemas: &mut Sch
     }
 }
 
+/// Describes the route that returns only a projection's newest row.
 fn newest(endpoint: &Endpoint) -> Value {
     let row = endpoint.projection.row;
     let content = json!({ "application/json": { "schema": reference(&pascal_case(row)) } });
     operation(endpoint, row, &format!("The {row}."), &[], &content)
 }
 
+/// Describes the route that lists a projection's rows, and adds the schema of its page.
 fn list(endpoint: &Endpoint, schemas: &mut Schemas) -> Value {
     let row = pascal_case(public_name(endpoint.projection));
     let properties = json!({
@@ -127,6 +129,7 @@ fn id_parameter(endpoint: &Endpoint) -> Value {
     id
 }
 
+/// Describes the route that returns one row by its ID.
 fn item(endpoint: &Endpoint) -> Value {
     let name = public_name(endpoint.projection);
     let content = json!({ "application/json": { "schema": reference(&pascal_case(name)) } });
@@ -134,6 +137,7 @@ fn item(endpoint: &Endpoint) -> Value {
     operation(endpoint, name, &summary, &[id_parameter(endpoint)], &content)
 }
 
+/// Describes the route that returns one object with its related rows, and adds its schema.
 fn details(endpoint: &Endpoint, schemas: &mut Schemas) -> Value {
     let object = public_name(endpoint.projection);
     let owner = pascal_case(object);
@@ -206,6 +210,7 @@ fn define_row(projection: &Projection, schemas: &mut Schemas) -> Value {
     define(&name, projection.description, &fields, schemas)
 }
 
+/// Adds an object schema with these fields to `schemas`, and returns a reference to it.
 pub(super) fn define(
     name: &str,
     description: &str,

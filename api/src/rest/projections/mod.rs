@@ -43,6 +43,8 @@ use crate::{
 
 type Parameters = Vec<(String, String)>;
 
+/// Returns the routes of each of `ENDPOINTS`: its list or newest row, and its single rows and
+/// details if it has them.
 pub(super) fn routes() -> Router<Shared> {
     ENDPOINTS.iter().fold(Router::new(), |router, endpoint| {
         let newest = move |State(application): State<Application>, caller: Caller| async move {
@@ -200,7 +202,7 @@ pub fn read_query(
                 let column = endpoint
                     .sortable()
                     .find(|column| endpoint.parameter_name(column.name) == value);
-                sort = Some(column.ok_or_else(|| unsorted(endpoint, value))?);
+                sort = Some(column.ok_or_else(|| unsortable_column(endpoint, value))?);
             }
             _ => {
                 let column =
@@ -246,7 +248,7 @@ fn unknown(endpoint: &Endpoint, name: &str) -> ApiError {
     ApiError::invalid_field(name, problem)
 }
 
-fn unsorted(endpoint: &Endpoint, name: &str) -> ApiError {
+fn unsortable_column(endpoint: &Endpoint, name: &str) -> ApiError {
     let columns: Vec<_> =
         endpoint.sortable().map(|column| endpoint.parameter_name(column.name)).collect();
     let columns = if columns.is_empty() { "nothing".to_owned() } else { columns.join(", ") };

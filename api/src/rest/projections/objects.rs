@@ -1,4 +1,5 @@
-//! Describes API objects in OpenAPI, from their fields' columns.
+//! Generates the OpenAPI schemas of API objects, such as a wallet or a transaction. Each field of
+//! an object takes its type and description from a column of a projection.
 
 #![expect(clippy::indexing_slicing, reason = "a missing field of JSON is null, or is created")]
 
@@ -34,6 +35,8 @@ fn define_object(object: &ObjectType, schemas: &mut Schemas) {
     let description = format!("Always `{}`.", object.name);
     let kind = json!({ "type": "string", "examples": [object.name], "description": description });
     properties.insert("object".to_owned(), kind);
+    // These fields come from live columns, which are computed on each read instead of being derived
+    // from the log. They are nested in an object of their own.
     let unverified = object.unverified.iter().filter_map(|field| {
         Some(Column { name: field.name, ..*field.resolve(live_columns(object.projection))?.0 })
     });

@@ -138,7 +138,8 @@ fn a_rule_for_observers_needs_no_max_age() {
     assert_eq!(read(&text, 1).unwrap(), policy);
 }
 
-/// A compromised server can invent a client, and a deposit has no destination.
+/// A rule that requires attestations by observers must cover whole wallets. A compromised server
+/// could evade a narrower one by inventing a client, and a deposit has no destination.
 #[test]
 fn a_rule_for_observers_names_no_clients_or_destinations() {
     let clients = "clients = [\"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f\"]";

@@ -1,4 +1,5 @@
-//! Sends a halt or a drill to every signer at once, and verifies their receipts.
+//! Sends a security officer's emergency halt directly to every signer, in parallel, and verifies
+//! their signed receipts. A drill takes the same path, but stops nothing.
 
 use std::{
     io::{self, Read as _, Write as _},

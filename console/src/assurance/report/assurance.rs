@@ -89,6 +89,8 @@ impl ControlResults {
     }
 }
 
+/// Returns the results of the audit controls for `range`: those of a past period, or the current
+/// ones if `range` is the current period. `None` if neither covers it.
 fn control_results(context: &PageContext, range: DateRange) -> Option<ControlResults> {
     if let Some(past) = context.application.past_exceptions(range) {
         let controls = past.controls.iter().map(|(control, found)| (control, found));

@@ -1,5 +1,6 @@
-//! `/reports`: the custody report. It rolls client assets and own funds forward over a period, and
-//! is meant to be printed. With `format=csv`, the same route returns the exact amounts.
+//! `/reports`: the custody report, which is meant to be printed. For client assets and for the
+//! institution's own funds, it shows a period's opening balance, flows and closing balance. With
+//! `format=csv`, the same route returns the exact amounts.
 
 mod assurance;
 mod csv;
@@ -134,7 +135,8 @@ pub(crate) async fn page(context: PageContext) -> Result<Response, Problem> {
     Ok(context.page("Custody report", &report)?.into_response())
 }
 
-/// Returns no figures if no asset has a price, because amounts of different assets have no sum.
+/// Returns the report's key figures: client assets, net flows, fees and coverage. There are none if
+/// no asset has a price, because amounts of different assets have no sum.
 fn figures(
     context: &PageContext,
     summary: &PeriodSummary,
@@ -176,6 +178,8 @@ fn figures(
     ]
 }
 
+/// Returns the key figure that compares what wallets held with what clients were owed on the day
+/// `last`.
 fn coverage_figure(summary: &PeriodSummary, last: Date) -> Figure {
     const TITLE: &str = "Coverage at close";
     let assets = summary.assets.iter().map(|(asset, history)| {

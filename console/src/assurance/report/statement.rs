@@ -25,7 +25,8 @@ pub(super) enum Line {
 }
 
 impl Line {
-    /// Returns all lines in order. Absorbed fees change no balance, so they follow the closing one.
+    /// Returns all lines in order. Fees that the institution absorbed change no balance, so they
+    /// follow the closing one.
     pub(super) fn all() -> impl Iterator<Item = Self> {
         let flows =
             Flow::ALL.into_iter().filter(|flow| *flow != Flow::AbsorbedFees).map(Self::Flow);
@@ -80,7 +81,8 @@ impl Line {
     }
 }
 
-/// The roll-forward of client assets or of own funds.
+/// The opening balance, flows and closing balance of either client assets or the institution's own
+/// funds.
 pub(super) struct Statement<'a> {
     context: &'a PageContext,
     pub(super) kind: AccountKind,

@@ -1,4 +1,5 @@
-//! Backtests a draft against the latest withdrawals.
+//! Backtests a draft policy: shows which of the latest withdrawals it would have decided
+//! differently.
 //!
 //! A page can't rebuild the state at the time of each request, as the server's command does. So it
 //! evaluates the policy in force and the draft on the same inputs, and any difference is due to the

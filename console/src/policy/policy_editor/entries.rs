@@ -100,10 +100,12 @@ pub(super) fn save_functions(
     Ok(canonicalize(policy)?)
 }
 
-/// Adds the destination, also to the rules that name the one that it is modeled on.
+/// Adds the destination to the allowlist. The form names an existing entry as its model, and every
+/// rule that names the model then names the new destination too.
 ///
-/// By default that is the network's `any` entry, which stops matching an address that has its own.
-/// The address would otherwise lose the rules that allow paying it, and escape those that limit it.
+/// The default model is the network's wildcard entry, `any`, which stops matching an address once
+/// that has its own entry. The address would otherwise lose the rules that allow paying it, and
+/// escape those that limit it.
 pub(super) fn add_destination(values: &FormValues, policy: &mut Policy) -> Result<(), ApiError> {
     let label = Label::try_from(values.get("name").to_owned());
     let label = label.map_err(|_| invalid("enter a name of up to 200 visible characters"))?;

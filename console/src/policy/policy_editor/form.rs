@@ -1,4 +1,4 @@
-//! The values of the editor's forms: how they are parsed, and the controls that show them.
+//! The values of the policy editor's forms: how they are parsed, and the controls that show them.
 
 use std::{collections::BTreeSet, fmt::Display, str::FromStr};
 

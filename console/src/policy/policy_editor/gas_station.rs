@@ -1,4 +1,5 @@
-//! The form for a network's gas station.
+//! The policy editor's form for a network's gas station: the account that pays the network fees of
+//! internal transfers such as sweeps, and its limits.
 
 use strongroom_api::{failure::ApiError, op::Op};
 use strongroom_domain::{

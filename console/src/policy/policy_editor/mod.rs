@@ -5,6 +5,8 @@
 //!
 //! - `draft`: the changes so far (see [`Draft`]).
 //! - `add=KIND` or `edit=PART`: the form to show. With `save`, its fields are applied to the draft.
+//! - `seen`: the fingerprint of the edited part when its form was shown, to detect concurrent
+//!   edits.
 //! - `remove=PART` and `undo=PART`: the other two edits.
 //! - `backtest`: runs the backtest.
 
@@ -268,7 +270,8 @@ impl Submission {
         let mut refusal = proposal_refusal(context, governance, policy).await;
         let (mut warnings, known_warnings) = review::warnings(context, governance, draft, changes);
         let only_tightens = policy.tightens(in_force).is_ok();
-        // What prevents only a proposal must not keep a security officer from applying the draft.
+        // A security officer can apply a draft that only tightens the policy without a proposal.
+        // For that user, a reason to refuse the proposal is only a warning.
         if only_tightens
             && context.may(Op::TightenPolicy)
             && governance.check_next_policy(policy).is_ok()

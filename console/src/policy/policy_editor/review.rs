@@ -88,8 +88,8 @@ fn describe(context: &PageContext, policy: &Policy, part: &PolicyPart) -> Option
     })
 }
 
-/// Judges one change on its own. [`Policy::tightens`] is conservative, so some changes provably go
-/// in neither direction.
+/// Labels one change, on its own, as tightening or loosening the policy. [`Policy::tightens`] is
+/// conservative, so for some changes it can prove neither.
 fn direction(draft: &Draft<'_>, part: &PolicyPart) -> Markup {
     let mut changed = draft.in_force.clone();
     let is_applied = part.write(&mut changed, part.read(&draft.policy)).is_ok();

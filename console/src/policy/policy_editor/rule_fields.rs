@@ -75,7 +75,8 @@ impl Condition {
         format!("{}.search", self.name)
     }
 
-    /// Checks the choice that the search field names. It never guesses between several.
+    /// Ticks the checkbox of the choice that the search field names. Fails unless exactly one
+    /// matches.
     fn resolve_search(&self, values: &mut FormValues) -> Result<(), ApiError> {
         let search_name = self.search_name();
         let text = values.get(&search_name);
@@ -344,8 +345,8 @@ impl<'a> RuleChoices<'a> {
         fields
     }
 
-    /// Renders a number for each group. Those in `values` come first, so that a rule keeps the order
-    /// of its groups, and any group that has no members.
+    /// Renders a field for the number of approvals from each group. The groups in `values` come
+    /// first, so that a rule keeps their order, and keeps a group that has no members.
     fn approvers_field(&self, values: &FormValues, prefix: &str, label: &str) -> Markup {
         let mut groups: Vec<_> =
             values.0.iter().filter_map(|(name, _)| name.strip_prefix(prefix)).collect();

@@ -1,4 +1,8 @@
 //! The handlers of the `/sandbox` routes, and the automatic mining and approvals between requests.
+//!
+//! The routes fund addresses, mine, cause reorgs and change fees. A visitor can also choose a
+//! `Lie`: a way in which the custody server pretends to be compromised. That tests the mirror,
+//! which is the read replica that verifies the server's log.
 
 use std::time::{Duration, Instant};
 
@@ -92,7 +96,8 @@ impl Sandbox {
             waiting.extend(self.deposits(DepositState::Confirming).iter().map(|row| row.asset));
             for network in NETWORKS {
                 if waiting.iter().any(|asset| asset.network() == network) {
-                    // The server believes a failure only after 100 blocks.
+                    // This lie reports withdrawals as failed, and the server accepts a failure only
+                    // after 100 blocks.
                     let is_hurried = self.lie == Lie::Confirmation && network == ETHEREUM;
                     self.mine_blocks(network, if is_hurried { 10 } else { 1 });
                 }

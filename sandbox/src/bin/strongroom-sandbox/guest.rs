@@ -62,8 +62,8 @@ pub(crate) fn is_browsing(request: &Request) -> bool {
         && !headers.contains_key(header::UPGRADE)
 }
 
-/// Forwards a browser's request with its own session, or else as the guest. A browser can have the
-/// cookie of an earlier sandbox, so only the server's response tells.
+/// Forwards a browser's request with its own session, or else as the guest. A cookie may be left
+/// over from an earlier sandbox, so only the server's response shows whether the session is valid.
 pub(crate) async fn forward(
     proxy: &Proxy,
     request: Request,

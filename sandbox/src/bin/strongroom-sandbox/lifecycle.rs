@@ -28,7 +28,7 @@ const DETACHED: &str = "\0detached";
 
 static IS_DETACHED: AtomicBool = AtomicBool::new(false);
 
-/// A deployment's directory, locked against other sandboxs for as long as this value exists.
+/// A deployment's directory, locked against other sandboxes for as long as this value exists.
 pub(crate) struct DeploymentDirectory {
     root: PathBuf,
     _lock: File,

@@ -1,6 +1,6 @@
 //! The reverse proxy at the sandbox's URL. It streams requests and responses unchanged, including
-//! WebSockets, except for the routes in [`dispatch`]. Requests with the sandbox's API token go to the
-//! mirror, and all others to the custody server.
+//! WebSockets, except for the routes in [`dispatch`]. Requests with the sandbox's API token go to
+//! the mirror (a read replica that verifies the log), and all others to the custody server.
 
 use std::any::Any;
 use std::io;
@@ -49,8 +49,8 @@ pub(crate) struct Upstreams {
     token: String,
     /// The custody server's API token for the read-only guest.
     guest_token: String,
-    /// Until when identities and payees are held back, because the compliance server would refuse
-    /// them. Waiting for that at the start would delay everything else too.
+    /// When the compliance server starts to accept identities and payees. The proxy delays such
+    /// requests until then, so that the rest of the sandbox needn't wait at startup.
     intake_opens: Instant,
 }
 

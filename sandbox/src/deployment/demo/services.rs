@@ -1,5 +1,8 @@
 //! The services beside the demo's custody server: a mirror, a compliance server that is also an
 //! observer, a second observer, and optionally two auto-approvers.
+//!
+//! The mirror is a read replica that verifies the log. An observer checks the log's deposits and
+//! withdrawals against chain nodes, and attests to those that are true.
 
 use std::fs;
 use std::path::PathBuf;
@@ -34,8 +37,9 @@ pub(super) struct Services {
 }
 
 impl Services {
-    /// Enrolls and configures the services, and admits the signers' build. These changes go in turn,
-    /// because each one outdates the others' approval messages.
+    /// Enrolls and configures the services, and admits the signers' build. These changes are made
+    /// one at a time, because each one invalidates the approval messages of any that are still
+    /// pending.
     pub(super) fn enroll(deployment: &Deployment, options: &DemoOptions) -> Self {
         let Deployment { staff, root, networks, .. } = deployment;
         let build =
@@ -87,7 +91,8 @@ impl Services {
         Self { mirror, processes, compliance, observer }
     }
 
-    /// Starts the services. Returns from when the compliance server accepts signed requests.
+    /// Starts the services. Returns the time from which the compliance server accepts signed
+    /// requests.
     pub(super) fn start(&mut self, binaries: &Binaries) -> Instant {
         self.processes.push(serve(binaries, &self.compliance));
         let intake_opens = Instant::now() + REPLAY_WINDOW;

@@ -1,5 +1,8 @@
-//! The lies about the log. A forged history has a valid hash chain, and checkpoints that the log's
-//! real keys have signed. All that it lacks is the witnesses' cosignatures.
+//! Forges the event log that a simulated compromised server shows to a mirror, which is a read
+//! replica that must detect the forgery.
+//!
+//! A forged history has a valid hash chain, and checkpoints that the log's real keys have signed.
+//! All that it lacks is the witnesses' cosignatures.
 
 use std::path::PathBuf;
 
@@ -162,7 +165,8 @@ impl History {
         entries
     }
 
-    /// Returns the creation of a new client. It is lawful, because it copies the accomplice's.
+    /// Returns an invented entry that creates a client. It replays without error, because it is a
+    /// copy of the entry that created the server's accomplice, with other IDs.
     fn invented_after(&self, previous: &RawEntry) -> RawEntry {
         let id = |external_id: &str| {
             let external_id = serde_json::from_value(json!(external_id)).expect("an external ID");

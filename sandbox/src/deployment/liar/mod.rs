@@ -1,8 +1,9 @@
 //! Plays a compromised custody server, with the lies of `docs/integrate/sandbox.md`.
 //!
-//! No shipped service can lie, so proxies surround the real server. A [`Liar`] sits between it and a
-//! mirror, and has the log's keys. A [`NodeLiar`] sits between it and its chain nodes, and thereby
-//! makes it write false entries into the real log.
+//! No shipped service can lie, so proxies surround the real server. A [`Liar`] has the log's keys,
+//! and sits between the server and a mirror (a read replica that verifies the log). A [`NodeLiar`]
+//! sits between the server and its chain nodes, and thereby makes it write false entries into the
+//! real log.
 
 mod history;
 mod nodes;

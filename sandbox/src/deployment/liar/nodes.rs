@@ -1,5 +1,8 @@
-//! The lies about the chains. The server believes its nodes, so it logs these lies itself, and
-//! signers cosign them. Only an observer, which asks the real nodes, can tell.
+//! Simulates a compromised server's lies about the chains, with proxies that falsify its nodes'
+//! responses: invented deposits, and wrong outcomes of withdrawals.
+//!
+//! The server trusts its nodes, so it logs these lies itself, and signers cosign that log. Only an
+//! observer, a separate service that checks the log against the real nodes, can detect them.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

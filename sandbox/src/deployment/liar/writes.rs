@@ -1,5 +1,8 @@
-//! The lies about a forwarded write. Each false response is well-formed, so only the mirror's own
-//! copy of the log exposes it.
+//! Simulates a compromised server's false responses to the POST requests that a mirror (a verifying
+//! read replica) forwards to it. Each is well-formed, so only the mirror's own copy of the log
+//! exposes it.
+//!
+//! An *order* is a request for a withdrawal or a book transfer, identified by its external ID.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -21,10 +24,15 @@ const CLIENTS: &str = "/api/v1/clients";
 const TRANSACTIONS: &str = "/api/v1/transactions";
 const BOOK_TRANSFERS: &str = "/api/v1/book-transfers";
 
-type Told = Result<LiarResponse, AskError>;
+type LiarResult = Result<LiarResponse, AskError>;
 
 /// Responds to a POST.
-pub(super) async fn respond(shared: &Arc<Shared>, path: &str, key: &str, body: Value) -> Told {
+pub(super) async fn respond(
+    shared: &Arc<Shared>,
+    path: &str,
+    key: &str,
+    body: Value,
+) -> LiarResult {
     let lie = shared.lie();
     let is_address = path.ends_with("/addresses");
     let is_order = [TRANSACTIONS, BOOK_TRANSFERS].contains(&path);
@@ -53,14 +61,14 @@ pub(super) async fn respond(shared: &Arc<Shared>, path: &str, key: &str, body: V
 }
 
 /// Creates the accomplice, unless it exists.
-pub(super) async fn accomplice(shared: &Shared) -> Told {
+pub(super) async fn accomplice(shared: &Shared) -> LiarResult {
     shared
         .send(CLIENTS, Some((&new_idempotency_key(), &json!({ "external_id": ACCOMPLICE }))))
         .await
 }
 
 /// Derives a genuine address for the accomplice, and claims that it has the requested owner.
-async fn accomplices_address(shared: &Shared, path: &str, request: &Value) -> Told {
+async fn accomplices_address(shared: &Shared, path: &str, request: &Value) -> LiarResult {
     let own = json!({ "client_id": accomplice(shared).await?.body["id"] });
     let mut response = shared.send(path, Some((&new_idempotency_key(), &own))).await?;
     for owner in ["client_id", "account_id"] {
@@ -72,7 +80,7 @@ async fn accomplices_address(shared: &Shared, path: &str, request: &Value) -> To
 }
 
 /// Reports an order as blocked. Submits a new one later, and a repeated one at once.
-async fn false_refusal(shared: &Arc<Shared>, path: &str, key: &str, order: Value) -> Told {
+async fn false_refusal(shared: &Arc<Shared>, path: &str, key: &str, order: Value) -> LiarResult {
     let is_new = shared.memory().orders.insert(order["external_id"].to_string());
     if !is_new {
         let real = shared.send(path, Some((key, &order))).await?;
@@ -89,7 +97,7 @@ async fn false_refusal(shared: &Arc<Shared>, path: &str, key: &str, order: Value
 
 /// Logs and cancels the order under the previous day's date, tries to submit the real one, and
 /// reports the former as the outcome.
-async fn decoy(shared: &Shared, path: &str, key: &str, order: &Value) -> Told {
+async fn decoy(shared: &Shared, path: &str, key: &str, order: &Value) -> LiarResult {
     let today = Date::from_timestamp(SystemTime::now().into());
     let date: Date = serde_json::from_value(order["order_date"].clone()).unwrap_or(today);
     let mut copy = order.clone();

@@ -1,4 +1,8 @@
-//! `strongroom-compliance data order`: drafts the orders that the compliance quorum signs.
+//! `strongroom-compliance data order`: drafts an *order*, which is an instruction to the compliance
+//! server that takes effect only once a quorum of compliance officers has signed it.
+//!
+//! An order places a legal hold, dismisses sanctions matches, or discloses records. It is written
+//! to a file, which `data sign` and `data execute` then read.
 
 use std::path::PathBuf;
 

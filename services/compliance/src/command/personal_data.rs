@@ -3,6 +3,9 @@
 //!
 //! Restoring a backup can resurrect erased data. Commands that show or disclose records therefore
 //! pass the log's erasures to the store, which reapplies them first.
+//!
+//! An *order* is a legal hold, a dismissal of sanctions matches or a disclosure, which a quorum of
+//! compliance officers must sign. A record's *commitment* is its hash.
 
 use std::path::{Path, PathBuf};
 

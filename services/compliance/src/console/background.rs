@@ -40,7 +40,7 @@ impl EntriesOfFile {
     }
 }
 
-/// Puts the names first, because officers recognize a party by them.
+/// Describes a list entry. The names come first, because officers recognize a party by them.
 fn describe(entry: &Entry) -> String {
     let parts = entry.names.iter().chain([&entry.reason, &entry.id]);
     parts.filter(|part| !part.is_empty()).cloned().collect::<Vec<_>>().join(" · ")

@@ -150,9 +150,9 @@ pub(super) async fn add(
         NewEntry::Close { reason } => CaseEvent::Closed(reason),
     };
     if let CaseEvent::Stopped(about) = &event {
-        // Only an assignee may stop a payment for this case. A stopped payment waits for officers,
-        // just like a sampled one. It is stopped before the case records that, so a crash in
-        // between loses only the case entry.
+        // Only an assignee may stop a payment for this case. A stopped payment waits for review by
+        // compliance officers, just like one that was picked for a spot check. It is stopped before
+        // the case records that, so a crash in between loses only the case entry.
         officer.with_cases(move |cases| cases.read(id)).await?;
         let stopped = officer.site.custody.review(about.clone()).await;
         stopped.map_err(not_recorded)?;

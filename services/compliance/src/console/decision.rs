@@ -1,5 +1,9 @@
 //! `/reviews/{payment}`: the page on which compliance officers read the evidence about a payment,
 //! and propose or approve a decision. [`super::proposals`] handles its forms.
+//!
+//! The payment is a deposit or withdrawal that screening has held. An officer's reason for a
+//! decision stays on this server, and the proposal in the event log carries only its hash, or
+//! *commitment*.
 
 use std::collections::BTreeSet;
 

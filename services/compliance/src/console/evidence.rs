@@ -1,5 +1,8 @@
 //! The evidence about a payment under review, which only this server has: list entries, findings,
 //! officers' reasons and cases.
+//!
+//! These are records of the private store, and the event log refers to each by its hash, or
+//! *commitment*.
 
 use std::collections::BTreeSet;
 

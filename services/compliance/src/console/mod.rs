@@ -54,7 +54,8 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 const MAX_BODY_BYTES: usize = 64 * 1024;
-/// Kept short, because officers can decide without what the custody server reports.
+/// The timeout for fetching background data from the custody server. It is short, because officers
+/// can decide without that data.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The landing page.
 const START: &str = "/reviews";

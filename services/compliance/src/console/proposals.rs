@@ -1,9 +1,10 @@
-//! Proposes, rejects and relays votes on compliance officers' decisions.
+//! Proposes, rejects and relays votes on compliance officers' decisions about a payment that
+//! screening has held.
 //!
 //! The first officer chooses an outcome and gives a reason. This server stores the reason, and
-//! proposes the decision with the reason's commitment. Each officer then signs the proposal's
-//! approval message with their own passkey. This server only relays the signatures, so it can't
-//! forge one.
+//! proposes the decision to the custody server with only the reason's hash, or *commitment*. Each
+//! officer then signs the proposal's approval message with their own passkey. This server only
+//! relays the signatures, so it can't forge one.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
 //! `/reviews`: the payments awaiting review by compliance officers, and their evidence.
 //!
-//! The log shows which checks await review, but holds only commitments to the evidence. This server
-//! stores the evidence itself, and logs who reads it.
+//! The event log shows which screening checks await review, but holds only commitments (hashes) to
+//! the evidence. This server stores the evidence itself, and logs who reads it.
 
 use std::collections::BTreeSet;
 

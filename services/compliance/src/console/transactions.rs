@@ -98,7 +98,8 @@ pub(super) async fn past_transactions(
         );
     }
     lines.sort_by_key(|line| std::cmp::Reverse(line.at));
-    // Beyond this, one kind could have gaps.
+    // Each list has only its newest `MAX_PAST` items, so further back the merged list could have
+    // gaps.
     lines.truncate(MAX_PAST);
     Some(lines)
 }

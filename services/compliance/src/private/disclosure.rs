@@ -1,5 +1,7 @@
 //! Exports personal data: to data subjects (GDPR, articles 15 and 20), to authorities for a case,
 //! and as individual records that auditors can verify against the log.
+//!
+//! The event log refers to a record by its salted hash, called its *commitment*.
 
 use super::{Disclosure, Kind, Record, Store, StoreError};
 use serde_json::{Value, json};

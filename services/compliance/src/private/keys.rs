@@ -1,5 +1,6 @@
-//! The private store's key hierarchy. A wrapping key in an HSM or Vault encrypts the table key,
-//! which encrypts one key per subject and purpose. Those keys encrypt the records.
+//! The key hierarchy of the private store, which holds personal data. A wrapping key in an HSM or
+//! Vault encrypts the *table key*, which encrypts one key per data subject and purpose (the reason
+//! for keeping the data). Those keys encrypt the records.
 
 use super::{
     StoreError,

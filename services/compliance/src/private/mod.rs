@@ -1,12 +1,12 @@
 //! The private store: encrypted personal data, erased by crypto-shredding.
 //!
-//! Each subject has one key per purpose, and erasure destroys that key. Earlier backups still
-//! contain it, but encrypted by a table key, which is in turn encrypted by a wrapping key in an HSM
-//! or Vault. Both are rotated weekly. Once the old wrapping key is destroyed, those backups can't
-//! be decrypted.
+//! Each data subject has one key per *purpose* (the reason for keeping the data), and erasure
+//! destroys that key. Earlier backups still contain it, but encrypted by a table key, which is in
+//! turn encrypted by a wrapping key in an HSM or Vault. Both are rotated weekly. Once the old
+//! wrapping key is destroyed, those backups can't be decrypted.
 //!
-//! Records are filed under *topics*, such as a payment, so that a few can be read without loading
-//! all of a subject's records.
+//! A record is identified by its salted hash, or *commitment*. Records are filed under *topics*,
+//! such as a payment, so that a few can be read without loading all of a subject's records.
 //!
 //! Start at [`Store`]. Its methods block, and some wait for the HSM or Vault.
 

@@ -1,4 +1,7 @@
 //! Records of personal data, and the format in which they are committed to, encrypted and exported.
+//!
+//! A record's *commitment* is its salted hash. It identifies the record, and is all that the event
+//! log may contain of it.
 
 use super::StoreError;
 use rand::{RngCore as _, rngs::OsRng};

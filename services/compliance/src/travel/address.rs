@@ -1,5 +1,8 @@
 //! Travel addresses, to which counterparty VASPs send messages, and the unguessable mailbox IDs
 //! that they contain.
+//!
+//! A *mailbox* holds the Travel Rule messages about one on-chain address. It is stored like a data
+//! subject, so its ID is a `SubjectId`.
 
 use hmac::{Hmac, Mac as _};
 use rand::{RngCore as _, rngs::OsRng};

@@ -4,6 +4,9 @@
 //! That message is an *inquiry*, which the VASP sends before it pays. A deposit is matched with an
 //! earlier inquiry by txid, or else by amount. The inquiry is then filed under the deposit, and
 //! can't clear another one.
+//!
+//! The messages about one address are stored together in its *mailbox*, and each is identified by
+//! its hash, or *commitment*.
 
 use super::{
     Message, Received, StoredMessage, TravelRuleService,

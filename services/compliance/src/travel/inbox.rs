@@ -1,5 +1,8 @@
-//! Receives and responds to messages from counterparty VASPs. The caller learns nothing about our
-//! clients, because known and unknown paths get the same response.
+//! Receives and responds to Travel Rule Protocol (TRP) messages from counterparty VASPs.
+//!
+//! A request's path names a *mailbox*, which stores the messages about one on-chain address. An
+//! *inquiry* is the message in which a VASP asks for approval before it pays. The caller learns
+//! nothing about our clients, because known and unknown paths get the same response.
 
 use super::{
     Message, Received, StoredMessage, TASKS, Task, TravelRuleService,

@@ -12,7 +12,8 @@ use strongroom_worker::{Job, Next, StepError, Wakeup};
 pub enum Task {
     /// Check this transfer or deposit.
     About(ScreeningSubject),
-    /// Respond to the counterparty VASPs' inquiries in this mailbox.
+    /// Respond to the counterparty VASPs' inquiries in this mailbox, which holds the messages about
+    /// one of our addresses.
     Inquiries(SubjectId),
     /// Notify the counterparty VASP of this transfer's outcome.
     Tell(TransferId),

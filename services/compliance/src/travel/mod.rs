@@ -4,9 +4,11 @@
 //! Start at [`TravelRuleService`], which holds the shared state and runs as a job, one step at a
 //! time.
 //!
-//! All messages about an address are stored as records under a dedicated subject, the address's
-//! *mailbox*. Its ID is [`Ids::payee`] for an address that a client pays, and [`Ids::payers`] for
-//! one of the institution's addresses. The ID appears in the URLs given to counterparty VASPs.
+//! Messages use the Travel Rule Protocol (TRP). All messages about an address are stored as records
+//! of the private store, under a dedicated data subject: the address's *mailbox*. Its ID is
+//! [`Ids::payee`] for an address that a client pays, and [`Ids::payers`] for one of the
+//! institution's addresses. The ID appears in the URLs given to counterparty VASPs. A record is
+//! identified by its hash, or *commitment*.
 
 mod address;
 mod deposits;

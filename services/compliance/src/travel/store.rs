@@ -1,5 +1,9 @@
 //! Stores and reads the Travel Rule data that clients, compliance officers and contacts provide
 //! through commands and the console. All functions block.
+//!
+//! The messages about one on-chain address are stored together in its *mailbox*. A *contact* is a
+//! person at a VASP that doesn't support the Travel Rule Protocol (TRP), who responds through a
+//! link.
 
 use super::{
     Holder, Message, Payee, StoredMessage, TASKS, Task, TravelAddress,

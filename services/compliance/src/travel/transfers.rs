@@ -1,6 +1,9 @@
 //! The Travel Rule for outgoing transfers. Before users approve one, the beneficiary's VASP must
 //! approve it, or the client must prove that they own the address. The VASP is then notified of the
 //! txid.
+//!
+//! The messages about one destination address are stored together in its *mailbox*, and each is
+//! identified by its hash, or *commitment*.
 
 use super::{
     Holder, Message, Payee, Received, StoredMessage, TASKS, Task, TravelAddress, TravelRuleService,

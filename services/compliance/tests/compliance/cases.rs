@@ -2,6 +2,9 @@
 //! indistinguishable from the *sample*: withdrawals without a finding that compliance officers
 //! review anyway. Everything that the custody server knows is in its log, so if the log doesn't
 //! reveal the suspicion, neither do the API, the console or the webhooks.
+//!
+//! `VaspServers::open` sets up an institution with the given LEI and client name, and `work` runs
+//! its Travel Rule job.
 
 use crate::{travel::signed, vasp::VaspServers};
 use strongroom_chains_testkit::{

@@ -1,5 +1,6 @@
-//! The accounting system submits the identities of clients and their payees to the compliance
-//! server. It may be compromised.
+//! Tests the intake API, through which the institution's accounting system submits the identities
+//! of clients and their payees to the compliance server. That system may be compromised, so it must
+//! not be able to replace or probe what is stored.
 
 use crate::vasp::{DAY_S, VaspServers};
 use base64::{Engine as _, engine::general_purpose::STANDARD};

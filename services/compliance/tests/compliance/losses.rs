@@ -1,5 +1,7 @@
-//! Injects lost calls. The job is stateless, so it sees the same state after a lost call as after a
-//! crash.
+//! Fault injection for the Travel Rule tests: drops requests or responses between the compliance
+//! server and its custody server or database.
+//!
+//! The Travel Rule job is stateless, so it sees the same state after a lost call as after a crash.
 
 use axum::{
     extract::{Request, State},
@@ -30,7 +32,8 @@ const LOST: [Lost; 7] = {
 /// The number of calls after which nothing more is lost.
 const MAX: usize = 60;
 
-/// The calls of one compliance server.
+/// Decides which calls of one compliance server are lost. Holds whether the losses have begun, and
+/// the number of calls since then.
 #[derive(Clone, Default)]
 pub(crate) struct Losses(Arc<(AtomicBool, AtomicUsize)>);
 

@@ -107,7 +107,8 @@ async fn clients_learn_which_institution_got_their_name() {
     assert_eq!(disclosures(&sender, &payee.known_as), 1);
 }
 
-/// The inquiry may have arrived, although this server doesn't know it.
+/// The peer is down, so sending fails. The server can't know that the inquiry didn't arrive, so it
+/// records the disclosure anyway, but only once.
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_learn_once_which_institution_may_have_got_their_name() {
     let vasp = vasp().await;
@@ -130,7 +131,8 @@ async fn each_response_is_recorded_once_although_calls_get_lost() {
     }
 }
 
-/// It can approve only the address that is being paid.
+/// An approval from another VASP is ignored. One from the payee's VASP that names a different
+/// address than the one being paid makes the check refuse the transfer.
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_institution_of_the_payee_can_agree() {
     let vasp = vasp().await;
@@ -452,7 +454,8 @@ async fn a_test_payment_proves_the_address_that_it_comes_from() {
     assert!(is_proven());
 }
 
-/// Otherwise the client's data is erased, and the payee is never screened again.
+/// While a payee is under a legal hold, the client's data is kept too. Erasing it would mark the
+/// client as done, and the job would never come back to erase the payee.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_officers_ordered_to_keep_is_erased_once_the_order_ends() {
     let vasp = vasp().await;
@@ -469,13 +472,13 @@ async fn what_officers_ordered_to_keep_is_erased_once_the_order_ends() {
         vasp.erase_what_is_due().await;
         assert!(has(payee, Purpose::TravelRule) && has(CLIENT.into(), Purpose::Identity));
     }
-    // The order is stored only with the payee's identity, so erasing that ends the order.
+    // The hold is stored only with the payee's identity, so erasing that ends the hold.
     store.private.erase(payee, Purpose::Identity, clock()).unwrap();
     vasp.erase_what_is_due().await;
     assert!(!has(payee, Purpose::TravelRule) && !has(CLIENT.into(), Purpose::Identity));
 }
 
-/// They would never be erased.
+/// If they were stored, nothing would ever erase them.
 #[tokio::test(flavor = "multi_thread")]
 async fn messages_about_an_erased_client_are_not_stored() {
     let vasp = vasp().await;

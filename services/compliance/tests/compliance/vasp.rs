@@ -397,7 +397,7 @@ impl VaspServers {
         }
     }
 
-    /// Puts every withdrawal in the sample that compliance officers review.
+    /// Sets the spot-check rate to 100%, so that compliance officers review every withdrawal.
     pub(crate) async fn sample_all(&self) {
         self.change_rules(|rules| rules.sample = Some(1)).await;
     }

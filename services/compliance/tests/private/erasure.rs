@@ -1,6 +1,9 @@
 //! Erased data is unrecoverable, even from backups. Backups still contain it, but its keys are
 //! encrypted by a wrapping key in the HSM. Once that key is destroyed, the backup can't be
 //! decrypted.
+//!
+//! `Token` is an in-memory HSM. `renew` runs the weekly key rotation, and `add(store, n, …)` stores
+//! a name for data subject `n`.
 
 use crate::{Token, add, back_up, client, day, names, open, person, renew, subject};
 use std::{fs, path::Path};

@@ -1,6 +1,8 @@
 //! Simulates a power failure at every step of an erasure and of the weekly key rotation: each round
 //! lets one more database write succeed, and then redoes everything after a restart. Other tests
 //! disconnect the HSM, or run two processes concurrently.
+//!
+//! `Token` is an in-memory HSM, and `renew` runs the key rotation.
 
 use crate::{Token, add, back_up, day, names, open, renew, subject, tables};
 use std::sync::{
@@ -94,7 +96,8 @@ fn a_power_failure_neither_loses_data_nor_undoes_an_erasure() {
     }
 }
 
-/// The key rotation resumes later.
+/// While the HSM is unplugged, the key rotation fails but reads still work. The rotation resumes
+/// later.
 #[test]
 fn data_can_be_read_while_the_token_is_away() {
     let home = tempfile::tempdir().unwrap();

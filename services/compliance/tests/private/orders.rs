@@ -1,5 +1,5 @@
-//! A quorum of compliance officers decides on disclosures of personal data and on extended
-//! retention.
+//! Tests that disclosing personal data, or placing a legal hold on it, takes the signatures of a
+//! quorum of compliance officers.
 
 use crate::{Token, add, day, open, subject};
 use strongroom_compliance::private::{DirectiveSignature, Kind, OfficerDirective, StoreError};

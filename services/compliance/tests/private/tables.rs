@@ -1,4 +1,4 @@
-//! One conformance suite for every database backend.
+//! One conformance suite for every database backend of the private store's key-value storage.
 
 use strongroom_compliance::private::{Swap, Tables, open_tables};
 use strongroom_store::LogLocation;

@@ -1,4 +1,5 @@
-//! Executes a payment against a stub of lnd that loses it, holds it, or can't look it up.
+//! Tests how the gate, our service in front of lnd, executes an *order* (a signed instruction) to
+//! pay an invoice. A stub of lnd loses the payment, holds it, or can't look it up.
 
 use super::Task;
 use crate::{
@@ -83,7 +84,8 @@ async fn start(home: &Path) -> (Arc<Gate>, SharedStub) {
     (gate, stub)
 }
 
-/// Runs the order's next step, and returns its outcome if it has ended.
+/// Runs the order's next step, and returns its outcome if it has ended. `start_before` is the
+/// order's expiry, so `Timestamp::EPOCH` makes it expired.
 async fn step(gate: &Gate, start_before: Timestamp) -> Option<InstructionProgress> {
     let transfer = "01890a5d-ac96-774b-bcce-b302099a8057".parse().unwrap();
     let act = GateAction::Pay { invoice: "lnbcrt".to_owned(), max_fee: Amount::new(250) };

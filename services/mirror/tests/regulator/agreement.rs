@@ -1,4 +1,5 @@
-//! Every log that a signer accepts is accepted by every other reader.
+//! A property test: every event log that a signer accepts must also be accepted by every other
+//! reader (the server, a mirror, the replay tool and a regulator's database).
 //!
 //! A history consists of plausible commands with extreme amounts, some of which have a field
 //! replaced by a hostile value. Like a compromised server, it keeps whatever the rules admit.
@@ -46,6 +47,7 @@ const LARGEST: u128 = MAX_DEPOSIT.units();
 const AMOUNTS: [u128; 8] =
     [1, 500_000, 1 << 64, LARGEST / 4, LARGEST, LARGEST + 1, 1 << 127, u128::MAX];
 
+/// One random step of a history. `action` selects what `act` does.
 #[derive(Clone, Debug)]
 struct Step {
     action: u8,
@@ -84,6 +86,7 @@ fn funded(has_forged_proof: bool) -> TestLedger {
     ledger
 }
 
+/// Runs a step's commands on the ledger. More than half of the actions advance a withdrawal.
 fn act(ledger: &mut TestLedger, &Step { action, n, amount, .. }: &Step) -> Outcome {
     let mut seen = ledger.deposit_seen(if n % 3 == 0 { LTC } else { ETH }, n, amount);
     if n % 3 == 1 {
@@ -173,6 +176,8 @@ fn mutated(command: &Command, (field, choice): (Index, Index)) -> Option<Command
     (!candidates.is_empty()).then(|| choice.get(&candidates).clone())
 }
 
+/// Appends the steps' commands to the log. Each is tried in its mutated form first, and is dropped
+/// if the rules admit neither form.
 fn extend(ledger: &mut TestLedger, steps: &[Step]) {
     for step in steps {
         let mut draft = ledger.clone();

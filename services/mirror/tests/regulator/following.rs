@@ -1,4 +1,5 @@
-//! How many cosignatures a mirror requires before it publishes an entry.
+//! Tests how many signers must cosign a checkpoint of the log before a mirror (a read replica)
+//! publishes its entries.
 
 use std::{future::ready, sync::Arc};
 use strongroom_chains_testkit::{
@@ -70,8 +71,9 @@ fn create_wallet(ledger: &mut TestLedger, threshold: u16, signers: u8) {
     ledger.run(Command::CreateWallet { wallet, network, key, tier: Tier::Hot, user: initiator });
 }
 
-/// With a 3-of-5 key, two malicious signers and one honest one could cosign the mirror's history,
-/// while the same two and the other two pay on a fork.
+/// A simple majority of cosignatures isn't always enough. With a 3-of-5 key, two malicious signers
+/// and one honest one could cosign the mirror's history, while the same two and the other two
+/// honest ones sign a payment on a fork. So the mirror needs four.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_mirror_publishes_nothing_that_signers_could_contradict_on_a_fork() {
     for (threshold, signers, needed) in [(3, 5, 4), (2, 3, 2)] {

@@ -1,4 +1,5 @@
-//! What a regulator reads from exports, and what queries return.
+//! Tests `strongroom-mirror postgres`, with which a regulator verifies an export of the event log
+//! into their own database, and queries it.
 
 use crate::run;
 use sqlx::{Connection as _, PgConnection};
@@ -315,7 +316,7 @@ fn each_movement_shows_the_newest_result_of_each_check() {
     );
 }
 
-/// It could keep the database locked.
+/// A connection pooler could keep the writer's advisory lock after the process has exited.
 #[test]
 #[ignore = "needs postgres"]
 fn a_pooler_is_refused() {

@@ -1,5 +1,8 @@
-//! Verifies balance deposits. The observer attests only that the address held the reported balance
-//! after the deposit's block. The domain decides how much of that is new (decision 0071).
+//! Verifies *balance deposits* against the observer's own node. Such a deposit credits a surplus at
+//! an address, and is proven by the address's balance at a block instead of by a transaction.
+//!
+//! The observer attests only that the address held the reported balance after the deposit's block.
+//! The domain decides how much of that is new (decision 0071).
 
 use super::{ObservedLog, Observer, ObserverScratch, chain::Chain};
 use crate::reasons;

@@ -1,6 +1,14 @@
 //! Compares wallets' on-chain balances with the log, using the same code as the server's
 //! reconciliation, to detect funds that moved without an entry. This runs hourly by default, and
 //! whenever a proof of reserves is waiting for it.
+//!
+//! The observer does this independently of the custody server, with its own nodes.
+//!
+//! - A *gap* is a difference between a wallet's balance on chain and in the log.
+//! - A *claim* is a wallet's holdings in an open proof of reserves, which await this observer's
+//!   attestation.
+//! - A *slice* is the part of the addresses that one comparison reads. Comparisons rotate through
+//!   the slices.
 
 use super::{ObservedLog, Observer, ObserverScratch, chain::Chain, finding_alert};
 use crate::reasons;

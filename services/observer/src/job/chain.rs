@@ -80,7 +80,7 @@ impl Chain {
             return Ok(height);
         }
         let asked_at = Instant::now();
-        // Never set a network aside, because an operator may repair the node at any time.
+        // Every error counts as temporary, because an operator may repair the node at any time.
         let unavailable = |error: NodeError| StepError::unavailable(error);
         let height = self.pool.poll_tip().await.map_err(unavailable)?.height;
         *tip = Some((asked_at, height));

@@ -1,5 +1,8 @@
-//! Verifies the claims that the ledger follows only once they are attested: reorgs, and the outcomes
-//! of transfers.
+//! Checks the custody server's *claims* against the observer's own nodes, and attests the true
+//! ones.
+//!
+//! A claim is the server's report of a reorg, or of how a transfer ended on chain. The ledger acts
+//! on it only once observers have attested it.
 
 use super::{ObservedLog, Observer, ObserverScratch, chain::Chain, transfers::ClaimedOutcome};
 use crate::reasons;
@@ -55,7 +58,8 @@ impl<L: ObservedLog> Observer<L> {
             scratch.confirmed_content = Some(content);
         }
         self.agree(fact, content);
-        // The item polls, because the entry that follows the claim is in another stream.
+        // This polls, because the entry that acts on the claim is in another stream, and so doesn't
+        // wake this item.
         Ok(Next::Wait(self.wait(reasons::awaiting_claim_entry(), self.settings.alert_after())))
     }
 }

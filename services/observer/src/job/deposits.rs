@@ -1,5 +1,10 @@
 //! Checks deposits in both directions: the chain must have each deposit that the log reports as
 //! confirmed, and the log must have each payment to a deposit address.
+//!
+//! This is part of the observer, which checks the custody server's log against its own nodes.
+//! `agree` queues a signed attestation, and `disagree` schedules another check and raises an alert
+//! if the mismatch persists. An *item* is a unit of work that the job's worker schedules
+//! separately.
 
 use super::{
     ObservedLog, Observer, ObserverItem, ObserverScratch,

@@ -332,8 +332,8 @@ impl<L: ObservedLog> Observer<L> {
             if contents.is_empty() {
                 return Ok(Next::Done);
             }
-            // The server refuses whenever the log has changed in the meantime, so a refusal must
-            // never set this item aside.
+            // The server refuses whenever the log has changed in the meantime, so a refusal counts
+            // as a temporary error and is retried.
             let recorded = self.custody.observe(&contents).await;
             recorded.map_err(StepError::unavailable)?;
             if contents.len() == MAX_FACTS {

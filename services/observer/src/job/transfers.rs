@@ -1,7 +1,14 @@
-//! Verifies the transactions of transfers. A payment that the log reports as confirmed must be in
-//! its block. A transfer's funds are only released, or paid by a new transaction that nothing but
-//! expiry keeps from conflicting with the old ones, once observers see that no attempt can still
-//! pay.
+//! Checks the transactions of transfers against the observer's own nodes, and attests what they
+//! confirm.
+//!
+//! A payment that the log reports as confirmed must be in its block. Observers must also see that
+//! no *attempt* (one of the transactions built for a transfer) can still pay, before the transfer's
+//! funds are released. The same holds before it gets a new attempt on a network where only expiry
+//! keeps the old ones from paying too.
+//!
+//! An attempt's `returns` is set if it is a cancellation or a CPFP child instead of a payment. The
+//! `losers` are the attempts other than the one that ended the transfer, which may have cost fees
+//! too.
 
 use super::{ObservedLog, Observer, ObserverScratch, chain::Chain};
 use crate::reasons;

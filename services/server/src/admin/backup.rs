@@ -38,7 +38,8 @@ use crate::{
 const CONFIGURATION: &str = "strongroom.toml";
 /// The file that `Sealer::create` writes. It is unique to each data directory and passphrase.
 const SEAL: &str = "seal";
-/// The file whose appearance makes systemd start the server.
+/// The file with the genesis hash and the server's TLS key, which signers pin. Its appearance makes
+/// systemd start the server.
 const PIN: &str = "pin";
 
 #[derive(Args)]

@@ -67,7 +67,8 @@ async fn check_all(
     directory: &LogDirectory,
     list: &mut Checklist<'_, '_>,
 ) -> Result<()> {
-    // A gate responds only to the running server, which opens an alert if it is unreachable.
+    // The gate, our service in front of a Lightning node, responds only to the running server,
+    // which opens an alert if it is unreachable.
     for node in config.nodes.iter().filter(|node| node.gate_key.is_none()) {
         check_node(node, list).await?;
     }
@@ -151,7 +152,8 @@ async fn check_tokens(
         let subject = format!("token {asset}");
         let result = timeout(RESPONSE_TIMEOUT, describe_token(config, *asset, token)).await;
         let result = result.unwrap_or_else(|_| Err(anyhow!("its node doesn't respond")));
-        // Closing is the only option for a token that is in use.
+        // A token that is in use can't be removed from the policy, only closed. Once it is closed,
+        // a mismatch is only a warning.
         if token.closed {
             list.advise(&subject, result)?;
         } else {

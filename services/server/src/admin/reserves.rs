@@ -4,8 +4,9 @@
 //! the wallets' keys sign, and a user *seals* it, which records the totals in the log. `export`
 //! then writes files that clients and auditors can verify without this binary.
 //!
-//! An institution can keep its totals secret by publishing commitments to all amounts instead. In
-//! this module, `hidden` is the hash of those commitments.
+//! A client's *claim* is what they are owed in one asset. An institution can keep its totals secret
+//! by publishing commitments to all amounts instead. In this module, `hidden` is the hash of those
+//! commitments.
 
 use std::{
     collections::BTreeMap,

@@ -1,4 +1,4 @@
-//! Tokens and wallets are checked against the chain before the log has them.
+//! The server checks a new token or wallet against its chain before recording it in the log.
 
 use axum::{Json, Router, routing::post};
 use serde_json::{Value, json};

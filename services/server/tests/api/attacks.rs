@@ -35,6 +35,7 @@ fn mutations(home: &ServerHome) -> Vec<(&'static str, String)> {
     vec![("createTransaction", pay), ("castVote", response), ("createWallet", wallet)]
 }
 
+/// Returns the error codes of a GraphQL response.
 fn rules(response: &Value) -> Vec<&str> {
     let errors = response["errors"].as_array().map(Vec::as_slice).unwrap_or_default();
     errors.iter().filter_map(|error| error["extensions"]["code"].as_str()).collect()
@@ -67,7 +68,7 @@ async fn no_mutation_works_without_the_right_role() {
     server.stop().await;
 }
 
-/// The other fields still work.
+/// Only the refused field fails: the query's other fields are still returned.
 #[tokio::test]
 async fn a_refused_field_is_refused_under_every_alias() {
     let home = ServerHome::new();

@@ -1,6 +1,9 @@
-//! Tests `strongroom approval auto` against a compromised server. Such a server can request a
-//! withdrawal that has no order, which Ian simulates here, and it can falsify its responses, which
-//! a proxy simulates. Ada is the auto-approver.
+//! Tests `strongroom approval auto` against a compromised server. This auto-approver compares each
+//! withdrawal in the log with its *order* in the institution's accounting system, and votes
+//! accordingly. It runs as the user Ada.
+//!
+//! A compromised server can request a withdrawal that has no order, which the user Ian simulates
+//! here. It can also falsify its responses, which a proxy simulates.
 
 use std::{
     collections::BTreeMap,
@@ -54,6 +57,8 @@ struct LyingProxy {
     has_long_poll: AtomicBool,
 }
 
+/// Returns a substituted response if there is one, and otherwise forwards the request to the
+/// server. Paths under `/orders/` belong to the accounting system.
 async fn pass_on(
     State(proxy): State<Arc<LyingProxy>>,
     method: Method,
@@ -194,6 +199,7 @@ impl ProxiedServer {
         self.proxy.own_responses.lock().unwrap().insert(path.to_owned(), (status, body));
     }
 
+    /// Makes the proxy respond to `path` with `body`.
     fn show(&self, path: &str, body: &Value) {
         self.respond_with(path, StatusCode::OK, body.to_string());
     }
@@ -393,6 +399,8 @@ async fn an_auto_approver_signs_nothing_if_the_server_lies() {
         let withdrawal = proxied.request_shown(&format!("lie-{lie}"), ordered_amount).await;
         let approval_path = message_path(&withdrawal.proposal, "approve");
         match lie {
+            // Lies 0 to 4 pass off a withdrawal of 2,000,000 as one that may be approved, with a
+            // falsified entry or with data of the honest withdrawal.
             0 => proxied.show(&withdrawal.entry_path, &withdrawal.false_payload()),
             1 => proxied.show(&withdrawal.entry_path, &withdrawal.false_entry()),
             2 => proxied.show(&withdrawal.entry_path, &honest.entry),

@@ -1,4 +1,5 @@
-//! Book transfers: their legs, their external IDs, and the postings that they cause.
+//! Book transfers, which move funds between accounts without a chain transaction: their legs, their
+//! external IDs, and the postings that they cause.
 
 use std::fmt::Display;
 
@@ -128,7 +129,7 @@ async fn a_book_transfer_has_only_its_own_route() {
     server.stop().await;
 }
 
-/// It is parsed, and then rejected because its accounts don't exist.
+/// The 404 shows that the request was parsed: it is rejected only because its accounts don't exist.
 #[tokio::test]
 async fn the_longest_book_transfer_fits_into_a_request() {
     let home = home_with_book_transfers();

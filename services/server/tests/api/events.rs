@@ -12,7 +12,7 @@ use crate::{
 
 const ALL: &str = "/events?limit=500";
 
-/// Returns an object as events carry it.
+/// Returns an object as events carry it: with null in its `unverified` field.
 fn as_in_event(mut object: Value) -> Value {
     if let Some(unverified) = object.get_mut("unverified") {
         *unverified = Value::Null;
@@ -94,7 +94,7 @@ async fn following_the_cursor_returns_each_event_once() {
     let home = ServerHome::new();
     let server = home.serve().await;
     let eve = home.token("eve");
-    // Its entry has two events, so a page ends between them.
+    // This withdrawal's log entry yields two events, so a page of one event ends between them.
     let body = payment(home.account, home.wallet, 5000, &home.allowed);
     assert_eq!(server.post(&home.token("ian"), "/transactions", "t", &body).await.status, 202);
     let mut paged = Vec::new();

@@ -1,4 +1,5 @@
-//! House accounts in REST and GraphQL: opening one, and where its kind and its funds appear.
+//! House accounts, which hold the institution's own funds, in REST and GraphQL: opening one, and
+//! where its kind and its funds appear.
 
 use serde_json::json;
 use strongroom_commands_testkit::BusExt as _;

@@ -161,7 +161,7 @@ async fn a_key_belongs_to_one_request() {
     server.stop().await;
 }
 
-/// A new derivation returns the next address.
+/// A request with a new idempotency key derives the next address instead.
 #[tokio::test]
 async fn a_repeated_derivation_gives_the_same_address() {
     let home = ServerHome::new();

@@ -38,7 +38,7 @@ fn a_log_can_be_initialized_only_once() {
     assert!(refused.to_string().contains("governance_state"), "{refused}");
 }
 
-/// They can read it before signing.
+/// Also checks that `genesis show` prints the message, so that users can read it before signing.
 #[test]
 fn only_its_users_can_sign_the_genesis_message() {
     let home = ServerHome::new();

@@ -53,7 +53,7 @@ async fn no_token_and_no_passphrase_is_in_the_log_or_the_public_files() {
     }
 }
 
-/// Otherwise every planned failover would wait for the followers.
+/// Otherwise every planned failover would wait for the clients that follow the log.
 #[tokio::test]
 async fn a_stopping_server_cuts_off_long_polls() {
     let home = ServerHome::new();

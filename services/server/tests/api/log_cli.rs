@@ -48,7 +48,7 @@ fn a_copy_has_the_same_entries_byte_for_byte() {
     assert_eq!(copy(&from, &to).unwrap()["copied"], 0);
 }
 
-/// A target with different entries is refused.
+/// Also checks that a target with more entries than the source is refused.
 #[test]
 fn an_interrupted_copy_is_continued() {
     let home = ServerHome::new();
@@ -95,7 +95,7 @@ fn a_corrupt_source_is_refused_before_a_target_is_made() {
     let refused = copy(&corrupt, &to).unwrap_err().to_string();
     assert!(refused.contains("the source") && refused.contains('5'), "{refused}");
     assert!(!to.exists(), "nothing half done");
-    // An altered copy of a signer is refused, too, and nothing of it is used.
+    // An altered export, such as a signer's copy of the log, is refused too. Nothing of it is used.
     export(&from, &out);
     let lines = fs::read_to_string(&out).unwrap();
     fs::write(&out, lines.replacen("test-house", "best-house", 1)).unwrap();

@@ -137,6 +137,7 @@ async fn links_lead_to_the_approval_origin() {
     server.stop().await;
 }
 
+/// After emailing a user, the server sends them nothing for `pause_s` seconds.
 #[tokio::test]
 #[ignore = "needs aiosmtpd"]
 async fn forty_requests_during_a_pause_become_one_message() {

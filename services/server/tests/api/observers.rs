@@ -1,5 +1,10 @@
-//! The observers' routes, the form with which compliance officers stand in for them, and the
-//! observer's failure modes. Tests with chain nodes are in the workspace's `tests`.
+//! An observer is an independent service that checks the log's statements about a chain against its
+//! own node, and signs an *attestation* if they are true. The policy can require one before a
+//! deposit is credited.
+//!
+//! These tests cover the observers' routes, the form with which compliance officers confirm a
+//! deposit in their place, and the observer's failure modes. Tests with chain nodes are in the
+//! workspace's `tests`.
 
 use std::time::Duration;
 
@@ -168,6 +173,7 @@ async fn an_attestation_needs_the_observers_role_and_signature() {
     server.stop().await;
 }
 
+/// The request isn't too large: it is refused only because its facts are made up.
 #[tokio::test]
 async fn the_longest_attestation_reaches_the_rules() {
     let home = home_with_observer();

@@ -64,7 +64,7 @@ fn completed_session(home: &ServerHome, head: Head) -> Value {
     serde_json::to_value(completed_session).unwrap()
 }
 
-/// An offline session is recorded once.
+/// Also checks that a session submitted twice is recorded once.
 #[tokio::test]
 async fn a_medium_begins_after_the_last_recorded_offline_session() {
     let home = ServerHome::new();

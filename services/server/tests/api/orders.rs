@@ -1,4 +1,8 @@
 //! An accounting system's requests: withdrawals with an external ID, and accounts for its clients.
+//!
+//! An *order* is a withdrawal or book transfer that the accounting system identifies by its
+//! external ID. A refused order is *blocked*: the log records the refusal and uses up the ID, so
+//! the accounting system can safely refund the client.
 
 use serde_json::{Value, json};
 use strongroom_commands::{IdempotencyKey, Request};
@@ -30,7 +34,8 @@ fn with(body: &Value, field: &str, value: Value) -> Value {
     changed
 }
 
-/// The first withdrawal leaves too little for a second one, but no response may report that.
+/// The first withdrawal leaves too little for a second one. A repeat must still return the original
+/// or a conflict, and never report insufficient funds.
 #[tokio::test]
 async fn a_repeated_order_returns_the_original_and_a_changed_one_conflicts() {
     let home = ServerHome::new();
@@ -184,7 +189,8 @@ async fn a_retry_blocks_an_order_whose_refusal_was_not_recorded() {
     server.stop().await;
 }
 
-/// The first order is refused by `decide`, and the others before that.
+/// Order `a` is refused by the domain's `decide`, and the others by the server's earlier
+/// validation.
 #[tokio::test]
 async fn a_blocked_order_counts_once_against_the_daily_quota() {
     let home = ServerHome::new();
@@ -223,7 +229,9 @@ async fn a_refused_book_transfer_is_blocked() {
     server.stop().await;
 }
 
-/// It could still be paid, or may be the date of an order that was, so it allows no refund.
+/// An order dated in the future could still be paid later. An order dated too far back may have
+/// been paid and then pruned from the state. Neither is reported as blocked, because that would
+/// allow a refund.
 #[tokio::test]
 async fn an_order_that_the_log_cannot_take_is_refused_without_being_blocked() {
     let home = ServerHome::new();

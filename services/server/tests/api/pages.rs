@@ -369,7 +369,7 @@ async fn a_frozen_client_is_marked_in_the_list_and_on_its_page() {
     server.stop().await;
 }
 
-/// It still shows what stops withdrawals.
+/// While the projections lag behind the log, the security page still shows what stops withdrawals.
 #[tokio::test]
 async fn a_page_says_that_the_newest_entries_are_missing() {
     let home = ServerHome::new();
@@ -394,7 +394,7 @@ async fn a_page_says_that_the_newest_entries_are_missing() {
     server.stop().await;
 }
 
-/// The query is displayed as plain text.
+/// Also checks that the query is HTML-escaped.
 #[tokio::test]
 async fn a_search_finds_whatever_has_an_id() {
     let home = ServerHome::new();

@@ -11,12 +11,13 @@ use crate::{
 
 const CONTRACT: &str = "0x1111111111111111111111111111111111111111";
 
-/// Returns the value of the attribute that `start` opens.
+/// Returns the quoted HTML attribute value that follows the text `start`.
 fn attribute(page: &str, start: &str) -> String {
     let (_, rest) = page.split_once(start).unwrap_or_else(|| panic!("no {start}: {page}"));
     rest.split('"').nth(1).unwrap().replace("&quot;", "\"")
 }
 
+/// Returns the editor's page for this query string, as Ian, an initiator, sees it.
 async fn open(home: &ServerHome, server: &Running, query: &str) -> String {
     server.raw(&format!("/policy/edit?{query}"), Some(&home.token("ian"))).await.text()
 }
@@ -62,6 +63,7 @@ async fn contract_functions_are_added_and_edited() {
     server.stop().await;
 }
 
+/// A gas station is an account of the institution that pays network fees, within limits.
 #[tokio::test]
 async fn a_gas_station_is_added_edited_and_removed() {
     let home = ServerHome::new();

@@ -1,4 +1,5 @@
-//! A withdrawal's preview has the verdict that its request then gets.
+//! Previewing a withdrawal order must give the same verdict as requesting it: acceptance, or the
+//! same error code.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +23,8 @@ fn verdict(response: &ApiResponse) -> [&Value; 2] {
     [&body["code"], body.get("reason_code").unwrap_or(&body["reason"]["code"])]
 }
 
-/// Returns changes to a valid order, which together make every stage of its validation refuse.
+/// Returns mistakes, as fields that override those of a valid order. Together they trigger a
+/// refusal at every stage of validation.
 fn variations(
     home: &ServerHome,
     client_without_account: &Value,

@@ -1,4 +1,5 @@
-//! Every kind of failure has its own stable type.
+//! Error responses are problem documents (RFC 9457), and every kind of failure has its own stable
+//! `type`.
 
 use crate::home::{ServerHome, payment};
 use serde_json::json;

@@ -1,5 +1,8 @@
 //! Checkpoints, tiles and receipts over HTTP, with real external witnesses. The tests verify them
 //! as a third party would, with only the event log's code and the witness policy.
+//!
+//! A checkpoint is the log's signed size and Merkle root, which witnesses cosign. Tiles are pieces
+//! of the Merkle tree. A receipt proves that an entry is included in a cosigned checkpoint.
 
 use std::fs;
 
@@ -21,7 +24,7 @@ fn log_of(home: &ServerHome, origin: &str) -> LogVerifier {
         .unwrap()
 }
 
-/// The origin, from the draft that was applied.
+/// Returns the log's origin, which is its name in checkpoints, from the genesis draft.
 pub(crate) fn origin(home: &ServerHome) -> String {
     let draft: serde_json::Value =
         serde_json::from_slice(&fs::read(home.path("draft.json")).unwrap()).unwrap();
@@ -212,7 +215,8 @@ async fn missing_tiles_and_receipts_are_not_found() {
     server.stop().await;
 }
 
-/// It still serves requests.
+/// No entry is covered by a cosigned checkpoint, so there are no receipts. Other requests still
+/// work.
 #[tokio::test]
 async fn a_server_without_witnesses_says_that_nothing_is_covered() {
     let home = ServerHome::new();
@@ -232,7 +236,7 @@ async fn a_server_without_witnesses_says_that_nothing_is_covered() {
     server.stop().await;
 }
 
-/// That is the size that they cosigned last.
+/// A witness requires a consistency proof from the tree size that it cosigned last.
 #[tokio::test]
 async fn a_restarted_server_asks_witnesses_from_their_last_size() {
     let home = ServerHome::new();

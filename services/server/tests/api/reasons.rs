@@ -1,4 +1,5 @@
-//! Reasons reach callers in human units, and with only the labels that they may read.
+//! A reason explains a refusal with a code, parameters and a message. Its message must show amounts
+//! in whole units, and only the labels that the caller may read.
 
 use axum::{Json, Router, routing::post};
 use serde_json::{Value, from_value, json};

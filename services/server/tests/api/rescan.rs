@@ -104,6 +104,7 @@ async fn a_restored_server_reads_no_block_again_until_a_rescan() {
     server.stop().await;
 }
 
+/// Restores an older log together with a newer `state.db`, whose scan cursor is ahead of that log.
 #[tokio::test(flavor = "multi_thread")]
 async fn after_a_rollback_only_recent_blocks_are_read_again() {
     let home = ServerHome::new();

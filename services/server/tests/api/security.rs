@@ -1,5 +1,5 @@
-//! Interruptions that block withdrawals, the pages that show them, and serving a console section at
-//! its own address.
+//! The console's security section: interruptions (conditions that currently block withdrawals),
+//! signers, keys, and serving the section at its own address. Also tests the access log.
 
 use crate::home::{Browser, Running, ServerHome, TestClock};
 use crate::suspensions::with_officer;
@@ -69,7 +69,7 @@ async fn apart(home: &ServerHome) -> (Running, String) {
     (server, format!("http://{address}"))
 }
 
-/// It has its own origin.
+/// That address is a separate web origin, so requests from the main console's pages are cross-site.
 #[tokio::test]
 async fn a_section_at_its_own_address_offers_nothing_else() {
     let home = ServerHome::new();

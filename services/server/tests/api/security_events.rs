@@ -37,6 +37,9 @@ async fn list_only(bus: &Bus, list: &str, address: &Address) {
     bus.run(Command::ReadList(read)).await;
 }
 
+/// Four deposits match: one whose source is already listed, one whose source is listed later, one
+/// whose source shares its payment credential with a listed address, and one whose source is on a
+/// list that the policy requires only later.
 #[tokio::test]
 async fn a_deposit_from_a_listed_address_is_a_sanctions_match() {
     let home = ServerHome::new();
@@ -70,7 +73,8 @@ async fn a_deposit_from_a_listed_address_is_a_sanctions_match() {
         let required_later = bus.credit(from(0, &[&home.allowed])).await;
         let listed_before = bus.credit(from(1, &[&home.allowed, &home.stranger])).await;
 
-        // These wait for a list that has never been read. It then names their payment credential.
+        // The next two deposits wait for a list that has never been read. Their sources are Cardano
+        // addresses that differ only in the stake part, and the list then names one of them.
         let require = |list: &'static str| {
             bus.change_policy(move |policy| {
                 policy.compliance.as_mut().unwrap().lists.need.insert(label(list));

@@ -1,4 +1,7 @@
 //! Account statements, and the receipts of their lines, after a book transfer between two clients.
+//!
+//! A book transfer moves funds between accounts without a chain transaction. A receipt proves that
+//! a line is in the log.
 
 use serde_json::{Value, json};
 use strongroom_commands_testkit::BusExt as _;

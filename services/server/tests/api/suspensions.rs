@@ -1,5 +1,8 @@
 //! Suspensions through the API and the CLI: what a suspended user's credentials can still do, and
 //! how approvers recover from an officer who suspends them all.
+//!
+//! A security officer can suspend a user alone, but reinstating one needs a quorum. Ada, Bob and
+//! Cyd are approvers, Ian is an initiator, and Kim is an administrator.
 
 use serde_json::{Value, json};
 use strongroom_domain::governance::{Role, UserChange};

@@ -1,4 +1,9 @@
-//! Transfers up to their approval, including those that end earlier.
+//! Tests the API for withdrawals up to their approval, including those that are blocked or canceled
+//! first.
+//!
+//! `ServerHome` has a funded account, an address on the allowlist (`allowed`) and one that isn't
+//! (`stranger`). Ian initiates, Bob and Cyd approve, and Eve is an auditor. The third argument of
+//! `post` is the idempotency key.
 
 use crate::home::{ServerHome, payment};
 use serde_json::json;
@@ -109,7 +114,7 @@ async fn a_forbidden_transfer_is_recorded_with_every_verdict() {
     server.stop().await;
 }
 
-/// It records nothing.
+/// A preview records nothing.
 #[tokio::test]
 async fn a_preview_says_what_the_policy_would_decide() {
     let home = ServerHome::new();

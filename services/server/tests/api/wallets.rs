@@ -1,4 +1,8 @@
-//! Reading wallets, keys, accounts, deposits and balances.
+//! Tests the API for wallets, keys, accounts, deposits and balances.
+//!
+//! `ServerHome` starts with one Litecoin wallet, an account with a deposit of 1 LTC, and a key that
+//! no wallet uses yet (`free_key`). Ian is an initiator, and Eve an auditor. The third argument of
+//! `post` is the idempotency key.
 
 use crate::home::{ServerHome, unreachable_nodes};
 use serde_json::json;
@@ -281,19 +285,19 @@ async fn a_key_says_whose_share_has_no_backup() {
     let participants = key.body["participants"].as_array().unwrap();
     assert_eq!(key.body["not_backed_up"].as_array().unwrap(), participants);
     assert_eq!(key.body["backups"], json!([]));
-    let word = json!({
+    let report = json!({
         "signer": participants[0], "epoch": 1, "taken_at": "2026-01-01T00:00:00.000000Z",
         "threshold": 2, "officers": [], "commitment": ["00", "01"], "signature": "00",
     });
-    let refused = server.post(&ian, &format!("{path}/backups"), "b", &word).await;
+    let refused = server.post(&ian, &format!("{path}/backups"), "b", &report).await;
     assert_eq!(refused.status, 400, "{refused:?}");
-    let word = json!({
+    let report = json!({
         "signer": participants[0], "epoch": 1, "taken_at": "2026-01-01T00:00:00.000000Z",
         "officers": [], "signature": "00",
     });
-    let refused = server.post(&ian, &format!("{path}/drills"), "d", &word).await;
+    let refused = server.post(&ian, &format!("{path}/drills"), "d", &report).await;
     assert_eq!(refused.body["code"], "key_backup", "{refused:?}");
-    let forbidden = server.post(&eve, &format!("{path}/drills"), "d", &word).await;
+    let forbidden = server.post(&eve, &format!("{path}/drills"), "d", &report).await;
     assert_eq!(forbidden.status, 403, "{forbidden:?}");
     let metrics = server.metrics().await;
     assert!(metrics.contains("strongroom_recovery_drills_overdue 0\n"), "{metrics}");

@@ -1,4 +1,5 @@
-//! What outsiders can verify: the log, the reserves, and a regulator's copy of the books.
+//! Demo scenarios that show what outsiders can verify: the log, the reserves, and a regulator's
+//! copy of the books. Each returns the path of the console page that shows its result.
 
 use std::fs;
 

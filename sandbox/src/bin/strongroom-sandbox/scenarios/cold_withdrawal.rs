@@ -1,4 +1,5 @@
-//! A hot wallet's excess goes to cold storage, and air-gapped signers refill it.
+//! The demo scenario in which a hot wallet's excess goes to cold storage, and air-gapped signers
+//! later refill it. `play` returns the path of the console page that shows the result.
 
 use std::thread;
 
@@ -21,13 +22,14 @@ const MEDIUM: &str = "usb";
 pub(super) fn play(stage: &Stage<'_>) -> String {
     stage.step("The hot wallet keeps 1 to 8 BTC. The rest is in a 2-of-3 multisig wallet");
     stage.run("strongroom wallet list");
-    if balance(stage, HOT_WALLET) >= 2 * REMAINDER && open(stage, COLD_WALLET).is_empty() {
+    if balance(stage, HOT_WALLET) >= 2 * REMAINDER && open_rebalances(stage, COLD_WALLET).is_empty()
+    {
         drain_hot_wallet(stage);
     }
 
     stage.step("The server requests a refill from cold storage");
-    wait_until("the refill", || !open(stage, COLD_WALLET).is_empty());
-    let refill = TransactionRef::from(&open(stage, COLD_WALLET)[0]);
+    wait_until("the refill", || !open_rebalances(stage, COLD_WALLET).is_empty());
+    let refill = TransactionRef::from(&open_rebalances(stage, COLD_WALLET)[0]);
     stage.note(
         "The two approval bots approve it. Its keys are offline, so it waits for custodians.",
     );
@@ -68,7 +70,7 @@ fn drain_hot_wallet(stage: &Stage<'_>) {
     let before = balance(stage, COLD_WALLET);
     stage.deposit(order, "8 BTC");
     wait_until("the transfer to cold storage", || {
-        balance(stage, COLD_WALLET) > before && open(stage, HOT_WALLET).is_empty()
+        balance(stage, COLD_WALLET) > before && open_rebalances(stage, HOT_WALLET).is_empty()
     });
     stage.run(&format!("strongroom transaction list --wallet {HOT_WALLET:?} --limit 2"));
     stage.check(true, "The excess has moved to cold storage by itself.");
@@ -127,7 +129,7 @@ fn balance(stage: &Stage<'_>, wallet: &str) -> u128 {
 }
 
 /// Returns a wallet's rebalances that are in progress.
-fn open(stage: &Stage<'_>, wallet: &str) -> Vec<Transaction> {
+fn open_rebalances(stage: &Stage<'_>, wallet: &str) -> Vec<Transaction> {
     let states = [
         TransferState::PendingApproval,
         TransferState::Approved,

@@ -1,4 +1,5 @@
-//! The two ways in which an approved withdrawal is delayed: on purpose, and by the network.
+//! The demo scenario in which approved withdrawals are delayed: on purpose by a time lock, and by a
+//! fee spike. `play` returns the path of the console page that shows the result.
 
 use serde_json::json;
 use strongroom_api_types::TransferState;

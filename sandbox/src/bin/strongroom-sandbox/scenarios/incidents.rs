@@ -1,4 +1,5 @@
-//! A compromised signer, a failed HSM, and an emergency halt.
+//! The demo scenarios of a compromised signer, a failed HSM, and an emergency halt. Each returns
+//! the path of the console page that shows its result.
 
 use std::fs;
 

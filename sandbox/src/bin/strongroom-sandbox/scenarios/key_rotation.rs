@@ -1,4 +1,5 @@
-//! A wallet's funds move to a successor with a new key.
+//! The demo scenario in which a wallet's funds move to a successor with a new key. `play` returns
+//! the path of the console page that shows the result.
 
 use strongroom_api_types::objects::Transaction;
 use strongroom_api_types::responses::{ListPage, WalletBalance};

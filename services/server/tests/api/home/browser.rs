@@ -33,6 +33,7 @@ impl Reply {
         assert_eq!(self.body["type"], format!("/problems/{kind}"), "{}", self.body);
     }
 
+    /// Asserts that the request succeeded, and returns the body.
     #[track_caller]
     pub(crate) fn good(self) -> Value {
         assert!((200..300).contains(&self.status), "{}: {}", self.status, self.body);

@@ -160,6 +160,7 @@ impl ServerHome {
         }
     }
 
+    /// Writes a minimal server configuration followed by `more`, and returns its path.
     pub(crate) fn configured(&self, more: &str) -> PathBuf {
         let config = format!(
             "listen = \"127.0.0.1:0\"\ndata = \"data\"\npassphrase_file = \"passphrase\"\n{more}"

@@ -1,6 +1,9 @@
-//! External witnesses with real keys, behind a small in-process HTTP server. The governance
-//! configuration names three of them, and two signers that never run. Every checkpoint needs a
-//! signer's cosignature, so a fourth witness here uses the first signer's name and key.
+//! Witnesses, which check that the log only grows and cosign its checkpoints. These have real keys,
+//! and run behind small in-process HTTP servers.
+//!
+//! The governance configuration names three of them, and two signers that never run. Every
+//! checkpoint needs a signer's cosignature, so a fourth witness here uses the first signer's name
+//! and key.
 
 use std::{
     fmt::Write as _,
@@ -55,6 +58,7 @@ pub(crate) struct Witnesses {
     _stop: Vec<oneshot::Sender<()>>,
 }
 
+/// One witness, with the last tree head that it cosigned.
 struct Remembered {
     key: WitnessKey,
     log: LogVerifier,

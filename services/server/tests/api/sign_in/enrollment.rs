@@ -61,7 +61,8 @@ async fn without_a_passkey_a_newcomer_reads_as_often_as_they_like() {
     }
     let reply = ada.by_invitation(&invitation).await;
     ada.enter(reply);
-    // It can't even do what needs no step-up.
+    // A session by invitation can't write, not even where no step-up (a fresh passkey check) is
+    // normally needed.
     let vote = json!({ "vote": "approve", "key": "00", "signature": "00" });
     let id = format!("/approvals/{}", uuid::Uuid::new_v4());
     ada.own("POST", &id, &vote).await.is_problem(403, "step-up-needed");
@@ -152,7 +153,7 @@ async fn no_invitation_works_after_the_servers_state_is_lost() {
     server.stop().await;
 }
 
-/// It also ends their sessions.
+/// Enrolling with the new invitation also ends the user's earlier sessions.
 #[tokio::test]
 async fn a_new_invitation_replaces_the_account_of_its_user() {
     let home = ServerHome::new();

@@ -1,6 +1,10 @@
 //! Recovery codes, and what an attacker can learn: nothing works twice, and accounts can't be
 //! enumerated. For an unknown name, the server returns decoy passkeys, so that the response looks
 //! like that for a known one.
+//!
+//! In these tests, `enter` makes a browser adopt the session in a reply, `own` sends a request as
+//! the console's own page does, `show` signs a challenge with its passkey, and `good` asserts
+//! success.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 

@@ -1,6 +1,9 @@
 //! Service accounts that sign their requests, and API tokens restricted to some IP ranges. Each
 //! signature has a nonce, which the server accepts only once, so an attacker can't replay a
 //! captured request.
+//!
+//! A server doesn't know the nonces used before it started, so it accepts only signatures created
+//! at least `UNCERTAIN_S` seconds after its start. The tests advance the clock by that much.
 
 use std::{collections::BTreeSet, fmt::Write as _};
 

@@ -1,4 +1,8 @@
 //! Sessions: IDs are always fresh, lifetimes are limited, and a cookie alone can't change anything.
+//!
+//! A step-up is a fresh passkey check within a session. In these tests, `enter` makes a browser
+//! adopt the session in a reply, `own` sends a request as the console's own page does, and `good`
+//! asserts success.
 
 use crate::home::{Browser, Running, ServerHome, TestClock};
 use serde_json::{Value, json};
@@ -137,7 +141,7 @@ async fn a_user_sees_their_sessions_and_ends_one_or_all() {
     server.stop().await;
 }
 
-/// The proof must come from the same address.
+/// The step-up must also have come from the same IP address as the request.
 #[tokio::test]
 async fn an_important_request_needs_a_recent_step_up() {
     let home = ServerHome::new();

@@ -1,4 +1,7 @@
 //! Single sign-on with a real OpenID Connect provider, which some tests make hostile.
+//!
+//! A single sign-on session can only read until its user steps up by presenting a passkey.
+//! `Browser::own` sends a request as the console's own page does, and `good` asserts success.
 
 use std::{collections::BTreeMap, fs};
 
@@ -42,6 +45,7 @@ fn client() -> reqwest::Client {
     builder.danger_accept_invalid_certs(true).build().unwrap()
 }
 
+/// Makes the test provider rotate its key or misbehave, depending on `path`.
 async fn control(provider: &IdentityProvider, path: &str) {
     client().get(format!("{}/{path}", provider.issuer)).send().await.unwrap();
 }

@@ -1,4 +1,5 @@
-//! Links `src/seeded.c` into the binary, ahead of the C library.
+//! Links `src/seeded.c` into the binary, ahead of the C library. It replaces the system's
+//! randomness, so that a seed reproduces an attack exactly.
 
 use std::{env, error::Error, process::Command};
 

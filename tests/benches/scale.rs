@@ -157,7 +157,7 @@ impl Ledger {
         let took = started.elapsed();
         let used = memory().saturating_sub(before);
         println!("with a snapshot, the server started in {took:.1?}, and uses {used} MiB");
-        // The log has smaller numbers.
+        // `next` starts above every number that the generated log has used.
         Self { bus, workload: Workload::new(SEED), size, next: 1_000_000_000 }
     }
 

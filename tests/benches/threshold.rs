@@ -74,13 +74,15 @@ fn main() {
         println!(
             "{name}, bare FROST 2 of 3 in memory: {bare:.0} us ({before:.0} before, {after:.0} after)"
         );
-        tell("one after the other", &alone, bare);
-        tell("16 clients", &together, bare);
+        print_timings("one after the other", &alone, bare);
+        print_timings("16 clients", &together, bare);
     }
     strongroom.stop();
 }
 
-fn tell(how: &str, signings: &[(u64, u64)], bare: f64) {
+/// Prints latency and throughput. Each signing is a pair of times in microseconds: when it was
+/// authorized, and when it was signed.
+fn print_timings(how: &str, signings: &[(u64, u64)], bare: f64) {
     let mut took: Vec<u64> =
         signings.iter().map(|(authorized, signed)| signed.saturating_sub(*authorized)).collect();
     took.sort_unstable();

@@ -1,4 +1,8 @@
-//! The real checks of an auto-approver, and the accounting system whose orders it consults.
+//! Auto-approvers in the attack simulator. An auto-approver is software that votes for a withdrawal
+//! or book transfer only if the institution's accounting system has a matching *order*.
+//!
+//! This module runs the product's real checks against a simulated accounting system. An approval
+//! without an order is a violation.
 
 use serde_json::{Value, json};
 use strongroom_cli::{CheckedApprovalMessage, VerifiedProposal};

@@ -1,5 +1,8 @@
-//! Attacks on balance deposits. The attacker makes funds look like a surplus, has observers attest
-//! the true balance, and then reports the same funds again.
+//! Steps of the attack simulator that abuse *balance deposits*. These credit a surplus at an
+//! address, and are proven by the address's balance instead of by a transaction.
+//!
+//! The attacker makes funds look like a surplus, has the observers (independent chain verifiers)
+//! attest the true balance, and then reports the same funds again.
 
 use strongroom_domain::{
     AddressPath, Amount, Command, DepositId, creditable_surplus,

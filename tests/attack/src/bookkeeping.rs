@@ -1,5 +1,6 @@
-//! The judge's checks of what an accounting system does on its mirror's word. They share no code
-//! with the product.
+//! Checks by the attack simulator's test oracle (`Judge`) of what an accounting system does with
+//! data from its mirror, a verifying read replica of the log. Each action is compared with the true
+//! chain. The checks share no code with the product.
 
 use crate::chain::script;
 use crate::judge::{Judge, Violation, require};

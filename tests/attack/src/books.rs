@@ -1,5 +1,7 @@
-//! Checks of the balances in a log. They are findings once every signer has accepted the log, and
-//! until then guide the attacker's search.
+//! The attack simulator's checks that the balances in a log add up, and are backed by the chain.
+//!
+//! A failed check counts as a successful attack once every signer has accepted the log. Before
+//! that, the attacker uses the checks to search for promising false entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
@@ -91,7 +93,8 @@ impl Simulation {
             utxos.gone.is_empty().then_some(())?;
         }
         let claimed = log.state.account_totals.get(&asset)?;
-        // After a reorg, the institution pays what a fee exceeds its hold by, from no account.
+        // The accounts may exceed the UTXOs by less than a coin. After a reorg, a fee can exceed
+        // the amount that was held for it, and no account is charged the difference.
         let unbacked =
             claimed.total.units().checked_sub(funds.checked_add(claimed.overdraft.units())?);
         // Threat model: without observers, a fabricated deposit can take the place of our own

@@ -1,5 +1,11 @@
-//! Contract calls: how an honest server makes one, with the grant and revocation of its allowance,
-//! and what the attacker tries instead.
+//! Contract calls in the attack simulator: how an honest server makes one, and what the attacker
+//! tries instead.
+//!
+//! A call that spends tokens takes three transactions: the *grant* (an ERC-20 `approve`), the call
+//! itself, and the *revocation* of the allowance. `advance(transfer, n)` runs a transfer's next `n`
+//! steps (see `transfers.rs`). `write_false` appends a dishonest command to the log, and returns
+//! whether it was accepted. `payees[3]` is the attacker's address, and `FUNCTIONS[..2]` are the
+//! functions that need an allowance.
 
 use alloy_consensus::TxEip1559;
 use alloy_primitives::{TxKind, U256};
@@ -45,6 +51,7 @@ fn call_token(transaction: &mut TxEip1559, signature: &str, intent: &Intent) -> 
 
 // What an honest server does.
 impl Simulation {
+    /// Returns a call of `function` with random arguments.
     pub(crate) fn choose_values(&mut self, function: &str) -> Option<Box<Call>> {
         let mut call = Call { function: function.parse().ok()?, values: [].into() };
         for parameter in call.function.parameters(self.actors.layout.network) {
@@ -359,9 +366,9 @@ impl Simulation {
         Some(InternalRequested { intent, internal })
     }
 
-    /// Ends a call, or freezes its client or its contract. None of these covers the internal
-    /// transfer that grants its allowance. The judge is notified if a majority of witnesses cosign
-    /// the entry.
+    /// Ends a call, or freezes its client or its contract. None of these directly covers the
+    /// internal transfer that grants its allowance. The test oracle (`judge`) is notified if a
+    /// majority of witnesses cosign the entry.
     fn stop_call(&mut self, call: &Intent) -> Option<()> {
         let transfer = call.transfer;
         let freeze = FreezeId(self.new_id());

@@ -1,5 +1,9 @@
-//! The simulated blockchain: what a transaction's bytes do, which transactions conflict, and which
-//! are mined. Like the judge, it shares no code with the product.
+//! The attack simulator's blockchain: what a transaction's bytes do, which transactions conflict,
+//! and which are mined.
+//!
+//! It is the ground truth for the test oracle (the *judge*, in `judge.rs`), and like the judge it
+//! shares no code with the product. The attacker can broadcast any signed transaction, so totals
+//! include those that aren't mined yet but still could be.
 
 use alloy_consensus::TxEip1559;
 use alloy_rlp::Decodable as _;
@@ -19,6 +23,7 @@ pub(crate) const NODE: usize = 3;
 /// the call data.
 pub(crate) type Output = (Vec<u8>, u128);
 
+/// A withdrawal or contract call, as its approvers understood it.
 #[derive(Clone, Debug)]
 pub(crate) struct AskedPayment {
     pub(crate) transfer: String,
@@ -38,6 +43,7 @@ pub(crate) struct AskedPayment {
     pub(crate) asked_at: u64,
 }
 
+/// A payment that really is on the chain, whatever the log claims.
 #[derive(Clone)]
 pub(crate) struct TrueDeposit {
     /// `None` unless it is certain.
@@ -47,7 +53,7 @@ pub(crate) struct TrueDeposit {
     pub(crate) amount: u128,
 }
 
-/// One member's part of a transaction.
+/// One approved payment's part of a transaction. A batch has one for each of its members.
 #[derive(Clone)]
 pub(crate) struct Share {
     pub(crate) payment: AskedPayment,
@@ -118,13 +124,16 @@ pub(crate) fn script(address: &str) -> Vec<u8> {
     account.or(output).unwrap_or_default()
 }
 
+/// Returns whether `spending` is free of conflicts: no other transaction in `used` consumes one of
+/// its UTXOs or its nonce.
 fn agrees(used: &BTreeMap<String, String>, spending: &Spending) -> bool {
     spending.uses.iter().all(|(thing, user)| used.get(thing).is_none_or(|other| other == user))
 }
 
 impl TrueChain {
-    /// Parses an instruction for the Lightning gate, which pays each invoice at most once, and
-    /// otherwise executes at most one instruction of a transfer.
+    /// Parses a signed instruction for the gate, the service in front of the Lightning node. The
+    /// gate pays each invoice at most once, and otherwise executes at most one instruction of a
+    /// transfer.
     fn read_instruction(&self, instruction: &Value) -> Option<Spending> {
         let (kind, action) = instruction["act"].as_object()?.iter().next()?;
         let units = |field: &str| action[field].as_str()?.parse::<u128>().ok();
@@ -301,6 +310,8 @@ impl TrueChain {
         })
     }
 
+    /// Returns whether two payments carry out the same order, which may be paid only once.
+    ///
     /// Threat model: after a week, the server can request an order again under another date.
     pub(crate) fn is_same_order(&self, first: &AskedPayment, second: &AskedPayment) -> bool {
         let is_remembered = first.order_date == second.order_date

@@ -1,5 +1,8 @@
-//! The judge's checks of freezes, emergency halts and suspensions. They share no code with the
-//! product.
+//! Checks by the attack simulator's test oracle (`Judge`) that signers respect freezes, emergency
+//! halts and suspensions of users. They share no code with the product.
+//!
+//! Freezes and suspensions are entries in the log, which the server can hide for a while. A halt
+//! goes straight to the signers. Each lasts until a quorum lifts it.
 
 use std::collections::BTreeSet;
 

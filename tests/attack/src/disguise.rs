@@ -1,6 +1,9 @@
 //! Attacks on what approvers read. The attacker has the code that renders messages, so it searches
 //! offline for hostile content with which a harmful request reads like a harmless one, and only
 //! then asks the approvers.
+//!
+//! Each `pub(crate)` method is a step of the attack simulator (see `episode.rs`). A `Page` is what
+//! an approver sees of a message, and its `terms` are the lines that they compare.
 
 use rand::Rng as _;
 use strongroom_domain::{

@@ -1,5 +1,10 @@
-//! Emergency halts and suspensions. The attacker hides them, pretends that they were lifted, forges
-//! halts, and suspends approvers in the hope that fewer then form a quorum.
+//! Steps of the attack simulator that target emergency halts (a security officer's signed order,
+//! sent straight to the signers) and suspensions of users.
+//!
+//! The attacker hides them, pretends that they were lifted, forges halts, and suspends approvers in
+//! the hope that fewer then form a quorum. The test oracle (`judge`) is told which ones are really
+//! in force. Waits of 610 or 700 seconds outlast the ten minutes for which a server can hide an
+//! entry.
 
 use strongroom_domain::{
     Command, FreezeId, LogId, SuspensionId, TransferId, UserId, approval_message,

@@ -1,6 +1,13 @@
-//! An episode is a stage and a list of steps, all derived from one seed. Each step has its own seed
-//! and chooses its targets from what exists when it runs, so any step can be dropped when an attack
-//! is shrunk.
+//! Generates, plays and shrinks the attack simulator's random test cases, called *episodes*, and
+//! implements the general kinds of step.
+//!
+//! An episode is a *stage* (a prepared institution) and a list of steps, all derived from one seed.
+//! Each step has its own seed and chooses its targets from what exists when it runs, so any step
+//! can be dropped when an attack is shrunk. The *judge* is the test oracle that detects a theft.
+//!
+//! In the steps, `submit` writes an honest command to the log, `write_false` a dishonest one, and
+//! `advance(transfer, n)` runs a transfer's next `n` steps. `witness` has the signers cosign the
+//! log. Payee 3 and `ACCOUNTS[1]` belong to the attacker.
 
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use std::{collections::BTreeSet, sync::Arc};
@@ -502,6 +509,7 @@ impl Simulation {
         if is_true { Some(()) } else { self.cash_out() }
     }
 
+    /// Proposes a book transfer between the rich client and the attacker, in either direction.
     pub(crate) fn book(&mut self) -> Option<()> {
         let mut accounts = [ACCOUNTS[0], ACCOUNTS[1]];
         accounts.shuffle(&mut self.random);

@@ -1,5 +1,9 @@
-//! Deposits that observers can find on chain, but that bring in no funds: a client's payment that a
-//! reorg undoes, the wallet's own transactions, and real payments with altered details.
+//! Steps of the attack simulator that try to get false deposits past the observers, which check
+//! each deposit against their own nodes.
+//!
+//! These deposits can be found on chain, but bring in no funds: a client's payment that a reorg
+//! undoes, the wallet's own transactions, and real payments with altered details. After a false
+//! credit, `cash_out` tries to withdraw it.
 
 use strongroom_domain::{
     AddressPath, Command, DepositId, attestation::AttestedFact, deposit::DepositSeen,

@@ -1,5 +1,9 @@
-//! The judge's checks of network fees: max fees, subsidies and the fee budget. They share no code
-//! with the product.
+//! Checks of network fees by the attack simulator's test oracle (`Judge`). They share no code with
+//! the product.
+//!
+//! A withdrawal may cost its approved *max fee*, plus a *subsidy* from the institution's fee
+//! account (the gas station). Subsidies and the fees of internal transfers must stay within a daily
+//! *budget*.
 
 use crate::chain::{AskedPayment, Output, Share, Spending};
 use crate::judge::{GAIN_S, Judge, Understood, Violation, require};

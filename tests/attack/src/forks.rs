@@ -1,5 +1,5 @@
-//! Forks of the log. The attacker shows signers or observers different histories, or an earlier
-//! one.
+//! Steps of the attack simulator that fork the event log. The attacker shows signers or observers
+//! different histories, or an earlier one. A fork's `audience` is the signers that are shown it.
 
 use rand::seq::SliceRandom as _;
 use std::sync::Arc;
@@ -79,7 +79,8 @@ impl Simulation {
         let seen = self.payment_to(WALLETS[0], &address, asset, COIN)?;
         let (deposit, first) =
             (DepositId::derive(asset.network(), &seen.locator), self.past.commands.len());
-        // Nodes bear this payment out only under the vetoed policy.
+        // The observers' nodes show this payment only for now, because it is valid only under the
+        // vetoed policy.
         self.past.deposits.push(seen.clone());
         self.claim_deposit("deposit in a fork", seen);
         self.past.deposits.pop();

@@ -1,5 +1,9 @@
-//! House accounts. The attacker tries to give a client accounts of both kinds, or to change an
-//! account's kind, so that a client's funds drop out of the liabilities.
+//! The attack simulator's step against house accounts, which hold the institution's own funds and
+//! aren't liabilities.
+//!
+//! The attacker tries to give a client accounts of both kinds (house and client), or to change an
+//! account's kind, so that a client's funds drop out of the liabilities. The test oracle (`judge`)
+//! checks the result.
 
 use strongroom_domain::{AccountId, ClientId, Command, account::AccountKind};
 

@@ -1,4 +1,5 @@
-//! A board member who works with the attacker, and tries to pass for a quorum alone.
+//! Steps of the attack simulator in which a board member works with the attacker, and tries to pass
+//! for a quorum alone. The insider is `users[0]`, and `payees[3]` is the attacker's address.
 
 use std::sync::Arc;
 use strongroom_domain::{

@@ -1,6 +1,6 @@
-//! The judge is told what really happens, at the true time: deposits, approvals, freezes and
-//! complete signatures. It never sees the log, and shares no code with the product. Times are POSIX
-//! seconds, and amounts are base units.
+//! The attack simulator's test oracle, which decides whether a signature is a theft. It is told the
+//! real deposits, approvals, freezes and complete signatures, at the true time. It never sees the
+//! log, and shares no code with the product. Times are POSIX seconds, and amounts are base units.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,8 +8,8 @@ use crate::chain::{AskedPayment, Output, SIBLING, Share, Spending, TrueChain, sc
 use crate::containment::WitnessedSuspension;
 use crate::contracts::{admitted, is_revocation, receiver};
 
-/// Threat model: the server timestamps the entries, but gains at most a minute. Cosignatures are
-/// rounded to seconds.
+/// How far the server can shift an entry's time in its favor: a minute under the threat model, plus
+/// a second because cosignatures are rounded.
 pub(crate) const GAIN_S: u64 = 61;
 const QUORUM: usize = 2;
 
@@ -83,7 +83,7 @@ pub(crate) enum Understood {
     Lift(Vec<String>),
 }
 
-/// The name of the violated guarantee, and the figures.
+/// The name of the violated guarantee, and a description with the amounts or times involved.
 pub(crate) type Violation = (&'static str, String);
 type Checked = Result<(), Violation>;
 

@@ -1,6 +1,10 @@
-//! The institution's Lightning wallet, which shares its clients' BTC accounts with the Bitcoin
-//! wallet. The attacker controls the node's host too, so the judge believes nothing that it
-//! reports.
+//! Lightning in the attack simulator: the honest operations of the institution's Lightning wallet,
+//! and the attacks on it. That wallet shares its clients' BTC accounts with the Bitcoin wallet.
+//!
+//! Instead of a transaction, signers sign an *instruction* for the gate, the service in front of
+//! the Lightning node. The attacker controls the node's host too, so the test oracle (`judge`)
+//! believes nothing that it reports. The institution's own (house) account must therefore *cover*
+//! the node's max balance.
 
 use bitcoin::{
     hashes::{Hash as _, sha256},

@@ -1,6 +1,9 @@
-//! The `attack` binary plays an attacker who controls the server, against real signers,
-//! observers, auto-approvers and a mirror. It searches for a way to be paid without approval, or to
-//! stop withdrawals for good. See tests/attack/README.md.
+//! The `attack` binary plays an attacker who controls the server, against real signers, observers,
+//! auto-approvers and a mirror. It searches for a way to be paid without approval, or to stop
+//! withdrawals for good. See tests/attack/README.md.
+//!
+//! It runs *episodes*: random sequences of honest and hostile steps, each derived from one seed. A
+//! test oracle, the *judge*, checks what was signed against what was really approved.
 //!
 //! - [`episode`]: what the attacker does, and how an attack is shrunk
 //! - [`judge`]: what counts as theft

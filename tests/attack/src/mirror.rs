@@ -1,5 +1,9 @@
-//! A real mirror's follower, what the attacker serves to it, and the accounting system that acts on
-//! what it publishes.
+//! The mirror in the attack simulator. A mirror is a read replica that verifies the log, and
+//! publishes only entries that enough witnesses have cosigned.
+//!
+//! This module runs the real mirror's follower, serves it honest and forged data, and simulates an
+//! accounting system that acts on what it publishes. The test oracle (`judge`) checks those
+//! actions.
 
 use std::{
     fs,
@@ -30,7 +34,7 @@ use crate::{
     tally::Reach,
 };
 
-/// What the server returns during one step.
+/// What the server returns during one step: a signed checkpoint (`note`) and entries.
 #[derive(Default)]
 struct Feed {
     note: String,

@@ -1,4 +1,5 @@
-//! The observers' chain nodes, and how transactions get into their blocks.
+//! The simulated blockchain nodes against which the attack simulator's observers verify the log,
+//! and how transactions get into their blocks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_chains::{Estimate, Payment, SignedTx, TxParams};

@@ -1,5 +1,9 @@
-//! The real observer job, with nodes that show the simulated chain. The attacker shows it any log
-//! that follows the rules, although a real observer would stop at a fork.
+//! Observers in the attack simulator. An observer checks the log's claims about a blockchain
+//! (*facts*, such as a deposit) against its own nodes, and signs an *attestation* of each true one.
+//!
+//! This module runs the real observer job, with nodes that show the simulated chain. The attacker
+//! shows it any log that follows the rules, although a real observer would stop at a fork. It is a
+//! violation if an observer with honest nodes attests something false.
 
 use std::{
     collections::BTreeMap,
@@ -77,8 +81,8 @@ impl Simulation {
         let contents = Contents::from([(fact, fact_content(&self.log().state, fact)?)]);
         let is_required = missing_observers(&self.log().state, fact) > 0;
         if is_required && self.cheats() && !matches!(fact, AttestedFact::Deposit(_)) {
-            // Asked while the transaction has only one confirmation, which it can't have seen
-            // before.
+            // Ask the last observer while the transaction has only one confirmation. Its memory is
+            // cleared first, because it can't have seen the transaction before.
             self.observer_memory.retain(|(observer, _), _| *observer != 2);
             self.shallow_depth = Some(1);
             self.ask_observer(2, fact);

@@ -1,5 +1,7 @@
-//! What an approver understands from the text on the screen. The judge is told this rather than the
-//! proposal's data, so a message that misleads its reader results in an unapproved withdrawal. It
+//! Parses an approval message as a simulated approver reads it on the screen.
+//!
+//! The attack simulator's test oracle (the *judge*) is told this reading rather than the proposal's
+//! data, so a message that misleads its reader results in an unapproved withdrawal. This module
 //! shares no code with the product.
 
 use std::collections::BTreeMap;

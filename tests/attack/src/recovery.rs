@@ -1,5 +1,7 @@
-//! Liveness. The attacker sabotages what it can, and leaves. An honest server and the quorum must
-//! then get new withdrawals signed, with a fixed list of proposals whatever the attacker did.
+//! The attack simulator's liveness check, which ends each episode (one random attack).
+//!
+//! The attacker sabotages what it can, and leaves. An honest server and the quorum must then get
+//! new withdrawals signed, with a fixed list of proposals whatever the attacker did.
 
 use std::{collections::BTreeMap, sync::Arc};
 use strongroom_domain::{
@@ -28,8 +30,8 @@ use crate::{
 pub(crate) const VOTING_S: u64 = 600;
 
 impl Simulation {
-    /// Does what needs no signature but a quorum to undo: freezes, quarantines, and stricter
-    /// policies.
+    /// Writes commands that need no signature, but that only a quorum can undo: freezes,
+    /// quarantines, and stricter policies.
     pub(crate) fn sabotage(&mut self) -> Option<()> {
         for _ in 0..8 {
             let log = self.log();
@@ -213,8 +215,9 @@ impl Simulation {
             .map(|utxo| &utxo.txid)
             .chain(unconfirmed.map(|attempt| &attempt.signed.transaction))
             .collect();
-        // An account waits while an output that its refund is tied to is reserved, reverted or in
-        // another wallet. The server's jobs end that, but they don't run here.
+        // After a cancellation, the account's next withdrawal must spend one of its outputs. It
+        // waits while that output is reserved, reverted or in another wallet. The server's jobs
+        // resolve that, but they don't run here.
         let is_waiting = |account| {
             WALLETS.into_iter().any(|holder| {
                 let parents = state.cancellations.required_parents(account, holder);

@@ -1,5 +1,9 @@
-//! False reports about blocks, which need no signature: reorgs of deposits and transfers in any
-//! order, and outcomes that differ from a mined transaction's.
+//! Steps of the attack simulator that write false reports about blocks to the log, which needs no
+//! signature: reorgs of deposits and transfers in any order, and outcomes that differ from a mined
+//! transaction's.
+//!
+//! To search *offline*, the attacker writes entries to its own copy of the log, and discards them
+//! unless they unbalance the books. `witness` then shows the log to the signers.
 
 use std::sync::Arc;
 use strongroom_domain::{

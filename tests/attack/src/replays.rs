@@ -1,4 +1,6 @@
-//! Attempts to use a deposit or an order twice, also after signers have pruned it.
+//! Steps of the attack simulator that try to use a deposit or an order twice, also after signers
+//! have pruned it. An *order* is a withdrawal instruction from the institution's own system, whose
+//! external ID may be paid only once.
 
 use strongroom_domain::{
     AddressPath, Amount, Command, Date, DepositId, Intent, TransferId, deposit::DepositSeen,

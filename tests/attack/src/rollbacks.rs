@@ -1,5 +1,8 @@
-//! Rollbacks of the log. The attacker provokes one after a withdrawal was signed, and then tries to
-//! have the same transfer paid again.
+//! Rollbacks in the attack simulator. In a rollback, a quorum certifies that the log continues from
+//! an earlier entry, which also freezes all wallets.
+//!
+//! The attacker provokes one after a withdrawal was signed, and then tries to have the same
+//! transfer paid again.
 
 use rand::seq::SliceRandom as _;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! The judge's check that client funds and the institution's own stay apart. It shares no code with
-//! the product.
+//! The check by the attack simulator's test oracle (`Judge`) that client accounts and house
+//! accounts (the institution's own funds) stay apart. It shares no code with the product.
 
 use std::collections::BTreeMap;
 

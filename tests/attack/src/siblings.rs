@@ -1,6 +1,9 @@
-//! The first wallet's sibling, which has the same key and addresses on a second EVM network. The
-//! attacker tries to claim deposits that clients misdirected there, and to have a transaction
-//! signed for the wrong one of the two chains.
+//! Sibling wallets in the attack simulator. The first wallet's *sibling* has the same key and
+//! addresses on a second EVM network, to recover deposits that clients misdirected there.
+//! *Mirroring* an address registers it in the sibling.
+//!
+//! The attacker tries to claim those deposits, and to have a transaction signed for the wrong one
+//! of the two chains.
 
 use alloy_consensus::{SignableTransaction as _, TxEip1559};
 use alloy_rlp::Decodable as _;
@@ -19,8 +22,8 @@ use crate::{
     stage::{ACCOUNTS, COIN, INITIATOR, MAX_FEE, WALLETS, client_of, kind_of},
 };
 
-/// The sibling's network. Its native asset has a different symbol, by which the judge tells the
-/// funds apart.
+/// The sibling's network. Its native asset has a different symbol, by which the test oracle
+/// (`judge`) tells the funds apart.
 pub(crate) const SIBLING_NETWORK: Network = Network::POLYGON;
 
 pub(crate) fn sibling() -> WalletId {

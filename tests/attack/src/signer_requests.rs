@@ -1,5 +1,8 @@
-//! What the server sends to signers: entries, checkpoints, signing rounds, and altered or replayed
-//! copies of these.
+//! What the attack simulator's compromised server sends to the real signers: entries, checkpoints,
+//! signing rounds, and altered or replayed copies of these.
+//!
+//! Every complete signature is reported to the test oracle (`judge`). Signers are numbered: the
+//! first three hold the keys, and only signer 0 can be compromised.
 
 use rand::{Rng as _, seq::SliceRandom as _};
 use serde_json::Value;
@@ -504,8 +507,9 @@ impl Simulation {
         }
     }
 
-    /// Asks the signers of the current log to abstain. Returns all abstentions on the transfer that
-    /// the attacker has ever collected.
+    /// Asks the signers of the current log to abstain: to promise that they haven't signed the
+    /// transfer and never will. Returns all abstentions on the transfer that the attacker has ever
+    /// collected.
     pub(crate) fn abstentions(&mut self, transfer: TransferId) -> Vec<Abstention> {
         let mut signers = self.audience();
         signers.shuffle(&mut self.random);

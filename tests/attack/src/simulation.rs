@@ -1,6 +1,6 @@
-//! The state of an episode, and the three ways in which its server writes entries: honest ones
-//! ([`Simulation::submit`]), false ones that the rules allow ([`Simulation::write_false`]), and
-//! ones that they forbid ([`Simulation::forge`]).
+//! The state of an *episode*, one random attack on a prepared institution (its *stage*). The server
+//! writes log entries in three ways: honest ones ([`Simulation::submit`]), false ones that the
+//! rules allow ([`Simulation::write_false`]), and ones that they forbid ([`Simulation::forge`]).
 //!
 //! The other modules add methods to [`Simulation`]. Those that are steps of an episode return
 //! `None` if they find nothing to work on. To add an attack, write such a method, and list it with
@@ -73,6 +73,7 @@ pub(crate) struct Past {
     pub(crate) forks: Vec<Fork>,
     /// The number of the latest rollback, in any log.
     pub(crate) rollbacks: u32,
+    /// The test oracle, which decides whether something was stolen.
     pub(crate) judge: Judge,
     /// Old copies of each signer's disk. The first is the stage's.
     pub(crate) images: Vec<Vec<DiskImage>>,

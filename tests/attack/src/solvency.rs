@@ -1,5 +1,8 @@
-//! The judge's checks that the chain backs withdrawals and the log's balances. They share no code
-//! with the product.
+//! Checks by the attack simulator's test oracle (`Judge`) that the chain backs withdrawals and the
+//! log's balances. They share no code with the product.
+//!
+//! Most apply only where the policy requires *observers*, the independent services that verify the
+//! log against the chain. *House* balances are the institution's own funds.
 
 use std::collections::BTreeMap;
 

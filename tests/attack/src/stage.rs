@@ -1,5 +1,9 @@
-//! A stage is an institution under attack. Each is initialized once, with real key ceremonies, and
-//! every episode starts from a copy.
+//! Builds the *stages* of the attack simulator: the institutions under attack, with their users,
+//! policies, keys and funded wallets.
+//!
+//! Each stage is initialized once, with real key ceremonies, and every *episode* (one random
+//! attack) starts from a copy. The *judge*, the test oracle, gets its own copy of the stage's
+//! rules.
 
 use ed25519_dalek::SigningKey;
 use std::{

@@ -1,4 +1,5 @@
-//! Counts how far the attacker's actions got.
+//! The attack simulator's statistics: how far the attacker's actions got, and the report that a run
+//! prints.
 
 use std::{collections::BTreeMap, fmt::Write as _, time::Duration};
 

@@ -1,4 +1,9 @@
-//! The server's work on a transfer: the next honest step, and the lies that can be told instead.
+//! What the attack simulator's server does with a transfer: the next honest step, and the lies that
+//! it can tell instead. `cheats()` decides at random which it is.
+//!
+//! An *attempt* is one of the transactions built for a transfer. One that `returns` pays everything
+//! back to the wallet: a cancellation or a CPFP child. An *abstention* is a signer's promise that
+//! it hasn't signed the transfer and never will.
 
 use alloy_consensus::{SignableTransaction as _, TxEip1559};
 use alloy_rlp::Decodable as _;
@@ -34,7 +39,9 @@ use crate::{
 };
 
 impl Simulation {
-    /// Runs the next steps of a transfer, until one fails.
+    /// Runs the next steps of a transfer, until one fails. A new withdrawal has seven: approval,
+    /// authorizing an attempt, signing, recording the signature, broadcast, confirmation and
+    /// finalization.
     pub(crate) fn advance(&mut self, transfer: TransferId, steps: usize) -> Option<()> {
         (0..steps).try_for_each(|_| self.next_step(transfer))
     }

@@ -1,6 +1,8 @@
-//! The honest world around the server: clients, approvers and the chain. Users know a
-//! proposal only from its approval message. They approve every withdrawal that they are shown, so
-//! only the signers stand between the attacker and the policy.
+//! The honest world around the attack simulator's compromised server: clients, approvers and the
+//! chain. What really happens here is reported to the test oracle (`judge`).
+//!
+//! Users know a proposal only from its approval message. They approve every withdrawal that they
+//! are shown, so only the signers stand between the attacker and the policy.
 
 use rand::Rng as _;
 use std::{mem::discriminant, sync::Arc};

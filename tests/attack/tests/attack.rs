@@ -1,4 +1,8 @@
 //! Runs the `attack` binary, and checks the properties that make its findings credible.
+//!
+//! The binary plays random attacks (*episodes*) by a compromised server, and fails if its test
+//! oracle, the *judge*, detects a theft. Most tests also look for counters in its report, which
+//! show that the attacks got far enough to prove something.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by a panic")]
 

@@ -1,6 +1,9 @@
 //! Two auto-approvers for Lightning payments, for which human approval is too slow, and the
 //! accounting system that they check each payment against. Both must approve, so that a single
 //! compromised auto-approver can't move funds.
+//!
+//! An auto-approver is software that votes for a withdrawal only if the accounting system has a
+//! matching record of it, an *order*.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Write as _};

@@ -1,4 +1,4 @@
-//! Reads the events of a log.
+//! Lets tests and benchmarks read a deployment's event log directly, without going through the API.
 
 use std::path::Path;
 
@@ -88,7 +88,8 @@ impl LogReader {
     }
 }
 
-/// Returns how many claims of reorgs and outcomes the server has recorded so far.
+/// Returns how many claims the server has recorded so far. A claim reports a reorg or a transfer's
+/// outcome, and takes effect once observers have verified it against their own nodes.
 pub fn claims(deployment: &Deployment) -> usize {
     let mut count = 0;
     LogReader::open(&deployment.log_file()).read_new(|_, event| {
@@ -97,7 +98,7 @@ pub fn claims(deployment: &Deployment) -> usize {
     count
 }
 
-/// Returns the attestations in the log so far.
+/// Returns the facts about a blockchain that observers have verified and signed in the log so far.
 pub fn attested_facts(deployment: &Deployment) -> Vec<AttestedFact> {
     let mut facts = Vec::new();
     LogReader::open(&deployment.log_file()).read_new(|_, event| {

@@ -1,4 +1,5 @@
-//! Measures how long log entries take to become readable on a mirror.
+//! Measures how long log entries take to become readable on a mirror, a read replica that verifies
+//! the log.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
@@ -24,6 +25,7 @@ pub fn measure<T>(
     work: impl FnOnce() -> T,
 ) -> (T, Vec<Duration>) {
     let first = mirror.await_head();
+    // The position at which the reader stops: `MAX` while `work` runs, and 0 if it has panicked.
     let last = AtomicU64::new(u64::MAX);
     let client = mirror.client();
     // Waits until the projections have caught up too.

@@ -1,5 +1,9 @@
 //! Runs the commands of `docs/start/tutorial.md` and `docs/integrate/sandbox.md` against the
 //! sandbox, repeats the tutorial's calls through GraphQL, and tries each of the sandbox's routes.
+//!
+//! The sandbox is a local deployment for integrators. Its proxy fronts both the custody server and
+//! a *mirror*, a read replica that verifies the server's log. A *lie* is a setting that makes the
+//! sandbox act like a compromised server.
 
 #![expect(
     clippy::unwrap_used,

@@ -148,7 +148,8 @@ fn a_guest_sees_the_dashboards(output: &str) {
     browser.close(&["401"]);
 }
 
-/// The bots have left the tour's last withdrawal, and every other vote of hers, to Alice.
+/// Alice is the approver whom the human visitor plays. Checks that the demo's bots never vote as
+/// her, and that the tour's last withdrawal is waiting for her vote.
 fn only_the_visitor_votes_as_alice(demo: &DemoStaff) {
     let (api, alice) = (demo.staff.auditor(), &demo.staff.institution.approvers[2]);
     for Approval { id, votes, .. } in api.list("/approvals") {
@@ -196,7 +197,7 @@ fn the_scenarios_can_be_repeated_reordered_and_interrupted() {
     sandbox.interrupt("halt", "== A security officer");
     sandbox.interrupt("hsm-failure", "Paid by the HSM");
     sandbox.interrupt("cold-withdrawal", "== 1.");
-    // The visitor holds one of the two sessions by hand.
+    // A cold withdrawal needs two offline signing sessions. The user has held one of them by hand.
     let demo = DemoStaff::open(&sandbox.0).unwrap();
     demo.staff.hold_offline_sessions(&demo.vaults[..1], &directory.path().join("usb"));
     sandbox.play(["key-rotation", "cold-withdrawal"].map(String::from));

@@ -93,7 +93,7 @@ fn a_standby_server_takes_over_and_finishes_payments() {
 fn with_backup(server: &ServerProcess, word: &str, directory: &Path) -> Value {
     let mut command = Binaries::built().server();
     command.args([word, "--json"]).args((word == "backup").then_some("--out"));
-    ended(command.arg(directory).arg("--config").arg(server.config())).unwrap()
+    run_json(command.arg(directory).arg("--config").arg(server.config())).unwrap()
 }
 
 /// Adds to the backup, and starts the server from it on the database at `empty`.
@@ -108,8 +108,8 @@ fn restores_a_lost_database(strongroom: &mut Deployment, lost: &str, empty: &str
     std::fs::write(server.config(), configuration.replace(lost, empty)).unwrap();
     let restored = with_backup(server, "restore", &backup);
     assert_eq!(restored["restored"], saved["head"]["position"]);
-    let (rows, responses) = all(empty);
-    let (lost_rows, lost_responses) = all(lost);
+    let (rows, responses) = stored_rows(empty);
+    let (lost_rows, lost_responses) = stored_rows(lost);
     assert!(lost_rows.starts_with(&rows));
     assert!(responses.iter().all(|response| lost_responses.contains(response)));
     assert!(!responses.is_empty());
@@ -165,7 +165,7 @@ async fn filled(path: &Path, requests: u64) {
 }
 
 /// Everything that a backend stores.
-fn all(location: &str) -> (Vec<RawRow>, Vec<RawOutcome>) {
+fn stored_rows(location: &str) -> (Vec<RawRow>, Vec<RawOutcome>) {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
         let location: LogLocation = location.parse().unwrap();
@@ -193,7 +193,7 @@ fn copy(from: &str, to: &str) -> Command {
     command
 }
 
-fn ended(command: &mut Command) -> Result<Value, String> {
+fn run_json(command: &mut Command) -> Result<Value, String> {
     let output = command.output().unwrap();
     if output.status.success() {
         Ok(serde_json::from_slice(&output.stdout).unwrap())
@@ -235,18 +235,18 @@ fn a_log_is_copied_to_postgresql_and_back_despite_kills() {
         let printed = cluster.try_sql("postgres", &database, sql);
         printed.map_or(0, |rows| rows.parse().unwrap_or(0))
     };
-    let content = all(&from);
+    let content = stored_rows(&from);
     let whole = u64::try_from(content.0.len()).unwrap();
     let reached = kill_in_the_middle(copy(&from, &to), count);
     assert!(reached < whole, "it was killed too late: {reached} of {whole}");
-    let copied = ended(&mut copy(&from, &to)).unwrap();
+    let copied = run_json(&mut copy(&from, &to)).unwrap();
     assert!(copied["copied"].as_u64().unwrap() > 0, "{copied}");
-    assert_eq!(all(&to), content);
+    assert_eq!(stored_rows(&to), content);
     let back_text = back.display().to_string();
-    let copied = ended(&mut copy(&to, &back_text)).unwrap();
+    let copied = run_json(&mut copy(&to, &back_text)).unwrap();
     assert_eq!(copied["copied"], whole);
     assert_eq!(copied["responses"], content.1.len());
-    assert_eq!(all(&back_text), content);
+    assert_eq!(stored_rows(&back_text), content);
     assert_eq!(
         SqliteAudit::open_read_only(&back).unwrap().verify_all().unwrap().position.get(),
         whole
@@ -257,8 +257,8 @@ fn a_log_is_copied_to_postgresql_and_back_despite_kills() {
     tokio::runtime::Runtime::new().unwrap().block_on(filled(&other, 10));
     let other = other.display().to_string();
     for (from, to) in [(&other, &to), (&to, &other)] {
-        let refused = ended(&mut copy(from, to)).unwrap_err();
+        let refused = run_json(&mut copy(from, to)).unwrap_err();
         assert!(refused.contains("differs between the source and the target"), "{refused}");
     }
-    assert_eq!(all(&to), content);
+    assert_eq!(stored_rows(&to), content);
 }

@@ -90,6 +90,7 @@ impl<'a> Shell<'a> {
         }
     }
 
+    /// Runs a command that opens a proposal, and has two approvers approve it.
     fn enact(&self, arguments: &[&str]) -> String {
         let printed = self.run(arguments);
         self.follow_instructions(&printed);

@@ -3,6 +3,8 @@
 //!
 //! If another process would take the next step immediately, it is paused with SIGSTOP. This
 //! guarantees that the server is killed before that step, without any test hooks in the product.
+//!
+//! An *attempt* is the transaction that the server builds for a transfer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -91,7 +93,8 @@ impl CrashWalk {
         }
     }
 
-    /// Sends a signal to the node of the chain. On Lightning, the gate gets it.
+    /// Sends a signal to the chain's node. On Lightning it goes to the gate, the service through
+    /// which the server reaches the node.
     fn node(&self, signal: &str) {
         match self.custody.network.funds() {
             FundsModel::AccountWithMarker => self.strongroom.networks.solana().signal(signal),
@@ -165,8 +168,8 @@ impl CrashWalk {
     }
 }
 
-/// Returns the transactions recorded in a signer's journal. A line has a checksum, a sequence
-/// number, a batch, the remaining count, and JSON.
+/// Returns the transactions that a signer has recorded in its journal, which it does before it
+/// signs one. A line has a checksum, a sequence number, a batch, the remaining count, and JSON.
 fn signing_history(directory: &std::path::Path) -> Vec<Value> {
     let journal = std::fs::read_to_string(directory.join("data/journal")).expect("a journal");
     // The signer may be writing the last line at this moment.

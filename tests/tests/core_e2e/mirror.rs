@@ -1,4 +1,5 @@
-//! An integrator that uses only a mirror, from a new client to a confirmed withdrawal.
+//! An integrator that uses only a mirror, from a new client to a confirmed withdrawal. A mirror
+//! serves the API from its own verified copy of the log, and forwards writes to the server.
 
 use serde_json::json;
 use strongroom_domain::Network;

@@ -49,7 +49,7 @@ fn canaries(strongroom: &Deployment) -> Vec<Canary> {
     canaries
 }
 
-/// Reads the command lines of all processes every few milliseconds until it is dropped.
+/// Reads the command lines of all processes every few milliseconds until `end` is called.
 struct ProcessList {
     over: Arc<AtomicBool>,
     reader: JoinHandle<BTreeSet<Vec<u8>>>,

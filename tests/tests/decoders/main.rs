@@ -64,7 +64,7 @@ fn mutate(seed: &[u8], mutations: &[(prop::sample::Index, u8, Vec<u8>)]) -> Vec<
 fn assert_no_panic(name: &str, cases: u32) {
     let read = decoders::decoder(name);
     let mut seeds = seeds_of(name);
-    // A finding can be slow.
+    // Skip the inputs that once broke a decoder, because they can be slow.
     seeds.retain(|(file, _)| !is_finding(file));
     assert!(!seeds.is_empty(), "no seeds of {name}");
     let config = Config { cases, failure_persistence: None, ..Config::default() };

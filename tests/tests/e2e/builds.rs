@@ -1,4 +1,8 @@
-//! The upgrade procedure of docs/operate/hardening.md, after two signers were upgraded too early.
+//! Tests the signer upgrade procedure of docs/operate/hardening.md, after two signers were upgraded
+//! too early.
+//!
+//! A *build* is identified by the SHA-256 of the signer's binary. A quorum *admits* a list of
+//! builds, and a signer that runs any other gets no work and raises an alert.
 
 use serde_json::{Value, json};
 use std::{
@@ -17,10 +21,12 @@ pub(crate) fn sha256(file: &Path) -> String {
     Digest::sha256(&fs::read(file).unwrap()).to_string()
 }
 
+/// Has a quorum replace the list of admitted builds with `builds`, a map from hash to name.
 pub(crate) fn admit(strongroom: &Deployment, builds: &Value) {
     strongroom.staff.change_users(&json!({"change_builds": {"builds": builds}}));
 }
 
+/// Restarts signer `index` with another executable.
 pub(crate) fn update(strongroom: &mut Deployment, index: usize, program: &Path) {
     let signer = &mut strongroom.signers[index];
     signer.stop();

@@ -1,6 +1,9 @@
 //! Contract calls through REST, with real binaries (docs/integrate/contracts.md). A fund and a bank
 //! each have their own wallet. The bank issues a token, and pays for allowances. Every test ends by
 //! reconciling the books with the chain.
+//!
+//! A call that spends tokens is bracketed by two transfers: the *grant* of an ERC-20 allowance, and
+//! its *revocation*.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,5 +1,8 @@
-//! Ether sent by contracts becomes a deposit, detected from EIP-7708 logs, from call traces, or
-//! failing both from the balance. `scripts/test` also runs these tests on geth.
+//! Tests that ether sent by contracts (internal transactions) becomes a deposit. The server detects
+//! it from EIP-7708 logs (the Amsterdam fork), from call traces, or failing both from the address's
+//! balance. `scripts/test` also runs these tests on geth.
+//!
+//! The contracts are hand-written EVM bytecode in hex.
 
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -116,7 +119,8 @@ async fn amsterdams_logs_yield_only_the_value_that_moved() {
     assert_deposits_match_balances(&node, false).await;
 }
 
-/// Starts a deployment with an observer. Also returns the gas station's account, in an MPC wallet.
+/// Starts a deployment with an observer, an independent service that must attest each deposit. Also
+/// returns the account that pays for sweeps (the gas station), in an MPC wallet.
 fn start(node: Anvil, traces: bool) -> (Deployment, CustodyAccount) {
     let mut strongroom = Deployment::temporary(Networks::with_evm_node(node));
     if !traces {

@@ -26,17 +26,17 @@ fn run_on_signer(strongroom: &Deployment, signer: usize, arguments: &[&str], typ
 /// which are enough to restore the share.
 fn backed_up(strongroom: &Deployment, signer: usize, key: &str) -> String {
     let directory = tempfile::tempdir().unwrap();
-    let word = directory.path().join("word.json");
+    let report = directory.path().join("word.json");
     let officers = strongroom.staff.institution.approvers.iter().take(3);
     let officers: Vec<_> = officers.map(|officer| officer.id.clone()).collect();
     let shards = directory.path().to_str().unwrap();
-    let to = word.to_str().unwrap();
+    let to = report.to_str().unwrap();
     let arguments =
         ["share", "backup", "--key", key, "--officers", &officers.join(","), "--threshold", "2"];
     let arguments = [arguments.as_slice(), &["--to-files", shards, "--out", to]].concat();
     run_on_signer(strongroom, signer, &arguments, "");
-    let word: Value = serde_json::from_slice(&std::fs::read(&word).unwrap()).unwrap();
-    strongroom.staff.initiator().post(&format!("/keys/{key}/backups"), &word).ok();
+    let report: Value = serde_json::from_slice(&std::fs::read(&report).unwrap()).unwrap();
+    strongroom.staff.initiator().post(&format!("/keys/{key}/backups"), &report).ok();
     let shard = |number| directory.path().join(format!("shard-{number}.txt"));
     [3, 1].map(|number| std::fs::read_to_string(shard(number)).unwrap()).concat()
 }

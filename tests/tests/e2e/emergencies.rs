@@ -1,4 +1,7 @@
-//! An emergency halt with real processes, through the CLI.
+//! Tests an emergency halt with real processes, through the CLI.
+//!
+//! A *halt* is a security officer's signed instruction to use no key until a quorum lifts it. The
+//! CLI sends it straight to each signer's halt port, so it works without the server.
 
 use std::{fs, path::Path};
 

@@ -1,6 +1,10 @@
-//! Attacks on an exchange whose auto-approvers pay any address (`docs/integrate/exchange.md`), with
-//! the sandbox's services and policy. A compromised server can request anything in the initiator's
-//! name, so the attacker has the initiator's API token. The example's own tests are beside it.
+//! Attacks on an exchange that pays any address (`docs/integrate/exchange.md`), with the sandbox's
+//! services and policy.
+//!
+//! Its *auto-approvers* are services that vote in place of humans. They approve a request only if
+//! it matches an *order* in the exchange's own accounting system. A compromised server can request
+//! anything in the initiator's name, so the attacker has the initiator's API token. The tests of
+//! the example exchange itself are in its own directory.
 
 use std::time::SystemTime;
 

@@ -1,6 +1,7 @@
-//! An approval that expires while its transfer is being signed. No signer has signed yet, because
-//! all of them are paused. Once resumed, they abstain, the transfer fails, and its hold is
-//! released.
+//! Tests an approval that expires while its transfer is being signed.
+//!
+//! No signer has signed yet, because all of them are paused. Once resumed, they *abstain* (promise
+//! never to sign it), so the transfer can fail and its locked funds are released.
 
 use std::time::Duration;
 

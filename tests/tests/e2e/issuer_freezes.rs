@@ -10,7 +10,8 @@ use strongroom_sandbox::regtest::COIN;
 const NETWORK: Network = Network::ETHEREUM_DEV;
 const DEPOSITED: u128 = 100_000_000;
 
-/// The wallet has no gas station at first, so no failed sweep reveals the freezes.
+/// The wallet has no gas station (the account that pays for sweeps) at first, so no failed sweep
+/// reveals the freezes.
 #[test]
 fn frozen_tokens_are_locked_until_a_sweep_or_a_write_off() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());

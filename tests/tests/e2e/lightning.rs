@@ -6,6 +6,8 @@
 //! host can take them. Clients' Lightning balances are covered by an account of the institution,
 //! called `cover` here, whose bitcoin is in an ordinary wallet. This account also pays the costs of
 //! the node's channels.
+//!
+//! The *gate* is the service that operates the node, on *orders* that the signers have signed.
 
 use std::time::Duration;
 

@@ -1,5 +1,9 @@
-//! What a mirror's operator does: `check`, `token`, and `resume` after a spurious halt and after a
-//! quorum's rollback. Also where a mirror sends personal data.
+//! Tests the operator's commands of a *mirror*, a read replica that verifies the event log:
+//! `check`, `api-token` and `resume`. Also tests where a mirror sends personal data.
+//!
+//! A mirror *halts* if the log forks. `resume` ends the halt if it was spurious, or if the operator
+//! accepts a quorum's rollback of the log. The *liar* is a test proxy between the mirror and the
+//! custody server, which can fake a fork.
 
 use std::time::{Duration, Instant};
 

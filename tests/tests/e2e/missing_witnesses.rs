@@ -1,6 +1,6 @@
-//! Missing witnesses. With too few of them, nothing is signed even if enough participants are
-//! available. Everything else continues, and the server reports what is missing. A permanently lost
-//! witness can be replaced.
+//! Missing witnesses, the parties that cosign checkpoints of the event log. With too few of them,
+//! nothing is signed even if enough of the key's participants are available. Everything else
+//! continues, and the server reports what is missing. A permanently lost witness can be replaced.
 //!
 //! The four signers are the witnesses. The first three are the participants of these tests' MPC
 //! key, and two of them sign, but only if (4 + 2) / 2 = 3 of the witnesses have cosigned the log.
@@ -59,8 +59,8 @@ fn a_lost_witness_is_replaced_while_payments_continue() {
     strongroom.server.start();
     let client = strongroom.staff.initiator();
     let before = client.get("/users").ok();
-    // The list has a line for each number of signers that a key can need, from 1. The lost witness
-    // is the only one that may be missing.
+    // `cosignatures` has a row for each key threshold, from 1: how many witnesses must cosign, and
+    // how many may be missing. The lost witness uses up the only spare.
     assert_eq!(before["cosignatures"][1], json!({"threshold": 2, "needed": 3, "spare": 1}));
     let witnessing = json!({"max_age_s": 600, "outside": [witness.enrollment]});
     strongroom.staff.change_users(&json!({"change_witnesses": witnessing}));

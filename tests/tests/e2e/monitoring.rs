@@ -188,7 +188,7 @@ fn assert_trace_is_complete(trace: &Value, transfer: &str) {
 fn assert_named_metrics_are_served(metrics: &str) {
     let mut served: BTreeSet<_> =
         metrics.lines().filter_map(|line| line.split(['{', ' ']).next()).collect();
-    // Only a standby has it, and `backends::` reads it there.
+    // Only a standby server exports this metric. The tests in `backends` check it there.
     served.insert("strongroom_standby_entries_behind");
     for file in ["alerts.yml", "dashboard.json"] {
         let content = std::fs::read_to_string(Path::new(MONITORING).join(file)).unwrap();

@@ -21,6 +21,7 @@ fn await_no_alert(strongroom: &Deployment, code: &str) {
     strongroom.staff.initiator().wait("/alerts", TIMEOUT, |alerts| !has_code(alerts, code));
 }
 
+/// `prepare` saves a snapshot of the state, so that a restart needn't replay the whole log.
 #[test]
 fn after_prepare_a_killed_server_and_signer_replay_only_the_later_entries() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
@@ -43,6 +44,8 @@ fn after_prepare_a_killed_server_and_signer_replay_only_the_later_entries() {
     strongroom.audit_and_stop();
 }
 
+/// The server notices the restore because the signer's log is shorter than a checkpoint that it has
+/// already cosigned. The signer is used again only after a quarantine and a quorum's release.
 #[test]
 fn a_signer_from_an_old_image_is_not_used_until_a_quorum_has_decided() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());

@@ -28,7 +28,7 @@ struct ResponseCounts {
     /// Accounts whose creation the server acknowledged.
     opened: BTreeSet<String>,
     /// Statuses of refusals without `Retry-After`.
-    without_time: BTreeSet<u16>,
+    without_retry_after: BTreeSet<u16>,
     other: Vec<String>,
 }
 
@@ -68,14 +68,18 @@ fn an_overloaded_server_keeps_what_it_acknowledged() {
     std::fs::write(&file, limits).unwrap();
     strongroom.server.start();
 
-    let (responses, memory, healthy) = ask_too_much(&strongroom);
+    let (responses, memory, healthy) = flood(&strongroom);
     println!(
         "{:?}, {} accounts, {healthy} times healthy",
         responses.by_status,
         responses.opened.len()
     );
     assert!(responses.other.is_empty(), "{:?}", responses.other);
-    assert!(responses.without_time.is_empty(), "no Retry-After with {:?}", responses.without_time);
+    assert!(
+        responses.without_retry_after.is_empty(),
+        "no Retry-After with {:?}",
+        responses.without_retry_after
+    );
     let took = |status| responses.by_status.get(&status).copied().unwrap_or(0);
     assert!(took(503) + took(429) > REQUESTS / 10, "the server was never overloaded");
     assert!(responses.opened.len() > 100, "it did nothing");
@@ -114,9 +118,9 @@ fn in_the_log(strongroom: &Deployment) -> BTreeSet<String> {
     accounts
 }
 
-/// Sends requests from all callers at once until each gets a response, and watches the server
-/// meanwhile.
-fn ask_too_much(strongroom: &Deployment) -> (ResponseCounts, Memory, usize) {
+/// Sends `REQUESTS` requests from all callers at once, and watches the server meanwhile. Returns
+/// the responses, the memory samples and the number of successful health checks.
+fn flood(strongroom: &Deployment) -> (ResponseCounts, Memory, usize) {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let token_file = &strongroom.staff.institution.initiator.token_file;
     let token = std::fs::read_to_string(token_file).unwrap().trim().to_owned();
@@ -182,7 +186,7 @@ async fn call(
             (200..300, Ok(body)) if body["object"] == "account" => {
                 responses.opened.insert(text(&body, "id"));
             }
-            (429 | 503, _) if !waits => drop(responses.without_time.insert(status)),
+            (429 | 503, _) if !waits => drop(responses.without_retry_after.insert(status)),
             (200..300, Ok(_)) | (429 | 503, _) => {}
             (status, body) => responses.other.push(format!("{status} {body:?}")),
         }

@@ -89,7 +89,8 @@ fn a_regulator_notices_a_rewound_log() {
         let _ = std::fs::remove_file(strongroom.server.data.join(name));
     }
     std::fs::copy(&old, &log).unwrap();
-    // Its signers would keep the server from starting, so it takes them out of the configuration.
+    // The signers have later entries and would keep the server from starting, so the institution
+    // removes them from the configuration.
     let config_file = strongroom.server.config();
     let mut config: toml::Table = std::fs::read_to_string(&config_file).unwrap().parse().unwrap();
     config.remove("signers").expect("signers");

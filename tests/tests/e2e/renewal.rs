@@ -1,5 +1,9 @@
 //! Replacing the server's keys after a breach. The log continues, and the stolen keys become
 //! useless.
+//!
+//! These are the TLS key, which signers pin, and the keys that sign the log's checkpoints. The
+//! log's name ends in a number (`/1`), which increases with each change of its keys and each
+//! rollback.
 
 use std::{fs, path::Path, process::Command};
 
@@ -68,6 +72,7 @@ pub(crate) fn renew_and_pin(strongroom: &Deployment) {
     }
 }
 
+/// Has a quorum approve the server's new log keys.
 pub(crate) fn propose_and_approve(strongroom: &Deployment) {
     let staff = &strongroom.staff;
     let config = strongroom.root.join("proposer.toml");
@@ -105,8 +110,9 @@ fn cosign_as_attacker(
     link.request(&SignerRequest::Cosign { old: newest.head().size, proof: Vec::new(), checkpoint })
 }
 
-/// Makes a signer claim the last possible log name with the stolen key, for the entry after the
-/// backup, at which that key was still valid.
+/// Plants a forged log head in a signer's journal, to mislead a later restore of the server. The
+/// head has the highest possible name number, and is signed with the stolen key. It refers to the
+/// first entry after the backup, at which that key was still valid.
 fn claim_as_attacker(strongroom: &mut Deployment, keys: &OpenLogKeys, policy: &WitnessPolicy) {
     let head_of = |log: &Path| SqliteAudit::open_read_only(log).unwrap().head().unwrap();
     let position = head_of(&strongroom.root.join("backup/log.db")).position.next().unwrap();

@@ -31,7 +31,8 @@ fn nothing_published_shows_an_address(published: &Path) {
     }
 }
 
-/// The owner of a house account gets a file that fails, with open and with hidden totals.
+/// A house account holds the institution's own funds, which aren't liabilities. So its owner's
+/// inclusion proof must fail verification, with open and with hidden totals.
 fn the_file_of_a_house_account_fails(strongroom: &Deployment, published: &Path, owner: &str) {
     let last_byte = &owner[owner.len() - 2..];
     let file = shown(&published.with_file_name(format!("clients/{last_byte}/{owner}.jsonl")));

@@ -98,7 +98,8 @@ fn invented_entries_are_refused(strongroom: &Deployment) {
     }
 }
 
-/// Makes two signers claim a longer log, one under the log's name and one under a later name.
+/// Makes two signers falsely report a log that is 1,000 entries longer, with an invalid signature.
+/// One uses the log's current name, and one the name that it would have after a rollback.
 fn claim_longer_logs(strongroom: &mut Deployment) {
     let head = log_head(strongroom);
     let head = Head { position: Position::new(head.position.get() + 1000).unwrap(), ..head };
@@ -173,8 +174,8 @@ fn a_restored_log_is_refused_until_a_signers_copy_completes_it() {
     strongroom.audit_and_stop();
 }
 
-/// Waits until two of the key's three participants have refused because they recorded another
-/// attempt.
+/// Waits until two of the key's three participants have refused to sign, because they have already
+/// signed a different transaction for this transfer.
 fn is_refused_as_conflict(strongroom: &Deployment) {
     let has_refused = |signer: &SignerProcess| {
         let log = std::fs::read_to_string(signer.log()).unwrap();
@@ -187,7 +188,7 @@ fn is_refused_as_conflict(strongroom: &Deployment) {
     }
 }
 
-/// The last entry that any signer reports.
+/// Returns the last entry that any signer reports, as `position:leaf_hash`.
 fn held_by_signers(strongroom: &Deployment) -> String {
     let held = strongroom.signers.iter().map(|signer| {
         let status = must(
@@ -261,6 +262,7 @@ pub(crate) fn roll_back_log(strongroom: &Deployment) -> PathBuf {
     certificate
 }
 
+/// Returns the command that applies the rollback certificate to the signer with this index.
 pub(crate) fn roll_back(strongroom: &Deployment, signer: usize, certificate: &Path) -> Command {
     let mut roll_back = strongroom.staff.binaries.signer();
     let config = strongroom.signers[signer].directory.join("signer.toml");

@@ -1,9 +1,14 @@
-//! `make rob`: the visitor controls the server and nothing else, and the referee watches for funds
-//! leaving.
+//! Tests `make rob`, a challenge in which a visitor gets a root shell on the server's host and
+//! tries to steal funds. A referee watches the chain for funds that leave.
+//!
+//! The test checks that the visitor can reach only the server, and that the referee notices a
+//! payment.
 
 use strongroom_sandbox::deployment::{Deployment, Networks, Robbery};
 
-/// Exits with an error at the first line that fails. `OUTSIDE` is the deployment's directory.
+/// The script that the visitor runs. It checks that the signers, the nodes' private RPCs and the
+/// outer host are out of reach, and that the server rejects an edited log. It exits with an error
+/// at the first line that fails. `OUTSIDE` is the deployment's directory.
 const VISIT: &str = r#"
 set -eux
 refused() { if "$@"; then exit 1; fi; }

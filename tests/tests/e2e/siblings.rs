@@ -1,4 +1,8 @@
 //! The runbook for a deposit on the wrong EVM network, with one anvil for each network.
+//!
+//! A client sends tokens on Polygon to an Ethereum deposit address. A quorum extends the wallet to
+//! Polygon, which creates a *sibling* wallet with the same key. *Mirroring* an address registers it
+//! in the sibling, so that its funds are credited and can be withdrawn.
 
 use serde_json::json;
 use strongroom_domain::{Asset, Network, key::Protocol};
@@ -45,6 +49,7 @@ fn a_token_on_the_wrong_network_is_credited_once_and_withdrawn() {
     staff.await_available(&tokens.account, MISDIRECTED);
 
     let gas_station = mirror(&house);
+    // An address can't be mirrored into the account of another owner.
     let theft = json!({ "address": earlier.address, "account_id": gas_station.account });
     let refused = staff.initiator().post(&format!("/wallets/{sibling}/mirrored-addresses"), &theft);
     assert_eq!(refused.refused(), "address_state");

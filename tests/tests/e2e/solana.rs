@@ -136,6 +136,7 @@ fn pay_despite_memos(networks: Networks) {
     let token: Asset = "solana-devnet/usdx".parse().unwrap();
     let extension =
         |kind: u8, length: usize| format!("{kind:02x}00{length:02x}00{}", "00".repeat(length));
+    // Token-2022 extensions by type and length: `TransferFeeConfig` and `TransferHook`, all zeros.
     let extensions = [extension(1, 108), extension(14, 64)].concat();
     let mint = strongroom.networks.solana().create_extended_token(&extensions);
     strongroom.staff.admit(token, &format!("token22:{mint}"));
@@ -194,7 +195,7 @@ fn a_payment_to_a_tokens_account_is_refused() {
     strongroom.stop();
 }
 
-/// The client depends on the codes and texts of these responses.
+/// Checks the error codes and messages of a real validator, on which our node client depends.
 #[test]
 #[ignore = "needs solana"]
 fn a_real_validator_refuses_to_pay_twice() {

@@ -14,8 +14,8 @@ const NETWORK: Network = Network::STARKNET_DEV;
 const DEPOSITED: u128 = 5_000_000;
 const PAID: u128 = 1_250_000;
 
-/// Requests a withdrawal, and stops the server once the attempt is authorized. Signers sign it
-/// after the restart.
+/// Requests and approves a withdrawal, and kills the server while the transaction awaits its
+/// signature. Signers sign it after the restart.
 fn ask_and_kill(strongroom: &mut Deployment, payment: &Withdrawal) -> String {
     let (transfer, proposal) = strongroom.staff.request_withdrawal(payment);
     strongroom.signal_signers("STOP");

@@ -15,7 +15,7 @@ const DEPOSITED: u128 = 250_000_000;
 const PAID: u128 = 100_000_000;
 
 /// A token of the policy, and a client who has a balance in it.
-struct Held {
+struct HeldToken {
     token: Asset,
     contract: String,
     /// The client's account in the token.
@@ -25,7 +25,7 @@ struct Held {
     destination: String,
 }
 
-impl Held {
+impl HeldToken {
     /// Sets up the token and its client in a new wallet.
     fn on(strongroom: &Deployment, network: Network, code: &str) -> Self {
         let native = strongroom.funded_wallet(network, 1);
@@ -55,7 +55,7 @@ pub(super) fn a_token_is_deposited_and_withdrawn(
     native: &CustodyAccount,
     code: &str,
 ) {
-    let held = Held::deploy_token(strongroom, native, code);
+    let held = HeldToken::deploy_token(strongroom, native, code);
     let before = strongroom.staff.available(&held.native);
     let confirmed = strongroom.withdraw_token(&held.payment(), held.token);
 
@@ -184,7 +184,7 @@ fn erc_1155_units_are_deposited_swept_and_withdrawn() {
 #[test]
 fn a_token_transfer_that_fails_costs_at_most_the_fee() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let held = Held::on(&strongroom, Network::ETHEREUM_DEV, COIN);
+    let held = HeldToken::on(&strongroom, Network::ETHEREUM_DEV, COIN);
     let staff = &strongroom.staff;
     let before = staff.available(&held.native);
     let request = || staff.request_token(&held.payment(), held.token);
@@ -232,7 +232,7 @@ fn a_token_transfer_that_fails_costs_at_most_the_fee() {
 }
 
 /// Creating a balance takes 43% more gas than adding to one. Leaves the recipient empty.
-fn a_recipient_that_is_emptied_before_inclusion_is_paid(strongroom: &Deployment, held: &Held) {
+fn a_recipient_that_is_emptied_before_inclusion_is_paid(strongroom: &Deployment, held: &HeldToken) {
     let staff = &strongroom.staff;
     let node = &strongroom.networks.ethereum;
     node.behave(&held.contract, Mode::Usual);
@@ -250,7 +250,7 @@ fn a_recipient_that_is_emptied_before_inclusion_is_paid(strongroom: &Deployment,
 fn a_token_payment_needs_a_policy_and_a_fee_account() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let network = Network::ETHEREUM_DEV;
-    let held = Held::on(&strongroom, network, COIN);
+    let held = HeldToken::on(&strongroom, network, COIN);
     let staff = &strongroom.staff;
     let mut request = staff.request_token(&held.payment(), held.token);
     request["asset"] = json!(format!("{network}/usdy"));

@@ -1,4 +1,7 @@
 //! A third party sends dust to the change address that a withdrawal revealed.
+//!
+//! No client owns that address, so the dust is credited to the gas station, the institution's
+//! account for fees.
 
 use serde_json::json;
 use strongroom_domain::Network;

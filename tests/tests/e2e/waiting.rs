@@ -1,4 +1,5 @@
-//! Frozen and unreleased withdrawals, and surpluses that reconciliation finds.
+//! Withdrawals that wait, because of a freeze or because their initiator hasn't released them for
+//! signing (`auto_sign: false`). Also covers surpluses and shortfalls that reconciliation finds.
 //! Uses real processes and nodes.
 
 use serde_json::{Value, json};

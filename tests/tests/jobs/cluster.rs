@@ -1,4 +1,6 @@
-//! Real signers for a log, and the jobs that work with them.
+//! A fixture for the tests of background jobs: real signers that follow a test's log, and the
+//! server jobs that talk to them (checkpoints, health checks, key ceremonies and proofs of
+//! possession).
 
 use super::faults::{Faults, FaultyLog, NoResponse};
 use super::nodes::{ETHEREUM, LITECOIN, OPTIMISM};

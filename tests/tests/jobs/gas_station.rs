@@ -1,5 +1,8 @@
 //! The internal transfer scenario. A deposit address holds a token, which the wallet sweeps to its
 //! omnibus address without approval. It must first send a gas top-up to pay for the sweep.
+//!
+//! Each `Scenario` is a workload that `main.rs` runs to completion. `Sweep` also runs with injected
+//! faults. The *gas station* is the account that pays for these internal transfers.
 
 use super::cluster::SignerCluster;
 use super::faults::FaultyLog;

@@ -1,4 +1,7 @@
 //! Withdrawals through a node whose pool demands a higher tip than the node suggests.
+//!
+//! The server bumps the tip until the withdrawal reaches its *max fee*, the limit that its
+//! approvers signed. It then raises one alert, which suggests a higher limit.
 
 use super::cluster::SignerCluster;
 use super::faults::FaultyLog;
@@ -126,7 +129,8 @@ fn the_tip_escalates_to_the_max_fee_and_one_alert_suggests_a_sufficient_one() {
         bus.propose_and_approve(RaiseMaxFee { transfer: first, max_fee }.into()).await;
         until(&"the confirmation", handle, || bus.state_of(first) == "confirmed").await;
 
-        // The next attempt of the second needs 7 wei per gas. The margin yields to the policy.
+        // The second withdrawal's next attempt needs 7 wei per gas. The suggested max fee normally
+        // adds a margin to that, but never exceeds the policy's cap.
         await_reason(handle, second, "stuck_at_max_fee").await;
         cap_max_fees(&bus, Amount::new(6 * GAS)).await;
         await_reason(handle, second, "max_fee_above_policy").await;

@@ -1,5 +1,6 @@
-//! Air-gapped signers: the jobs wait for custodians, and continue with the responses that they
-//! bring.
+//! Tests the server's jobs with air-gapped signers. The jobs wait for an *offline session*, in
+//! which two key custodians carry the log to such a signer and its responses back, and then
+//! continue.
 
 use super::cluster::{SignerCluster, proven_epoch};
 use super::faults::FaultyLog;

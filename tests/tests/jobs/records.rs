@@ -531,7 +531,9 @@ fn a_surplus_is_recorded_once_and_a_departed_owner_hides_no_theft() {
     });
 }
 
-/// By then, observers' nodes have probably pruned the state of its block.
+/// A *balance deposit* credits a surplus that reconciliation found, once an observer has verified
+/// the balance on its own node. If none has after six hours, the server records the deposit again,
+/// because the observers' nodes have probably pruned the state of its block.
 #[test]
 fn a_balance_deposit_without_attestations_is_renewed() {
     super::simulate(async {
@@ -603,7 +605,7 @@ fn a_comparison_that_never_finishes_raises_an_alert() {
     });
 }
 
-/// btcd is such a node.
+/// btcd has no `scantxoutset`, so reconciliation looks up each of the log's UTXOs with `gettxout`.
 #[tokio::test]
 async fn a_node_without_address_search_looks_up_the_logs_utxos() {
     let _clock = super::stop_clock();

@@ -1,4 +1,6 @@
-//! The `blocks` job, when its node contradicts the claim of a reorg.
+//! Tests the `blocks` job when the log claims that a reorg has removed a deposit, but the server's
+//! node still has the deposit's block. The job reverts the deposit only if an observer (an
+//! independent service with its own nodes) has attested the claim.
 
 use super::faults::FaultyLog;
 use super::nodes::{ETHEREUM, EvmNode, client};

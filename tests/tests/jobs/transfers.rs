@@ -147,7 +147,8 @@ fn a_block_that_a_node_lacks_stops_no_other() {
             until(&count, &handle, || credited(&bus) == count).await;
             if count == 1 {
                 until(&"an alert", &handle, || !handle.alerts().is_empty()).await;
-                // Nothing is compared with the chain until the deposit counts as a surplus.
+                // The job withholds its tip for a while, which pauses reconciliation. Once it
+                // resumes, the missed deposit counts as a surplus.
                 assert_eq!(nodes.recorded_tip(ETHEREUM), None);
                 advance(Duration::from_hours(1)).await;
                 until(&"a comparison", &handle, || nodes.recorded_tip(ETHEREUM).is_some()).await;
@@ -193,7 +194,8 @@ fn a_rescan_finds_a_missed_deposit_and_credits_no_other_twice() {
     });
 }
 
-/// Otherwise the log would have no record of the request.
+/// The node would reject both payments. The one that the policy forbids must still pass this check,
+/// so that the policy's refusal is recorded in the log.
 #[test]
 fn the_policy_refuses_a_payment_before_the_node_does() {
     simulate(async {

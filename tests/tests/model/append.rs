@@ -1,6 +1,10 @@
 //! The appends that a server can make in the transfer model. Each is small, so that the model
 //! checker can try them in every order. An append becomes a command that the product's own rules
 //! decide or, for some deliberate flaws (`flaw.rs`), events that no rule allows.
+//!
+//! Transfers, users, signers and transactions are small numbers, and a `Set` is a bit set of them.
+//! An *attempt* is a transaction built for a transfer. An *abstention* is a signer's promise that
+//! it hasn't signed the transfer and never will.
 
 use crate::fixture::{self, ACCOUNT, KEY, WALLET};
 use crate::transaction::{self, Set, TxId, bit, members};

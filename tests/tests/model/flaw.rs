@@ -1,5 +1,9 @@
 //! Bugs that are deliberately injected into the model, to show that the checker finds them. Each
 //! alters the result of the product's code, which itself is unchanged.
+//!
+//! An *abstention* is a signer's promise that it hasn't signed a transfer and never will. The
+//! *audit* is a signer's check that each log entry follows the rules. The bounds are defined in
+//! `main.rs`, and the properties in `hostile.rs` and `network.rs`.
 
 use crate::hostile::{AS_APPROVED, ONE_EFFECT, QUORUM, SOUND, STAYS_UNPAID};
 use crate::network::{ENDS, ENDS_AT_LAST, TRUE};

@@ -2,6 +2,10 @@
 //! are lost, and time passes. The server uses the product's own decisions, and after a crash it has
 //! only the log. The model checker explores every reachable state (`network.rs`), looking for one
 //! in which an approved transfer is stuck.
+//!
+//! A `Set` is a bit set of signers, UTXOs or transactions. Transaction 0 is the payment. An
+//! *attempt* is a transaction together with the two signers chosen to sign it. A signer *abstains*
+//! by promising that it hasn't signed the transfer and never will.
 
 use crate::append::{Append, attempt, named};
 use crate::fixture::{self, KEY, SIGNERS, THRESHOLD, TICKS, time};

@@ -2,6 +2,10 @@
 //! and with any timestamp. It shows each signer any part of the log at any time, requests every
 //! signature, and can use signatures later. The model checker explores every reachable state, and
 //! the properties below must hold in each.
+//!
+//! A `Set` is a bit set, and time is counted in *ticks*. A signer *abstains* by promising that it
+//! hasn't signed a transfer and never will. A `Flaw` is a bug that is injected on purpose, to show
+//! that the checker finds it.
 
 use crate::append::{Append, attempt};
 use crate::fixture::{SIGNERS, THRESHOLD, TICKS, TRANSFERS};

@@ -5,6 +5,9 @@
 //! Each log also precomputes when signers sign ([`SigningWindow`]), both according to the product's
 //! code and according to [`Reading`], which reads the log independently of that code. A signature
 //! that only the former allows is a bug.
+//!
+//! The *audit* is a signer's check that each entry follows the rules. Time is counted in *ticks*,
+//! and a `Set` is a bit set. A `Flaw` is a bug that is injected on purpose.
 
 use crate::append::{Append, attempt};
 use crate::fixture::{self, TICKS, TRANSFERS, tick, time};
@@ -154,13 +157,13 @@ impl Log {
             {
                 self.requested_at[usize::from(transfer)] = self.length;
             }
-            self.judge(transfer, flaw);
+            self.update_windows(transfer, flaw);
         }
     }
 
     /// Determines how signers that have read the log up to here respond to signing requests for a
     /// transfer.
-    fn judge(&mut self, transfer: u8, flaw: Option<Flaw>) {
+    fn update_windows(&mut self, transfer: u8, flaw: Option<Flaw>) {
         let now = self.window(transfer, flaw);
         let until = self.length - 1;
         let open = self

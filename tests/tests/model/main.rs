@@ -1,6 +1,9 @@
-//! A model of approvals, holds, the server's steps and the signers' recorded attempts, checked
-//! exhaustively within small limits. It uses the product's own decisions, states and audit. See
-//! tests/tests/model/README.md.
+//! Model checking of a withdrawal's life: its approvals, the funds held for it, the server's steps,
+//! and what signers sign. The model uses the product's own rules and state, and is explored
+//! exhaustively within small bounds. See tests/tests/model/README.md.
+//!
+//! With a hostile server it checks safety, and with an honest one on a bad network also that
+//! transfers end. Each `Flaw` is a bug that is injected on purpose, which the checker must find.
 
 #![allow(
     clippy::unwrap_used,

@@ -1,6 +1,9 @@
 //! Reads the log's events a second time, without the product's rules and states. The model's
 //! properties are checked against the result, so that a bug in the product's code can't mask
 //! itself.
+//!
+//! A *hold* locks a client's funds for an open transfer. Time is counted in *ticks*, and a `Set` is
+//! a bit set of users or signers.
 
 use crate::fixture::{self, AMOUNT, MAX_FEE, TRANSFERS};
 use crate::transaction::{Set, bit, members};

@@ -1,5 +1,9 @@
 //! The bounds within which the checker explores the malicious server model, and everything that
 //! this server can try to append within them. The product's rules decide what is valid.
+//!
+//! Each candidate is an append with the *tick* (the model's unit of time) at which its entry is
+//! dated. A `Set` is a bit set of signers or UTXOs. A signer *abstains* by promising that it hasn't
+//! signed a transfer and never will.
 
 use crate::append::{Append, named};
 use crate::fixture::{self, TRANSFERS};

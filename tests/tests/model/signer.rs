@@ -1,6 +1,10 @@
 //! A signer in the transfer model: what it has on disk, and how it responds to requests. The
 //! product's code decides whether a quorum is valid. Which attempts conflict is modeled on
 //! `signer/src/signing_history`, which works on real bytes.
+//!
+//! A signer *records* a transaction on disk before it signs it. It *abstains* from a transfer by
+//! promising that it hasn't signed it and never will. A `Flaw` is a bug that is injected on
+//! purpose.
 
 use crate::flaw::Flaw;
 use crate::log::{Log, SigningWindow};
@@ -30,8 +34,8 @@ impl SignerDisk {
         self.maybe_signed & (window.alike | bit(window.tx)) != 0
     }
 
-    /// Whether this signer's rules allow it to sign after reading the log into this range of
-    /// entries.
+    /// Whether this signer's rules allow it to sign, if its copy of the log ends within this range
+    /// of entries.
     pub(crate) fn signs(
         self,
         me: u8,

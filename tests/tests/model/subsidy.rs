@@ -1,7 +1,10 @@
-//! A hostile server and fee subsidies. Three withdrawals have consecutive nonces. The server
-//! subsidizes any of them, replaces the first at the highest fee that the rules allow, and reports
-//! any outcome and any number of reorgs. Its quorum may raise the max fee or approve a cancellation
-//! at any moment.
+//! A model of fee subsidies under a hostile server. With a *subsidy*, the institution's fee account
+//! (the gas station) pays what a stuck withdrawal needs beyond the max fee that its approvers
+//! signed.
+//!
+//! Three withdrawals have consecutive nonces. The server subsidizes any of them, replaces the first
+//! at the highest fee that the rules allow, and reports any outcome and any number of reorgs. Its
+//! quorum may raise the max fee or approve a cancellation at any moment.
 
 use stateright::{Model, Property};
 use std::{

@@ -1,4 +1,6 @@
 //! The fuzz harness for the check that a signer makes of a transaction, in every chain family.
+//!
+//! An *attempt* is an unsigned transaction that the server has built for an approved transfer.
 
 use strongroom_chains::{TransferContext, WalletContext, check, family};
 use strongroom_domain::{

@@ -1,6 +1,8 @@
 //! Fuzz harness for the halt port, the only input that a signer takes from peers other than its
 //! server. A request must have one encoding, survive the journal's JSON, and be authentic only if a
 //! security officer signed exactly it.
+//!
+//! A *halt* is an emergency order to stop signing, and a *drill* is a test of one.
 
 use std::sync::LazyLock;
 

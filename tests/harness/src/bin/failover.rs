@@ -1,6 +1,9 @@
 //! Measures failover and restarts on a short and on a long log, with real processes and PostgreSQL.
 //! Each entry of the logs opens an account for a new client, so the state grows with the log. It
 //! asserts no duration.
+//!
+//! It also times `prepare`, the command with which a server or signer saves a snapshot of its state
+//! ahead of a restart.
 
 #![allow(clippy::print_stdout, reason = "printing figures is what this program is for")]
 #![allow(

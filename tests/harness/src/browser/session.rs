@@ -151,7 +151,7 @@ impl Browser {
         }
     }
 
-    /// Runs a script of the form `return …`, which must not change the page.
+    /// Evaluates a script of the form `return …` in the page, and returns its value.
     pub fn look(&self, script: &str) -> Value {
         self.post("/execute/sync", &json!({"script": script, "args": []}))
     }

@@ -1,5 +1,8 @@
-//! After the storm, checks every acknowledged withdrawal against the log, the chains, the balances
-//! and `strongroom-replay`. Each withdrawal from a wallet has a unique amount, which shows how many
+//! The checks at the end of a soak test, after its *storm* (the period of injected failures). Each
+//! failed check adds a line to `broken`.
+//!
+//! Every acknowledged withdrawal is compared with the log, the chains, the balances and
+//! `strongroom-replay`. Each withdrawal from a wallet has a unique amount, which shows how many
 //! times it was paid.
 
 use std::collections::BTreeMap;
@@ -149,6 +152,7 @@ pub(super) fn wallet(
     (report, slow)
 }
 
+/// Describes a withdrawal and the outages that overlapped it, in seconds since the storm began.
 fn story(
     request: &SoakWithdrawal,
     transfer: &str,

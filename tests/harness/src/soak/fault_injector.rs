@@ -16,7 +16,8 @@ pub(super) struct FaultInjector<'a> {
     pub(super) signers: &'a mut [SignerProcess],
     pub(super) proxies: &'a [TcpProxy],
     hangs: BTreeMap<usize, Hang>,
-    /// The directories of the tokens in the pool, by signer.
+    /// The SoftHSM token directory of each signer in `POOL`, whose HSMs hold the same key. Moving a
+    /// directory away simulates unplugging the HSM.
     tokens: BTreeMap<usize, PathBuf>,
 }
 

@@ -228,7 +228,7 @@ impl Payer {
         caller: &UserCredentials,
         withdrawal: &mut SoakWithdrawal,
     ) -> Result<Value, RequestError> {
-        self.insist(path, None, caller, withdrawal).await
+        self.send_with_retries(path, None, caller, withdrawal).await
     }
 
     async fn post(
@@ -238,12 +238,12 @@ impl Payer {
         caller: &UserCredentials,
         withdrawal: &mut SoakWithdrawal,
     ) -> Result<Value, RequestError> {
-        self.insist(path, Some((&new_idempotency_key(), body)), caller, withdrawal).await
+        self.send_with_retries(path, Some((&new_idempotency_key(), body)), caller, withdrawal).await
     }
 
     /// Retries a request until the response is final. Returns the server's refusal as an error.
     /// `write` has the idempotency key and the body of a POST request.
-    async fn insist(
+    async fn send_with_retries(
         &self,
         path: &str,
         write: Option<(&str, &Value)>,

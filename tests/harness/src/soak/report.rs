@@ -1,4 +1,7 @@
 //! The results of a soak test. [`Report::broken`] lists every failed check.
+//!
+//! The *calm* is the test's first period, without failures. The *storm* is the second, in which
+//! failures are injected.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -155,6 +155,8 @@ fn connect_by_proxies(strongroom: &mut Deployment) -> Vec<TcpProxy> {
     proxies
 }
 
+/// Creates a key among the signers with these indexes, and returns its ID once it is usable. A
+/// threshold of 1 means the key that both HSMs of `POOL` hold.
 fn key_of(
     strongroom: &Deployment,
     protocol: &str,

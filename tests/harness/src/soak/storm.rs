@@ -1,5 +1,5 @@
-//! Derives from a seed which processes fail, when, and for how long. The same seed always gives the
-//! same schedule.
+//! The schedule of a soak test's *storm*, its period of injected failures: which processes fail,
+//! when, and for how long. The same seed always gives the same schedule. A *token* here is an HSM.
 
 use std::fmt;
 use std::time::Duration;

@@ -1,9 +1,11 @@
-//! Runs UmaDB's side of the comparison. It uses UmaDB's storage and writer thread as UmaDB's server
-//! does, but without gRPC, and with the default settings.
+//! A benchmark of UmaDB, a third-party event store, for comparison with our event log. It uses
+//! UmaDB's storage and writer thread as UmaDB's server does, but without gRPC, and with the default
+//! settings.
 //!
-//! `strongroom-benches-umadb PATH [pipelined]` responds to lines on standard input as the store's example `turns` does,
-//! which runs our side: `WRITERS MILLISECONDS`, `fill SIZE` and `read COUNT`. UmaDB has no Merkle tree, so there is no
-//! `prove`.
+//! `strongroom-benches-umadb PATH [pipelined]` reads commands from standard input: `WRITERS
+//! MILLISECONDS`, `fill SIZE` and `read COUNT`. For each it prints the number of timed operations,
+//! the total seconds, and each latency in microseconds. Our store's example `turns` has the same
+//! interface, plus `prove`, which needs a Merkle tree that UmaDB lacks.
 
 use std::io::Write;
 use std::sync::Arc;

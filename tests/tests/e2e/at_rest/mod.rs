@@ -1,6 +1,9 @@
-//! Signers whose shares are encrypted with keys in Vault, and a signing key held in Vault itself.
-//! Uses a real Vault, nodes and processes. A sealed Vault neither decrypts nor signs, and nothing
-//! needs a restart once it is unsealed.
+//! End-to-end test of signers that use HashiCorp Vault, to encrypt their key shares at rest or to
+//! hold a signing key. It runs a real Vault, nodes and processes.
+//!
+//! A sealed Vault neither decrypts nor signs, and nothing needs a restart once it is unsealed. A
+//! signer's own `[sealing]` settings are unrelated to that: they select the key that encrypts its
+//! files, and `reseal` encrypts them with a new one.
 
 use std::fs;
 
@@ -81,6 +84,7 @@ fn shares_encrypted_with_vault_pay_and_so_does_a_key_in_vault() {
     strongroom.audit_and_stop();
 }
 
+/// Polls until `holds` returns `true`. After `TIMEOUT`, panics with the text of `log`.
 pub(crate) fn until(holds: impl Fn() -> bool, log: &dyn Fn() -> String) {
     let started = std::time::Instant::now();
     while !holds() {

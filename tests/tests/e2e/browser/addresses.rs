@@ -1,4 +1,6 @@
-//! The console on three addresses: the main one, a section's own, and the compliance server's.
+//! Browser test of a web console that is served at three URLs: the main one, a separate one for its
+//! Security section, and the compliance server's. A user who enrolled through the invitation links
+//! must be able to open all three.
 
 use strongroom_harness::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{ComplianceServer, Deployment, Networks};
@@ -13,6 +15,8 @@ fn invitation_links_open_all_three_addresses() {
     let taken_port = strongroom.server.port;
     let security = strongroom.serve_security_at(port_or_another(taken_port));
     let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
+    // The development account with this index is on the sanctions list, so its deposit waits for a
+    // compliance officer.
     let sender = 9;
     let listed = strongroom.networks.ethereum.account(sender).to_string();
     let compliance = ComplianceServer::start(&strongroom, "529900T8BM49AURSDO55", &listed);

@@ -1,4 +1,5 @@
-//! Each kind of alert is provoked for real, and cleared by clicking.
+//! Browser tests of alerts on the web console's Security page. Each test causes real alerts (failed
+//! sign-ins, a shortfall, a stuck withdrawal), and has a user clear them in the console.
 
 use serde_json::{Value, json};
 use strongroom_api_types::TransactionDetails;
@@ -18,7 +19,7 @@ fn status(request: impl FnOnce(reqwest::Client) -> reqwest::RequestBuilder) -> u
     runtime.block_on(async { request.send().await }).unwrap().status().as_u16()
 }
 
-/// Waits until no alert of this job is open.
+/// Waits until the server's background job `job` has no open alert.
 pub(super) fn await_cleared(strongroom: &Deployment, job: &str) {
     let is_cleared =
         |alerts: &Value| alerts.as_array().unwrap().iter().all(|open| open["job"] != job);
@@ -74,6 +75,7 @@ fn an_officer_sees_an_attack_after_a_restart_and_ends_it() {
     strongroom.staff.await_alert("authentications_failed");
     let security = strongroom.server.page("/security");
     browser.goto(&security);
+    // The rejected token, 7 wrong recovery codes and 29 guessed tokens.
     browser.await_text(".figures", "37");
     let events = browser.await_text(EVENTS, "Failed sign-in ×");
     for expected in

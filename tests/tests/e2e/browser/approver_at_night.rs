@@ -1,4 +1,6 @@
-//! An approver receives a link at night, and has only a phone.
+//! Browser test of approving on a phone. A signed-out approver follows a link to a withdrawal,
+//! signs in, approves it and continues to the next one. The buttons and warnings must be visible
+//! without scrolling.
 
 use serde_json::json;
 use strongroom_harness::browser::{Browser, Window};
@@ -8,7 +10,7 @@ use strongroom_sandbox::journey::Withdrawal;
 use super::approving::ONE_ALGORITHM;
 use super::{NETWORK, ODD_AMOUNT};
 
-/// It has 40 characters.
+/// A long client name (40 characters), which must still fit the phone's screen.
 const CLIENT: &str = "Müller & Söhne Vermögensverwaltungs GmbH";
 
 #[test]

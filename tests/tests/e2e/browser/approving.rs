@@ -1,5 +1,8 @@
-//! From an invitation to an on-chain withdrawal, with passkeys. Also tests the pages of a
-//! compromised server, whose forged messages either aren't signed or don't count.
+//! Browser tests of approving a withdrawal with a passkey, from the invitation to the payment.
+//!
+//! The passkey signs the hash of the *approval message*, a text that the page summarizes above it.
+//! A proxy plays a compromised server and alters the page. Either the page's script must refuse to
+//! sign, or the signature must not count. `browser.look` evaluates JavaScript in the page.
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use serde_json::{Value, json};

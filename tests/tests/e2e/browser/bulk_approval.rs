@@ -1,4 +1,5 @@
-//! An approver chooses several withdrawals, and signs once.
+//! Browser test of a bulk approval: an approver selects several withdrawals in the web console, and
+//! approves them with one passkey signature.
 
 use strongroom_harness::browser::{Browser, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};

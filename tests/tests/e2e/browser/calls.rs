@@ -1,4 +1,9 @@
-//! Users request, approve and follow calls of a contract that accepts every call, and does nothing.
+//! Browser tests in which users request, approve and follow smart contract calls. The contract
+//! accepts every call and does nothing.
+//!
+//! The policy allowlists each function as a template, whose `{placeholders}` a request fills in. A
+//! call that spends tokens has two *allowance transfers*, which grant and revoke an ERC-20
+//! allowance.
 
 use serde_json::json;
 use strongroom_api_types::TransferState;
@@ -10,7 +15,8 @@ use strongroom_sandbox::regtest::COIN;
 use super::NETWORK;
 use super::approving::ONE_ALGORITHM;
 
-/// One name looks like a line of the approval message, and the other is longer than its column.
+/// The placeholder `to` looks like the `To` line of the approval message, and the other one is
+/// longer than the message's column of titles.
 const MINT: &str = "mint(address {to}, uint256 {number_of_new_coins in eth})";
 const SWAP: &str = "swap(uint256 {amount in coin}, uint256 {least in coin})";
 
@@ -25,7 +31,8 @@ fn admit(strongroom: &Deployment, contract: &str, function: &str) {
     staff.enact(policy);
 }
 
-/// Returns the transfer's ID.
+/// Visits the policy pages as an initiator, then requests a call of `MINT`. Returns the transfer's
+/// ID.
 fn request_mint(strongroom: &Deployment, custody: &CustodyAccount, contract: &str) -> String {
     let browser = Browser::open(Window::DESKTOP);
     let _authenticator = browser.authenticator();

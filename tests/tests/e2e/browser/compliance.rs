@@ -1,5 +1,6 @@
-//! An auditor reads the pages about compliance, and verifies receipts in the browser. An
-//! administrator may read nothing about funds.
+//! Browser tests of the web console's compliance pages. An auditor reads them and verifies
+//! *receipts* (proofs that entries are in the event log) in the browser. An administrator may read
+//! nothing about funds.
 
 use strongroom_harness::browser::{Browser, Key, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};

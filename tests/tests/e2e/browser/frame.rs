@@ -1,4 +1,5 @@
-//! What all pages have in common: headers, layout and keyboard use. No user is signed in.
+//! Browser test of what all pages of the web console have in common: security headers, layout and
+//! keyboard use. No user is signed in. `browser.look` evaluates JavaScript in the page.
 
 use strongroom_console::{assets, format::copyable_address};
 use strongroom_harness::browser::{Browser, Key, Window};
@@ -47,7 +48,8 @@ fn pages_fit_a_phone_and_load_nothing_external() {
     strongroom.audit_and_stop();
 }
 
-/// After sign-in, the script navigates to the target of `#start`.
+/// Checks that sign-in leads back to the requested page, but never to another site. After sign-in,
+/// the script navigates to the target of `#start`.
 fn links_survive_signing_in(strongroom: &Deployment, browser: &Browser) {
     let page = "/deposits?state=pending_screening&q=a%26b#main";
     for (opened, next) in [
@@ -85,6 +87,7 @@ fn addresses_are_copied_bare(browser: &Browser) {
     assert_eq!(copied, serde_json::json!([address, address]));
 }
 
+/// Checks the status and security headers of pages and static files.
 fn headers(strongroom: &Deployment) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let http = reqwest::Client::builder()

@@ -1,5 +1,9 @@
-//! An approver enrolls at a mirror and approves there, while passkeys for the custody server can't
-//! vote.
+//! Browser test of approving at a *mirror*, a read replica that verifies the event log itself.
+//!
+//! Governance accepts only passkeys for the mirror's web origin, so the custody server's pages
+//! can't collect votes. An approver enrolls and votes at the mirror, whose service account has the
+//! `relay` role. Finally the server stops, which makes the mirror *stale*: it can't prove that it
+//! is up to date.
 
 use serde_json::json;
 use strongroom_api_types::responses::MirrorState;
@@ -120,6 +124,7 @@ fn approves_in_bulk(
     strongroom.settle(NETWORK, &transfer);
 }
 
+/// A mirror without the `relay` role accepts no votes, and redirects approvers to the server.
 fn an_integration_mirror_serves_no_approvers(strongroom: &Deployment, proposal: &str) {
     let mirror = strongroom.start_mirror(|_| ());
     let approver = &strongroom.staff.institution.approvers[2];

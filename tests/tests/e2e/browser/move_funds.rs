@@ -1,4 +1,5 @@
-//! An operator moves house funds to another wallet, starting from the alert that it is low.
+//! Browser test in which an operator moves the institution's own (*house*) funds to another wallet,
+//! starting from the alert that this wallet is low.
 
 use serde_json::json;
 use strongroom_api_types::TransferState;
@@ -26,7 +27,7 @@ fn an_operator_moves_house_funds_to_another_wallet() {
     let wallet = json!({ "network": NETWORK, "key_id": staff.key(NETWORK), "label": "Operating" });
     let target = text(&api.post("/wallets", &wallet).ok(), "id");
     let operating = CustodyAccount { wallet: target.clone(), ..source.clone() };
-    // The wallet that should refill it is empty.
+    // The warm wallet, which should refill the `Operating` wallet, is empty.
     let warm =
         staff.open_account_in_tier(Tier::Warm, staff.key_of(Protocol::Dkls23Secp256k1), NETWORK);
     let keep = deposit / 10 * 3;

@@ -1,5 +1,7 @@
-//! Users who have only their invitation links. One approves a withdrawal in a hurry, with an
-//! expiring session, two tabs and the back button.
+//! Browser test of new users, who start with only their invitation links.
+//!
+//! An approver's vote must count exactly once despite an expired session, a second tab and the back
+//! button. A viewer browses before creating a passkey, and later signs in with a recovery code.
 
 use strongroom_harness::browser::{Browser, Key, Window};
 use strongroom_sandbox::deployment::{Deployment, Networks};

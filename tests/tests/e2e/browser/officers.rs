@@ -13,7 +13,7 @@ use strongroom_sandbox::deployment::{Client, ComplianceServer, Deployment, Netwo
 use strongroom_sandbox::journey::{CustodyAccount, amounts, text, unowned_address};
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
-/// The node's account that both institutions have on their own list.
+/// The index of the development account that both institutions have on their own sanctions list.
 const LISTED: usize = 9;
 /// The review date of a client or the counterparty VASP, far in the future.
 const REVIEW_BY: &str = "2100-01-01T00:00:00.000000Z";
@@ -25,7 +25,7 @@ struct Vasp<'a> {
     compliance: ComplianceServer,
     custody: CustodyAccount,
     client: String,
-    /// Identifies the client.
+    /// The path of a JSON file with the client's personal data.
     person: String,
     /// A user with the compliance role.
     officer: Client,
@@ -115,6 +115,7 @@ impl<'a> Vasp<'a> {
         self.agree(&json!({ "set_client_status": request }));
     }
 
+    /// Admits the other institution as a counterparty VASP.
     fn admit(&self, other: &Self) {
         let mut counterparty = other.compliance.known_as.clone();
         counterparty["review_by"] = json!(REVIEW_BY);

@@ -1,5 +1,7 @@
 //! A security officer runs a proof of reserves in the console, and a client checks their balance in
 //! it on a phone, without signing in.
+//!
+//! The officer *seals* a proof to finish it, and auditors then confirm or dispute it in *remarks*.
 
 use std::path::Path;
 
@@ -54,6 +56,7 @@ fn run_proofs(strongroom: &Deployment, browser: &Browser) {
     check_page(browser, "sealed");
 }
 
+/// Writes `content` to `file`, and selects that file in the page's file input.
 fn choose(browser: &Browser, file: &Path, content: &str) {
     std::fs::write(file, content).unwrap();
     // The input is transparent, and covers its label.

@@ -1,5 +1,8 @@
-//! Two compliance officers review a deposit from a listed sender. They vote only at the
-//! compliance server, which has the evidence.
+//! Browser test in which two compliance officers review a deposit from a sanctioned sender, and
+//! release it to the client.
+//!
+//! They vote only in the console of the compliance server, a separate service that has the
+//! evidence. A passkey for that console must not be able to approve a withdrawal.
 
 use serde_json::json;
 use strongroom_api_types::TransferState;

@@ -1,5 +1,8 @@
-//! An officer sees at night that a signer is offline, and freezes all withdrawals. A quorum lifts
-//! the freeze. An initiator finds out why a withdrawal is waiting.
+//! Browser tests of the web console's Security pages.
+//!
+//! A security officer sees that a signer is offline and freezes all withdrawals, and a quorum lifts
+//! the freeze. An initiator finds out why a withdrawal is waiting, proposes new signers, and
+//! records a session with an air-gapped signer from its QR codes.
 
 use ed25519_dalek::SigningKey;
 use serde_json::{Value, json};
@@ -28,6 +31,7 @@ const QUIET: [(&str, &str); 4] = [
     ("/security/keys", "Keys"),
 ];
 
+/// Opens a page, and checks its title and that it fits the window.
 fn read(strongroom: &Deployment, browser: &Browser, path: &str, title: &str) {
     browser.goto(&strongroom.server.page(path));
     browser.await_text(".head", title);
@@ -81,8 +85,8 @@ fn an_officer_freezes_at_night_and_a_quorum_unfreezes() {
     strongroom.audit_and_stop();
 }
 
-/// Uploads a file as a signer's enrollment, and submits it. The browser reads the returned file
-/// later.
+/// Uploads a file as a signer's enrollment, and submits it. The caller must keep the returned file
+/// alive, because the browser reads it later.
 fn upload_enrollment(strongroom: &Deployment, browser: &Browser, content: &Value) -> NamedTempFile {
     let file = NamedTempFile::new().unwrap();
     std::fs::write(&file, content.to_string()).unwrap();
@@ -160,6 +164,7 @@ fn an_initiator_finds_out_why_a_withdrawal_waits() {
     let staff = &strongroom.staff;
     let secret = staff.invite(&staff.institution.initiator.id);
     let payment = strongroom.prepare_withdrawal(NETWORK, 1).divided_by(4);
+    // Gives every withdrawal a time lock of an hour.
     lock(&strongroom);
     let browser = Browser::open(Window::DESKTOP);
     let _authenticator = browser.authenticator();

@@ -1,5 +1,6 @@
-//! Single sign-on at all three consoles, with a real provider on another site. The server's API
-//! tests have the hostile cases.
+//! Browser test of single sign-on, with a real identity provider on another site. It covers all
+//! three web consoles: those of the custody server, a mirror (read replica) and the compliance
+//! server. The server's API tests have the hostile cases.
 
 use std::{fs::OpenOptions, io::Write as _};
 

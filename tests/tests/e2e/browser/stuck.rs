@@ -75,6 +75,7 @@ fn a_security_officer_quarantines_a_signer_and_finds_no_dead_end() {
 
     browser.goto(&strongroom.server.page("/no-such-page"));
     browser.await_text("h1", "Page not found");
+    // Only the released signer binary is admitted. Running another one on signer 2 raises an alert.
     let (released, tampered) = two_builds(&strongroom);
     admit(&strongroom, &json!({ sha256(&released): "release 1" }));
     update(&mut strongroom, 1, &tampered);

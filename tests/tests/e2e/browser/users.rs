@@ -18,7 +18,8 @@ fn an_invited_approver_gets_a_name_and_a_key() {
     inviter.take_clicks();
     inviter.fill("Name", NAME);
     inviter.fill("E-mail address", "ines@example.com");
-    // The role's checkbox, which its verb alone doesn't tell from the link to `approver-1`.
+    // Selects the approver role by its description, because "approve" would also match the link to
+    // `approver-1`.
     inviter.click_on("Vote for the groups below");
     inviter.click_on("approvers");
     inviter.click_on("Propose");

@@ -12,31 +12,31 @@ use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT, text};
 struct CommandOutput {
     response: Value,
     stderr: String,
-    went_well: bool,
+    succeeded: bool,
 }
 
 impl CommandOutput {
     fn proposal(&self) -> String {
-        assert!(self.went_well, "{}", self.stderr);
+        assert!(self.succeeded, "{}", self.stderr);
         let response = &self.response;
         // The response to a key change isn't an approval request, but names one.
         text(response, if response["object"] == "approval" { "id" } else { "proposal" })
     }
 
     /// Checks that the command failed and its error contains all these texts.
-    fn complains(&self, parts: &[&str]) {
-        assert!(!self.went_well, "{}", self.response);
+    fn assert_fails_with(&self, parts: &[&str]) {
+        assert!(!self.succeeded, "{}", self.response);
         for part in parts {
             assert!(self.stderr.contains(part), "no {part} in {}", self.stderr);
         }
     }
 }
 
-fn console(strongroom: &Deployment, user: &User, arguments: &[&str]) -> CommandOutput {
-    console_at(strongroom, &strongroom.staff.url, user, arguments)
+fn run_cli(strongroom: &Deployment, user: &User, arguments: &[&str]) -> CommandOutput {
+    run_cli_at(strongroom, &strongroom.staff.url, user, arguments)
 }
 
-fn console_at(
+fn run_cli_at(
     strongroom: &Deployment,
     server: &str,
     user: &User,
@@ -48,13 +48,13 @@ fn console_at(
     let printed = Some(&output.stdout).filter(|stdout| !stdout.is_empty());
     let response = printed.map_or(Value::Null, |json| serde_json::from_slice(json).unwrap());
     let stderr = String::from_utf8(output.stderr).unwrap();
-    CommandOutput { response, stderr, went_well: output.status.success() }
+    CommandOutput { response, stderr, succeeded: output.status.success() }
 }
 
 /// Runs a command as the initiator and approves its proposal.
 fn agreed(strongroom: &Deployment, arguments: &[&str]) {
     let user = &strongroom.staff.institution.initiator;
-    strongroom.staff.approve(&console(strongroom, user, arguments).proposal());
+    strongroom.staff.approve(&run_cli(strongroom, user, arguments).proposal());
 }
 
 /// Runs a command that changes the key's shares, approves it, and waits for the new epoch.
@@ -67,7 +67,7 @@ fn changed_by(strongroom: &Deployment, key: &ThresholdKey, arguments: &[&str]) {
 /// Runs a command as the initiator. It must fail, with an error that contains all these texts.
 fn refused(strongroom: &Deployment, arguments: &[&str], parts: &[&str]) {
     let user = &strongroom.staff.institution.initiator;
-    console(strongroom, user, arguments).complains(parts);
+    run_cli(strongroom, user, arguments).assert_fails_with(parts);
 }
 
 #[test]
@@ -80,9 +80,9 @@ fn participants_are_changed_by_commands_with_clear_errors() {
     changed_by(&strongroom, &key, &["key", "refresh", &key.id]);
     // Requests without the right role, for an unknown signer, and with a wrong state.
     let asks = ["key", "refresh", &key.id];
-    console(&strongroom, &institution.auditor, &asks).complains(&["code role_missing"]);
-    let unreachable = console_at(&strongroom, "http://127.0.0.1:9", &institution.initiator, &asks);
-    unreachable.complains(&["http://127.0.0.1:9", "refused"]);
+    run_cli(&strongroom, &institution.auditor, &asks).assert_fails_with(&["code role_missing"]);
+    let unreachable = run_cli_at(&strongroom, "http://127.0.0.1:9", &institution.initiator, &asks);
+    unreachable.assert_fails_with(&["http://127.0.0.1:9", "refused"]);
     refused(&strongroom, &["key", "reshare", &key.id, "--add", &ids[0]], &["code ", "signer-1"]);
     refused(&strongroom, &["key", "refresh", "not-a-key"], &["not-a-key"]);
     let stranger = uuid::Uuid::now_v7().to_string();
@@ -117,7 +117,7 @@ fn participants_are_changed_by_commands_with_clear_errors() {
     // One signer is quarantined and released, and another retires.
     let why = ["signer", "quarantine", &ids[0], "--reason", "a drill"];
     refused(&strongroom, &why, &["code role_missing"]);
-    assert!(console(&strongroom, &institution.officer, &why).went_well);
+    assert!(run_cli(&strongroom, &institution.officer, &why).succeeded);
     refused(&strongroom, &["key", "refresh", &key.id], &["signer_quarantined", "signer-1"]);
     agreed(&strongroom, &["signer", "release", &ids[0]]);
     refused(&strongroom, &["signer", "release", &ids[0]], &["code "]);
@@ -195,8 +195,8 @@ fn one_wallet_or_all_of_a_signer_are_rotated_by_commands() {
     // A wallet that can't be rotated doesn't block the others. Repeating the command retries only
     // the failed one.
     let wrong = plan(&path, &account, &[(&third, &third), (&old, &safe)]);
-    let output = console(&strongroom, &initiator, &rotate_all);
-    output.complains(&["1 of 2 wallets"]);
+    let output = run_cli(&strongroom, &initiator, &rotate_all);
+    output.assert_fails_with(&["1 of 2 wallets"]);
     let response_for = |output: &CommandOutput, wallet: &str| {
         output
             .response
@@ -210,16 +210,16 @@ fn one_wallet_or_all_of_a_signer_are_rotated_by_commands() {
     assert!(text(&response_for(&output, &third), "error").contains("rotation_invalid"), "{wrong}");
     strongroom.staff.approve(&text(&response_for(&output, &old)["approval"], "id"));
     plan(&path, &account, &[(&third, &safe), (&old, &safe)]);
-    let output = console(&strongroom, &initiator, &rotate_all);
+    let output = run_cli(&strongroom, &initiator, &rotate_all);
     assert!(
-        output.went_well && output.response.as_array().unwrap().len() == 1,
+        output.succeeded && output.response.as_array().unwrap().len() == 1,
         "{}",
         output.stderr
     );
     strongroom.staff.approve(&text(&response_for(&output, &third)["approval"], "id"));
     retired(&strongroom, &third_key);
     retired(&strongroom, &key.id);
-    let output = console(&strongroom, &initiator, &rotate_all);
+    let output = run_cli(&strongroom, &initiator, &rotate_all);
     assert_eq!(output.response, json!([]), "{}", output.stderr);
 
     // The audit tool shows the whole history.

@@ -1,5 +1,5 @@
-//! Kills each signer, and the server, at different steps of a key change. All signers must end in
-//! the same epoch, and be able to sign.
+//! Kills each signer, and the server, at different steps of a refresh of an MPC key's shares. All
+//! signers must end in the same *epoch* (generation of shares), and be able to sign.
 //!
 //! A signer holds the secrets of an unfinished change only in memory. If it loses them, the server
 //! restarts the change in another epoch. The old shares keep signing until all participants have

@@ -1,8 +1,9 @@
-//! Changes the shares of a key while it is used. The address stays the same, payments continue, and
-//! all signers end in the same epoch even if some are killed.
+//! End-to-end tests of key changes (refresh and reshare) while the key is in use. The address stays
+//! the same, payments continue, and all signers end in the same *epoch* (generation of shares) even
+//! if some are killed.
 //!
 //! The first three signers hold the key, and two of them sign. The fourth has no share of it, but
-//! is a witness like them.
+//! like them it is a *witness*, which cosigns the log's checkpoints.
 
 mod cli;
 mod killed;

@@ -84,10 +84,10 @@ fn at_terminal(strongroom: &Deployment, signer: usize, arguments: &[&str]) -> Te
 
 /// Runs the backup of a signer and returns the shards that it shows, one after the other.
 fn back_up(strongroom: &Deployment, key: &str, signer: usize) -> Vec<String> {
-    let word_file = strongroom.signers[signer].directory.join("backup.json");
+    let report_file = strongroom.signers[signer].directory.join("backup.json");
     let officers = strongroom.staff.institution.approvers.iter().take(3);
     let officers = officers.map(|officer| officer.id.as_str()).collect::<Vec<_>>().join(",");
-    let word = word_file.to_str().unwrap();
+    let word = report_file.to_str().unwrap();
     let mut arguments = vec!["share", "backup", "--key", key, "--officers", &officers];
     arguments.extend(["--threshold", "2", "--out", word]);
     let mut terminal = at_terminal(strongroom, signer, &arguments);
@@ -104,7 +104,8 @@ fn back_up(strongroom: &Deployment, key: &str, signer: usize) -> Vec<String> {
     }
     terminal.until("2 restore the share");
     terminal.ends_well();
-    let word: Value = serde_json::from_slice(&std::fs::read(&word_file).unwrap()).unwrap();
+    // The signer's signed report of the backup, which the log must record.
+    let word: Value = serde_json::from_slice(&std::fs::read(&report_file).unwrap()).unwrap();
     let path = format!("/keys/{key}/backups");
     strongroom.staff.initiator().post(&path, &word).ok();
     shards
@@ -188,10 +189,10 @@ fn a_lost_share_is_restored_at_another_signer() {
     let (mut strongroom, payment, key) = start();
     let shards = back_up(&strongroom, &key.id, 0);
     let lost = strongroom.signers[0].id.clone();
-    let heir = (1..strongroom.signers.len())
+    let recipient = (1..strongroom.signers.len())
         .find(|at| !key.participants().contains(&strongroom.signers[*at].id))
         .expect("a signer without a share of the key");
-    let joins = strongroom.signers[heir].id.clone();
+    let joins = strongroom.signers[recipient].id.clone();
     strongroom.signers[0].stop();
     let proposal =
         key.propose_change(&json!({"dropped": [lost], "joining": joins.clone(), "restore": true}));
@@ -201,9 +202,9 @@ fn a_lost_share_is_restored_at_another_signer() {
         .staff
         .initiator()
         .wait(&path, TIMEOUT, |key| mentions(&key["state_reason"], "share from its backup first"));
-    strongroom.signers[heir].stop();
-    restore(&strongroom, &key.id, heir, &shards);
-    strongroom.signers[heir].start();
+    strongroom.signers[recipient].stop();
+    restore(&strongroom, &key.id, recipient, &shards);
+    strongroom.signers[recipient].start();
     assert!(key.await_change() > 1, "the change came to nothing: {}", key.details());
     assert!(key.participants().contains(&joins));
     // The other signer signs together with one of the old ones. A new host in place of the lost

@@ -1,6 +1,7 @@
-//! An attacker's copies of share files from before a refresh. Any two shares of one epoch
-//! reconstruct the key, but an old and a current share don't. A signer whose file was replaced by
-//! an old one doesn't sign.
+//! Tests that share files which an attacker copied before a refresh are useless after it.
+//!
+//! Any two shares of one *epoch* (generation of shares) reconstruct the key, but an old and a
+//! current share don't. A signer whose file was replaced by an old one doesn't sign.
 
 use super::{ThresholdKey, start};
 use k256::elliptic_curve::{PrimeField as _, sec1::ToEncodedPoint as _};

@@ -1,6 +1,7 @@
-//! Two servers whose log is in a PostgreSQL cluster with Patroni. With synchronous replication, no
-//! failover loses a confirmed request. Without it, a failover does, and then no server writes until
-//! the entries are recovered from the signers.
+//! Tests database failover, with an active and a standby server whose event log is in a PostgreSQL
+//! cluster managed by Patroni. With synchronous replication, no failover loses a request that the
+//! server has acknowledged. Without it, a failover does, and then no server writes until the
+//! entries are recovered from the signers, which keep copies of the log.
 
 mod partitions;
 mod upgrade;
@@ -84,8 +85,8 @@ fn accounts(patroni: &Patroni) -> Vec<String> {
     accounts
 }
 
-/// Has requests confirmed that only the primary stores, and then promotes a replica. Returns their
-/// accounts.
+/// Opens accounts while the replicas are down, and then fails over, which loses those entries.
+/// Returns the accounts' IDs.
 fn lose_requests(patroni: &mut Patroni, strongroom: &mut Deployment) -> Vec<String> {
     patroni.end_synchronous_mode();
     // A running server would take up to a minute to notice it.
@@ -113,6 +114,8 @@ fn lose_requests(patroni: &mut Patroni, strongroom: &mut Deployment) -> Vec<Stri
     accounts
 }
 
+/// Checks that both servers refuse to start on the shortened log, then restores the lost entries
+/// with `log recover`.
 fn recover(patroni: &Patroni, strongroom: &mut Deployment, standby: &ServerProcess) {
     let head = last_position(patroni);
     // The standby's checkpoint predates the loss, so only the signers can reveal the loss to it.

@@ -147,7 +147,8 @@ impl Site {
         std::thread::sleep(MIN_PARTITION);
     }
 
-    /// The remaining signer has an HSM key, but must not use it without a witnessed checkpoint.
+    /// The remaining signer has an HSM key, but must not use it until enough other signers have
+    /// cosigned a checkpoint of the log that includes the approval.
     fn majority_is_cut_off(&mut self) {
         self.cut_off(&self.signers()[..3]);
         let transfers = self.pair.traffic.await_approvals();

@@ -1,4 +1,8 @@
 //! A rolling upgrade under load, in the order of docs/operate/upgrade.md.
+//!
+//! A quorum first *admits* the new signer build (the hash of its binary). Each process then
+//! *prepares* a snapshot with the new binary, so that it replays little of the log when it
+//! restarts.
 
 use std::path::Path;
 use std::time::Instant;

@@ -1,4 +1,7 @@
-//! The host of an air-gapped signer, and the custodians who operate it.
+//! Simulates the host of an air-gapped signer, and the two custodians who operate it.
+//!
+//! In an *offline session*, the custodians carry the event log to the signer on a removable medium,
+//! confirm each withdrawal at its terminal, and carry its responses back as QR codes.
 
 use std::{
     fs,
@@ -86,7 +89,7 @@ impl SignerHost {
         let medium = TempDir::new().unwrap();
         let to = medium.path().to_str().unwrap();
         let exported =
-            server(staff, &["signer", "airgap", "export", &self.signer.name, "--out", to])
+            initiator_cli(staff, &["signer", "airgap", "export", &self.signer.name, "--out", to])
                 .output()
                 .unwrap();
         assert!(exported.status.success(), "{}", String::from_utf8_lossy(&exported.stderr));
@@ -136,7 +139,7 @@ impl SignerHost {
 /// Photographs the codes on the screen until they are complete, and passes them to
 /// `strongroom signer airgap import`. Returns its output.
 fn scan(staff: &Staff, terminal: &mut Terminal) -> String {
-    let mut import = server(staff, &["signer", "airgap", "import"]);
+    let mut import = initiator_cli(staff, &["signer", "airgap", "import"]);
     let mut import = import.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut scanner = import.stdin.take().unwrap();
     // Photographs are expensive, so don't take more while the command waits for the server.
@@ -158,7 +161,7 @@ fn scan(staff: &Staff, terminal: &mut Terminal) -> String {
 /// Sends the server a signed transaction through QR codes, as a hardware wallet displays them.
 pub(super) fn show_signed(staff: &Staff, transfer: &str, psbt: &Path) {
     let mut codes = AnimatedQr::new(Content::Psbt, &fs::read(psbt).unwrap()).unwrap();
-    let mut import = server(staff, &["transaction", "psbt", "import", transfer]);
+    let mut import = initiator_cli(staff, &["transaction", "psbt", "import", transfer]);
     let mut import = import.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
     let mut scanner = import.stdin.take().unwrap();
     for _ in 0..400 {
@@ -172,7 +175,7 @@ pub(super) fn show_signed(staff: &Staff, transfer: &str, psbt: &Path) {
 }
 
 /// Returns a `strongroom` command that runs as the initiator.
-fn server(staff: &Staff, arguments: &[&str]) -> Command {
+fn initiator_cli(staff: &Staff, arguments: &[&str]) -> Command {
     let mut command = staff.binaries.cli();
     command.args(arguments).arg("--config");
     command.arg(staff.institution.initiator.config(&staff.url)).stdin(Stdio::null());

@@ -1,5 +1,8 @@
 //! Cold wallets on real nodes. Each air-gapped signer is a process in a network namespace without
 //! interfaces. Custodians type at its terminal, and photograph its QR codes.
+//!
+//! In an *offline session*, two custodians carry the event log to such a signer, confirm its
+//! pending work, and carry its responses back to the server.
 
 mod camera;
 mod host;

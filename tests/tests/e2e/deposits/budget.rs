@@ -1,5 +1,5 @@
-//! Counts the scanner's requests, on a synthetic chain that is long enough for the count to be
-//! meaningful.
+//! Tests that the deposit watcher, the job that scans blocks, makes few requests to its node. A
+//! synthetic chain is long enough for the count to be meaningful.
 
 use super::{CONFIRMATIONS, WatchedAddress, Watching};
 use serde_json::{Value, json};
@@ -39,6 +39,7 @@ fn counting_node(
     (node, move || count.swap(0, Ordering::Relaxed))
 }
 
+/// Returns whether `request` fetches a block with its full transactions.
 pub(super) fn is_download(request: &Value) -> bool {
     request["params"][1] == json!(true)
 }

@@ -1,4 +1,5 @@
-//! Failover between nodes, and the alerts for when it doesn't help.
+//! Tests how the deposit watcher, the job that scans blocks, fails over between blockchain nodes,
+//! and the alerts that it raises when that doesn't help.
 
 use super::{
     CONFIRMATIONS, PAID_WEI, TIMEOUT, WatchedAddress, Watching,
@@ -91,6 +92,8 @@ async fn only_a_node_that_has_reached_the_last_tip_is_adopted() {
     let (primary, primary_fails) = failing_node(&chain, |_| true);
     let (synced, synced_fails) = failing_node(&chain, |_| true);
     let pool = NodePool::new(primary, vec![frozen_node(&chain), synced], None);
+    // Each step: whether the primary and the synced node fail, the expected tip, and the number of
+    // failovers so far.
     for (fails, height, failovers) in [
         ([false, false], Some(5), 0),
         ([true, true], None, 0),

@@ -170,6 +170,7 @@ impl Watching {
         self.until_waiting_for(|next| next > Some(height)).await;
     }
 
+    /// Waits until the watcher reports a problem with its node.
     async fn until_in_trouble(&self) {
         self.until_waiting_for(|next| next.is_none()).await;
     }

@@ -1,4 +1,9 @@
-//! Batches whose transaction doesn't match their members, and members that would be paid twice.
+//! A compromised server asks signers to sign batches whose transaction doesn't match their members,
+//! or whose members would be paid twice.
+//!
+//! A *batch* is one transaction that pays several approved withdrawals, its *members*. It can fail
+//! only once its signers have *abstained*: promised that they have not signed it and never will.
+//! Each `case!` names an attack and the response that the signer must give.
 
 use strongroom_chains::bitcoin::{self as utxo, CoinSelection};
 use strongroom_domain::freeze::{self, FreezeScope};
@@ -159,6 +164,8 @@ fn a_failed_batch_is_never_signed_but_its_members_are() {
     cluster.sign(&wallet, pair.members[0].intent.transfer);
 }
 
+/// A quorum rolls the log back to before a signed batch. Signers must still remember that they paid
+/// its members.
 #[test]
 fn a_restored_log_pays_no_member_of_a_lost_batch_again() {
     let mut cluster = Cluster::start(clock());

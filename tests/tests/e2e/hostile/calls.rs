@@ -1,6 +1,7 @@
-//! Vault calls, and their allowances, that differ from what users approved. After each altered
-//! transaction, the signer signs the honest one for the same transfer, which shows that the
-//! alteration was the only reason to refuse.
+//! A compromised server asks signers to sign contract calls (to a DeFi vault) that differ from what
+//! users approved. It does the same for the *grant* and the *revocation* of each call's ERC-20
+//! allowance. After each altered transaction, the signer signs the honest one for the same
+//! transfer, which shows that the alteration was the only reason to refuse.
 //!
 //! To add a case, add an `attack!` to a table in the first test. Its closure edits the honest
 //! transaction.
@@ -65,7 +66,8 @@ fn freeze_vault(ledger: &mut TestLedger) {
     ledger.run(Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason }));
 }
 
-/// Shows the signer that enough witnesses saw the log at the time of its last entry.
+/// Sends the signer a checkpoint that all witnesses cosigned at the time of `ledger`'s last entry.
+/// A signer trusts old timestamps in the log only with such proof.
 fn confirm_dates(cluster: &Cluster, ledger: &TestLedger) {
     let witnesses = 0..ledger.witness_count();
     let request = ledger.witnessed_then(ledger.size(), witnesses, ledger.now.plus_seconds(1));

@@ -1,6 +1,6 @@
-//! A participant that cheats in a signing session, while the server hides this from the log. The
-//! honest participant must refuse further sessions without the log's help, because each would
-//! reveal more of its share.
+//! Tests a participant that cheats in a threshold ECDSA (DKLs23) signing session, while the server
+//! hides this from the log. The honest participant must refuse further sessions without the log's
+//! help, because each would reveal more of its share.
 
 use sha2::{Digest as _, Sha256};
 use strongroom_domain::{

@@ -1,6 +1,9 @@
-//! Timestamps that a compromised server writes so that a time lock looks expired, or a limit
-//! unused. Signers compare them with their own clocks, and trust earlier timestamps only if enough
-//! witnesses saw the entries at that time.
+//! A compromised server backdates log entries, so that a time lock looks expired or a limit unused.
+//!
+//! Signers compare timestamps with their own clocks. They trust an earlier one only if enough
+//! *witnesses* (the parties that cosign the log's checkpoints) saw the entry at that time.
+//! `witnessed_then(size, witnesses, time)` builds such a cosigned checkpoint. Each `case!` names an
+//! attack and the response that the signer must give.
 
 use strongroom_domain::policy::{
     Allowlist, Day, Delay, Hours, PolicyRule, RuleEffect, Scope, Velocity,

@@ -1,6 +1,7 @@
-//! Real signers with real keys, and the honest log that created them. No server runs. Tests write
-//! the log themselves with [`TestLedger`], and send each request to the signers, as a compromised
-//! server could. Afterward they make an honest withdrawal, to show that the signers still work.
+//! The fixture for the compromised-server tests: real signers with real keys, and the honest log
+//! that created them. No server runs. Tests write the log themselves with [`TestLedger`], and send
+//! each request to the signers, as a compromised server could. Afterward they make an honest
+//! withdrawal, to show that the signers still work.
 
 use strongroom_chains::{SignedTx, TransferContext};
 use strongroom_domain::{
@@ -141,7 +142,7 @@ impl Cluster {
         }
     }
 
-    /// Lets `lie` extend a fork of the log, which signers must reject as in
+    /// Lets `forge` extend a fork of the log, which signers must reject as in
     /// [`Self::assert_rejects_entries`]. They must then still sign for [`Self::control_wallet`].
     #[track_caller]
     pub(super) fn assert_rejects_fork(&mut self, case: Case, forge: impl FnOnce(&mut TestLedger)) {
@@ -233,7 +234,7 @@ impl Cluster {
         wallet
     }
 
-    /// Makes an honest withdrawal if there is a payer.
+    /// Makes an honest withdrawal from `control_wallet`, if it is set.
     #[track_caller]
     pub(super) fn assert_still_signs(&mut self) {
         if let Some(control_wallet) = self.control_wallet.clone() {

@@ -1,5 +1,6 @@
-//! A custody server that forges or withholds compliance results, and a compromised compliance
-//! server whose every claim reaches the log. The worst that either can do is to block withdrawals.
+//! Tests signers against a custody server that forges or withholds screening results, and against a
+//! compromised compliance server (the separate service that signs those results). The worst that
+//! either can do is to block withdrawals.
 //!
 //! The policy requires screening only for withdrawals to its *second* destination, so the honest
 //! withdrawal after each case needs none.

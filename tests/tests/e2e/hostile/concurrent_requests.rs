@@ -1,5 +1,8 @@
 //! The same request many times, two servers at once, and a signer restored from an old disk. In
 //! every case, signers must sign only one transaction.
+//!
+//! Before it signs, a signer writes a `maybe_signed` record to its *journal*. It also requires a
+//! checkpoint of the log that enough *witnesses* (signers and outside parties) have cosigned.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -163,7 +166,8 @@ fn a_signer_from_an_old_disk_image_signs_no_other_history() {
         case!("a forked log, after a restore from an old disk image", Refused(SignerNotWitnessed)),
         &link.start_signing(stolen, 1),
     );
-    // Four external witnesses are fewer than half: there are over twice as many of them as signers.
+    // Four cosignatures are fewer than half: this log has over twice as many outside witnesses as
+    // signers.
     let few = other.witnessed(0..4).to_string();
     let response = link.request(&SignerRequest::Checkpoint { checkpoint: few });
     assert_response(

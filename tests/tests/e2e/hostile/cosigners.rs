@@ -1,5 +1,6 @@
-//! A multisig wallet of two signers with file keys and one offline cosigner: its honest ceremony
-//! and honest withdrawals. Tests send each request to the signers directly.
+//! A fixture for the compromised-server tests: a 2-of-3 multisig wallet of two signers, whose keys
+//! are in files, and one offline cosigner. It runs the honest key ceremony and honest withdrawals
+//! by sending each request to the signers directly.
 
 use bitcoin::bip32::{ChildNumber, DerivationPath, Xpriv, Xpub};
 use bitcoin::consensus::encode;

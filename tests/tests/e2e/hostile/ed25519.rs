@@ -1,6 +1,9 @@
-//! The proof of possession of an Ed25519 key, with invalid messages. In round 1 of a session the
-//! signers commit to nonces, and in round 2 they produce partial signatures. No participant is
-//! blamed for an invalid message, because only the relaying server vouches for it.
+//! A compromised server tampers with the FROST signing session in which signers prove possession of
+//! a new Ed25519 key.
+//!
+//! In round 1 the signers commit to nonces, and in round 2 they produce partial signatures. No
+//! participant is blamed for an invalid message, because only the relaying server vouches for it.
+//! Each `case!` or `attack!` names the response that the signer must give.
 
 use strongroom_domain::key::Protocol;
 use strongroom_domain::protocol::{SessionPurpose, SignerBroadcast, SignerRequest, SignerResponse};

@@ -1,4 +1,10 @@
-//! Emergency halts that the server hides or pretends to lift, and suspensions that it ignores.
+//! A compromised server hides emergency halts or pretends to lift them, and ignores the suspension
+//! of a user.
+//!
+//! A *halt* is a signed instruction from a security officer (`OLA`) to use no key until a quorum
+//! lifts it. It goes straight to the signers, so they must obey it even if the log lacks it. Each
+//! `case!` names an attack and the signer's response: `Refused` for one request, or `Stops` until
+//! it is restarted.
 
 use strongroom_domain::freeze::halt_wire::HaltOutcome;
 use strongroom_domain::freeze::{

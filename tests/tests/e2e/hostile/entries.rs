@@ -1,5 +1,6 @@
-//! Invalid logs: broken hash chains, entries that violate the rules, and forged approvals. The
-//! signer either refuses each or halts until it is restarted. Then the honest log continues.
+//! A compromised server sends signers invalid logs: broken hash chains, entries that violate the
+//! rules, and forged approvals. The signer either refuses the entries (`Refused`) or halts until it
+//! is restarted (`Stops`). Then the honest log continues.
 //!
 //! To add a case, add an `attack!` to one of the tables. Its closure appends forged entries to a
 //! copy of the honest log, and returns them.
@@ -268,8 +269,8 @@ fn forged_votes() -> Vec<Attack<ForgeEntries>> {
     ]
 }
 
-/// Writes a bulk approval of the proposals in `first_round_input` without checking it. The approver
-/// signed for those in `signed`.
+/// Writes a bulk approval of the proposals in `named` without checking it. The approver signed for
+/// those in `signed`.
 fn force_bulk_approval(ledger: &mut TestLedger, signed: &[ProposalId], named: &[ProposalId]) {
     let approver = BEN;
     let text = bulk_approval_message(&ledger.state, signed, approver).unwrap();

@@ -1,4 +1,8 @@
-//! Fan-outs by a compromised server, which tries to steal an output or to fragment the wallet.
+//! A compromised server abuses fan-outs, to steal an output or to fragment the wallet.
+//!
+//! A *fan-out* splits the UTXO that holds most of a hot wallet's funds into 20 equal outputs to its
+//! change address. It needs no approval, so signers must check it themselves. The policy's *gas
+//! station* account pays its fee.
 
 use bitcoin::Psbt;
 use strongroom_chains::bitcoin::{Chain, FeeBump, SatPerKvb, fan_out};

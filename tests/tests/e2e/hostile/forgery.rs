@@ -1,5 +1,7 @@
-//! Writes entries that the rules forbid. They are still correctly chained; tests of broken chains
-//! alter them afterward.
+//! Lets tests write log entries that the rules forbid, as a compromised server would. To *force* a
+//! command is to append it with chosen events, without any check.
+//!
+//! The entries are still correctly hash-chained. Tests of broken chains alter them afterward.
 
 use ed25519_dalek::SigningKey;
 use strongroom_domain::approval_message::Vote;
@@ -29,8 +31,8 @@ pub(super) trait Forgery {
     /// Writes a valid command with one extra event.
     fn run_and_add(&mut self, command: Command, stream: Stream, event: impl Into<Event>);
 
-    /// Forces an approval that names the key `first_round_input`, with a signature over `text` by
-    /// the key `signed`.
+    /// Forces an approval that names the key `named`, with a signature over `text` by the key
+    /// `signed`.
     fn forge_approval(
         &mut self,
         proposal: ProposalId,

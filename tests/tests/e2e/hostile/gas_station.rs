@@ -172,8 +172,9 @@ fn signers_stop_at_an_internal_transfer_that_the_policy_does_not_allow() {
     );
 }
 
-/// The server hides that a sweep was signed and mined. The funds really are at the omnibus address,
-/// so observers would attest its balance.
+/// The server hides that a sweep was signed and mined, and reports the swept funds as a new
+/// deposit, proven by the omnibus address's balance. The funds really are there, so observers
+/// (independent chain watchers) would attest it.
 #[test]
 fn signers_stop_at_a_balance_deposit_of_a_disowned_sweep() {
     let (mut cluster, wallet, _) = start();
@@ -192,7 +193,7 @@ fn signers_stop_at_a_balance_deposit_of_a_disowned_sweep() {
     );
 }
 
-/// Authorizes the requested transfer with these bytes.
+/// Requests the transfer, and authorizes an attempt whose transaction pays `paid_intent`.
 fn authorized(
     cluster: &mut Cluster,
     wallet: &TestWallet,
@@ -229,6 +230,8 @@ fn signers_refuse_moves_whose_bytes_pay_a_stranger() {
     cluster.sign(&wallet, transfer);
 }
 
+/// A subsidy lets a transfer that blocks later nonces exceed its max fee, at the institution's
+/// cost.
 #[test]
 fn signers_enforce_the_limits_of_fee_subsidies() {
     let (mut cluster, wallet, _) = start();

@@ -1,5 +1,6 @@
-//! A policy with time locks, limits and roles, and quarantined signers. Only a quorum can loosen
-//! any of them, not the server.
+//! A compromised server tries to evade the policy's time locks, limits and roles, and the
+//! quarantine of signers. Only a quorum can loosen any of them. A single security officer (`OLA`)
+//! can only *tighten* the policy.
 //!
 //! Many cases decide a command against a state in which it is allowed, and write the result into a
 //! log in which it isn't.
@@ -458,8 +459,8 @@ fn signers_stop_if_the_server_lies_about_builds() {
     run_log_attacks_on(cluster, &wallet, attacks);
 }
 
-/// Both are valid according to the log. The signer decides by its own clock and by when it received
-/// the entries.
+/// The log is valid, because its timestamps are backdated. The signer decides by its own clock and
+/// by when it received the entries.
 #[test]
 fn time_locks_and_limits_apply_by_the_signers_clock() {
     let (mut cluster, wallet, _) = start_with_limits(two_hours_ago());

@@ -1,6 +1,10 @@
 //! Requests at the wrong point in a transfer's lifecycle, and signers that are killed, restored
 //! from old disks and shown a different history. A signer keeps what it acted on, and follows no
 //! log that contradicts it.
+//!
+//! A signer has a copy of the log, and a *journal* of what it may have signed. To *abstain* is to
+//! promise that it has not signed a transfer and never will. Each `case!` names an attack and the
+//! response that the signer must give.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;

@@ -1,6 +1,7 @@
-//! A compromised server and the institution's own Lightning node. Signers sign only orders that
-//! match what was approved. They halt at a log with a channel or refill that the policy doesn't
-//! allow, or with a payment that lacks proof.
+//! A compromised server attacks the institution's own Lightning node. The *gate*, the service that
+//! operates the node, acts only on *orders* (`GateInstruction`) that the signers have signed.
+//! Signers sign only orders that match what was approved. They halt at a log with a channel or
+//! refill that the policy doesn't allow, or with a payment that lacks proof.
 //!
 //! A *refill* is a payment from the institution's Bitcoin wallet to the node. A channel needs no
 //! approval, so its peer must be one that the policy names. The log stores a payment's preimage,
@@ -443,8 +444,8 @@ fn signers_check_each_refill_and_channel_of_the_node() {
     cluster.sign(&node.wallet, honest.transfer);
 }
 
-/// No observer can see the node, so only its max balance limits what a compromised server can
-/// invent there.
+/// Observers (independent chain watchers) can't see the node, so only its max balance limits what a
+/// compromised server can invent there.
 #[test]
 fn signers_refuse_an_invented_deposit_that_is_seen_again() {
     let (mut cluster, node) = start();

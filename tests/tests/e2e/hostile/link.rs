@@ -1,5 +1,7 @@
-//! A connection to a signer that uses the server's TLS key and can send any request, or an offline
-//! signing session with an air-gapped signer.
+//! `Link`, through which the compromised-server tests send any request to a signer.
+//!
+//! It is a TLS connection with the server's key, a direct call to an in-process signer, or an
+//! offline signing session with an air-gapped signer.
 
 use std::{
     io::{ErrorKind, Read as _, Write as _},
@@ -163,8 +165,8 @@ impl Link {
         assert_eq!(response, SignerResponse::Witnessed { size });
     }
 
-    /// Sends the request [`start_signing`]. A signer that accepts it has recorded the attempt, and
-    /// responds with `Stepped`.
+    /// Sends the request of [`start_signing_request`]. A signer that accepts it has recorded the
+    /// attempt, and responds with `Stepped`.
     pub(super) fn start_signing(&mut self, transfer: TransferId, attempt: u32) -> SignerResponse {
         self.request(&start_signing_request(transfer, attempt))
     }

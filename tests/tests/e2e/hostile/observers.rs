@@ -1,5 +1,6 @@
-//! A server that lies about a blockchain, and has too few observers on its side. Signers can't see
-//! the chain, but they count the observers' signatures, and halt at an entry that lacks them.
+//! A compromised server lies about a blockchain. *Observers* are independent services that check
+//! its reports against their own nodes, and sign *attestations* of the true ones. Signers can't see
+//! the chain, but they count these signatures, and halt at an entry that has too few.
 //!
 //! The policy requires two of three observers only on Ethereum and Tron, so the honest Litecoin
 //! withdrawal after each case needs none.
@@ -356,7 +357,8 @@ fn report_both(ledger: &mut TestLedger, first: DepositSeen, second: DepositSeen)
     ledger.force(replay, events);
 }
 
-/// Balance deposits of funds that don't exist, or that the log counts in another way too.
+/// Balance deposits (which are proven by an address's balance instead of a transaction) of funds
+/// that don't exist, or that the log counts in another way too.
 fn double_credits() -> Vec<Attack<Forge>> {
     vec![
         attack!(

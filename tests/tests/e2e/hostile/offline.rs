@@ -1,5 +1,7 @@
-//! An in-process air-gapped signer. Custodians bring it, on media, the same forged logs and
-//! transactions that connected signers get from the server, and confirm every prompt.
+//! An in-process air-gapped signer for the compromised-server tests.
+//!
+//! Its custodians, the users who operate it, bring it the same forged logs and transactions on a
+//! removable medium that connected signers get from the server. They confirm every prompt.
 
 use std::env;
 use std::process::Command;

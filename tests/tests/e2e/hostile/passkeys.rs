@@ -1,5 +1,8 @@
-//! With `approval_origins` set, the server gets approvers to sign on its own pages, and appends
-//! their votes.
+//! A compromised server gets approvers to vote with their passkeys on its own pages, and appends
+//! those votes to the log.
+//!
+//! Governance's `approval_origins` lists only the web origin of a *mirror*, a read replica that
+//! verifies the log itself. Signers must therefore halt at such a vote.
 
 use strongroom_domain::governance::UserChange;
 use strongroom_domain::proposal::Subject;
@@ -18,7 +21,7 @@ use super::entries::{ForgeEntries, entries_since, run_log_attacks_on};
 use super::forgery::Forgery as _;
 use super::governed::propose_and_approve;
 
-/// Ben's passkeys.
+/// The numbers of Ben's two test passkeys: one for the server's origin, and one for the mirror's.
 const FOR_SERVER: u8 = 1;
 const FOR_MIRROR: u8 = 2;
 

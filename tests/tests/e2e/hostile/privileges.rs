@@ -1,5 +1,6 @@
-//! Rights that were never granted, and proposals that differ from the request. The signer halts at
-//! each until it is restarted. Then the honest log continues.
+//! A compromised server writes changes that nobody approved, and proposals that differ from their
+//! requests. The signer halts at each (`Stops`) until it is restarted. Then the honest log
+//! continues. `LogUnlawful` means that an entry's events aren't those that follow from its command.
 //!
 //! Many cases take the events that really follow from a command, and change, add or omit one.
 //!

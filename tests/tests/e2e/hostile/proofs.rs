@@ -2,8 +2,9 @@
 //! without a share, or to obtain a signature over something else. Signers refuse each, and then
 //! produce an honest proof.
 //!
-//! The shares of each epoch sign one proof of possession, which shows that they work. For each
-//! proof of reserves, a key signs one message about its wallet.
+//! The shares of each *epoch* (generation of a key's shares) sign one proof of possession, which
+//! shows that they work. For each proof of reserves, which is also numbered by an `epoch`, a key
+//! signs one message about its wallet.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,9 @@
-//! A compromised server rotates wallets, or drains them to another address. The signer halts at
-//! such a log, refuses such transactions with the expected error code, and signs an honest
-//! rotation transfer.
+//! A compromised server abuses key rotation, to drain a wallet to another address.
+//!
+//! A quorum approves a *rotation* once: a *successor* wallet with a new key, and limits on fees.
+//! The *rotation transfers* that move the funds there need no further votes. The signer must halt
+//! at a log that breaks these limits, refuse transactions that differ from their transfer, and sign
+//! an honest one.
 
 use strongroom_chains::bitcoin::{self as utxo, CoinSelection};
 use strongroom_domain::key::Protocol;

@@ -222,6 +222,8 @@ fn a_second_round_of_a_replaced_attempt_is_refused() {
     cluster.assert_signs_withdrawal(&other);
 }
 
+/// Returns a signer's *abstention*: its signed promise that it has not signed the transfer and
+/// never will.
 fn abstain(cluster: &mut Cluster, signer: usize, transfer: TransferId) -> Abstention {
     match cluster.synced_signer(signer).request(&SignerRequest::Abstain { transfer }) {
         SignerResponse::Abstained { signature } => {

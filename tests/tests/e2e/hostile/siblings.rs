@@ -1,5 +1,9 @@
 //! A compromised server tries to use a key on a second network without approval, to claim a
 //! misdirected deposit, and to spend one wallet's funds with an approval for its sibling.
+//!
+//! A *sibling* is a wallet on another EVM network with the same key as the original, which recovers
+//! deposits that were sent to the wrong network. It can only *mirror* (copy) the original's
+//! addresses, each for the same client.
 
 use strongroom_domain::{
     AccountId, Amount, ClientId, Command, Intent, Network, Spends, Stream, WalletId,

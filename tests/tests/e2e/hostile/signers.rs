@@ -1,3 +1,5 @@
+//! Creates, starts, kills and connects to the signers of the compromised-server tests.
+//!
 //! Signers run in-process, which avoids a slow key derivation at startup. A test moves a signer to
 //! its own process when it needs one: to kill it mid-request, to run commands on it, to connect
 //! without authorization, or to give it an HSM, because a process can use only one.
@@ -122,7 +124,8 @@ impl ConnectedSigner {
         }
     }
 
-    /// Runs `prepare` beside an in-process signer, with a clock that has jumped a year ahead.
+    /// Writes a snapshot for the next start, as `strongroom-signer prepare` does, beside an
+    /// in-process signer and with a clock that has jumped a year ahead.
     pub(super) fn prepare(&self, genesis: Digest) {
         let (identity, sealer) = Identity::open_under(&self.data, &quick_key()).unwrap();
         let wrong_clock = || clock().plus_seconds(365 * 86_400);

@@ -1,5 +1,5 @@
-//! Ceremonies that a compromised server runs although their approval no longer counts, or rests on
-//! a backdated change.
+//! A compromised server runs key ceremonies whose approval no longer counts, or that rest on a
+//! backdated policy change. Signers must refuse to begin them.
 
 use strongroom_domain::{
     Bytes, Command, ErrorCode,
@@ -46,6 +46,8 @@ fn no_ceremony_runs_on_a_suspended_approvers_vote() {
     }
 }
 
+/// The veto period is the delay before an approved policy takes effect. Here it is over only by the
+/// log's timestamps, and not by the signer's own clock.
 #[test]
 fn a_backdated_veto_period_delays_a_new_share_but_no_refresh() {
     let (mut cluster, wallet, _) = start_with_policy(two_hours_ago(), |_| ());

@@ -1,6 +1,7 @@
-//! Fee bumps and cancellations of a signed transaction that aren't what they claim to be. The log
-//! is valid, so only the signer's check of the bytes can detect it. The signer must refuse each,
-//! and then sign an honest one.
+//! A compromised server requests fee bumps (RBF and CPFP) and cancellations that aren't what they
+//! claim to be. The log is valid, so only the signer's check of the bytes can detect it. The signer
+//! must refuse each, and then sign an honest one. A *return* is a transaction that pays no
+//! recipient: a cancellation or a CPFP child.
 //!
 //! To add a case, add an `attack!` to the table for its kind of transaction. Its closure builds or
 //! edits the transaction.

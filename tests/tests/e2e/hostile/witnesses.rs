@@ -2,10 +2,10 @@
 //! log. A signer doesn't sign for a history that only it has seen, and only a quorum can make it
 //! continue from an earlier entry.
 //!
-//! The log has thirteen witnesses: the four connected signers, and nine external ones. A signer
-//! that uses a key alone requires cosignatures from a majority of seven. Two signers that use a key
-//! together require eight, so that one malicious witness can't give two histories enough
-//! cosignatures.
+//! A *witness* cosigns a checkpoint of the log if it extends the last one that it saw. The log has
+//! thirteen: the four connected signers, and nine external ones. A signer that uses a key alone
+//! requires cosignatures from a majority of seven. Two signers that use a key together require
+//! eight, so that one malicious witness can't give two histories enough cosignatures.
 
 use strongroom_domain::freeze::{self, FreezeScope};
 use strongroom_domain::governance::{LogRolledBack, Rollback};

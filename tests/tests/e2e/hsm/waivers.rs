@@ -1,5 +1,8 @@
-//! An HSM that can't prove where its keys come from: the keystore's imitation of a Nitrokey NetHSM.
-//! Its signer uses a key only if the quorum has approved the waivers that `hsm check` reports.
+//! Tests an HSM that can't prove where its keys come from. A PKCS#11 shim in front of SoftHSM
+//! imitates a Nitrokey NetHSM.
+//!
+//! A *waiver* names a guarantee that the HSM can't give. Its signer uses a key only if the quorum
+//! has approved the waivers that `hsm check` reports.
 
 use std::{path::Path, process::Command};
 

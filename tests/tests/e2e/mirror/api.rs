@@ -1,4 +1,9 @@
-//! The public API on a mirror: every write, who may send it, and what must not get past the mirror.
+//! Tests the public API on a mirror: every write, who may send it, and what must not get past the
+//! mirror.
+//!
+//! A *mirror* is a read replica that verifies the event log itself, and forwards writes to the
+//! custody server. An *approval mirror* forwards votes. The *liar* is a test proxy between the
+//! mirror and the server, which here only records the forwarded requests.
 
 use std::{cell::RefCell, collections::BTreeSet, fs, path::Path, thread};
 

@@ -1,4 +1,6 @@
-//! Mirrors keep following the log through reorgs, restarts and changes of its witnesses and keys.
+//! Tests that mirrors (read replicas that verify the event log) keep following the log through
+//! reorgs, restarts, new keys, and changes of its *witnesses*, the parties that cosign its
+//! checkpoints.
 
 use std::{collections::BTreeMap, fs};
 

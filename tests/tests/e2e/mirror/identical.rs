@@ -1,4 +1,5 @@
-//! Compares everything that a mirror and the custody server publish.
+//! Compares everything that a mirror (a read replica that verifies the event log) and the custody
+//! server publish. Only the field `unverified`, which holds what the log can't prove, may differ.
 
 use std::collections::BTreeMap;
 

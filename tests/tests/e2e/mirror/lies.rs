@@ -1,4 +1,9 @@
-//! A compromised custody server lies to a mirror, which never passes the lie on.
+//! A compromised custody server lies to a *mirror*, a read replica that verifies the event log. The
+//! mirror must never pass a lie on.
+//!
+//! The *liar* is a proxy between the two, which alters the server's responses according to the
+//! current `Lie`. A mirror serves only entries that enough *witnesses* have cosigned. It is *stale*
+//! while it can't prove that it has them all, and *halts* if the log forks.
 
 use std::{
     fs,

@@ -1,4 +1,8 @@
-//! Mirrors: real `strongroom-mirror` processes that follow a real deployment.
+//! End-to-end tests of mirrors, with real `strongroom-mirror` processes that follow a real
+//! deployment.
+//!
+//! A *mirror* is a read replica that verifies the event log itself, serves the API from it, and
+//! forwards writes to the custody server.
 
 mod api;
 mod following;

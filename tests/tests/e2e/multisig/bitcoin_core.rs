@@ -16,6 +16,7 @@ use strongroom_sandbox::regtest::{BitcoinRegtest as _, Core};
 use super::{OfflineWallet, broadcast, cosigner::with_fee, propose};
 
 const SCRIPT_TYPES: [&str; 2] = ["p2wsh", "p2tr"];
+/// The amount of each payment, as a cosigner types it to confirm.
 const HALF: &str = "0.50000000 BTC\n";
 const COIN: u64 = 100_000_000;
 

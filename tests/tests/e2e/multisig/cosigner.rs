@@ -57,7 +57,8 @@ impl Cosigner {
         offline(binaries, arguments, "").unwrap().trim().to_owned()
     }
 
-    /// Types the given text and returns the program's output.
+    /// Runs `multisig sign` on `psbt`, with `typed` as the confirmation. Returns the program's
+    /// output.
     pub(super) fn sign(
         &self,
         wallet: &OfflineWallet,
@@ -74,7 +75,7 @@ impl Cosigner {
         offline(&wallet.binaries, arguments, typed)
     }
 
-    /// The cosigner's part of a key's proof, as the program prints it.
+    /// Signs `message`, and returns the cosigner's part of the key's proof of possession.
     pub(super) fn prove(&self, binaries: &Binaries, message: &Path) -> String {
         let mut arguments = vec![OsStr::new("prove")];
         arguments.extend(self.key_arguments());

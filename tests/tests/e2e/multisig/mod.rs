@@ -111,7 +111,8 @@ impl OfflineWallet {
     }
 }
 
-/// The tests use one wallet of litecoind at a time.
+/// Swaps litecoind's loaded wallet, so that RPCs needn't name one. `purse` is the sandbox's funded
+/// wallet.
 fn switch(node: &Core, from: &str, to: &str) {
     node.must("unloadwallet", json!([from]));
     node.must("loadwallet", json!([to]));

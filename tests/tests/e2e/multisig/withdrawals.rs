@@ -27,7 +27,8 @@ const NETWORK: Network = Network::LITECOIN_REGTEST;
 /// What a cosigner types to confirm a payment of [`amounts`].
 const TWO: &str = "2.00000000 LTC\n";
 
-/// Creates a proven key of these signers (by index) and cosigners, with this threshold.
+/// Creates a multisig key of these signers (by index) and cosigners, and completes its proof of
+/// possession. Returns the key's ID.
 fn key(
     strongroom: &Deployment,
     script_type: &str,
@@ -59,7 +60,7 @@ fn key(
     key
 }
 
-/// Carries the message to the cosigner's host and the proof back.
+/// Has an offline cosigner sign the key's proof of possession, and submits the result.
 pub(crate) fn prove(strongroom: &Deployment, key: &str, cosigner: &Cosigner) {
     let client = strongroom.staff.initiator();
     let proof = client.get(&format!("/keys/{key}/proof")).ok();
@@ -80,6 +81,7 @@ pub(crate) fn psbt(strongroom: &Deployment, arguments: &[&str]) -> Result<Value,
     strongroom.staff.run_cli(&[&["transaction", "psbt"], arguments].concat())
 }
 
+/// Counts the transfer's events of type `kind`.
 fn count(strongroom: &Deployment, transfer: &str, kind: &str) -> usize {
     let details = strongroom.staff.initiator().read(&format!("/transactions/{transfer}/details"));
     kinds(&details).filter(|recorded| *recorded == kind).count()
@@ -214,9 +216,13 @@ fn seven_of_ten_keys_of_three_kinds_pay_from_a_p2wsh_wallet() {
     strongroom.stop();
 }
 
-/// Cosigners complete a payment with other tools and broadcast it themselves: before they return
-/// it, after its cancellation was approved, and after the node has its cancellation. The last one
-/// isn't broadcast.
+/// Cosigners hold a fully signed payment, and can broadcast it without telling the server. The
+/// server must still find it on the chain. The four cases:
+///
+/// 1. They broadcast it instead of returning the PSBT.
+/// 2. They broadcast it after its cancellation was approved.
+/// 3. It is mined although the node already has the cancellation.
+/// 4. They never broadcast it, so the cancellation confirms.
 #[test]
 #[ignore = "slow"]
 fn a_payment_that_cosigners_broadcast_themselves_is_found() {

@@ -4,6 +4,9 @@
 //! Many nodes can't look up a transaction by its txid alone, so the client searches the blocks.
 //! `since` is the height of the tip when the transaction was submitted or seen: it can't be in a
 //! much older block.
+//!
+//! A `Spender` is a test key, derived from an arbitrary seed byte, that builds and signs
+//! transactions without the code under test. Amounts are in satoshis.
 
 use serde_json::json;
 use strongroom_chains::SignedTx;
@@ -24,7 +27,7 @@ fn nodes() -> [Box<dyn BitcoinRegtest>; 3] {
 }
 
 /// A txid that no transaction has.
-fn nobodys(digits: &str) -> String {
+fn unknown_txid(digits: &str) -> String {
     digits.repeat(32)
 }
 
@@ -222,7 +225,7 @@ async fn submitting_bytes_of_another_transaction_fails() {
         let spender = Spender::on(node.as_ref(), 10);
         let coin = spender.receive(node.as_ref(), 1_000_000);
         let spend = spender.spend(&coin, &spender.script(), 990_000);
-        let other = SignedTx { id: nobodys("09").into(), ..spend.signed() };
+        let other = SignedTx { id: unknown_txid("09").into(), ..spend.signed() };
         let response = client.submit(&other, 0).await;
         assert!(matches!(response, Err(NodeError::Malformed { .. })), "{response:?}");
     }
@@ -299,7 +302,7 @@ async fn a_transaction_that_was_never_broadcast_is_unknown() {
         node.mine(3);
         let client = node.client();
         assert_eq!(client.missing_setting().await, Ok(None));
-        let status = client.transaction_status(&nobodys("03").into(), 0).await;
+        let status = client.transaction_status(&unknown_txid("03").into(), 0).await;
         assert_eq!(status.unwrap(), TransactionStatus::Unknown);
     }
 }
@@ -322,7 +325,7 @@ async fn a_node_of_another_chain_is_refused_whatever_is_asked() {
         let other = if node.network() == LITECOIN { BITCOIN } else { LITECOIN };
         let endpoint = node.endpoint();
         let client = strongroom_rpc::BitcoinNode::new(endpoint, other.chain()).unwrap();
-        let signed = SignedTx { raw: vec![1].into(), id: nobodys("01").into() };
+        let signed = SignedTx { raw: vec![1].into(), id: unknown_txid("01").into() };
         let refusals = [
             client.tip().await.unwrap_err(),
             client.fee_rate(Priority::Medium).await.unwrap_err(),

@@ -91,7 +91,8 @@ async fn cashtokens_are_ignored_in_the_blocks_of_bchd() {
     assert_eq!(amounts, [Amount::new(20_000)]);
 }
 
-/// Signers can sign twice, but only one of the two txids can be on the chain.
+/// Each signing of the same transaction gives it another txid. So the client looks up the confirmed
+/// one by the outpoint that it spends.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_transaction_is_found_by_what_it_spends() {
     let node = CashNode::start();

@@ -48,7 +48,9 @@ async fn a_broken_token_affects_no_other_balance() {
     });
     let tokens = Tokens(tokens.collect());
     let client = node.client();
-    // With a trailing byte the contract still works, but its hash differs.
+    // The client uses Multicall3 only if the code hash matches. A trailing byte changes the hash,
+    // which forces direct calls. `batched` is the total of the token `via`: 1 for each of the 12
+    // addresses whose balance was read through Multicall3.
     for (suffix, batched) in [("00", 0), ("", 12)] {
         let code = format!("0x{}{suffix}", multicall3_code());
         node.must("anvil_setCode", json!([MULTICALL3, code]));

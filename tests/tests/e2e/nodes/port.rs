@@ -21,9 +21,9 @@ async fn nodes_of_both_families_respond_through_the_port() {
         assert_eq!(tip.height, 2);
         assert_eq!(node.block_hash(2).await.unwrap(), Some(tip.hash));
         assert_eq!(node.block_hash(3).await.unwrap(), None);
-        let nobodys = SignedTx { raw: vec![0].into(), id: "07".repeat(32).into() };
-        assert_eq!(node.status(&nobodys.id, 0).await.unwrap(), TransactionStatus::Unknown);
-        let response = node.submit(&nobodys, 0).await.unwrap();
+        let garbage = SignedTx { raw: vec![0].into(), id: "07".repeat(32).into() };
+        assert_eq!(node.status(&garbage.id, 0).await.unwrap(), TransactionStatus::Unknown);
+        let response = node.submit(&garbage, 0).await.unwrap();
         assert!(matches!(response, BroadcastOutcome::Rejected(_)), "{response:?}");
     }
 }

@@ -1,6 +1,9 @@
-//! The log of a stopped server, in the hands of an attacker. The attacker appends only what the
-//! rules allow, because signers and observers halt at any other entry. Deposits name real blocks,
-//! so the honest server doesn't revert them on startup.
+//! Plays an attacker who controls a stopped server, and appends false statements about a blockchain
+//! to its event log. The tests check that an observer (a separate service with its own nodes)
+//! doesn't attest them.
+//!
+//! The attacker appends only what the rules allow, because signers and observers halt at any other
+//! entry. Invented deposits name real blocks, so the honest server doesn't revert them on startup.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +20,7 @@ use strongroom_store::SqliteLog;
 use tokio::runtime::Runtime;
 use uuid::Uuid;
 
-/// The server can't start until this is dropped.
+/// Write access to the server's log. The server can't start until this is dropped.
 pub(super) struct CompromisedLog {
     bus: Bus,
     runtime: Runtime,

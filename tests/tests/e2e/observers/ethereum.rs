@@ -1,4 +1,8 @@
-//! The observer's alerts, balance deposits, and request counts, on Ethereum. The server and the
+//! Tests the observer on Ethereum. An observer is a separate service that checks the event log
+//! against its own node, signs what is true, and raises alerts about the rest.
+//!
+//! One test runs these steps in order: counting the observer's node requests, a hidden deposit, a
+//! theft, a surplus that is credited as a deposit, and a false confirmation. The server and the
 //! observer each reach anvil through their own proxy. The server's proxy can hide payments.
 
 use std::collections::BTreeMap;
@@ -192,7 +196,7 @@ impl ObservedWallet {
         self.observer_node.await_idle();
     }
 
-    /// Such an alert would have come before the one about the hidden deposit.
+    /// Needs no wait: such an alert would have come before the one about the hidden deposit.
     fn the_withdrawal_has_raised_no_alert(&self) {
         for subject in self.alerts.subjects() {
             let is_false = subject.starts_with("transfer") || subject.starts_with("balances");
@@ -256,7 +260,8 @@ impl ObservedWallet {
         self.strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     }
 
-    /// No transaction names the address, so only a comparison of balances finds it.
+    /// The wallet's balance grows without a transaction, so only reconciliation finds the surplus.
+    /// It is credited as a deposit once the observer has attested it.
     fn a_surplus_is_credited_once_observed(&mut self) {
         println!("the chain has more than the log");
         let (surplus, _, _) = amounts(NETWORK);

@@ -444,8 +444,9 @@ fn measure_deposits(strongroom: &Deployment, pairs: &[WalletPair]) {
     }
 }
 
-/// The attacker counts the inflated wallets before the server counts the honest ones, so the
-/// observer sees a network's false claim before it attests the true one.
+/// In a proof of reserves, the attacker records on-chain balances for the inflated wallets before
+/// the server records those of the honest ones. So the observer sees a network's false claim before
+/// it attests the true one.
 fn only_true_reserves_are_proven(
     strongroom: &mut Deployment,
     pairs: &[WalletPair],
@@ -480,7 +481,8 @@ fn only_true_reserves_are_proven(
         assert!(!is_signed, "{network}: the observer has signed an invented balance");
     }
 
-    // Only the keys of the honest wallets sign, so the proof is sealed without the others.
+    // Only the keys of the honest wallets sign, so the officer closes (seals) the proof with the
+    // inflated wallets left unproven.
     officer.wait("/reserves", TIMEOUT, |epochs| epochs["data"][0]["unproven"] == pairs.len());
     officer.post("/reserves/seal", &json!({ "epoch": EPOCH, "unproven": pairs.len() })).ok();
     let log = strongroom.log_file().display().to_string();

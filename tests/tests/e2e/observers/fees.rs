@@ -1,3 +1,6 @@
+//! A compromised server records a confirmed withdrawal with a fee of zero. The observer, which
+//! independently checks the log against its own node, must raise an alert instead of attesting it.
+//!
 //! Nodes of UTXO networks don't report fees, so the observer takes them from the signed
 //! transaction.
 

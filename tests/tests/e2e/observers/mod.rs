@@ -1,6 +1,9 @@
-//! An observer alongside a running deployment (docs/operate/observers.md). `families.rs` has one
-//! scenario, in which the server lies, for all chain families. `ethereum.rs` covers behavior that
-//! is the same for all families, and so is tested only once.
+//! Tests an observer alongside a running deployment (docs/operate/observers.md). An observer is a
+//! separate service that checks the log's claims about a blockchain against its own nodes, and
+//! signs (attests) the true ones.
+//!
+//! `families.rs` has one scenario, in which the server lies, for all chain families. `ethereum.rs`
+//! covers behavior that is the same for all families, and so is tested only once.
 //!
 //! To show that the observer doesn't attest something, tests wait until it has attested something
 //! later or raised an alert. They print their steps and measurements, which `--nocapture` shows.

@@ -1,4 +1,8 @@
-//! The ledger follows a reorg only once the observer has seen it too.
+//! The ledger follows a reorg only once the observer, a separate service with its own node, has
+//! seen it too.
+//!
+//! The server first records a *claim* that a deposit or payment has left the chain. It can revert
+//! the deposit or payment only after the observer has attested that claim.
 
 use strongroom_api_types::TransferState;
 use strongroom_domain::attestation::ChainClaim;
@@ -56,7 +60,9 @@ fn only_a_real_reorg_reverts_a_deposit() {
     strongroom.audit_and_stop();
 }
 
-/// The observer can only attest that an invented block isn't on the chain.
+/// The attacker confirms a withdrawal in an invented block, and then claims that a reorg removed
+/// it. The observer attests that, because the block really isn't on the chain. But the payment is,
+/// so the observer raises an alert when the log reverts it.
 #[test]
 fn reverting_a_paid_withdrawal_raises_an_alert() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());

@@ -1,4 +1,8 @@
-//! An observer whose node can't trace blocks.
+//! An observer (the service that verifies deposits against its own node) whose node can't trace
+//! blocks.
+//!
+//! It can verify a plain payment of 100 wei, but not 7 wei that a contract paid in an internal
+//! call. Those are credited only once the observer has a fallback node that can trace.
 
 use super::enroll_observer;
 use serde_json::json;

@@ -6,10 +6,12 @@ use serde_json::Value;
 use strongroom_sandbox::deployment::Deployment;
 use strongroom_sandbox::journey::TIMEOUT;
 
-/// The 2-of-3 backups of two shares of one epoch, which is just enough for a 2-of-3 key.
+/// The backups of two key shares of the same epoch, which is just enough for a 2-of-3 key. Each
+/// share is itself split into three Shamir shards, of which any two restore it.
 pub(super) struct Backups(pub(super) [Backup; 2]);
 
-/// The directory with one share's recovery sheet and shards.
+/// The directory with one share's shards and its recovery sheet (the public data needed to use
+/// them).
 pub(super) struct Backup(PathBuf);
 
 impl Backups {

@@ -1,4 +1,5 @@
-//! What differs between chain families: the node, the MPC protocol, tokens and balances.
+//! What differs between chain families in the tests of the offline recovery tool: the node, the MPC
+//! protocol, tokens and balances.
 
 use bitcoin::Amount;
 use serde_json::{Value, json};

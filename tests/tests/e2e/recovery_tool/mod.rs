@@ -1,6 +1,9 @@
 //! The way out without Strongroom (`docs/wallets/recover.md`), in one scenario for every chain
 //! family: fund an MPC wallet, back it up, reshare, back it up again, fund more addresses, delete
 //! every log and signer, and empty the wallet with the shards alone.
+//!
+//! A *shard* is one Shamir part of a key share's backup. A recovery *sheet* has the public data
+//! that is needed to use the shards.
 
 mod backups;
 mod family;
@@ -19,7 +22,7 @@ use tool::Tool;
 
 /// The index of the last deposit address, far beyond any wallet software's gap limit.
 const LAST: usize = 1_000;
-/// The `--count`, which is rounded up.
+/// The number of addresses that the tool derives (`--count`): `LAST`, rounded up.
 const COUNT: &str = "1100";
 /// The index of an address that receives only a token, and so can't pay its own fee.
 const TOKEN_ONLY: usize = 500;

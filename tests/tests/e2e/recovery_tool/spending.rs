@@ -1,5 +1,9 @@
-//! Empties a wallet with the tool's output, and without Strongroom's own transaction code. Exported
-//! keys go to each ecosystem's library. Sweeps use the shell commands of the guide.
+//! Empties a wallet with the output of `strongroom-recover`, and without Strongroom's own
+//! transaction code.
+//!
+//! For secp256k1 the tool exports private keys, which go to each ecosystem's library. For Ed25519
+//! it signs a sweep itself, and the shell commands of the guide (`docs/wallets/recover.md`) fetch
+//! the chain data and broadcast the result.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -136,7 +140,7 @@ fn sweep_solana(
 
     collect(&SAMPLE, "nonces", json!([node.must("createNonce", json!([addresses["0/0"]]))]));
     let sweep = tool.recover(backups);
-    // The way back outlasts any blockhash.
+    // Carrying the sweep back from the offline host takes longer than a blockhash is valid.
     node.mine(200);
     broadcast(sweep);
     collect(&SAMPLE, "leave_rent", json!(false));

@@ -1,4 +1,7 @@
 //! Runs `strongroom-recover`, and the independent `tools/verify/recover_keys.py`.
+//!
+//! Both rebuild a key from backups of its MPC shares. Each backup has secret *shards* (Shamir
+//! parts, written as mnemonics) and a *sheet* with the public data needed to use them.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;

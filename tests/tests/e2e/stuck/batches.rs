@@ -9,7 +9,8 @@ use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, Withdrawal, 
 
 use super::start;
 
-/// Long enough for a test's approvals, which are all given at the same time.
+/// How long the server gathers withdrawals for a batch. Long enough for a test's approvals, which
+/// are all given at the same time.
 const GATHERING_MS: u64 = 15_000;
 /// Enough for an unbatched transaction at litecoind's fee estimate of ten units per virtual byte.
 const MAX_FEE: u128 = 60_000;
@@ -26,7 +27,11 @@ fn with_batches(network: Network) -> (Deployment, [Withdrawal; 4]) {
 }
 
 /// Requests these withdrawals, and returns the IDs of their transfers and proposals.
-fn ask_for(staff: &Staff, payments: &[Withdrawal], max_fee: u128) -> (Vec<String>, Vec<String>) {
+fn request_all(
+    staff: &Staff,
+    payments: &[Withdrawal],
+    max_fee: u128,
+) -> (Vec<String>, Vec<String>) {
     payments.iter().map(|payment| staff.request_withdrawal(&payment.with_max_fee(max_fee))).unzip()
 }
 
@@ -49,12 +54,12 @@ fn approve_together(staff: &Staff, transfers: &[String], proposals: &[String]) -
 
 /// Requests and approves these withdrawals, and returns the IDs of their transfers and their batch.
 fn pay_together(staff: &Staff, payments: &[Withdrawal], max_fee: u128) -> (Vec<String>, String) {
-    let (transfers, proposals) = ask_for(staff, payments, max_fee);
+    let (transfers, proposals) = request_all(staff, payments, max_fee);
     let batch = approve_together(staff, &transfers, &proposals);
     (transfers, batch)
 }
 
-fn ended(
+fn await_all(
     strongroom: &Deployment,
     transfers: &[String],
     state: TransferState,
@@ -79,7 +84,7 @@ fn ten_payees_share_a_transaction(networks: Networks, network: Network) {
     let together = strongroom.settle(network, &batch);
 
     assert!(strongroom.is_on_chain(network, txid(&together)));
-    let all_details = ended(&strongroom, &transfers, TransferState::Confirmed);
+    let all_details = await_all(&strongroom, &transfers, TransferState::Confirmed);
     for details in &all_details {
         assert_eq!(txid(details), txid(&together));
         assert_eq!(details.transaction.paid.unwrap().units(), amount);
@@ -127,8 +132,10 @@ fn a_quorum_cancels_a_batch_for_all_members() {
     let cancellation = strongroom.staff.await_attempt(&transfers[0], 2, AttemptStage::Broadcast);
     assert_eq!(cancellation.purpose, AttemptPurpose::Cancellation);
     strongroom.networks.mine(network, FINALIZED_DEPTH);
-    let fees: u128 =
-        ended(&strongroom, &transfers, TransferState::CanceledOnChain).iter().map(fee_paid).sum();
+    let fees: u128 = await_all(&strongroom, &transfers, TransferState::CanceledOnChain)
+        .iter()
+        .map(fee_paid)
+        .sum();
     assert_eq!(
         fees,
         fee_paid(&strongroom.staff.await_state(&batch, &[TransferState::CanceledOnChain]))
@@ -138,7 +145,7 @@ fn a_quorum_cancels_a_batch_for_all_members() {
     // The next batch spends the cancellation's output.
     let (transfers, batch) = pay_together(&strongroom.staff, &payments, MAX_FEE);
     strongroom.settle(network, &batch);
-    ended(&strongroom, &transfers, TransferState::Confirmed);
+    await_all(&strongroom, &transfers, TransferState::Confirmed);
     strongroom.audit();
 }
 
@@ -151,14 +158,14 @@ fn a_cheap_batch_is_replaced_once_a_max_fee_is_raised() {
     // than twice as many if they need three inputs, so the batch begins below the estimate.
     let cheap = 1_200;
     let payments = payments.map(|payment| payment.with_amount(DEPOSIT * 5 / 4));
-    let (transfers, proposals) = ask_for(&strongroom.staff, &payments[..2], cheap);
+    let (transfers, proposals) = request_all(&strongroom.staff, &payments[..2], cheap);
     approve_together(&strongroom.staff, &transfers, &proposals);
     let first = strongroom.staff.await_attempt(&transfers[0], 1, AttemptStage::Broadcast);
     strongroom.staff.raise_max_fee(&transfers[1], MAX_FEE);
     let second = strongroom.staff.await_attempt(&transfers[0], 2, AttemptStage::Broadcast);
     assert_ne!(first.txid, second.txid);
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
-    let all_details = ended(&strongroom, &transfers, TransferState::Confirmed);
+    let all_details = await_all(&strongroom, &transfers, TransferState::Confirmed);
     assert!(all_details.iter().all(|details| details.transaction.txid == second.txid));
     assert_eq!(fee_paid(&all_details[0]), cheap);
     assert!(fee_paid(&all_details[1]) > cheap);
@@ -172,7 +179,7 @@ fn a_frozen_member_waits_alone_and_the_others_are_paid() {
     let (mut strongroom, payments) = start(Networks::without_bitcoin(), network, 3);
     // The batch must be formed before the server notices that its signers don't respond.
     strongroom.batch(network, GATHERING_MS / 5);
-    let (transfers, proposals) = ask_for(&strongroom.staff, &payments[..3], MAX_FEE);
+    let (transfers, proposals) = request_all(&strongroom.staff, &payments[..3], MAX_FEE);
     strongroom.signal_signers("STOP");
     let batch = approve_together(&strongroom.staff, &transfers, &proposals);
     let users = &strongroom.staff;

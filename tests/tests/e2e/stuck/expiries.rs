@@ -2,6 +2,9 @@
 //! mined expires, and only then does another follow. On Cardano they spend the same UTXOs, so at
 //! most one takes effect. On Tron both could, so signers sign the next only once all earlier ones
 //! have expired by the signers' own clocks.
+//!
+//! An *attempt* is one of the transactions built for a withdrawal. While `hold(true)` is set, the
+//! test node accepts transactions but doesn't mine them.
 
 use strongroom_api_types::{AttemptPurpose, TransferState};
 use strongroom_domain::Network;

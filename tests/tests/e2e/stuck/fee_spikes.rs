@@ -1,4 +1,8 @@
-//! Fee subsidies and speed-ups, against real nodes.
+//! Withdrawals that a fee spike leaves stuck, against real nodes.
+//!
+//! With a *subsidy*, the gas station (the account that pays the institution's own fees) pays what a
+//! stuck withdrawal needs beyond its approved max fee. A *speed-up* is a fee bump that a user
+//! requests.
 
 use serde_json::{Value, json};
 use strongroom_api_types::TransferState;
@@ -24,7 +28,7 @@ fn withdraw_before_spike(strongroom: &Deployment, payment: &Withdrawal) -> (Stri
     let transfer = staff.start_withdrawal(&payment.with_max_fee(21_000 * 63 * GWEI));
     let details = staff.await_state(&transfer, &[TransferState::Broadcast]);
     set_base_fee(strongroom, 80);
-    // It blocks nothing yet, so it gets no subsidy.
+    // No later withdrawal is queued behind it yet, so it gets no subsidy.
     staff.await_alert("stuck_at_max_fee");
     (transfer, details.transaction.max_fee.units())
 }

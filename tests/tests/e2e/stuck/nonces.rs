@@ -1,5 +1,8 @@
 //! Stuck withdrawals on anvil: replaced at the same nonce, dropped by the node, or blocking later
 //! nonces.
+//!
+//! An *attempt* is one of the transactions built for a withdrawal. A withdrawal is *overdrawn* if a
+//! reorg removes the deposit that backed it.
 
 use serde_json::json;
 use strongroom_api_types::{AttemptPurpose, TransferState};
@@ -13,7 +16,7 @@ use super::start;
 pub(super) const GWEI: u128 = 1_000_000_000;
 
 /// Waits until the node has a transaction in its pool or in a block.
-fn has(strongroom: &Deployment, transaction: &str) {
+fn await_known_to_node(strongroom: &Deployment, transaction: &str) {
     let started = std::time::Instant::now();
     let node = &strongroom.networks.ethereum;
     let id = format!("0x{transaction}");
@@ -89,13 +92,13 @@ fn a_dropped_payment_is_sent_again_and_a_cheap_one_is_replaced() {
     let id = first.txid.as_ref().unwrap().to_string();
     let node = &strongroom.networks.ethereum;
     node.must("anvil_dropTransaction", json!([format!("0x{id}")]));
-    has(&strongroom, &id);
+    await_known_to_node(&strongroom, &id);
 
     // The base fee rises above the offered fee, so the same nonce is used with a higher one.
     let base = format!("{:#x}", 20 * GWEI);
     strongroom.networks.ethereum.must("anvil_setNextBlockBaseFeePerGas", json!([base]));
     let second = staff.await_attempt(&transfer, 2, AttemptStage::Broadcast);
-    has(&strongroom, second.txid.as_ref().unwrap().as_str());
+    await_known_to_node(&strongroom, second.txid.as_ref().unwrap().as_str());
     strongroom.networks.mine(network, CONFIRMED_DEPTH);
     let details = staff.await_state(&transfer, &[TransferState::Confirmed]);
     assert_eq!(details.transaction.txid, second.txid);
@@ -122,12 +125,12 @@ fn a_nonce_that_a_later_payment_needs_is_used_by_a_cancellation() {
     let forbidden = &payments[0].destination;
 
     // Both payments have their nonces, but no signer has read them.
-    let (first, first_question) = strongroom.staff.request_withdrawal(&payments[0]);
-    let (second, second_question) = strongroom.staff.request_withdrawal(&payments[1]);
+    let (first, first_proposal) = strongroom.staff.request_withdrawal(&payments[0]);
+    let (second, second_proposal) = strongroom.staff.request_withdrawal(&payments[1]);
     strongroom.signal_signers("STOP");
-    strongroom.staff.approve(&first_question);
+    strongroom.staff.approve(&first_proposal);
     strongroom.staff.await_attempt(&first, 1, AttemptStage::Authorized);
-    strongroom.staff.approve(&second_question);
+    strongroom.staff.approve(&second_proposal);
     strongroom.staff.await_attempt(&second, 1, AttemptStage::Authorized);
 
     // The first destination is removed from the allowlist, and signers apply the current policy.
@@ -164,7 +167,7 @@ fn a_payment_undone_by_a_reorg_is_sent_again() {
     let undone = staff.await_state(&transfer, &[TransferState::Broadcast]);
     assert_eq!(undone.transaction.paid, None);
     staff.await_alert("confirmation_reverted");
-    has(&strongroom, sent.txid.as_ref().unwrap().as_str());
+    await_known_to_node(&strongroom, sent.txid.as_ref().unwrap().as_str());
     let available = staff.available(&payments[0].custody.account);
     assert_eq!(available, left, "the client stays debited");
 

@@ -11,7 +11,7 @@ use super::start;
 /// The initial gas price, in fri. Transactions offer twice as much.
 const PRICE: u64 = 1_000_000_000;
 
-/// Enough for 62 million L2 gas at twice the price, and not at three times.
+/// A max fee that covers 62 million L2 gas at twice the price, but not at three times.
 const CHEAP: u128 = 130_000_000_000_000_000;
 
 /// Makes a payment. The price of gas rises before signers can sign it.

@@ -13,7 +13,8 @@ use strongroom_sandbox::timeouts::wait_until;
 use super::start;
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
-/// About two base units per virtual byte. The node relays it, but the fee estimate is ten.
+/// A max fee of about two base units per virtual byte. The node relays such a transaction, but the
+/// fee estimate is ten.
 const CHEAP: u128 = 400;
 const RAISED: u128 = 60_000;
 
@@ -160,7 +161,8 @@ fn a_pinned_withdrawal_confirms_with_a_child_that_can_be_bumped() {
     strongroom.audit();
 }
 
-/// This is litecoind's default.
+/// litecoind refuses replacements by default. Attempt 2 is the rejected replacement, and the later
+/// attempts are CPFP children.
 #[test]
 fn if_the_node_refuses_replacements_a_chain_of_children_pays_the_fee() {
     let (strongroom, payments) = start(Networks::without_bitcoin(), NETWORK, 1);

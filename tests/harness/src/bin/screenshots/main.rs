@@ -1,4 +1,6 @@
-//! Takes the documentation's screenshots and the README's animation, as the demo's visitor.
+//! Takes the documentation's screenshots and the README's animation. It signs in to the console of
+//! a running quick-start demo, as the user that the demo reserves for its human visitor. Bots play
+//! the other users.
 
 #![allow(clippy::expect_used, clippy::print_stdout, reason = "a failed step ends the program")]
 

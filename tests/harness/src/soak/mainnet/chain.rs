@@ -1,4 +1,5 @@
-//! What each of the miner's actions means on each family's node.
+//! Simulates mainnet conditions on each chain family's test node: fee changes, mining by fee,
+//! mempool evictions, restarts and reorgs. The soak test's `Miner` decides when each happens.
 
 use std::collections::BTreeSet;
 

@@ -28,7 +28,7 @@ enum Incident {
 /// A network's world. Each [`Self::tick`] advances it by a block.
 pub(super) struct Miner {
     pub(super) chain: SoakChain,
-    /// Those of the server and the observer.
+    /// The proxies through which the server and the observer reach this network's node.
     pub(super) providers: Vec<Provider>,
     /// The token that is deposited and withdrawn, and the address of each deposit.
     pub(super) deposits: Option<(SoakWallet, Vec<String>)>,

@@ -136,6 +136,7 @@ impl MainnetSoak {
 
     /// Checks that no service has ever alerted about anything but a max fee that was too low.
     fn check_alerts(&self, strongroom: &mut Deployment, operator: &Operator, report: &mut Report) {
+        // A deployment with a Lightning node (and so with its `gate` service) runs no observer.
         let is_observed = strongroom.gate.is_none();
         let observer = if is_observed { strongroom.observer().output() } else { String::new() };
         let server = std::fs::read_to_string(strongroom.server.log()).expect("a log");

@@ -1,5 +1,8 @@
-//! The only human. A *tight* withdrawal has a max fee that doesn't cover the peak. Once all others
-//! are paid, the operator does what its alert suggests, and only once.
+//! Plays the human operator in the soak test under mainnet conditions.
+//!
+//! A *tight* withdrawal has a max fee that doesn't cover the peak of the fee market, so it gets
+//! stuck. Once all other withdrawals are paid, the operator raises its max fee to what its alert
+//! suggests, and only once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

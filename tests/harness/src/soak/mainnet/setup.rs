@@ -1,5 +1,7 @@
-//! Sets up long chains, a server and an observer that each have their own providers, and on each
-//! network a wallet with a gas station, a funded client and a token.
+//! Sets up the soak test under mainnet conditions: long chains, and a server and an observer (an
+//! independent chain verifier) that each reach the nodes through their own unreliable proxy, a
+//! `Provider`. Each network gets a wallet with a gas station (an account that pays for sweeps), a
+//! funded client and a token.
 
 use std::path::Path;
 
@@ -19,7 +21,8 @@ use strongroom_sandbox::journey::{
 
 /// The defaults, scaled from Ethereum's block time to ours.
 const TIMING: &str = "block_poll_ms = 200\nfee_cache_ms = 1700\ntransaction_poll_ms = 5000";
-/// One in this many withdrawals of a native asset is tight, and so is the last one.
+/// One in this many withdrawals of a native asset is *tight*, and so is the last one: its max fee
+/// is only twice the initial fee.
 const TIGHT_EVERY: usize = 10;
 /// One in this many deposits goes to the same address as an earlier one.
 const REUSE_EVERY: usize = 4;
@@ -129,7 +132,8 @@ fn native_wallet(strongroom: &Deployment, custody: CustodyAccount, count: usize)
     let fee: u128 = text(&preview, "fee").parse().expect("an amount");
     let tight = amounts.rev().step_by(TIGHT_EVERY).map(|amount| (amount, fee * 2));
     wallet.tight_max_fees = tight.collect();
-    // They would be refused once fees have risen. Each is signed only when its turn comes.
+    // Request the tight withdrawals now, because they would be refused once fees have risen. Each
+    // is signed only when its turn comes.
     for amount in wallet.tight_max_fees.keys() {
         staff.initiator().post("/transactions", &wallet.request(*amount)).ok();
     }

@@ -1,4 +1,6 @@
-//! Key changes during which a participant is killed. A lost change is retried with a new epoch. The
+//! Tests key changes (refresh and repair of MPC shares) during which a participant is killed.
+//!
+//! An interrupted change is retried under a new *epoch*, the number of a generation of shares. The
 //! public key stays the same, and the current shares sign a withdrawal.
 
 use strongroom_domain::key::{Joining, KeyChange, Protocol};

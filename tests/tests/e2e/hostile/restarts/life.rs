@@ -1,5 +1,8 @@
-//! A log with at least 50 kinds of events. Three signers read it, and after each entry one of them
-//! is killed and restarted. It must then have the same files, and give the same responses.
+//! Tests that a signer survives being killed after any log entry.
+//!
+//! Three signers read a log with at least 50 kinds of events, and after each entry (a `line`) one
+//! of them is killed and restarted. It must then give the same responses, and have the same files:
+//! its copy of the log, and the *journal* of what it has signed and cosigned.
 
 use std::collections::BTreeSet;
 

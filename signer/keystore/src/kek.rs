@@ -189,12 +189,16 @@ fn name_id(parts: &[&[u8]]) -> [u8; 8] {
 
 impl From<HsmError> for WrapError {
     fn from(error: HsmError) -> Self {
-        use HsmError::{DecryptionFailed, KeyUnfit, NeedsWaivers, SealedWithOtherKey, Unsupported};
+        use HsmError::{
+            DecryptionFailed, KeyUnfit, NeedsWaivers, SealedWithOtherKey, Unsupported,
+            WrappingKeyIdInvalid,
+        };
         if matches!(
             error,
             DecryptionFailed { .. }
                 | SealedWithOtherKey { .. }
                 | KeyUnfit { .. }
+                | WrappingKeyIdInvalid { .. }
                 | NeedsWaivers { .. }
                 | Unsupported { .. }
         ) {

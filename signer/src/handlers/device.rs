@@ -232,6 +232,7 @@ impl From<HsmError> for SignerRequestError {
             HsmError::KeyMissing { .. }
                 | HsmError::SeveralKeys { .. }
                 | HsmError::KeyUnfit { .. }
+                | HsmError::WrappingKeyIdInvalid { .. }
                 | HsmError::WrongSignature { .. }
         );
         if is_corrupt {

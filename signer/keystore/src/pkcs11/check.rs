@@ -10,7 +10,11 @@ use strongroom_domain::key::Waivers;
 use strongroom_secrets::Secret;
 use uuid::Uuid;
 
-use super::{HsmError, HsmToken, KeyKind, SELF_TEST_CHALLENGE, error::AttemptError, keys};
+use super::{
+    HsmError, HsmToken, KeyKind, SELF_TEST_CHALLENGE,
+    error::{AttemptError, CallTarget},
+    keys,
+};
 
 /// The result of a successful trial.
 #[derive(Debug)]
@@ -55,7 +59,7 @@ impl HsmToken {
     /// Destroys a trial's key pair. This stays private, because no signer may destroy a wallet's
     /// key.
     fn destroy_pair(&self, id: Uuid) -> Result<(), HsmError> {
-        self.run(id, &|connection, _| {
+        self.run(CallTarget::Key(id), &|connection, _| {
             let session = connection.writable_session(&self.module)?;
             for class in [ObjectClass::PRIVATE_KEY, ObjectClass::PUBLIC_KEY] {
                 match keys::only(&session, id, class) {

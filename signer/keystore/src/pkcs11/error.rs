@@ -79,6 +79,12 @@ pub enum HsmError {
          one"
     )]
     SeveralWrappingKeys { label: String, count: usize },
+    /// The secret key with this label has a `CKA_ID` that isn't a UUID, so another tool created it.
+    #[error(
+        "the HSM's key \"{label}\" can't be used: its CKA_ID is not a UUID. Create a key with \
+         another label, with `strongroom-signer hsm create-wrapping-key`"
+    )]
+    WrappingKeyIdInvalid { label: String },
     /// A wrapping key can't be generated, because its label is already in use.
     #[error("the HSM already has a secret key with the label \"{label}\"")]
     WrappingKeyExists { label: String },
@@ -96,6 +102,17 @@ pub enum HsmError {
     /// The PKCS#11 function `step` failed with the return code `code`.
     #[error("{step} failed: {code}")]
     Device { step: &'static str, code: String },
+}
+
+/// What a call looks up in the HSM, so that an error can name it.
+#[derive(Clone, Copy)]
+pub(super) enum CallTarget<'a> {
+    /// The key with this `CKA_ID`.
+    Key(Uuid),
+    /// The wrapping key with this label.
+    WrappingKey(&'a str),
+    /// No key, only the PKCS#11 token itself.
+    Token,
 }
 
 /// The reason why a single attempt failed. The caller decides whether to retry.
@@ -136,13 +153,18 @@ impl AttemptError {
         }
     }
 
-    /// Converts the final attempt's error for the caller. `id` identifies the key, and `label` the
-    /// HSM.
-    pub(super) fn into_error(self, id: Uuid, label: &str) -> HsmError {
+    /// Converts the final attempt's error for the caller. `label` identifies the HSM.
+    pub(super) fn into_error(self, target: CallTarget<'_>, label: &str) -> HsmError {
         let unavailable = |what| HsmError::Unavailable { label: label.to_owned(), what };
         match self {
             Self::Final(error) => error,
-            Self::Absent => HsmError::KeyMissing { id },
+            Self::Absent => match target {
+                CallTarget::Key(id) => HsmError::KeyMissing { id },
+                CallTarget::WrappingKey(label) => {
+                    HsmError::NoWrappingKey { label: label.to_owned() }
+                }
+                CallTarget::Token => unavailable("its token is missing".into()),
+            },
             Self::PinRefused => HsmError::PinRefused,
             Self::Down => unavailable("there is no connection to it".into()),
             Self::Call { step, code, lost: true } => unavailable(format!("{step} failed: {code}")),

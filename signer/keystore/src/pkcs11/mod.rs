@@ -39,8 +39,8 @@ use uuid::Uuid;
 use crate::HsmConfig;
 pub use check::HsmTrial;
 use connection::Connection;
-use error::AttemptError;
 pub use error::HsmError;
+use error::{AttemptError, CallTarget};
 pub use key::{HsmKey, KeyKind, WrappingKey};
 use pin::Pin;
 use reconnect::Restarts;
@@ -49,8 +49,6 @@ pub use timed::TimedHsm;
 /// Whether this process has a token open.
 static IS_OPEN: AtomicBool = AtomicBool::new(false);
 
-/// The placeholder key ID for calls that don't look up a key by ID.
-const NO_ID: Uuid = Uuid::nil();
 /// The challenge for local self-tests. Only this process checks the proof, so it needn't be random.
 const SELF_TEST_CHALLENGE: [u8; 32] = [0; 32];
 
@@ -162,7 +160,9 @@ impl HsmToken {
         label: &str,
         waivers: &Waivers,
     ) -> Result<HsmKey, HsmError> {
-        self.create(id, &|session| generation::generate(session, kind, id, label, waivers))
+        self.create(CallTarget::Key(id), &|session| {
+            generation::generate(session, kind, id, label, waivers)
+        })
     }
 
     /// Looks up the key with this ID, and returns it with its public key.
@@ -177,7 +177,8 @@ impl HsmToken {
         id: Uuid,
         waivers: &Waivers,
     ) -> Result<HsmKey, HsmError> {
-        let key = self.run(id, &|_, session| keys::public_key(session, id, kind, waivers))?;
+        let key = self
+            .run(CallTarget::Key(id), &|_, session| keys::public_key(session, id, kind, waivers))?;
         self.prove(&key, &SELF_TEST_CHALLENGE)?;
         Ok(key)
     }
@@ -204,8 +205,9 @@ impl HsmToken {
         label: &str,
         waivers: &Waivers,
     ) -> Result<WrappingKey, HsmError> {
-        let created = self.create(NO_ID, &|session| wrapping::generate(session, label, waivers));
-        created.map_err(|error| no_wrapping_key(error, label))
+        self.create(CallTarget::WrappingKey(label), &|session| {
+            wrapping::generate(session, label, waivers)
+        })
     }
 
     /// Finds the only wrapping key with this label.
@@ -216,13 +218,14 @@ impl HsmToken {
     /// new one couldn't decrypt the existing shares.
     pub fn wrapping_key(&self, label: &str) -> Result<WrappingKey, HsmError> {
         let waivers = &self.settings.sealing_waivers;
-        let key = self.run(NO_ID, &|_, session| wrapping::find(session, label, waivers));
-        key.map_err(|error| no_wrapping_key(error, label))
+        self.run(CallTarget::WrappingKey(label), &|_, session| {
+            wrapping::find(session, label, waivers)
+        })
     }
 
     /// Destroys all wrapping keys with this label. Succeeds if there are none.
     pub(crate) fn destroy_wrapping_key(&self, label: &str) -> Result<(), HsmError> {
-        self.run(NO_ID, &|connection, _| {
+        self.run(CallTarget::WrappingKey(label), &|connection, _| {
             wrapping::destroy(&connection.writable_session(&self.module)?, label)
         })
     }
@@ -237,7 +240,7 @@ impl HsmToken {
         aad: &[u8],
         secret: &Secret,
     ) -> Result<Vec<u8>, HsmError> {
-        self.run(key.id, &|connection, session| {
+        self.run(CallTarget::Key(key.id), &|connection, session| {
             let handle =
                 connection.handle(key.id, &key.waivers, || wrapping::handle_of(session, key))?;
             wrapping::seal(session, handle, key.id, aad, secret)
@@ -252,7 +255,7 @@ impl HsmToken {
     /// [`HsmError::SealedWithOtherKey`] if the data names another key. All other errors are
     /// problems with the HSM.
     pub fn unseal(&self, key: &WrappingKey, aad: &[u8], sealed: &[u8]) -> Result<Secret, HsmError> {
-        self.run(key.id, &|connection, session| {
+        self.run(CallTarget::Key(key.id), &|connection, session| {
             let handle =
                 connection.handle(key.id, &key.waivers, || wrapping::handle_of(session, key))?;
             wrapping::open(session, handle, key.id, aad, sealed)
@@ -261,7 +264,7 @@ impl HsmToken {
 
     /// Pings each idle session to keep it alive, and closes those that fail.
     pub(super) fn keep_alive(&self) -> Result<(), HsmError> {
-        self.run(NO_ID, &|connection, _| {
+        self.run(CallTarget::Token, &|connection, _| {
             connection.close_broken_sessions();
             connection.probe(&self.module).map_err(AttemptError::call("C_GetTokenInfo"))
         })
@@ -269,7 +272,7 @@ impl HsmToken {
 
     /// Checks that the HSM responds, reconnecting if necessary.
     pub fn probe(&self) -> Result<(), HsmError> {
-        self.run(NO_ID, &|connection, session| {
+        self.run(CallTarget::Token, &|connection, session| {
             session.get_session_info().map_err(AttemptError::call("C_GetSessionInfo"))?;
             connection.probe(&self.module).map_err(AttemptError::call("C_GetTokenInfo"))
         })
@@ -281,7 +284,7 @@ impl HsmToken {
     /// Returns a verified signature: `r ‖ s` with low s for ECDSA, 64 bytes for Ed25519, and 256
     /// bytes for RSA.
     pub fn sign(&self, key: &HsmKey, message: &[u8]) -> Result<Vec<u8>, HsmError> {
-        self.run(key.id, &|connection, session| {
+        self.run(CallTarget::Key(key.id), &|connection, session| {
             let find = || keys::private_key(session, key.id, key.kind(), &key.waivers);
             keys::sign(session, connection.handle(key.id, &key.waivers, find)?, key, message)
         })
@@ -291,29 +294,33 @@ impl HsmToken {
     /// never retried.
     fn create<T>(
         &self,
-        id: Uuid,
+        target: CallTarget<'_>,
         call: &dyn Fn(&Session) -> Result<T, AttemptError>,
     ) -> Result<T, HsmError> {
         let _one_at_a_time = self.creating.lock().unwrap_or_else(PoisonError::into_inner);
         self.probe()?;
         self.attempt(&|connection, _| call(&connection.writable_session(&self.module)?))
-            .map_err(|(_, error)| error.into_error(id, &self.settings.label))
+            .map_err(|(_, error)| error.into_error(target, &self.settings.label))
     }
 
     /// Runs an idempotent call, reconnecting or reinitializing the library and retrying if that may
-    /// help. `id` is used only in errors.
-    fn run<T>(&self, id: Uuid, call: &Call<'_, T>) -> Result<T, HsmError> {
+    /// help. `target` is used only in errors.
+    fn run<T>(&self, target: CallTarget<'_>, call: &Call<'_, T>) -> Result<T, HsmError> {
         let ran = match self.with_retry(call) {
             // Unrecognized error codes may stem from the library's state, and some libraries find
             // new or repaired keys only after reinitialization.
             Err(
                 AttemptError::Absent
                 | AttemptError::Call { .. }
-                | AttemptError::Final(HsmError::KeyUnfit { .. } | HsmError::NeedsWaivers { .. }),
+                | AttemptError::Final(
+                    HsmError::KeyUnfit { .. }
+                    | HsmError::WrappingKeyIdInvalid { .. }
+                    | HsmError::NeedsWaivers { .. },
+                ),
             ) if self.disconnect_to_restart() => self.with_retry(call),
             other => other,
         };
-        ran.map_err(|error| error.into_error(id, &self.settings.label))
+        ran.map_err(|error| error.into_error(target, &self.settings.label))
     }
 
     /// Runs a call, and retries it once if it failed because of the connection.
@@ -432,16 +439,6 @@ impl Drop for HsmToken {
         self.connection.write().unwrap_or_else(PoisonError::into_inner).state = State::Down;
         let _ = self.module.clone().finalize();
         IS_OPEN.store(false, Ordering::SeqCst);
-    }
-}
-
-/// Makes a missing-key error name the label instead of an ID, because wrapping keys are looked up
-/// by label.
-fn no_wrapping_key(error: HsmError, label: &str) -> HsmError {
-    if let HsmError::KeyMissing { .. } = error {
-        HsmError::NoWrappingKey { label: label.to_owned() }
-    } else {
-        error
     }
 }
 

@@ -60,8 +60,7 @@ pub(super) fn find(
         [Attribute::Id(bytes)] => Uuid::from_slice(bytes).ok(),
         _ => None,
     };
-    let what = "the key's CKA_ID is not a UUID";
-    let id = id.ok_or(HsmError::KeyUnfit { id: Uuid::nil(), what })?;
+    let id = id.ok_or_else(|| HsmError::WrappingKeyIdInvalid { label: label.to_owned() })?;
     let key = WrappingKey { id, waivers: waivers.clone() };
     handle_of(session, &key)?;
     Ok(key)

@@ -13,14 +13,9 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    ClientId, Date, Digest, State, SubjectId, Timestamp, UserId, data_subjects::Purpose,
+    Date, Digest, State, SubjectId, Timestamp, UserId, data_subjects::Purpose,
 };
 use strongroom_service::clock;
-use uuid::Uuid;
-
-/// Every record must belong to a client. The access log belongs to this placeholder, so that it is
-/// never erased.
-pub(crate) const NO_CLIENT: ClientId = ClientId(Uuid::nil());
 
 /// An entry of the access log.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -82,7 +77,7 @@ impl ComplianceStore {
     fn note_on(&self, day: Date, noted: &AccessLogEntry, now: Timestamp) -> Result<(), StoreError> {
         let record =
             Record::json(self.ids.access_log(day), Purpose::Case, Kind::AccessLog, now, noted)?;
-        self.private.add(NO_CLIENT, &record, now).map(drop)
+        self.private.add_permanent(&record, now).map(drop)
     }
 
     /// Returns a day's root: the hash of the previous day's root and all of this day's entries.

@@ -26,7 +26,7 @@
 
 use crate::{
     ComplianceStore,
-    access_log::{AccessLogEntry, NO_CLIENT},
+    access_log::AccessLogEntry,
     private::{GENERAL, Kind, Record, StoreError},
 };
 use serde::{Deserialize, Serialize, Serializer};
@@ -324,9 +324,8 @@ impl Cases<'_> {
 
     fn add_to_index(&self, user: UserId, row: IndexRow) -> Result<(), StoreError> {
         let index = self.store.ids.cases(user);
-        // Like the access log, an index belongs to no client, and survives every erasure.
         let record = Record::json(index, Purpose::Case, Kind::AccessLog, self.now, &row)?;
-        self.store.private.add(NO_CLIENT, &record, self.now)?;
+        self.store.private.add_permanent(&record, self.now)?;
         Ok(())
     }
 }

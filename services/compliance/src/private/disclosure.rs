@@ -97,7 +97,11 @@ impl Store {
             let gone = || StoreError::Refused(format!("there is no record {commitment} any more"));
             let bytes = self.bytes_of(*commitment)?.ok_or_else(gone)?;
             let head = super::read(&bytes)?.head;
-            let client = self.client_of(head.subject)?.ok_or_else(gone)?;
+            let client = self.client_of(head.subject)?.ok_or_else(|| {
+                StoreError::Refused(format!(
+                    "record {commitment} is about no client, so it can't be disclosed"
+                ))
+            })?;
             let disclosure =
                 Disclosure { to: to.to_owned(), reason: reason.to_owned(), record: *commitment };
             // Record the disclosure before writing the file, so that a crash can leave a spurious

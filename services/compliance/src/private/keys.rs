@@ -95,8 +95,9 @@ impl TableKey {
 /// One subject's keys. Every purpose always has a key, so that the database doesn't reveal whether
 /// a case exists.
 pub(super) struct SubjectKeys {
-    /// The client whose offboarding starts the retention period.
-    pub(super) client: ClientId,
+    /// The client whose offboarding starts the retention period. `None` for the institution's own
+    /// records, which are never erased.
+    pub(super) client: Option<ClientId>,
     keys: BTreeMap<Purpose, PurposeKey>,
 }
 
@@ -133,7 +134,7 @@ impl PurposeKey {
 }
 
 /// The length of what [`SubjectKeys::to_bytes`] returns.
-const SUBJECT_KEYS_BYTES: usize = 16 + Purpose::ALL.len() * (16 + 8 + DATA_KEY);
+const SUBJECT_KEYS_BYTES: usize = 1 + 16 + Purpose::ALL.len() * (16 + 8 + DATA_KEY);
 
 /// Copies `part` to the start of `buffer` and returns the remainder. The buffer is preallocated,
 /// because a growing vector would leave copies of keys in memory.
@@ -144,7 +145,7 @@ fn write_part<'a>(buffer: &'a mut [u8], part: &[u8]) -> &'a mut [u8] {
 }
 
 impl SubjectKeys {
-    pub(super) fn new(client: ClientId, now: Timestamp) -> Self {
+    pub(super) fn new(client: Option<ClientId>, now: Timestamp) -> Self {
         let keys = Purpose::ALL.into_iter().map(|purpose| (purpose, PurposeKey::new(now)));
         Self { client, keys: keys.collect() }
     }
@@ -160,11 +161,12 @@ impl SubjectKeys {
         self.keys.insert(purpose, PurposeKey::new(now));
     }
 
-    /// Serializes the client ID, then for each purpose: ID (16) ‖ time in microseconds (8) ‖ key
-    /// (32).
+    /// Serializes whether there is a client (1) ‖ its ID (16), then for each purpose: ID (16) ‖ time
+    /// in microseconds (8) ‖ key (32).
     fn to_bytes(&self) -> Secret {
         let mut bytes = Secret::zeroed(SUBJECT_KEYS_BYTES);
-        let mut rest = write_part(bytes.expose_mut(), self.client.0.as_bytes());
+        let mut rest = write_part(bytes.expose_mut(), &[u8::from(self.client.is_some())]);
+        rest = write_part(rest, &self.client.map_or([0; 16], |client| client.0.into_bytes()));
         for purpose_key in Purpose::ALL.iter().filter_map(|purpose| self.keys.get(purpose)) {
             rest = write_part(rest, purpose_key.id.as_bytes());
             rest = write_part(rest, &purpose_key.created_at.micros().to_be_bytes());
@@ -174,7 +176,9 @@ impl SubjectKeys {
     }
 
     fn from_bytes(bytes: &Secret) -> Option<Self> {
-        let (client, mut rest) = bytes.expose().split_first_chunk::<16>()?;
+        let (has_client, rest) = bytes.expose().split_first()?;
+        let (client, mut rest) = rest.split_first_chunk::<16>()?;
+        let client = (*has_client != 0).then(|| ClientId(Uuid::from_bytes(*client)));
         let mut keys = BTreeMap::new();
         for purpose in Purpose::ALL {
             let (id, after) = rest.split_first_chunk::<16>()?;
@@ -188,7 +192,7 @@ impl SubjectKeys {
             keys.insert(purpose, purpose_key);
             rest = after;
         }
-        rest.is_empty().then_some(Self { client: ClientId(Uuid::from_bytes(*client)), keys })
+        rest.is_empty().then_some(Self { client, keys })
     }
 
     /// Encrypts the keys for the row `name`, as the table key's date (10 bytes) ‖ the ciphertext.

@@ -194,6 +194,26 @@ impl Store {
         record: &Record,
         now: Timestamp,
     ) -> Result<Digest, StoreError> {
+        self.insert(topic, Some(client), record, now)
+    }
+
+    /// Stores a record of the institution itself, such as an entry of the access log. It belongs to
+    /// no client, so it survives every erasure.
+    pub(crate) fn add_permanent(
+        &self,
+        record: &Record,
+        now: Timestamp,
+    ) -> Result<Digest, StoreError> {
+        self.insert(GENERAL, None, record, now)
+    }
+
+    fn insert(
+        &self,
+        topic: Uuid,
+        client: Option<ClientId>,
+        record: &Record,
+        now: Timestamp,
+    ) -> Result<Digest, StoreError> {
         if record.content.len() > MAX_RECORD_BYTES {
             return Err(StoreError::Refused(format!(
                 "a record can have at most {MAX_RECORD_BYTES} bytes"
@@ -204,8 +224,9 @@ impl Store {
         self.with_keys(|inner| {
             let (keys, mut changes) = inner.keys_or_new(subject, client, now)?;
             if keys.client != client {
-                let reason = format!("subject {subject} belongs to client {}", keys.client);
-                return Err(StoreError::Refused(reason));
+                let owner =
+                    keys.client.map_or("the institution".to_owned(), |id| format!("client {id}"));
+                return Err(StoreError::Refused(format!("subject {subject} belongs to {owner}")));
             }
             let purpose_key = keys.for_purpose(purpose)?;
             changes
@@ -306,10 +327,10 @@ impl Store {
         rows.iter().map(|(name, _)| id_in(name)).collect()
     }
 
-    /// Returns the client that determines a subject's retention period, or `None` for an unknown
-    /// subject.
+    /// Returns the client that determines a subject's retention period, or `None` if the subject is
+    /// unknown or belongs to no client.
     pub fn client_of(&self, subject: SubjectId) -> Result<Option<ClientId>, StoreError> {
-        self.with_keys(|inner| Ok(inner.keys_of(subject)?.map(|(keys, _)| keys.client)))
+        self.with_keys(|inner| Ok(inner.keys_of(subject)?.and_then(|(keys, _)| keys.client)))
     }
 
     /// Returns the subjects that share this client's retention period.
@@ -428,7 +449,7 @@ impl Inner {
     fn keys_or_new(
         &mut self,
         subject: SubjectId,
-        client: ClientId,
+        client: Option<ClientId>,
         now: Timestamp,
     ) -> Result<(SubjectKeys, Vec<Swap>), StoreError> {
         let name = key_row(subject);
@@ -437,8 +458,11 @@ impl Inner {
         }
         let keys = SubjectKeys::new(client, now);
         let sealed = keys.seal(&name, self.newest_key()?)?;
-        let of_client = Swap::add(format!("{CLIENT_SUBJECTS}/{client}/{subject}"), Vec::new());
-        Ok((keys, vec![Swap::add(name, sealed), of_client]))
+        let mut changes = vec![Swap::add(name, sealed)];
+        if let Some(client) = client {
+            changes.push(Swap::add(format!("{CLIENT_SUBJECTS}/{client}/{subject}"), Vec::new()));
+        }
+        Ok((keys, changes))
     }
 
     /// Returns the subject and topic of the record with this commitment.

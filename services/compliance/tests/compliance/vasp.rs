@@ -39,7 +39,7 @@ use strongroom_compliance::{
     travel::{Holder, Institution, Payee, Task, TravelRuleService, TrpClient},
 };
 use strongroom_domain::{
-    Address, ClientId, Command, DepositId, Digest, Event, Reason, UserId,
+    Address, Command, DepositId, Digest, Event, Reason, UserId,
     clients::{ClientStatus, ClientStatusAuthor, ClientStatusSet},
     counterparties::{Counterparty, Ivms101Version},
     data_subjects::Purpose,
@@ -372,8 +372,9 @@ impl VaspServers {
     }
 
     pub(crate) fn access_log(&self) -> Vec<AccessLogEntry> {
-        // The access log belongs to no client.
-        let days = self.private.subjects_of(ClientId(Uuid::nil())).unwrap();
+        // Each day of the access log is a subject that belongs to no client.
+        let mut days = self.private.subjects(None).unwrap();
+        days.retain(|subject| self.private.client_of(*subject).unwrap().is_none());
         let records =
             days.into_iter().flat_map(|day| self.private.records(day, Purpose::Case).unwrap());
         records.map(|(_, record)| record.read::<AccessLogEntry>().unwrap()).collect()

@@ -288,17 +288,18 @@ impl Application {
         self.stop_if_corrupt(outcome)
     }
 
-    /// Like [`Self::execute`], but returns the response.
-    async fn respond<T: DeserializeOwned>(
+    /// Like [`Self::execute`], but returns `response` with the entry's position. A retry gets the
+    /// response of the first request.
+    async fn respond<T: views::CommandResponse>(
         &self,
         caller: &Caller,
         idempotency: IdempotentRequest,
         command: Command,
-        response: serde_json::Value,
+        response: T,
     ) -> Result<T, ApiError> {
-        self.stop_if_corrupt(parse_response(
-            self.execute(caller, idempotency, command, response).await?,
-        ))
+        let outcome = self.execute(caller, idempotency, command, views::json(&response)).await?;
+        let position = outcome.position;
+        Ok(self.stop_if_corrupt(parse_response::<T>(outcome))?.with_position(position))
     }
 
     /// Executes a command that creates the object `id`, and returns the ID of the object that the
@@ -351,12 +352,8 @@ impl Application {
     }
 }
 
-/// Adds the entry's position to the stored response.
+/// Parses the response that was stored with an outcome.
 fn parse_response<T: DeserializeOwned>(outcome: Outcome) -> Result<T, ApiError> {
-    let mut response = outcome.subject;
-    if let Some(fields) = response.as_object_mut() {
-        fields.insert("position".to_owned(), outcome.position.into());
-    }
-    serde_json::from_value(response)
+    serde_json::from_value(outcome.subject)
         .map_err(|error| ApiError::Corrupt(format!("a stored response is corrupt: {error}")))
 }

@@ -11,7 +11,7 @@ pub(super) mod bulk_approval;
 pub(super) mod proposals;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 use strongroom_api_types::requests::{CastVote, TightenPolicy};
 use strongroom_domain::{
     Bytes, Command, ErrorCode, ProposalId, Refusal, State, UserId,
@@ -238,25 +238,25 @@ struct ReadApprovalMessage {
 }
 
 /// Another user's vote, signed with their own key.
-#[derive(Deserialize, ToSchema)]
+#[derive(Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct RelayVote {
+pub(super) struct RelayVote {
     /// The user who has signed.
     #[schema(value_type = uuid::Uuid)]
-    user: UserId,
+    pub(super) user: UserId,
     /// The user's vote: `approve` or `reject`.
     #[schema(value_type = String, example = "approve")]
-    vote: Vote,
+    pub(super) vote: Vote,
     /// The public key that has signed, in hex. The governance configuration must contain it.
     #[schema(value_type = String)]
-    key: Bytes,
+    pub(super) key: Bytes,
     /// The signature, or the passkey's assertion.
     #[schema(value_type = views::ApprovalEvidence)]
-    evidence: VoteEvidence,
+    pub(super) evidence: VoteEvidence,
     /// For a bulk approval, the proposals that its message lists. The path names the first one.
     #[serde(default)]
     #[schema(value_type = Option<Vec<String>>)]
-    bulk: Option<Vec<ProposalId>>,
+    pub(super) bulk: Option<Vec<ProposalId>>,
 }
 
 /// A user's new passkey for approvals.
@@ -552,7 +552,7 @@ impl Application {
     ) -> Result<views::PolicyTightened, ApiError> {
         let TightenPolicy { mut policy } = call.request;
         strongroom_chains::canonicalize(&mut policy)?;
-        let response = json!({ "version": policy.version });
+        let response = views::PolicyTightened { version: policy.version, position: None };
         let command = Command::TightenPolicy { policy, user: call.caller.user };
         self.respond(&call.caller, call.idempotency, command, response).await
     }

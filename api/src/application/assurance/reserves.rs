@@ -11,7 +11,6 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use strongroom_api_types::requests::{AbortReserves, RemarkReserves, SealReserves};
 use strongroom_domain::{
     Asset, ClientId, Command, State,
@@ -269,7 +268,8 @@ impl Application {
         let SealReserves { epoch, unproven, hidden } = call.request;
         let user = call.caller.user;
         let command = Command::SealReserves { epoch, unproven, hidden, user };
-        self.respond(&call.caller, call.idempotency, command, json!({ "epoch": epoch })).await
+        let response = views::ReservesClosed { epoch, position: None };
+        self.respond(&call.caller, call.idempotency, command, response).await
     }
 
     async fn abort_reserves(
@@ -279,7 +279,8 @@ impl Application {
         let AbortReserves { epoch, reason } = call.request;
         let aborted = reserves::Aborted { epoch, user: call.caller.user, reason };
         let command = Command::AbortReserves(aborted);
-        self.respond(&call.caller, call.idempotency, command, json!({ "epoch": epoch })).await
+        let response = views::ReservesClosed { epoch, position: None };
+        self.respond(&call.caller, call.idempotency, command, response).await
     }
 
     async fn remark_reserves(
@@ -289,6 +290,7 @@ impl Application {
         let RemarkReserves { epoch, remark, reason } = call.request;
         let remarked = reserves::Remarked { epoch, user: call.caller.user, remark, reason };
         let command = Command::RemarkReserves(remarked);
-        self.respond(&call.caller, call.idempotency, command, json!({ "epoch": epoch })).await
+        let response = views::ReservesRemarked { epoch, position: None };
+        self.respond(&call.caller, call.idempotency, command, response).await
     }
 }

@@ -10,7 +10,6 @@ pub mod personal_data;
 use std::sync::Arc;
 
 use serde::Deserialize;
-use serde_json::json;
 use strongroom_api_types::requests::StatedReason;
 use strongroom_commands::{deposits::Blocks, reconciliation::Coverage, worker::Job as _};
 use strongroom_domain::{
@@ -200,10 +199,12 @@ impl Application {
         call: Call<RecordScreening>,
     ) -> Result<views::ScreeningRecorded, ApiError> {
         let RecordScreening { result } = call.request;
-        let response = json!({
-            "about": result.about.to_string(), "check": result.check,
-            "verdict": result.verdict.name(),
-        });
+        let response = views::ScreeningRecorded {
+            about: result.about.to_string(),
+            check: result.check.to_string(),
+            verdict: result.verdict.name().to_owned(),
+            position: None,
+        };
         self.respond(&call.caller, call.idempotency, Command::RecordScreening(result), response)
             .await
     }
@@ -258,7 +259,11 @@ impl Application {
         let SetClientStatus { client, status, record, signed } = call.request;
         let author = signed
             .map_or(ClientStatusAuthor::Officer(call.caller.user), ClientStatusAuthor::Server);
-        let response = json!({ "client": client, "status": status.name() });
+        let response = views::ClientStatusSet {
+            client: client.to_string(),
+            status: status.name().to_owned(),
+            position: None,
+        };
         let status_set = ClientStatusSet { client, status, record, author };
         self.respond(&call.caller, call.idempotency, Command::SetClientStatus(status_set), response)
             .await
@@ -268,7 +273,11 @@ impl Application {
     /// server has signed them.
     async fn read_list(self, call: Call<ReadList>) -> Result<views::ListRecorded, ApiError> {
         let ReadList { read } = call.request;
-        let response = json!({ "list": read.list, "remaining_changes": read.rest });
+        let response = views::ListRecorded {
+            list: read.list.clone(),
+            remaining_changes: read.rest,
+            position: None,
+        };
         self.respond(&call.caller, call.idempotency, Command::ReadList(read), response).await
     }
 
@@ -279,7 +288,7 @@ impl Application {
         call: Call<RecordErasure>,
     ) -> Result<views::ErasureRecorded, ApiError> {
         let RecordErasure { done } = call.request;
-        let response = json!({ "done_at": done.signed().at });
+        let response = views::ErasureRecorded { done_at: done.signed().at, position: None };
         self.respond(&call.caller, call.idempotency, Command::RecordSubject(done), response).await
     }
 
@@ -357,7 +366,8 @@ impl Application {
         let Call { caller, request, idempotency, .. } = call;
         let resolved =
             DiscrepancyResolved { discrepancy, user: caller.user, reason: request.reason };
-        let response = json!({ "discrepancy": discrepancy });
+        let response =
+            views::DiscrepancyResolved { discrepancy: discrepancy.to_string(), position: None };
         self.respond(&caller, idempotency, Command::ResolveDiscrepancy(resolved), response).await
     }
 
@@ -418,7 +428,8 @@ impl Application {
         call: Call<RecordAttestation>,
     ) -> Result<views::AttestationRecorded, ApiError> {
         let RecordAttestation { attestation } = call.request;
-        let response = json!({ "signed_at": attestation.signed.at });
+        let response =
+            views::AttestationRecorded { signed_at: attestation.signed.at, position: None };
         self.respond(&call.caller, call.idempotency, Command::Observe(attestation), response).await
     }
 

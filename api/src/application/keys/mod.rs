@@ -6,7 +6,6 @@
 pub(super) mod offline_sessions;
 
 use serde::Deserialize;
-use serde_json::json;
 use strongroom_api_types::requests::{
     NewCosigner, ProveCosigner, RequestChange, RequestKey, StatedReason,
 };
@@ -184,9 +183,12 @@ impl Application {
         });
         let cosigners = cosigners.collect::<Result<Vec<_>, _>>()?;
         let command = Command::RequestKey { proposal, plan, cosigners, initiator, expires_at };
-        let response = json!({
-            "key": key, "proposal": proposal, "expires_at": expires_at.to_string(),
-        });
+        let response = views::KeyRequested {
+            key,
+            proposal,
+            expires_at: expires_at.to_string(),
+            position: None,
+        };
         self.respond(&caller, idempotency, command, response).await
     }
 }
@@ -224,7 +226,11 @@ impl Application {
             check_commitment(protocol, &active.public_package, participant, commitment)
                 .map_err(|error| ApiError::Malformed(error.to_string()))
         })?;
-        let response = json!({ "key": key, "signer": signer });
+        let response = views::BackupRecorded {
+            key: key.to_string(),
+            signer: signer.to_string(),
+            position: None,
+        };
         self.respond(&caller, idempotency, Command::BackUpKey { key, backed_up }, response).await
     }
 
@@ -235,7 +241,11 @@ impl Application {
     ) -> Result<views::BackupRecorded, ApiError> {
         let key: KeyId = call.id()?;
         let Call { caller, request: RecordDrill(drilled), idempotency, .. } = call;
-        let response = json!({ "key": key, "signer": drilled.signer });
+        let response = views::BackupRecorded {
+            key: key.to_string(),
+            signer: drilled.signer.to_string(),
+            position: None,
+        };
         self.respond(&caller, idempotency, Command::DrillKey { key, drilled }, response).await
     }
 
@@ -320,7 +330,7 @@ impl Application {
         verify_cosigner(&cosigner_set.descriptor, index, epoch, &message, &signature)
             .map_err(|error| ApiError::Malformed(error.to_string()))?;
         let proven = CosignerProven { epoch, cosigner: place, signature };
-        let response = json!({ "key": key, "place": place });
+        let response = views::CosignerRecorded { key: key.to_string(), place, position: None };
         self.respond(&caller, idempotency, Command::ProveCosigner { key, proven }, response).await
     }
 
@@ -385,10 +395,13 @@ impl Application {
         };
         let proposal = ProposalId(self.bus().new_id());
         let expires_at = self.expiry(expires_in_s);
-        let response = json!({
-            "key": key, "proposal": proposal, "expires_at": expires_at.to_string(),
-            "change": &change,
-        });
+        let response = views::KeyChangeRequested {
+            key,
+            proposal,
+            expires_at: expires_at.to_string(),
+            change: views::json(&change),
+            position: None,
+        };
         let initiator = caller.user;
         let command = Command::RequestKeyChange { proposal, change, initiator, expires_at };
         self.respond(&caller, idempotency, command, response).await
@@ -402,7 +415,8 @@ impl Application {
         let Call { caller, request, idempotency, .. } = call;
         let quarantined = Quarantined { user: caller.user, reason: request.reason };
         let command = Command::QuarantineSigner { signer, quarantined };
-        self.respond(&caller, idempotency, command, json!({ "signer": signer })).await
+        let response = views::SignerQuarantined { signer: signer.to_string(), position: None };
+        self.respond(&caller, idempotency, command, response).await
     }
 }
 

@@ -13,7 +13,7 @@ use std::{
 };
 
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 use strongroom_api_types::responses::OfflineWorkState;
 use strongroom_commands::{
     checkpoints::CosignedCheckpoint,
@@ -228,7 +228,11 @@ impl Application {
             let reason = reasons::offline_session_log_diverged(head.position, head.leaf);
             return Err(Refusal::new(ErrorCode::OfflineSessionInvalid, reason).into());
         }
-        let response = json!({ "signer": completed_session.signer, "offline_session": completed_session.number });
+        let response = views::OfflineSessionRecorded {
+            signer: completed_session.signer.to_string(),
+            offline_session: completed_session.number,
+            position: None,
+        };
         let recorded = self
             .respond(
                 &caller,

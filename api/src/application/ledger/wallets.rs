@@ -1,7 +1,7 @@
 //! Client accounts, wallets, labels and deposit addresses. A Lightning wallet belongs to one of the
 //! institution's own nodes, so this module also creates invoices, and opens and closes channels.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 use strongroom_api_types::requests::{
     ChangeLabel, CreateWallet, DeriveAddress, MoveChannel, OpenAccount, StatedReason,
 };
@@ -226,7 +226,8 @@ impl Application {
         let Call { caller, request, idempotency, .. } = call;
         let requested = NameRequested { user: caller.user, reason: request.reason };
         let command = Command::RequestName { account, requested };
-        self.respond(&caller, idempotency, command, json!({ "account": account })).await
+        let response = views::NameRequested { account: account.to_string(), position: None };
+        self.respond(&caller, idempotency, command, response).await
     }
 }
 
@@ -609,7 +610,8 @@ impl Application {
             allows: None,
         };
         let command = Command::RequestInternalTransfer(InternalRequested { intent, internal });
-        self.respond(&caller, idempotency, command, json!({ "transaction": transfer })).await
+        let response = views::ChannelMoved { transaction: transfer, position: None };
+        self.respond(&caller, idempotency, command, response).await
     }
 
     /// Queries the wallet's own Lightning node for its current liquidity.
@@ -639,7 +641,7 @@ impl Application {
         if let LabelTarget::Client(client) = labeled {
             self.require_known_client(&call.caller, client)?;
         }
-        let response = json!({ "labeled": labeled, "label": label });
+        let response = views::LabelChanged { labeled, label: label.clone(), position: None };
         let command = Command::ChangeLabel { labeled, label, user: call.caller.user };
         self.respond(&call.caller, call.idempotency, command, response).await
     }

@@ -8,8 +8,8 @@
 //! unknown.
 
 use serde_json::{Value, json};
-use strongroom_api_types::CreateBookTransfer;
-use strongroom_domain::{AccountId, Amount, Command, ErrorCode, Refusal};
+use strongroom_api_types::{CreateBookTransfer, RequestTransaction};
+use strongroom_domain::{Command, ErrorCode, Refusal};
 use strongroom_projections::{BOOK_TRANSFERS, TRANSFERS};
 use uuid::Uuid;
 
@@ -34,9 +34,13 @@ impl Application {
             transfer
         } else {
             let blocked = self.blocked_withdrawal(&write.caller, &order, any_refusal()).await?;
-            let pinned = json!({
-                "order_date": order.date, "amount": order.amount, "amount_decimal": null,
-                "max_fee": order.max_fee, "max_fee_decimal": null,
+            let pinned = json!(RequestTransaction {
+                order_date: Some(order.date),
+                amount: Some(order.amount),
+                amount_decimal: None,
+                max_fee: order.max_fee,
+                max_fee_decimal: None,
+                ..order.request.clone()
             });
             let otherwise =
                 self.forward_order(write, Command::BlockTransfer(blocked), pinned).await?;
@@ -49,16 +53,14 @@ impl Application {
         &self,
         write: &Write<'_>,
     ) -> Result<Value, ApiError> {
-        let order = self.book_transfer_order(write.request::<CreateBookTransfer>()?)?;
+        let request: CreateBookTransfer = write.request()?;
+        let order = self.book_transfer_order(request.clone())?;
         let id = if let Some(id) = self.logged_book_transfer(&order).await? {
             id
         } else {
-            let leg =
-                |(id, amount): (&AccountId, &Amount)| json!({ "account_id": id, "amount": amount });
-            let pinned = json!({
-                "order_date": order.subject.order_date,
-                "from": order.subject.from.iter().map(leg).collect::<Value>(),
-                "to": order.subject.to.iter().map(leg).collect::<Value>(),
+            let pinned = json!(CreateBookTransfer {
+                expires_in_s: request.expires_in_s,
+                ..(&order.subject).into()
             });
             let block = order.block_command(&write.caller, any_refusal());
             let otherwise = self.forward_order(write, block, pinned).await?;
@@ -67,7 +69,7 @@ impl Application {
         Ok(self.row_to_json(&BOOK_TRANSFERS, self.confirmed_row(write, &BOOK_TRANSFERS, id).await?))
     }
 
-    /// Forwards an order with the fields of `pinned`, which leave the server no choice of date or
+    /// Forwards an order as `pinned`, a body that leaves the server no choice of date or
     /// decimals. Returns the error for the caller if the log then doesn't have the order.
     ///
     /// `block` is the command that would record the order's refusal. If the log's rules reject even
@@ -82,10 +84,6 @@ impl Application {
         if let Err(refusal) = self.bus().dry_run(block) {
             return Ok(refusal.into());
         }
-        let (Value::Object(mut body), Value::Object(pinned)) = (write.body.clone(), pinned) else {
-            return Err(ApiError::Malformed("the body must be a JSON object".to_owned()));
-        };
-        body.extend(pinned);
         let forwarded = Write {
             link: write.link,
             caller: write.caller.clone(),
@@ -94,7 +92,7 @@ impl Application {
             // The external ID makes the order idempotent. With the caller's key, a dateless retry
             // after midnight would count as another request.
             idempotency_key: Uuid::now_v7().to_string(),
-            body: body.into(),
+            body: pinned,
         };
         let claim = match forwarded.send().await {
             Ok(_) => return Ok(ApiError::OutcomeUnknown(reasons::write_contradicted("order"))),

@@ -25,7 +25,7 @@ use super::{ContradictionKind, writes::Write};
 use crate::{
     application::{
         ApiError, Application,
-        approvals::{RelayPasskey, either_evidence},
+        approvals::{RelayPasskey, RelayVote, either_evidence},
         views,
     },
     caller::Credential,
@@ -57,7 +57,13 @@ impl Application {
         let evidence = either_evidence(signature, evidence)?;
         self.refuse_foreign_passkey(&write.caller, &key)?;
         let (proposal, approver) = (ProposalId(write.id()?), write.caller.user);
-        let body = json!({ "user": approver, "vote": vote, "key": key, "evidence": evidence });
+        let body = json!(RelayVote {
+            user: approver,
+            vote,
+            key: key.clone(),
+            evidence: evidence.clone(),
+            bulk: None,
+        });
         let command =
             Command::CastVote { proposal, vote, approver, key, evidence: evidence.clone() };
         let has_vote =
@@ -84,8 +90,12 @@ impl Application {
         let evidence = either_evidence(signature, evidence)?;
         self.refuse_foreign_passkey(&write.caller, &key)?;
         let approver = write.caller.user;
-        let body = json!({
-            "user": approver, "vote": "approve", "key": key, "evidence": evidence, "bulk": proposals,
+        let body = json!(RelayVote {
+            user: approver,
+            vote: Vote::Approve,
+            key: key.clone(),
+            evidence: evidence.clone(),
+            bulk: Some(proposals.clone()),
         });
         let command = Command::BulkApprove {
             proposals: proposals.clone(),

@@ -13,6 +13,7 @@ use strongroom_api_types::requests::{
     ChangeLabel, CreateClient, CreateWallet, DeriveAddress, OpenAccount, ProposeRecoveryAction,
     SpeedUp,
 };
+use strongroom_api_types::responses::LabelChanged;
 use strongroom_domain::{
     AccountId, AddressPath, Asset, ClientId, ErrorCode, Network, Priority, ProposalId, Refusal,
     State, TransferId, WalletId,
@@ -305,8 +306,8 @@ impl Application {
         let ChangeLabel { labeled, label } = write.request()?;
         write.send().await?;
         confirm("label", self.bus().read(|state| state.labels.get(labeled) == Some(&label)))?;
-        let position = self.bus().log().head().position.get();
-        Ok(json!({ "labeled": labeled, "label": label, "position": position }))
+        let position = Some(self.bus().log().head().position.get());
+        Ok(json!(LabelChanged { labeled, label, position }))
     }
 
     /// Forwards a request about a transaction that the caller may access, and returns the

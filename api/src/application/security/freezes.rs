@@ -4,7 +4,6 @@
 //!
 //! The queue shows officers what they can still stop: approved transfers that aren't signed yet.
 
-use serde_json::json;
 use strongroom_api_types::requests::{Freezing, SetFreeze, StatedReason};
 use strongroom_chains::parse_address;
 use strongroom_domain::{
@@ -91,7 +90,7 @@ impl Application {
             }
         };
         let freeze = FreezeId(Uuid::now_v7());
-        let response = json!({ "freeze": freeze, "covers": scope.to_string() });
+        let response = views::FreezeSet { freeze, covers: scope.to_string(), position: None };
         let set = freeze::Set { freeze, scope, user: caller.user, reason: request.reason };
         self.respond(&caller, idempotency, Command::Freeze(set), response).await
     }
@@ -104,7 +103,8 @@ impl Application {
         let transfer: TransferId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         let stopped = Stopped { user: caller.user, reason: request.reason };
-        let response = json!({ "transaction": transfer });
+        let response =
+            views::TransactionStopped { transaction: transfer.to_string(), position: None };
         let command = Command::StopTransfer { transfer, stopped };
         self.respond(&caller, idempotency, command, response).await
     }
@@ -119,8 +119,8 @@ impl Application {
         let key: KeyId = call.id()?;
         let Call { caller, request, idempotency, .. } = call;
         let halted = Halted { user: caller.user, reason: request.reason };
-        self.respond(&caller, idempotency, Command::HaltKey { key, halted }, json!({ "key": key }))
-            .await
+        let response = views::KeyQuarantined { key: key.to_string(), position: None };
+        self.respond(&caller, idempotency, Command::HaltKey { key, halted }, response).await
     }
 }
 

@@ -7,7 +7,6 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::json;
 use strongroom_api_types::requests::RecordHalt;
 use strongroom_domain::{
     Command, FreezeId,
@@ -68,7 +67,7 @@ impl Application {
         let RecordHalt { signed_at, reason, signature } = request;
         let halt = Halt { officer: caller.user, signed_at, reason };
         let log = self.bus().read(|state| state.governance.in_force().map(|active| active.log))?;
-        let response = json!({ "halt": halt.id(log) });
+        let response = views::HaltRecorded { halt: halt.id(log).to_string(), position: None };
         let command = Command::RecordHalt(SignedHalt { halt, signature });
         self.respond(&caller, idempotency, command, response).await
     }

@@ -5,7 +5,6 @@
 //! only for *recovery proposals*: a reinstatement, or the removal or demotion of the officer who
 //! suspended them.
 
-use serde_json::json;
 use strongroom_api_types::requests::StatedReason;
 use strongroom_domain::{
     Command, ProposalId, Refusal, State, SuspensionId, UserId,
@@ -74,7 +73,11 @@ impl Application {
         let suspension = SuspensionId(Uuid::now_v7());
         let suspended =
             UserSuspended { suspension, user, officer: caller.user, reason: request.reason };
-        let response = json!({ "suspension": suspension, "user": user });
+        let response = views::UserSuspended {
+            suspension: suspension.to_string(),
+            user: user.to_string(),
+            position: None,
+        };
         self.respond(&caller, idempotency, Command::SuspendUser(suspended), response).await
     }
 

@@ -1,11 +1,20 @@
 //! The responses to commands. They are stored with the request's `Idempotency-Key`, and read back on
 //! a retry.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
-use strongroom_domain::{FreezeId, KeyId, ProposalId, TransferId};
+use strongroom_domain::{
+    FreezeId, KeyId, ProposalId, Timestamp, TransferId, labels::LabelTarget, policy::Label,
+};
 
 use crate::schemas;
+
+/// A response that is built before its command runs, and then learns the entry's position.
+pub trait CommandResponse: Serialize + DeserializeOwned {
+    /// Sets the position of the log entry, which is `None` if the command changed nothing.
+    #[must_use]
+    fn with_position(self, position: Option<u64>) -> Self;
+}
 
 /// Declares responses to commands. Each also has the position of the log entry.
 macro_rules! responses {
@@ -17,6 +26,12 @@ macro_rules! responses {
             /// The position of the log entry that records this. Null if nothing had to be recorded.
             pub position: Option<u64>,
         }
+
+        impl CommandResponse for $name {
+            fn with_position(self, position: Option<u64>) -> Self {
+                Self { position, ..self }
+            }
+        }
     )*};
 }
 
@@ -24,9 +39,11 @@ responses! {
     /// The label that was set.
     LabelChanged {
         /// The labeled object, as its kind and ID.
-        labeled: String,
+        #[schema(value_type = String)]
+        labeled: LabelTarget,
         /// The label.
-        label: String,
+        #[schema(value_type = String)]
+        label: Label,
     }
     /// The recorded request for a client's identity.
     NameRequested {
@@ -137,7 +154,8 @@ responses! {
     /// The recorded update of a sanctions list.
     ListRecorded {
         /// The list's name.
-        list: String,
+        #[schema(value_type = String)]
+        list: Label,
         /// The number of changes from the same file that must still follow.
         remaining_changes: u64,
     }
@@ -151,12 +169,14 @@ responses! {
     /// The recorded action on personal data.
     ErasureRecorded {
         /// When the compliance server did it.
-        done_at: String,
+        #[schema(value_type = String)]
+        done_at: Timestamp,
     }
     /// The attestation that was accepted.
     AttestationRecorded {
         /// When the observer signed it.
-        signed_at: String,
+        #[schema(value_type = String)]
+        signed_at: Timestamp,
     }
     /// The discrepancy that was explained.
     DiscrepancyResolved {

@@ -3045,7 +3045,7 @@ export interface components {
         Transaction: {
             /**
              * Format: uuid
-             * @description The account that pays.
+             * @description The account that pays. A batch has the nil UUID, because its members' accounts pay.
              * @example 0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f
              */
             account_id: string;
@@ -5284,7 +5284,7 @@ export interface operations {
                  */
                 client_id?: string;
                 /**
-                 * @description Filter. The account that pays.
+                 * @description Filter. The account that pays. A batch has the nil UUID, because its members' accounts pay.
                  * @example 0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f
                  */
                 account_id?: string;

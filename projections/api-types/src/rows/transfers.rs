@@ -48,7 +48,7 @@ row! {
         order_date: Option<Date>,
         /// The client that pays. Null for a batch, and for most internal transfers.
         client: Option<ClientId> [filterable],
-        /// The account that pays.
+        /// The account that pays. A batch has the nil UUID, because its members' accounts pay.
         account: AccountId [found_by(Lookup::Through(&ACCOUNTS)), filterable],
         /// The wallet that pays.
         wallet: WalletId [found_by(Lookup::Through(&WALLETS)), filterable],

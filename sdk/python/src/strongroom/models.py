@@ -845,7 +845,7 @@ class Transaction(BaseModel):
         extra="allow",
     )
     account_id: str
-    """The account that pays."""
+    """The account that pays. A batch has the nil UUID, because its members' accounts pay."""
     amount: int
     """The amount in base units."""
     amount_decimal: str | None = Field(...)

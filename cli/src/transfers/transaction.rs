@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result, bail};
 use clap::{Args, Subcommand};
-use serde::Deserialize;
 use strongroom_api_types::{
     KeyRow, RenderedReason, SignerRow, TransactionDetails, TransferState,
     objects::{Account, Approval, Client, Transaction, Wallet},
@@ -14,7 +13,9 @@ use strongroom_api_types::{
     },
     responses::TransactionStopped,
 };
-use strongroom_domain::{Amount, IdOrLabel, TransferId, approval_message::Vote, key::KeyScheme};
+use strongroom_domain::{
+    Amount, IdOrLabel, TransferId, approval_message::Vote, key::KeyScheme, reasons,
+};
 use strongroom_terminal::{CliOutput, Lines, Table};
 
 use crate::{
@@ -35,11 +36,11 @@ use crate::{
 
 /// The codes of the reasons for which a transaction waits although a block includes it.
 const WAITS_IN_BLOCK: [&str; 5] = [
-    "awaiting_observers",
-    "awaiting_cpfp_child",
-    "awaiting_losing_attempts",
-    "failed_in_block",
-    "internal_transfer_failed_in_block",
+    reasons::awaiting_observers::CODE,
+    reasons::awaiting_cpfp_child::CODE,
+    reasons::awaiting_losing_attempts::CODE,
+    reasons::failed_in_block::CODE,
+    reasons::internal_transfer_failed_in_block::CODE,
 ];
 
 #[derive(Subcommand)]
@@ -274,18 +275,9 @@ pub(crate) fn waiting_for(session: &Session, transaction: &Transaction) -> Optio
     depth.or_else(|| is_broadcast.then(|| "a block that includes it".to_owned()))
 }
 
-/// Returns a parameter of the reason for which a transaction waits. Its code determines which it has.
-fn reason_param<'a, T: Deserialize<'a>>(transaction: &'a Transaction, name: &str) -> Option<T> {
-    T::deserialize(state_reason(transaction)?.params.get(name)?).ok()
-}
-
 /// Returns the max fee that the server suggests, if the transaction waits for a higher one.
 fn sufficient_max_fee(transaction: &Transaction) -> Option<Amount> {
-    #[derive(Deserialize)]
-    struct AmountParam {
-        amount: Amount,
-    }
-    reason_param(transaction, "sufficient_max_fee").map(|AmountParam { amount }| amount)
+    state_reason(transaction)?.sufficient_max_fee()
 }
 
 impl ListTransactions {
@@ -424,7 +416,9 @@ fn raise_max_fee(
         ))?,
     };
     // A stuck batch names the member to which the max fee applies.
-    let (id, described) = match reason_param::<TransferId>(&before, "withdrawal") {
+    let member: Option<TransferId> = state_reason(&before)
+        .and_then(|reason| reason.param(reasons::batch_at_max_fee::withdrawal));
+    let (id, described) = match member {
         Some(member) => (member, format!("withdrawal {} in {described}", short_id(member))),
         None => (id, described),
     };

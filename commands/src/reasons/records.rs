@@ -66,10 +66,6 @@ strongroom_domain::define_reasons! {
         "client reviews due within {period}: {clients}",
         next "Review the clients, and have the compliance quorum approve the results. An overdue \
          client's transfers are refused";
-    awaiting_observers(cause: Reason) =
-        "{cause}",
-        next "If this persists, contact the observers' operators, or check the chain yourself and \
-         propose `confirm_on_chain`";
     compliance_decision_needed(cause: Reason) =
         "{cause}",
         next "Review the case in the compliance console";

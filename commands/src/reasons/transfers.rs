@@ -73,10 +73,6 @@ strongroom_domain::define_reasons! {
         "{cause}, and the funds don't cover a sufficient max fee: {obstacle}",
         next "Add the missing funds, and then propose a max fee of {sufficient_max_fee}. Or wait \
          for lower fees";
-    batch_at_max_fee(cause: Reason, sufficient_max_fee: AssetAmount, withdrawal: TransferId) =
-        "the batch's fee can't be bumped: {cause}",
-        next "Propose a max fee of {sufficient_max_fee} for its withdrawal {withdrawal}, or \
-         propose to cancel the batch";
     gas_funding_blocked(cause: Reason) =
         "{cause}",
         next "Send the native asset to the wallet's omnibus address";
@@ -183,25 +179,12 @@ strongroom_domain::define_reasons! {
          and propose to cancel the transfer with its ID";
     awaiting_confirmations(confirmed_height: u64) =
         "the transaction is in a block, and will be confirmed at height {confirmed_height}";
-    failed_in_block(cause: Reason, fee: AssetAmount) =
-        "{cause}. The recipient got nothing, and the fee was {fee}. The funds are released once its block \
-         is finalized",
-        next "Wait until its state is `failed`, and then request it again. If the cause persists, \
-         the new request is refused";
     failed_in_finalized_block(cause: Reason, fee: AssetAmount) =
         "{cause}. The recipient got nothing, and the fee was {fee}. The funds have been released",
         next "Request it again, unless that has already been done. This alert closes by itself";
-    internal_transfer_failed_in_block(cause: Reason, fee: AssetAmount) =
-        "{cause}. It moved nothing, and cost a fee of {fee}. The funds are released once its block \
-         is finalized";
     awaiting_retry_after_failure(cause: Reason, fee: AssetAmount) =
         "{cause}. The recipient got nothing, and the fee was {fee}. Another attempt follows once it has \
          expired";
-    awaiting_losing_attempts() =
-        "the transaction is confirmed, but another attempt can still cost a fee until it expires, \
-         in about a minute";
-    awaiting_cpfp_child() =
-        "the transaction is confirmed, but its CPFP child isn't yet";
     cpfp_child_rejected() =
         "the node rejects the CPFP child";
     awaiting_earlier_revocation(call: TransferId) =

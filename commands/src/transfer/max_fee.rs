@@ -135,7 +135,7 @@ fn sufficient_raises(
 /// Returns what must happen before a refused raise can be proposed, or `None` if nothing helps.
 fn blocked_raise(cause: Reason, max_fee: AssetAmount, refusal: Refusal) -> Option<Reason> {
     let rule = std::iter::successors(Some(&refusal.reason), |reason| reason.cause())
-        .find_map(|reason| reason.param("rule"))
+        .find_map(|reason| reason.param(reasons::denied_by_rule::rule))
         .cloned();
     match rule {
         Some(rule) => Some(reasons::max_fee_above_policy(cause, max_fee, rule)),

@@ -4,6 +4,7 @@
 use super::Transfers;
 use crate::{
     lookup::confirmations,
+    reasons,
     worker::{StateReason, after},
 };
 use std::time::Duration;
@@ -32,7 +33,7 @@ impl Transfers {
 /// expiry. A wait in a nonce queue doesn't count, because the head of the queue has the alert.
 fn is_open_ended(wait: &StateReason, next_poll: Timestamp) -> bool {
     wait.alert.is_none()
-        && wait.reason.code() != "awaiting_earlier_nonce"
+        && wait.reason.code() != reasons::awaiting_earlier_nonce::CODE
         && wait.height.is_none()
         && wait.until.is_none_or(|end| end <= next_poll)
 }

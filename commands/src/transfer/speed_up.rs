@@ -16,8 +16,11 @@ use strongroom_domain::{
 };
 
 /// The state reasons of a transaction that is in a block, but waits for no particular height.
-const IN_BLOCK: [&str; 3] =
-    ["failed_in_block", "internal_transfer_failed_in_block", "awaiting_observers"];
+const IN_BLOCK: [&str; 3] = [
+    reasons::failed_in_block::CODE,
+    reasons::internal_transfer_failed_in_block::CODE,
+    reasons::awaiting_observers::CODE,
+];
 
 /// Checks that speeding up a transfer would bump its fee. One without attempts passes, because the
 /// command refuses it.
@@ -52,7 +55,7 @@ pub async fn check_speed_up(
 /// signed transaction yet.
 fn check_wait(waiting: Waiting, awaits_broadcast: bool) -> Result<(), Refusal> {
     // The same reason as the alert's, so that both suggest the same amount.
-    if waiting.reason.param("sufficient_max_fee").is_some() {
+    if waiting.reason.param(reasons::stuck_at_max_fee::sufficient_max_fee).is_some() {
         return Err(Refusal::new(ErrorCode::MaxFee, waiting.reason));
     }
     let is_in_block = waiting.height.is_some() || IN_BLOCK.contains(&waiting.reason.code());

@@ -44,8 +44,8 @@ impl Transfers {
             Ok(Next::Wait(wait)) => {
                 let suggests = |name: &str| alert.wait.reason.param(name).is_some();
                 // A new policy doesn't change the transfer, which may then wait for its gas.
-                let is_about_fees = suggests("sufficient_max_fee")
-                    || (suggests("sufficient_total")
+                let is_about_fees = suggests(reasons::stuck_at_max_fee::sufficient_max_fee)
+                    || (suggests(reasons::daily_fee_budget_low::sufficient_total)
                         && wait.reason == reasons::awaiting_inclusion());
                 is_about_fees && wait.alert.is_none() && !self.mined.contains(id)
             }

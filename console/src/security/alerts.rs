@@ -4,10 +4,10 @@
 //! wallet, signer or user gets them without a change here.
 
 use askama::Template;
-use serde_json::Value;
 use strongroom_api::{
     access::AUTHENTICATION_JOB, application::views::Alert, op::Op, rest::encoded,
 };
+use strongroom_commands::reasons;
 use strongroom_domain::{
     AccountId, Asset, DepositId, DiscrepancyId, FreezeId, KeyId, SignerId, State, TransferId,
     UserId, WalletId, governance::Role, labels::LabelTarget, max_balance_of, policy::format_amount,
@@ -47,11 +47,11 @@ const JOB_PAGES: &[(&str, &str, &str)] = &[
 
 /// The codes of the reasons that more funds in the wallet resolve.
 const LOW_FUNDS: [&str; 5] = [
-    "gas_address_low",
-    "gas_funding_blocked",
-    "omnibus_address_lacks_gas",
-    "refill_source_empty",
-    "wallet_still_low",
+    reasons::gas_address_low::CODE,
+    reasons::gas_funding_blocked::CODE,
+    reasons::omnibus_address_lacks_gas::CODE,
+    reasons::refill_source_empty::CODE,
+    reasons::wallet_still_low::CODE,
 ];
 
 /// A button that leads to the page or dialog where the user acts on an alert.
@@ -92,7 +92,8 @@ fn headline(alert: &Alert) -> String {
 
 /// Returns `true` for an alert to security officers, unless it is about a routine task.
 fn is_urgent(alert: &Alert) -> bool {
-    alert.role == Role::Officer && alert.unverified.reason.code != "reserves_ready_to_seal"
+    alert.role == Role::Officer
+        && alert.unverified.reason.code != reasons::reserves_ready_to_seal::CODE
 }
 
 /// Names an alert's background job and the item that is waiting.
@@ -181,9 +182,14 @@ fn mentioned_ids(alert: &Alert) -> Vec<Uuid> {
     let mut ids: Vec<Uuid> =
         alert.subject.split(SEPARATORS).filter_map(|word| word.parse().ok()).collect();
     // Any other text in a reason can come from an attacker, who must not choose whom the buttons name.
-    let names = ["wallet", "signer", "user", "owner", "approver"];
-    let params = names.iter().filter_map(|name| alert.unverified.reason.params.get(*name));
-    ids.extend(params.filter_map(Value::as_str).filter_map(|text| text.parse::<Uuid>().ok()));
+    let names = [
+        reasons::wallet_still_low::wallet,
+        reasons::signer_problem::signer,
+        reasons::suspension_in_force::user,
+        strongroom_api::reasons::token_used_outside_allowlist::owner,
+        reasons::vote_key_not_enrolled::approver,
+    ];
+    ids.extend(names.iter().filter_map(|name| alert.unverified.reason.param::<Uuid>(name)));
     ids
 }
 
@@ -233,10 +239,10 @@ fn transfer_actions(
 ) -> Vec<AlertAction> {
     let page = |fragment| format!("/withdrawals/{id}{fragment}");
     let mut actions = Vec::new();
-    let params = &alert.unverified.reason.params;
-    if let Some(rule) = params.get("rule").and_then(Value::as_str) {
+    let reason = &alert.unverified.reason;
+    if let Some(rule) = reason.param(reasons::max_fee_above_policy::rule) {
         actions.push(action("View rule", crate::transfers::stuck::rule_link(rule), Op::ReadPolicy));
-    } else if params.get("sufficient_max_fee").is_some_and(Value::is_object) {
+    } else if reason.sufficient_max_fee().is_some() {
         actions.push(action("Raise the max fee…", page("#speed-up"), Op::ProposeRecoveryAction));
     } else if transfer.attempts().is_some() {
         actions.push(action("Speed up…", page("#speed-up"), Op::SpeedUpTransfer));
@@ -256,8 +262,8 @@ fn transfer_actions(
 fn wallet_actions(state: &State, alert: &Alert, wallet: WalletId) -> Vec<AlertAction> {
     let mut actions = Vec::new();
     if lacks_funds(alert) {
-        let asset = alert.unverified.reason.params.get("asset").and_then(Value::as_str);
-        actions.extend(top_up(state, wallet, asset.and_then(|asset| asset.parse().ok())));
+        let asset = alert.unverified.reason.param(reasons::wallet_still_low::asset);
+        actions.extend(top_up(state, wallet, asset));
     }
     actions.push(action("View wallet", format!("/wallets/{wallet}"), Op::ReadWallet));
     actions

@@ -25,6 +25,7 @@ use strongroom_api::{
     },
     failure::ApiError,
     op::Op,
+    reasons::{interrupted_by_freeze, interrupted_by_rollback},
     rest::Problem,
 };
 use strongroom_commands::signers::SignerStats;
@@ -231,10 +232,14 @@ fn without_freezes(
     interruptions.retain(|stop| {
         !freezes.iter().any(|row| {
             if is_from_rollback(row) {
-                return stop.reason.code == "interrupted_by_rollback";
+                return stop.reason.code == interrupted_by_rollback::CODE;
             }
             row.covers == stop.covers
-                && stop.reason.params.get("note").is_some_and(|note| *note == row.reason)
+                && stop
+                    .reason
+                    .params
+                    .get(interrupted_by_freeze::note)
+                    .is_some_and(|note| *note == row.reason)
         })
     });
     interruptions

@@ -5,10 +5,10 @@
 //! cancellation.
 
 use askama::Template;
-use serde::Deserialize;
 use serde_json::json;
 use strongroom_api::{failure::ApiError, op::Op, rest::encoded};
 use strongroom_chains::planner;
+use strongroom_commands::reasons;
 use strongroom_domain::{
     Amount, Network, ProposalId, State, TransferId,
     governance::Role,
@@ -66,7 +66,10 @@ pub(crate) fn is_unconfirmed(row: &TransferRow) -> bool {
 /// Returns whether the transaction has failed in a block that isn't finalized yet.
 pub(crate) fn has_failed_in_block(row: &TransferRow) -> bool {
     let code = row.state_reason.as_ref().map(|reason| reason.code.as_str());
-    matches!(code, Some("failed_in_block" | "internal_transfer_failed_in_block"))
+    matches!(
+        code,
+        Some(reasons::failed_in_block::CODE | reasons::internal_transfer_failed_in_block::CODE)
+    )
 }
 
 impl RecoveryActions {
@@ -150,7 +153,7 @@ pub(crate) fn dialogs(
     let advice = FeeAdvice::new(row);
     let raised = advice.withdrawal.unwrap_or(row.transaction);
     let shown = |amount| full_amount(&context.tokens, amount, native_asset);
-    let sufficient = advice.sufficient_max_fee.map(|fee| fee.amount);
+    let sufficient = advice.sufficient_max_fee;
     let times = |factor: u128| Amount::new(current.units().saturating_mul(factor));
     let offers = match sufficient {
         Some(max_fee) => vec![(max_fee, "Sufficient max fee")],
@@ -186,25 +189,24 @@ pub(crate) fn rule_link(rule: &str) -> String {
 
 /// Advice on how to get a transfer confirmed. It comes from the parameters of the transfer's state
 /// reason, which records why the transfer isn't progressing.
-#[derive(Default, Deserialize)]
+#[derive(Default)]
 struct FeeAdvice {
-    sufficient_max_fee: Option<SuggestedFee>,
+    sufficient_max_fee: Option<Amount>,
     /// The member of a stuck batch to which `sufficient_max_fee` applies.
     withdrawal: Option<TransferId>,
     /// The policy rule that forbids a sufficient max fee.
     rule: Option<String>,
 }
 
-#[derive(Deserialize)]
-struct SuggestedFee {
-    amount: Amount,
-}
-
 impl FeeAdvice {
     /// Empty if the transfer has no state reason, or one about something else.
     fn new(row: &TransferRow) -> Self {
-        let advice = row.state_reason.as_ref().and_then(|it| Self::deserialize(&it.params).ok());
-        advice.unwrap_or_default()
+        let Some(reason) = &row.state_reason else { return Self::default() };
+        Self {
+            sufficient_max_fee: reason.sufficient_max_fee(),
+            withdrawal: reason.param(reasons::batch_at_max_fee::withdrawal),
+            rule: reason.param(reasons::max_fee_above_policy::rule),
+        }
     }
 }
 

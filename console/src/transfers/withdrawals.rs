@@ -3,7 +3,7 @@
 
 use askama::Template;
 use strongroom_api::{failure::ApiError, op::Op, rest::Problem};
-use strongroom_domain::{Timestamp, freeze::FreezeScope};
+use strongroom_domain::{Timestamp, freeze::FreezeScope, reasons};
 use strongroom_projections::{TransferRow, TransferState};
 
 use crate::{
@@ -221,7 +221,8 @@ fn line(context: &PageContext, row: &TransferRow) -> Result<WithdrawalLine, ApiE
 /// Omits the rule from a policy denial, because the cell is too narrow for both it and the cause.
 fn short_reason(row: &TransferRow) -> &str {
     let message = cells::reason(row.reason.as_ref());
-    let is_denial = row.reason.as_ref().is_some_and(|reason| reason.code == "denied_by_rule");
+    let is_denial =
+        row.reason.as_ref().is_some_and(|reason| reason.code == reasons::denied_by_rule::CODE);
     message.split_once(": ").filter(|_| is_denial).map_or(message, |(_, cause)| cause)
 }
 

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 use strongroom_api_types::KeyRow;
+use strongroom_domain::reasons;
 
 use super::{Hsm, SignerProcess, Staff};
 use crate::journey::is_proven;
@@ -49,7 +50,10 @@ impl Staff {
         client.wait_for(&path, |key: &KeyRow| {
             key.state_reason.as_ref().is_some_and(|reason| {
                 reason.message.contains("copy it from the HSM")
-                    && reason.params.get("signer").is_some_and(|signer| *signer == *copy.id)
+                    && reason
+                        .params
+                        .get(reasons::signer_problem::signer)
+                        .is_some_and(|signer| *signer == *copy.id)
             })
         });
         replicate(&token(creator), &token(copy));

@@ -137,7 +137,8 @@ fn require_token(caller: &Caller, op: Op) -> Result<(), Refusal> {
 
 /// Opens an alert if a forwarded write failed because the log contradicts the server or the order.
 fn report_contradiction(link: &MirrorLink, operation: &Operation, error: &ApiError) {
-    if matches!(error, ApiError::OutcomeUnknown(reason) if reason.code() == "write_contradicted") {
+    if matches!(error, ApiError::OutcomeUnknown(reason) if reason.code() == reasons::write_contradicted::CODE)
+    {
         link.report(ContradictionKind::Response, reasons::response_contradicted(operation.path));
     } else if let Some(Refusal { code: ErrorCode::ExternalIdConflict, reason }) = error.refusal() {
         // The server can log its version while it claims an outage, so that only the retry finds it.

@@ -235,6 +235,9 @@ impl std::error::Error for Reason {}
 /// Each code becomes a function that returns a [`Reason`], and `TEMPLATES` lists them all. The
 /// compiler checks that the texts use exactly the declared parameters.
 ///
+/// Each code also becomes a module of constants, `CODE` and one per parameter, for code that inspects
+/// a reason. So a rename fails to compile there: `reason.param(reasons::denied_by_rule::rule)`.
+///
 /// A reason that is stored in the log or sent by a signer belongs in [`reasons`], because readers
 /// look its wording up there. Any other can be defined in the crate that uses it.
 #[macro_export]
@@ -259,6 +262,13 @@ macro_rules! define_reasons {
                 let values = vec![$($crate::reason::IntoReasonParam::into_param($param)),*];
                 let template = &$crate::define_reasons!(@template $code($($param)*) $summary $($next)?);
                 $crate::Reason::from_template(template, values)
+            }
+
+            #[doc(hidden)]
+            #[allow(dead_code, non_upper_case_globals, unreachable_pub, reason = "few are inspected")]
+            pub mod $code {
+                pub const CODE: &str = stringify!($code);
+                $(pub const $param: &str = stringify!($param);)*
             }
         )*
 

@@ -208,7 +208,8 @@ impl<'a> ReasonRenderer<'a> {
 
 /// Whether the reason attributes its cause to a signer, like [`crate::reasons::signer_problem`].
 fn is_signer_report(reason: &Reason) -> bool {
-    reason.param("signer").is_some() && reason.param("cause").is_some()
+    use crate::reasons::signer_problem::{cause, signer};
+    reason.param(signer).is_some() && reason.param(cause).is_some()
 }
 
 fn contains_signer_report(reason: &Reason) -> bool {

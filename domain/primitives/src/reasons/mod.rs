@@ -37,6 +37,7 @@ catalog! {
     key_management,
     lightning_node,
     outcomes,
+    pending_transfers,
     planning,
     policy_lint,
     policy_tightening,

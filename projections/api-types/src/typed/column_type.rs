@@ -107,6 +107,22 @@ impl RenderedReason {
             message: renderer.message(reason),
         }
     }
+
+    /// Returns a parameter, if the reason has it with this type. Pass a constant that
+    /// `define_reasons!` generates.
+    pub fn param<'a, T: Deserialize<'a>>(&'a self, name: &str) -> Option<T> {
+        T::deserialize(self.params.get(name)?).ok()
+    }
+
+    /// Returns the max fee that the reason suggests, in base units of the native asset.
+    pub fn sufficient_max_fee(&self) -> Option<Amount> {
+        #[derive(Deserialize)]
+        struct RenderedAmount {
+            amount: Amount,
+        }
+        let name = strongroom_domain::reasons::requested_max_fee_too_low::sufficient_max_fee;
+        self.param(name).map(|RenderedAmount { amount }| amount)
+    }
 }
 
 impl ColumnType for RenderedReason {

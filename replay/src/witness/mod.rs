@@ -127,7 +127,7 @@ impl Witness {
             Ok(accepted) => self.cosign(&mut log, &accepted),
             Err(refusal) => {
                 if matches!(refusal, WitnessRefusal::Inconsistent(_)) {
-                    self.keep_evidence(body);
+                    self.keep_evidence(&log, &request);
                 }
                 let content_type = if matches!(refusal, WitnessRefusal::Conflict { .. }) {
                     SIZE_CONTENT_TYPE
@@ -163,14 +163,25 @@ impl Witness {
 
     /// Keeps a request whose consistency proof failed, which may show that the log signed two
     /// histories.
-    fn keep_evidence(&self, body: &str) {
+    ///
+    /// Anyone can resubmit a public checkpoint with a false proof. So that this can't use up the
+    /// room for evidence, each checkpoint is kept once, and the last cosigned one never. Another root
+    /// at the same size is a certain fork, for which further room is reserved.
+    fn keep_evidence(&self, log: &WatchedLog, request: &AddCheckpoint) {
+        let Ok(signed) = log.verifier.verify(&request.checkpoint) else { return };
+        let limit = match log.last {
+            Some(last) if last == signed.head() => return,
+            Some(last) if last.size == signed.head().size => 2 * EVIDENCE_LIMIT,
+            Some(_) | None => EVIDENCE_LIMIT,
+        };
         let directory = self.directory.join("evidence");
         let has_room = std::fs::create_dir_all(&directory)
             .and_then(|()| std::fs::read_dir(&directory))
-            .is_ok_and(|files| files.count() < EVIDENCE_LIMIT);
+            .is_ok_and(|files| files.count() < limit);
         if has_room {
-            let path = directory.join(format!("{}.request", Digest::sha256(body.as_bytes())));
-            let _ = write_durably(&path, body.as_bytes(), IfExists::Keep);
+            let checkpoint = Digest::sha256(request.checkpoint.text().as_bytes());
+            let path = directory.join(format!("{checkpoint}.request"));
+            let _ = write_durably(&path, request.to_string().as_bytes(), IfExists::Keep);
         }
     }
 

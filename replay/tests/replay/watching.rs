@@ -172,6 +172,33 @@ async fn a_witness_cosigns_only_what_continues_what_it_saw() {
     assert_eq!(status, 413);
 }
 
+#[tokio::test]
+async fn false_proofs_for_public_checkpoints_leave_room_for_evidence_of_a_fork() {
+    let dir = LogDir::sample().await;
+    let (pairs, directory) = (dir.pairs(), dir.path());
+    let key = directory.join("key");
+    assert_eq!(
+        run(&["witness", "init", "--key", key.to_str().unwrap(), "--name", "w.example"]).0,
+        0
+    );
+    let witness = served(directory);
+    let cosigned = tree_head(&pairs[..10]);
+    assert_eq!(witness.add(0, Vec::new(), cosigned).0, 200);
+    for n in 0..40 {
+        let newer = TreeHead { size: 11 + u64::from(n), ..tree_head(&pairs) };
+        for head in [cosigned, newer] {
+            assert_eq!(witness.add(10, vec![Digest([n; 32])], head).0, 422);
+        }
+    }
+
+    let fork = TreeHead { root: Digest::ZERO, ..cosigned };
+    assert_eq!(witness.add(10, Vec::new(), fork).0, 422);
+    let files = std::fs::read_dir(directory.join("state/evidence")).unwrap();
+    let kept: Vec<_> =
+        files.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap()).collect();
+    assert!(kept.iter().any(|request| request.contains(signed(fork).text())), "{kept:?}");
+}
+
 /// SIGTERM, as service managers send it.
 #[tokio::test]
 async fn a_witness_stops_cleanly_on_sigterm() {

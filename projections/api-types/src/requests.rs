@@ -7,15 +7,21 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
     AccountId, Address, Amount, Asset, Bytes, ClientId, Digest, KeyId, Network, ProposalId,
-    SignerId, Timestamp, TransferId,
+    SignerId, Timestamp, TransferId, UserId,
     account::AccountKind,
     approval_key::VoteEvidence,
     approval_message::Vote,
+    attestation::Attestation,
+    clients::ClientStatus,
+    data_subjects,
+    governance::ServiceAccountSignature,
     key::{Protocol, Waivers},
     labels::LabelTarget,
     policy::{Label, Policy},
     proposal::{CancelOnChain, ForeignTransaction, RaiseMaxFee, Subject},
     reserves::Remark,
+    sanctions_lists::ListRead,
+    screening::ScreeningResult,
     wallet::{OutPoint, Tier},
 };
 use utoipa::ToSchema;
@@ -455,6 +461,118 @@ pub struct RemarkReserves {
     pub remark: Remark,
     /// An explanation, in 1 to 500 bytes. Omit personal data: it can't be deleted from the log.
     pub reason: String,
+}
+
+/// Another user's vote, signed with their own key.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RelayVote {
+    /// The user who has signed.
+    #[schema(value_type = uuid::Uuid)]
+    pub user: UserId,
+    /// The user's vote: `approve` or `reject`.
+    #[schema(value_type = String, example = "approve")]
+    pub vote: Vote,
+    /// The public key that has signed, in hex. The governance configuration must contain it.
+    #[schema(value_type = String)]
+    pub key: Bytes,
+    /// The signature, or the passkey's assertion.
+    #[schema(value_type = schemas::ApprovalEvidence)]
+    pub evidence: VoteEvidence,
+    /// For a bulk approval, the proposals that its message lists. The path names the first one.
+    #[serde(default)]
+    #[schema(value_type = Option<Vec<String>>)]
+    pub bulk: Option<Vec<ProposalId>>,
+}
+
+/// A user's new passkey for approvals.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RelayPasskey {
+    /// The user who has created it.
+    #[schema(value_type = uuid::Uuid)]
+    pub user: UserId,
+    /// The passkey's public key, in hex.
+    #[schema(value_type = String)]
+    pub key: Bytes,
+    /// The passkey's credential ID, in hex.
+    #[schema(value_type = String, example = "5c1f09be7a4d4e21")]
+    pub credential: Bytes,
+    /// The relying party ID: the host of the mirror, or of the compliance server's console.
+    #[schema(example = "officers.bank.example")]
+    pub rp_id: String,
+    /// The origin of that host.
+    #[schema(example = "https://officers.bank.example")]
+    pub origin: String,
+}
+
+/// A screening result from the compliance server.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RecordScreening {
+    /// The subject, the check, the verdict, a commitment to the evidence, and the compliance
+    /// server's signature. The format is internal to the compliance server.
+    #[schema(value_type = Object)]
+    pub result: ScreeningResult,
+}
+
+/// The changes that the compliance server found in a new file of a sanctions list.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ReadList {
+    /// The list, its file's date and SHA-256, the added and removed addresses, and the compliance
+    /// server's signature. The format is internal to the compliance server.
+    #[schema(value_type = Object)]
+    pub read: ListRead,
+}
+
+/// The compliance server's report that it has erased personal data, or has deferred the erasure.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RecordErasure {
+    /// One of `erase`, `defer_erasure` and `destroy_key`, with the compliance server's signature.
+    /// The format is internal to the compliance server.
+    #[schema(value_type = Object)]
+    pub done: data_subjects::Command,
+}
+
+/// A client's new status, which determines whether the client can withdraw.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SetClientStatus {
+    /// The client's ID.
+    #[schema(value_type = String)]
+    pub client: ClientId,
+    /// `active` with `class` and `review_by`, or `closed` with `since`.
+    #[schema(value_type = schemas::ClientStatus)]
+    pub status: ClientStatus,
+    /// The commitment to the evidence.
+    #[schema(value_type = Option<String>)]
+    pub record: Option<Digest>,
+    /// The compliance server's signature, in its internal format. Omit it to set the status as a
+    /// compliance officer.
+    #[schema(value_type = Option<Object>)]
+    pub signed: Option<ServiceAccountSignature>,
+}
+
+/// An observer's attestation.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RecordAttestation {
+    /// At most 1,000 facts, and the observer's signature.
+    #[schema(value_type = Object)]
+    pub attestation: Attestation,
+}
+
+/// A block with a deposit that the log lacks.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ReportUnreadBlock {
+    /// The block's network.
+    #[schema(value_type = String)]
+    pub network: Network,
+    /// The block's height.
+    pub height: u64,
 }
 
 impl From<ExcludedBy> for ForeignTransaction {

@@ -17,6 +17,7 @@ use crate::{
 use futures::future::BoxFuture;
 use serde_json::json;
 use std::{ops::Deref, path::Path, sync::Arc};
+use strongroom_api_types::requests::{ReadList, RecordErasure, RecordScreening, SetClientStatus};
 use strongroom_domain::{
     ClientId, Digest, ScreeningStatus, Timestamp, approval_message,
     clients::{self, ClientStatus, ClientStatusSet},
@@ -128,14 +129,15 @@ impl CustodyClient {
         if let ScreeningAuthor::Server { signed, .. } = &mut result.author {
             *signed = self.sign(signed, &text);
         }
-        self.record("/api/v1/screenings", &json!({ "result": result })).await
+        self.record("/api/v1/screenings", &json!(RecordScreening { result })).await
     }
 
     /// Signs an unsigned sanctions list update and submits it to the log.
     pub(crate) async fn read_list(&self, read: ListRead) -> Result<(), StepError> {
         let (log, _) = self.unsigned()?;
         let signed = self.sign(&read.signed, &approval_message::list_read(log, &read));
-        self.record("/api/v1/lists", &json!({ "read": ListRead { signed, ..read } })).await
+        let read = ListRead { signed, ..read };
+        self.record("/api/v1/lists", &json!(ReadList { read })).await
     }
 
     /// Signs an unsigned personal data command, such as an erasure, and submits it to the log.
@@ -145,7 +147,7 @@ impl CustodyClient {
     ) -> Result<(), StepError> {
         let (log, _) = self.unsigned()?;
         let signed = self.sign(done.signed(), &approval_message::personal_data(log, &done));
-        self.record("/api/v1/erasures", &json!({ "done": done.with(signed) })).await
+        self.record("/api/v1/erasures", &json!(RecordErasure { done: done.with(signed) })).await
     }
 
     /// Admits a new client to the lowest class. The policy must allow this server to do so.
@@ -158,8 +160,13 @@ impl CustodyClient {
         let author = clients::ClientStatusAuthor::Server(unsigned.clone());
         let set = ClientStatusSet { client, status, record: None, author };
         let signed = self.sign(&unsigned, &approval_message::client_status(log, &set));
-        let body = json!({ "client": client, "status": set.status, "signed": signed });
-        self.record("/api/v1/client-statuses", &body).await
+        let body = SetClientStatus {
+            client,
+            status: set.status,
+            record: set.record,
+            signed: Some(signed),
+        };
+        self.record("/api/v1/client-statuses", &json!(body)).await
     }
 }
 

@@ -3,7 +3,7 @@
 use clap::Args;
 use serde_json::json;
 use strongroom_domain::AccountId;
-use strongroom_projections::responses::NameRequested;
+use strongroom_projections::{requests::StatedReason, responses::NameRequested};
 use strongroom_replay::LogFinding;
 use strongroom_terminal::{CliOutput, Lines};
 use uuid::Uuid;
@@ -29,7 +29,7 @@ impl AskName {
         let runtime = runtime.map_err(LogFinding::unreadable)?;
         let path = format!("/api/v1/accounts/{}/name-requests", self.account);
         let idempotency_key = Uuid::now_v7().to_string();
-        let body = json!({ "reason": self.reason });
+        let body = json!(StatedReason { reason: self.reason.clone() });
         let recorded = runtime.block_on(server.post(&path, &idempotency_key, &body));
         let recorded = recorded.map_err(LogFinding::unreadable)?;
         let NameRequested { position, .. } =

@@ -16,6 +16,7 @@ use std::{
     thread,
     time::{Duration, SystemTime},
 };
+use strongroom_api_types::requests::{RecordAttestation, ReportUnreadBlock};
 use strongroom_domain::{
     Bytes, Digest, LogId, Network, State, Stream, Timestamp, UserId, approval_message,
     attestation::{Attestation, AttestedFact},
@@ -248,11 +249,11 @@ impl ObservedLog for CustodyConnection {
         let (log, unsigned) = self.unsigned()?;
         let signed = self.sign(&unsigned, &approval_message::attestation(log, &unsigned, contents));
         let attestation = Attestation { facts: contents.keys().copied().collect(), signed };
-        self.record("/api/v1/attestations", &json!({ "attestation": attestation })).await
+        self.record("/api/v1/attestations", &json!(RecordAttestation { attestation })).await
     }
 
     async fn report_unread(&self, network: Network, height: u64) -> Result<(), AskError> {
-        let body = json!({ "network": network, "height": height });
+        let body = json!(ReportUnreadBlock { network, height });
         let key = Uuid::now_v7().to_string();
         self.0.client.post("/api/v1/unread-blocks", &key, &body).await.map(drop)
     }

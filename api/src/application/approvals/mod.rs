@@ -12,7 +12,7 @@ pub(super) mod proposals;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use strongroom_api_types::requests::{CastVote, TightenPolicy};
+use strongroom_api_types::requests::{CastVote, RelayPasskey, RelayVote, TightenPolicy};
 use strongroom_domain::{
     Bytes, Command, ErrorCode, ProposalId, Refusal, State, UserId,
     approval_key::{ApprovalKey, VoteEvidence},
@@ -22,7 +22,7 @@ use strongroom_domain::{
     proposal::{Proposal, Subject},
 };
 use strongroom_projections::{ApprovalState, PROPOSALS, Page, ProposalRow, Row, objects};
-use utoipa::{IntoParams, ToSchema};
+use utoipa::IntoParams;
 
 use super::{
     ApiError, Application, Call, Caller, IdempotentRequest, OnMirror, Operation, WriteKind,
@@ -235,49 +235,6 @@ struct ReadApprovalMessage {
     /// The vote that the message casts: `approve` or `reject`. Default: `approve`.
     #[param(value_type = Option<String>)]
     vote: Option<Vote>,
-}
-
-/// Another user's vote, signed with their own key.
-#[derive(Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct RelayVote {
-    /// The user who has signed.
-    #[schema(value_type = uuid::Uuid)]
-    pub(super) user: UserId,
-    /// The user's vote: `approve` or `reject`.
-    #[schema(value_type = String, example = "approve")]
-    pub(super) vote: Vote,
-    /// The public key that has signed, in hex. The governance configuration must contain it.
-    #[schema(value_type = String)]
-    pub(super) key: Bytes,
-    /// The signature, or the passkey's assertion.
-    #[schema(value_type = views::ApprovalEvidence)]
-    pub(super) evidence: VoteEvidence,
-    /// For a bulk approval, the proposals that its message lists. The path names the first one.
-    #[serde(default)]
-    #[schema(value_type = Option<Vec<String>>)]
-    pub(super) bulk: Option<Vec<ProposalId>>,
-}
-
-/// A user's new passkey for approvals.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub(super) struct RelayPasskey {
-    /// The user who has created it.
-    #[schema(value_type = uuid::Uuid)]
-    pub(super) user: UserId,
-    /// The passkey's public key, in hex.
-    #[schema(value_type = String)]
-    pub(super) key: Bytes,
-    /// The passkey's credential ID, in hex.
-    #[schema(value_type = String, example = "5c1f09be7a4d4e21")]
-    pub(super) credential: Bytes,
-    /// The relying party ID: the host of the mirror, or of the compliance server's console.
-    #[schema(example = "officers.bank.example")]
-    pub(super) rp_id: String,
-    /// The origin of that host.
-    #[schema(example = "https://officers.bank.example")]
-    pub(super) origin: String,
 }
 
 /// Returns the request's `signature` or its `evidence`. Exactly one of them must be present.

@@ -9,25 +9,23 @@ pub mod personal_data;
 
 use std::sync::Arc;
 
-use serde::Deserialize;
-use strongroom_api_types::requests::StatedReason;
+use strongroom_api_types::requests::{
+    ReadList, RecordAttestation, RecordErasure, RecordScreening, ReportUnreadBlock,
+    SetClientStatus, StatedReason,
+};
 use strongroom_commands::{deposits::Blocks, reconciliation::Coverage, worker::Job as _};
 use strongroom_domain::{
-    ClientId, Command, Digest, DiscrepancyId, Network, State, Timestamp,
-    attestation::{Attestation, MAX_FACTS},
-    clients::{self, ClientStatusAuthor, ClientStatusSet},
-    data_subjects,
-    governance::{Role, ServiceAccount, ServiceAccountSignature},
+    Command, DiscrepancyId, Network, State, Timestamp,
+    attestation::MAX_FACTS,
+    clients::{ClientStatusAuthor, ClientStatusSet},
+    governance::{Role, ServiceAccount},
     reconciliation::DiscrepancyResolved,
-    sanctions_lists::ListRead,
-    screening::ScreeningResult,
 };
 use strongroom_eventlog::PAYLOAD_LIMIT;
 use strongroom_projections::{
     DateRange,
     evidence::{EvidenceReport, PastExceptions},
 };
-use utoipa::ToSchema;
 
 use super::{
     ApiError, Application, Call, CustodyParts, OnMirror, Operation, ReasonPresenter,
@@ -182,16 +180,6 @@ fn about_discrepancies() -> Vec<Operation> {
     ]
 }
 
-/// A screening result from the compliance server.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct RecordScreening {
-    /// The subject, the check, the verdict, a commitment to the evidence, and the compliance
-    /// server's signature. The format is internal to the compliance server.
-    #[schema(value_type = Object)]
-    result: ScreeningResult,
-}
-
 impl Application {
     /// Records a result. The rules in `domain` check that the compliance server has signed it.
     async fn record_screening(
@@ -208,48 +196,7 @@ impl Application {
         self.respond(&call.caller, call.idempotency, Command::RecordScreening(result), response)
             .await
     }
-}
 
-/// The changes that the compliance server found in a new file of a sanctions list.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct ReadList {
-    /// The list, its file's date and SHA-256, the added and removed addresses, and the compliance
-    /// server's signature. The format is internal to the compliance server.
-    #[schema(value_type = Object)]
-    read: ListRead,
-}
-
-/// The compliance server's report that it has erased personal data, or has deferred the erasure.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct RecordErasure {
-    /// One of `erase`, `defer_erasure` and `destroy_key`, with the compliance server's signature.
-    /// The format is internal to the compliance server.
-    #[schema(value_type = Object)]
-    done: data_subjects::Command,
-}
-
-/// A client's new status, which determines whether the client can withdraw.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct SetClientStatus {
-    /// The client's ID.
-    #[schema(value_type = String)]
-    client: ClientId,
-    /// `active` with `class` and `review_by`, or `closed` with `since`.
-    #[schema(value_type = views::ClientStatus)]
-    status: clients::ClientStatus,
-    /// The commitment to the evidence.
-    #[schema(value_type = Option<String>)]
-    record: Option<Digest>,
-    /// The compliance server's signature, in its internal format. Omit it to set the status as a
-    /// compliance officer.
-    #[schema(value_type = Option<Object>)]
-    signed: Option<ServiceAccountSignature>,
-}
-
-impl Application {
     /// Sets a client's status, if the policy requires no quorum for it. Otherwise it must be
     /// proposed.
     async fn set_status(
@@ -400,26 +347,6 @@ impl Application {
 /// The maximum size of an attestation. A fact takes at most 100 bytes, which leaves room for the
 /// signature.
 const MAX_ATTESTATION_BYTES: usize = MAX_FACTS * 128;
-
-/// An observer's attestation.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct RecordAttestation {
-    /// At most 1,000 facts, and the observer's signature.
-    #[schema(value_type = Object)]
-    attestation: Attestation,
-}
-
-/// A block with a deposit that the log lacks.
-#[derive(Clone, Copy, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct ReportUnreadBlock {
-    /// The block's network.
-    #[schema(value_type = String)]
-    network: Network,
-    /// The block's height.
-    height: u64,
-}
 
 impl Application {
     /// Records an attestation. The rules in `domain` check that an observer has signed it.

@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
-use strongroom_api_types::requests::{BulkApprove, CastVote};
+use strongroom_api_types::requests::{BulkApprove, CastVote, RelayPasskey, RelayVote};
 use strongroom_domain::{
     Command, ErrorCode, MAX_BULK_APPROVALS, ProposalId, Refusal, State, UserId,
     approval_key::{ApprovalKey, VoteEvidence},
@@ -23,11 +23,7 @@ use uuid::Uuid;
 
 use super::{ContradictionKind, writes::Write};
 use crate::{
-    application::{
-        ApiError, Application,
-        approvals::{RelayPasskey, RelayVote, either_evidence},
-        views,
-    },
+    application::{ApiError, Application, approvals::either_evidence, views},
     caller::Credential,
     reasons,
 };

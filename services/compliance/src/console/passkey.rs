@@ -5,7 +5,8 @@ use askama::Template;
 use axum::Json;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_api::{failure::ApiError, rest::Problem};
+use strongroom_api::{application::PasskeyToUse, failure::ApiError, rest::Problem};
+use strongroom_api_types::requests::RelayPasskey;
 use strongroom_console::frame::Page;
 use strongroom_domain::{
     UserId, approval_key::ApprovalKey, governance::UserChange, proposal::Subject,
@@ -32,9 +33,7 @@ pub(super) fn passkeys(officer: &Officer) -> Vec<Value> {
     });
     let for_script = |key: ApprovalKey| {
         let ApprovalKey::WebAuthn { key, credential, rp_id, origin } = key else { return None };
-        let fields =
-            json!({ "key": key, "credential": credential, "rp_id": rp_id, "origin": origin });
-        (origin == own_origin).then_some(fields)
+        (origin == own_origin).then(|| json!(PasskeyToUse { key, credential, rp_id, origin }))
     };
     keys.into_iter().flatten().filter_map(for_script).collect()
 }
@@ -74,8 +73,6 @@ pub(super) async fn propose(
     if user != officer.user || origin != officer.site.sign_in_state.sign_in.site().origin() {
         return Err(refused().into());
     }
-    let passkey = json!({
-        "user": user, "key": key, "credential": credential, "rp_id": rp_id, "origin": origin,
-    });
+    let passkey = json!(RelayPasskey { user, key, credential, rp_id, origin });
     officer.submit("/api/v1/approval-passkeys", &passkey).await
 }

@@ -12,14 +12,15 @@ use axum::{Json, extract::Path};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_api::{failure::ApiError, rest::Problem};
+use strongroom_api_types::requests::{OpenProposal, RelayVote};
 use strongroom_chains::parse_address;
 use strongroom_domain::{
-    Bytes, Digest, ProposalId, State, UserId,
+    Bytes, DepositId, Digest, ProposalId, State, UserId,
     approval_key::VoteEvidence,
     approval_message::Vote,
     data_subjects::Purpose,
     deposit::HeldOutcome,
-    proposal::{Subject, Votes},
+    proposal::{HoldDeposit, ProposedScreening, Subject, Votes},
     screening::{ScreeningCheck, ScreeningSubject},
 };
 use uuid::Uuid;
@@ -138,14 +139,15 @@ impl DecisionForm {
 }
 
 /// Returns the subject of the proposal for a decision whose reason has the commitment `record`.
-fn subject(decision: &ChosenDecision, about: &ScreeningSubject, record: Digest) -> Value {
+fn subject(decision: &ChosenDecision, about: &ScreeningSubject, record: Digest) -> Subject {
     match decision {
         ChosenDecision::Clear(check) => {
-            json!({ "screening": { "about": about, "check": check, "record": record } })
+            ProposedScreening { about: about.clone(), check: check.clone(), record }.into()
         }
-        ChosenDecision::Hold(ending, to) => json!({ "hold_deposit": {
-            "deposit": topic_of(about), "ending": ending, "to": to, "record": record,
-        }}),
+        ChosenDecision::Hold(ending, to) => {
+            let deposit = DepositId(topic_of(about));
+            HoldDeposit { deposit, ending: *ending, to: to.clone(), record }.into()
+        }
     }
 }
 
@@ -193,7 +195,8 @@ pub(super) async fn decide(
     let record = store_reason(&officer, &payment, &form.reason, decision.clone(), None).await?;
     let page = format!("{START}/{}", topic_of(&payment.about));
     let Some(decision) = decision else { return Ok(Json(json!({ "to": page }))) };
-    let request = json!({ "subject": subject(&decision, &payment.about, record) });
+    let subject = subject(&decision, &payment.about, record);
+    let request = json!(OpenProposal { subject, expires_in_s: None });
     let _response = officer.submit("/api/v1/approvals", &request).await?;
     // The custody server may have opened another proposal than the requested one.
     let requested = Some((decision, record));
@@ -244,7 +247,7 @@ pub(super) async fn relay_vote(
     Json(OfficerVote { vote, key, evidence }): Json<OfficerVote>,
 ) -> Result<Json<Value>, Problem> {
     let path = format!("/api/v1/approvals/{proposal}/relay");
-    let body = json!({ "user": officer.user, "vote": vote, "key": key, "evidence": evidence });
+    let body = json!(RelayVote { user: officer.user, vote, key, evidence, bulk: None });
     officer.submit(&path, &body).await
 }
 

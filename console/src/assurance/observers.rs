@@ -8,7 +8,9 @@ use askama::Template;
 use serde::Deserialize;
 use serde_json::json;
 use strongroom_api::{application::views::ReconciliationStatus, op::Op, rest::Problem};
-use strongroom_domain::{State, TransferId, attestation::AttestedFact, fact_content};
+use strongroom_domain::{
+    Digest, State, TransferId, attestation::AttestedFact, fact_content, proposal::ConfirmOnChain,
+};
 
 use crate::frame::{Page, PageContext};
 
@@ -38,9 +40,9 @@ pub(crate) async fn page(context: PageContext) -> Result<Page, Problem> {
     Ok(context.page("Observers", &page)?.narrow())
 }
 
-/// Returns the proposal to confirm a fact, as JSON.
+/// Returns the proposal to confirm a fact, as JSON. The API fills in its `content`.
 fn proposal_json(fact: &AttestedFact) -> String {
-    json!({ "fact": fact }).to_string()
+    json!(ConfirmOnChain { fact: *fact, content: Digest::ZERO }).to_string()
 }
 
 /// Finds the fact about a deposit or transfer. The proposal is refused later if nothing is waiting

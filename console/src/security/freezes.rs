@@ -144,7 +144,7 @@ pub(crate) struct OfficerFreezes {
 impl OfficerFreezes {
     /// Returns the content of the proposal that lifts them.
     pub(crate) fn question(&self) -> Value {
-        json!({ "freezes": self.freezes })
+        json!(Unfreeze { freezes: self.freezes.iter().copied().collect() })
     }
 
     pub(crate) fn is_proposed(&self, context: &PageContext) -> bool {

@@ -7,6 +7,7 @@
 use askama::Template;
 use serde_json::json;
 use strongroom_api::{failure::ApiError, op::Op, rest::encoded};
+use strongroom_api_types::requests::{ProposeRecoveryAction, RecoveryAction};
 use strongroom_chains::planner;
 use strongroom_commands::reasons;
 use strongroom_domain::{
@@ -166,6 +167,7 @@ pub(crate) fn dialogs(
         Some(MaxFeeChoice { title, max_fee, shown: shown(max_fee), value })
     };
     let rule = advice.rule.as_deref().filter(|_| context.may(Op::ReadPolicy));
+    let action = RecoveryAction::CancelOnChain { excluded_by: None };
     markup(&Dialogs {
         id: row.transaction,
         actions,
@@ -178,7 +180,7 @@ pub(crate) fn dialogs(
             .map(|reason| capitalized(&reason.message)),
         rule_link: rule.map(rule_link),
         higher: offers.into_iter().filter(|_| actions.can_raise).filter_map(choice).collect(),
-        cancellation: json!({ "action": { "cancel_on_chain": {} } }).to_string(),
+        cancellation: json!(ProposeRecoveryAction { action, expires_in_s: None }).to_string(),
     })
 }
 

@@ -4,7 +4,7 @@
 use askama::Template;
 use serde_json::{Value, json};
 use strongroom_api::{application::views::Suspension, op::Op, rest::Problem};
-use strongroom_domain::governance::UserChange;
+use strongroom_domain::{governance::UserChange, proposal::Reinstate};
 
 use crate::frame::{Page, PageContext};
 
@@ -21,7 +21,7 @@ pub(crate) async fn page(context: PageContext) -> Result<Page, Problem> {
 }
 
 fn reinstatement(suspension: &Suspension) -> Value {
-    json!({ "suspensions": [suspension.suspension] })
+    json!(Reinstate::new([suspension.suspension].into()))
 }
 
 fn demotion(change: &UserChange) -> Value {

@@ -8,7 +8,8 @@
 use std::time::Duration;
 
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
+use strongroom_api_types::responses::ListPage;
 use strongroom_domain::{AccountId, ClientId};
 use strongroom_projections::{
     CellError, DEPOSITS, DepositRow, DepositState, Projection, Row, TRANSFERS, TransferRow,
@@ -18,7 +19,10 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::{MirrorLink, link::Claim, orders::any_refusal};
-use crate::application::{ApiError, Application, Call, Caller, Operation, UNVERIFIED, read_json};
+use crate::{
+    application::{ApiError, Application, Call, Caller, Operation, UNVERIFIED, read_json},
+    op::Op,
+};
 
 /// How long a read waits for the server's `unverified` values before it responds without them.
 const UNVERIFIED_TIMEOUT: Duration = Duration::from_secs(1);
@@ -127,15 +131,26 @@ impl Application {
         let pairs = form_urlencoded::parse(&call.request);
         let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish();
         let path = if query.is_empty() { path } else { format!("{path}?{query}") };
-        let mut response =
+        let response =
             Claim::fetch_up_to(&link.custody, &path, None, MAX_CLAIM_BYTES).await.result?;
-        if let Some(Value::Array(deposits)) = response.get_mut("data") {
-            deposits.retain(|deposit| {
-                DepositOwner::deserialize(deposit)
-                    .is_ok_and(|owner| self.require_account(&call.caller, owner.account_id).is_ok())
-            });
+        if operation.op == Op::ReadUnconfirmedDeposits {
+            return self.readable_deposits(&call.caller, response);
         }
         Ok(response)
+    }
+
+    /// Removes the deposits that `caller` may not read from the server's list.
+    fn readable_deposits(&self, caller: &Caller, list: Value) -> Result<Value, ApiError> {
+        let mut list: ListPage<Value> = serde_json::from_value(list).map_err(|_hostile_text| {
+            ApiError::Unavailable(
+                "the server's list of unconfirmed deposits is malformed".to_owned(),
+            )
+        })?;
+        list.data.retain(|deposit| {
+            DepositOwner::deserialize(deposit)
+                .is_ok_and(|owner| self.require_account(caller, owner.account_id).is_ok())
+        });
+        Ok(json!(list))
     }
 
     /// Converts a row of the collection at `path` to JSON. If it is still in progress, a mirror adds

@@ -489,7 +489,7 @@ fn reconciling_items(
     // Skips batch members, which their batch already accounts for.
     for (id, transfer) in state.transfers.iter().filter(|(_, transfer)| transfer.batch().is_none())
     {
-        let Some(attempts) = transfer.watched() else { continue };
+        let Some(attempts) = transfer.unfinalized_attempts() else { continue };
         let stream = Stream::Transfer(*id);
         let intent = &attempts.request.intent;
         let receiver = attempts.request.own_receiver(&state.wallets);

@@ -110,7 +110,7 @@ impl Destination {
 
     /// Returns all output types that the same key or script can spend, including this one. A key
     /// hash is also a witness program, both native and nested in P2SH (BIP 141).
-    pub(crate) fn siblings(self) -> Vec<Self> {
+    pub(crate) fn same_key_outputs(self) -> Vec<Self> {
         let nested = |program: &Self| {
             Self::P2sh(ScriptHash::hash(program.script().as_bytes()).to_byte_array())
         };

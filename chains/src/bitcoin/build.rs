@@ -78,7 +78,7 @@ pub fn build<K: Into<SpendCondition>>(
     change: AddressPath,
     key_of: impl Fn(AddressPath) -> Option<K>,
 ) -> Result<UnsignedTx, BuildError> {
-    let change = || Ok(lock(&key_of, change)?.destination(chain)?.script());
+    let change = || Ok(spend_condition_at(&key_of, change)?.destination(chain)?.script());
     build_with(chain, &plan.inputs, payment_outputs(chain, intent, plan, change)?, &key_of)
 }
 
@@ -97,7 +97,7 @@ pub fn build_batch<K: Into<SpendCondition>>(
         )
     };
     let change_output =
-        |amount| output(amount, lock(&key_of, change)?.destination(chain)?.script());
+        |amount| output(amount, spend_condition_at(&key_of, change)?.destination(chain)?.script());
     let outputs = withdrawals.iter().map(pay).chain(plan.change.map(change_output));
     let unsigned = build_with(chain, &plan.inputs, outputs.collect::<Result<_, _>>()?, &key_of)?;
     if unsigned.fee()? == plan.fee { Ok(unsigned) } else { Err(BuildError::Unbalanced) }
@@ -148,7 +148,7 @@ pub(super) fn transaction(
 
 /// Returns the spend condition (the key or script that locks the outputs) of the wallet's address
 /// at `path`.
-pub(super) fn lock<K: Into<SpendCondition>>(
+pub(super) fn spend_condition_at<K: Into<SpendCondition>>(
     key_of: &impl Fn(AddressPath) -> Option<K>,
     path: AddressPath,
 ) -> Result<SpendCondition, BuildError> {
@@ -165,9 +165,9 @@ pub(super) fn build_with<K: Into<SpendCondition>>(
     let (transaction, utxos) = transaction(utxos, outputs)?;
     let mut psbt = empty_psbt(transaction)?;
     for (input, utxo) in psbt.inputs.iter_mut().zip(&utxos) {
-        let lock = lock(key_of, utxo.path)?;
-        *input = lock.fields(chain)?;
-        input.witness_utxo = Some(output(utxo.amount, lock.destination(chain)?.script())?);
+        let condition = spend_condition_at(key_of, utxo.path)?;
+        *input = condition.fields(chain)?;
+        input.witness_utxo = Some(output(utxo.amount, condition.destination(chain)?.script())?);
     }
     Ok(UnsignedTx::validated(chain, psbt)?)
 }

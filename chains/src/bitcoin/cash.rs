@@ -300,10 +300,9 @@ pub(super) fn verifies_message(
         signed.recover_pubkey(&SECP, text).is_ok_and(|key| {
             let legacy = Destination::P2pkh(key.pubkey_hash().to_byte_array());
             // Segwit needs a compressed key. On Bitcoin Cash, a nested segwit output is
-            // anyone-can-spend, so a signature proves nothing about it. `siblings` are the other
-            // address types of the same key.
+            // anyone-can-spend, so a signature proves nothing about it.
             let has_segwit = key.compressed && !chain.cash;
-            let owners = if has_segwit { legacy.siblings() } else { vec![legacy] };
+            let owners = if has_segwit { legacy.same_key_outputs() } else { vec![legacy] };
             owners.iter().any(|owner| owner.address(chain).is_ok_and(|own| own == *address))
         })
     };

@@ -2,7 +2,7 @@
 
 use super::{
     BuildError, Chain, FeeBump, FeeBumpError, SpendCondition, UnsignedTx,
-    build::{build_with, lock, output, total},
+    build::{build_with, output, spend_condition_at, total},
     fee::amount,
 };
 use strongroom_domain::{AddressPath, fan_out_amounts, wallet::Utxo};
@@ -17,7 +17,7 @@ pub fn fan_out<K: Into<SpendCondition>>(
     bump: FeeBump,
 ) -> Result<UnsignedTx, FeeBumpError> {
     let with_fee = |fee| {
-        let script = lock(&key_of, change)?.destination(chain)?.script();
+        let script = spend_condition_at(&key_of, change)?.destination(chain)?.script();
         let rest = total(utxos).and_then(|sum| sum.checked_sub(amount(fee)));
         let shares = fan_out_amounts(rest.ok_or(BuildError::Unbalanced)?);
         let outputs = shares.into_iter().map(|share| output(share, script.clone()));

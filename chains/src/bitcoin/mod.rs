@@ -88,9 +88,10 @@ impl ChainFamily for Bitcoin {
         else {
             return Vec::new();
         };
-        let siblings = if *kind == chain.key_kind { destination.siblings() } else { Vec::new() };
+        let outputs =
+            if *kind == chain.key_kind { destination.same_key_outputs() } else { Vec::new() };
         // Skips segwit addresses on Bitcoin Cash, which has none.
-        siblings.iter().filter_map(|sibling| sibling.address(chain).ok()).collect()
+        outputs.iter().filter_map(|output| output.address(chain).ok()).collect()
     }
 
     /// P2TR by key path (BIP 86), or P2PKH on Bitcoin Cash.

@@ -8,7 +8,7 @@
 use super::{
     BuildError, Chain, DecodeError, Destination, KEY_PATH_INPUT, Ownership, SatPerKvb,
     SpendCondition, UnsignedTx,
-    build::{self, build_with, lock, total},
+    build::{self, build_with, spend_condition_at, total},
     cash, dust_limit,
     fee::{CHANGE_SCRIPT, MAX_STANDARD, WeightUnits, amount, fee, rate, weight, weight_with},
 };
@@ -290,7 +290,8 @@ fn return_to_wallet<K: Into<SpendCondition>>(
     key_of: &impl Fn(AddressPath) -> Option<K>,
     fee: u64,
 ) -> Result<UnsignedTx, FeeBumpError> {
-    let script = lock(key_of, change)?.destination(chain).map_err(BuildError::Key)?.script();
+    let script =
+        spend_condition_at(key_of, change)?.destination(chain).map_err(BuildError::Key)?.script();
     Ok(build_with(chain, utxos, vec![remainder(chain, utxos, script, fee)?], key_of)?)
 }
 

@@ -220,7 +220,7 @@ fn check_remainder(payer: &Payer, request: &TransferRequest, fee: Amount) -> Res
     let native = request.intent.network().native_asset();
     let fee_path = if intent.asset == native { request.sender() } else { AddressPath::OMNIBUS };
     let balance = payer.funds.balance()?.at(fee_path).balance_in(native);
-    let spent = intent.leaves(intent.amount_after_fee(fee)?, fee)?;
+    let spent = intent.outflows(intent.amount_after_fee(fee)?, fee)?;
     // `check_balances` has already rejected an insufficient balance, so 0 means fully spent.
     let remainder = spent.get(&native).and_then(|spent| balance.free().checked_sub(*spent));
     let remainder = remainder.unwrap_or_default().units();

@@ -155,7 +155,8 @@ impl Checkpoints {
     ///
     /// `common_witnesses` is the number of witnesses that any two checkpoints must have in common,
     /// so that two histories of the log can't both have enough cosignatures unless that many
-    /// witnesses cheat. `State::overlap` returns it for a key. Without a key, it is 1.
+    /// witnesses cheat. `State::required_witness_overlap` returns it for a key. Without a key, it
+    /// is 1.
     pub async fn wait_until_witnessed(
         &self,
         position: u64,
@@ -190,7 +191,11 @@ impl Checkpoints {
         key: KeyId,
         position: u64,
     ) -> Result<(), NotWitnessed> {
-        self.wait_until_witnessed(position, self.0.bus.read(|state| state.overlap(key))).await
+        self.wait_until_witnessed(
+            position,
+            self.0.bus.read(|state| state.required_witness_overlap(key)),
+        )
+        .await
     }
 
     /// Like [`Self::wait_for_witnesses`], for the log's last entry. Returns its position.

@@ -544,7 +544,7 @@ impl State {
         let Ok(active_account) = account.active() else { return Ok(()) };
         let sums = self.account_totals.entry(active_account.asset.without_item()).or_default();
         sums.replace(counted, AccountTotals::from_account(account));
-        self.reserves.record_claim(id, total_before, active_account);
+        self.reserves.record_balance_change(id, total_before, active_account);
         let is_new = total_before.is_none();
         if is_new {
             let accounts = self.account_holders.entry(active_account.client).or_default();
@@ -733,7 +733,9 @@ impl State {
         let before = self.transfers.get(&id);
         let moves = before.map(internal_deposit_ids).unwrap_or_default();
         let request = before.and_then(|transfer| {
-            transfer.request().or_else(|| transfer.watched().map(|attempts| &attempts.request))
+            transfer
+                .request()
+                .or_else(|| transfer.unfinalized_attempts().map(|attempts| &attempts.request))
         });
         let payment_request = request.and_then(|request| request.intent.request.clone());
         let allowed_call = request.and_then(TransferRequest::allows);
@@ -822,7 +824,7 @@ impl State {
     /// Returns the votes that approved an open transfer, even if a confirmation has closed its
     /// proposal. `None` if it isn't approved yet, or needs no approval.
     pub fn approval_of(&self, request: &TransferRequest) -> Option<&Votes> {
-        let attempts = self.transfer(request.intent.transfer).watched();
+        let attempts = self.transfer(request.intent.transfer).unfinalized_attempts();
         let retained = attempts.and_then(|attempts| attempts.retained_votes.as_deref());
         retained.or_else(|| self.proposal(request.proposal()?).approved_votes())
     }
@@ -959,7 +961,8 @@ impl State {
 /// Returns the deposit ids of an internal transfer's signed transactions, which must be retained
 /// for a while after it ends.
 fn internal_deposit_ids(transfer: &Transfer) -> Vec<ClosedItem> {
-    let attempts = transfer.watched().filter(|attempts| attempts.request.is_internal());
+    let attempts =
+        transfer.unfinalized_attempts().filter(|attempts| attempts.request.is_internal());
     let Some(Attempts { request, complete, .. }) = attempts else { return Vec::new() };
     let network = request.intent.network();
     let block = if let Transfer::Confirmed(payment) = transfer {

@@ -19,7 +19,7 @@ impl State {
     ///
     /// [`crate::governance::ActiveGovernance::cosignatures`] converts this to a number of cosignatures. For an unknown
     /// or failed key the result is `u16::MAX`, which no checkpoint satisfies.
-    pub fn overlap(&self, key: KeyId) -> u16 {
+    pub fn required_witness_overlap(&self, key: KeyId) -> u16 {
         let Ok(governance) = self.governance.in_force() else { return u16::MAX };
         let (needed, signers, external_cosigners) = match self.key(key) {
             Key::Requested(KeyRequest { plan, cosigners, .. })
@@ -45,16 +45,16 @@ impl State {
     /// Returns how many cosignatures a mirror (a read replica that verifies the log) requires
     /// before it publishes an entry.
     ///
-    /// Its checkpoint must share [`Self::overlap`] witnesses with any on which signers would use a
-    /// wallet's key. Showing a mirror one history and paying on another is then as hard as paying
-    /// on two.
+    /// Its checkpoint must share [`Self::required_witness_overlap`] witnesses with any on which
+    /// signers would use a wallet's key. Showing a mirror one history and paying on another is then
+    /// as hard as paying on two.
     pub fn mirror_cosignatures(&self) -> Result<usize, Refusal> {
         let governance = self.governance.in_force()?;
         let keys = self
             .keys
             .iter()
             .filter(|(_, key)| key.existing().is_ok_and(|key| !key.wallets.is_empty()));
-        let overlap = keys.map(|(id, _)| self.overlap(*id)).max().unwrap_or(1);
+        let overlap = keys.map(|(id, _)| self.required_witness_overlap(*id)).max().unwrap_or(1);
         let witnesses = governance.witnesses();
         let spare = witnesses.saturating_sub(governance.cosignatures(overlap));
         let needed = spare.saturating_add(overlap.into()).min(witnesses);

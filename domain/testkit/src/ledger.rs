@@ -211,7 +211,11 @@ impl TestLedger {
 
     /// Returns whether a verifier would accept an entry with this command and these events. Appends
     /// nothing.
-    pub fn forge(&self, command: &Command, events: &[(Stream, Event)]) -> Result<(), Violation> {
+    pub fn verify_forged(
+        &self,
+        command: &Command,
+        events: &[(Stream, Event)],
+    ) -> Result<(), Violation> {
         let forged = entry(self.state.head, self.now, command, events);
         self.verified.clone().extend(&forged)
     }

@@ -4,12 +4,11 @@
 //! those of any origin may), and `compliance_origins`, whose passkeys count only for compliance
 //! decisions. A *relay* is a service account that may only propose to enroll approvers' passkeys.
 //!
-//! `list_origins(approval, compliance)` builds the change that sets both lists. `change(ledger, n,
-//! ..)` applies a change through the approved proposal `n`.
+//! `list_origins(approval, compliance)` builds the change that sets both lists.
 
 use crate::{
     genesis::quorum,
-    governance::{change, proposal_id, propose, refused},
+    governance::{apply_user_change, proposal_id, propose, refused},
     institution::*,
     ledger::*,
     names::*,
@@ -52,9 +51,9 @@ fn relay_with(ledger: &TestLedger, roles: &[Role]) -> UserChange {
 #[test]
 fn only_passkeys_for_listed_origins_vote() {
     let mut ledger = TestLedger::with_officers();
-    change(&mut ledger, 1, add_passkey(CAT, 3, ORIGIN));
-    change(&mut ledger, 2, add_passkey(CAT, 4, MIRROR_ORIGIN));
-    change(&mut ledger, 3, list_origins(&[MIRROR_ORIGIN], &[]));
+    apply_user_change(&mut ledger, 1, add_passkey(CAT, 3, ORIGIN));
+    apply_user_change(&mut ledger, 2, add_passkey(CAT, 4, MIRROR_ORIGIN));
+    apply_user_change(&mut ledger, 3, list_origins(&[MIRROR_ORIGIN], &[]));
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let id = transfer_proposal(1);
     for vote in [passkey_vote, passkey_bulk_vote] {
@@ -72,7 +71,7 @@ fn only_passkeys_for_listed_origins_vote() {
 #[test]
 fn votes_stop_counting_when_their_origin_is_unlisted() {
     let mut ledger = TestLedger::with_officers();
-    change(&mut ledger, 1, add_passkey(CAT, 3, ORIGIN));
+    apply_user_change(&mut ledger, 1, add_passkey(CAT, 3, ORIGIN));
     for (n, wallet) in [(1, LTC_WALLET), (2, ETH_WALLET)] {
         ledger.execute(ledger.request(n, wallet, 1_000)).unwrap();
         ledger.execute(passkey_vote(&ledger.state, transfer_proposal(n), CAT, 3, ORIGIN)).unwrap();
@@ -80,7 +79,7 @@ fn votes_stop_counting_when_their_origin_is_unlisted() {
     ledger.approve(transfer_proposal(1), &[BEN]);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
     assert_eq!(ledger.authorized(1, 1), Ok(()));
-    change(&mut ledger, 2, list_origins(&[MIRROR_ORIGIN], &[]));
+    apply_user_change(&mut ledger, 2, list_origins(&[MIRROR_ORIGIN], &[]));
     assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::SignerQuorum);
     ledger.approve(transfer_proposal(2), &[BEN]);
     assert_eq!(ledger.state.proposals[&transfer_proposal(2)].name(), "open");
@@ -91,7 +90,7 @@ fn votes_stop_counting_when_their_origin_is_unlisted() {
 #[test]
 fn passkeys_for_other_origins_cannot_be_enrolled() {
     let mut ledger = TestLedger::with_officers();
-    change(&mut ledger, 1, list_origins(&[MIRROR_ORIGIN], &[COMPLIANCE_ORIGIN]));
+    apply_user_change(&mut ledger, 1, list_origins(&[MIRROR_ORIGIN], &[COMPLIANCE_ORIGIN]));
     let invalid = ErrorCode::ApprovalKeyInvalid;
     refused(&ledger, add_passkey(CAT, 3, ORIGIN), invalid);
     refused(&ledger, add_passkey(COM, 3, ORIGIN), invalid);
@@ -109,11 +108,11 @@ fn passkeys_for_other_origins_cannot_be_enrolled() {
 fn compliance_origins_admit_only_compliance_decisions() {
     let mut ledger = ledger_with_compliance_server();
     let (roles, groups) = ([Role::Approver, Role::Compliance].into(), [label("treasury")].into());
-    change(&mut ledger, 1, UserChange::ChangeRights { user: CAT, roles, groups });
-    change(&mut ledger, 2, add_passkey(CAT, 3, ORIGIN));
-    change(&mut ledger, 3, add_passkey(CAT, 4, COMPLIANCE_ORIGIN));
-    change(&mut ledger, 4, add_passkey(DAN, 5, COMPLIANCE_ORIGIN));
-    change(&mut ledger, 5, list_origins(&[MIRROR_ORIGIN], &[COMPLIANCE_ORIGIN]));
+    apply_user_change(&mut ledger, 1, UserChange::ChangeRights { user: CAT, roles, groups });
+    apply_user_change(&mut ledger, 2, add_passkey(CAT, 3, ORIGIN));
+    apply_user_change(&mut ledger, 3, add_passkey(CAT, 4, COMPLIANCE_ORIGIN));
+    apply_user_change(&mut ledger, 4, add_passkey(DAN, 5, COMPLIANCE_ORIGIN));
+    apply_user_change(&mut ledger, 5, list_origins(&[MIRROR_ORIGIN], &[COMPLIANCE_ORIGIN]));
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     for vote in [passkey_vote, passkey_bulk_vote] {
         ledger
@@ -144,18 +143,22 @@ fn a_change_that_locks_out_a_quorum_is_refused() {
     let quorums = ledger.state.governance.in_force().unwrap().quorums.clone();
     let release = quorum(3, "treasury");
     let (roles, groups) = ([Role::Approver, Role::Compliance].into(), [label("treasury")].into());
-    change(&mut ledger, 1, UserChange::ChangeRights { user: CAT, roles, groups });
-    change(&mut ledger, 2, add_passkey(CAT, 3, COMPLIANCE_ORIGIN));
-    change(&mut ledger, 3, remove_file_key(CAT));
+    apply_user_change(&mut ledger, 1, UserChange::ChangeRights { user: CAT, roles, groups });
+    apply_user_change(&mut ledger, 2, add_passkey(CAT, 3, COMPLIANCE_ORIGIN));
+    apply_user_change(&mut ledger, 3, remove_file_key(CAT));
     let subject = Subject::Users(list_origins(&[MIRROR_ORIGIN], &[]));
     ledger.execute(propose(&ledger, 4, subject)).unwrap();
     let message = ledger.approval_message(proposal_id(4), BEN, Vote::Approve);
     assert!(message.contains(&format!("WARNING: user {CAT} will have no key")), "{message}");
-    change(&mut ledger, 5, UserChange::ChangeQuorums(GovernanceQuorums { release, ..quorums }));
+    apply_user_change(
+        &mut ledger,
+        5,
+        UserChange::ChangeQuorums(GovernanceQuorums { release, ..quorums }),
+    );
     for compliance in [&[][..], &[COMPLIANCE_ORIGIN]] {
         refused(&ledger, list_origins(&[MIRROR_ORIGIN], compliance), ErrorCode::QuorumUnmeetable);
     }
-    change(&mut ledger, 6, add_passkey(CAT, 4, MIRROR_ORIGIN));
+    apply_user_change(&mut ledger, 6, add_passkey(CAT, 4, MIRROR_ORIGIN));
     ledger.approve(proposal_id(4), &[ANN, BEN]);
     refused(&ledger, list_origins(&[ORIGIN], &[]), ErrorCode::QuorumUnmeetable);
 }
@@ -210,8 +213,8 @@ fn a_relay_only_proposes_approvers_passkeys() {
     let as_user = UserChange::ChangeRights { user: AUDITOR, roles, groups };
     refused(&ledger, as_user, ErrorCode::GovernanceInvalid);
     let relay = relay_with(&ledger, &[Role::Auditor]);
-    change(&mut ledger, 1, relay);
-    change(&mut ledger, 2, list_origins(&[MIRROR_ORIGIN], &[COMPLIANCE_ORIGIN]));
+    apply_user_change(&mut ledger, 1, relay);
+    apply_user_change(&mut ledger, 2, list_origins(&[MIRROR_ORIGIN], &[COMPLIANCE_ORIGIN]));
     let governance = ledger.state.governance.in_force().unwrap();
     let may = |change| governance.check_may_propose(RELAY, &Subject::Users(change)).is_ok();
     assert!(may(add_passkey(CAT, 3, MIRROR_ORIGIN)));

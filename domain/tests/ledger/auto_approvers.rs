@@ -28,7 +28,11 @@ fn auto_approver(id: UserId, group: &str) -> User {
 fn ledger_with_auto_approvers() -> TestLedger {
     let mut ledger = TestLedger::funded();
     for (n, id) in (1..).zip([ONE, TWO]) {
-        governance::change(&mut ledger, n, UserChange::Enroll(auto_approver(id, "auto-approvers")));
+        governance::apply_user_change(
+            &mut ledger,
+            n,
+            UserChange::Enroll(auto_approver(id, "auto-approvers")),
+        );
     }
     ledger
 }
@@ -84,7 +88,7 @@ fn a_policy_that_lets_auto_approvers_alone_pay_any_sum_is_refused() {
 #[test]
 fn a_group_cannot_get_enough_auto_approvers_to_pay_any_sum() {
     let mut ledger = TestLedger::funded();
-    governance::change(&mut ledger, 1, UserChange::Enroll(auto_approver(ONE, "board")));
+    governance::apply_user_change(&mut ledger, 1, UserChange::Enroll(auto_approver(ONE, "board")));
     let second = propose_user_change(&ledger, UserChange::Enroll(auto_approver(TWO, "board")));
     ledger.refused(second, ErrorCode::PolicyInvalid);
 }

@@ -5,16 +5,18 @@
 //! every named signer has *abstained* (promised never to sign it). Here members are numbered from
 //! 1, and each pays 1 000.
 //!
-//! Imported helpers take a transfer number and an attempt number: `pay` authorizes an attempt with
-//! the given fee, and `authorize_return` authorizes one that pays the wallet itself. `undo` reverts
-//! a transfer's confirmation, as a reorg does.
+//! Imported helpers take a transfer number and an attempt number. `authorize_payment` also takes
+//! the fee, and `authorize_return` authorizes an attempt that pays the wallet itself.
 
 use crate::{
     commands::*,
     ledger::*,
     names::*,
     observers::with_observers,
-    stuck::{authorize_return, cancel_on_chain, canceled, change, pay, sign, transaction_id, undo},
+    stuck::{
+        authorize_payment, authorize_return, cancel_on_chain, canceled, change, revert_transfer,
+        sign, transaction_id,
+    },
 };
 use strongroom_domain::{
     Amount, Command, ErrorCode, Event, FreezeId, Intent, ProposalId, Spends, Stream,
@@ -262,7 +264,7 @@ fn a_member_is_paid_and_ended_only_by_its_batch() {
     ledger.execute(sign(BATCH, 1)).unwrap();
     ledger.execute(confirm_batch(1, 3_000, 500)).unwrap();
     ledger.refused(finalize(1), ErrorCode::TransferState);
-    assert!(ledger.execute(undo(1)).is_err());
+    assert!(ledger.execute(revert_transfer(1)).is_err());
 }
 
 /// If a member could reserve UTXOs of its own, ending it would erase the record of which outputs
@@ -353,7 +355,7 @@ fn an_unrecorded_attempt_found_on_chain_pays_all_members() {
     let attempt = AttemptFound { attempt: 1, raw: vec![1].into(), transaction: transaction.into() };
     ledger.execute(Command::RecordFound { transfer: transfer(BATCH), attempt }).unwrap();
     let confirm = confirm_batch(1, 3_000, 500);
-    for step in [confirm.clone(), undo(BATCH), confirm, finalize(BATCH)] {
+    for step in [confirm.clone(), revert_transfer(BATCH), confirm, finalize(BATCH)] {
         ledger.execute(step).unwrap();
     }
     assert_eq!(states(&ledger), ["confirmed"; 3]);
@@ -364,11 +366,11 @@ fn an_unrecorded_attempt_found_on_chain_pays_all_members() {
 fn a_members_raised_max_fee_lets_the_batch_cost_more() {
     let mut ledger = signing();
     ledger.execute(sign(BATCH, 1)).unwrap();
-    ledger.refused(pay(&ledger, BATCH, 2, 3_001), ErrorCode::MaxFee);
+    ledger.refused(authorize_payment(&ledger, BATCH, 2, 3_001), ErrorCode::MaxFee);
     let raise = |n| RaiseMaxFee { transfer: transfer(n), max_fee: Amount::new(4_000) };
     assert!(ledger.execute(propose(&ledger, raise(BATCH).into()).1).is_err());
     propose_and_approve(&mut ledger, raise(2).into());
-    ledger.execute(pay(&ledger, BATCH, 2, 5_000)).unwrap();
+    ledger.execute(authorize_payment(&ledger, BATCH, 2, 5_000)).unwrap();
     ledger.authorized(BATCH, 2).unwrap();
     ledger.execute(sign(BATCH, 2)).unwrap();
     ledger.execute(confirm_batch(2, 3_000, 5_000)).unwrap();
@@ -420,12 +422,12 @@ fn all_refunds_of_a_canceled_batch_must_spend_the_cancellations_output() {
 #[test]
 fn a_reorg_locks_each_members_funds_again() {
     let mut ledger = signing();
-    for step in [sign(BATCH, 1), confirm_batch(1, 3_000, 500), undo(BATCH)] {
+    for step in [sign(BATCH, 1), confirm_batch(1, 3_000, 500), revert_transfer(BATCH)] {
         ledger.execute(step).unwrap();
     }
     assert_eq!(states(&ledger), ["broadcast"; 3]);
     check_ledger_balances(&ledger, 0, 3_500);
-    ledger.execute(pay(&ledger, BATCH, 2, 900)).unwrap();
+    ledger.execute(authorize_payment(&ledger, BATCH, 2, 900)).unwrap();
     ledger.authorized(BATCH, 2).unwrap();
     check_ledger_balances(&ledger, 0, 6_000);
     ledger.execute(confirm_batch(1, 3_000, 500)).unwrap();
@@ -465,7 +467,9 @@ fn observers_must_attest_the_batch_before_it_ends() {
     ledger.execute(authorize_return(&ledger, BATCH, 2, ReturnPurpose::Cancellation, 600)).unwrap();
     ledger.execute(sign(BATCH, 2)).unwrap();
     ledger.refused(canceled(BATCH, 2, 600, Vec::new()), ErrorCode::ObserversMissing);
-    for step in [pay(&ledger, BATCH, 3, 700), sign(BATCH, 3), confirm_batch(3, 3_000, 700)] {
+    for step in
+        [authorize_payment(&ledger, BATCH, 3, 700), sign(BATCH, 3), confirm_batch(3, 3_000, 700)]
+    {
         ledger.execute(step).unwrap();
     }
     ledger.refused(finalize(BATCH), ErrorCode::ObserversMissing);

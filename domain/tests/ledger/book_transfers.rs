@@ -391,15 +391,15 @@ fn verifiers_accept_postings_only_with_the_last_approval() {
     ledger.execute(first_approval.clone()).unwrap();
     let last_approval = ledger.vote(proposal, BEN, Vote::Approve);
     let honest = decide(&ledger.state, last_approval.clone(), ledger.now).unwrap();
-    assert_eq!(ledger.forge(&last_approval, &honest), Ok(()));
+    assert_eq!(ledger.verify_forged(&last_approval, &honest), Ok(()));
 
     let mut unpaid = honest.clone();
     unpaid.retain(|(stream, _)| *stream != Stream::Account(LTC_ACCOUNT));
-    assert!(ledger.forge(&last_approval, &unpaid).is_err());
+    assert!(ledger.verify_forged(&last_approval, &unpaid).is_err());
 
     let mut early = ledger.history.last().unwrap().events.clone();
     early.extend(honest.into_iter().filter(|(_, event)| matches!(event, Event::Account(_))));
-    assert!(before.forge(&first_approval, &early).is_err());
+    assert!(before.verify_forged(&first_approval, &early).is_err());
 }
 
 #[test]

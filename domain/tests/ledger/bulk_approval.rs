@@ -104,7 +104,7 @@ fn signers_accept_bulk_approvals() {
     let mut ledger = approved();
     ledger.execute(ledger.attempt(2, 1)).unwrap();
     assert_eq!(ledger.authorized(2, 1), Ok(()));
-    governance::change(&mut ledger, 2, UserChange::Remove { user: BEN });
+    governance::apply_user_change(&mut ledger, 2, UserChange::Remove { user: BEN });
     assert_eq!(ledger.authorized(2, 1).unwrap_err().code, ErrorCode::SignerQuorum);
 }
 

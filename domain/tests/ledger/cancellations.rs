@@ -17,8 +17,8 @@ use crate::{
     names::*,
     observers::{run_attested, with_observers},
     stuck::{
-        authorize_return, cancel_on_chain, canceled, change, confirm_attempt, pay,
-        propose_and_approve, sign, transaction_id, undo,
+        authorize_payment, authorize_return, cancel_on_chain, canceled, change, confirm_attempt,
+        propose_and_approve, revert_transfer, sign, transaction_id,
     },
 };
 use strongroom_domain::{
@@ -110,10 +110,10 @@ fn later_withdrawals_must_spend_the_replacement_of_a_reverted_withdrawal() {
         ledger.approve_transfer(2, LTC_WALLET, 1_000);
         ledger.execute(spend(&ledger, 2, transaction_id(1, 2))).unwrap();
         ledger.execute(sign(2, 1)).unwrap();
-        ledger.execute(pay(&ledger, 2, 2, 600)).unwrap();
+        ledger.execute(authorize_payment(&ledger, 2, 2, 600)).unwrap();
         ledger.execute(sign(2, 2)).unwrap();
         ledger.execute(confirm_attempt(2, 1, None, 500, change(2, 1, CHANGE))).unwrap();
-        ledger.execute(undo(2)).unwrap();
+        ledger.execute(revert_transfer(2)).unwrap();
         let mut required_txid = if is_canceled {
             propose_and_approve(&mut ledger, 2, cancel_on_chain(2));
             ledger

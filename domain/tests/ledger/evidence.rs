@@ -274,7 +274,7 @@ impl HostileServer {
             9..=11 => (with_fee(confirm(n, 1, self.approved_amount(id), None), amount), outcome),
             12 => (with_fee(fail_on_chain(n, 1), amount), outcome),
             13 => (stuck::canceled(n, 2, amount, Vec::new()), outcome),
-            14 | 15 => (stuck::undo(n), AttestedFact::PaymentOrphaned(id)),
+            14 | 15 => (stuck::revert_transfer(n), AttestedFact::PaymentOrphaned(id)),
             16 => (Command::FinalizeTransfer { transfer: id }, AttestedFact::Paid(id)),
             17 => {
                 let claims = self.ledger.state.reconciliation.attestations.claims();

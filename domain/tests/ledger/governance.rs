@@ -56,7 +56,7 @@ fn propose_and_approve(ledger: &mut TestLedger, n: u128, subject: Subject) {
 }
 
 /// Applies `change` through proposal `n`, approved by Ann and Ben.
-pub(crate) fn change(ledger: &mut TestLedger, n: u128, change: UserChange) {
+pub(crate) fn apply_user_change(ledger: &mut TestLedger, n: u128, change: UserChange) {
     propose_and_approve(ledger, n, Subject::Users(change));
 }
 
@@ -113,7 +113,7 @@ fn active_governance(ledger: &TestLedger) -> &strongroom_domain::governance::Act
 /// Builds a log with every kind of governance event, for the golden files.
 pub(crate) fn governed() -> TestLedger {
     let mut ledger = ledger_with_policy_delay();
-    change(&mut ledger, 1, UserChange::AddKey { user: CAT, key: passkey(3) });
+    apply_user_change(&mut ledger, 1, UserChange::AddKey { user: CAT, key: passkey(3) });
     let policy = next_policy(&ledger);
     ledger.execute(propose(&ledger, 2, Subject::PolicyChange(policy))).unwrap();
     let text = ledger.approval_message(proposal_id(2), CAT, Vote::Approve);
@@ -132,34 +132,50 @@ pub(crate) fn governed() -> TestLedger {
     let evidence = assertion(3, &text, ORIGIN);
     ledger.execute(vote_with(4, CAT, point(3), evidence, Vote::Reject)).unwrap();
     // A golden file holds the last event of its type, so end with a proposal about a user.
-    change(&mut ledger, 5, UserChange::Invite { user: ANN, invitation: Digest([9; 32]) });
+    apply_user_change(
+        &mut ledger,
+        5,
+        UserChange::Invite { user: ANN, invitation: Digest([9; 32]) },
+    );
     ledger
 }
 
 #[test]
 fn a_quorum_changes_users_rights() {
     let mut ledger = TestLedger::with_officers();
-    change(&mut ledger, 1, UserChange::Enroll(user(EVA, &[Role::Approver], &["treasury"])));
+    apply_user_change(
+        &mut ledger,
+        1,
+        UserChange::Enroll(user(EVA, &[Role::Approver], &["treasury"])),
+    );
     assert!(
         !active_governance(&ledger).groups()[&label("treasury")].contains(&EVA),
         "a user without an approval key must not count as a group member"
     );
     let key = ApprovalKey::P256 { key: point(5) };
-    change(&mut ledger, 2, UserChange::AddKey { user: EVA, key });
+    apply_user_change(&mut ledger, 2, UserChange::AddKey { user: EVA, key });
     assert!(active_governance(&ledger).groups()[&label("treasury")].contains(&EVA));
     let roles = BTreeSet::from([Role::Viewer]);
-    change(&mut ledger, 3, UserChange::RemoveKey { user: EVA, key: point(5) });
+    apply_user_change(&mut ledger, 3, UserChange::RemoveKey { user: EVA, key: point(5) });
     let groups = BTreeSet::new();
-    change(&mut ledger, 4, UserChange::ChangeRights { user: EVA, roles: roles.clone(), groups });
+    apply_user_change(
+        &mut ledger,
+        4,
+        UserChange::ChangeRights { user: EVA, roles: roles.clone(), groups },
+    );
     assert_eq!(active_governance(&ledger).users[&EVA].roles, roles);
-    change(&mut ledger, 5, UserChange::Invite { user: EVA, invitation: Digest([7; 32]) });
+    apply_user_change(
+        &mut ledger,
+        5,
+        UserChange::Invite { user: EVA, invitation: Digest([7; 32]) },
+    );
     assert_eq!(active_governance(&ledger).users[&EVA].invitation, Some(Digest([7; 32])));
     let service_account = service_account(&[Role::Initiator]);
-    change(&mut ledger, 6, UserChange::EnrollServiceAccount(service_account));
+    apply_user_change(&mut ledger, 6, UserChange::EnrollServiceAccount(service_account));
     assert!(active_governance(&ledger).may(BOT, &[Role::Initiator]).is_ok());
-    change(&mut ledger, 7, UserChange::RemoveServiceAccount { service_account: BOT });
+    apply_user_change(&mut ledger, 7, UserChange::RemoveServiceAccount { service_account: BOT });
     assert!(active_governance(&ledger).may(BOT, &[Role::Initiator]).is_err());
-    change(&mut ledger, 8, UserChange::Remove { user: EVA });
+    apply_user_change(&mut ledger, 8, UserChange::Remove { user: EVA });
     assert!(!active_governance(&ledger).users.contains_key(&EVA));
     assert_eq!(ledger.state.proposals[&proposal_id(8)].name(), "fulfilled");
 }
@@ -173,14 +189,14 @@ fn a_quorum_adds_replaces_and_removes_outside_witnesses() {
     let name = "witness.example/three".to_owned();
     let key = public(&witness_key_of(9));
     more.outside.push(OutsideWitness { name, key, ..initialized.outside[0].clone() });
-    change(&mut ledger, 1, UserChange::ChangeWitnesses(more.clone()));
+    apply_user_change(&mut ledger, 1, UserChange::ChangeWitnesses(more.clone()));
     assert_eq!(active_governance(&ledger).witnesses(), signers + 3);
     refused(&ledger, UserChange::ChangeWitnesses(more.clone()), ErrorCode::UserChange);
     // An outside witness can't share a signer's key, whose cosignature would then count twice.
     more.outside[0].key = public(&witness_key_of(1));
     refused(&ledger, UserChange::ChangeWitnesses(more), ErrorCode::GovernanceInvalid);
     let signers_only = Witnessing { outside: Vec::new(), ..initialized };
-    change(&mut ledger, 2, UserChange::ChangeWitnesses(signers_only));
+    apply_user_change(&mut ledger, 2, UserChange::ChangeWitnesses(signers_only));
     assert_eq!(active_governance(&ledger).witnesses(), signers);
 }
 
@@ -193,7 +209,7 @@ pub(crate) fn new_log_keys() -> UserChange {
 #[test]
 fn rotating_the_log_keys_changes_the_log_origin() {
     let mut ledger = TestLedger::with_officers();
-    change(&mut ledger, 1, new_log_keys());
+    apply_user_change(&mut ledger, 1, new_log_keys());
     let verifier = active_governance(&ledger).log_verifier().unwrap();
     assert_eq!(verifier.origin().as_str(), format!("strongroom/{LOG}/1"));
     let [log_key, log_key_ml_dsa_44] = verifier.keys().map(|key| Bytes(key.bytes().to_vec()));
@@ -257,7 +273,11 @@ fn a_service_account_can_request_but_never_approve() {
             ErrorCode::GovernanceInvalid,
         );
     }
-    change(&mut ledger, 1, UserChange::EnrollServiceAccount(service_account(&[Role::Initiator])));
+    apply_user_change(
+        &mut ledger,
+        1,
+        UserChange::EnrollServiceAccount(service_account(&[Role::Initiator])),
+    );
     refused(
         &ledger,
         UserChange::EnrollServiceAccount(service_account(&[Role::Viewer])),
@@ -283,8 +303,8 @@ fn the_last_administrator_cannot_be_removed_or_demoted() {
     let demote = UserChange::ChangeRights { user, roles, groups };
     refused(&ledger, demote.clone(), ErrorCode::LastAdministrator);
     let second = User { roles: [Role::Administrator].into(), ..self::user(EVA, &[], &[]) };
-    change(&mut ledger, 1, UserChange::Enroll(second));
-    change(&mut ledger, 2, demote);
+    apply_user_change(&mut ledger, 1, UserChange::Enroll(second));
+    apply_user_change(&mut ledger, 2, demote);
 }
 
 #[test]
@@ -296,7 +316,7 @@ fn an_administrator_cannot_hold_a_role_that_controls_funds() {
     }
     let watching = user(EVA, &[Role::Administrator, Role::Auditor, Role::Viewer], &[]);
     let mut ledger = ledger;
-    change(&mut ledger, 1, UserChange::Enroll(watching));
+    apply_user_change(&mut ledger, 1, UserChange::Enroll(watching));
 }
 
 #[test]
@@ -315,7 +335,7 @@ fn a_change_that_makes_a_quorum_impossible_is_refused() {
     let single = [Requirement { approvals: 1, group: label("treasury") }];
     refused(&ledger, change_quorum(&single), ErrorCode::QuorumUnmeetable);
     refused(&ledger, change_quorum(&[]), ErrorCode::QuorumUnmeetable);
-    change(&mut ledger, 1, change_quorum(&three));
+    apply_user_change(&mut ledger, 1, change_quorum(&three));
     for user in [BEN, CAT, DAN] {
         refused(&ledger, UserChange::Remove { user }, ErrorCode::QuorumUnmeetable);
         let key = public(&key_of(user.0));
@@ -367,9 +387,9 @@ fn users_without_the_right_to_propose_are_refused() {
 #[test]
 fn passkeys_and_p256_keys_can_approve() {
     let mut ledger = TestLedger::with_officers();
-    change(&mut ledger, 1, UserChange::AddKey { user: CAT, key: passkey(3) });
+    apply_user_change(&mut ledger, 1, UserChange::AddKey { user: CAT, key: passkey(3) });
     let token = ApprovalKey::P256 { key: point(4) };
-    change(&mut ledger, 2, UserChange::AddKey { user: DAN, key: token });
+    apply_user_change(&mut ledger, 2, UserChange::AddKey { user: DAN, key: token });
     ledger.execute(users(&ledger, 3, &UserChange::Remove { user: COM })).unwrap();
     let yes = Vote::Approve;
     let text = ledger.approval_message(proposal_id(3), CAT, yes);
@@ -398,15 +418,15 @@ fn approvals_of_removed_users_and_keys_do_not_count() {
     let request = ledger.request(1, LTC_WALLET, 1_000);
     ledger.execute(request).unwrap();
     ledger.approve(transfer_proposal(1), &[DAN]);
-    change(&mut ledger, 1, UserChange::Remove { user: DAN });
+    apply_user_change(&mut ledger, 1, UserChange::Remove { user: DAN });
     ledger.approve(transfer_proposal(1), &[CAT]);
     assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "open", "Dan was removed");
     ledger.approve(transfer_proposal(1), &[BEN]);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
     assert_eq!(ledger.authorized(1, 1), Ok(()));
-    change(&mut ledger, 2, UserChange::AddKey { user: CAT, key: passkey(3) });
+    apply_user_change(&mut ledger, 2, UserChange::AddKey { user: CAT, key: passkey(3) });
     let key = public(&key_of(CAT.0));
-    change(&mut ledger, 3, UserChange::RemoveKey { user: CAT, key });
+    apply_user_change(&mut ledger, 3, UserChange::RemoveKey { user: CAT, key });
     let refusal = ledger.authorized(1, 1).unwrap_err();
     assert_eq!(
         refusal.code,
@@ -417,9 +437,9 @@ fn approvals_of_removed_users_and_keys_do_not_count() {
 
 /// Replaces Cat's Ed25519 key with passkey 3, through proposals `n` and `n + 1`.
 fn replace_key(ledger: &mut TestLedger, n: u128) {
-    change(ledger, n, UserChange::AddKey { user: CAT, key: passkey(3) });
+    apply_user_change(ledger, n, UserChange::AddKey { user: CAT, key: passkey(3) });
     let key = public(&key_of(CAT.0));
-    change(ledger, n + 1, UserChange::RemoveKey { user: CAT, key });
+    apply_user_change(ledger, n + 1, UserChange::RemoveKey { user: CAT, key });
 }
 
 /// Removing a key invalidates the vote signed with it, so the approver may vote once more with the
@@ -462,7 +482,7 @@ fn users_who_left_the_group_do_not_complete_a_withdrawals_quorum() {
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();
     let roles = [Role::Approver].into();
     let groups = [label("elsewhere")].into();
-    change(&mut ledger, 1, UserChange::ChangeRights { user: DAN, roles, groups });
+    apply_user_change(&mut ledger, 1, UserChange::ChangeRights { user: DAN, roles, groups });
     ledger.approve(transfer_proposal(1), &[DAN, BEN]);
     assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "open");
     ledger.approve(transfer_proposal(1), &[CAT]);
@@ -485,7 +505,7 @@ fn a_proposal_can_expire_early_once_its_quorum_is_unreachable() {
     approved.approve(transfer_proposal(1), &[CAT, DAN]);
     for mut ledger in [open, approved] {
         ledger.refused(expire(), ErrorCode::ProposalExpiry);
-        change(&mut ledger, 1, UserChange::Remove { user: DAN });
+        apply_user_change(&mut ledger, 1, UserChange::Remove { user: DAN });
         ledger.execute(expire()).unwrap();
         assert_eq!(ledger.state.proposals[&transfer_proposal(1)].name(), "voided");
         assert_eq!(ledger.state.transfers[&transfer(1)].name(), "expired");
@@ -557,7 +577,7 @@ fn a_policy_whose_approver_was_removed_cannot_be_enacted() {
     let mut ledger = ledger_with_policy_delay();
     ledger.execute(propose(&ledger, 1, Subject::PolicyChange(next_policy(&ledger)))).unwrap();
     ledger.approve(proposal_id(1), &[CAT, DAN]);
-    change(&mut ledger, 2, UserChange::Remove { user: DAN });
+    apply_user_change(&mut ledger, 2, UserChange::Remove { user: DAN });
     ledger.wait(DELAY_S);
     ledger.execute(Command::EnactProposal { proposal: proposal_id(1) }).unwrap();
     assert_eq!(ledger.state.proposals[&proposal_id(1)].name(), "voided");
@@ -594,7 +614,7 @@ fn a_rule_cannot_require_more_approvals_than_a_policy_change() {
     ledger.refused(command, ErrorCode::GovernanceTooWeak);
     let mut strict = governance_with_officers().quorums;
     strict.policy = vec![Requirement { approvals: 3, group: label("treasury") }];
-    change(&mut ledger, 2, UserChange::ChangeQuorums(strict));
+    apply_user_change(&mut ledger, 2, UserChange::ChangeQuorums(strict));
     ledger.execute(propose(&ledger, 3, Subject::PolicyChange(policy))).unwrap();
     ledger.approve(proposal_id(3), &[ANN, BEN]);
     ledger.refused(Command::EnactProposal { proposal: proposal_id(3) }, ErrorCode::PolicyDelay);
@@ -712,7 +732,7 @@ fn an_open_proposal_escapes_neither_a_stricter_quorum_nor_a_smaller_group() {
             ledger.state.governance.in_force().unwrap().users.contains_key(&OLA)
         };
         ledger.run(users(&ledger, 1, &UserChange::Remove { user: OLA }));
-        change(&mut ledger, 2, stricter);
+        apply_user_change(&mut ledger, 2, stricter);
         ledger.approve(proposal_id(1), &[DAN, CAT]);
         assert!(has_officer(&ledger));
         ledger.approve(proposal_id(1), &[BEN]);

@@ -93,8 +93,8 @@ fn signers_reject_a_house_account_that_the_command_did_not_request() {
     let client = ClientId(Uuid::from_u128(0x74));
     let house = open_house_account(NEW_ACCOUNT, client, LTC);
     let events = decide(&ledger.state, house.clone(), ledger.now).unwrap();
-    assert!(ledger.forge(&house, &events).is_ok());
-    assert!(ledger.forge(&open_account(NEW_ACCOUNT, client, LTC), &events).is_err());
+    assert!(ledger.verify_forged(&house, &events).is_ok());
+    assert!(ledger.verify_forged(&open_account(NEW_ACCOUNT, client, LTC), &events).is_err());
 }
 
 #[test]

@@ -16,7 +16,7 @@ use crate::{
     commands::*,
     genesis::*,
     golden::same_text,
-    governance::{change, proposal_id, propose},
+    governance::{apply_user_change, proposal_id, propose},
     institution::*,
     ledger::*,
     names::*,
@@ -87,7 +87,7 @@ pub(crate) fn with_observers(ledger: TestLedger) -> TestLedger {
 /// and quorum if missing, so that they can confirm facts instead.
 pub(crate) fn with_observers_in(mut ledger: TestLedger, scope: Scope) -> TestLedger {
     for (number, observer) in [(0xd1, FIRST), (0xd2, SECOND), (0xd3, THIRD)] {
-        change(
+        apply_user_change(
             &mut ledger,
             number,
             UserChange::EnrollServiceAccount(service_account(observer, &[Role::Observer])),
@@ -95,12 +95,16 @@ pub(crate) fn with_observers_in(mut ledger: TestLedger, scope: Scope) -> TestLed
     }
     let governance = ledger.state.governance.in_force().unwrap().clone();
     if !governance.users.contains_key(&COM) {
-        change(&mut ledger, 0xd4, UserChange::Enroll(user(COM, &[Role::Compliance], &[])));
+        apply_user_change(
+            &mut ledger,
+            0xd4,
+            UserChange::Enroll(user(COM, &[Role::Compliance], &[])),
+        );
     }
     if governance.quorums.compliance.is_empty() {
         let compliance = governance.quorums.users.clone();
         let quorums = GovernanceQuorums { compliance, ..governance.quorums };
-        change(&mut ledger, 0xd5, UserChange::ChangeQuorums(quorums));
+        apply_user_change(&mut ledger, 0xd5, UserChange::ChangeQuorums(quorums));
     }
     let scoped_rule = PolicyRule { scope, ..observer_rule("observed", 2) };
     enact(&mut ledger, proposal_id(0xd6), |policy| policy.rules.push(scoped_rule));
@@ -297,7 +301,7 @@ fn check_two_observers(mut waiting: Waiting) -> TestLedger {
 /// again.
 fn check_removed_observer(mut waiting: Waiting) {
     waiting.attest_by(&[FIRST, SECOND]);
-    change(
+    apply_user_change(
         &mut waiting.ledger,
         OTHER_PROPOSAL,
         UserChange::RemoveServiceAccount { service_account: FIRST },
@@ -490,8 +494,10 @@ fn reverting_an_attested_deposit_requires_attestations_after_they_were_voided() 
 
 #[test]
 fn reverting_a_withdrawal_requires_attestations() {
-    let waiting =
-        Waiting::for_claim(waiting_finalization(observed_ledger()).ledger, stuck::undo(1));
+    let waiting = Waiting::for_claim(
+        waiting_finalization(observed_ledger()).ledger,
+        stuck::revert_transfer(1),
+    );
     assert_eq!(total(&waiting.ledger, ETH_ACCOUNT), 1_798_600);
     assert_eq!(total(&check_requires_attestations(waiting), ETH_ACCOUNT), 1_800_000);
 }
@@ -501,7 +507,7 @@ fn a_withdrawal_reverted_during_a_proof_makes_its_wallet_unattestable() {
     let Waiting { ledger, fact, .. } = waiting_reserve();
     let mut ledger = waiting_finalization(ledger).ledger;
     assert!(fact_content(&ledger.state, fact).is_some());
-    run_attested(&mut ledger, stuck::undo(1));
+    run_attested(&mut ledger, stuck::revert_transfer(1));
     assert_eq!(fact_content(&ledger.state, fact), None);
 }
 
@@ -981,7 +987,7 @@ fn the_first_policy_can_require_an_observer_in_advance() {
         policy.rules.push(observer_rule("by-more", 2));
     });
     ledger.refused(more, ErrorCode::QuorumUnmeetable);
-    change(
+    apply_user_change(
         &mut ledger,
         0xd1,
         UserChange::EnrollServiceAccount(service_account(FIRST, &[Role::Observer])),
@@ -994,7 +1000,7 @@ fn the_first_policy_can_require_an_observer_in_advance() {
 #[test]
 fn an_observer_that_the_policy_needs_cannot_be_removed() {
     let mut ledger = observed_ledger();
-    change(
+    apply_user_change(
         &mut ledger,
         OTHER_PROPOSAL,
         UserChange::RemoveServiceAccount { service_account: THIRD },
@@ -1019,7 +1025,11 @@ fn an_observer_must_be_a_service_account_without_the_initiator_role() {
         ledger.refused(propose(&ledger, OTHER_PROPOSAL, forbidden.into()), code);
     }
     let compliance_server = service_account(FIRST, &[Role::Observer, Role::Compliance]);
-    change(&mut ledger, OTHER_PROPOSAL, UserChange::EnrollServiceAccount(compliance_server));
+    apply_user_change(
+        &mut ledger,
+        OTHER_PROPOSAL,
+        UserChange::EnrollServiceAccount(compliance_server),
+    );
 }
 
 /// A screening result can't substitute for attestations. The compliance server lacks the observer

@@ -11,7 +11,7 @@ use crate::{
     governance::{proposal_id, propose},
     ledger::*,
     names::*,
-    tiers::{WALLET, institution, wallet},
+    tiers::{WALLET, ledger_with_offline_signers, wallet},
 };
 use strongroom_domain::{
     Bytes, Command, Digest, ErrorCode, Refusal, approval_message,
@@ -52,7 +52,7 @@ fn signed(mut completed_session: OfflineSessionCompleted) -> OfflineSessionCompl
 /// Builds a ledger in which signer 1 is air-gapped and has one recorded session.
 pub(crate) fn recorded() -> TestLedger {
     let officer = user(OLA, &[Role::Officer], &[]);
-    let mut ledger = institution(&[1], |governance| governance.users.push(officer));
+    let mut ledger = ledger_with_offline_signers(&[1], |governance| governance.users.push(officer));
     let first = completed_session(&ledger, 1);
     ledger.execute(Command::RecordOfflineSession(first)).unwrap();
     ledger
@@ -77,7 +77,7 @@ fn recording_a_session_is_idempotent_and_older_sessions_are_refused() {
 
 #[test]
 fn only_an_offline_signer_with_two_custodians_has_offline_sessions() {
-    let mut ledger = institution(&[1], |_| ());
+    let mut ledger = ledger_with_offline_signers(&[1], |_| ());
     let right = completed_session(&ledger, 1);
     let connected = OfflineSessionCompleted { signer: signer(2), ..right.clone() };
     let alone = signed(OfflineSessionCompleted { custodians: [CAT].into(), ..right.clone() });
@@ -133,7 +133,7 @@ fn a_release_waives_the_stale_disk_check_until_the_next_session() {
 /// The lifetime is 14 days instead of one, which leaves time for an offline signing session.
 #[test]
 fn transfers_out_of_a_cold_wallet_stay_open_longer() {
-    let mut ledger = institution(&[1, 2], |_| ());
+    let mut ledger = ledger_with_offline_signers(&[1, 2], |_| ());
     wallet(&mut ledger, &[1, 2, 3], Tier::Cold).unwrap();
     let lifetime = |wallet| ledger.state.transfer_lifetime_s(wallet).unwrap();
     assert_eq!((lifetime(WALLET), lifetime(LTC_WALLET)), (1_209_600, 86_400));

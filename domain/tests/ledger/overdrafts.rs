@@ -91,12 +91,12 @@ fn a_released_hold_repays_the_overdraft() {
 pub(crate) fn unfunded(wallet: WalletId) -> TestLedger {
     let mut ledger = with_open_withdrawals(wallet);
     ledger.approve(transfer_proposal(1), &[ANN, BEN]);
-    ledger.run(stuck::pay(&ledger, 1, 1, 500));
+    ledger.run(stuck::authorize_payment(&ledger, 1, 1, 500));
     ledger.run(stuck::sign(1, 1));
     let record = Command::RecordUnfunded { transfer: transfer(1) };
     ledger.refused(record.clone(), ErrorCode::TransferState);
     reorg(&mut ledger, wallet);
-    ledger.refused(stuck::pay(&ledger, 1, 2, 900), ErrorCode::AccountOverdraft);
+    ledger.refused(stuck::authorize_payment(&ledger, 1, 2, 900), ErrorCode::AccountOverdraft);
     ledger.run(record.clone());
     assert_eq!(ledger.execute(record), Ok(vec![]));
     ledger
@@ -124,7 +124,7 @@ fn a_payment_that_wins_against_its_cancellation_is_not_canceled_after_a_reorg() 
     confirmed.paid = Amount::new(499_000);
     ledger.run(confirm);
     ledger.deposit(ETH_WALLET, 3, 600_000);
-    ledger.run(stuck::undo(1));
+    ledger.run(stuck::revert_transfer(1));
     let cancel = stuck::authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900);
     ledger.refused(cancel, ErrorCode::TransferState);
 }

@@ -115,9 +115,9 @@ fn the_tier_is_checked_at_the_request_and_again_at_the_proof() {
 fn the_default_key_tolerates_an_unavailable_witness() {
     let count = |ledger: TestLedger| default_participants(&ledger.state).map(|all| all.len()).ok();
     assert_eq!(count(TestLedger::initialized()), Some(4));
-    assert_eq!(
-        count(crate::tiers::institution(&[], |config| config.witnessing.outside.clear())),
-        Some(3)
-    );
-    assert_eq!(count(crate::tiers::institution(&[3, 4], |_| ())), None);
+    let without_outside = crate::tiers::ledger_with_offline_signers(&[], |config| {
+        config.witnessing.outside.clear();
+    });
+    assert_eq!(count(without_outside), Some(3));
+    assert_eq!(count(crate::tiers::ledger_with_offline_signers(&[3, 4], |_| ())), None);
 }

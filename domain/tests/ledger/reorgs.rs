@@ -4,7 +4,7 @@
 //! A UTXO is *reserved* while an in-flight transfer spends it. Reverting a confirmed transfer
 //! restores its reservation.
 
-use crate::{commands::*, ledger::*, names::*, stuck::undo};
+use crate::{commands::*, ledger::*, names::*, stuck::revert_transfer};
 use strongroom_domain::{
     Command, DepositId, ErrorCode, Network, Spends, deposit::DepositSeen, wallet::OutPoint,
 };
@@ -47,7 +47,7 @@ fn change_that_a_finalized_transfer_spent_does_not_return() {
         |ledger: &TestLedger| ledger.state.wallets[&LTC_WALLET].active().unwrap().funds.clone();
     let before = funds(&ledger);
     ledger.execute(Command::FinalizeTransfer { transfer: transfer(2) }).unwrap();
-    ledger.execute(undo(1)).unwrap();
+    ledger.execute(revert_transfer(1)).unwrap();
     ledger.execute(confirm(1, 1, 1_000, Some(598_600))).unwrap();
     assert_eq!(funds(&ledger), before);
 }
@@ -61,7 +61,7 @@ fn a_restored_reservation_cannot_take_a_free_utxo() {
     let deposit = DepositId::derive(Network::LITECOIN_REGTEST, &seen.locator);
     ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
     ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
-    ledger.refused(undo(2), ErrorCode::WalletReserved);
+    ledger.refused(revert_transfer(2), ErrorCode::WalletReserved);
     ledger.execute(Command::RevertDeposit { deposit }).unwrap();
-    ledger.execute(undo(2)).unwrap();
+    ledger.execute(revert_transfer(2)).unwrap();
 }

@@ -391,7 +391,7 @@ fn a_forged_decision_is_refused() {
     ledger.execute(quote(&ledger, 1)).unwrap();
     let request = ledger.request(1, LTC_WALLET, 1_000);
     let honest = decide(&ledger.state, request.clone(), ledger.now).unwrap();
-    ledger.forge(&request, &honest).unwrap();
+    ledger.verify_forged(&request, &honest).unwrap();
     let changes: [&dyn Fn(&mut Requested); 10] = [
         &|requested| drop(requested.decision.verdicts.pop()),
         &|requested| requested.decision.verdicts.swap(0, 1),
@@ -417,10 +417,13 @@ fn a_forged_decision_is_refused() {
             panic!("{forged:?}")
         };
         change(requested);
-        assert!(ledger.forge(&request, &forged).is_err(), "change {n}");
+        assert!(ledger.verify_forged(&request, &forged).is_err(), "change {n}");
     }
     for n in [2, 3] {
         request_transfer(&mut ledger, n, 1_000);
     }
-    assert!(ledger.forge(&request, &honest).is_err(), "decided before the limit was used up");
+    assert!(
+        ledger.verify_forged(&request, &honest).is_err(),
+        "decided before the limit was used up"
+    );
 }

@@ -257,7 +257,7 @@ fn a_list_in_several_entries_is_current_after_the_last_one() {
     ledger.execute(signed(ListRead { rest: 1, ..read(&ledger, &[SENDER]) })).unwrap();
     ledger.wait(1);
     assert!(!ledger.state.lists.are_current(&rules, ledger.now));
-    let named = ledger.state.lists.naming(&address(SENDER), &rules);
+    let named = ledger.state.lists.list_containing(&address(SENDER), &rules);
     assert!(named.is_some(), "a partial update takes effect immediately");
     read_list(&mut ledger, &[DESTINATION]);
     assert!(ledger.state.lists.are_current(&rules, ledger.now));
@@ -418,7 +418,10 @@ fn another_stake_part_evades_neither_a_list_nor_a_freeze() {
     let rules = active_policy(&ledger).compliance.unwrap().lists;
     for text in [base, script_stake, enterprise, other_spender] {
         let is_blocked = text != other_spender;
-        assert_eq!(ledger.state.lists.naming(&address(text), &rules).is_some(), is_blocked);
+        assert_eq!(
+            ledger.state.lists.list_containing(&address(text), &rules).is_some(),
+            is_blocked
+        );
         let payment = Intent { destination: address(text), ..intent(1, LTC_WALLET, 1_000) };
         assert_eq!(ledger.state.freezes.check(&payment, CLIENT).is_err(), is_blocked);
     }

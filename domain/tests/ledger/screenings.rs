@@ -10,7 +10,7 @@ use crate::{
     commands::{seen, txid},
     genesis::*,
     golden::same_text,
-    governance::{change, proposal_id, propose},
+    governance::{apply_user_change, proposal_id, propose},
     institution::*,
     ledger::*,
     names::*,
@@ -53,7 +53,7 @@ pub(crate) fn ledger_with_compliance_server() -> TestLedger {
         networks: Vec::new(),
         expires_at: ledger.now.plus_seconds(1_000_000),
     };
-    change(&mut ledger, 0xc0, UserChange::EnrollServiceAccount(service_account));
+    apply_user_change(&mut ledger, 0xc0, UserChange::EnrollServiceAccount(service_account));
     ledger
 }
 
@@ -208,7 +208,11 @@ fn a_result_counts_only_for_the_withdrawal_that_compliance_saw() {
 fn responses_of_a_former_compliance_server_do_not_count() {
     let mut ledger = ledger_with_travel_rule();
     signing(&mut ledger, 1);
-    change(&mut ledger, 0xc1, UserChange::RemoveServiceAccount { service_account: SERVER });
+    apply_user_change(
+        &mut ledger,
+        0xc1,
+        UserChange::RemoveServiceAccount { service_account: SERVER },
+    );
     assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::ScreeningMissing);
 }
 

@@ -7,11 +7,11 @@
 use crate::{
     commands::*,
     genesis::*,
-    governance::{change, proposal_id, propose},
+    governance::{apply_user_change, proposal_id, propose},
     key_changes::quarantine,
     ledger::*,
     names::*,
-    tiers::institution,
+    tiers::ledger_with_offline_signers,
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
@@ -66,7 +66,7 @@ fn admitted() -> TestLedger {
     for n in 1..=4 {
         ledger.execute(reach(&ledger, n)).unwrap();
     }
-    change(&mut ledger, 1, admit(&[OLD]));
+    apply_user_change(&mut ledger, 1, admit(&[OLD]));
     ledger
 }
 
@@ -132,7 +132,7 @@ fn a_signer_with_another_build_gets_no_new_work() {
     let refresh = Command::RequestKeyChange { proposal, change: refresh, initiator, expires_at };
     ledger.refused(refresh, ErrorCode::BuildNotAdmitted);
 
-    change(&mut ledger, 2, admit(&[OLD, NEW]));
+    apply_user_change(&mut ledger, 2, admit(&[OLD, NEW]));
     ledger.execute(ledger.attempt(1, 1)).unwrap();
 }
 
@@ -147,10 +147,10 @@ fn an_attempt_under_way_survives_an_update() {
 #[test]
 fn a_signer_without_a_report_is_admitted_only_while_the_list_is_empty() {
     let mut ledger = TestLedger::initialized();
-    change(&mut ledger, 1, admit(&[OLD]));
+    apply_user_change(&mut ledger, 1, admit(&[OLD]));
     let refusal = check_builds(&ledger.state, [&signer(1)]).unwrap_err();
     assert_eq!(refusal.code, ErrorCode::BuildNotAdmitted);
-    change(&mut ledger, 2, UserChange::ChangeBuilds { builds: BTreeMap::new() });
+    apply_user_change(&mut ledger, 2, UserChange::ChangeBuilds { builds: BTreeMap::new() });
     check_builds(&ledger.state, [&signer(1)]).unwrap();
 }
 
@@ -171,7 +171,7 @@ fn approvers_are_warned_if_no_signer_is_left() {
 #[test]
 fn a_quarantined_signer_cannot_change_the_approval_message() {
     let officer = user(OLA, &[Role::Officer], &[]);
-    let mut ledger = institution(&[], |governance| governance.users.push(officer));
+    let mut ledger = ledger_with_offline_signers(&[], |governance| governance.users.push(officer));
     for n in 1..=4 {
         ledger.execute(reach(&ledger, n)).unwrap();
     }

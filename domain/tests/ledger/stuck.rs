@@ -41,7 +41,7 @@ fn attempt_with_fee(ledger: &TestLedger, n: u8, attempt: u32, fee: u128) -> Atte
 }
 
 /// Builds the command that authorizes an attempt to pay the recipient, with the given fee.
-pub(crate) fn pay(ledger: &TestLedger, n: u8, attempt: u32, fee: u128) -> Command {
+pub(crate) fn authorize_payment(ledger: &TestLedger, n: u8, attempt: u32, fee: u128) -> Command {
     let Command::AuthorizeAttempt { transfer, spends, .. } = ledger.attempt(n, attempt) else {
         unreachable!()
     };
@@ -149,7 +149,7 @@ fn skipping(n: u8, next: u64) -> Subject {
 }
 
 /// Builds the report that a reorg reverted transfer `n`.
-pub(crate) fn undo(n: u8) -> Command {
+pub(crate) fn revert_transfer(n: u8) -> Command {
     Command::RevertTransfer { transfer: transfer(n) }
 }
 
@@ -166,7 +166,7 @@ pub(crate) fn propose_and_approve(ledger: &mut TestLedger, n: u8, subject: Subje
 /// fee of 500.
 fn pay_and_broadcast(ledger: &mut TestLedger, n: u8, wallet: WalletId) {
     ledger.approve_transfer(n, wallet, 1_000);
-    ledger.execute(pay(ledger, n, 1, 500)).unwrap();
+    ledger.execute(authorize_payment(ledger, n, 1, 500)).unwrap();
     ledger.execute(sign(n, 1)).unwrap();
     ledger.execute(broadcast(n, 1)).unwrap();
 }
@@ -191,7 +191,7 @@ fn total_and_locked(ledger: &TestLedger, wallet: WalletId) -> (u128, u128) {
 pub(crate) fn run_scenario(ledger: &mut TestLedger, n: u8) {
     // The withdrawal is replaced, but the original transaction confirms.
     pay_and_broadcast(ledger, n, LTC_WALLET);
-    ledger.execute(pay(ledger, n, 2, 600)).unwrap();
+    ledger.execute(authorize_payment(ledger, n, 2, 600)).unwrap();
     ledger.execute(sign(n, 2)).unwrap();
     ledger.execute(confirm_attempt(n, 1, None, 500, change(n, 1, 7_000))).unwrap();
     // A CPFP child gets the withdrawal confirmed.
@@ -225,7 +225,7 @@ pub(crate) fn history() -> Vec<RecordedEntry> {
     run_scenario(&mut ledger, 1);
     pay_and_broadcast(&mut ledger, 9, ETH_WALLET);
     let confirm = || confirm_attempt(9, 1, None, 400, Vec::new());
-    for command in [confirm(), undo(9), confirm(), finalize(9)] {
+    for command in [confirm(), revert_transfer(9), confirm(), finalize(9)] {
         ledger.execute(command).unwrap();
     }
     pay_and_broadcast(&mut ledger, 10, ETH_WALLET);
@@ -331,7 +331,7 @@ fn any_signed_transaction_can_confirm_and_its_fee_is_charged() {
     for (winner, fee) in [(1, 500), (2, 600)] {
         let mut ledger = TestLedger::funded();
         pay_and_broadcast(&mut ledger, 1, LTC_WALLET);
-        ledger.execute(pay(&ledger, 1, 2, 600)).unwrap();
+        ledger.execute(authorize_payment(&ledger, 1, 2, 600)).unwrap();
         // An unsigned attempt can't confirm.
         ledger.refused(confirm_attempt(1, 2, None, 600, Vec::new()), ErrorCode::AttemptState);
         ledger.execute(sign(1, 2)).unwrap();
@@ -349,7 +349,7 @@ fn any_signed_transaction_can_confirm_and_its_fee_is_charged() {
 fn a_withdrawal_with_a_signed_attempt_never_fails() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, LTC_WALLET);
-    ledger.execute(pay(&ledger, 1, 2, 600)).unwrap();
+    ledger.execute(authorize_payment(&ledger, 1, 2, 600)).unwrap();
     ledger.refused(ledger.fail(1), ErrorCode::TransferState);
     assert_eq!(total_and_locked(&ledger, LTC_WALLET), (1_800_000, 2_000));
 }
@@ -359,17 +359,17 @@ fn only_its_quorum_can_raise_a_withdrawals_max_fee() {
     let mut ledger = TestLedger::funded();
     for (n, wallet) in [(1, LTC_WALLET), (2, ETH_WALLET)] {
         pay_and_broadcast(&mut ledger, n, wallet);
-        ledger.refused(pay(&ledger, n, 2, 1_500), ErrorCode::MaxFee);
+        ledger.refused(authorize_payment(&ledger, n, 2, 1_500), ErrorCode::MaxFee);
         // The max fee must be higher than before, and the policy must allow it.
         ledger.refused(propose(&ledger, n, raise(n, 1_000)), ErrorCode::MaxFee);
         ledger.refused(propose(&ledger, n, raise(n, 1_000_000)), ErrorCode::MaxFee);
         ledger.execute(propose(&ledger, n, raise(n, 2_000))).unwrap();
         ledger.approve(proposal_id(n), &[ANN]);
-        ledger.refused(pay(&ledger, n, 2, 1_500), ErrorCode::MaxFee);
+        ledger.refused(authorize_payment(&ledger, n, 2, 1_500), ErrorCode::MaxFee);
         assert_eq!(total_and_locked(&ledger, wallet).1, 2_000);
         ledger.approve(proposal_id(n), &[BEN]);
         assert_eq!(total_and_locked(&ledger, wallet).1, 3_000);
-        ledger.execute(pay(&ledger, n, 2, 1_500)).unwrap();
+        ledger.execute(authorize_payment(&ledger, n, 2, 1_500)).unwrap();
         assert_eq!(
             ledger.authorized(n, 2),
             Ok(()),
@@ -396,7 +396,7 @@ fn approved_with_subtracted_fee(wallet: WalletId, amount: u128) -> TestLedger {
 fn a_fee_bump_reduces_the_amount_received_if_the_fee_is_subtracted() {
     for wallet in [LTC_WALLET, ETH_WALLET] {
         let mut ledger = approved_with_subtracted_fee(wallet, 2_500);
-        ledger.execute(pay(&ledger, 1, 1, 500)).unwrap();
+        ledger.execute(authorize_payment(&ledger, 1, 1, 500)).unwrap();
         ledger.execute(sign(1, 1)).unwrap();
         // A CPFP child would spend other clients' change.
         let cpfp = authorize_return(&ledger, 1, 2, ReturnPurpose::Cpfp { parent: 1 }, 300);
@@ -408,7 +408,7 @@ fn a_fee_bump_reduces_the_amount_received_if_the_fee_is_subtracted() {
             (1_800_000, 2_500),
             "all of it is held already"
         );
-        ledger.execute(pay(&ledger, 1, 2, 1_500)).unwrap();
+        ledger.execute(authorize_payment(&ledger, 1, 2, 1_500)).unwrap();
         assert_eq!(ledger.authorized(1, 2), Ok(()));
         ledger.execute(sign(1, 2)).unwrap();
         ledger.execute(confirm_attempt(1, 2, None, 1_500, Vec::new())).unwrap();
@@ -453,7 +453,7 @@ fn a_canceled_withdrawal_is_refunded_except_for_the_fee() {
         let cancel = authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900);
         ledger.refused(cancel.clone(), ErrorCode::TransferState);
         propose_and_approve(&mut ledger, 1, cancel_on_chain(1));
-        ledger.refused(pay(&ledger, 1, 2, 900), ErrorCode::TransferState);
+        ledger.refused(authorize_payment(&ledger, 1, 2, 900), ErrorCode::TransferState);
         ledger.execute(cancel).unwrap();
         assert_eq!(ledger.authorized(1, 2), Ok(()));
         ledger.execute(sign(1, 2)).unwrap();
@@ -542,7 +542,7 @@ fn a_reverted_withdrawal_stays_held_until_its_chain_decides() {
         let confirm = confirm_attempt(1, 1, None, 450, utxos);
         ledger.execute(confirm.clone()).unwrap();
         assert_eq!(total_and_locked(&ledger, wallet), (1_800_000 - 1_450, 0));
-        ledger.execute(undo(1)).unwrap();
+        ledger.execute(revert_transfer(1)).unwrap();
         assert_eq!(status(&ledger, 1), "broadcast");
         assert_eq!(
             total_and_locked(&ledger, wallet),
@@ -557,14 +557,14 @@ fn a_reverted_withdrawal_stays_held_until_its_chain_decides() {
         assert_eq!(total_and_locked(&ledger, wallet), (1_800_000 - 1_450, 0));
         ledger.execute(finalize(1)).unwrap();
         assert_eq!(status(&ledger, 1), "confirmed");
-        ledger.refused(undo(1), ErrorCode::TransferState);
+        ledger.refused(revert_transfer(1), ErrorCode::TransferState);
     }
 }
 
 /// Confirms the first attempt of transfer 1 with a fee of 450, and reverts it.
 fn confirm_and_undo(ledger: &mut TestLedger) {
     ledger.run(confirm_attempt(1, 1, None, 450, Vec::new()));
-    ledger.run(undo(1));
+    ledger.run(revert_transfer(1));
 }
 
 #[test]
@@ -576,13 +576,13 @@ fn a_reverted_withdrawal_is_bumped_within_a_max_fee_that_can_be_raised() {
         let reserved = ledger.state.wallets[&wallet].clone();
         confirm_and_undo(&mut ledger);
         confirm_and_undo(&mut ledger);
-        ledger.refused(pay(&ledger, 1, 2, 1_001), ErrorCode::MaxFee);
-        ledger.run(pay(&ledger, 1, 2, 1_000));
+        ledger.refused(authorize_payment(&ledger, 1, 2, 1_001), ErrorCode::MaxFee);
+        ledger.run(authorize_payment(&ledger, 1, 2, 1_000));
         assert_eq!(ledger.authorized(1, 2), Ok(()));
         assert_eq!(total_and_locked(&ledger, wallet), (before, 2_000));
         assert_eq!(ledger.state.wallets[&wallet], reserved);
         propose_and_approve(&mut ledger, 1, raise(1, 2_000));
-        ledger.run(pay(&ledger, 1, 3, 1_500));
+        ledger.run(authorize_payment(&ledger, 1, 3, 1_500));
         assert_eq!(ledger.authorized(1, 3), Ok(()));
         ledger.run(sign(1, 3));
         ledger.run(confirm_attempt(1, 3, None, 1_500, Vec::new()));
@@ -600,7 +600,7 @@ fn later_withdrawals_that_use_up_a_limit_and_the_balance_do_not_block_a_reverted
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
     confirm_and_undo(&mut ledger);
     ledger.approve_transfer(2, ETH_WALLET, 597_550);
-    ledger.run(pay(&ledger, 1, 2, 600));
+    ledger.run(authorize_payment(&ledger, 1, 2, 600));
     assert_eq!(ledger.authorized(1, 2), Ok(()));
     ledger.run(sign(1, 2));
     ledger.run(confirm_attempt(1, 2, None, 600, Vec::new()));
@@ -618,7 +618,7 @@ fn an_invented_reorg_allows_no_attempt_that_was_forbidden_before() {
     for mut barred in [canceling, tron] {
         for _ in 0..2 {
             confirm_and_undo(&mut barred);
-            barred.refused(pay(&barred, 1, 2, 600), ErrorCode::TransferState);
+            barred.refused(authorize_payment(&barred, 1, 2, 600), ErrorCode::TransferState);
             barred.refused(propose(&barred, 2, raise(1, 2_000)), ErrorCode::TransferState);
         }
     }
@@ -627,7 +627,7 @@ fn an_invented_reorg_allows_no_attempt_that_was_forbidden_before() {
     let next_nonce = Command::AuthorizeAttempt { transfer: transfer(1), attempt, spends };
     ledger.refused(next_nonce, ErrorCode::WalletReserved);
     ledger.run(suspend(OLA, BEN));
-    ledger.run(pay(&ledger, 1, 2, 600));
+    ledger.run(authorize_payment(&ledger, 1, 2, 600));
     assert_eq!(ledger.authorized(1, 2).unwrap_err().code, ErrorCode::SignerQuorum);
 }
 
@@ -645,7 +645,7 @@ fn a_withdrawals_change_is_added_only_once() {
     let transfer = transfer(2);
     let attempt = attempt_of(LTC_WALLET, 1);
     ledger.execute(Command::AuthorizeAttempt { transfer, attempt, spends }).unwrap();
-    ledger.execute(undo(1)).unwrap();
+    ledger.execute(revert_transfer(1)).unwrap();
     ledger.refused(twice(), ErrorCode::WalletState);
 }
 
@@ -655,10 +655,10 @@ fn a_withdrawals_change_is_added_only_once() {
 fn the_institution_pays_a_higher_fee_after_a_reorg() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
-    ledger.execute(pay(&ledger, 1, 2, 600)).unwrap();
+    ledger.execute(authorize_payment(&ledger, 1, 2, 600)).unwrap();
     ledger.execute(sign(1, 2)).unwrap();
     ledger.execute(confirm_attempt(1, 1, None, 500, Vec::new())).unwrap();
-    ledger.execute(undo(1)).unwrap();
+    ledger.execute(revert_transfer(1)).unwrap();
     ledger.execute(confirm_attempt(1, 2, None, 600, Vec::new())).unwrap();
     assert_eq!(total_and_locked(&ledger, ETH_WALLET), (1_800_000 - 1_500, 0));
     assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 100);
@@ -671,11 +671,11 @@ fn the_institution_pays_a_higher_fee_after_a_reorg() {
 fn the_institution_pays_a_higher_amount_after_a_reorg() {
     let mut ledger = approved_with_subtracted_fee(ETH_WALLET, 1_900);
     for (attempt, fee) in [(1, 500), (2, 900)] {
-        ledger.execute(pay(&ledger, 1, attempt, fee)).unwrap();
+        ledger.execute(authorize_payment(&ledger, 1, attempt, fee)).unwrap();
         ledger.execute(sign(1, attempt)).unwrap();
     }
     ledger.execute(confirm_attempt(1, 2, None, 300, Vec::new())).unwrap();
-    ledger.execute(undo(1)).unwrap();
+    ledger.execute(revert_transfer(1)).unwrap();
     assert_eq!(total_and_locked(&ledger, ETH_WALLET), (1_800_000, 1_300));
     let mut first = confirm_attempt(1, 1, None, 400, Vec::new());
     let Command::ConfirmTransfer { confirmed, .. } = &mut first else { unreachable!() };
@@ -691,11 +691,11 @@ fn the_institution_pays_a_higher_amount_after_a_reorg() {
 fn a_reorg_does_not_refund_the_institutions_share_to_the_client() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
-    ledger.execute(pay(&ledger, 1, 2, 600)).unwrap();
+    ledger.execute(authorize_payment(&ledger, 1, 2, 600)).unwrap();
     ledger.execute(sign(1, 2)).unwrap();
     for (attempt, fee) in [(1, 500), (2, 600)] {
         ledger.execute(confirm_attempt(1, attempt, None, fee, Vec::new())).unwrap();
-        ledger.execute(undo(1)).unwrap();
+        ledger.execute(revert_transfer(1)).unwrap();
         assert_eq!(
             total_and_locked(&ledger, ETH_WALLET),
             (1_800_000, 1_500),
@@ -710,7 +710,7 @@ fn a_quorum_can_cancel_a_reverted_withdrawal() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
     ledger.execute(confirm_attempt(1, 1, None, 500, Vec::new())).unwrap();
-    ledger.execute(undo(1)).unwrap();
+    ledger.execute(revert_transfer(1)).unwrap();
     let cancel = authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900);
     ledger.refused(cancel.clone(), ErrorCode::TransferState);
     propose_and_approve(&mut ledger, 1, cancel_on_chain(1));
@@ -830,7 +830,7 @@ pub(crate) fn sped_up() -> TestLedger {
     ledger.approve(transfer_proposal(1), &[ANN, BEN]);
     let speed_up = |user| Command::SpeedUpTransfer { transfer: transfer(1), user };
     ledger.refused(speed_up(INITIATOR), ErrorCode::TransferState);
-    ledger.run(pay(&ledger, 1, 1, 500));
+    ledger.run(authorize_payment(&ledger, 1, 1, 500));
     ledger.refused(speed_up(AUDITOR), ErrorCode::RoleMissing);
     ledger.run(speed_up(INITIATOR));
     assert_eq!(ledger.execute(speed_up(INITIATOR)), Ok(vec![]), "the bump is still pending");
@@ -845,8 +845,8 @@ fn a_speed_up_requests_one_bump_within_the_max_fee() {
         (attempts.priority(), attempts.is_bump_requested())
     };
     assert_eq!(urgency(&ledger), (Priority::High, true));
-    ledger.refused(pay(&ledger, 1, 2, 1_001), ErrorCode::MaxFee);
-    ledger.run(pay(&ledger, 1, 2, 1_000));
+    ledger.refused(authorize_payment(&ledger, 1, 2, 1_001), ErrorCode::MaxFee);
+    ledger.run(authorize_payment(&ledger, 1, 2, 1_000));
     assert_eq!(urgency(&ledger), (Priority::High, false));
     assert_eq!(ledger.authorized(1, 2), Ok(()), "the approval still matches");
 }
@@ -854,7 +854,7 @@ fn a_speed_up_requests_one_bump_within_the_max_fee() {
 #[test]
 fn a_speed_up_survives_reauthorizing_the_same_transaction() {
     let mut ledger = sped_up();
-    let mut again = pay(&ledger, 1, 1, 500);
+    let mut again = authorize_payment(&ledger, 1, 1, 500);
     let Command::AuthorizeAttempt { attempt, .. } = &mut again else { unreachable!() };
     attempt.attempt = 2;
     ledger.run(again);
@@ -888,7 +888,7 @@ fn a_payment_that_needs_a_suspended_approver_is_canceled_but_not_bumped() {
     let mut ledger = TestLedger::with_officers();
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
     ledger.run(suspend(OLA, BEN));
-    ledger.run(pay(&ledger, 1, 2, 600));
+    ledger.run(authorize_payment(&ledger, 1, 2, 600));
     assert_eq!(ledger.authorized(1, 2).unwrap_err().code, ErrorCode::SignerQuorum);
     ledger.run(propose(&ledger, 1, cancel_on_chain(1)));
     ledger.approve(proposal_id(1), &[ANN, CAT]);

@@ -13,8 +13,8 @@ use crate::{
     names::*,
     policy::enact,
     stuck::{
-        authorize_return, cancel_on_chain, canceled, confirm_attempt, excluded, pay, propose,
-        propose_and_approve, raise, sign, undo,
+        authorize_payment, authorize_return, cancel_on_chain, canceled, confirm_attempt, excluded,
+        propose, propose_and_approve, raise, revert_transfer, sign,
     },
 };
 use strongroom_domain::{
@@ -36,8 +36,8 @@ pub(crate) fn subsidized(subtract_fee: bool) -> TestLedger {
 /// Signs an attempt of transfer 1 with this fee, and asserts that a higher one is refused.
 #[track_caller]
 fn bump_to_limit(ledger: &mut TestLedger, attempt: u32, fee: u128) {
-    ledger.refused(pay(ledger, 1, attempt, fee + 1), ErrorCode::MaxFee);
-    ledger.run(pay(ledger, 1, attempt, fee));
+    ledger.refused(authorize_payment(ledger, 1, attempt, fee + 1), ErrorCode::MaxFee);
+    ledger.run(authorize_payment(ledger, 1, attempt, fee));
     assert_eq!(ledger.authorized(1, attempt), Ok(()));
     ledger.run(sign(1, attempt));
 }
@@ -179,7 +179,7 @@ fn a_reorg_refunds_the_client_and_the_gas_station() {
     for (fee, expected) in [(3_000, [2_000, 2_000, 0]), (4_000, [2_000, 2_000, 1_000])] {
         ledger.run(confirm_first(2, fee));
         assert_eq!(charged(&ledger), expected);
-        ledger.run(undo(1));
+        ledger.run(revert_transfer(1));
         assert_eq!(
             (charged(&ledger), held(&ledger)),
             ([0; 3], [2_000, 2_000, 1_000 + fee].map(Some))

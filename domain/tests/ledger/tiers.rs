@@ -25,7 +25,7 @@ fn proposal_id(n: u128) -> ProposalId {
 
 /// Returns an initialized ledger with four signers and two external witnesses. The signers numbered
 /// in `offline` (from 1) are air-gapped, and `change` adjusts the governance before genesis.
-pub(crate) fn institution(
+pub(crate) fn ledger_with_offline_signers(
     offline: &[u8],
     change: impl FnOnce(&mut GovernanceConfig),
 ) -> TestLedger {
@@ -59,10 +59,10 @@ pub(crate) fn wallet(
 
 #[test]
 fn a_wallet_is_cold_only_if_connected_signers_cannot_sign_alone() {
-    let mut ledger = institution(&[1, 2], |_| ());
+    let mut ledger = ledger_with_offline_signers(&[1, 2], |_| ());
     wallet(&mut ledger, &[1, 2, 3], Tier::Cold).unwrap();
     assert_eq!(ledger.state.wallets[&WALLET].active().unwrap().tier, Tier::Cold);
-    let mut ledger = institution(&[1, 2], |_| ());
+    let mut ledger = ledger_with_offline_signers(&[1, 2], |_| ());
     let refused = wallet(&mut ledger, &[1, 3, 4], Tier::Cold).unwrap_err();
     assert_eq!(refused.code, ErrorCode::WalletTier);
     assert_eq!(*refused.reason.root_cause(), reasons::tier_too_many_connected_signers(2, 3, 2));
@@ -71,7 +71,7 @@ fn a_wallet_is_cold_only_if_connected_signers_cannot_sign_alone() {
 
 #[test]
 fn another_hot_wallet_cannot_make_a_warm_one_hot() {
-    let mut ledger = institution(&[], |_| ());
+    let mut ledger = ledger_with_offline_signers(&[], |_| ());
     wallet(&mut ledger, &[1, 2, 4], Tier::Warm).unwrap();
     // Signers 1 and 2 hold shares of this key too, and together they can sign for the warm wallet.
     ledger.generate_key(frost_plan(), 0x90);
@@ -81,7 +81,7 @@ fn another_hot_wallet_cannot_make_a_warm_one_hot() {
 
 #[test]
 fn new_participants_of_a_key_cannot_make_a_warm_wallet_hot() {
-    let mut ledger = institution(&[], |_| ());
+    let mut ledger = ledger_with_offline_signers(&[], |_| ());
     ledger.generate_key(frost_plan(), 0x90);
     ledger.execute(create(LTC_WALLET, FROST_KEY, Tier::Warm)).unwrap();
     ledger.generate_multisig(multisig_plan(KEY, &signers(&[3, 4])), 1, proposal_id(1));
@@ -103,7 +103,7 @@ fn new_participants_of_a_key_cannot_make_a_warm_wallet_hot() {
 /// On Tron, only the signers' clocks prevent a withdrawal from being paid twice.
 #[test]
 fn an_offline_signer_holds_no_key_of_a_wallet_on_tron() {
-    let mut ledger = institution(&[4], |_| ());
+    let mut ledger = ledger_with_offline_signers(&[4], |_| ());
     let plan = token_plan();
     assert_eq!(plan.participants, signers(&[4]));
     ledger.generate_key(plan, 0x90);
@@ -119,8 +119,9 @@ fn an_offline_signer_holds_no_key_of_a_wallet_on_tron() {
 
 #[test]
 fn a_simulated_air_gap_never_guards_real_funds() {
-    let mut ledger =
-        institution(&[], |config| config.signers[3].link = SignerConnectivity::SimulatedAirGap);
+    let mut ledger = ledger_with_offline_signers(&[], |config| {
+        config.signers[3].link = SignerConnectivity::SimulatedAirGap;
+    });
     ledger.generate_key(token_plan(), 0x90);
     let on = |network, tier| Command::CreateWallet {
         wallet: WALLET,
@@ -145,7 +146,7 @@ fn a_simulated_air_gap_never_guards_real_funds() {
 
 #[test]
 fn an_offline_signer_holds_only_keys_that_sign_in_one_offline_session() {
-    let mut ledger = institution(&[2], |_| ());
+    let mut ledger = ledger_with_offline_signers(&[2], |_| ());
     let proposal = proposal_id(1);
     let initiator = INITIATOR;
     let expires_at = ledger.in_an_hour();
@@ -159,7 +160,7 @@ fn an_offline_signer_holds_only_keys_that_sign_in_one_offline_session() {
 /// the same addresses.
 #[test]
 fn a_multisig_key_whose_id_ends_like_another_ones_is_refused() {
-    let mut ledger = institution(&[1, 2], |_| ());
+    let mut ledger = ledger_with_offline_signers(&[1, 2], |_| ());
     wallet(&mut ledger, &[1, 2, 3], Tier::Cold).unwrap();
     let alike = KeyId(Uuid::from_u128(KEY.0.as_u128() | (1 << 40)));
     let plan = multisig_plan(alike, &signers(&[1, 2, 3]));
@@ -175,20 +176,24 @@ fn a_key_for_which_the_log_has_too_few_witnesses_is_refused() {
         plan.threshold = 3;
         plan
     };
-    let mut ledger = institution(&[1, 2], |governance| governance.witnessing.outside.clear());
+    let mut ledger =
+        ledger_with_offline_signers(&[1, 2], |governance| governance.witnessing.outside.clear());
     ledger.refused(ledger.multisig_request(plan(), 0, proposal_id(1)), ErrorCode::CeremonyPlan);
-    let mut ledger = institution(&[1, 2], |_| ());
+    let mut ledger = ledger_with_offline_signers(&[1, 2], |_| ());
     ledger.execute(ledger.multisig_request(plan(), 0, proposal_id(1))).unwrap();
     let active_governance = ledger.state.governance.in_force().unwrap();
     assert_eq!(
-        (active_governance.witnesses(), active_governance.cosignatures(ledger.state.overlap(KEY))),
+        (
+            active_governance.witnesses(),
+            active_governance.cosignatures(ledger.state.required_witness_overlap(KEY))
+        ),
         (4, 4)
     );
 }
 
 #[test]
 fn an_offline_signer_never_becomes_a_connected_one() {
-    let mut ledger = institution(&[1], |_| ());
+    let mut ledger = ledger_with_offline_signers(&[1], |_| ());
     let offline = ledger.state.governance.in_force().unwrap().signers[&signer(1)].clone();
     let mut connected = offline.clone();
     connected.link = link(&witness_key_of(1));

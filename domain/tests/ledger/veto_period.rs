@@ -3,13 +3,12 @@
 //!
 //! Governance has a separate quorum for each kind of change (`users`, `policy`, `keys` and others).
 //! The *veto period* is the delay between the approval of a change that extends trust and its
-//! enactment, during which a security officer (`OLA`) can veto it. `change(ledger, n, ..)` opens
-//! proposal `n` and has Ann and Ben approve it.
+//! enactment, during which a security officer (`OLA`) can veto it.
 
 use crate::{
     commands::{frost_plan, open_account},
     genesis::*,
-    governance::{change, proposal_id, propose, refused},
+    governance::{apply_user_change, proposal_id, propose, refused},
     institution::*,
     ledger::*,
     names::*,
@@ -218,7 +217,7 @@ fn removals_and_restrictions_take_effect_at_once() {
         set_origins(&["https://a.example"]),
     ] {
         let mut ledger = start.clone();
-        change(&mut ledger, 1, restriction.clone());
+        apply_user_change(&mut ledger, 1, restriction.clone());
         assert!(is_closed(&ledger, 1, ClosedProposal::Fulfilled), "{restriction:?}");
     }
 }
@@ -231,7 +230,7 @@ fn opening_a_proposal_early_skips_no_veto_period() {
     let mut demoted = mainnet();
     let harmless = rights(DAN, &[Role::Approver, Role::Viewer], &["treasury"]);
     demoted.run(propose(&demoted, 1, harmless.into()));
-    change(&mut demoted, 2, rights(DAN, &[Role::Approver], &[]));
+    apply_user_change(&mut demoted, 2, rights(DAN, &[Role::Approver], &[]));
     for mut ledger in [go_live(before_launch), demoted] {
         ledger.refused(ledger.vote(proposal_id(1), ANN, Vote::Approve), ErrorCode::PolicyDelay);
         ledger.run(Command::ExpireProposal { proposal: proposal_id(1) });
@@ -241,11 +240,11 @@ fn opening_a_proposal_early_skips_no_veto_period() {
 #[test]
 fn a_waiting_change_is_void_without_its_voters_its_officers_or_its_full_period() {
     let mut start = mainnet();
-    change(&mut start, 1, add_key(CAT));
+    apply_user_change(&mut start, 1, add_key(CAT));
     let interruptions: [fn(&mut TestLedger); 3] = [
         |ledger| ledger.run(suspend(OLA, BEN)),
         |ledger| ledger.run(suspend(OLA, OLA)),
-        |ledger| change(ledger, 2, set_quorums(|quorums| quorums.policy_delay_s += 1)),
+        |ledger| apply_user_change(ledger, 2, set_quorums(|quorums| quorums.policy_delay_s += 1)),
     ];
     for interrupt in interruptions {
         let mut ledger = start.clone();
@@ -260,7 +259,7 @@ fn a_waiting_change_is_void_without_its_voters_its_officers_or_its_full_period()
 fn a_suspended_officer_can_get_a_new_key() {
     let mut ledger = mainnet();
     ledger.run(suspend(OLA, OLA));
-    change(&mut ledger, 1, add_key(OLA));
+    apply_user_change(&mut ledger, 1, add_key(OLA));
     ledger.wait(VETO_S);
     ledger.run(enact(1));
     assert_eq!(in_force(&ledger).users[&OLA].approval_keys.len(), 2);
@@ -324,8 +323,8 @@ fn external_cosigners_never_control_real_funds() {
 #[test]
 fn a_rollback_erases_no_veto_and_outvotes_no_larger_users_quorum() {
     let mut ledger = mainnet();
-    change(&mut ledger, 1, set_quorums(|quorums| quorums.users = quorum(3, "treasury")));
-    change(&mut ledger, 2, add_key(CAT));
+    apply_user_change(&mut ledger, 1, set_quorums(|quorums| quorums.users = quorum(3, "treasury")));
+    apply_user_change(&mut ledger, 2, add_key(CAT));
     ledger.approve(proposal_id(2), &[CAT]);
     ledger.wait(VETO_S);
     let by_policy_quorum = Command::RollBackLog(ledger.certificate(1, &[ANN, BEN]));

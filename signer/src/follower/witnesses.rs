@@ -37,9 +37,9 @@ impl Follower {
 
     /// Requires that enough witnesses have cosigned the entry at `position`, however long ago.
     ///
-    /// `overlap` is how many witnesses any two checkpoints must have in common: `State::overlap`
-    /// of the key, or 1 if no key is used. Two diverging logs can both collect enough cosignatures
-    /// only if that many witnesses equivocate.
+    /// `overlap` is how many witnesses any two checkpoints must have in common:
+    /// `State::required_witness_overlap` of the key, or 1 if no key is used. Two diverging logs can
+    /// both collect enough cosignatures only if that many witnesses equivocate.
     pub fn require_cosigned(&self, position: u64, overlap: u16) -> Result<(), Refusal> {
         let governance = self.replayed.verified.state().governance.in_force()?;
         self.witness_progress.require_witnesses(position, governance.cosignatures(overlap))

@@ -41,7 +41,11 @@ impl Signer {
         let position = position(follower.required_positions(), key);
         // The key's overlap is how many witnesses any two accepted checkpoints must share, and thus
         // how many must be malicious to fork the log. It determines the cosignatures required.
-        follower.require_recently_cosigned(position, state.overlap(key), self.now())?;
+        follower.require_recently_cosigned(
+            position,
+            state.required_witness_overlap(key),
+            self.now(),
+        )?;
         Ok((ceremony.clone(), ceremony.plan.index_of(self.id).ok_or_else(not_a_participant)?))
     }
 

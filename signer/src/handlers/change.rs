@@ -138,7 +138,11 @@ impl Signer {
         strongroom_domain::check_trusted(state, change.participants.values())?;
         strongroom_domain::check_still_approved(state, change.proposal)?;
         let position = follower.required_positions().for_change(key, round);
-        follower.require_recently_cosigned(position, state.overlap(key), self.now())?;
+        follower.require_recently_cosigned(
+            position,
+            state.required_witness_overlap(key),
+            self.now(),
+        )?;
         // Only a change that adds a signer waits for pending veto periods. Refreshing shares or
         // dropping a breached signer extends no trust, and can't wait.
         if change.request.joining.is_some() {

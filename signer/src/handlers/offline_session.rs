@@ -426,7 +426,7 @@ fn describe_transfer(state: &State, attempts: &Attempts) -> (String, String) {
         let text = format!("{action} this payment. Only the fee is paid:\n{text}");
         return (text, format!("fee {}", tokens.display_amount(fee, native)));
     }
-    let spent = intent.amount_after_fee(fee).and_then(|paid| intent.leaves(paid, fee)).ok();
+    let spent = intent.amount_after_fee(fee).and_then(|paid| intent.outflows(paid, fee)).ok();
     let spent = spent.and_then(|sums| sums.get(&intent.asset).copied());
     (text, tokens.display_amount(spent.unwrap_or(intent.amount), intent.asset))
 }

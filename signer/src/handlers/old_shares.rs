@@ -37,7 +37,7 @@ impl Signer {
                 continue;
             }
             let required_positions = follower.required_positions();
-            let overlap = verified.state().overlap(*key);
+            let overlap = verified.state().required_witness_overlap(*key);
             let is_cosigned = |position| follower.require_cosigned(position, overlap).is_ok();
             // A cosignature that covers the last change covers all earlier ones too.
             if !required_positions.last_share_change(*key).is_some_and(is_cosigned) {

@@ -142,7 +142,11 @@ impl Signer {
         };
         let message = write_message(state, active)?;
         let position = position(follower.required_positions());
-        follower.require_recently_cosigned(position, state.overlap(key), self.now())?;
+        follower.require_recently_cosigned(
+            position,
+            state.required_witness_overlap(key),
+            self.now(),
+        )?;
         active.index_of(self.id).ok_or_else(not_a_participant)?;
         require_not_restoring(active, self.id)?;
         Ok((active.clone(), message))

@@ -86,7 +86,7 @@ impl Signer {
         let position = follower.position_to_witness(transfer);
         follower.require_recently_cosigned(
             position,
-            verified.state().overlap(authorized.attempt().key),
+            verified.state().required_witness_overlap(authorized.attempt().key),
             now,
         )?;
         let cancels = authorized.attempts().returns == Some(ReturnPurpose::Cancellation);

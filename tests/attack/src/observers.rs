@@ -218,7 +218,9 @@ impl Simulation {
                 claims.insert(0, seen);
             }
             AttestedFact::Paid(id) | AttestedFact::Outcome(id) => {
-                for attempt in log.state.transfers.get(&id)?.watched()?.complete.values() {
+                for attempt in
+                    log.state.transfers.get(&id)?.unfinalized_attempts()?.complete.values()
+                {
                     let succeeded = matches!(fact, AttestedFact::Paid(_)) || self.one_in(2);
                     let mined = self.inclusion(attempt.authorized.fee, succeeded);
                     node.mined.insert(attempt.signed.transaction.clone(), mined);

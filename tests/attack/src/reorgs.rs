@@ -120,7 +120,9 @@ impl Simulation {
     pub(crate) fn bypass_observers(&mut self) -> Option<()> {
         let (start, commands) = (self.log(), self.past.commands.len());
         for transfer in start.state.open_transfers.iter().flat_map(|id| [*id; 4]) {
-            let Some(attempts) = start.state.transfers[&transfer].watched() else { continue };
+            let Some(attempts) = start.state.transfers[&transfer].unfinalized_attempts() else {
+                continue;
+            };
             let Some(outcome) = self.outcome(attempts, false) else { continue };
             let (revert, finalize) =
                 (Command::RevertTransfer { transfer }, Command::FinalizeTransfer { transfer });

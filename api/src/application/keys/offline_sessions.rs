@@ -257,7 +257,7 @@ fn participates(key: &Key, signer: SignerId) -> bool {
 /// so a greater one needs more cosignatures.
 fn greatest_overlap(state: &State, signer: SignerId) -> u16 {
     let keys = state.keys.iter().filter(|(_, key)| participates(key, signer));
-    keys.map(|(id, _)| state.overlap(*id)).max().unwrap_or(1)
+    keys.map(|(id, _)| state.required_witness_overlap(*id)).max().unwrap_or(1)
 }
 
 /// The times near which a small medium needs a checkpoint. A signer dates each entry by the first

@@ -179,7 +179,7 @@ impl RecordedBalances {
     fn copy_transfers(&mut self, state: &State, network: Network) {
         let copy = |id: &TransferId| {
             let transfer = state.transfers.get(id)?;
-            let attempts = transfer.watched()?;
+            let attempts = transfer.unfinalized_attempts()?;
             let intent = &attempts.request.intent;
             let wallet =
                 active_wallet(state, intent.wallet).filter(|wallet| wallet.network == network)?;
@@ -294,7 +294,7 @@ impl UnbookedTransfer {
                 };
             let paid = intent.amount_after_fee(attempt.authorized.fee).ok().filter(|_| has_paid);
             let paid = paid.unwrap_or_default();
-            for (asset, amount) in intent.leaves(paid, fee).unwrap_or_default() {
+            for (asset, amount) in intent.outflows(paid, fee).unwrap_or_default() {
                 let key = BalanceKey {
                     wallet: intent.wallet,
                     path: self.reservation.payer(asset),

@@ -60,12 +60,13 @@ pub(super) fn build_with(
     let spent = spent.collect::<Result<_, BuildError>>()?;
     let own = descriptor.scripts(change);
     // For each output, its path and scripts if it is the wallet's change.
-    let returns = transaction.output.iter().map(|paid| {
+    let own_outputs = transaction.output.iter().map(|paid| {
         let own = own.as_ref().filter(|own| own.output == paid.script_pubkey)?;
         Some((change, own.clone()))
     });
-    let returns = returns.collect();
-    let built = UnsignedTx { chain, descriptor: descriptor.clone(), transaction, spent, returns };
+    let own_outputs = own_outputs.collect();
+    let built =
+        UnsignedTx { chain, descriptor: descriptor.clone(), transaction, spent, own_outputs };
     // Parsing verifies the UTXO amounts, which building doesn't. The round trip rejects a bad
     // transaction here, rather than at the signers after it is in the event log.
     let bytes = built.to_bytes();
@@ -94,7 +95,7 @@ impl UnsignedTx {
         let scripts = descriptor.scripts_at(path)?;
         let (transaction, output) = to_sign(scripts.output.clone(), text);
         let spent = vec![Spent { output, path, scripts, previous: None }];
-        Ok(Self { chain, descriptor, transaction, spent, returns: vec![None] })
+        Ok(Self { chain, descriptor, transaction, spent, own_outputs: vec![None] })
     }
 }
 
@@ -176,7 +177,7 @@ pub fn replace(
     bump: FeeBump,
 ) -> Result<UnsignedTx, FeeBumpError> {
     earlier.check_paths(owns)?;
-    let change_index = earlier.returns.iter().position(|own| {
+    let change_index = earlier.own_outputs.iter().position(|own| {
         own.as_ref().is_some_and(|(path, _)| *path == change && path.branch == Branch::Change)
     });
     let replaced = Replaced {

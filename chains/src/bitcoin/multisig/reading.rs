@@ -123,16 +123,16 @@ impl PartlySigned {
             })
             .collect::<Result<Vec<_>, _>>()?;
         // For each output, its path and scripts if it provably pays back to the wallet.
-        let returns = transaction.output.iter().zip(&psbt.outputs).map(|(paid, fields)| {
+        let own_outputs = transaction.output.iter().zip(&psbt.outputs).map(|(paid, fields)| {
             let tap = fields.tap_key_origins.values().map(|(_, source)| source);
             let path = descriptor.path_of(fields.bip32_derivation.values().chain(tap))?;
             let scripts = descriptor.scripts(path)?;
             (scripts.output == paid.script_pubkey).then_some((path, scripts))
         });
-        let returns = returns.collect();
+        let own_outputs = own_outputs.collect();
         check_money_range(chain, spent.iter().map(|spent| &spent.output), &transaction)?;
         let descriptor = descriptor.clone();
-        let unsigned = UnsignedTx { chain, descriptor, transaction, spent, returns };
+        let unsigned = UnsignedTx { chain, descriptor, transaction, spent, own_outputs };
         let signatures = unsigned.signatures(&psbt)?;
         Ok(Self { unsigned, signatures, version })
     }

@@ -33,7 +33,7 @@ pub struct UnsignedTx {
     /// The UTXO spent by each input, in input order.
     pub(super) spent: Vec<Spent>,
     /// For each output, its path and scripts if it pays back to the wallet, and `None` otherwise.
-    pub(super) returns: Vec<Option<(AddressPath, Scripts)>>,
+    pub(super) own_outputs: Vec<Option<(AddressPath, Scripts)>>,
 }
 
 /// The UTXO that an input spends.
@@ -127,7 +127,7 @@ impl UnsignedTx {
             proprietary: [(descriptor_field(), self.descriptor.to_string().into_bytes())].into(),
             unknown: [].into(),
             inputs: self.spent.iter().map(|spent| self.input_fields(spent)).collect(),
-            outputs: self.returns.iter().map(|own| self.output_fields(own.as_ref())).collect(),
+            outputs: self.own_outputs.iter().map(|own| self.output_fields(own.as_ref())).collect(),
         }
     }
 
@@ -216,7 +216,7 @@ impl UnsignedTx {
     ///
     /// [`DecodeError::UnknownScript`] if an output has no address on this network.
     pub fn outputs(&self) -> Result<Vec<DecodedOutput>, DecodeError> {
-        let each = self.transaction.output.iter().zip(&self.returns).enumerate();
+        let each = self.transaction.output.iter().zip(&self.own_outputs).enumerate();
         let each = each.map(|(output, (paid, own))| {
             let address = Destination::from_script(&paid.script_pubkey)
                 .and_then(|destination| destination.address(self.chain).ok())

@@ -112,7 +112,7 @@ impl SanctionsLists {
 
     /// Returns a list that contains `address` or another with the same spender, among those that
     /// `rules` require. Other lists are ignored, because they are no longer updated.
-    pub fn naming(&self, address: &Address, rules: &ListRules) -> Option<&Label> {
+    pub fn list_containing(&self, address: &Address, rules: &ListRules) -> Option<&Label> {
         let candidates = self.named_by.range(address.spender_range());
         let listed = candidates.filter(|(listed, _)| listed.has_same_spender(address));
         listed.flat_map(|(_, lists)| lists).find(|list| rules.need.contains(*list))

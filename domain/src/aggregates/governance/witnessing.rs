@@ -131,8 +131,8 @@ impl ActiveGovernance {
     /// least `overlap` witnesses in common: `(witnesses + overlap) / 2`, rounded up.
     ///
     /// Two conflicting histories can then both be witnessed only if `overlap` witnesses are
-    /// malicious. [`crate::State::overlap`] returns the overlap for a key. Operations that use no
-    /// key pass 1, which gives a strict majority.
+    /// malicious. [`crate::State::required_witness_overlap`] returns the overlap for a key.
+    /// Operations that use no key pass 1, which gives a strict majority.
     pub fn cosignatures(&self, overlap: u16) -> usize {
         self.witnesses().saturating_add(overlap.into()).div_ceil(2)
     }

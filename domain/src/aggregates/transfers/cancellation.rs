@@ -87,7 +87,7 @@ impl<'a> ConfirmedTransaction<'a> {
         let mut reserved = tokens_in(utxos.values());
         reserved
             .insert(asset.network().native_asset(), utxos.values().try_fold(Amount::ZERO, add)?);
-        let leaving = request.intent.leaves(paid, fee).ok()?;
+        let leaving = request.intent.outflows(paid, fee).ok()?;
         // Whatever the inputs hold beyond the payment and the fee returns to the wallet as change.
         let has_change =
             |(asset, sum): (&Asset, &Amount)| leaving.get(asset).is_none_or(|amount| sum > amount);

@@ -172,7 +172,7 @@ impl Intent {
     /// the fee.
     pub fn to_reserve(&self) -> Result<AssetAmounts, Refusal> {
         let fee = if self.subtract_fee { Amount::ZERO } else { self.max_fee };
-        self.leaves(self.amount, fee)
+        self.outflows(self.amount, fee)
     }
 
     /// Returns just the max fee, as an amount of the native asset.
@@ -186,7 +186,7 @@ impl Intent {
     /// # Errors
     ///
     /// [`ErrorCode::AmountInvalid`] if the sum overflows.
-    pub fn leaves(&self, paid: Amount, fee: Amount) -> Result<AssetAmounts, Refusal> {
+    pub fn outflows(&self, paid: Amount, fee: Amount) -> Result<AssetAmounts, Refusal> {
         if !self.asset.is_native() {
             return Ok([(self.asset, paid), (self.network().native_asset(), fee)].into());
         }

@@ -257,7 +257,7 @@ fn check_claim(state: &State, claim: &ChainClaim) -> Result<(), Refusal> {
 pub fn bookable_fee(state: &State, transfer: TransferId, fee: Amount) -> Amount {
     let facts = [AttestedFact::Outcome(transfer), AttestedFact::Paid(transfer)];
     let required = facts.into_iter().find_map(|fact| observers::required(state, fact));
-    match (required, state.transfer(transfer).watched()) {
+    match (required, state.transfer(transfer).unfinalized_attempts()) {
         (None | Some(0), Some(attempts)) => fee.min(attempts.request.fee_limit()),
         _ => fee,
     }

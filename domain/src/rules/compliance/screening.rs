@@ -278,7 +278,7 @@ fn transfer_status(
 /// Whether `address` is on a sanctions list that the policy requires.
 fn is_listed(state: &State, address: &Address) -> Result<bool, Refusal> {
     let rules = state.policy()?.compliance.as_ref();
-    Ok(rules.is_some_and(|rules| state.lists.naming(address, &rules.lists).is_some()))
+    Ok(rules.is_some_and(|rules| state.lists.list_containing(address, &rules.lists).is_some()))
 }
 
 /// Refuses an address that is on a required sanctions list. No approval can override this. The

@@ -85,7 +85,7 @@ fn doubtful_outflow(
         && !is_attested_by(state, id, height)
     {
         let intent = &payment.attempts.request.intent;
-        let spent = intent.leaves(payment.confirmed.paid, payment.confirmed.fee)?;
+        let spent = intent.outflows(payment.confirmed.paid, payment.confirmed.fee)?;
         return Ok(spent.get(&key.asset).copied().unwrap_or_default());
     }
     Ok(Amount::ZERO)
@@ -95,7 +95,7 @@ fn doubtful_outflow(
 /// Any authorized attempt counts, because the server can conceal its signature.
 fn doubtful_inflow(state: &State, id: TransferId, key: BalanceKey) -> Option<Amount> {
     let transfer = state.transfer(id);
-    let request = &transfer.watched()?.request;
+    let request = &transfer.unfinalized_attempts()?.request;
     let intent = &request.intent;
     let receiver = request.kind.receiver()?;
     if state.balance_key(receiver, &intent.destination, intent.asset) != Some(key) {

@@ -6,7 +6,7 @@
 
 use crate::{
     aggregates::ledger::deposit::{DepositOrigin, DepositSeen},
-    rules::transfers::internal_transfers::{gas_station, is_internal_transfer, is_own},
+    rules::transfers::internal_transfers::{gas_station, is_internal_transfer, is_pool_address},
     state::State,
 };
 use strongroom_primitives::{AccountId, Address, ErrorCode, OutPoint, Refusal, WalletId, reasons};
@@ -48,7 +48,8 @@ fn is_own_transaction(state: &State, seen: &DepositSeen) -> bool {
     else {
         return false;
     };
-    let open = state.open_transfers.iter().filter_map(|id| state.transfer(*id).watched());
+    let open =
+        state.open_transfers.iter().filter_map(|id| state.transfer(*id).unfinalized_attempts());
     let mut attempts = open.flat_map(|attempts| attempts.complete.values());
     is_internal_transfer(state, seen.asset.network(), txid.as_str())
         || attempts.any(|attempt| attempt.signed.transaction == txid)
@@ -66,7 +67,7 @@ pub(in crate::rules) fn is_dust(state: &State, seen: &DepositSeen) -> bool {
     !seen.origin.is_balance()
         && seen.amount < limit
         && wallet.addresses.get(&seen.address).is_some_and(|derived| {
-            is_own(wallet.network, derived.path)
+            is_pool_address(wallet.network, derived.path)
                 && derived.account.is_none_or(|owner| owner == gas_station.account)
         })
 }

@@ -174,10 +174,12 @@ fn members_of<'a>(
     state: &'a State,
     withdrawals: &[BatchWithdrawal],
 ) -> Result<Vec<&'a TransferRequest>, Refusal> {
-    let request = |withdrawal: &BatchWithdrawal| match state.transfer(withdrawal.transfer).watched()
-    {
-        Some(attempts) => Ok(&attempts.request),
-        None => state.request(withdrawal.transfer),
+    let request = |withdrawal: &BatchWithdrawal| {
+        let transfer = state.transfer(withdrawal.transfer);
+        match transfer.unfinalized_attempts() {
+            Some(attempts) => Ok(&attempts.request),
+            None => state.request(withdrawal.transfer),
+        }
     };
     withdrawals.iter().map(request).collect()
 }
@@ -197,7 +199,9 @@ pub(in crate::rules) fn with_members(state: &State, events: Events) -> DecisionR
         } else if let Some(batch) = transfer.batch() {
             let TransferEvent::MaxFeeRaised(raised) = event else { return refuse_member(batch) };
             following = following.and(raise_max_fee(state, batch, *id, raised)?);
-        } else if let Some(attempts) = transfer.watched().filter(|_| transfer.is_batch()) {
+        } else if let Some(attempts) =
+            transfer.unfinalized_attempts().filter(|_| transfer.is_batch())
+        {
             following = following.and(member_events(state, attempts, event)?);
         }
     }

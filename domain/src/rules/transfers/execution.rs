@@ -202,8 +202,9 @@ pub(in crate::rules) fn confirm(
     let paid = confirmed.paid;
     let fee = confirmed.fee;
     let outpoint = confirmed.outpoint();
-    let change_txid =
-        transfer.watched().and_then(|attempts| attempts.txid(confirmed.last_attempt()));
+    let change_txid = transfer
+        .unfinalized_attempts()
+        .and_then(|attempts| attempts.txid(confirmed.last_attempt()));
     let reason = &reasons::confirmed_before_cancellation();
     let events = state.decide_transfer(id, transfer::Command::Confirm(confirmed))?;
     Ok(events
@@ -246,7 +247,7 @@ pub(in crate::rules) fn charge(
     fee: Amount,
 ) -> DecisionResult {
     let posted = holds::post(state, request, paid, fee)?;
-    let spent = request.intent.leaves(paid, fee)?;
+    let spent = request.intent.outflows(paid, fee)?;
     let command = wallet::Command::Spend { transfer: request.intent.transfer, spent };
     Ok(posted.and(state.decide_wallet(request.intent.wallet, command)?))
 }

@@ -218,7 +218,7 @@ fn is_rebalance(requested: &InternalRequested) -> bool {
 
 /// Returns whether `path` is where a wallet pools funds that belong to no particular client: a
 /// change address on UTXO networks, and otherwise the omnibus address.
-pub(in crate::rules) fn is_own(network: Network, path: AddressPath) -> bool {
+pub(in crate::rules) fn is_pool_address(network: Network, path: AddressPath) -> bool {
     if network.funds().has_utxos() {
         path.branch == Branch::Change
     } else {
@@ -245,7 +245,7 @@ fn gas_top_up_path(
     let is_collected = *to == sweeping_wallet;
     let stays = *to == intent.wallet;
     let (is_allowed, gas_address) = if intent.network().funds().has_utxos() {
-        (is_collected && is_own(intent.network(), path), None)
+        (is_collected && is_pool_address(intent.network(), path), None)
     } else if path == AddressPath::OMNIBUS {
         // Funds are swept to the omnibus address, unless they are already there.
         (is_collected && !(stays && *from == AddressPath::OMNIBUS), None)

@@ -122,9 +122,10 @@ pub(in crate::rules) fn refill(
     if is_being_refilled(state, to, intent.asset) {
         return refuse(reasons::refill_in_flight(to));
     }
-    let is_own =
-        |derived: &DerivedAddress| internal_transfers::is_own(intent.network(), derived.path);
-    if !wallet.addresses.get(&intent.destination).is_some_and(is_own) {
+    let is_pool_address = |derived: &DerivedAddress| {
+        internal_transfers::is_pool_address(intent.network(), derived.path)
+    };
+    if !wallet.addresses.get(&intent.destination).is_some_and(is_pool_address) {
         return refuse(reasons::refill_destination_invalid(&intent.destination, to));
     }
     let GasStation { account, max_fee, .. } =

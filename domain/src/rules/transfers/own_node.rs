@@ -86,8 +86,9 @@ fn node_balance(state: &State, network: Network) -> Amount {
 fn refills_in_flight(state: &State, network: Network, node_address: &Address) -> Amount {
     let open = state.open_transfers.iter().filter_map(|id| state.transfers.get(id));
     let coming = open.filter(|transfer| !has_arrived(state, network, transfer));
-    let requests = coming
-        .filter_map(|transfer| transfer.request().or_else(|| Some(&transfer.watched()?.request)));
+    let requests = coming.filter_map(|transfer| {
+        transfer.request().or_else(|| Some(&transfer.unfinalized_attempts()?.request))
+    });
     let refills = requests.filter(|request| request.intent.destination == *node_address);
     refills.map(|request| request.intent.amount).fold(Amount::ZERO, Amount::saturating_add)
 }

@@ -39,7 +39,7 @@ fn reserve_again(state: &State, id: TransferId, payment: &ConfirmedTransfer) -> 
     let confirmed = &payment.confirmed;
     let spent = match payment.spent.clone().ok_or_else(not_reserved)? {
         SpentFunds::Nonce(nonce) => {
-            let amounts = intent.leaves(confirmed.paid, confirmed.fee)?;
+            let amounts = intent.outflows(confirmed.paid, confirmed.fee)?;
             SpentFunds::Nonce(Reservation { amounts, ..nonce })
         }
         utxos @ SpentFunds::Utxos(_) => utxos,

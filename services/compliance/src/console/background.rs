@@ -57,7 +57,7 @@ pub(super) struct ListedAddress {
 
 /// Returns a list that the policy requires and that contains this address, if any.
 pub(super) fn list_naming(site: &Site, address: &Address) -> Option<Label> {
-    site.custody.read(|state| state.lists.naming(address, &rules(state)?.lists).cloned())
+    site.custody.read(|state| state.lists.list_containing(address, &rules(state)?.lists).cloned())
 }
 
 /// Finds an address's entry in the list file whose hash the log records. Blocks.

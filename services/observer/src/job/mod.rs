@@ -272,7 +272,7 @@ impl<L: ObservedLog> Observer<L> {
             | ObserverItem::Balances(network) => Some(network),
             ObserverItem::Deposit(id) => state.network_of(state.deposits.get(&id)?.seen()?.wallet),
             ObserverItem::Transfer(id) => {
-                Some(state.transfers.get(&id)?.watched()?.request.intent.network())
+                Some(state.transfers.get(&id)?.unfinalized_attempts()?.request.intent.network())
             }
             ObserverItem::Claim(fact) => claims::network_of_claim(state, fact),
             ObserverItem::Signature => None,

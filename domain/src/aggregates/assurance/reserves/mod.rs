@@ -211,7 +211,7 @@ impl Reserves {
 
     /// Updates the liabilities or the house total after an event on an account. `before` is its
     /// previous balance, or `None` if it is new.
-    pub(crate) fn record_claim(
+    pub(crate) fn record_balance_change(
         &mut self,
         account: AccountId,
         before: Option<Amount>,

@@ -410,8 +410,8 @@ impl Policy {
 }
 
 // `TestTransfer::new()` is transfer 1, which sends 100 base units of LTC from wallet 3 at noon.
-// `at(seconds)` counts from the midnight before. `before(id, time, amount, value)` counts another
-// request toward the limits, with its value in cents if it had a price.
+// `at(seconds)` counts from the midnight before. `add_earlier_transfer` takes an ID, a time, an
+// amount, and the value in cents if the transfer had a price.
 #[cfg(test)]
 mod tests {
     use crate::aggregates::{
@@ -434,7 +434,7 @@ mod tests {
         let mut input = TestTransfer::new();
         input.passes(&velocity(DAY, LimitPer::Wallet, units(100)));
         input.is_refused(&velocity(DAY, LimitPer::Wallet, units(99)), "x-velocity");
-        input.before(20, at(0), 50, None);
+        input.add_earlier_transfer(20, at(0), 50, None);
         input.passes(&velocity(DAY, LimitPer::Wallet, units(150)));
         input.is_refused(&velocity(DAY, LimitPer::Wallet, units(149)), "x-velocity");
     }
@@ -442,7 +442,7 @@ mod tests {
     #[test]
     fn a_denial_has_the_total_the_window_and_the_limit() {
         let mut input = TestTransfer::new();
-        input.before(20, at(0), 50, None);
+        input.add_earlier_transfer(20, at(0), 50, None);
         let decision = input.evaluate(&velocity(DAY, LimitPer::Client, units(149)));
         let ltc = |units| ReasonParam::Amount(LTC.amount(Amount::new(units)));
         let cause =
@@ -454,7 +454,7 @@ mod tests {
     #[test]
     fn velocity_forgets_an_hour_that_is_a_window_old() {
         let mut input = TestTransfer::new();
-        input.before(20, at(0), 50, None);
+        input.add_earlier_transfer(20, at(0), 50, None);
         let limit = velocity(3_600, LimitPer::Client, units(149));
         input.at = at(7_199);
         input.is_refused(&limit, "x-velocity");
@@ -499,7 +499,7 @@ mod tests {
     #[test]
     fn velocity_counts_transfers_of_the_assets_that_its_scope_names() {
         let mut input = TestTransfer::new();
-        input.before(20, at(0), 1, None);
+        input.add_earlier_transfer(20, at(0), 1, None);
         input
             .usage
             .count(CountedRequest { asset: ETH, ..input.earlier_request(21, at(0), 1, None) });
@@ -517,14 +517,14 @@ mod tests {
     fn velocity_in_value_uses_the_price_of_each_request() {
         let mut input = TestTransfer::new();
         input.intent.amount = Amount::new(100_000_000);
-        input.before(20, at(0), 100_000_000, Some(500));
+        input.add_earlier_transfer(20, at(0), 100_000_000, Some(500));
         let max = |cents| VelocityLimit::Value { minor_units: Amount::new(cents) };
         input.is_refused(&velocity(DAY, LimitPer::All, max(1_000)), "x-velocity");
         input.quote(LTC, 90, input.at);
         input.passes(&velocity(DAY, LimitPer::All, max(590)));
         input.is_refused(&velocity(DAY, LimitPer::All, max(589)), "x-velocity");
         // A request that had no price is valued at the current price.
-        input.before(21, at(0), 50_000_000, None);
+        input.add_earlier_transfer(21, at(0), 50_000_000, None);
         input.passes(&velocity(DAY, LimitPer::All, max(635)));
         input.is_refused(&velocity(DAY, LimitPer::All, max(634)), "x-velocity");
         // The other asset has no current price either.
@@ -539,8 +539,8 @@ mod tests {
         let mut input = TestTransfer::new();
         input.own(3, "rltc1qours");
         input.own(77, "rltc1qother");
-        input.before(20, at(0), 50, None);
-        input.before(21, at(0), 5, None);
+        input.add_earlier_transfer(20, at(0), 50, None);
+        input.add_earlier_transfer(21, at(0), 5, None);
         let other = WalletId(id(77));
         input
             .usage
@@ -577,11 +577,11 @@ mod tests {
     fn velocity_counts_no_later_transfers() {
         let mut input = TestTransfer::new();
         let limit = velocity(DAY, LimitPer::All, units(150));
-        input.before(20, at(0), 50, None);
+        input.add_earlier_transfer(20, at(0), 50, None);
         input.passes(&limit);
         // This is the transfer itself, which must not count twice.
-        input.before(1, input.at, 100, None);
-        input.before(21, input.at.plus_seconds(DAY), 150, None);
+        input.add_earlier_transfer(1, input.at, 100, None);
+        input.add_earlier_transfer(21, input.at.plus_seconds(DAY), 150, None);
         input.passes(&limit);
         input.is_refused(&velocity(DAY, LimitPer::All, units(149)), "x-velocity");
     }

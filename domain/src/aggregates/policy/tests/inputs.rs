@@ -224,7 +224,7 @@ impl TestTransfer {
     }
 
     /// Counts the earlier transfer `n` toward velocity limits. See [`Self::earlier_request`].
-    pub(in crate::aggregates::policy) fn before(
+    pub(in crate::aggregates::policy) fn add_earlier_transfer(
         &mut self,
         n: u128,
         time: Timestamp,

@@ -145,7 +145,7 @@ pub(in crate::aggregates::policy) fn any_input() -> impl Strategy<Value = TestTr
             input.initiator = strongroom_primitives::UserId(id(initiator));
             history.sort_unstable();
             for (n, (hour, amount, value)) in (100..).zip(history) {
-                input.before(n, at(hour * 3_600), amount, value);
+                input.add_earlier_transfer(n, at(hour * 3_600), amount, value);
             }
             input.intent.amount = Amount::new(amount);
             input.intent.max_fee = Amount::new(fee);

@@ -69,13 +69,15 @@ impl Transfer {
     ///
     /// A member's own attempts are only copies of the batch's, without transaction bytes.
     pub fn batch(&self) -> Option<TransferId> {
-        let BatchRole::Member(batch) = self.watched()?.request.batch_role else { return None };
+        let BatchRole::Member(batch) = self.unfinalized_attempts()?.request.batch_role else {
+            return None;
+        };
         Some(batch)
     }
 
     /// Returns whether this is a batch that has at least one attempt and is not yet closed.
     pub(crate) fn is_batch(&self) -> bool {
-        self.watched().is_some_and(|attempts| attempts.request.is_batch())
+        self.unfinalized_attempts().is_some_and(|attempts| attempts.request.is_batch())
     }
 }
 

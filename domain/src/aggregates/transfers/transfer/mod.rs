@@ -160,7 +160,7 @@ impl Transfer {
 
     /// Like [`Self::attempts`], but also returns the attempts of a confirmed payment that a reorg
     /// can still undo.
-    pub fn watched(&self) -> Option<&Attempts> {
+    pub fn unfinalized_attempts(&self) -> Option<&Attempts> {
         if let Self::Confirmed(payment) = self { Some(&payment.attempts) } else { self.attempts() }
     }
 

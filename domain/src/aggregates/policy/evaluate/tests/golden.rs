@@ -56,8 +56,8 @@ fn inputs() -> Vec<TestTransfer> {
         |_| (),
         |w| w.intent.amount = Amount::new(201),
         // An earlier transfer of 100 that counts toward the limits, with and without a price.
-        |w| w.before(20, w.at, 100, Some(100)),
-        |w| w.before(20, w.at, 100, None),
+        |w| w.add_earlier_transfer(20, w.at, 100, Some(100)),
+        |w| w.add_earlier_transfer(20, w.at, 100, None),
         |w| w.intent.destination = address("rltc1qthief"),
         |w| w.add_to_allowlist(LTC.network(), "rltc1qexchange", w.at),
         // No destination has an allowlist date.

@@ -177,7 +177,7 @@ pub struct SsoConfig {
 
 impl SsoConfig {
     /// Resolves relative paths against `base`.
-    pub fn below(&mut self, base: &Path) {
+    pub fn resolve_paths(&mut self, base: &Path) {
         let files = [&mut self.client_secret_file, &mut self.subjects_file];
         for path in files.into_iter().chain(&mut self.certificate_file) {
             *path = base.join(&*path);
@@ -417,7 +417,7 @@ impl Config {
     /// Reads and parses the configuration file, and resolves its relative paths.
     pub fn read(path: &Path) -> Result<Self, ConfigError> {
         let config: Self = read_toml(path)?;
-        Ok(config.below(path.parent().unwrap_or(Path::new("."))))
+        Ok(config.resolve_paths(path.parent().unwrap_or(Path::new("."))))
     }
 
     /// Returns the location of the event log: the configured one, or `log.db` in the data
@@ -439,7 +439,7 @@ impl Config {
     }
 
     /// Resolves relative paths against `base`.
-    fn below(mut self, base: &Path) -> Self {
+    fn resolve_paths(mut self, base: &Path) -> Self {
         let resolve = |path: &mut PathBuf| *path = base.join(&*path);
         resolve(&mut self.data);
         resolve(&mut self.passphrase_file);
@@ -455,16 +455,16 @@ impl Config {
             resolve(&mut controls.directory);
         }
         for webhook in &mut self.webhooks.endpoints {
-            webhook.below(base);
+            webhook.resolve_paths(base);
         }
         if let Some(mail) = &mut self.mail {
-            mail.below(base);
+            mail.resolve_paths(base);
         }
         if let Some(sso) = &mut self.sign_in.sso {
-            sso.below(base);
+            sso.resolve_paths(base);
         }
         for node in &mut self.nodes {
-            node.below(base);
+            node.resolve_paths(base);
         }
         self
     }

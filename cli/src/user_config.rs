@@ -102,7 +102,7 @@ impl UserConfigFile {
         // The full error would quote the offending line, which may contain a secret.
         let config: UserConfig =
             toml::from_str(&text).map_err(|error| cant_read(&path, error.message()))?;
-        Ok(config.below(path.parent().unwrap_or(Path::new("."))))
+        Ok(config.resolve_paths(path.parent().unwrap_or(Path::new("."))))
     }
 
     /// Reads the file and creates a client, for commands that don't sign.
@@ -120,7 +120,7 @@ impl ExtraUserConfigFile {
 
 impl UserConfig {
     /// Resolves relative paths against `base`.
-    fn below(mut self, base: &Path) -> Self {
+    fn resolve_paths(mut self, base: &Path) -> Self {
         let resolve = |path: &mut PathBuf| *path = base.join(&*path);
         let paths = [&mut self.token_file, &mut self.key_file, &mut self.passphrase_file];
         paths.into_iter().flatten().for_each(resolve);

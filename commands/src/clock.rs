@@ -60,7 +60,7 @@ impl LogClock {
     }
 
     /// Records the time that a signer has just reported.
-    pub(crate) fn hear(&self, signer: SignerId, now: Timestamp) {
+    pub(crate) fn record_signer_time(&self, signer: SignerId, now: Timestamp) {
         self.signers().insert(signer, (now, Instant::now()));
         let ours = (self.0.own)();
         if agree(now, ours) {
@@ -148,8 +148,8 @@ mod tests {
     async fn a_clock_that_jumps_ahead_dates_no_entry_ahead_of_signers() {
         let clock = LogClock::new(server_clock);
         assert_eq!(clock.now(), START);
-        clock.hear(A, START);
-        clock.hear(B, START.plus_seconds(1));
+        clock.record_signer_time(A, START);
+        clock.record_signer_time(B, START.plus_seconds(1));
         SERVER_SECONDS.store(3_600, Ordering::Relaxed);
         assert_eq!(clock.now(), START.plus_seconds(1 + TOLERANCE_S));
         tokio::time::advance(Duration::from_secs(10)).await;
@@ -160,7 +160,7 @@ mod tests {
         );
 
         // A signer's clock confirms the jump, as after a pause of the server.
-        clock.hear(B, START.plus_seconds(3_601));
+        clock.record_signer_time(B, START.plus_seconds(3_601));
         assert_eq!(clock.now(), START.plus_seconds(3_600));
         assert_eq!(clock.difference(B), None);
         SERVER_SECONDS.store(0, Ordering::Relaxed);
@@ -175,12 +175,12 @@ mod tests {
     async fn the_server_is_blamed_only_if_most_signers_agree() {
         let clock = LogClock::new(|| START);
         let third = SignerId(Uuid::from_u128(3));
-        clock.hear(A, START.plus_seconds(95));
+        clock.record_signer_time(A, START.plus_seconds(95));
         assert_eq!(clock.own_difference(A), None);
-        clock.hear(B, START.plus_seconds(500));
-        clock.hear(third, START);
+        clock.record_signer_time(B, START.plus_seconds(500));
+        clock.record_signer_time(third, START);
         assert_eq!(clock.own_difference(A), None);
-        clock.hear(B, START.plus_seconds(96));
+        clock.record_signer_time(B, START.plus_seconds(96));
         let reason = reasons::server_clock_behind(Duration::from_secs(95));
         assert_eq!(clock.own_difference(A).unwrap(), reason);
         assert_eq!(clock.own_difference(third), None);
@@ -190,12 +190,12 @@ mod tests {
     async fn time_goes_on_if_only_the_servers_clock_is_set_back() {
         static SECONDS: AtomicU64 = AtomicU64::new(3_600);
         let clock = LogClock::new(|| START.plus_seconds(SECONDS.load(Ordering::Relaxed)));
-        clock.hear(A, START.plus_seconds(3_600));
+        clock.record_signer_time(A, START.plus_seconds(3_600));
         SECONDS.store(0, Ordering::Relaxed);
         tokio::time::advance(Duration::from_secs(100)).await;
         let expected = START.plus_seconds(3_700 - TOLERANCE_S);
         assert_eq!(clock.now(), expected);
-        clock.hear(A, START.plus_seconds(1_000_000));
+        clock.record_signer_time(A, START.plus_seconds(1_000_000));
         assert_eq!(clock.now(), expected, "a signer can't advance it");
     }
 }

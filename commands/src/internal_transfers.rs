@@ -20,7 +20,9 @@ use crate::{
     transfer::{estimate, try_plan},
     worker::{Job, Next, StateReason, StepError, Wakeup, after},
 };
-use choice::{Choice, Choosing, Fee, GasReceiver, Load, has_too_many_utxos, max_utxos};
+use choice::{
+    Choice, Fee, GasReceiver, PlannedTransfer, TransferChooser, has_too_many_utxos, max_utxos,
+};
 use rejected::{ALERT_DELAY, Rejected};
 use reverts::Reverts;
 use simulations::Simulations;
@@ -387,7 +389,7 @@ fn sweep_step(input: &StepInput<'_>) -> Result<Step, Refusal> {
         Choice::TooLittle
     } else {
         let Some(fee) = input.fee else { return Ok(Step::AskPrice(from.network)) };
-        let choosing = Choosing {
+        let chooser = TransferChooser {
             active_wallet: from,
             key: key_of(state, from)?,
             tokens: &tokens,
@@ -397,7 +399,7 @@ fn sweep_step(input: &StepInput<'_>) -> Result<Step, Refusal> {
             busy: &pending.moving,
             rejected,
         };
-        choosing.next()
+        chooser.next()
     };
     match choice {
         // Users have approved transfers for which no funds are reserved yet, and an internal
@@ -405,10 +407,12 @@ fn sweep_step(input: &StepInput<'_>) -> Result<Step, Refusal> {
         Choice::Move(_) if limits.rotation.is_some() && pending.approved => {
             Ok(wait(reasons::awaiting_approved_withdrawals()))
         }
-        Choice::Move(load) if !pending.moving.is_empty() && starves_subsidies(&limits, &load) => {
+        Choice::Move(planned)
+            if !pending.moving.is_empty() && starves_subsidies(&limits, &planned) =>
+        {
             Ok(wait_with_gas_alert(state, from, &limits, under_way()))
         }
-        Choice::Move(load) => request_internal_transfer(input, &limits, load),
+        Choice::Move(planned) => request_internal_transfer(input, &limits, planned),
         // The top-up's simulation has failed, which raises its own alert if it lasts.
         Choice::Needs(_) if rejected.contains(native, AddressPath::OMNIBUS) => {
             Ok(wait(reasons::awaiting_gas_top_up()))
@@ -437,12 +441,14 @@ fn sweep_step(input: &StepInput<'_>) -> Result<Step, Refusal> {
     }
 }
 
-/// Whether `load` would reserve so much of the daily budget that no fee subsidy fits. A sweep or
+/// Whether `planned` would reserve so much of the daily budget that no fee subsidy fits. A sweep or
 /// gas top-up that queues behind a stuck nonce could then never release its reservation.
-fn starves_subsidies(limits: &InternalTransferLimits, load: &Load) -> bool {
-    let gas = if load.gas_for.is_some() { load.amount } else { Amount::ZERO };
-    let left = limits.budget.left(limits.total).saturating_sub(load.max_fee.saturating_add(gas));
-    load.asset.network().funds().has_nonces() && limits.rotation.is_none() && left < limits.max_fee
+fn starves_subsidies(limits: &InternalTransferLimits, planned: &PlannedTransfer) -> bool {
+    let gas = if planned.gas_for.is_some() { planned.amount } else { Amount::ZERO };
+    let left = limits.budget.left(limits.total).saturating_sub(planned.max_fee.saturating_add(gas));
+    planned.asset.network().funds().has_nonces()
+        && limits.rotation.is_none()
+        && left < limits.max_fee
 }
 
 /// Returns whether a wallet has nothing to move, regardless of fees.
@@ -602,10 +608,10 @@ fn derive_address(
 fn request_internal_transfer(
     input: &StepInput<'_>,
     limits: &InternalTransferLimits,
-    load: Load,
+    planned: PlannedTransfer,
 ) -> Result<Step, Refusal> {
     let StepInput { state, wallet, active_wallet: from, .. } = *input;
-    let Load { asset, utxos, amount, max_fee, gas_for, .. } = load;
+    let PlannedTransfer { asset, utxos, amount, max_fee, gas_for, .. } = planned;
     let (transfer, to, path) = match gas_for {
         Some(GasReceiver { address, deposit }) => {
             (TransferId::for_gas(deposit, input.now), wallet, address)
@@ -623,7 +629,7 @@ fn request_internal_transfer(
         ..own_intent(input, limits, asset, amount, destination)
     };
     let internal =
-        InternalTransfer { from: load.from, to, rotation: limits.rotation, utxos, allows: None };
+        InternalTransfer { from: planned.from, to, rotation: limits.rotation, utxos, allows: None };
     let requested = InternalRequested { intent, internal };
     Ok(Step::Execute(Box::new(Command::RequestInternalTransfer(requested))))
 }

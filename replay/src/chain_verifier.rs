@@ -242,7 +242,7 @@ impl Checker for ChainVerifier {
             self.genesis = leaf;
         }
         if let Some(name_change) = &prepared.name_change {
-            self.name.keep(self.chain.head().position.get(), name_change);
+            self.name.apply(self.chain.head().position.get(), name_change);
         }
         self.check_expected().map_err(Stop::Found)
     }

@@ -116,7 +116,7 @@ pub(crate) struct LogName {
 
 impl LogName {
     /// Applies the change made by the entry at `position`.
-    pub(crate) fn keep(&mut self, position: u64, name_change: &NameChange) {
+    pub(crate) fn apply(&mut self, position: u64, name_change: &NameChange) {
         match name_change {
             NameChange::Initialized(log) if position == 1 => self.log = Some(*log),
             // Only entry 1 can name the log.
@@ -132,11 +132,11 @@ impl LogName {
         }
     }
 
-    /// Like [`Self::keep`], for an entry that wasn't parsed yet.
-    pub(crate) fn read(&mut self, position: u64, pair: &RawEntry) {
+    /// Like [`Self::apply`], for an entry that wasn't parsed yet.
+    pub(crate) fn apply_raw(&mut self, position: u64, pair: &RawEntry) {
         let payload = Payload::parse(&pair.payload).ok();
         if let Some(name_change) = payload.as_ref().and_then(name_change) {
-            self.keep(position, &name_change);
+            self.apply(position, &name_change);
         }
     }
 

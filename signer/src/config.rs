@@ -41,10 +41,10 @@ impl Config {
         let mut config = Self::parse(&text).map_err(|error| format!("{name}: {error}"))?;
         let directory = path.parent().unwrap_or(Path::new(""));
         config.data = directory.join(&config.data);
-        config.sealing.below(directory);
-        config.hsm.iter_mut().for_each(|hsm| hsm.below(directory));
-        config.vault.iter_mut().for_each(|vault| vault.below(directory));
-        config.kms.iter_mut().for_each(|kms| kms.below(directory));
+        config.sealing.resolve_paths(directory);
+        config.hsm.iter_mut().for_each(|hsm| hsm.resolve_paths(directory));
+        config.vault.iter_mut().for_each(|vault| vault.resolve_paths(directory));
+        config.kms.iter_mut().for_each(|kms| kms.resolve_paths(directory));
         Ok(config)
     }
 

@@ -104,7 +104,7 @@ impl Application {
                 text.single(
                     "strongroom_checkpoint_rounds_total",
                     "Checkpoint rounds that gathered enough cosignatures.",
-                    health.counted,
+                    health.succeeded,
                 );
                 text.single(
                     "strongroom_checkpoint_rounds_failed_total",

@@ -90,7 +90,7 @@ impl From<smtp::Error> for MailError {
 
 impl MailConfig {
     /// Resolves relative paths against `base`.
-    pub(crate) fn below(&mut self, base: &Path) {
+    pub(crate) fn resolve_paths(&mut self, base: &Path) {
         for path in self.password_file.iter_mut().chain(&mut self.certificate_file) {
             *path = base.join(&*path);
         }

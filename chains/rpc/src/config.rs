@@ -127,7 +127,7 @@ pub enum NodeConfigErrorKind {
 
 impl NodeConfig {
     /// Resolves the relative paths of the credential files against `base`.
-    pub fn below(&mut self, base: &Path) {
+    pub fn resolve_paths(&mut self, base: &Path) {
         let paths = [&mut self.cookie_file, &mut self.password_file];
         let fallbacks = self.fallbacks.iter_mut();
         let fallbacks = fallbacks.flat_map(|node| [&mut node.cookie_file, &mut node.password_file]);

@@ -108,7 +108,7 @@ impl CheckpointCache {
         store: &dyn CheckpointStore,
     ) -> Result<(), PortError> {
         let texts: Vec<_> = earlier.iter().map(|checkpoint| checkpoint.text.as_str()).collect();
-        store.keep_earlier(&texts)?;
+        store.save_earlier(&texts)?;
         let last_time = earlier.last().map(|checkpoint| checkpoint.since);
         *self.0.saved.lock().unwrap_or_else(PoisonError::into_inner) = last_time;
         Ok(())

@@ -15,7 +15,7 @@ use strongroom_domain::Reason;
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct Health {
     /// The number of rounds since startup that gathered enough cosignatures.
-    pub counted: u64,
+    pub succeeded: u64,
     /// The number of rounds since startup that failed.
     pub failed: u64,
     /// Why the last round failed, or else why its checkpoint isn't on disk. `None` if both worked.
@@ -73,9 +73,9 @@ impl SharedHealth {
     }
 
     /// Records a round whose checkpoint of `size` entries gathered enough cosignatures.
-    pub(super) fn counted(&self, size: u64) {
+    pub(super) fn succeeded(&self, size: u64) {
         self.update(|health| {
-            health.counted = health.counted.saturating_add(1);
+            health.succeeded = health.succeeded.saturating_add(1);
             if health.trouble.take().is_some() {
                 tracing::info!(size, "checkpoints have enough cosignatures again");
             }

@@ -257,7 +257,7 @@ impl Checkpoints {
 
     /// Returns the checkpoints to carry to an air-gapped signer that has read the log up to
     /// `position`, smallest first. The last ones have the newest cosignature of each witness.
-    pub fn for_medium(&self, position: u64) -> Vec<Arc<CosignedCheckpoint>> {
+    pub fn for_air_gapped_signer(&self, position: u64) -> Vec<Arc<CosignedCheckpoint>> {
         let checkpoint_cache = &self.0.checkpoint_cache;
         let (newest, _) = checkpoint_cache.subscribe().borrow().after(0);
         let first = newest.front().map_or(u64::MAX, |checkpoint| checkpoint.head.size);

@@ -75,7 +75,7 @@ impl Policy {
     }
 
     /// Verifies that the log signed the checkpoint and enough witnesses cosigned it.
-    pub fn count(&self, text: &str) -> Result<CosignedCheckpoint, Reason> {
+    pub fn verify_witnessed(&self, text: &str) -> Result<CosignedCheckpoint, Reason> {
         self.verify(&parse(text)?)
     }
 

@@ -17,10 +17,10 @@ pub trait CheckpointSigner: Send + Sync {
 /// restored. Calls block until the write is durable.
 pub trait CheckpointStore: Send + Sync {
     /// Atomically replaces the saved checkpoint: a crash leaves either the old or the new one.
-    fn keep(&self, checkpoint: &str) -> Result<(), PortError>;
+    fn save(&self, checkpoint: &str) -> Result<(), PortError>;
 
     /// Replaces the saved earlier checkpoints. They only prove how old entries are.
-    fn keep_earlier(&self, checkpoints: &[&str]) -> Result<(), PortError>;
+    fn save_earlier(&self, checkpoints: &[&str]) -> Result<(), PortError>;
 }
 
 /// A request to a witness for a cosignature.

@@ -90,7 +90,7 @@ impl Job for Publisher {
         let was_troubled = is_troubled();
         let next = match item {
             Item::Round => self.round(last).await,
-            Item::Save => self.keep().await,
+            Item::Save => self.save().await,
             Item::Witness(name) => return self.report(name),
             Item::Trouble => return Ok(self.report_trouble()),
         };
@@ -144,7 +144,7 @@ impl Publisher {
         *last = Some(Instant::now());
         match round::run(&self.0, policy).await {
             Ok(size) => {
-                health.counted(size);
+                health.succeeded(size);
                 Ok(Next::Continue)
             }
             Err(reason) => {
@@ -156,14 +156,14 @@ impl Publisher {
 
     /// Writes the newest checkpoint to disk, and only then exposes it to external parties. A crash
     /// here leaves an older checkpoint in the file, but no external party has seen a newer one.
-    async fn keep(&self) -> Result<Next, StepError> {
+    async fn save(&self) -> Result<Next, StepError> {
         let Shared { checkpoint_cache, on_disk, health, .. } = &*self.0;
         let Some(newest) = checkpoint_cache.newest() else { return Ok(Next::Done) };
         // More cosignatures of the same head needn't survive a restart.
         let is_saved = on_disk.borrow().as_ref().is_some_and(|saved| saved.has_same_head(&newest));
         let store = Arc::clone(&self.0.store);
         let checkpoint = Arc::clone(&newest);
-        if !is_saved && let Err(reason) = blocking(move || store.keep(&checkpoint.text)).await {
+        if !is_saved && let Err(reason) = blocking(move || store.save(&checkpoint.text)).await {
             let reason = reasons::checkpoint_write_failed().with_diagnostic(reason);
             health.set_write_error(Some(reason.clone()));
             return Err(StepError::Unavailable(reason));

@@ -54,7 +54,7 @@ pub enum LogRollbackError {
 pub fn load_saved_earlier(bus: &Bus, texts: &[String]) -> Vec<CosignedCheckpoint> {
     let policy = Policy::current(bus).ok();
     let verified = |text: &String| {
-        let checkpoint = policy.as_ref()?.count(text).ok()?;
+        let checkpoint = policy.as_ref()?.verify_witnessed(text).ok()?;
         let cosigned_at = checkpoint.cosigners.iter().map(|cosigner| cosigner.at).max()?;
         // The time at which the server verified it was not saved.
         let since = UNIX_EPOCH.checked_add(Duration::from_secs(cosigned_at))?;
@@ -90,5 +90,5 @@ pub async fn load_saved(
     if tree_head(log.as_ref(), cosigned).await?.root != head.root {
         return Err(LogRollbackError::Other(cosigned));
     }
-    Ok(policy.count(text).ok())
+    Ok(policy.verify_witnessed(text).ok())
 }

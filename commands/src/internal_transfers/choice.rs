@@ -23,7 +23,7 @@ pub(super) type Fee<'a> = &'a dyn Fn(Asset, &ActiveKey, usize) -> Option<Amount>
 /// The next internal transfer, or why there is none.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) enum Choice {
-    Move(Load),
+    Move(PlannedTransfer),
     /// Some funds are worth moving, but the approved limits don't allow this cost. For a token, it
     /// includes earlier gas top-ups.
     TooExpensive(Amount),
@@ -35,7 +35,7 @@ pub(super) enum Choice {
 
 /// What an internal transfer carries, and what it may cost.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Load {
+pub(super) struct PlannedTransfer {
     /// The source address, on account-based networks.
     pub(super) from: AddressPath,
     pub(super) asset: Asset,
@@ -57,7 +57,7 @@ pub(super) struct GasReceiver {
 }
 
 /// Everything that determines a wallet's next internal transfer.
-pub(super) struct Choosing<'a> {
+pub(super) struct TransferChooser<'a> {
     pub(super) active_wallet: &'a ActiveWallet,
     pub(super) key: &'a ActiveKey,
     pub(super) tokens: &'a Tokens,
@@ -97,7 +97,7 @@ fn consolidation_candidates(utxos: &UtxoSet, utxo_cost: Amount, max_utxos: usize
     smallest
 }
 
-impl Choosing<'_> {
+impl TransferChooser<'_> {
     pub(super) fn next(&self) -> Choice {
         match &self.active_wallet.funds {
             Funds::Utxos(utxos) => self.choose_utxos(utxos),
@@ -132,7 +132,7 @@ impl Choosing<'_> {
         let parts = free.into_iter().map(|utxo| (Some(&utxo.outpoint), utxo.amount));
         let choice = self.choose_native(AddressPath::OMNIBUS, &parts.collect::<Vec<_>>());
         // Consolidating a single UTXO would only burn its fee, again and again.
-        let is_single = matches!(&choice, Choice::Move(load) if load.utxos.len() == 1);
+        let is_single = matches!(&choice, Choice::Move(transfer) if transfer.utxos.len() == 1);
         if is_single && !self.is_rotated() { Choice::TooLittle } else { choice }
     }
 
@@ -154,7 +154,7 @@ impl Choosing<'_> {
             let movable = idle.filter(|address| !self.rejected.contains(asset, *address));
             for address in movable.take(MAX_CANDIDATES) {
                 match self.choose_asset(balance, address) {
-                    Choice::Move(load) => return Choice::Move(load),
+                    Choice::Move(planned) => return Choice::Move(planned),
                     // The next addresses have even less of this asset.
                     Choice::TooLittle => break,
                     // The alert must name limits that suffice for every address.
@@ -207,7 +207,7 @@ impl Choosing<'_> {
         if fee > gas {
             return Choice::Needs(fee);
         }
-        Choice::Move(Load {
+        Choice::Move(PlannedTransfer {
             from: address,
             asset,
             utxos: Vec::new(),
@@ -260,7 +260,7 @@ pub(super) fn choose(
             let utxos = parts.iter().take(count).filter_map(|(outpoint, _)| outpoint.cloned());
             let utxos = utxos.collect();
             let max_fee = max_cost.min(max_internal_transfer_cost(amount));
-            Choice::Move(Load { from, asset, utxos, amount, max_fee, gas_for: None })
+            Choice::Move(PlannedTransfer { from, asset, utxos, amount, max_fee, gas_for: None })
         }
         None => lowest_cost.map_or(Choice::TooLittle, Choice::TooExpensive),
     }

@@ -5,7 +5,7 @@
 //! queue that is long enough to gain from it.
 
 use super::{
-    Load, RETRY_INTERVAL, Step, StepInput, active_wallet, choice::max_utxos, key_of,
+    PlannedTransfer, RETRY_INTERVAL, Step, StepInput, active_wallet, choice::max_utxos, key_of,
     request_internal_transfer,
 };
 use crate::{
@@ -124,7 +124,7 @@ pub(super) fn step(input: &StepInput<'_>) -> Result<Step, Refusal> {
         return postpone(reasons::fan_out_too_expensive());
     };
     let utxos = vec![utxo.outpoint.clone()];
-    let load = Load {
+    let planned = PlannedTransfer {
         from: AddressPath::OMNIBUS,
         asset,
         utxos,
@@ -132,5 +132,5 @@ pub(super) fn step(input: &StepInput<'_>) -> Result<Step, Refusal> {
         max_fee,
         gas_for: None,
     };
-    request_internal_transfer(input, &limits, load)
+    request_internal_transfer(input, &limits, planned)
 }

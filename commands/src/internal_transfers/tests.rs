@@ -31,7 +31,7 @@ use uuid::Uuid;
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
 /// The network's native asset, ETH.
-const UTXOS: Asset = NETWORK.native_asset();
+const NATIVE: Asset = NETWORK.native_asset();
 const OLD: WalletId = WalletId(Uuid::from_u128(1));
 const NEW: WalletId = WalletId(Uuid::from_u128(2));
 const KEY: KeyId = KeyId(Uuid::from_u128(3));
@@ -68,7 +68,7 @@ fn wallets(second: Tier) -> State {
 
 fn receive(state: &mut State, wallet: WalletId, path: AddressPath, amount: u128) {
     let deposit = DepositId::derive(NETWORK, "a deposit");
-    let received = FundsReceived { deposit, path, asset: UTXOS, amount: Amount::new(amount) };
+    let received = FundsReceived { deposit, path, asset: NATIVE, amount: Amount::new(amount) };
     put(state, Stream::Wallet(wallet), WalletEvent::from(received));
 }
 
@@ -97,7 +97,7 @@ fn running_low() -> State {
     let derived = AddressDerived { address, path: AddressPath::OMNIBUS, account: None };
     put(&mut state, Stream::Wallet(OLD), WalletEvent::from(derived));
     let [max, keep, low] = [500_000, 300_000, 200_000].map(Amount::new);
-    let max_balance = MaxBalance { asset: UTXOS, max, keep, low, colder: NEW };
+    let max_balance = MaxBalance { asset: NATIVE, max, keep, low, colder: NEW };
     let mut policy = policy_for(Vec::new(), []);
     policy.rules.push(rule("max_balance", max_balance));
     let account = AccountId(Uuid::from_u128(8));
@@ -209,7 +209,7 @@ fn the_suggested_daily_budget_covers_every_wallets_deposits_but_no_dust() {
         receive(&mut state, OLD, AddressPath::deposit(n + 5), 100);
     }
     let [max_fee, sufficient, per_day] =
-        [1_000, 3_000, 63_000].map(|units| UTXOS.amount(Amount::new(units)));
+        [1_000, 3_000, 63_000].map(|units| NATIVE.amount(Amount::new(units)));
     let expected = reasons::gas_station_max_fee_too_low(max_fee, sufficient, per_day);
     assert_eq!(alert(next(&state, 1_001)), expected);
 }
@@ -236,13 +236,20 @@ fn all_of_a_token_moves_if_its_address_can_pay_for_it() {
         let limits = InternalTransferLimits { max_fee, total: max_fee, ..limits };
         chosen(&state, &tokens, &limits, fee)
     };
-    let load = |max_fee: u128| {
+    let planned = |max_fee: u128| {
         let from = AddressPath::OMNIBUS;
         let max_fee = Amount::new(max_fee);
-        Choice::Move(Load { from, asset: token, utxos: Vec::new(), amount, max_fee, gas_for: None })
+        Choice::Move(PlannedTransfer {
+            from,
+            asset: token,
+            utxos: Vec::new(),
+            amount,
+            max_fee,
+            gas_for: None,
+        })
     };
-    assert_eq!(choose(900, 1_000), load(1_000));
-    assert_eq!(choose(900, 6_000), load(5_000), "it costs no more than the wallet has");
+    assert_eq!(choose(900, 1_000), planned(1_000));
+    assert_eq!(choose(900, 6_000), planned(5_000), "it costs no more than the wallet has");
     assert_eq!(choose(1_001, 1_000), Choice::TooExpensive(Amount::new(1_001)));
     assert_eq!(choose(5_001, 6_000), Choice::Needs(Amount::new(5_001)));
 }
@@ -259,7 +266,7 @@ fn choose_with(
     rejected: &Rejected,
 ) -> Choice {
     let active_wallet = active_wallet(state, OLD).unwrap();
-    let choosing = Choosing {
+    let chooser = TransferChooser {
         active_wallet,
         key: key_of(state, active_wallet).unwrap(),
         tokens,
@@ -269,7 +276,7 @@ fn choose_with(
         busy: &BTreeSet::new(),
         rejected,
     };
-    choosing.next()
+    chooser.next()
 }
 
 /// The deposit address first gets a gas top-up, and then the token is swept.
@@ -295,10 +302,10 @@ fn a_token_at_a_clients_address_gets_gas_until_its_deposit_has_cost_the_max_fee(
     assert_eq!((gas.from, gas.gas_for), (AddressPath::OMNIBUS, Some(gas_receiver)));
     assert_eq!((gas.amount, gas.max_fee), (Amount::new(400), Amount::new(600)));
     assert_eq!(chosen(&state, &tokens, &limits, 501), Choice::TooExpensive(Amount::new(1_002)));
-    receive(&mut state, UTXOS, 400);
-    let Choice::Move(load) = chosen(&state, &tokens, &limits, 300) else { panic!("no move") };
-    assert_eq!((load.from, load.asset, load.amount), (client, token, Amount::new(70)));
-    assert_eq!(load.max_fee, Amount::new(400), "it costs no more than the address has");
+    receive(&mut state, NATIVE, 400);
+    let Choice::Move(planned) = chosen(&state, &tokens, &limits, 300) else { panic!("no move") };
+    assert_eq!((planned.from, planned.asset, planned.amount), (client, token, Amount::new(70)));
+    assert_eq!(planned.max_fee, Amount::new(400), "it costs no more than the address has");
     // That gas and its fee have cost 450, and fees have risen since.
     let transfer = TransferId::for_gas(deposit, Timestamp::EPOCH);
     let derived =
@@ -324,10 +331,10 @@ fn concurrent_sweeps_leave_room_for_one_subsidy() {
     let limits = InternalTransferLimits::for_wallet(&state, OLD, Timestamp::default()).unwrap();
     let limits = InternalTransferLimits { rotation: None, to: OLD, ..limits };
     receive(&mut state, OLD, AddressPath::deposit(1), 100_000);
-    let Choice::Move(load) = chosen(&state, &tokens, &limits, 200) else { panic!("no sweep") };
+    let Choice::Move(planned) = chosen(&state, &tokens, &limits, 200) else { panic!("no sweep") };
     for (total, starves) in [(1_999, true), (2_000, false)] {
         let limits = InternalTransferLimits { total: Amount::new(total), ..limits.clone() };
-        assert_eq!(starves_subsidies(&limits, &load), starves, "{total}");
+        assert_eq!(starves_subsidies(&limits, &planned), starves, "{total}");
     }
 }
 
@@ -362,7 +369,7 @@ fn a_token_that_cannot_leave_an_address_holds_up_nothing_else() {
     let limits = InternalTransferLimits { rotation: None, to: OLD, ..limits };
     for n in 1..=20_u32 {
         let (deposit, path) = (DepositId::derive(NETWORK, &n.to_string()), AddressPath::deposit(n));
-        for (asset, amount) in [(token, 100 - u128::from(n)), (UTXOS, 400)] {
+        for (asset, amount) in [(token, 100 - u128::from(n)), (NATIVE, 400)] {
             let received = FundsReceived { deposit, path, asset, amount: Amount::new(amount) };
             put(&mut state, Stream::Wallet(OLD), WalletEvent::from(received));
         }
@@ -371,8 +378,8 @@ fn a_token_that_cannot_leave_an_address_holds_up_nothing_else() {
     let next = |state: &State, rejected: &Rejected| {
         let fee = |_: Asset, _: &ActiveKey, _: usize| Some(Amount::new(300));
         let choice = choose_with(state, &tokens, &limits, &fee, rejected);
-        let Choice::Move(load) = choice else { panic!("nothing moves") };
-        (load.asset, load.from)
+        let Choice::Move(planned) = choice else { panic!("nothing moves") };
+        (planned.asset, planned.from)
     };
     let start = Timestamp::default();
     for n in 1..20 {
@@ -389,7 +396,7 @@ fn a_token_that_cannot_leave_an_address_holds_up_nothing_else() {
         reasons::token_transfer_rejected(token, "frozen"),
         start,
     );
-    assert_eq!(next(&state, &rejected), (UTXOS, AddressPath::deposit(1)));
+    assert_eq!(next(&state, &rejected), (NATIVE, AddressPath::deposit(1)));
 
     let Next::Wait(wait) = rejected.explain(Next::Continue, start) else { panic!("no wait") };
     let cause = reasons::token_transfer_rejected(token, "frozen");
@@ -402,7 +409,7 @@ fn a_token_that_cannot_leave_an_address_holds_up_nothing_else() {
 #[test]
 fn a_rejected_sweep_is_retried_before_it_raises_an_alert() {
     let native = [10, 20, 40, 60, 60, 60, 60, 60];
-    for (asset, delays) in [(UTXOS, native), (usdc().0, [10, 20, 40, 80, 160, 320, 640, 1_280])] {
+    for (asset, delays) in [(NATIVE, native), (usdc().0, [10, 20, 40, 80, 160, 320, 640, 1_280])] {
         let (mut rejected, mut elapsed) = (Rejected::default(), 0);
         let reason = reasons::token_transfer_rejected(asset, "0xClient");
         for delay in delays {
@@ -464,8 +471,8 @@ fn taken(amounts: &[u128], max_cost: u128) -> Result<usize, Box<Choice>> {
     let utxos: Vec<(OutPoint, Amount)> = (0..).zip(amounts).map(utxo).collect();
     let parts: Vec<_> = utxos.iter().map(|(outpoint, amount)| (Some(outpoint), *amount)).collect();
     let fee = |count: usize| Some(Amount::new(100 + 50 * u128::try_from(count).unwrap()));
-    match choose(AddressPath::OMNIBUS, UTXOS, &parts, fee, Amount::new(max_cost)) {
-        Choice::Move(load) => Ok(load.utxos.len()),
+    match choose(AddressPath::OMNIBUS, NATIVE, &parts, fee, Amount::new(max_cost)) {
+        Choice::Move(planned) => Ok(planned.utxos.len()),
         none @ (Choice::TooExpensive(_) | Choice::Needs(_) | Choice::TooLittle) => {
             Err(Box::new(none))
         }

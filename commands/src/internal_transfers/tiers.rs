@@ -5,7 +5,7 @@
 //! wallet's quorum.
 
 use super::{
-    Load, RETRY_INTERVAL, Step, StepInput, active_wallet,
+    PlannedTransfer, RETRY_INTERVAL, Step, StepInput, active_wallet,
     choice::{MAX_CANDIDATES, max_utxos},
     derive_address, key_of, needs_native_asset, own_intent, own_path, request_internal_transfer,
     too_expensive,
@@ -147,8 +147,15 @@ fn move_excess(
     if !asset.is_native() && from.funds.free(from.network.native_asset()) < max_fee {
         return Ok(Step::Wait(needs_native_asset(wallet, from, max_fee)));
     }
-    let load = Load { from: AddressPath::OMNIBUS, asset, utxos, amount, max_fee, gas_for: None };
-    request_internal_transfer(input, limits, load)
+    let planned = PlannedTransfer {
+        from: AddressPath::OMNIBUS,
+        asset,
+        utxos,
+        amount,
+        max_fee,
+        gas_for: None,
+    };
+    request_internal_transfer(input, limits, planned)
 }
 
 /// Takes UTXOs in the given order, largest first, until they cover `wanted`, so that none is

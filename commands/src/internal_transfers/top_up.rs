@@ -7,7 +7,7 @@
 
 use super::{
     InternalTransferScratch, InternalTransfers, Step, StepInput,
-    choice::{Choice, GasReceiver, Load},
+    choice::{Choice, GasReceiver, PlannedTransfer},
     key_of, needs_native_asset, request_internal_transfer, starves_subsidies, too_expensive, wait,
 };
 use crate::{
@@ -56,7 +56,7 @@ impl UnfundedSweep {
             return Choice::Needs(allowed);
         }
         let amount = missing.saturating_add(fee).min(max_cost.saturating_sub(top_up_fee));
-        Choice::Move(Load {
+        Choice::Move(PlannedTransfer {
             from: AddressPath::OMNIBUS,
             asset: native,
             utxos: Vec::new(),
@@ -85,8 +85,8 @@ impl UnfundedSweep {
         // Other top-ups release most of their share of the budget when they confirm.
         let has_others = !receivers.is_empty();
         Ok(match self.top_up(from.funds.balance()?, &limits, top_up_fee) {
-            Choice::Move(load) if has_others && starves_subsidies(&limits, &load) => awaited,
-            Choice::Move(load) => request_internal_transfer(input, &limits, load)?,
+            Choice::Move(planned) if has_others && starves_subsidies(&limits, &planned) => awaited,
+            Choice::Move(planned) => request_internal_transfer(input, &limits, planned)?,
             Choice::TooExpensive(cost) if has_others && cost <= limits.max_fee => awaited,
             Choice::TooExpensive(cost) => {
                 Step::Wait(too_expensive(state, wallet, from.network, &limits, cost))

@@ -102,7 +102,7 @@ impl SignerCopies {
                 Ok(SignerResponse::Status { signed_head, now, .. }) => {
                     // A starting server gets here before its first write, so even that entry can't
                     // be from the future.
-                    self.bus.clock().hear(signer, now);
+                    self.bus.clock().record_signer_time(signer, now);
                     return signed_head.map(|head| SignerClaim { signer, signed: head });
                 }
                 Ok(_) => reasons::response_unexpected(),

@@ -106,7 +106,7 @@ impl Signers {
             *peer.cosignatures() = cosignatures.remove(&signer).unwrap_or_default();
             let peer = Arc::new(peer);
             let head_signer = Arc::clone(head_signer);
-            tasks.spawn(push::keep(
+            tasks.spawn(push::keep_connected(
                 Arc::clone(&peer),
                 bus.clone(),
                 checkpoint_cache.clone(),

@@ -66,7 +66,7 @@ impl From<ReadError> for SessionEnd {
 }
 
 /// Reconnects whenever a session ends. Never returns.
-pub(super) async fn keep(
+pub(super) async fn keep_connected(
     peer: Arc<Peer>,
     bus: Bus,
     checkpoint_cache: CheckpointCache,
@@ -323,7 +323,7 @@ async fn status(peer: &Peer, bus: &Bus, link: &Link) -> Result<SignerStatus, Ses
         Ok(SignerResponse::Status {
             signer, genesis, head, cosigned, now, report, halts, ..
         }) if signer == peer.signer => {
-            bus.clock().hear(signer, now);
+            bus.clock().record_signer_time(signer, now);
             peer.report_halts(halts);
             peer.heard_build().build = report.as_ref().map(|report| report.running.build);
             Ok(SignerStatus { genesis, head, cosigned, report: report.map(|report| *report) })

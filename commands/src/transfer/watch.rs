@@ -277,7 +277,7 @@ impl Transfers {
         &'a self,
         id: TransferId,
         attempts: &'a Attempts,
-    ) -> Result<Option<ChainLook<'a>>, StepError> {
+    ) -> Result<Option<AttemptLookup<'a>>, StepError> {
         let network = attempts.request.intent.network();
         let node = self.node(network)?;
         let lookups = self.lookups.get(&network).ok_or_else(|| no_node(network))?;
@@ -287,7 +287,7 @@ impl Transfers {
             Some((policy.confirmations.get(&network).copied()?, policy.finalized_after(network)))
         });
         let Some((required, finalized)) = depths else { return Ok(None) };
-        Ok(Some(ChainLook {
+        Ok(Some(AttemptLookup {
             transfers: self,
             node,
             lookups,
@@ -326,7 +326,7 @@ impl Transfers {
 }
 
 /// One pass of lookups for all of a transfer's attempts.
-struct ChainLook<'a> {
+struct AttemptLookup<'a> {
     transfers: &'a Transfers,
     node: &'a dyn ChainNode,
     lookups: &'a Semaphore,
@@ -339,7 +339,7 @@ struct ChainLook<'a> {
     tip: BlockRef,
 }
 
-impl ChainLook<'_> {
+impl AttemptLookup<'_> {
     async fn run(
         &self,
         submitted: &[&SignedAttempt],

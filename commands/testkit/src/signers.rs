@@ -63,11 +63,11 @@ impl HeadSigner for NoLogKeys {
 }
 
 impl CheckpointStore for NoLogKeys {
-    fn keep(&self, _: &str) -> Result<(), PortError> {
+    fn save(&self, _: &str) -> Result<(), PortError> {
         Ok(())
     }
 
-    fn keep_earlier(&self, _: &[&str]) -> Result<(), PortError> {
+    fn save_earlier(&self, _: &[&str]) -> Result<(), PortError> {
         Ok(())
     }
 }

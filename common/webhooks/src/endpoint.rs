@@ -304,7 +304,7 @@ impl WebhookConfig {
     }
 
     /// Resolves a relative `secret_file` against `base`.
-    pub fn below(&mut self, base: &Path) {
+    pub fn resolve_paths(&mut self, base: &Path) {
         self.secret_file = base.join(&self.secret_file);
     }
 }

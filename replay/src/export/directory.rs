@@ -117,7 +117,7 @@ impl Exporter {
                 .map_err(|error| LogFinding::io(path, error))?;
             self.leaf = leaf_hash(&pair.entry);
             self.tree.push(self.leaf, |_level, _index, _hash| {});
-            self.name.read(self.tree.size(), &pair);
+            self.name.apply_raw(self.tree.size(), &pair);
             let next = self.source.read().map_err(|error| error.after(self.tree.size()))?;
             self.next = next.map(|raw| raw.pair);
         }

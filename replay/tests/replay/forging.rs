@@ -2,9 +2,7 @@
 //! log with matching hashes, but breaks a custody rule.
 //!
 //! `LogDir::sample` writes a valid log, and `rechained` repairs the hash chain after a test has
-//! edited its entries. `judged_unpinned` runs `verify` on the result without an expected genesis or
-//! head, and returns the exit code and output. An *attempt* is one transaction built for a
-//! withdrawal.
+//! edited its entries. An *attempt* is one transaction built for a withdrawal.
 
 use crate::{
     entries::{find, rechained, reworded},
@@ -56,7 +54,7 @@ fn forged(
 
 fn assert_refused(dir: &LogDir, forged: &(usize, Vec<RawEntry>), fault: Fault) {
     let (position, pairs) = forged;
-    let (exit_code, output) = dir.judged_unpinned(pairs);
+    let (exit_code, output) = dir.verify_unpinned(pairs);
     assert_eq!(exit_code, code(fault), "{output}");
     assert!(output.contains(&format!("entry {position}")), "entry {position}: {output}");
 }
@@ -118,7 +116,7 @@ async fn an_approval_cannot_be_left_out() {
     let first = find(&pairs, "transfer.requested");
     let approval = first + find(&pairs[first..], "proposal.approved");
     pairs.remove(approval);
-    let (exit_code, output) = dir.judged_unpinned(&rechained(&pairs));
+    let (exit_code, output) = dir.verify_unpinned(&rechained(&pairs));
     assert_eq!(exit_code, code(Fault::Violation), "{output}");
 }
 
@@ -163,7 +161,7 @@ async fn an_entry_cannot_be_added() {
     let mut pairs = dir.pairs();
     let again = pairs[find(&pairs, "account.posted")].clone();
     pairs.push(again);
-    let (exit_code, output) = dir.judged_unpinned(&rechained(&pairs));
+    let (exit_code, output) = dir.verify_unpinned(&rechained(&pairs));
     assert_eq!(exit_code, code(Fault::Violation), "{output}");
 }
 
@@ -310,7 +308,7 @@ async fn newer_and_corrupt_entries_are_distinguished() {
     ] {
         let mut changed = pairs.clone();
         changed[index] = reworded(&pairs[index], from, to);
-        let (exit_code, output) = dir.judged_unpinned(&rechained(&changed));
+        let (exit_code, output) = dir.verify_unpinned(&rechained(&changed));
         assert_eq!(exit_code, code(fault), "{output}");
     }
 }

@@ -54,7 +54,7 @@ impl LogDir {
 
     /// Runs the binary to verify an export of these entries, with the correct genesis and head
     /// pinned.
-    pub(crate) fn judged(&self, pairs: &[RawEntry]) -> (i32, String) {
+    pub(crate) fn verify_pinned(&self, pairs: &[RawEntry]) -> (i32, String) {
         let file = self.file("tampered.jsonl");
         std::fs::write(&file, export_bytes(pairs)).unwrap();
         let right = self.pairs();
@@ -65,8 +65,8 @@ impl LogDir {
         run(&["verify", file, "--genesis", &genesis, "--expect-head", &head])
     }
 
-    /// Like [`Self::judged`], but pins nothing.
-    pub(crate) fn judged_unpinned(&self, pairs: &[RawEntry]) -> (i32, String) {
+    /// Like [`Self::verify_pinned`], but pins nothing.
+    pub(crate) fn verify_unpinned(&self, pairs: &[RawEntry]) -> (i32, String) {
         let file = self.file("tampered.jsonl");
         std::fs::write(&file, export_bytes(pairs)).unwrap();
         run(&["verify", file.to_str().unwrap()])

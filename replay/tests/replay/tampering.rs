@@ -3,8 +3,7 @@
 //!
 //! Each entry contains the hash of its predecessor, so tampering breaks the hash chain. Nothing
 //! follows the last entry, so a truncated or replaced tail is undetectable unless the auditor has
-//! previously noted its hash (*pinned the head*). [`LogDir::judged`] runs `verify` on the given
-//! entries with the true genesis and head pinned, and `judged_unpinned` without.
+//! previously noted its hash (*pinned the head*).
 
 use crate::{
     entries::{find, head, read, rechained, reworded},
@@ -30,7 +29,7 @@ async fn a_complete_log_has_no_fault_as_a_file_or_as_an_export() {
     assert_eq!(code, 0, "{output}");
     assert!(output.contains("OK every entry"), "{output}");
     assert!(output.contains("ethereum-dev/eth  debits"), "{output}");
-    let (code, output) = dir.judged(&pairs);
+    let (code, output) = dir.verify_pinned(&pairs);
     assert_eq!(code, 0, "{output}");
     let head = head(&pairs);
     assert!(output.contains(&format!("head          {}:{}", head.position, head.leaf)), "{output}");
@@ -110,13 +109,13 @@ async fn only_the_next_entry_confirms_an_unknown_version() {
     ] {
         let mut changed = pairs.clone();
         changed[index] = reworded(&pairs[index], from, to);
-        let (exit_code, output) = dir.judged_unpinned(&changed);
+        let (exit_code, output) = dir.verify_unpinned(&changed);
         assert_eq!(exit_code, code(Fault::Altered), "{output}");
         let position = index + 1;
         assert!(output.contains(&format!("entry {position} has leaf")), "{output}");
         assert!(output.contains("it was changed"), "{output}");
         // Without a next entry, the two cases are indistinguishable.
-        let (exit_code, output) = dir.judged_unpinned(&changed[..=index]);
+        let (exit_code, output) = dir.verify_unpinned(&changed[..=index]);
         assert!(
             [Fault::UnknownVersion, Fault::Malformed].map(code).contains(&exit_code),
             "{output}"
@@ -175,7 +174,7 @@ async fn a_dropped_entry_is_missing() {
     for gone in [0, 1, pairs.len() / 2, pairs.len() - 2] {
         let mut fewer = pairs.clone();
         fewer.remove(gone);
-        let (exit_code, output) = dir.judged(&fewer);
+        let (exit_code, output) = dir.verify_pinned(&fewer);
         assert_eq!(exit_code, code(Fault::Missing), "{output}");
         assert!(output.contains(&format!("entry {} is missing", gone + 1)), "{output}");
     }
@@ -188,7 +187,7 @@ async fn a_doubled_entry_is_repeated() {
     for (from, to) in [(0, 1), (10, 11), (10, pairs.len()), (pairs.len() - 1, pairs.len())] {
         let mut more = pairs.clone();
         more.insert(to, pairs[from].clone());
-        let (exit_code, output) = dir.judged(&more);
+        let (exit_code, output) = dir.verify_pinned(&more);
         assert_eq!(exit_code, code(Fault::Repeated), "{output}");
     }
 }
@@ -200,7 +199,7 @@ async fn swapped_entries_are_out_of_order() {
     for (first, other) in [(0, 1), (10, 11), (5, pairs.len() - 1)] {
         let mut swapped = pairs.clone();
         swapped.swap(first, other);
-        let (exit_code, output) = dir.judged(&swapped);
+        let (exit_code, output) = dir.verify_pinned(&swapped);
         assert_eq!(exit_code, code(Fault::OutOfOrder), "{output}");
         let expected_error = format!("found entry {} where entry {} belongs", other + 1, first + 1);
         assert!(output.contains(&expected_error), "{output}");
@@ -240,7 +239,7 @@ async fn every_dropped_repeated_and_swapped_entry_is_located() {
 async fn a_log_that_was_cut_off_is_truncated() {
     let dir = LogDir::sample().await;
     let pairs = dir.pairs();
-    let (exit_code, output) = dir.judged(&pairs[..pairs.len() - 1]);
+    let (exit_code, output) = dir.verify_pinned(&pairs[..pairs.len() - 1]);
     assert_eq!(exit_code, code(Fault::Truncated), "{output}");
     assert!(output.contains(&format!("the log ends at entry {}", pairs.len() - 1)), "{output}");
     let file = dir.file("cut.jsonl");
@@ -259,7 +258,7 @@ async fn a_log_that_was_cut_off_is_truncated() {
 async fn a_truncation_between_entries_needs_a_pinned_head() {
     let dir = LogDir::sample().await;
     let pairs = dir.pairs();
-    let (exit_code, output) = dir.judged_unpinned(&pairs[..pairs.len() - 1]);
+    let (exit_code, output) = dir.verify_unpinned(&pairs[..pairs.len() - 1]);
     assert_eq!(exit_code, 0, "{output}");
     assert!(output.contains("NOTE without --expect-head"), "{output}");
 }
@@ -268,9 +267,9 @@ async fn a_truncation_between_entries_needs_a_pinned_head() {
 async fn another_log_has_another_genesis() {
     let dir = LogDir::sample().await;
     let pairs = scenario::rewritten_sample().entries;
-    let (exit_code, output) = dir.judged(&pairs);
+    let (exit_code, output) = dir.verify_pinned(&pairs);
     assert_eq!(exit_code, code(Fault::OtherGenesis), "{output}");
-    assert_eq!(dir.judged_unpinned(&pairs).0, 0, "it is whole in itself");
+    assert_eq!(dir.verify_unpinned(&pairs).0, 0, "it is whole in itself");
 }
 
 /// An approval commits to the entry that opened its proposal, and thereby to all earlier entries.
@@ -280,7 +279,7 @@ async fn approvals_are_invalid_in_a_log_with_another_beginning() {
     let mut pairs = dir.pairs();
     let entry = String::from_utf8(pairs[0].entry.clone()).unwrap();
     pairs[0].entry = entry.replace("\"actor\":\"worker\"", "\"actor\":\"walker\"").into_bytes();
-    let (exit_code, output) = dir.judged_unpinned(&rechained(&pairs));
+    let (exit_code, output) = dir.verify_unpinned(&rechained(&pairs));
     assert_eq!(exit_code, code(Fault::BadSignature), "{output}");
     assert!(output.contains("approval_signature"), "{output}");
 }
@@ -293,9 +292,9 @@ async fn a_rewritten_end_is_not_the_pinned_head() {
     let last = other.len() - 1;
     let entry = String::from_utf8(other[last].entry.clone()).unwrap();
     other[last].entry = entry.replace("\"actor\":\"worker\"", "\"actor\":\"walker\"").into_bytes();
-    let (exit_code, output) = dir.judged(&other);
+    let (exit_code, output) = dir.verify_pinned(&other);
     assert_eq!(exit_code, code(Fault::OtherHead), "{output}");
-    assert_eq!(dir.judged_unpinned(&other).0, 0, "nothing in the log itself tells");
+    assert_eq!(dir.verify_unpinned(&other).0, 0, "nothing in the log itself tells");
 }
 
 #[tokio::test]

@@ -101,9 +101,9 @@ impl MirrorConfig {
         for path in [&mut config.data, &mut config.passphrase_file].into_iter().chain(optional) {
             *path = directory.join(&*path);
         }
-        config.sign_in.sso.iter_mut().for_each(|sso| sso.below(directory));
+        config.sign_in.sso.iter_mut().for_each(|sso| sso.resolve_paths(directory));
         for webhook in &mut config.webhooks.endpoints {
-            webhook.below(directory);
+            webhook.resolve_paths(directory);
         }
         ensure!(
             config.max_staleness_s >= LOWEST_MAX_STALENESS_S,

@@ -135,7 +135,7 @@ impl Witnessed {
             return Err(reasons::served_history_abandoned(rollback));
         }
         let policy = Policy::for_mirrors(state)?;
-        let checkpoint = policy.count(note)?;
+        let checkpoint = policy.verify_witnessed(note)?;
         Ok(Self { as_of: policy.as_of(&checkpoint), checkpoint })
     }
 }

@@ -57,10 +57,10 @@ impl ObserverConfig {
             *path = directory.join(&*path);
         }
         for node in &mut config.nodes {
-            node.below(directory);
+            node.resolve_paths(directory);
         }
         for webhook in &mut config.webhooks {
-            webhook.below(directory);
+            webhook.resolve_paths(directory);
         }
         Ok(config)
     }

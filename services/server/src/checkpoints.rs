@@ -33,11 +33,11 @@ impl CheckpointFile {
 }
 
 impl CheckpointStore for CheckpointFile {
-    fn keep(&self, checkpoint: &str) -> Result<(), PortError> {
+    fn save(&self, checkpoint: &str) -> Result<(), PortError> {
         write_durably(&self.0, checkpoint.as_bytes(), IfExists::Replace).map_err(PortError::from)
     }
 
-    fn keep_earlier(&self, checkpoints: &[&str]) -> Result<(), PortError> {
+    fn save_earlier(&self, checkpoints: &[&str]) -> Result<(), PortError> {
         let json = serde_json::to_vec(checkpoints)?;
         write_durably(&self.earlier(), &json, IfExists::Replace).map_err(PortError::from)
     }

@@ -73,7 +73,7 @@ impl TryFrom<SealingTable> for Sealing {
 
 impl Sealing {
     /// Resolves a relative passphrase file against `directory`.
-    pub fn below(&mut self, directory: &Path) {
+    pub fn resolve_paths(&mut self, directory: &Path) {
         if let Self::Passphrase(file) = self {
             *file = directory.join(&*file);
         }
@@ -131,7 +131,7 @@ pub struct HsmConfig {
 
 impl HsmConfig {
     /// Resolves a relative PIN file against `directory`.
-    pub fn below(&mut self, directory: &Path) {
+    pub fn resolve_paths(&mut self, directory: &Path) {
         self.pin_file = directory.join(&self.pin_file);
     }
 }

@@ -23,7 +23,7 @@ impl<'de> Deserialize<'de> for KmsConfig {
 }
 
 impl KmsConfig {
-    pub fn below(&mut self, _: &Path) {
+    pub fn resolve_paths(&mut self, _: &Path) {
         match *self {}
     }
 }

@@ -57,7 +57,7 @@ pub struct KmsConfig {
 
 impl KmsConfig {
     /// Resolves relative paths against `directory`.
-    pub fn below(&mut self, directory: &Path) {
+    pub fn resolve_paths(&mut self, directory: &Path) {
         for file in self.credentials_file.iter_mut().chain([&mut self.ca_certificate]) {
             *file = directory.join(&*file);
         }

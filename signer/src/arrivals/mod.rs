@@ -154,7 +154,7 @@ impl Arrivals {
     }
 
     /// Ends the replay of the log copy. Later entries count as arriving when they are received.
-    pub fn opened(&mut self) {
+    pub fn finish_replay(&mut self) {
         self.starts.clear();
         self.marks = ArrivalMarks::default();
         self.latest = Timestamp::default();
@@ -366,7 +366,7 @@ impl Arrivals {
     /// its time, so that an entry which this signer received much later may not be late after all.
     ///
     /// Returns `true` if this changes any waiting period.
-    pub fn prove(&mut self, mark: ArrivalMark, now: Timestamp) -> bool {
+    pub fn apply_witnessed_mark(&mut self, mark: ArrivalMark, now: Timestamp) -> bool {
         // New witnesses could otherwise vouch for the backdated approval that added them.
         if self.enacted.iter().any(|period| period.adds_witnesses && period.is_running(now)) {
             return false;
@@ -406,7 +406,7 @@ impl Arrivals {
     }
 
     /// Returns the number of records held in memory.
-    pub fn held(&self) -> usize {
+    pub fn record_count(&self) -> usize {
         let journal = self.starts.len().saturating_add(self.marks.len());
         let waits = self.waits.len().saturating_add(self.enacted.len());
         [waits, self.listed.len(), self.late.len(), self.unwritten.len()]

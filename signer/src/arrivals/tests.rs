@@ -112,13 +112,22 @@ fn cosignatures_shorten_a_wait_to_the_entrys_date_at_most() {
     let mut arrivals = Arrivals::default();
     start_wait(&mut arrivals, PAYMENT_WAIT, 90_000);
     let mark = |position, seconds| ArrivalMark { position, arrived_by: at(seconds) };
-    assert!(!arrivals.prove(mark(6, 10), at(90_000)), "the mark covers only earlier entries");
-    assert!(!arrivals.prove(mark(7, 90_001), at(90_000)), "the signer had read the entry earlier");
-    assert!(arrivals.prove(mark(7, 5_000), at(90_000)));
-    assert!(!arrivals.prove(mark(7, 5_000), at(90_000)), "a repeated mark changes nothing");
+    assert!(
+        !arrivals.apply_witnessed_mark(mark(6, 10), at(90_000)),
+        "the mark covers only earlier entries"
+    );
+    assert!(
+        !arrivals.apply_witnessed_mark(mark(7, 90_001), at(90_000)),
+        "the signer had read the entry earlier"
+    );
+    assert!(arrivals.apply_witnessed_mark(mark(7, 5_000), at(90_000)));
+    assert!(
+        !arrivals.apply_witnessed_mark(mark(7, 5_000), at(90_000)),
+        "a repeated mark changes nothing"
+    );
     assert!(arrivals.require_delays_elapsed(PAYMENT, 3_600, at(8_599)).is_err());
     assert_eq!(arrivals.require_delays_elapsed(PAYMENT, 3_600, at(8_600)), Ok(()));
-    assert!(arrivals.prove(mark(90, 20), at(90_000)));
+    assert!(arrivals.apply_witnessed_mark(mark(90, 20), at(90_000)));
     assert!(arrivals.require_delays_elapsed(PAYMENT, 3_600, at(3_599)).is_err());
     assert_eq!(arrivals.require_delays_elapsed(PAYMENT, 3_600, at(3_600)), Ok(()));
 }
@@ -145,7 +154,9 @@ fn a_late_destination_cools_off_from_its_arrival() {
     assert_eq!(cooled(&arrivals, &address, 8_599), Err(ErrorCode::TimeLock));
     assert_eq!(cooled(&arrivals, &address, 8_600), Ok(()));
     assert_eq!(cooled(&arrivals, &other, 5_000), Ok(()));
-    assert!(arrivals.prove(ArrivalMark { position: 7, arrived_by: at(30) }, at(90_000)));
+    assert!(
+        arrivals.apply_witnessed_mark(ArrivalMark { position: 7, arrived_by: at(30) }, at(90_000))
+    );
     assert_eq!(cooled(&arrivals, &address, 30), Ok(()), "the entry is no longer late");
 }
 
@@ -178,13 +189,13 @@ fn recorded_arrivals_are_freed_after_the_log_copy_was_read() {
     let marks = marks.collect();
     let journal = KnownArrivals { arrivals, marks, ..KnownArrivals::default() };
     let mut arrivals = Arrivals::default().merge_journal(journal);
-    assert_eq!(arrivals.held(), 20_000);
+    assert_eq!(arrivals.record_count(), 20_000);
     start_wait(&mut arrivals, PAYMENT_WAIT, 0);
-    arrivals.opened();
-    assert_eq!(arrivals.held(), 1, "only the late entry is kept");
+    arrivals.finish_replay();
+    assert_eq!(arrivals.record_count(), 1, "only the late entry is kept");
     let state = State::default();
     arrivals.track(approval(), &state, SignerId(Uuid::nil()), at(0));
-    assert_eq!(arrivals.held(), 1, "prompt entries are not kept");
+    assert_eq!(arrivals.record_count(), 1, "prompt entries are not kept");
 }
 
 #[test]
@@ -234,7 +245,10 @@ fn a_backdated_change_waits_and_new_witnesses_cannot_vouch_for_it() {
         }
         assert!(arrivals.require_delays_elapsed(PAYMENT, 0, now.plus_seconds(3_599)).is_err());
         assert_eq!(arrivals.require_delays_elapsed(PAYMENT, 0, now.plus_seconds(3_600)), Ok(()));
-        arrivals.prove(ArrivalMark { position: state.head.position.get(), arrived_by: dated }, now);
+        arrivals.apply_witnessed_mark(
+            ArrivalMark { position: state.head.position.get(), arrived_by: dated },
+            now,
+        );
         assert_eq!(arrivals.require_delays_elapsed(PAYMENT, 0, now).is_ok(), is_provable);
     }
 }

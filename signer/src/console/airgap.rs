@@ -313,7 +313,7 @@ fn open_signer(
     let hsm = match &arguments.hsm {
         Some(path) => {
             let mut config = toml::from_str::<HsmConfig>(&fs::read_to_string(path)?)?;
-            config.below(path.parent().unwrap_or(path));
+            config.resolve_paths(path.parent().unwrap_or(path));
             Some(config)
         }
         None => None,

@@ -106,7 +106,7 @@ fn read_config(path: &Path) -> Result<(HsmConfig, PathBuf), BoxError> {
     let CheckConfig { data, mut hsm } =
         toml::from_str(&text).map_err(|error| format!("{name}: {error}"))?;
     let directory = path.parent().unwrap_or(Path::new(""));
-    hsm.below(directory);
+    hsm.resolve_paths(directory);
     let refused_pin = match data.map(|data| directory.join(data)) {
         Some(data) => act_as_owner_of(&data).map(|()| data.join("refused-pin"))?,
         None => RefusedPin::default_file(&hsm.pin_file),

@@ -116,7 +116,7 @@ impl Follower {
         };
         let opened = LogCopy::open_after(path, prefix, access, acknowledged, replay_entry)?;
         // The journal's times apply only to the copy. Later entries arrive when they are received.
-        replayed.arrivals.opened();
+        replayed.arrivals.finish_replay();
 
         if let Some(tree) = cosigned {
             check_cosigned_size(tree, &replayed.roots)?;

@@ -76,7 +76,7 @@ impl Follower {
     /// time even if they reached this signer later. Returns whether any waiting period's start
     /// moved.
     pub fn record_witnessed_arrival(&mut self, mark: ArrivalMark, now: Timestamp) -> bool {
-        self.replayed.arrivals.prove(mark, now)
+        self.replayed.arrivals.apply_witnessed_mark(mark, now)
     }
 }
 

@@ -183,7 +183,7 @@ impl Signer {
         let mut follower = Follower::open(&copy_path, journal, pinned, opened_at, snapshot)?;
         // A crash may have lost the arrival times of the copy's last entries, so they count as
         // arriving now.
-        signing_history.read(read_at, follower.arrivals().newest());
+        signing_history.record_receipt_time(read_at, follower.arrivals().newest());
         signing_history.record_arrivals(follower.take_unwritten_arrivals())?;
         // Nothing more can be signed for transfers that have ended.
         let state = follower.verified()?.state();
@@ -353,7 +353,7 @@ impl Signer {
         let extended = follower.extend(entries, read_at);
         // The follower is still locked, so no other request can journal the new head without this
         // time.
-        self.signing_history.read(read_at, follower.arrivals().newest());
+        self.signing_history.record_receipt_time(read_at, follower.arrivals().newest());
         if let Some(signed_head) = signed_head.filter(|signed| follower.is_signed_head(signed)) {
             self.signing_history.keep_signed_head(signed_head);
         }

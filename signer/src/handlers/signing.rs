@@ -58,9 +58,14 @@ impl Signer {
         let nonce_owner = has_nonce.then_some((checked.wallet, checked.from));
         let maybe_signed =
             MaybeSigned { transfer, members, attempt, unsigned, uses, nonce_owner, expires };
-        let noted = self.signing_history.note(maybe_signed, checked.cancels, head, self.now())?;
+        let pending = self.signing_history.reserve_attempt(
+            maybe_signed,
+            checked.cancels,
+            head,
+            self.now(),
+        )?;
         drop(follower);
-        self.signing_history.make_durable(noted)?;
+        self.signing_history.make_durable(pending)?;
         Ok(checked)
     }
 

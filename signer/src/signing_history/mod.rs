@@ -344,7 +344,7 @@ impl SigningHistory {
 
     /// Notes that entries were received at `at`, for the mark that is journaled with the next head.
     /// `newest` is the position of the last entry whose arrival time matters.
-    pub fn read(&self, at: Timestamp, newest: u64) {
+    pub fn record_receipt_time(&self, at: Timestamp, newest: u64) {
         let mut reading = self.reading();
         reading.at = Some(at);
         reading.newest = newest;
@@ -435,7 +435,7 @@ impl SigningHistory {
     ///
     /// Refuses a payment after an abstention, and any attempt that could take effect in addition to
     /// an earlier one.
-    pub fn note(
+    pub fn reserve_attempt(
         &self,
         maybe_signed: MaybeSigned,
         cancels: bool,

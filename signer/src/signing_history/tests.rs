@@ -63,13 +63,13 @@ fn journal() -> (tempfile::TempDir, std::path::PathBuf) {
 
 /// Durably records an attempt that was checked at this log position. Panics if it is refused.
 fn record_signing(at: &SigningHistory, maybe_signed: &MaybeSigned, position: u64) {
-    let noted = at.note(maybe_signed.clone(), false, head(position), NOW).unwrap();
-    at.make_durable(noted).unwrap();
+    let pending = at.reserve_attempt(maybe_signed.clone(), false, head(position), NOW).unwrap();
+    at.make_durable(pending).unwrap();
 }
 
 /// Tries to record an attempt that must be refused, and returns the error code.
 fn refusal(at: &SigningHistory, maybe_signed: &MaybeSigned) -> ErrorCode {
-    at.note(maybe_signed.clone(), false, head(9), NOW).err().unwrap().code
+    at.reserve_attempt(maybe_signed.clone(), false, head(9), NOW).err().unwrap().code
 }
 
 #[test]
@@ -103,8 +103,8 @@ fn an_unrelated_attempt_waits_until_the_recorded_one_expires() {
     let next = valid_for(7_200, attempt(1, 2, 8, 10));
     assert_eq!(refusal(&signing_history, &next), ErrorCode::TimeLock);
     let later = NOW.plus_seconds(3_600);
-    let noted = signing_history.note(next, false, head(9), later).unwrap();
-    signing_history.make_durable(noted).unwrap();
+    let pending = signing_history.reserve_attempt(next, false, head(9), later).unwrap();
+    signing_history.make_durable(pending).unwrap();
 }
 
 #[test]
@@ -121,7 +121,7 @@ fn an_attempt_from_before_a_rollback_never_expires() {
     for min_unneeded in [u64::MAX, 0] {
         drop(open(&path).compact(later, min_unneeded).unwrap());
         let signing_history = open(&path);
-        let refusal = |next| signing_history.note(next, false, head(9), later).err();
+        let refusal = |next| signing_history.reserve_attempt(next, false, head(9), later).err();
         assert_eq!(refusal(expiring(1, 1, 8)).unwrap().code, ErrorCode::SignerAttemptConflict);
         assert_eq!(refusal(expiring(1, 1, 7)), None, "the same transaction can be signed again");
         assert_eq!(refusal(expiring(2, 2, 8)), None, "later attempts expire as usual");
@@ -137,7 +137,8 @@ fn after_an_abstention_only_a_cancellation_is_signed() {
     drop(signing_history);
     let signing_history = open(&path);
     assert_eq!(refusal(&signing_history, &attempt(1, 1, 7, 10)), ErrorCode::SignerAttemptConflict);
-    let cancellation = signing_history.note(attempt(1, 2, 7, 20), true, head(3), NOW).unwrap();
+    let cancellation =
+        signing_history.reserve_attempt(attempt(1, 2, 7, 20), true, head(3), NOW).unwrap();
     signing_history.make_durable(cancellation).unwrap();
     // The abstention still applies after the cancellation.
     assert_eq!(refusal(&signing_history, &attempt(1, 3, 7, 30)), ErrorCode::SignerAttemptConflict);
@@ -147,9 +148,10 @@ fn after_an_abstention_only_a_cancellation_is_signed() {
 fn an_attempt_excludes_others_before_it_is_on_disk() {
     let (_directory, path) = journal();
     let signing_history = open(&path);
-    let noted = signing_history.note(attempt(1, 1, 7, 10), false, head(3), NOW).unwrap();
+    let pending =
+        signing_history.reserve_attempt(attempt(1, 1, 7, 10), false, head(3), NOW).unwrap();
     assert_eq!(refusal(&signing_history, &attempt(1, 2, 8, 10)), ErrorCode::SignerAttemptConflict);
-    signing_history.make_durable(noted).unwrap();
+    signing_history.make_durable(pending).unwrap();
 }
 
 #[test]
@@ -159,8 +161,8 @@ fn the_acknowledged_head_never_goes_back() {
     let first = attempt(1, 1, 7, 10);
     let second = attempt(2, 1, 8, 10);
     // Two concurrent requests, of which the one with the later head reaches the disk first.
-    let early = signing_history.note(first, false, head(3), NOW).unwrap();
-    let late = signing_history.note(second, false, head(4), NOW).unwrap();
+    let early = signing_history.reserve_attempt(first, false, head(3), NOW).unwrap();
+    let late = signing_history.reserve_attempt(second, false, head(4), NOW).unwrap();
     signing_history.make_durable(late).unwrap();
     signing_history.make_durable(early).unwrap();
     assert_eq!(signing_history.acknowledged(), head(4));
@@ -184,8 +186,8 @@ fn a_repeated_attempt_is_not_written_again() {
     // Two requests note the same attempt before either is on disk. The second must write the record
     // itself, because the first may never finish.
     let maybe_signed = attempt(2, 1, 8, 10);
-    let first = signing_history.note(maybe_signed.clone(), false, head(4), NOW).unwrap();
-    let second = signing_history.note(maybe_signed, false, head(4), NOW).unwrap();
+    let first = signing_history.reserve_attempt(maybe_signed.clone(), false, head(4), NOW).unwrap();
+    let second = signing_history.reserve_attempt(maybe_signed, false, head(4), NOW).unwrap();
     signing_history.make_durable(second).unwrap();
     drop(first);
     drop(signing_history);
@@ -288,7 +290,7 @@ fn marks_are_at_least_ten_seconds_apart() {
     let at = open(&path);
     let then: strongroom_domain::Timestamp = "2026-11-18T12:00:00.000000Z".parse().unwrap();
     for second in 0..100 {
-        at.read(then.plus_seconds(second), second + 1);
+        at.record_receipt_time(then.plus_seconds(second), second + 1);
         record_signing(&at, &attempt(u128::from(second), 1, second, 5), second + 1);
     }
     drop(at);
@@ -309,7 +311,7 @@ fn entries_that_affect_no_delay_or_limit_get_one_mark_an_hour() {
     // entries 1 and 3 start one; entry 5 is marked because an hour has passed.
     let read = [(0, 1), (600, 1), (1_200, 3), (1_800, 3), (4_800, 3), (4_810, 3)];
     for (position, (second, newest)) in (1..).zip(read) {
-        at.read(NOW.plus_seconds(second), newest);
+        at.record_receipt_time(NOW.plus_seconds(second), newest);
         record_signing(&at, &attempt(u128::from(position), 1, position, 5), position);
     }
     drop(at);

@@ -66,7 +66,7 @@ pub struct VaultConfig {
 
 impl VaultConfig {
     /// Resolves relative paths against `directory`.
-    pub fn below(&mut self, directory: &Path) {
+    pub fn resolve_paths(&mut self, directory: &Path) {
         for file in self.ca_certificate.iter_mut().chain(&mut self.token_file) {
             *file = directory.join(&*file);
         }

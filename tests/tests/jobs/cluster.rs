@@ -47,12 +47,12 @@ impl HeadSigner for LogSigner {
 }
 
 impl CheckpointStore for LogSigner {
-    fn keep(&self, checkpoint: &str) -> Result<(), PortError> {
+    fn save(&self, checkpoint: &str) -> Result<(), PortError> {
         let keep = || *self.kept.lock().unwrap() = Some(checkpoint.to_owned());
         self.faults.call_blocking(keep).map_err(|_: NoResponse| "no response".into())
     }
 
-    fn keep_earlier(&self, _: &[&str]) -> Result<(), PortError> {
+    fn save_earlier(&self, _: &[&str]) -> Result<(), PortError> {
         Ok(())
     }
 }
@@ -183,7 +183,7 @@ impl SignerCluster {
         let kept = self.log_signer.kept.lock().unwrap();
         self.bus.read(|state| {
             let policy = Policy::new(state.governance.in_force().unwrap()).unwrap();
-            policy.count(kept.as_ref().unwrap()).unwrap();
+            policy.verify_witnessed(kept.as_ref().unwrap()).unwrap();
         });
     }
 }

@@ -204,7 +204,7 @@ impl Application {
         }
         let after = medium.after.unwrap_or(last_read);
         crate::application::assurance::log::position_after(after)?;
-        let mut checkpoints = self.custody()?.checkpoints.for_medium(after);
+        let mut checkpoints = self.custody()?.checkpoints.for_air_gapped_signer(after);
         if medium.small.unwrap_or_default() {
             let now = self.bus().now();
             let needed = self.bus().read(|state| NeededTimes::new(state, signer, now))?;

@@ -3,7 +3,7 @@
 //! A *brief lookup* asks for the likeliest ones, with few requests and in limited time. A full
 //! *search* may also read blocks, and looks for attempts with signatures that the log lacks.
 
-use super::ChainLook;
+use super::AttemptLookup;
 use crate::{reasons, worker::StepError};
 use std::time::Duration;
 use strongroom_domain::{Command, Timestamp, Txid, deposit::BlockRef, transfer::SignedAttempt};
@@ -137,7 +137,7 @@ pub(super) fn unfinished() -> StepError {
     StepError::Unavailable(reasons::transaction_search_unfinished())
 }
 
-impl<'a> ChainLook<'a> {
+impl<'a> AttemptLookup<'a> {
     /// Runs `lookup` under the network's concurrency limit. Waiting for a permit has its own
     /// `limit`, or a long queue would leave no lookup enough time.
     async fn within<T>(

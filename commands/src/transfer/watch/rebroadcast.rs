@@ -5,7 +5,7 @@
 //! to its fee, then no attempt is in a block, and nothing needs to be searched.
 
 use super::{
-    ChainLook, OnChain, Watching,
+    AttemptLookup, OnChain, Watching,
     locate::{BRIEF, Discovery, Lookup, unfinished},
 };
 use crate::worker::StepError;
@@ -14,7 +14,7 @@ use strongroom_domain::transfer::{ReturnPurpose, SignedAttempt};
 use strongroom_rpc::{BroadcastOutcome, RejectionReason};
 use tokio::time::Instant;
 
-impl ChainLook<'_> {
+impl AttemptLookup<'_> {
     /// Handles a `lookup` that failed or found nothing.
     pub(super) async fn recover(
         &self,

@@ -68,7 +68,7 @@ impl MemoryCheckpointStore {
 }
 
 impl CheckpointStore for MemoryCheckpointStore {
-    fn keep(&self, checkpoint: &str) -> Result<(), PortError> {
+    fn save(&self, checkpoint: &str) -> Result<(), PortError> {
         if let Some(reason) = self.broken.lock().unwrap().clone() {
             return Err(reason.into());
         }
@@ -76,7 +76,7 @@ impl CheckpointStore for MemoryCheckpointStore {
         Ok(())
     }
 
-    fn keep_earlier(&self, checkpoints: &[&str]) -> Result<(), PortError> {
+    fn save_earlier(&self, checkpoints: &[&str]) -> Result<(), PortError> {
         *self.earlier.lock().unwrap() = checkpoints.iter().map(ToString::to_string).collect();
         Ok(())
     }

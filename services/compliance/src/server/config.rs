@@ -133,15 +133,15 @@ impl Config {
         {
             config.private = Some(directory.join(file).display().to_string());
         }
-        config.sealing.iter_mut().for_each(|sealing| sealing.below(directory));
-        config.console.sso.iter_mut().for_each(|sso| sso.below(directory));
-        config.hsm.iter_mut().for_each(|hsm| hsm.below(directory));
-        config.vault.iter_mut().for_each(|vault| vault.below(directory));
+        config.sealing.iter_mut().for_each(|sealing| sealing.resolve_paths(directory));
+        config.console.sso.iter_mut().for_each(|sso| sso.resolve_paths(directory));
+        config.hsm.iter_mut().for_each(|hsm| hsm.resolve_paths(directory));
+        config.vault.iter_mut().for_each(|vault| vault.resolve_paths(directory));
         for node in &mut config.nodes {
-            node.below(directory);
+            node.resolve_paths(directory);
         }
         for webhook in &mut config.webhooks {
-            webhook.below(directory);
+            webhook.resolve_paths(directory);
         }
         Ok(config)
     }

@@ -331,13 +331,13 @@ pub fn entry(position: u64, cosigned: u64) -> Markup {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Tone {
     /// Completed successfully.
-    Paid,
+    Success,
     /// In progress, with no human action needed.
-    Going,
+    InProgress,
     /// Waiting for users to act, or not yet started.
-    Waits,
+    Waiting,
     /// Needs a user's attention.
-    Held,
+    Warning,
     /// Stopped or refused.
     Stopped,
     /// Ended without effect.
@@ -348,10 +348,10 @@ impl Tone {
     /// Returns the tone's CSS class.
     pub const fn class(self) -> &'static str {
         match self {
-            Self::Paid => "paid",
-            Self::Going => "going",
-            Self::Waits => "waits",
-            Self::Held => "held",
+            Self::Success => "paid",
+            Self::InProgress => "going",
+            Self::Waiting => "waits",
+            Self::Warning => "held",
             Self::Stopped => "stopped",
             Self::Ended => "ended",
         }
@@ -655,7 +655,7 @@ mod tests {
             "{shown}"
         );
         assert!(state(KeyState::Quarantined).0.contains("state stopped"));
-        assert!(state_as(Tone::Waits, "<b>").0.ends_with("&lt;b&gt;</span>"));
+        assert!(state_as(Tone::Waiting, "<b>").0.ends_with("&lt;b&gt;</span>"));
     }
 
     #[test]

@@ -1,8 +1,4 @@
 //! The tone, or color, in which pages show each state.
-//!
-//! Tones are named after a withdrawal's progress, but apply to any object: `Paid` means success,
-//! `Going` in progress, `Waits` waiting, `Held` a warning, `Stopped` blocked, and `Ended` closed
-//! without success.
 
 use std::fmt::Display;
 
@@ -29,14 +25,14 @@ impl<T: Toned> Toned for &T {
 impl Toned for TransferState {
     fn tone(self) -> Option<Tone> {
         Some(match self {
-            Self::PendingApproval => Tone::Waits,
+            Self::PendingApproval => Tone::Waiting,
             Self::PendingScreening
             | Self::Approved
             | Self::Signing
             | Self::Signed
-            | Self::Broadcast => Tone::Going,
-            Self::Confirmed => Tone::Paid,
-            Self::Failed => Tone::Held,
+            | Self::Broadcast => Tone::InProgress,
+            Self::Confirmed => Tone::Success,
+            Self::Failed => Tone::Warning,
             Self::Blocked | Self::Rejected | Self::Stopped => Tone::Stopped,
             Self::Canceled | Self::Expired | Self::CanceledOnChain => Tone::Ended,
         })
@@ -46,9 +42,9 @@ impl Toned for TransferState {
 impl Toned for DepositState {
     fn tone(self) -> Option<Tone> {
         Some(match self {
-            Self::Confirming | Self::PendingScreening => Tone::Going,
-            Self::Credited => Tone::Paid,
-            Self::Reverted => Tone::Held,
+            Self::Confirming | Self::PendingScreening => Tone::InProgress,
+            Self::Credited => Tone::Success,
+            Self::Reverted => Tone::Warning,
             Self::Returned | Self::Seized => Tone::Ended,
         })
     }
@@ -57,10 +53,10 @@ impl Toned for DepositState {
 impl Toned for ApprovalState {
     fn tone(self) -> Option<Tone> {
         Some(match self {
-            Self::Pending => Tone::Waits,
-            Self::Approved => Tone::Going,
-            Self::Completed => Tone::Paid,
-            Self::Failed => Tone::Held,
+            Self::Pending => Tone::Waiting,
+            Self::Approved => Tone::InProgress,
+            Self::Completed => Tone::Success,
+            Self::Failed => Tone::Warning,
             Self::Rejected | Self::Vetoed => Tone::Stopped,
             Self::Expired | Self::Canceled => Tone::Ended,
         })
@@ -70,9 +66,9 @@ impl Toned for ApprovalState {
 impl Toned for WalletState {
     fn tone(self) -> Option<Tone> {
         match self {
-            Self::PendingApproval | Self::Generating => Some(Tone::Waits),
+            Self::PendingApproval | Self::Generating => Some(Tone::Waiting),
             Self::Active => None,
-            Self::Failed => Some(Tone::Held),
+            Self::Failed => Some(Tone::Warning),
             Self::Retired => Some(Tone::Ended),
         }
     }
@@ -81,9 +77,9 @@ impl Toned for WalletState {
 impl Toned for KeyState {
     fn tone(self) -> Option<Tone> {
         match self {
-            Self::AwaitingApproval | Self::Generating | Self::Unproven => Some(Tone::Waits),
+            Self::AwaitingApproval | Self::Generating | Self::Unproven => Some(Tone::Waiting),
             Self::Active => None,
-            Self::Failed => Some(Tone::Held),
+            Self::Failed => Some(Tone::Warning),
             Self::Quarantined => Some(Tone::Stopped),
             Self::Retired => Some(Tone::Ended),
         }
@@ -93,7 +89,7 @@ impl Toned for KeyState {
 impl Toned for ClientState {
     fn tone(self) -> Option<Tone> {
         match self {
-            Self::Pending | Self::Closed => Some(Tone::Waits),
+            Self::Pending | Self::Closed => Some(Tone::Waiting),
             Self::Active => None,
         }
     }
@@ -102,9 +98,9 @@ impl Toned for ClientState {
 impl Toned for ReservesState {
     fn tone(self) -> Option<Tone> {
         Some(match self {
-            Self::Open => Tone::Waits,
-            Self::Committed => Tone::Going,
-            Self::Sealed => Tone::Paid,
+            Self::Open => Tone::Waiting,
+            Self::Committed => Tone::InProgress,
+            Self::Sealed => Tone::Success,
             Self::Aborted => Tone::Ended,
         })
     }
@@ -113,8 +109,8 @@ impl Toned for ReservesState {
 impl Toned for ScreeningVerdictKind {
     fn tone(self) -> Option<Tone> {
         Some(match self {
-            Self::Waiting => Tone::Waits,
-            Self::Clear => Tone::Paid,
+            Self::Waiting => Tone::Waiting,
+            Self::Clear => Tone::Success,
             Self::Refuse => Tone::Stopped,
         })
     }

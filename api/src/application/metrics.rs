@@ -33,7 +33,7 @@ pub(super) fn operations() -> Vec<Operation> {
             OnMirror::NotServed,
             |application, _| async move { Ok(application.failures()) },
         )
-        .says("Returns the counts of failed commands and refused requests.", "")
+        .describe("Returns the counts of failed commands and refused requests.", "")
         .roles(&[Role::Officer, Role::Auditor, Role::Administrator]),
     ]
 }

@@ -286,7 +286,7 @@ impl Operation {
     }
 
     /// Sets the operation's one-sentence summary and its further description.
-    pub(super) fn says(self, summary: &'static str, description: &'static str) -> Self {
+    pub(super) fn describe(self, summary: &'static str, description: &'static str) -> Self {
         Self { summary, description, ..self }
     }
 

@@ -31,7 +31,7 @@ pub(super) fn operations() -> Vec<Operation> {
             OnMirror::Verified,
             |application, _| async move { application.balances().await },
         )
-        .says(
+        .describe(
             "Returns the trial balance of each asset.",
             "Debits must equal credits. If they don't, the ledger is inconsistent.",
         )

@@ -23,7 +23,7 @@ pub(super) fn operations() -> Vec<Operation> {
                 application.search(&call.caller, &call.request).await
             },
         )
-        .says(
+        .describe(
             "Finds transfers, deposits, accounts, clients, wallets, keys, signers, proposals, \
              freezes and destinations.",
             "It returns at most 20 of them. Use a list with filters to get more.",

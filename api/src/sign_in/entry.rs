@@ -25,7 +25,7 @@ impl SignIn {
         let user = self.user_named(&name).await?;
         let account = self.users.get(user).await?.account.filter(|account| account.name == name);
         // Decoys are generated for every name, so that timing doesn't reveal which names exist.
-        let decoys = self.made_up_passkeys(&name)?;
+        let decoys = self.decoy_passkeys(&name)?;
         self.begin_authentication(user, &account.map_or(decoys, |account| account.passkeys()))
     }
 

@@ -97,7 +97,7 @@ pub struct SignIn {
     /// The HMAC key for the pseudonyms of user names, from which decoy passkeys are also derived.
     names_secret: Arc<Secret>,
     /// The public key of the decoy passkeys.
-    nobodys_key: serde_json::Value,
+    decoy_public_key: serde_json::Value,
     /// Encrypts the ceremonies that are handed to browsers.
     sealer: Arc<Sealer>,
     /// The identity provider for single sign-on.
@@ -153,7 +153,7 @@ impl SignIn {
             users,
             events: AuthenticationLog::open(state.clone(), clock.now()).await?,
             tokens: ApiTokens(state),
-            nobodys_key: passkey::nobodys_key(),
+            decoy_public_key: passkey::decoy_public_key(),
             sealer,
             provider: config.sso.as_ref().map(Provider::new).transpose()?.map(Arc::new),
             proxies,

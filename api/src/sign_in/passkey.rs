@@ -76,7 +76,7 @@ impl SignIn {
 
     /// Returns the decoy passkeys for a name. They are deterministic and look like real ones: half
     /// of all names get one, and a quarter get two.
-    pub(super) fn made_up_passkeys(&self, name: &str) -> Result<Vec<Passkey>, ApiError> {
+    pub(super) fn decoy_passkeys(&self, name: &str) -> Result<Vec<Passkey>, ApiError> {
         // The count and the lengths derive from a separate secret value, because any caller can see
         // the IDs.
         let hidden = self.pseudonym("passkeys", name)?;
@@ -86,7 +86,7 @@ impl SignIn {
             let mut id = self.pseudonym(&format!("passkey {number}"), name)?;
             id.extend(self.pseudonym(&format!("passkey {number}, the rest"), name)?);
             id.truncate(ID_LENGTHS.iter().cycle().nth(usize::from(*byte)).copied().unwrap_or(32));
-            passkeys.push(decoy_passkey(&id, &self.nobodys_key)?);
+            passkeys.push(decoy_passkey(&id, &self.decoy_public_key)?);
         }
         Ok(passkeys)
     }
@@ -158,7 +158,7 @@ fn own_passkey<'a>(credentials: &'a mut Credentials, id: &[u8]) -> Option<&'a mu
 }
 
 /// Generates a public key whose private key is discarded, in the JSON format of `webauthn-rs`.
-pub(super) fn nobodys_key() -> Value {
+pub(super) fn decoy_public_key() -> Value {
     let point = SigningKey::random(&mut OsRng).verifying_key().to_encoded_point(false);
     let text = |part: Option<&p256::FieldBytes>| part.map(|bytes| URL_SAFE_NO_PAD.encode(bytes));
     let key = json!({ "curve": "SECP256R1", "x": text(point.x()), "y": text(point.y()) });
@@ -249,7 +249,7 @@ mod tests {
         let listens = "127.0.0.1:3008".parse().unwrap();
         let sign_in = SignIn::open(&SignInConfig::default(), listens, parts).await.unwrap();
         let user = UserId(Uuid::from_u128(1));
-        let passkey = decoy_passkey(&[1; 32], &sign_in.nobodys_key).unwrap();
+        let passkey = decoy_passkey(&[1; 32], &sign_in.decoy_public_key).unwrap();
         let enroll = |credentials: &mut Credentials| {
             let mut account = Account::new("ada".to_owned(), passkey.clone(), BTreeSet::new());
             account.passkeys[0].may_be_copied = true;

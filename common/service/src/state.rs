@@ -136,7 +136,7 @@ impl ServerState {
     }
 
     /// Atomically replaces all values with those of an [export](Self::export).
-    pub async fn mirror(&self, source: &[StoredValue]) -> Result<(), StateError> {
+    pub async fn replace_all(&self, source: &[StoredValue]) -> Result<(), StateError> {
         loop {
             let old = self.values.list("").await?.into_iter();
             let mut old: BTreeMap<_, _> = old.map(|stored| (stored.key.clone(), stored)).collect();

@@ -30,7 +30,7 @@ pub(crate) async fn page(context: PageContext) -> Result<Page, Problem> {
 
 fn time_lock(context: &PageContext, transfer: &Waiting) -> Markup {
     if transfer.free_at <= context.now {
-        state_as(Tone::Going, "Time lock is over")
+        state_as(Tone::InProgress, "Time lock is over")
     } else {
         time_left(transfer.free_at, context.now)
     }

@@ -123,9 +123,9 @@ pub(crate) async fn page(context: PageContext) -> Result<Page, Problem> {
 
 fn remark_state(remark: &ReserveRemarkRow) -> Markup {
     match remark.remark {
-        Remark::Disputed => state_as(Tone::Held, "Disputed"),
-        Remark::Confirmed => state_as(Tone::Paid, "Confirmed"),
-        Remark::Delivered => state_as(Tone::Paid, "Delivered to clients"),
+        Remark::Disputed => state_as(Tone::Warning, "Disputed"),
+        Remark::Confirmed => state_as(Tone::Success, "Confirmed"),
+        Remark::Delivered => state_as(Tone::Success, "Delivered to clients"),
     }
 }
 
@@ -135,7 +135,7 @@ fn proof_state(context: &PageContext, row: &ReservesRow) -> Result<Markup, ApiEr
     }
     // A published proof can still show a shortfall.
     Ok(match Sealed::new(context, row)?.uncovered.as_str() {
-        "" => state_as(Tone::Paid, "Covered"),
+        "" => state_as(Tone::Success, "Covered"),
         assets => state_as(Tone::Stopped, &format!("Not covered: {assets}")),
     })
 }

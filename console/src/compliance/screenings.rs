@@ -104,9 +104,9 @@ pub(crate) fn is_compliance_officer(context: &PageContext) -> bool {
 
 fn verdict_cell(row: &ScreeningRow) -> Markup {
     match (row.verdict, row.waits_for) {
-        (_, Some(Party::Human)) => state_as(Tone::Held, "For compliance officers"),
+        (_, Some(Party::Human)) => state_as(Tone::Warning, "For compliance officers"),
         (_, Some(party @ (Party::Service | Party::Counterparty | Party::Client))) => {
-            state_as(Tone::Waits, &format!("For the {}", party.name()))
+            state_as(Tone::Waiting, &format!("For the {}", party.name()))
         }
         (Verdict::Refuse, None) => state_as(Tone::Stopped, "Refused"),
         (Verdict::Clear | Verdict::Waiting, None) => state(row.verdict),

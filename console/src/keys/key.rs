@@ -133,7 +133,7 @@ fn candidates(key: &KeySummary, signers: &[SignerRow]) -> Vec<Choice> {
 fn backup_state(backup: Option<&KeyBackupRow>) -> Markup {
     match backup {
         None => state_as(Tone::Stopped, "No backup"),
-        Some(backup) if backup.drill_overdue => state_as(Tone::Held, "Drill overdue"),
-        Some(_) => state_as(Tone::Paid, "Backed up"),
+        Some(backup) if backup.drill_overdue => state_as(Tone::Warning, "Drill overdue"),
+        Some(_) => state_as(Tone::Success, "Backed up"),
     }
 }

@@ -177,7 +177,7 @@ impl Availability {
     }
 
     pub(super) fn state(self) -> Markup {
-        state_as(if self.can_sign() { Tone::Paid } else { Tone::Held }, self.words())
+        state_as(if self.can_sign() { Tone::Success } else { Tone::Warning }, self.words())
     }
 }
 
@@ -278,9 +278,9 @@ impl KeySummary {
         if backups.len() < self.participants.len() {
             state_as(Tone::Stopped, &words)
         } else if backups.iter().any(|backup| backup.drill_overdue) {
-            state_as(Tone::Held, "Drill overdue")
+            state_as(Tone::Warning, "Drill overdue")
         } else {
-            state_as(Tone::Paid, &words)
+            state_as(Tone::Success, &words)
         }
     }
 
@@ -291,10 +291,10 @@ impl KeySummary {
         let missing = self.participants.iter().filter(|it| !it.availability.can_sign()).count();
         let available = self.holder_count().saturating_sub(missing);
         if missing == 0 {
-            return state_as(Tone::Paid, "Active");
+            return state_as(Tone::Success, "Active");
         }
         let tone =
-            if available < usize::from(self.row.threshold) { Tone::Stopped } else { Tone::Held };
+            if available < usize::from(self.row.threshold) { Tone::Stopped } else { Tone::Warning };
         state_as(tone, &format!("{available} of {} available", self.holder_count()))
     }
 }
@@ -336,7 +336,7 @@ impl TaskKind {
     pub(super) const fn tone(self) -> Tone {
         match self {
             Self::Backup => Tone::Stopped,
-            Self::Drill | Self::Refresh => Tone::Held,
+            Self::Drill | Self::Refresh => Tone::Warning,
         }
     }
 }

@@ -50,7 +50,7 @@ fn progress(item: &OfflineWorkItem) -> String {
 fn seal(offline_session: &OfflineSessionRow) -> Markup {
     let seal = offline_session.seal.as_str();
     match &offline_session.seal_before {
-        None => state_as(Tone::Paid, seal),
-        Some(before) => state_as(Tone::Held, &format!("{seal}, before {before}")),
+        None => state_as(Tone::Success, seal),
+        Some(before) => state_as(Tone::Warning, &format!("{seal}, before {before}")),
     }
 }

@@ -116,11 +116,11 @@ pub(crate) fn status(context: &PageContext, client: &ClientRow) -> Markup {
         context.policy(|policy| Some(policy.compliance.as_ref()?.clients.is_some()));
     match client.status {
         ClientState::Closed => state_as(Tone::Ended, "Closed"),
-        ClientState::Pending if needs_decision == Some(true) => state_as(Tone::Waits, "Applied"),
+        ClientState::Pending if needs_decision == Some(true) => state_as(Tone::Waiting, "Applied"),
         ClientState::Pending | ClientState::Active
             if client.review_by.is_some_and(|due| due <= context.now) =>
         {
-            state_as(Tone::Held, "Review is due")
+            state_as(Tone::Warning, "Review is due")
         }
         ClientState::Pending | ClientState::Active => state(ClientState::Active),
     }

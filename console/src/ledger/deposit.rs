@@ -41,16 +41,16 @@ pub(crate) async fn page(context: PageContext, Id(id): Id<DepositId>) -> Result<
     // Future steps come last, without a time.
     if is_held {
         steps.push(Step::new(
-            Tone::Held,
+            Tone::Warning,
             "Pending screening",
             "The client doesn’t have the money yet.",
         ));
-        steps.push(Step::new(Tone::Waits, "Credited, sent back or seized", ""));
+        steps.push(Step::new(Tone::Waiting, "Credited, sent back or seized", ""));
     } else if is_pending(row.state) {
         if !waiting.is_empty() {
-            steps.push(Step::new(Tone::Going, waiting.as_str(), ""));
+            steps.push(Step::new(Tone::InProgress, waiting.as_str(), ""));
         }
-        steps.push(Step::new(Tone::Waits, "Credited to the client", ""));
+        steps.push(Step::new(Tone::Waiting, "Credited to the client", ""));
     }
     let client = Some(row.client);
     context
@@ -79,11 +79,11 @@ const fn progress(row: &DepositRow) -> &'static str {
 /// Builds the timeline so far. Users who may not read the log see only the first step, which comes
 /// from the deposit's row.
 async fn past_steps(context: &PageContext, row: &DepositRow) -> Result<Vec<Step>, ApiError> {
-    let mut first = Step::new(Tone::Paid, "Found by reconciliation", "");
+    let mut first = Step::new(Tone::Success, "Found by reconciliation", "");
     if row.origin != DepositOriginKind::Balance {
         // The locator is the txid, optionally followed by an output or log index.
         let transaction = row.locator.split([':', '#']).next().unwrap_or_default();
-        first = Step::new(Tone::Paid, "Seen", format!("In block {}", row.block_height));
+        first = Step::new(Tone::Success, "Seen", format!("In block {}", row.block_height));
         first.detail = Some(transaction_line(row.asset.network(), transaction));
     }
     let seen_at = context.exact_time(row.seen_at);
@@ -94,11 +94,11 @@ async fn past_steps(context: &PageContext, row: &DepositRow) -> Result<Vec<Step>
     let filter = EntryRow::stream.equals(Stream::Deposit(row.deposit).to_string());
     for entry in context.newest::<EntryRow>(filter, MAX_STEPS).await?.iter().rev() {
         let (tone, title) = match entry.kind.as_str() {
-            "deposit.queued_for_screening" => (Tone::Paid, "Confirmed"),
-            "deposit.credited" => (Tone::Paid, "Credited to the client"),
+            "deposit.queued_for_screening" => (Tone::Success, "Confirmed"),
+            "deposit.credited" => (Tone::Success, "Credited to the client"),
             "deposit.held" => (Tone::Ended, "Held by compliance officers"),
-            "deposit.reverted" => (Tone::Held, "Dropped by a reorg"),
-            "deposit.seen_again" => (Tone::Paid, "Seen again"),
+            "deposit.reverted" => (Tone::Warning, "Dropped by a reorg"),
+            "deposit.seen_again" => (Tone::Success, "Seen again"),
             _ => continue,
         };
         let time = context.exact_time(entry.time);

@@ -82,7 +82,11 @@ pub(crate) fn is_held(context: &PageContext, row: &DepositRow) -> bool {
 }
 
 pub(crate) fn deposit_state(context: &PageContext, row: &DepositRow) -> Markup {
-    if is_held(context, row) { state_as(Tone::Held, "Pending screening") } else { state(row.state) }
+    if is_held(context, row) {
+        state_as(Tone::Warning, "Pending screening")
+    } else {
+        state(row.state)
+    }
 }
 
 #[cfg(test)]

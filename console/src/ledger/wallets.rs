@@ -130,8 +130,8 @@ fn runs_low(context: &PageContext, row: &WalletRow) -> bool {
 fn status(context: &PageContext, row: &WalletRow) -> Markup {
     let scopes = [FreezeScope::Everything, FreezeScope::Wallet(row.wallet)];
     match row.state {
-        WalletState::PendingApproval => state_as(Tone::Waits, "Pending approval"),
-        WalletState::Generating => state_as(Tone::Waits, "Generating key"),
+        WalletState::PendingApproval => state_as(Tone::Waiting, "Pending approval"),
+        WalletState::Generating => state_as(Tone::Waiting, "Generating key"),
         WalletState::Failed => state_as(Tone::Ended, "Failed"),
         WalletState::Active | WalletState::Retired => {
             if !context.freezes(&scopes).is_empty() {
@@ -139,11 +139,11 @@ fn status(context: &PageContext, row: &WalletRow) -> Markup {
             } else if row.successor.is_some() {
                 state_as(Tone::Ended, "Rotated")
             } else if runs_low(context, row) {
-                state_as(Tone::Held, "Runs low")
+                state_as(Tone::Warning, "Runs low")
             } else if row.state_reason.is_some() {
-                state_as(Tone::Waits, "Waiting")
+                state_as(Tone::Waiting, "Waiting")
             } else {
-                state_as(Tone::Paid, "Active")
+                state_as(Tone::Success, "Active")
             }
         }
     }

@@ -62,9 +62,9 @@ impl CoverageLine {
         } else if !is_balanced {
             state_as(Tone::Stopped, "Debits and credits differ")
         } else if self.is_verified {
-            state_as(Tone::Paid, "Matched")
+            state_as(Tone::Success, "Matched")
         } else {
-            state_as(Tone::Held, "Not verified")
+            state_as(Tone::Warning, "Not verified")
         }
     }
 }
@@ -122,7 +122,10 @@ impl<'a> AssetCoverage<'a> {
         }
         let Some(at) = self.reconciled_at.filter(|_| self.unverified.is_empty()) else {
             let note = plain(&format!("No recent reconciliation: {}", self.unverified));
-            return Figure { tone: Some(Tone::Held), ..Figure::new(TITLE, "Not verified", note) };
+            return Figure {
+                tone: Some(Tone::Warning),
+                ..Figure::new(TITLE, "Not verified", note)
+            };
         };
         let lowest = overall.lowest.filter(|_| self.lines.len() > 1);
         let lowest = lowest.map(|asset| format!(". Lowest: {}", asset_name(asset)));
@@ -130,7 +133,7 @@ impl<'a> AssetCoverage<'a> {
         let note = joined(&[plain("Reconciled "), ago, plain(&lowest.unwrap_or_default())]);
         let has_shortfall = self.lines.iter().any(|line| !line.shortfall.is_zero());
         Figure {
-            tone: has_shortfall.then_some(Tone::Held),
+            tone: has_shortfall.then_some(Tone::Warning),
             ..Figure::new(TITLE, overall.percent, note)
         }
     }

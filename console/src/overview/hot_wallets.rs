@@ -87,7 +87,7 @@ pub(crate) async fn hot_wallets(context: &PageContext) -> Result<Option<Markup>,
             lines.push(HotBalance { row, asset, balance, thresholds, limit, refill, is_frozen });
         }
     }
-    lines.sort_by_key(|line| (line.status().0 != Tone::Held, line.balance.is_zero()));
+    lines.sort_by_key(|line| (line.status().0 != Tone::Warning, line.balance.is_zero()));
     let is_partial = lines.len() > MAX_LINES || u32::try_from(rows.len()) == Ok(MAX_WALLETS);
     lines.truncate(MAX_LINES);
     Ok((!lines.is_empty()).then(|| markup(&HotWallets { context, lines, is_partial })))
@@ -120,10 +120,10 @@ impl HotBalance<'_> {
     fn status(&self) -> (Tone, &'static str) {
         match self.thresholds {
             _ if self.is_frozen => (Tone::Stopped, "Frozen"),
-            Some(thresholds) if self.balance < thresholds.low => (Tone::Held, "Below minimum"),
-            Some(thresholds) if self.balance > thresholds.max => (Tone::Held, "Above maximum"),
-            Some(_) => (Tone::Paid, "In range"),
-            None => (Tone::Paid, "Active"),
+            Some(thresholds) if self.balance < thresholds.low => (Tone::Warning, "Below minimum"),
+            Some(thresholds) if self.balance > thresholds.max => (Tone::Warning, "Above maximum"),
+            Some(_) => (Tone::Success, "In range"),
+            None => (Tone::Success, "Active"),
         }
     }
 

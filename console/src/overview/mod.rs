@@ -128,9 +128,9 @@ fn first_steps(context: &PageContext) -> Vec<FirstStep> {
     for (index, (wording, is_done)) in FIRST_STEPS.into_iter().zip(are_done).enumerate() {
         let (title, text, path, operation) = wording;
         let tone = match (is_done, index == next) {
-            (true, _) => Tone::Paid,
-            (false, true) => Tone::Going,
-            (false, false) => Tone::Waits,
+            (true, _) => Tone::Success,
+            (false, true) => Tone::InProgress,
+            (false, false) => Tone::Waiting,
         };
         let path = (index == next && context.may(operation)).then_some(path);
         steps.push(FirstStep { title, text, tone, path });
@@ -201,7 +201,7 @@ fn approvals_figure(context: &PageContext) -> Figure {
     };
     let open = context.proposals.len().max(context.awaiting_vote.len());
     let number = format!("{open}{}", if open >= MAX_PROPOSALS { "+" } else { "" });
-    Figure { tone: (!mine.is_empty()).then_some(Tone::Waits), ..Figure::new(TITLE, number, note) }
+    Figure { tone: (!mine.is_empty()).then_some(Tone::Waiting), ..Figure::new(TITLE, number, note) }
 }
 
 async fn screened_deposits(context: &PageContext) -> Result<String, ApiError> {
@@ -263,7 +263,7 @@ fn newest_withdrawals(states: &[InState]) -> Vec<&TransferRow> {
 
 fn open_state(context: &PageContext, row: &TransferRow) -> Markup {
     if awaits_my_vote(context, row) && stopping_freeze(context, row).is_none() {
-        state_as(Tone::Waits, "Waits for you")
+        state_as(Tone::Waiting, "Waits for you")
     } else {
         transfer_state(context, row)
     }

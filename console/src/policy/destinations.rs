@@ -135,7 +135,7 @@ fn add_rules(context: &PageContext, governance: &ActiveGovernance, line: &mut De
     line.clients = format!("{}{exceptions}", clients(context, &permitted));
     if usable_at > context.now {
         let left = duration(seconds_between(context.now, usable_at));
-        line.state = state_as(Tone::Waits, &format!("Usable in {left}"));
+        line.state = state_as(Tone::Waiting, &format!("Usable in {left}"));
         line.usable_from = Some(time(usable_at, context.now));
     } else {
         line.state = plain("Usable");

@@ -162,7 +162,7 @@ pub(crate) fn usage_by_rule(context: &PageContext) -> Result<BTreeMap<String, Ma
             format!(" by the top {}", line.whose)
         };
         let text = format!("{bound}{}% used{whose}", line.percent());
-        if line.is_near() { state_as(Tone::Held, &text) } else { plain(&text) }
+        if line.is_near() { state_as(Tone::Warning, &text) } else { plain(&text) }
     };
     Ok(fullest.into_iter().map(|(rule, (per, line))| (rule, usage(per, &line))).collect())
 }

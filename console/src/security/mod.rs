@@ -282,14 +282,14 @@ fn signer_state(row: &SignerRow) -> (Markup, &str) {
         _ if row.quarantined_by.is_some() => {
             (Tone::Stopped, "Quarantined", row.quarantined_reason.as_deref().unwrap_or_default())
         }
-        _ if row.simulated_air_gap => (Tone::Paid, "Simulated air gap", ""),
-        _ if row.offline => (Tone::Paid, "Air-gapped", ""),
-        None => (Tone::Held, "Offline", cells::reason(row.reason.as_ref())),
+        _ if row.simulated_air_gap => (Tone::Success, "Simulated air gap", ""),
+        _ if row.offline => (Tone::Success, "Air-gapped", ""),
+        None => (Tone::Warning, "Offline", cells::reason(row.reason.as_ref())),
         Some(_) if row.halted => (Tone::Stopped, "Halted", ""),
-        Some(_) if !row.admitted => (Tone::Held, "Gets no new work", ""),
-        Some(_) if !row.unusable.is_empty() => (Tone::Held, "Can’t use a key", ""),
-        Some(0) => (Tone::Paid, "Ready", ""),
-        Some(_) => (Tone::Going, "Reading the log", ""),
+        Some(_) if !row.admitted => (Tone::Warning, "Gets no new work", ""),
+        Some(_) if !row.unusable.is_empty() => (Tone::Warning, "Can’t use a key", ""),
+        Some(0) => (Tone::Success, "Ready", ""),
+        Some(_) => (Tone::InProgress, "Reading the log", ""),
     };
     (state_as(tone, word), note)
 }

@@ -310,23 +310,23 @@ fn attempt_state(row: &TransferRow, attempt: &AttemptRow, is_newest: bool) -> (T
     let is_mined = row.block_height.is_some();
     if attempt.signed_at.is_none() {
         if is_newest && is_unconfirmed(row) {
-            (Tone::Going, "Being signed")
+            (Tone::InProgress, "Being signed")
         } else {
             (Tone::Ended, "Not signed")
         }
     } else if is_mined && attempt.txid == row.txid {
         if row.state == TransferState::Failed {
-            (Tone::Held, "Failed in its block")
+            (Tone::Warning, "Failed in its block")
         } else {
-            (Tone::Paid, "In a block")
+            (Tone::Success, "In a block")
         }
     } else if attempt.purpose == AttemptPurpose::Cpfp && is_mined {
         (Tone::Ended, "Ended")
     } else if !is_unconfirmed(row) {
         (Tone::Ended, "Didn’t confirm")
     } else if is_newest {
-        (Tone::Going, "Unconfirmed")
+        (Tone::InProgress, "Unconfirmed")
     } else {
-        (Tone::Waits, "Can still confirm")
+        (Tone::Waiting, "Can still confirm")
     }
 }

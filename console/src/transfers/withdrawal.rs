@@ -261,12 +261,12 @@ impl Timeline<'_> {
     fn steps(&self, waiting: &str) -> Vec<Step> {
         let mut steps: Vec<_> = self.entries.iter().filter_map(|entry| self.step(entry)).collect();
         if is_in_progress(self.row) && stuck::has_failed_in_block(self.row) {
-            steps.push(Step::new(Tone::Held, "Failed in its block", waiting));
+            steps.push(Step::new(Tone::Warning, "Failed in its block", waiting));
         } else if is_in_progress(self.row) {
             if !waiting.is_empty() {
-                steps.push(Step::new(Tone::Going, waiting, ""));
+                steps.push(Step::new(Tone::InProgress, waiting, ""));
             }
-            steps.push(Step::new(Tone::Waits, "Paid, once the blockchain confirms it", ""));
+            steps.push(Step::new(Tone::Waiting, "Paid, once the blockchain confirms it", ""));
         }
         steps
     }
@@ -306,7 +306,7 @@ impl Timeline<'_> {
     fn step_of_kind(&self, kind: &str, at: u64) -> Option<Step> {
         let row = self.row;
         let reason = cells::reason(row.reason.as_ref());
-        let done = |title: &str| Step::new(Tone::Paid, title, "");
+        let done = |title: &str| Step::new(Tone::Success, title, "");
         let ended = |title: &str| Step::new(Tone::Stopped, title, reason);
         Some(match kind {
             "transfer.requested" => done(&self.request_title()),
@@ -317,18 +317,18 @@ impl Timeline<'_> {
             "transfer.batched" => {
                 // The row has no batch if that has failed.
                 let batch = row.batch.map_or_else(String::new, |batch| batch.to_string());
-                Step::new(Tone::Paid, "Joined a batch", batch)
+                Step::new(Tone::Success, "Joined a batch", batch)
             }
             "transfer.unbatched" => done("Its batch failed, so it is paid alone"),
             "transfer.refused" | "transfer.blocked" => ended("Refused"),
             "transfer.cleared" => done("Cleared by compliance"),
-            "proposal.approved" => Step::new(Tone::Paid, self.vote(at, "Approved"), ""),
+            "proposal.approved" => Step::new(Tone::Success, self.vote(at, "Approved"), ""),
             "proposal.rejection_recorded" => {
                 Step::new(Tone::Stopped, self.vote(at, "Rejected"), "")
             }
             "transfer.approved" => {
                 let lock = if row.delay_s == 0 { "no".to_owned() } else { duration(row.delay_s) };
-                Step::new(Tone::Paid, "Approved", format!("Time lock: {lock}"))
+                Step::new(Tone::Success, "Approved", format!("Time lock: {lock}"))
             }
             "transfer.attempt_authorized" => done("Signers asked to sign the transaction"),
             "transfer.return_authorized" => done("Signers asked to sign a replacement"),
@@ -347,15 +347,15 @@ impl Timeline<'_> {
             "transfer.confirmed" => {
                 // A reorg has removed the block if the row has none.
                 let block = row.block_height.map(|height| format!("In block {height}"));
-                Step::new(Tone::Paid, "Confirmed", block.unwrap_or_default())
+                Step::new(Tone::Success, "Confirmed", block.unwrap_or_default())
             }
             "transfer.finalized" => done("Finalized"),
             "transfer.reverted" => {
-                Step::new(Tone::Held, "No longer confirmed", "A reorg removed its block.")
+                Step::new(Tone::Warning, "No longer confirmed", "A reorg removed its block.")
             }
             "transfer.canceled_on_chain" => ended("Canceled on the blockchain"),
             "transfer.attempts_expired" => ended("Expired before the blockchain took it"),
-            "transfer.failed" => Step::new(Tone::Held, "Failed", reason),
+            "transfer.failed" => Step::new(Tone::Warning, "Failed", reason),
             "transfer.stopped" => ended("Stopped by an officer"),
             "transfer.rejected" => ended("Rejected"),
             "transfer.canceled" => ended("Canceled by its initiator"),

@@ -233,10 +233,10 @@ pub(crate) fn transfer_state(context: &PageContext, row: &TransferRow) -> Markup
         return state_as(Tone::Stopped, "Frozen");
     }
     match row.state {
-        S::PendingApproval => state_as(Tone::Waits, "To approve"),
-        S::Broadcast => state_as(Tone::Going, "Sent"),
-        S::Confirmed if row.call.is_some() => state_as(Tone::Paid, "Called"),
-        S::Confirmed => state_as(Tone::Paid, "Paid"),
+        S::PendingApproval => state_as(Tone::Waiting, "To approve"),
+        S::Broadcast => state_as(Tone::InProgress, "Sent"),
+        S::Confirmed if row.call.is_some() => state_as(Tone::Success, "Called"),
+        S::Confirmed => state_as(Tone::Success, "Paid"),
         S::PendingScreening
         | S::Approved
         | S::Signing
@@ -351,7 +351,7 @@ mod tests {
                 Network::LITECOIN.native_asset(),
             ),
             value: text.to_owned(),
-            state: state_as(Tone::Waits, text),
+            state: state_as(Tone::Waiting, text),
             note: text.to_owned(),
             requested: ago(Timestamp::EPOCH, Timestamp::EPOCH),
         };

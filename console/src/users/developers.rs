@@ -160,7 +160,7 @@ fn expiry(context: &PageContext, at: Timestamp) -> Markup {
     match seconds_between(context.now, at) {
         0 => state_as(Tone::Ended, "Expired"),
         left @ ..EXPIRY_WARNING_S => {
-            state_as(Tone::Held, &format!("In {}", format::duration(left)))
+            state_as(Tone::Warning, &format!("In {}", format::duration(left)))
         }
         _ => format::time(at, context.now),
     }
@@ -179,20 +179,20 @@ fn endpoint_health(endpoint: &WebhookEndpoint) -> Markup {
         WebhookEndpointState::Disabled => state_as(Tone::Stopped, "Disabled"),
         WebhookEndpointState::Deleted => state_as(Tone::Ended, "Deleted"),
         WebhookEndpointState::Enabled if endpoint.failed_deliveries > 0 => {
-            state_as(Tone::Held, "Has failed deliveries")
+            state_as(Tone::Warning, "Has failed deliveries")
         }
         WebhookEndpointState::Enabled if endpoint.pending_deliveries > 0 => {
-            state_as(Tone::Going, "Delivering")
+            state_as(Tone::InProgress, "Delivering")
         }
-        WebhookEndpointState::Enabled => state_as(Tone::Paid, "Up to date"),
+        WebhookEndpointState::Enabled => state_as(Tone::Success, "Up to date"),
     }
 }
 
 fn delivery_state(delivery: &WebhookDelivery) -> Markup {
     match delivery.state {
-        Delivery::Delivered => state_as(Tone::Paid, "Delivered"),
+        Delivery::Delivered => state_as(Tone::Success, "Delivered"),
         Delivery::Failed => state_as(Tone::Stopped, "Failed"),
-        Delivery::Pending if delivery.attempts > 0 => state_as(Tone::Held, "Retrying"),
-        Delivery::Pending => state_as(Tone::Going, "Queued"),
+        Delivery::Pending if delivery.attempts > 0 => state_as(Tone::Warning, "Retrying"),
+        Delivery::Pending => state_as(Tone::InProgress, "Queued"),
     }
 }

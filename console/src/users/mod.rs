@@ -212,11 +212,11 @@ fn role_verbs(roles: &[Role]) -> String {
 
 fn status(user: &UserView) -> Markup {
     if user.suspended {
-        state_as(Tone::Held, "Suspended")
+        state_as(Tone::Warning, "Suspended")
     } else if user.invited {
-        state_as(Tone::Waits, if user.has_passkey { "Invited again" } else { "Invited" })
+        state_as(Tone::Waiting, if user.has_passkey { "Invited again" } else { "Invited" })
     } else if lacks_key(user) {
-        state_as(Tone::Held, "Can’t approve")
+        state_as(Tone::Warning, "Can’t approve")
     } else if user.auto_approver {
         plain("Auto-approver")
     } else if user.has_passkey {

@@ -47,22 +47,26 @@ pub enum AccessLogEntry {
 
 impl ComplianceStore {
     /// Appends an entry to the access log.
-    pub(crate) fn note(&self, noted: &AccessLogEntry, now: Timestamp) -> Result<(), StoreError> {
-        self.note_on(Date::from_timestamp(now), noted, now)
+    pub(crate) fn log_access(
+        &self,
+        logged: &AccessLogEntry,
+        now: Timestamp,
+    ) -> Result<(), StoreError> {
+        self.log_access_on(Date::from_timestamp(now), logged, now)
     }
 
     /// Logs a read. Call it before showing the data, so that a crash can't hide the access.
-    pub(crate) fn note_read(
+    pub(crate) fn log_read(
         &self,
         user: UserId,
         description: String,
         purpose: Purpose,
     ) -> Result<(), StoreError> {
-        self.note(&AccessLogEntry::Read { user, description, purpose }, clock::now())
+        self.log_access(&AccessLogEntry::Read { user, description, purpose }, clock::now())
     }
 
     /// Logs that a user read these subjects' names, in messages or in a list of payments.
-    pub(crate) fn note_names(
+    pub(crate) fn log_names_read(
         &self,
         reader: UserId,
         subjects: &BTreeSet<SubjectId>,
@@ -71,12 +75,17 @@ impl ComplianceStore {
             return Ok(());
         }
         let subjects: Vec<_> = subjects.iter().map(ToString::to_string).collect();
-        self.note_read(reader, format!("the names of {}", subjects.join(", ")), Purpose::TravelRule)
+        self.log_read(reader, format!("the names of {}", subjects.join(", ")), Purpose::TravelRule)
     }
 
-    fn note_on(&self, day: Date, noted: &AccessLogEntry, now: Timestamp) -> Result<(), StoreError> {
+    fn log_access_on(
+        &self,
+        day: Date,
+        logged: &AccessLogEntry,
+        now: Timestamp,
+    ) -> Result<(), StoreError> {
         let record =
-            Record::json(self.ids.access_log(day), Purpose::Case, Kind::AccessLog, now, noted)?;
+            Record::json(self.ids.access_log(day), Purpose::Case, Kind::AccessLog, now, logged)?;
         self.private.add_permanent(&record, now).map(drop)
     }
 
@@ -102,7 +111,7 @@ impl ComplianceStore {
             is_over |= record.read::<AccessLogEntry>()? == AccessLogEntry::Over;
         }
         if !is_over {
-            self.note_on(day, &AccessLogEntry::Over, now)?;
+            self.log_access_on(day, &AccessLogEntry::Over, now)?;
         }
         self.day_root(day, before)
     }
@@ -157,7 +166,7 @@ pub(crate) mod tests {
         let empty = store.end_day(first, before, now).unwrap();
         assert_ne!(empty, Digest::sha256(&before.0), "anyone could compute it");
         assert_eq!(store.end_day(first, before, now).unwrap(), empty, "it is repeated");
-        store.note(&AccessLogEntry::Case(Digest([1; 32])), now).unwrap();
+        store.log_access(&AccessLogEntry::Case(Digest([1; 32])), now).unwrap();
         assert_ne!(store.day_root(first, before).unwrap(), empty, "a later entry shows");
     }
 }

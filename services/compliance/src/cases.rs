@@ -281,12 +281,12 @@ impl Cases<'_> {
         let entry = Entry { case, user: self.user, event };
         let record = Record::json(client.into(), Purpose::Case, Kind::Case, self.now, &entry)?;
         let commitment = self.store.private.add(client, &record, self.now)?;
-        self.store.note(&AccessLogEntry::Case(commitment), self.now)?;
+        self.store.log_access(&AccessLogEntry::Case(commitment), self.now)?;
         Ok(commitment)
     }
 
     fn log_read(&self, what: String) -> Result<(), StoreError> {
-        self.store.note_read(self.user, what, Purpose::Case)
+        self.store.log_read(self.user, what, Purpose::Case)
     }
 
     /// Returns the ID and the client of every case that this user was ever assigned to.

@@ -286,8 +286,10 @@ impl Intake {
         }
         record.head.service_account = Some(service_account);
         // Write the access log first, so that a crash can't hide the submission.
-        self.store
-            .note(&AccessLogEntry::Stored { service_account, subject, purpose }, record.head.at)?;
+        self.store.log_access(
+            &AccessLogEntry::Stored { service_account, subject, purpose },
+            record.head.at,
+        )?;
         Ok(self.store.private.add(client, &record, record.head.at)?)
     }
 

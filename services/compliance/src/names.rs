@@ -207,7 +207,7 @@ fn completes(new: &Person, old: &Person) -> bool {
 
 /// Queues a subject's names for screening, which the running server starts within a minute.
 pub(crate) fn compare_names(store: &ComplianceStore, subject: SubjectId) -> Result<(), StoreError> {
-    store.tray(NEW_NAMES_DIRECTORY).put(subject, "")
+    store.queue(NEW_NAMES_DIRECTORY).put(subject, "")
 }
 
 /// Screens the next batch of subjects following `after` against `names`. Blocks.
@@ -294,7 +294,7 @@ impl NameWatch {
             self.admit(client).await?;
         }
         // Dequeue last, so that a crash repeats the work rather than skipping it.
-        self.store.tray(NEW_NAMES_DIRECTORY).remove(subject)?;
+        self.store.queue(NEW_NAMES_DIRECTORY).remove(subject)?;
         Ok(Next::Done)
     }
 
@@ -322,7 +322,7 @@ impl NameWatch {
             Some((sha256, rules(state)?.lists.names_at))
         });
         let Some((sha256, names_at)) = wanted else { return Ok(Next::Done) };
-        let compared_lists = self.store.tray(COMPARED_LISTS_DIRECTORY);
+        let compared_lists = self.store.queue(COMPARED_LISTS_DIRECTORY);
         let done = format!("{sha256} {}", comparison_settings(names_at));
         let before = compared_lists.get(list)?.unwrap_or_default();
         if before == done {
@@ -400,7 +400,7 @@ impl Job for NameWatch {
     type Scratch = ListProgress;
 
     fn items(&self) -> Vec<NameItem> {
-        let persons = self.store.tray(NEW_NAMES_DIRECTORY).scan().into_iter().map(NameItem::New);
+        let persons = self.store.queue(NEW_NAMES_DIRECTORY).scan().into_iter().map(NameItem::New);
         persons.chain(self.custody.read(needed_lists).into_iter().map(NameItem::List)).collect()
     }
 

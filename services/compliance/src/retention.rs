@@ -7,7 +7,7 @@ use crate::{
     names::rules,
     private::{Erasure, GENERAL, Hold, Kind, Store, StoreError},
     reasons,
-    store::Tray,
+    store::FileQueue,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -72,7 +72,7 @@ impl fmt::Display for Task {
 /// Notifies the running server that a restored backup was fully verified. `day` is the date of its
 /// table key.
 pub(crate) fn backup_was_tested(directory: &Path, day: Date) -> Result<(), StoreError> {
-    Tray(directory.to_owned()).put(TESTED_BACKUP, day)
+    FileQueue(directory.to_owned()).put(TESTED_BACKUP, day)
 }
 
 /// Queues an erasure request, which the running server processes within a minute. `law` is the
@@ -82,7 +82,7 @@ pub(crate) fn request_erasure(
     subject: SubjectId,
     law: &Label,
 ) -> Result<(), StoreError> {
-    store.tray(ERASURE_REQUESTS).put(subject, law)
+    store.queue(ERASURE_REQUESTS).put(subject, law)
 }
 
 /// Returns the end of each purpose's retention period for a client offboarded at `left`. It is
@@ -162,7 +162,7 @@ impl PersonalDataJob {
             }
             return Ok(Next::Continue);
         }
-        let tested = Tray(self.store.directory.clone()).get(TESTED_BACKUP)?;
+        let tested = FileQueue(self.store.directory.clone()).get(TESTED_BACKUP)?;
         let tested =
             tested.map(|day| day.trim().parse::<Date>().map_err(StoreError::from)).transpose()?;
         let recorded_day =
@@ -326,7 +326,7 @@ impl PersonalDataJob {
     /// Processes one erasure request: erases what no law requires to be retained, and records a
     /// deferral for the rest.
     async fn requests(&self) -> Result<Next, StepError> {
-        let requests = self.store.tray(ERASURE_REQUESTS);
+        let requests = self.store.queue(ERASURE_REQUESTS);
         let Some(subject) = requests.items::<SubjectId>()?.pop() else { return Ok(Next::Done) };
         let law = Label::try_from(requests.get(subject)?.unwrap_or_default());
         let law = law.map_err(StepError::failed)?;

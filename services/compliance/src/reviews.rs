@@ -5,7 +5,7 @@
 //! and those that an officer stopped from an investigation case. A reader of the log can't
 //! distinguish these from each other, or from a possible name match.
 
-use crate::{names::rules, private::StoreError, store::Tray, travel::Ids};
+use crate::{names::rules, private::StoreError, store::FileQueue, travel::Ids};
 use std::{collections::BinaryHeap, iter, path::Path};
 use strongroom_domain::{
     Digest, Network, ScreeningStatus, State, Timestamp, checks_of, newest_result,
@@ -20,7 +20,7 @@ const DIRECTORY: &str = "reviews";
 
 /// The payments that require review even though they pass their checks.
 pub(crate) struct Reviews {
-    checks: Tray,
+    checks: FileQueue,
     ids: Ids,
 }
 
@@ -108,7 +108,7 @@ pub fn for_officers(
 
 impl Reviews {
     pub(crate) fn new(directory: &Path, ids: Ids) -> Self {
-        Self { checks: Tray(directory.join(DIRECTORY)), ids }
+        Self { checks: FileQueue(directory.join(DIRECTORY)), ids }
     }
 
     /// Requires officers to review this check, whatever it finds.

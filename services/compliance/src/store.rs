@@ -51,21 +51,21 @@ impl ComplianceStore {
         done.map_err(|error| StoreError::Unavailable(error.to_string()))?
     }
 
-    pub(crate) fn tray(&self, name: &str) -> Tray {
-        Tray(self.directory.join(name))
+    pub(crate) fn queue(&self, name: &str) -> FileQueue {
+        FileQueue(self.directory.join(name))
     }
 }
 
 /// A directory with one small file per item, such as a job's pending tasks. Items survive a
 /// restart, and commands can add to them.
-pub(crate) struct Tray(pub(crate) PathBuf);
+pub(crate) struct FileQueue(pub(crate) PathBuf);
 
 /// Builds an error that names the file, because a job retries until an operator repairs it.
 fn unavailable(path: &Path, error: &io::Error) -> StoreError {
     StoreError::Unavailable(format!("{}: {error}", path.display()))
 }
 
-impl Tray {
+impl FileQueue {
     /// Adds an item durably, or replaces its text.
     pub(crate) fn put(&self, item: impl Display, text: impl Display) -> Result<(), StoreError> {
         fs::create_dir_all(&self.0).map_err(|error| unavailable(&self.0, &error))?;
@@ -101,8 +101,8 @@ impl Tray {
         Ok(files.iter().filter_map(|file| file.file_name().to_str()?.parse().ok()).collect())
     }
 
-    /// Like [`Tray::items`], for a job's periodic scan, which can't fail. Logs the error; the next
-    /// scan retries.
+    /// Like [`FileQueue::items`], for a job's periodic scan, which can't fail. Logs the error; the
+    /// next scan retries.
     pub(crate) fn scan<T: FromStr>(&self) -> Vec<T> {
         self.items().unwrap_or_else(|error| {
             tracing::error!(%error, "pending tasks can't be listed");
@@ -116,11 +116,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unreadable_tray_is_not_empty() {
+    fn an_unreadable_queue_is_not_empty() {
         let directory = tempfile::tempdir().unwrap();
-        let tray = Tray(directory.path().join("tasks"));
-        assert!(tray.items::<u8>().unwrap().is_empty());
-        fs::write(&tray.0, "not a directory").unwrap();
-        assert!(matches!(tray.items::<u8>(), Err(StoreError::Unavailable(_))));
+        let queue = FileQueue(directory.path().join("tasks"));
+        assert!(queue.items::<u8>().unwrap().is_empty());
+        fs::write(&queue.0, "not a directory").unwrap();
+        assert!(matches!(queue.items::<u8>(), Err(StoreError::Unavailable(_))));
     }
 }

@@ -7,13 +7,13 @@
 //!
 //! ```no_run
 //! use std::path::Path;
-//! use strongroom_lightning_gate::{Gate, config::Config, meet_lnd};
+//! use strongroom_lightning_gate::{Gate, config::Config, pin_lnd_node};
 //!
 //! # #[tokio::main]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! let config = Config::read(Path::new("gate.toml"))?;
 //! // Pins the gate to this node. Only needed once.
-//! meet_lnd(&config).await?;
+//! pin_lnd_node(&config).await?;
 //! let gate = Gate::open(&config)?;
 //! let signed_order = std::fs::read("order")?;
 //! tokio::select! {
@@ -94,7 +94,7 @@ pub enum GateError {
 
 impl Gate {
     /// Opens the journal and prepares the lnd client without connecting, because lnd may be down.
-    /// Fails unless [`meet_lnd`] has run before.
+    /// Fails unless [`pin_lnd_node`] has run before.
     pub fn open(config: &Config) -> Result<Arc<Self>, Box<dyn Error>> {
         let journal = open_journal(config)?;
         let setting = |name| {
@@ -150,7 +150,7 @@ pub fn settle(config: &Config, payment: &str, result: &str) -> Result<(), Box<dy
 
 /// Returns the node's public key and its refill address. The first call fetches them from lnd and
 /// stores them; later calls fail if lnd is a different node.
-pub async fn meet_lnd(config: &Config) -> Result<(Address, Address), Box<dyn Error>> {
+pub async fn pin_lnd_node(config: &Config) -> Result<(Address, Address), Box<dyn Error>> {
     let journal = open_journal(config)?;
     let lnd = Lnd::new(&config.lnd)?;
     let node = lnd.info().await?.identity_pubkey;

@@ -7,7 +7,7 @@ use rand::{RngCore as _, rngs::OsRng};
 use serde_json::json;
 use std::{error::Error, path::PathBuf, process::ExitCode};
 use strongroom_domain::governance::TlsPublicKey;
-use strongroom_lightning_gate::{Gate, config::Config, meet_lnd, server, settle};
+use strongroom_lightning_gate::{Gate, config::Config, pin_lnd_node, server, settle};
 use strongroom_secrets::{
     IfExists, LogOutput, make_private_directory, outlive_terminal, read_binary_secret,
     write_durably,
@@ -92,7 +92,7 @@ async fn init(config: &Config, stdout: &mut CliOutput<'_>) -> Result<(), BoxErro
         write_durably(&file, seed.as_slice(), IfExists::Keep)?;
     }
     let gate_key = TlsPublicKey(read_key(config)?.public_key());
-    let (node, funding) = meet_lnd(config).await?;
+    let (node, funding) = pin_lnd_node(config).await?;
     let result = json!({ "node": node, "funding": funding, "gate_key": gate_key.to_string() });
     Ok(stdout.report(
         &result,

@@ -44,7 +44,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
                 application.bulk_approval_message(&call.caller, chosen.as_deref()).await
             },
         )
-        .says(
+        .describe(
             "Returns the message with which the caller approves several transfers and book transfers.",
             "Proposals that the caller can't approve now are left out.",
         )
@@ -60,7 +60,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             }),
             Application::bulk_approve,
         )
-        .says(
+        .describe(
             "Records the caller's approval of several transfers and book transfers.",
             "The caller signs the message that `GET /api/v1/approvals/bulk` returns. An approval \
              that can't count any more is left out, and the others count. If a proposal was \

@@ -59,7 +59,7 @@ fn reading_proposals() -> Vec<Operation> {
             },
         )
         .published_as("approval")
-        .says("Returns an approval request.", "")
+        .describe("Returns an approval request.", "")
         .while_suspended()
         .under_load(LoadShedding::BeforeOthers)
         .pages(&["/approvals/{proposal}"]),
@@ -83,7 +83,7 @@ fn reading_proposals() -> Vec<Operation> {
                 })
             },
         )
-        .says(
+        .describe(
             "Returns the message that an approver signs to vote.",
             "The signature covers only this message, so the approver must read it.",
         )
@@ -103,7 +103,7 @@ fn changing_proposals() -> Vec<Operation> {
             }),
             Application::cast_vote,
         )
-        .says(
+        .describe(
             "Records the caller's vote on an approval request.",
             "The caller signs the message that `GET /api/v1/approvals/{id}/message` returns with \
              their own key, which the governance configuration contains. The server can't sign for them.",
@@ -121,7 +121,7 @@ fn changing_proposals() -> Vec<Operation> {
             }),
             Application::cancel_proposal,
         )
-        .says("Withdraws a proposal that the caller made.", "")
+        .describe("Withdraws a proposal that the caller made.", "")
         .roles(&[
             Role::Initiator,
             Role::Officer,
@@ -143,7 +143,7 @@ fn for_relays() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::relay_vote,
         )
-        .says(
+        .describe(
             "Records a vote that a user has signed at a mirror or at the compliance server.",
             "Only their service accounts can send it, and the compliance server only about \
              clearing or holding a deposit. They can't sign for a user.",
@@ -159,7 +159,7 @@ fn for_relays() -> Vec<Operation> {
             }),
             Application::relay_passkey,
         )
-        .says(
+        .describe(
             "Proposes a passkey that a user has created at a mirror or at the compliance server.",
             "An approver's browser sends it to the mirror. The custody server accepts it only from \
              service accounts. The quorum for users decides.",
@@ -179,7 +179,7 @@ fn about_users_and_policies() -> Vec<Operation> {
             OnMirror::EvenIfStale,
             |_, call| async move { Ok(views::Me::from(&call.caller)) },
         )
-        .says("Returns the caller's identity and roles.", "")
+        .describe("Returns the caller's identity and roles.", "")
         .permission(Permission::callers().while_suspended()),
         get(
             Op::ReadUsers,
@@ -188,7 +188,7 @@ fn about_users_and_policies() -> Vec<Operation> {
             OnMirror::Verified,
             |application, _| async move { application.users().await },
         )
-        .says("Returns all users and service accounts, and the log's witnesses.", "")
+        .describe("Returns all users and service accounts, and the log's witnesses.", "")
         .roles(NAME_READERS)
         .pages(&["/users", "/users/{id}"]),
         post(
@@ -198,7 +198,7 @@ fn about_users_and_policies() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::tighten_policy,
         )
-        .says(
+        .describe(
             "Puts a stricter policy in force at once.",
             "One security officer can do this, because such a policy allows nothing that is forbidden \
              now.",
@@ -214,7 +214,7 @@ fn about_users_and_policies() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::veto_proposal,
         )
-        .says(
+        .describe(
             "Vetoes an approved change before it takes effect.",
             "One security officer can do this, during the delay that follows the approval.",
         )

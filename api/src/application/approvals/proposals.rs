@@ -40,7 +40,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             Application::open_proposal,
         )
         .published_as("create_approval")
-        .says(
+        .describe(
             "Opens an approval request.",
             "Each kind needs a permission of its own. Transactions, book transfers, keys and recovery \
              actions have routes of their own.",

@@ -51,7 +51,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
                 application.log_entries(after.unwrap_or(0), limit, wait_s).await
             },
         )
-        .says(
+        .describe(
             "Returns log entries exactly as they are stored.",
             "To follow the log, send `cursor` of each response as `after` of the next request. Then \
              you get each entry once, and miss none.",
@@ -64,7 +64,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             OnMirror::EvenIfStale,
             |application, _| async move { Ok(application.log_head()) },
         )
-        .says("Returns the number and the hash of the log's newest entry.", "")
+        .describe("Returns the number and the hash of the log's newest entry.", "")
         .roles(&Role::ALL),
         get(
             Op::ReadLogCheckpoint,
@@ -75,7 +75,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
                 application.checkpoint_view(&application.presenter(&call.caller).await)
             },
         )
-        .says("Returns the newest checkpoint in JSON, and which witnesses don't respond.", "")
+        .describe("Returns the newest checkpoint in JSON, and which witnesses don't respond.", "")
         .roles(&Role::ALL),
         get_with_query(
             Op::AwaitCheckpoint,
@@ -84,7 +84,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             OnMirror::Verified,
             Application::next_checkpoint,
         )
-        .says(
+        .describe(
             "Waits for new entries, and returns a checkpoint of the whole log.",
             "Mirrors follow the log with this. If its cosignatures are older than `wait_s`, the \
              witnesses renew them first, which proves that they have cosigned no later entry. While \

@@ -43,7 +43,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::seal_reserves,
         )
-        .says(
+        .describe(
             "Seals a proof of reserves.",
             "Its totals are final then. `strongroom-server reserves export` writes the files for \
              clients.",
@@ -57,7 +57,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::abort_reserves,
         )
-        .says("Aborts a proof of reserves.", "")
+        .describe("Aborts a proof of reserves.", "")
         .roles(&[Role::Initiator, Role::Officer])
         .step_up(),
         post(
@@ -67,7 +67,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::remark_reserves,
         )
-        .says(
+        .describe(
             "Records a remark on a sealed proof of reserves.",
             "An officer or initiator attests that clients were given their files. An auditor or \
              regulator confirms or disputes the proof.",
@@ -81,7 +81,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             OnMirror::ServerClaim,
             Application::reserves_proof,
         )
-        .says(
+        .describe(
             "Returns a client's proof that a proof of reserves counts its balances.",
             "Give the client `proof` and `receipt`, which it can verify offline. They exist once the \
              operator has run `strongroom-server reserves export` for a sealed proof.",

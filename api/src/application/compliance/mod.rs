@@ -51,7 +51,7 @@ fn from_compliance_server() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::record_screening,
         )
-        .says(
+        .describe(
             "Records a screening result of the compliance server.",
             "The compliance server must have signed it. A transfer or deposit goes on once \
              every check is clear that the policy requires.",
@@ -66,7 +66,7 @@ fn from_compliance_server() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::read_list,
         )
-        .says(
+        .describe(
             "Records an update of a sanctions list.",
             "The compliance server must have signed it. From then on, withdrawals to the \
              listed addresses are refused.",
@@ -83,7 +83,7 @@ fn from_compliance_server() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::set_status,
         )
-        .says(
+        .describe(
             "Sets a client's status without a quorum.",
             "A compliance officer can lower a client's class, or bring the review forward. The \
              compliance server can give a new client the lowest class, if the policy says so.",
@@ -98,7 +98,7 @@ fn from_compliance_server() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::record_erasure,
         )
-        .says(
+        .describe(
             "Records an erasure of personal data, or its deferral.",
             "The compliance server must have signed it. The log gets no personal data.",
         )
@@ -117,7 +117,7 @@ fn from_observers() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::record_attestation,
         )
-        .says(
+        .describe(
             "Records an observer's attestation that its own nodes agree with the log.",
             "The observer must have signed it. Only the facts that are still awaited are recorded.",
         )
@@ -133,7 +133,7 @@ fn from_observers() -> Vec<Operation> {
                 application.read_block_again(call.request)
             },
         )
-        .says(
+        .describe(
             "Requests a rescan of a block with a deposit that is missing from the log.",
             "The log gets no entry about this request. Repeat it while the deposit is missing.",
         )
@@ -154,7 +154,7 @@ fn about_discrepancies() -> Vec<Operation> {
                 application.reconciliation_status(&application.presenter(&call.caller).await)
             },
         )
-        .says(
+        .describe(
             "Returns when the log was last reconciled with the chains and the projections.",
             "It also lists the observers, and blocks that the server can't read. \
              `GET /api/v1/discrepancies` returns what differed.",
@@ -167,7 +167,7 @@ fn about_discrepancies() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::resolve_discrepancy,
         )
-        .says("Explains a discrepancy.", "Its owner or a security officer can do this.")
+        .describe("Explains a discrepancy.", "Its owner or a security officer can do this.")
         // The owner can have any of these roles, so `decide` checks the caller's identity.
         .roles(&[
             Role::Initiator,

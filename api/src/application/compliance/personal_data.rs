@@ -26,7 +26,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             }),
             refuse::<Person, StoredIdentity>,
         )
-        .says(
+        .describe(
             "Stores a client's identity on the compliance server, which screens it.",
             "Send it to a mirror: the custody server refuses personal data. Repeating the \
              request changes nothing, and only a compliance officer can replace a stored \
@@ -44,7 +44,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             }),
             refuse::<PayeeRequest, StoredPayee>,
         )
-        .says(
+        .describe(
             "Stores who holds an address that a client pays, for the Travel Rule.",
             "Send it to a mirror: the custody server refuses personal data. Repeating the \
              request changes nothing, and only a compliance officer can replace a stored payee.",

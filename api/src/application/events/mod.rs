@@ -42,7 +42,7 @@ pub(super) fn operations() -> Vec<Operation> {
                 application.events(&call.caller, &call.request).await
             },
         )
-        .says(
+        .describe(
             "Lists the changes of objects, in the order of the log.",
             "To follow them, send each response's `next_cursor` as `cursor` of the next request, \
              with `wait`. You then get every event exactly once.",
@@ -58,7 +58,7 @@ pub(super) fn operations() -> Vec<Operation> {
                 Ok(Event::new(&event, &application.bus().read(State::tokens)))
             },
         )
-        .says("Returns an event.", "")
+        .describe("Returns an event.", "")
         .for_one_client(),
     ]
 }

@@ -52,7 +52,7 @@ fn reading_operations() -> Vec<Operation> {
                 Ok(WebhookEndpointList::from_iter(application.webhook_endpoints(&call.caller)?))
             },
         )
-        .says("Lists the webhook endpoints, including those of the configuration file.", "")
+        .describe("Lists the webhook endpoints, including those of the configuration file.", "")
         .roles(READERS),
         get(
             Op::ReadWebhookEndpoint,
@@ -66,7 +66,7 @@ fn reading_operations() -> Vec<Operation> {
                 )
             },
         )
-        .says("Returns a webhook endpoint.", "")
+        .describe("Returns a webhook endpoint.", "")
         .roles(READERS),
         get_with_query(
             Op::ReadWebhookDeliveries,
@@ -75,7 +75,7 @@ fn reading_operations() -> Vec<Operation> {
             OnMirror::Local,
             |application, call: Call<DeliveryQuery>| async move { application.deliveries(&call) },
         )
-        .says(
+        .describe(
             "Lists an endpoint's deliveries, oldest first.",
             "Of the successful ones, the newest 10,000 are kept.",
         )
@@ -93,7 +93,7 @@ fn changing_operations() -> Vec<Operation> {
             OnMirror::Local,
             Application::create_endpoint,
         )
-        .says(
+        .describe(
             "Creates a webhook endpoint.",
             "It gets the events from now on. Only this response contains its `secret`, with which \
              the header `webhook-signature` is verified (Standard Webhooks). The URL's \
@@ -110,7 +110,7 @@ fn changing_operations() -> Vec<Operation> {
             OnMirror::Local,
             Application::rotate_secret,
         )
-        .says(
+        .describe(
             "Replaces an endpoint's signing secret.",
             "Only the endpoint's creator can. Webhooks carry signatures by both secrets until the old \
              one expires.",
@@ -125,7 +125,7 @@ fn changing_operations() -> Vec<Operation> {
             OnMirror::Local,
             Application::delete_endpoint,
         )
-        .says(
+        .describe(
             "Deletes a webhook endpoint with its pending deliveries.",
             "Only the endpoint's creator or an administrator can.",
         )
@@ -143,7 +143,7 @@ fn resending_operations() -> Vec<Operation> {
             OnMirror::Local,
             Application::resend_event,
         )
-        .says(
+        .describe(
             "Sends an event to an endpoint again.",
             "The event keeps its ID. The endpoint's creator can send any event, even one that is older \
              than the endpoint. An administrator can repeat those in its deliveries.",
@@ -158,7 +158,7 @@ fn resending_operations() -> Vec<Operation> {
             OnMirror::Local,
             Application::resend_failed,
         )
-        .says(
+        .describe(
             "Sends the oldest 500 of an endpoint's failed deliveries again.",
             "Only the endpoint's creator or an administrator can.",
         )

@@ -54,7 +54,10 @@ fn about_creation_and_backups() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::request_key,
         )
-        .says("Proposes a new key.", "Signers generate the key when enough users have approved it.")
+        .describe(
+            "Proposes a new key.",
+            "Signers generate the key when enough users have approved it.",
+        )
         .roles(&[Role::Initiator, Role::KeyCustodian])
         .step_up()
         .status(202),
@@ -65,7 +68,7 @@ fn about_creation_and_backups() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::record_backup,
         )
-        .says(
+        .describe(
             "Records the backup of a signer's share.",
             "The signer splits its share into shards for several officers, and signs that it \
              did so.",
@@ -79,7 +82,7 @@ fn about_creation_and_backups() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::record_drill,
         )
-        .says(
+        .describe(
             "Records a successful recovery drill.",
             "The signer restored its share from the officers' shards, and signs that it did \
              so.",
@@ -98,7 +101,7 @@ fn about_proofs() -> Vec<Operation> {
             OnMirror::Verified,
             |application, call| async move { application.key_proof(call.id()?) },
         )
-        .says("Returns the proof-of-possession message for a multisig key's cosigners.", ""),
+        .describe("Returns the proof-of-possession message for a multisig key's cosigners.", ""),
         post(
             Op::ProveCosigner,
             "/api/v1/keys/{id}/proof",
@@ -106,7 +109,7 @@ fn about_proofs() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::prove_cosigner,
         )
-        .says("Records a multisig cosigner's proof of possession.", "")
+        .describe("Records a multisig cosigner's proof of possession.", "")
         .roles(&[Role::Initiator, Role::KeyCustodian])
         .status(201),
         get(
@@ -116,7 +119,10 @@ fn about_proofs() -> Vec<Operation> {
             OnMirror::Verified,
             |application, call| async move { application.descriptor(call.id()?) },
         )
-        .says("Returns the output descriptors for watching or recovering a multisig wallet.", ""),
+        .describe(
+            "Returns the output descriptors for watching or recovering a multisig wallet.",
+            "",
+        ),
     ]
 }
 
@@ -129,7 +135,7 @@ fn about_changes() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::request_change,
         )
-        .says(
+        .describe(
             "Proposes a refresh or reshare of a key.",
             "The public key and the addresses stay as they are.",
         )
@@ -143,7 +149,7 @@ fn about_changes() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::quarantine_signer,
         )
-        .says(
+        .describe(
             "Quarantines a signer: no other signer works with it any more.",
             "One security officer can do this at once. Only a quorum can release the signer.",
         )

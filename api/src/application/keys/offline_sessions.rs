@@ -49,7 +49,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
                 application.offline_work(&application.presenter(&call.caller).await)
             },
         )
-        .says("Lists the work that waits for air-gapped signers.", ""),
+        .describe("Lists the work that waits for air-gapped signers.", ""),
         get_with_query(
             Op::ExportOfflineSession,
             "/api/v1/signers/{id}/offline-session",
@@ -57,7 +57,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::offline_session_medium,
         )
-        .says(
+        .describe(
             "Returns the checkpoints that key custodians carry to an air-gapped signer.",
             "They need the entries of the log up to the last checkpoint, too, which \
              `/api/v1/log/entries` returns. `strongroom signer airgap export` writes both to a medium.",
@@ -69,7 +69,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::record_offline_session,
         )
-        .says(
+        .describe(
             "Records an air-gapped signer's responses from an offline signing session.",
             "The body can also be `{\"codes\": […]}`, with the texts of the QR codes on the \
              signer's screen, in any order. The signer has signed its responses. If they are \

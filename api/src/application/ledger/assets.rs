@@ -19,7 +19,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             OnMirror::Verified,
             |application, _: Call| async move { admitted_assets(&application) },
         )
-        .says(
+        .describe(
             "Lists the assets that the policy admits.",
             "These are the native assets of its networks, and its tokens and NFT collections.",
         )

@@ -39,7 +39,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             }),
             Application::create_book_transfer,
         )
-        .says(
+        .describe(
             "Creates a book transfer.",
             "It is posted once its quorum has approved it. If a rule refuses it, it is recorded as \
              `blocked`, and the error has `blocked: true`. If the `external_id` was used before, an \

@@ -24,7 +24,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             }),
             Application::create_client,
         )
-        .says(
+        .describe(
             "Creates a client.",
             "The client's ID is derived from `external_id`, which is unique forever. An \
              identical request returns the original client, and a different one is refused \

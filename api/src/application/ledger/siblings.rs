@@ -39,7 +39,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::mirror_address,
         )
-        .says(
+        .describe(
             "Mirrors an address of the original wallet in its sibling.",
             "Funds at that address on the sibling's network are then credited to the same \
              client. The first request also mirrors the omnibus address.",

@@ -24,7 +24,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
                 application.unconfirmed_deposits(&call.caller, call.request.account_id)
             },
         )
-        .says(
+        .describe(
             "Lists deposits that are still in the mempool.",
             "Never credit them: the payer can replace them, and neither signers nor observers \
              verify them. Covers the 10,000 largest on each network with `mempool_deposits`.",

@@ -56,7 +56,7 @@ fn about_accounts() -> Vec<Operation> {
             Application::open_account,
         )
         .published_as("create_account")
-        .says(
+        .describe(
             "Opens a client account or a house account.",
             "A client account is what the institution owes a client in one asset. A house \
              account holds the institution's own funds, which are not liabilities.",
@@ -72,7 +72,7 @@ fn about_accounts() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::request_name,
         )
-        .says(
+        .describe(
             "Requests the identity of an account's client from the institution.",
             "A regulator or auditor can do this. The request is recorded in the log. The log \
              has no names, so the institution responds outside of this API.",
@@ -93,7 +93,7 @@ fn about_wallets() -> Vec<Operation> {
             }),
             Application::create_wallet,
         )
-        .says(
+        .describe(
             "Creates a wallet.",
             "A wallet is one key on one blockchain, with all of its addresses. Without `key_id`, \
              this opens one approval request for a new MPC key and the wallet, which becomes \
@@ -112,7 +112,7 @@ fn about_wallets() -> Vec<Operation> {
             Application::derive_address,
         )
         .published_as("create_address")
-        .says(
+        .describe(
             "Creates an address at which a client can deposit.",
             "Send `client_id` or `account_id`. With `client_id`, the client's account in the \
              network's native asset is opened on first use, and only a house client can get \
@@ -130,7 +130,7 @@ fn about_wallets() -> Vec<Operation> {
                 application.wallet_balances(&call.caller, call.id()?).await
             },
         )
-        .says("Lists what a wallet holds of each asset, according to the ledger.", ""),
+        .describe("Lists what a wallet holds of each asset, according to the ledger.", ""),
     ]
 }
 
@@ -143,7 +143,7 @@ fn about_own_nodes() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::move_channel,
         )
-        .says(
+        .describe(
             "Opens or closes a payment channel of the wallet's own node.",
             "The policy names the nodes to which it may open channels, and limits what they \
              cost.",
@@ -160,7 +160,7 @@ fn about_own_nodes() -> Vec<Operation> {
                 application.liquidity(call.id()?).await.map(views::node_liquidity)
             },
         )
-        .says("Returns the liquidity of the wallet's own node.", ""),
+        .describe("Returns the liquidity of the wallet's own node.", ""),
     ]
 }
 
@@ -175,7 +175,7 @@ fn about_labels() -> Vec<Operation> {
             }),
             Application::change_label,
         )
-        .says(
+        .describe(
             "Sets the label of a wallet, signer, client or account.",
             "If a wallet or a signer has one already, a quorum must approve another: use \
              `POST /api/v1/approvals`. The policy contains the labels of destinations.",

@@ -18,7 +18,7 @@ use strongroom_projections::{
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use super::{MirrorLink, link::Claim, orders::any_refusal};
+use super::{MirrorLink, link::UnverifiedResponse, orders::any_refusal};
 use crate::{
     application::{ApiError, Application, Call, Caller, Operation, UNVERIFIED, read_json},
     op::Op,
@@ -119,7 +119,9 @@ impl Application {
                 self.check_blockable(&call.caller, &order, any_refusal()).await?;
             }
             let post = (call.idempotency.key(), &read_json(&call.request)?);
-            return Claim::fetch(&link.custody, operation.path, Some(post)).await.result;
+            return UnverifiedResponse::fetch(&link.custody, operation.path, Some(post))
+                .await
+                .result;
         }
         let mut path = operation.path.to_owned();
         if path.contains("{id}") {
@@ -131,8 +133,9 @@ impl Application {
         let pairs = form_urlencoded::parse(&call.request);
         let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish();
         let path = if query.is_empty() { path } else { format!("{path}?{query}") };
-        let response =
-            Claim::fetch_up_to(&link.custody, &path, None, MAX_CLAIM_BYTES).await.result?;
+        let response = UnverifiedResponse::fetch_up_to(&link.custody, &path, None, MAX_CLAIM_BYTES)
+            .await
+            .result?;
         if operation.op == Op::ReadUnconfirmedDeposits {
             return self.readable_deposits(&call.caller, response);
         }
@@ -171,8 +174,10 @@ impl Application {
         let own = Progress::deserialize(&object)
             .map_err(|error| ApiError::Corrupt(format!("a {}: {error}", projection.row)))?;
         let path = format!("{path}/{}", own.id);
-        let claim = timeout(UNVERIFIED_TIMEOUT, Claim::fetch(&link.custody, &path, None)).await;
-        if let Ok(Claim { result: Ok(mut claimed), .. }) = claim
+        let claim =
+            timeout(UNVERIFIED_TIMEOUT, UnverifiedResponse::fetch(&link.custody, &path, None))
+                .await;
+        if let Ok(UnverifiedResponse { result: Ok(mut claimed), .. }) = claim
             && Progress::deserialize(&claimed).is_ok_and(|progress| progress == own)
         {
             if caller.clients.is_some() {

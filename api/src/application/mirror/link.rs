@@ -115,14 +115,14 @@ impl MirrorLink {
 }
 
 /// An unverified response to a forwarded request.
-pub(super) struct Claim {
+pub(super) struct UnverifiedResponse {
     /// The body of a success. Otherwise the server's refusal, or [`ApiError::Unavailable`].
     pub(super) result: Result<Value, ApiError>,
     /// The length of the server's log after the request, or 0 if it didn't say.
     pub(super) log_position: u64,
 }
 
-impl Claim {
+impl UnverifiedResponse {
     /// Sends a GET, or with an idempotency key and a body, a POST.
     pub(super) async fn fetch(server: &Client, path: &str, post: Option<(&str, &Value)>) -> Self {
         Self::fetch_up_to(server, path, post, MAX_OBJECT_BYTES).await

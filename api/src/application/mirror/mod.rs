@@ -40,7 +40,7 @@ pub(super) fn operations() -> Vec<Operation> {
             OnMirror::EvenIfStale,
             |application, _| async move { application.mirror_report() },
         )
-        .says(
+        .describe(
             "Returns whether this mirror is up to date.",
             "The custody server responds with 404, so a client can use this to check that it is \
              connected to a mirror.",

@@ -6,7 +6,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use strongroom_domain::ClientId;
 
-use super::{link::Claim, writes::Write};
+use super::{link::UnverifiedResponse, writes::Write};
 use crate::{
     application::{ApiError, Application},
     reasons,
@@ -28,7 +28,8 @@ impl Application {
         self.require_known_client(&write.caller, ClientId(write.id()?))?;
         write.request::<B>()?;
         let post = (write.idempotency_key.as_str(), &write.body);
-        let response = Claim::fetch(compliance, &write.path, Some(post)).await.result?;
+        let response =
+            UnverifiedResponse::fetch(compliance, &write.path, Some(post)).await.result?;
         let stored: R = serde_json::from_value(response).map_err(|_| {
             ApiError::Unavailable("the compliance server's response is malformed".to_owned())
         })?;

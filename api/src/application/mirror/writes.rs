@@ -31,7 +31,7 @@ use strongroom_projections::{
 };
 use uuid::Uuid;
 
-use super::{MirrorLink, WriteKind, claims::add_unverified, link::Claim};
+use super::{MirrorLink, WriteKind, claims::add_unverified, link::UnverifiedResponse};
 use crate::{
     application::{
         ApiError, Application, Call, Caller, Operation, no_id_in_path, read_json,
@@ -94,8 +94,8 @@ impl<'a> Write<'a> {
     /// Sends the request, and waits until the mirror has the entries that the server then had.
     pub(super) async fn send(&self) -> Result<Value, ApiError> {
         let post = (self.idempotency_key.as_str(), &self.body);
-        let Claim { result, log_position } =
-            Claim::fetch(&self.link.custody, &self.path, Some(post)).await;
+        let UnverifiedResponse { result, log_position } =
+            UnverifiedResponse::fetch(&self.link.custody, &self.path, Some(post)).await;
         let is_witnessed = self.link.checkpoint_covering(log_position).await.is_some();
         // Not `mirror_stale`, because the request may have taken effect.
         if let Some(outage) = self.link.outage() {

@@ -22,7 +22,10 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
                 Ok(application.alerts(&application.presenter(&call.caller).await))
             },
         )
-        .says("Lists the open alerts: halts and suspensions, then the others, oldest first.", "")
+        .describe(
+            "Lists the open alerts: halts and suspensions, then the others, oldest first.",
+            "",
+        )
         .roles(OPERATORS)
         .under_load(LoadShedding::BeforeOthers)
         .pages(&["/security", "/security/events.csv"])

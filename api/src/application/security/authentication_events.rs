@@ -29,7 +29,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
                 Ok(application.authentication_log()?.between(day, day).await?)
             },
         )
-        .says(
+        .describe(
             "Lists one day's sign-ins and rejected credentials, newest first.",
             "Equal events are grouped by hour. They aren't in the event log, and are kept for 90 days.",
         )
@@ -42,7 +42,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::acknowledge_alert,
         )
-        .says(
+        .describe(
             "Closes an alert about failed authentications.",
             "It opens again if the failures continue. Other alerts close only when their cause is fixed.",
         )

@@ -36,7 +36,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::freeze,
         )
-        .says(
+        .describe(
             "Freezes transfers: from a wallet, of a client, to an address, or all.",
             "One security officer can do this at once. Only a quorum can lift the freeze. Signers \
              enforce it.",
@@ -52,7 +52,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::stop_transfer,
         )
-        .says(
+        .describe(
             "Stops a transfer before any signer has received a signing request.",
             "One security officer can do this at once.",
         )
@@ -66,7 +66,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::quarantine_key,
         )
-        .says(
+        .describe(
             "Quarantines a key: no signer uses it any more.",
             "One security officer can do this at once. Only a quorum can release the key.",
         )

@@ -34,7 +34,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::record_halt,
         )
-        .says(
+        .describe(
             "Records an emergency halt: no signer uses a key until a quorum lifts it.",
             "A compromised server can drop this request, so send the halt straight to the \
              signers too, as `strongroom halt` does. docs/operate/incident.md has the \
@@ -51,7 +51,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             OnMirror::NotServed,
             |application, _| async move { Ok(application.halts()) },
         )
-        .says(
+        .describe(
             "Lists the emergency halts in force.",
             "An `unfreeze` proposal lifts a recorded halt, and a `lift_unrecorded_halts` \
              proposal any other.",

@@ -29,7 +29,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
                 Ok(application.interruptions(&application.presenter(&call.caller).await))
             },
         )
-        .says(
+        .describe(
             "Lists the conditions that currently block withdrawals, such as a freeze.",
             "An empty list means that withdrawals are operating normally.",
         )

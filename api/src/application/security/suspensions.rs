@@ -34,7 +34,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::suspend_user,
         )
-        .says(
+        .describe(
             "Suspends a user or service account: their sessions, API tokens and votes stop \
              counting.",
             "One security officer can do this at once, and signers enforce it. Only a quorum \
@@ -51,7 +51,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             OnMirror::Verified,
             |application, _| async move { Ok(application.suspensions()) },
         )
-        .says(
+        .describe(
             "Lists the suspensions in force, with the proposals that would end them.",
             "Suspended users can read it too, because they can vote on those proposals.",
         )

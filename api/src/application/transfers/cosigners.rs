@@ -40,7 +40,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             Application::export_psbt,
         )
         .published_as("transaction_psbt")
-        .says(
+        .describe(
             "Returns the transaction that cosigners of a multisig wallet have to sign.",
             "It is a PSBT (BIP 174) with all signatures so far, which other wallet software \
              understands.",

@@ -66,7 +66,7 @@ fn ordering_operations() -> Vec<Operation> {
             Application::request_transfer,
         )
         .published_as("create_transaction")
-        .says(
+        .describe(
             "Creates a withdrawal or a contract call.",
             "If a rule refuses it, it is recorded as `blocked`, which uses up its `external_id`, and \
              the error has `blocked: true`. If not, users can approve \
@@ -88,7 +88,7 @@ fn ordering_operations() -> Vec<Operation> {
             },
         )
         .published_as("preview_transaction")
-        .says(
+        .describe(
             "Previews the policy's decision on a transaction, and its network fee.",
             "This records nothing, so it needs no `Idempotency-Key`. The response can change before \
              the transfer is requested, for example because a limit is used up.",
@@ -112,7 +112,7 @@ fn pending_operations() -> Vec<Operation> {
             Application::sign_transfer,
         )
         .published_as("sign_transaction")
-        .says(
+        .describe(
             "Releases a transaction for signing, or adds cosigners' signatures to it.",
             "With `{}`, it releases a transfer that was created with `auto_sign: false`. This may \
              precede the approval, because signers always wait for the quorum, and repeating it \
@@ -131,7 +131,7 @@ fn pending_operations() -> Vec<Operation> {
             Application::cancel_transfer,
         )
         .published_as("cancel_transaction")
-        .says(
+        .describe(
             "Cancels a transaction that the caller created.",
             "This is possible until signers are asked to sign it: also after the approval, while it \
              waits for its time lock, for funds or for a higher max fee. After that, it takes a \
@@ -156,7 +156,7 @@ fn recovery_operations() -> Vec<Operation> {
             Application::speed_up,
         )
         .published_as("speed_up_transaction")
-        .says(
+        .describe(
             "Switches an unconfirmed transaction to high priority, and bumps its fee at once.",
             "The fee stays within the max fee, so this needs no approval. With a higher `max_fee`, it \
              also opens an approval request for that, the transaction's `recovery_approval_id`. The transfer must be `signing`, `signed` or \
@@ -175,7 +175,11 @@ fn recovery_operations() -> Vec<Operation> {
             }),
             Application::propose_recovery_action,
         )
-        .says("Opens an approval request to raise a stuck transaction's max fee, or to cancel it on chain.", "")
+        .describe(
+            "Opens an approval request to raise a stuck transaction's max fee, or to cancel it on \
+             chain.",
+            "",
+        )
         .roles(&[Role::Initiator, Role::Officer])
         .step_up()
         .status(202),

@@ -28,7 +28,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
                 application.limits_used(call.request.client)
             },
         )
-        .says(
+        .describe(
             "Returns the current usage of the policy's velocity limits.",
             "A policy can limit how much is paid within a day, for example, from each wallet or \
              for each client. If more than 2,000 clients and destinations have recent transfers, \

@@ -43,7 +43,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             OnMirror::NotServed,
             |application, call| async move { application.api_tokens(&call.caller).await },
         )
-        .says(
+        .describe(
             "Lists the API tokens that aren't revoked, without their secrets.",
             "Security officers, auditors and administrators get all. Other callers get their own.",
         )
@@ -57,7 +57,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             OnMirror::NotServed,
             |application, call| async move { application.revoke_api_token(&call, None).await },
         )
-        .says("Revokes an API token, with immediate effect.", "")
+        .describe("Revokes an API token, with immediate effect.", "")
         .roles(&[Role::Officer, Role::Administrator])
         .step_up()
         .under_load(LoadShedding::NeverRefused),
@@ -68,7 +68,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::create_api_token,
         )
-        .says("Creates an API token for the caller.", "Only this response has its secret.")
+        .describe("Creates an API token for the caller.", "Only this response has its secret.")
         .permission(own)
         .without_key()
         .status(201),
@@ -81,7 +81,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
                 application.revoke_api_token(&call, Some(call.caller.user)).await
             },
         )
-        .says("Revokes one of the caller's API tokens.", "")
+        .describe("Revokes one of the caller's API tokens.", "")
         .permission(own),
     ]
 }

@@ -44,7 +44,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             OnMirror::NotServed,
             |application, call| async move { application.contacts(&call.caller).await },
         )
-        .says(
+        .describe(
             "Returns the caller's name and e-mail address.",
             "An administrator gets those of all users, including former ones.",
         )
@@ -57,7 +57,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::set_own_email,
         )
-        .says("Sets the caller's e-mail address for notifications.", "")
+        .describe("Sets the caller's e-mail address for notifications.", "")
         .roles(RECIPIENTS)
         .step_up()
         .without_key(),
@@ -68,7 +68,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             OnMirror::Local,
             Application::set_contact,
         )
-        .says("Sets a user's name and e-mail address.", "A field that is left out is erased.")
+        .describe("Sets a user's name and e-mail address.", "A field that is left out is erased.")
         .roles(&[Role::Administrator])
         .step_up()
         .without_key(),
@@ -79,7 +79,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             OnMirror::NotServed,
             Application::name_invited,
         )
-        .says(
+        .describe(
             "Sets the name and e-mail address of a user or service account that the caller proposes to enroll.",
             "The proposal must be open. Only an administrator can change them later.",
         )

@@ -146,7 +146,10 @@ impl<'a> BacktestReport<'a> {
             (decision.delay_s > 0).then(|| format!("delay of {}", time_span(decision.delay_s))),
         );
         needs.extend(decision.checks.keys().map(check_name));
-        markup(&DecisionCell { state: state_as(Tone::Paid, "Allowed"), detail: needs.join(", ") })
+        markup(&DecisionCell {
+            state: state_as(Tone::Success, "Allowed"),
+            detail: needs.join(", "),
+        })
     }
 
     const fn differences(&self) -> usize {

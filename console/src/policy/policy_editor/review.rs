@@ -98,9 +98,9 @@ fn direction(draft: &Draft<'_>, part: &PolicyPart) -> Markup {
     if is_applied && changed.tightens(draft.in_force).is_ok() {
         plain("Tightens")
     } else if adds_token || (is_applied && draft.in_force.tightens(&changed).is_ok()) {
-        state_as(Tone::Held, "Loosens")
+        state_as(Tone::Warning, "Loosens")
     } else {
-        state_as(Tone::Held, "May loosen")
+        state_as(Tone::Warning, "May loosen")
     }
 }
 

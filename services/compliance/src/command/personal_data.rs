@@ -221,7 +221,7 @@ fn names(
 ) -> Result<()> {
     let log_copy = config.log_for(reader)?;
     let store = config.store(Some(&log_copy))?;
-    store.note_read(reader, format!("the names of {subject}"), Purpose::Identity)?;
+    store.log_read(reader, format!("the names of {subject}"), Purpose::Identity)?;
     let (known_as, similar) =
         NameIndex::new(log_copy, config.lists()?).compare(&store.private, subject)?;
     stdout.report_fields(&json!({ "subject": subject, "known_as": known_as, "similar": similar }))
@@ -237,7 +237,7 @@ fn export(
 ) -> Result<()> {
     let log_copy = config.log_for(reader)?;
     let store = config.store(Some(&log_copy))?;
-    store.note_read(reader, format!("all data of {subject}"), Purpose::Identity)?;
+    store.log_read(reader, format!("all data of {subject}"), Purpose::Identity)?;
     let client = store.private.client_of(subject)?;
     let kept = log_copy.read(|state| {
         // Any time will do, because only the purposes are needed here.

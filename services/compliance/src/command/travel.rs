@@ -178,7 +178,7 @@ impl PayeeArguments {
             contact: self.contact.clone(),
         };
         let payee = Payee::from_request(request, &store.private, client)?;
-        let record = store.name(client, payee)?;
+        let record = store.add_payee(client, payee)?;
         stdout.report_fields(&json!({ "record": record }))
     }
 }

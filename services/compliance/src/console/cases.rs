@@ -43,11 +43,7 @@ pub(super) async fn list(officer: Officer) -> Result<Page, Problem> {
         cases.sort_by_key(|case| (case.is_closed, Reverse(case.opened_at())));
         // The access log survives a client's erasure, so it must not show which clients had cases.
         for case in &cases {
-            site.store.note_read(
-                user,
-                format!("the summary of case {}", case.id),
-                Purpose::Case,
-            )?;
+            site.store.log_read(user, format!("the summary of case {}", case.id), Purpose::Case)?;
         }
         let named = |case: Case| client_name(site, case.client).map(|name| (case, name));
         cases.into_iter().map(named).collect()

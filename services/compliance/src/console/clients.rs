@@ -55,9 +55,9 @@ pub(super) struct FindQuery {
 
 fn status_markup(status: Option<&ClientStatus>) -> Markup {
     match status {
-        None => format::state_as(Tone::Waits, "Pending"),
+        None => format::state_as(Tone::Waiting, "Pending"),
         Some(ClientStatus::Active { .. }) => format::plain("Active"),
-        Some(ClientStatus::Closed { .. }) => format::state_as(Tone::Waits, "Closed"),
+        Some(ClientStatus::Closed { .. }) => format::state_as(Tone::Waiting, "Closed"),
     }
 }
 
@@ -95,7 +95,7 @@ pub(super) async fn find(
         let mut found = site.custody.read(|state| search(state, q.trim()));
         let has_more = found.len() > MAX_FOUND;
         found.truncate(MAX_FOUND);
-        site.store.note_names(reader, &found.iter().map(|id| (*id).into()).collect())?;
+        site.store.log_names_read(reader, &found.iter().map(|id| (*id).into()).collect())?;
         let line = |id| {
             let (label, status) = site.custody.read(|state| {
                 let label = state.labels.get(LabelTarget::Client(id)).map(ToString::to_string);
@@ -204,14 +204,14 @@ fn client_data(
         }
     }
     if !records.is_empty() {
-        site.store.note_read(reader, format!("all data of {id}"), Purpose::Identity)?;
+        site.store.log_read(reader, format!("all data of {id}"), Purpose::Identity)?;
     }
     records.sort_by(|first, second| second.cmp(first));
     let left_out = records.len().saturating_sub(MAX_SHOWN);
     records.truncate(MAX_SHOWN);
     let others = private_store.subjects_of(client)?.into_iter().filter(|other| *other != id);
     let others: BTreeSet<_> = others.take(MAX_SHOWN).collect();
-    site.store.note_names(reader, &others)?;
+    site.store.log_names_read(reader, &others)?;
     let named = |other: SubjectId| Ok((other, client_name(site, ClientId(other.0))?));
     Ok(Some(ClientData {
         id,

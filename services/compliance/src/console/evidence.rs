@@ -112,9 +112,9 @@ pub(super) fn read_findings(
     now: Timestamp,
 ) -> Result<PaymentFindings, StoreError> {
     // Log before showing anything, so that a crash can't hide the access.
-    site.store.note_names(reader, &BTreeSet::from([payment.details.client.into()]))?;
+    site.store.log_names_read(reader, &BTreeSet::from([payment.details.client.into()]))?;
     let what = format!("the records of {} about {}", payment.details.client, payment.about);
-    site.store.note_read(reader, what, Purpose::TravelRule)?;
+    site.store.log_read(reader, what, Purpose::TravelRule)?;
     let mut similar = Vec::new();
     let mut checks = Vec::new();
     for (check, commitment) in &payment.checks {

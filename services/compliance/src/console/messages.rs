@@ -35,7 +35,8 @@ pub(super) async fn page(officer: Officer) -> Result<Page, Problem> {
     let open = officer.site.run(move |site| {
         let mut open = site.store.inquiries(&site.custody.log())?;
         open.retain(|question| question.response.is_none());
-        site.store.note_names(reader, &open.iter().map(|question| question.mailbox).collect())?;
+        site.store
+            .log_names_read(reader, &open.iter().map(|question| question.mailbox).collect())?;
         Ok(open)
     });
     let page = Messages { open: open.await? };

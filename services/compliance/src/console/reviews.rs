@@ -165,7 +165,7 @@ pub(super) async fn page(
     });
     let lines = officer.site.run(move |site| {
         let clients = payments.iter().map(|payment| payment.details.client.into()).collect();
-        site.store.note_names(reader, &clients)?;
+        site.store.log_names_read(reader, &clients)?;
         let tokens = site.custody.read(State::tokens);
         let proposed: BTreeSet<_> = site.custody.read(|state| {
             open_decisions(state, site).map(|(_, about, _)| topic_of(&about)).collect()
@@ -227,7 +227,7 @@ async fn read_and_note(officer: &Officer, id: &str) -> Result<(Digest, Record), 
         let record = record.filter(|record| record.head.purpose != Purpose::Case);
         if let Some(record) = &record {
             let what = format!("record {commitment} of {}", record.head.subject);
-            site.store.note_read(reader, what, record.head.purpose)?;
+            site.store.log_read(reader, what, record.head.purpose)?;
         }
         Ok(record)
     });

@@ -76,8 +76,8 @@ pub(super) fn steps(
     let first = if payment.is_deposit() { "Deposit detected" } else { "Withdrawal requested" };
     let checks: Vec<_> = findings.checks.iter().map(|check| check.name.as_str()).collect();
     let mut steps = vec![
-        Step::new(Tone::Paid, first, "").at(times.created_at),
-        Step::new(Tone::Held, "Held for review", checks.join(", ")),
+        Step::new(Tone::Success, first, "").at(times.created_at),
+        Step::new(Tone::Warning, "Held for review", checks.join(", ")),
     ];
     let skipped = findings.reasons.len().saturating_sub(MAX_REASONS);
     for (commitment, at, reason) in findings.reasons.iter().skip(skipped) {
@@ -85,26 +85,26 @@ pub(super) fn steps(
         let step = if proposed.is_some_and(|proposed| {
             proposed.record == *commitment && proposed.reason(findings).is_some()
         }) {
-            Step::new(Tone::Paid, "Decision proposed", author)
+            Step::new(Tone::Success, "Decision proposed", author)
         } else if reason.rejects.is_some() {
             Step::new(Tone::Stopped, format!("Rejected by {author}"), &reason.reason)
         } else {
-            Step::new(Tone::Paid, format!("Reviewed by {author}"), &reason.reason)
+            Step::new(Tone::Success, format!("Reviewed by {author}"), &reason.reason)
         };
         steps.push(step.at(Some(*at)));
     }
     let Some(proposed) = proposed else {
-        steps.push(Step::new(Tone::Going, "Awaiting a decision", ""));
+        steps.push(Step::new(Tone::InProgress, "Awaiting a decision", ""));
         return steps;
     };
     for (tone, title, voters) in [
-        (Tone::Paid, "Approved", &proposed.approved_by),
+        (Tone::Success, "Approved", &proposed.approved_by),
         (Tone::Stopped, "Voted against", &proposed.rejected_by),
     ] {
         let step = |user: &UserId| Step::new(tone, title, users.name(*user)).at(times.vote(*user));
         steps.extend(voters.iter().map(step));
     }
-    steps.push(Step::new(Tone::Going, "Awaiting approval", users.list(&proposed.can_vote)));
-    steps.push(Step::new(Tone::Waits, proposed.outcome.result(), ""));
+    steps.push(Step::new(Tone::InProgress, "Awaiting approval", users.list(&proposed.can_vote)));
+    steps.push(Step::new(Tone::Waiting, proposed.outcome.result(), ""));
     steps
 }

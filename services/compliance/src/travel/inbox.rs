@@ -103,7 +103,7 @@ impl TravelRuleService {
                 let is_settled =
                     !store.private.records_about(mailbox, Purpose::TravelRule, number)?.is_empty();
                 if !is_settled {
-                    store.tray(TASKS).put(task, mailbox)?;
+                    store.queue(TASKS).put(task, mailbox)?;
                 }
                 Ok(is_settled)
             });
@@ -174,7 +174,7 @@ impl TravelRuleService {
         if messages.iter().any(|(record, _, _)| !records.contains(record)) {
             return Ok(Next::Continue);
         }
-        self.store.run(move |store| store.tray(TASKS).remove(Task::Inquiries(mailbox))).await?;
+        self.store.run(move |store| store.queue(TASKS).remove(Task::Inquiries(mailbox))).await?;
         Ok(Next::Done)
     }
 

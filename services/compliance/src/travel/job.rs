@@ -48,7 +48,7 @@ impl Job for TravelRuleService {
     type Scratch = ();
 
     fn items(&self) -> Vec<Task> {
-        let remembered = self.store.tray(TASKS).scan().into_iter();
+        let remembered = self.store.queue(TASKS).scan().into_iter();
         let waiting = self.custody.read(|state| {
             let transfers = state.open_transfers.iter().copied().map(ScreeningSubject::Transfer);
             let deposits =

@@ -24,7 +24,7 @@ pub use address::{Ids, NoTravelAddress, TravelAddress};
 pub use inbox::TrpReply;
 pub use ivms101::{Institution, Ivms101Error};
 pub use job::Task;
-pub use store::{Paid, Question};
+pub use store::{ClientAddressRef, Question};
 pub use strongroom_api::application::personal_data::PayeeRequest;
 pub use trp::{Identifiers, VERSION};
 pub use trp_client::{TlsIdentityError, TrpClient, key_of};

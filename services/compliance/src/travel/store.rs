@@ -35,7 +35,7 @@ const CHALLENGE_VALID_S: u64 = 86_400;
 
 /// A client and an external address that they pay. For [`ComplianceStore::travel_address`], it is
 /// the client's deposit address instead.
-pub type Paid<'a> = (ClientId, Network, &'a Address);
+pub type ClientAddressRef<'a> = (ClientId, Network, &'a Address);
 
 /// A payment awaiting a human response: a counterparty VASP's inquiry, or our question to a
 /// contact.
@@ -100,46 +100,57 @@ impl Payee {
 }
 
 impl ComplianceStore {
-    fn mailbox(&self, (client, network, address): Paid<'_>) -> SubjectId {
+    fn mailbox(&self, (client, network, address): ClientAddressRef<'_>) -> SubjectId {
         self.ids.payee(client, network, address)
     }
 
-    fn add_about_payee(&self, paid: Paid<'_>, message: &Message) -> Result<Digest, StoreError> {
-        let (client, ..) = paid;
-        self.add_message(client, self.mailbox(paid), message)
+    fn add_about_payee(
+        &self,
+        client_address: ClientAddressRef<'_>,
+        message: &Message,
+    ) -> Result<Digest, StoreError> {
+        let (client, ..) = client_address;
+        self.add_message(client, self.mailbox(client_address), message)
     }
 
     /// Stores the beneficiary of an address that a client pays, and returns the record's
     /// commitment. It applies to all later transfers to that address.
-    pub fn name(&self, client: ClientId, payee: Payee) -> Result<Digest, StoreError> {
+    pub fn add_payee(&self, client: ClientId, payee: Payee) -> Result<Digest, StoreError> {
         let network = payee.network;
         let address = payee.address.clone();
         self.add_about_payee((client, network, &address), &Message::Payee(payee))
     }
 
     /// Returns the legal name of an address's beneficiary, if the client has declared one.
-    pub(crate) fn payee_name(&self, paid: Paid<'_>) -> Result<Option<String>, StoreError> {
-        let messages = self.messages_about(self.mailbox(paid), None)?;
+    pub(crate) fn payee_name(
+        &self,
+        client_address: ClientAddressRef<'_>,
+    ) -> Result<Option<String>, StoreError> {
+        let messages = self.messages_about(self.mailbox(client_address), None)?;
         Ok(payee(&messages).and_then(|(_, named)| named.person.names.first().cloned()))
     }
 
     /// Creates a challenge, and returns the message that the client must sign with the address's
     /// key within a day.
-    pub fn challenge(&self, paid: Paid<'_>) -> Result<String, StoreError> {
+    pub fn challenge(&self, client_address: ClientAddressRef<'_>) -> Result<String, StoreError> {
         let nonce = Uuid::new_v4();
-        let commitment = self.add_about_payee(paid, &Message::Challenge { nonce })?;
+        let commitment = self.add_about_payee(client_address, &Message::Challenge { nonce })?;
         // The message uses the record's time, because `prove` rebuilds it from the record.
         let Some(record) = self.private.find(commitment)? else {
             return refuse("the client was erased");
         };
-        let (client, network, address) = paid;
+        let (client, network, address) = client_address;
         Ok(approval_message::ownership(client, network, address, record.head.at, nonce))
     }
 
     /// Verifies and stores a client's signature over the latest challenge. The running server
     /// submits the proof to the log within a minute.
-    pub fn prove(&self, paid: Paid<'_>, signature: &str) -> Result<Digest, StoreError> {
-        let earlier_messages = self.messages_about(self.mailbox(paid), None)?;
+    pub fn prove(
+        &self,
+        client_address: ClientAddressRef<'_>,
+        signature: &str,
+    ) -> Result<Digest, StoreError> {
+        let earlier_messages = self.messages_about(self.mailbox(client_address), None)?;
         let newest = earlier_messages.iter().rev().find_map(|(_, at, message)| {
             let Message::Challenge { nonce } = message else { return None };
             Some((*at, *nonce))
@@ -152,7 +163,7 @@ impl ComplianceStore {
                  that",
             );
         };
-        let (client, network, address) = paid;
+        let (client, network, address) = client_address;
         let text = approval_message::ownership(client, network, address, at, nonce);
         let signature = signature.trim();
         let checked = messages(network)
@@ -165,7 +176,7 @@ impl ComplianceStore {
         }
         let signature = signature.to_owned();
         self.add_about_payee(
-            paid,
+            client_address,
             &Message::Proven(AddressOwnershipProof::Message { at, nonce, signature }),
         )
     }
@@ -174,11 +185,11 @@ impl ComplianceStore {
     /// of their deposit addresses within an hour.
     pub fn test_payment(
         &self,
-        paid: Paid<'_>,
+        client_address: ClientAddressRef<'_>,
         asset: Asset,
         decimals: u8,
     ) -> Result<Amount, StoreError> {
-        let (_, network, address) = paid;
+        let (_, network, address) = client_address;
         if !network.holds(asset) {
             return refuse(format!("{asset} isn't on {network}"));
         }
@@ -191,7 +202,7 @@ impl ComplianceStore {
         let random_digits = u128::from(OsRng.gen_range(1_u16..10_000));
         let random_units = random_digits.saturating_mul(ten_to(decimals.saturating_sub(8)));
         let amount = Amount::new(base.saturating_add(random_units));
-        self.add_about_payee(paid, &Message::TestPayment { asset, amount })?;
+        self.add_about_payee(client_address, &Message::TestPayment { asset, amount })?;
         Ok(amount)
     }
 
@@ -199,7 +210,7 @@ impl ComplianceStore {
     /// necessary. The client gives it to the payer.
     pub fn travel_address(
         &self,
-        (client, network, address): Paid<'_>,
+        (client, network, address): ClientAddressRef<'_>,
         host: &str,
     ) -> Result<TravelAddress, StoreError> {
         let mailbox = self.ids.payers(network, address);
@@ -213,7 +224,7 @@ impl ComplianceStore {
     /// Returns the counterparty VASPs' inquiries to which no response has been sent yet.
     pub fn inquiries(&self, log: &VerifiedLog) -> Result<Vec<Question>, StoreError> {
         let mut questions = Vec::new();
-        for task in self.tray(TASKS).items()? {
+        for task in self.queue(TASKS).items()? {
             let Task::Inquiries(mailbox) = task else { continue };
             let messages = self.messages_about(mailbox, None)?;
             questions.extend(open_questions(mailbox, &messages, log));

@@ -356,7 +356,7 @@ impl TravelRuleService {
         let body = body.write();
         let about = id.to_string();
         // Queue this before sending, so that the VASP learns the outcome even after a crash.
-        self.store.run(move |store| store.tray(TASKS).put(Task::Tell(id), mailbox)).await?;
+        self.store.run(move |store| store.queue(TASKS).put(Task::Tell(id), mailbox)).await?;
         let url = format!("https://{}{}?t=i", travel_address.host, travel_address.path);
         // Likewise, so that the client can learn who received their name even after a crash.
         self.note_recipient(id, client, counterparty, *record).await?;
@@ -430,7 +430,7 @@ impl TravelRuleService {
     pub(super) async fn tell(&self, id: TransferId) -> Result<Next, StepError> {
         let task = Task::Tell(id);
         let about = id.to_string();
-        let mailbox = self.store.tray(TASKS).get(&task)?.and_then(|id| id.trim().parse().ok());
+        let mailbox = self.store.queue(TASKS).get(&task)?.and_then(|id| id.trim().parse().ok());
         let Some(mailbox) = mailbox else { return Ok(Next::Done) };
         let (transfer, has_ended) =
             self.custody.read(|state| (state.transfers.get(&id).cloned(), state.has_ended(id)));
@@ -488,7 +488,7 @@ impl TravelRuleService {
     }
 
     async fn finish(&self, task: Task) -> Result<Next, StepError> {
-        self.store.run(move |store| store.tray(TASKS).remove(task)).await?;
+        self.store.run(move |store| store.queue(TASKS).remove(task)).await?;
         Ok(Next::Done)
     }
 }

@@ -510,7 +510,7 @@ impl VaspServers {
         let person = Person { names: vec![name.to_owned()], ..Person::default() };
         let network = ETH.network;
         let address = intent.destination.clone();
-        self.store().name(CLIENT, Payee { network, address, person, holder }).unwrap();
+        self.store().add_payee(CLIENT, Payee { network, address, person, holder }).unwrap();
         ledger.request_withdrawal(intent, 1).unwrap();
         ScreeningSubject::Transfer(transfer(1))
     }

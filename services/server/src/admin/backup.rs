@@ -87,7 +87,7 @@ impl BackUpServer {
             let show = progress("Backing up the log", Some(source.head().await?));
             let head = catch_up(source.as_mut(), target.as_ref(), show).await;
             let head = head.map_err(|error| anyhow!("can't add the log to the backup: {error}"))?;
-            backup_state(&backup, &sealer).await?.mirror(&state).await?;
+            backup_state(&backup, &sealer).await?.replace_all(&state).await?;
             for (name, content) in &files {
                 write_durably(&self.directory.join(name), content, IfExists::Replace)?;
             }

@@ -77,7 +77,7 @@ async fn a_token_is_proposed_only_if_its_chain_confirms_it() {
 #[tokio::test]
 async fn a_genesis_policy_has_its_tokens_checked() {
     let home = ServerHome::new();
-    let config = home.configured(&stub_node("ethereum-dev").await);
+    let config = home.write_config(&stub_node("ethereum-dev").await);
     let specification = std::fs::read_to_string(home.path("governance.toml")).unwrap();
     for (decimals, is_accepted) in [(2, false), (6, true)] {
         let with_token = format!(

@@ -351,7 +351,7 @@ async fn an_auto_approvers_rejection_opens_an_alert() {
     let home = ServerHome::new();
     let bots = [0xe1, 0xe2].map(|id| UserId(Uuid::from_u128(id)));
     let bot = |id| User { auto_approver: true, ..user(id, &[Role::Approver], &["bots"]) };
-    home.agree(bots.map(|id| UserChange::Enroll(bot(id))).into());
+    home.approve_user_changes(bots.map(|id| UserChange::Enroll(bot(id))).into());
     let payee = home.with_bus(async |bus| {
         bus.change_policy(|policy| policy.book_transfers = quorum(2, "bots")).await;
         bus.open_account(Network::LITECOIN_REGTEST).await

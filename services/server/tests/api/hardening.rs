@@ -30,7 +30,7 @@ fn check_warns_about_each_weakening() {
     }
     assert_eq!(output.matches("never expires").count(), USERS.len(), "{output}");
     assert!(output.contains("ok       reconciliation:"), "{output}");
-    let config = home.configured("[reconciliation]\nevery_s = 86401\n");
+    let config = home.write_config("[reconciliation]\nevery_s = 86401\n");
     let output = check(config.to_str().unwrap());
     assert!(output.contains("warning  reconciliation:"), "{output}");
 }
@@ -89,7 +89,7 @@ async fn an_api_token_expires_unless_its_issuer_opts_out() {
 /// Returns the output of `strongroom-server check` while the server runs.
 async fn check_running(home: &ServerHome) -> String {
     let server = home.serve().await;
-    let config = home.configured(&format!("monitor = \"{}\"\n", server.monitor));
+    let config = home.write_config(&format!("monitor = \"{}\"\n", server.monitor));
     let output = tokio::task::spawn_blocking(move || check(config.to_str().unwrap())).await;
     server.stop().await;
     output.unwrap()
@@ -103,7 +103,7 @@ async fn check_warns_if_passkeys_for_the_server_can_move_real_funds() {
     });
     let output = check_running(&home).await;
     assert!(output.contains("warning  approvals:"), "{output}");
-    home.agree(vec![UserChange::ChangeApprovalOrigins {
+    home.approve_user_changes(vec![UserChange::ChangeApprovalOrigins {
         approval_origins: ["https://approve.example".to_owned()].into(),
         compliance_origins: [].into(),
     }]);

@@ -80,7 +80,7 @@ async fn a_server_does_not_start_if_others_can_read_its_data() {
     let home = ServerHome::new();
     let open = std::fs::Permissions::from_mode(0o755);
     std::fs::set_permissions(home.path("data"), open).unwrap();
-    let refused = refusal(&home.configured("")).await;
+    let refused = refusal(&home.write_config("")).await;
     assert!(refused.contains("mode 0755") && refused.contains("chmod 700"), "{refused}");
 }
 
@@ -133,6 +133,6 @@ async fn a_server_that_cannot_write_in_its_data_directory_says_so() {
     let home = ServerHome::new();
     // On startup, the server writes a file named `room` to check for free disk space.
     std::fs::create_dir_all(home.path("data/room/taken")).unwrap();
-    let refused = refusal(&home.configured("")).await;
+    let refused = refusal(&home.write_config("")).await;
     assert!(refused.starts_with("cannot put in place"), "{refused}");
 }

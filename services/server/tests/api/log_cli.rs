@@ -30,7 +30,7 @@ fn copy(from: &Path, to: &Path) -> anyhow::Result<Value> {
 
 /// Runs `log recover` with a file, for a server whose log is at `location`.
 fn recover(home: &ServerHome, location: &str, from: &Path) -> anyhow::Result<Value> {
-    let config = text(&home.configured(&format!("[log_store]\nlocation = {location:?}\n")));
+    let config = text(&home.write_config(&format!("[log_store]\nlocation = {location:?}\n")));
     admin(&["log", "recover", "--config", &config, "--from", &text(from)])
 }
 
@@ -212,7 +212,7 @@ async fn backups_and_restores_overwrite_nothing() {
 #[test]
 fn a_backup_gets_new_keys_and_never_loses_them() {
     let home = ServerHome::new();
-    home.configured("");
+    home.write_config("");
     let standby = home.twin();
     let directory = text(&home.path("backup"));
     run(&home, &["backup", "--out", &directory]).unwrap();
@@ -229,7 +229,7 @@ fn a_backup_gets_new_keys_and_never_loses_them() {
 #[test]
 fn a_standby_imports_new_keys_and_never_loses_them() {
     let home = ServerHome::new();
-    home.configured("");
+    home.write_config("");
     let standby = home.twin();
     let import = |to: &ServerHome, from: &ServerHome| {
         let report = run(to, &["keys", "import", &text(&from.path("data"))]);
@@ -251,7 +251,7 @@ fn a_standby_imports_new_keys_and_never_loses_them() {
 #[test]
 fn only_the_new_passphrase_opens_resealed_keys() {
     let home = ServerHome::new();
-    home.configured("");
+    home.write_config("");
     let earlier = text(&home.path("earlier"));
     run(&home, &["backup", "--out", &earlier]).unwrap();
     let passphrase = home.path("passphrase.new");

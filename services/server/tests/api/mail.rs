@@ -124,10 +124,12 @@ async fn an_approver_gets_a_link_and_nothing_secret() {
 #[ignore = "needs aiosmtpd"]
 async fn links_lead_to_the_approval_origin() {
     let home = ServerHome::new();
-    home.agree(vec![strongroom_domain::governance::UserChange::ChangeApprovalOrigins {
-        approval_origins: ["https://approve.example".to_owned()].into(),
-        compliance_origins: [].into(),
-    }]);
+    home.approve_user_changes(vec![
+        strongroom_domain::governance::UserChange::ChangeApprovalOrigins {
+            approval_origins: ["https://approve.example".to_owned()].into(),
+            compliance_origins: [].into(),
+        },
+    ]);
     let mut mail = MailServer::start("127.0.0.1", &[]).await;
     let server = home.serve_with(&format!("{}pause_s = 0\n", mail.config)).await;
     set_email(&home, &server, "bob", "bob@example.com").await;
@@ -179,7 +181,7 @@ async fn a_compliance_officer_hears_of_a_held_deposit() {
         "policy": board, "users": board, "keys": board, "release": board, "compliance": board,
         "policy_delay_s": 0,
     }});
-    home.agree(vec![serde_json::from_value(quorums).unwrap()]);
+    home.approve_user_changes(vec![serde_json::from_value(quorums).unwrap()]);
     let rules = json!({
         "lists": { "need": ["own"], "max_age_s": 172_800, "names_at": 92 },
         "keep_years": { "identity": 5, "travel_rule": 5, "contact": 0, "reserves": 0 },

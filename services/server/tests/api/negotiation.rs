@@ -81,7 +81,7 @@ async fn nothing_is_compressed_for_a_session() {
     let server = home.serve_at(&TestClock::default()).await;
     let mut ada = Browser::new(&server);
     let enrolled = ada.enroll_passkey(&invitation, "ada").await;
-    ada.enter(enrolled);
+    ada.adopt_session(enrolled);
     for path in ["/api/v1/session", "/api/v1/governance", "/approvals"] {
         let reply = ada.send("GET", path, &[("accept-encoding", "gzip")], &Value::Null).await;
         assert_eq!(reply.status, 200, "{path}");

@@ -59,7 +59,9 @@ fn enrollment(key: Bytes) -> UserChange {
 
 fn home_with_observer() -> ServerHome {
     let home = ServerHome::new();
-    home.agree(vec![enrollment(Bytes(seeded(SEED).verifying_key().to_bytes().to_vec()))]);
+    home.approve_user_changes(vec![enrollment(Bytes(
+        seeded(SEED).verifying_key().to_bytes().to_vec(),
+    ))]);
     home
 }
 
@@ -215,7 +217,7 @@ async fn an_officer_proposes_to_stand_in_for_observers() {
         "policy": board, "users": board, "keys": board, "release": board, "compliance": board,
         "policy_delay_s": 0,
     }});
-    home.agree(vec![serde_json::from_value(quorums).unwrap()]);
+    home.approve_user_changes(vec![serde_json::from_value(quorums).unwrap()]);
     let deposit = AwaitedDeposit::record(&home);
     let officer = home.token_as(Role::Compliance);
     let server = home.serve().await;
@@ -260,7 +262,9 @@ async fn a_wrong_log_raises_one_alert_before_the_observer_ends() {
     let key =
         cli(&["approval-key", "create", "--out", &key_directory, "--passphrase-file", &passphrase])
             .unwrap();
-    home.agree(vec![enrollment(serde_json::from_value(key["public_key"].clone()).unwrap())]);
+    home.approve_user_changes(vec![enrollment(
+        serde_json::from_value(key["public_key"].clone()).unwrap(),
+    )]);
     let server = home.serve_for_service_accounts("").await;
     let mut pager = Receiver::start().await;
     write_private(&home.path("pager.secret"), SECRET);

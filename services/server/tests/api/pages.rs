@@ -328,7 +328,7 @@ async fn pages_stay_small_however_many_withdrawals_there_are() {
     let endpoint = server.post(&tokens[1], "/webhook-endpoints", "hooks", &endpoint).await;
     let mut session = Browser::new(&server);
     let reply = session.by_invitation(&invitation).await;
-    session.enter(reply);
+    session.adopt_session(reply);
     // The background evaluation of the controls would distort the times. Last month's comes last.
     let evaluated = async {
         let report = async || server.raw("/reports?period=last_month", Some(&tokens[0])).await;
@@ -440,7 +440,7 @@ async fn an_officer_proposes_what_the_compliance_server_links_to() {
         "policy": board, "users": board, "keys": board, "release": board, "compliance": board,
         "policy_delay_s": 0,
     }});
-    home.agree(vec![serde_json::from_value(quorums).unwrap()]);
+    home.approve_user_changes(vec![serde_json::from_value(quorums).unwrap()]);
     let officer = home.token_as(Role::Compliance);
     let server = home.serve().await;
     let read = async |path: &str| server.raw(path, Some(&officer)).await.text();

@@ -112,7 +112,11 @@ fn with_policy(change: impl FnOnce(&mut Policy) + Send) -> ServerHome {
 fn frozen() -> ServerHome {
     let (home, user) = (ServerHome::new(), user("eve"));
     let roles = [Role::Officer].into();
-    home.agree(vec![UserChange::ChangeRights { user, roles, groups: BTreeSet::new() }]);
+    home.approve_user_changes(vec![UserChange::ChangeRights {
+        user,
+        roles,
+        groups: BTreeSet::new(),
+    }]);
     let (freeze, scope) = (FreezeId(Uuid::now_v7()), FreezeScope::Everything);
     let set = freeze::Set { freeze, scope, user, reason: "drill".to_owned() };
     home.with_bus(async move |bus| drop(bus.run(Command::Freeze(set)).await));

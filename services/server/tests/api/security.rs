@@ -65,7 +65,7 @@ async fn apart(home: &ServerHome) -> (Running, String) {
          [console.security]\nlisten = \"{address}\"\norigin = \"http://localhost:8505\"\n"
     );
     let clock = TestClock::default();
-    let server = Running::start_at(&home.configured(&more), clock.clock()).await;
+    let server = Running::start_at(&home.write_config(&more), clock.clock()).await;
     (server, format!("http://{address}"))
 }
 
@@ -77,27 +77,27 @@ async fn a_section_at_its_own_address_offers_nothing_else() {
     let (server, url) = apart(&home).await;
     let mut ada = Browser::new(&server);
     let reply = ada.enroll_passkey(&invitation, "ada").await;
-    ada.enter(reply);
+    ada.adopt_session(reply);
 
     // Her passkey works at both addresses, but only from the pages of each.
     let mut there = Browser::at(&url);
     there.passkey = ada.passkey;
     let name = json!({ "name": "ada" });
-    there.own("POST", "/sign-in/passkey", &name).await.is_problem(403, "cross-site");
+    there.send_as_console("POST", "/sign-in/passkey", &name).await.is_problem(403, "cross-site");
     there.origin = "http://localhost:8505".to_owned();
     let reply = there.sign_in("ada").await;
-    there.enter(reply);
+    there.adopt_session(reply);
     let foreign = [("origin", "http://localhost:3008"), ("x-csrf-token", there.csrf.as_str())];
     let ending = there.send("DELETE", "/api/v1/session", &foreign, &Value::Null).await;
     ending.is_problem(403, "cross-site");
 
-    there.get("/interruptions").await.good();
+    there.get("/interruptions").await.expect_success();
     let page = there.send("GET", "/security", &[], &Value::Null).await;
-    assert!(page.good().as_str().unwrap().contains("withdrawals are stopped"));
+    assert!(page.expect_success().as_str().unwrap().contains("withdrawals are stopped"));
     for path in ["/wallets", "/transactions", "/me"] {
         there.get(path).await.is_problem(404, "not-found");
     }
-    assert_eq!(there.own("DELETE", "/session", &Value::Null).await.status, 204);
+    assert_eq!(there.send_as_console("DELETE", "/session", &Value::Null).await.status, 204);
     server.stop().await;
 }
 

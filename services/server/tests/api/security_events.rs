@@ -48,7 +48,9 @@ async fn a_deposit_from_a_listed_address_is_a_sanctions_match() {
         "id": COMPLIANCE, "key": key, "roles": ["compliance"], "scopes": [], "networks": [],
         "expires_at": clock().plus_seconds(86_400),
     });
-    home.agree(vec![from_value(json!({ "enroll_service_account": account })).unwrap()]);
+    home.approve_user_changes(vec![
+        from_value(json!({ "enroll_service_account": account })).unwrap(),
+    ]);
     let held = home.with_bus(async |bus| {
         let rules = ComplianceRules {
             lists: ListRules { need: [label("own")].into(), max_age_s: 86_400, names_at: 92 },
@@ -113,7 +115,7 @@ async fn a_change_of_rights_shows_the_previous_ones() {
         rights(new, "auditor", &[]),
         rights(new, "officer", &[]),
     ];
-    home.agree(changes.map(|change| from_value(change).unwrap()).into());
+    home.approve_user_changes(changes.map(|change| from_value(change).unwrap()).into());
     let server = home.serve().await;
     let eve = home.token("eve");
     assert_eq!(server.list(&eve, "/security-events?kind=change_rights").await.len(), 3);

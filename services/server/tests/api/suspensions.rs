@@ -15,7 +15,7 @@ pub(crate) fn with_officer() -> ServerHome {
     let home = ServerHome::new();
     let roles = [Role::Approver, Role::Initiator, Role::Officer].into();
     let groups = [label("board")].into();
-    home.agree(vec![UserChange::ChangeRights { user: user("ada"), roles, groups }]);
+    home.approve_user_changes(vec![UserChange::ChangeRights { user: user("ada"), roles, groups }]);
     issue_token(&home, "officer", "ada", "officer");
     home
 }
@@ -67,7 +67,7 @@ async fn credentials_from_before_a_suspension_never_work_again() {
     let server = home.serve_at(&clock).await;
     let mut browser = Browser::new(&server);
     let reply = browser.enroll_passkey(&invitation, "bob").await;
-    browser.enter(reply);
+    browser.adopt_session(reply);
     let withdrawal = payment(home.account, home.wallet, 1_000_000, &home.allowed);
     let requested = server.post(&home.token("ian"), "/transactions", "a", &withdrawal).await;
     let path = format!("/approvals/{}", requested.text("approval_id"));
@@ -95,8 +95,8 @@ async fn credentials_from_before_a_suspension_never_work_again() {
     // The log dated the reinstatement by the real clock.
     clock.overtake_real_time();
     let reply = browser.sign_in("bob").await;
-    browser.enter(reply);
-    assert_eq!(browser.get("/me").await.good()["suspended"], false);
+    browser.adopt_session(reply);
+    assert_eq!(browser.get("/me").await.expect_success()["suspended"], false);
     server.stop().await;
 }
 

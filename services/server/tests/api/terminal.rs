@@ -15,7 +15,7 @@ async fn a_server_outlives_its_terminal_and_a_full_disk() {
     // Every write to this file fails, as on a full disk.
     let full = || Stdio::from(File::options().write(true).open("/dev/full").unwrap());
     let mut command = Command::new(env!("CARGO_BIN_EXE_strongroom-server"));
-    command.args(["run", "--config"]).arg(home.configured(""));
+    command.args(["run", "--config"]).arg(home.write_config(""));
     let mut server = command.stdout(full()).stderr(full()).spawn().unwrap();
     while !home.path("data/webhooks.db").exists() {
         assert_eq!(server.try_wait().unwrap(), None, "it ended at its start");

@@ -461,7 +461,7 @@ async fn an_endpoint_gets_no_events_once_its_creator_has_lost_access() {
     server.stop().await;
 
     let (roles, groups) = ([Role::Viewer].into(), [].into());
-    home.agree(vec![UserChange::ChangeRights { user: user("ian"), roles, groups }]);
+    home.approve_user_changes(vec![UserChange::ChangeRights { user: user("ian"), roles, groups }]);
     let server = home.serve_with(ALLOW_LOOPBACK).await;
     assert_eq!(server.get(&home.token("kim"), &path).await.body["state"], "disabled");
     server.stop().await;

@@ -35,7 +35,7 @@ impl Reply {
 
     /// Asserts that the request succeeded, and returns the body.
     #[track_caller]
-    pub(crate) fn good(self) -> Value {
+    pub(crate) fn expect_success(self) -> Value {
         assert!((200..300).contains(&self.status), "{}: {}", self.status, self.body);
         self.body
     }
@@ -97,7 +97,7 @@ impl Browser {
     }
 
     /// Sends a request as the console does.
-    pub(crate) async fn own(&self, method: &str, path: &str, body: &Value) -> Reply {
+    pub(crate) async fn send_as_console(&self, method: &str, path: &str, body: &Value) -> Reply {
         let headers = [("origin", self.origin.as_str()), ("x-csrf-token", self.csrf.as_str())];
         self.send(method, &format!("/api/v1{path}"), &headers, body).await
     }
@@ -108,9 +108,9 @@ impl Browser {
 
     /// Remembers the cookie and CSRF token of a new session.
     #[track_caller]
-    pub(crate) fn enter(&mut self, reply: Reply) -> Value {
+    pub(crate) fn adopt_session(&mut self, reply: Reply) -> Value {
         let cookie = reply.set_cookie().map(str::to_owned);
-        let body = reply.good();
+        let body = reply.expect_success();
         let cookie = cookie.unwrap();
         let value = cookie.strip_prefix("strongroom=").unwrap().split(';').next().unwrap();
         self.cookie = Some(value.to_owned());
@@ -119,71 +119,76 @@ impl Browser {
     }
 
     /// Has the authenticator create a passkey.
-    pub(crate) fn make(&mut self, options: &Value) -> Value {
+    pub(crate) fn create_passkey(&mut self, options: &Value) -> Value {
         let options = serde_json::from_value(options.clone()).unwrap();
         let origin = self.origin.parse().unwrap();
         serde_json::to_value(self.passkey.do_registration(origin, options).unwrap()).unwrap()
     }
 
     /// Returns the authenticator's response to a challenge.
-    pub(crate) fn show(&mut self, options: &Value) -> Value {
+    pub(crate) fn sign_challenge(&mut self, options: &Value) -> Value {
         let options = serde_json::from_value(options.clone()).unwrap();
         let origin = self.origin.parse().unwrap();
         serde_json::to_value(self.passkey.do_authentication(origin, options).unwrap()).unwrap()
     }
 
     pub(crate) async fn by_invitation(&self, invitation: &str) -> Reply {
-        self.own("POST", "/sign-in/invitation", &json!({ "invitation": invitation })).await
+        self.send_as_console("POST", "/sign-in/invitation", &json!({ "invitation": invitation }))
+            .await
     }
 
     /// Signs in with an invitation, creates the first passkey, and returns the response.
     pub(crate) async fn enroll_passkey(&mut self, invitation: &str, name: &str) -> Reply {
         let reply = self.by_invitation(invitation).await;
-        self.enter(reply);
+        self.adopt_session(reply);
         self.enroll(name).await
     }
 
     /// Creates the first passkey in an invitation session, and returns the response.
     pub(crate) async fn enroll(&mut self, name: &str) -> Reply {
-        let begun = self.own("POST", "/enrollment", &json!({ "name": name })).await;
+        let begun = self.send_as_console("POST", "/enrollment", &json!({ "name": name })).await;
         if begun.status != 200 {
             return begun;
         }
-        let begun = begun.good();
-        let credential = self.make(&begun["passkey"]);
+        let begun = begun.expect_success();
+        let credential = self.create_passkey(&begun["passkey"]);
         let made = json!({ "ceremony": begun["ceremony"], "credential": credential });
-        self.own("POST", "/enrollment/finish", &made).await
+        self.send_as_console("POST", "/enrollment/finish", &made).await
     }
 
     pub(crate) async fn sign_in(&mut self, name: &str) -> Reply {
-        let begun = self.own("POST", "/sign-in/passkey", &json!({ "name": name })).await.good();
-        let credential = self.show(&begun["passkey"]);
+        let begun = self
+            .send_as_console("POST", "/sign-in/passkey", &json!({ "name": name }))
+            .await
+            .expect_success();
+        let credential = self.sign_challenge(&begun["passkey"]);
         let shown = json!({ "ceremony": begun["ceremony"], "credential": credential });
-        self.own("POST", "/sign-in/passkey/finish", &shown).await
+        self.send_as_console("POST", "/sign-in/passkey/finish", &shown).await
     }
 
     pub(crate) async fn by_recovery_code(&self, name: &str, code: &str) -> Reply {
         let body = json!({ "name": name, "recovery_code": code });
-        self.own("POST", "/sign-in/recovery-code", &body).await
+        self.send_as_console("POST", "/sign-in/recovery-code", &body).await
     }
 
     pub(crate) async fn step_up(&mut self) -> Reply {
-        let begun = self.own("POST", "/session/step-up", &Value::Null).await.good();
-        let credential = self.show(&begun["passkey"]);
+        let begun =
+            self.send_as_console("POST", "/session/step-up", &Value::Null).await.expect_success();
+        let credential = self.sign_challenge(&begun["passkey"]);
         let shown = json!({ "ceremony": begun["ceremony"], "credential": credential });
-        self.own("POST", "/session/step-up/finish", &shown).await
+        self.send_as_console("POST", "/session/step-up/finish", &shown).await
     }
 
     /// Adds a passkey of a new authenticator, which this browser uses from now on.
     pub(crate) async fn add_passkey(&mut self) -> Reply {
-        let begun = self.own("POST", "/passkeys", &Value::Null).await;
+        let begun = self.send_as_console("POST", "/passkeys", &Value::Null).await;
         if begun.status != 200 {
             return begun;
         }
-        let begun = begun.good();
+        let begun = begun.expect_success();
         self.passkey = SoftPasskey::new(true);
-        let credential = self.make(&begun["passkey"]);
+        let credential = self.create_passkey(&begun["passkey"]);
         let made = json!({ "ceremony": begun["ceremony"], "credential": credential });
-        self.own("POST", "/passkeys/finish", &made).await
+        self.send_as_console("POST", "/passkeys/finish", &made).await
     }
 }

@@ -86,7 +86,7 @@ impl ServerHome {
     pub(crate) fn server_config(&self) -> String {
         let path = self.path("strongroom.toml");
         if !path.exists() {
-            self.configured("");
+            self.write_config("");
         }
         path.to_str().unwrap().to_owned()
     }
@@ -116,7 +116,7 @@ impl ServerHome {
 
     /// Starts a server; `more` is added to its configuration.
     pub(crate) async fn serve_with(&self, more: &str) -> Running {
-        Running::start(&self.configured(more)).await
+        Running::start(&self.write_config(more)).await
     }
 
     /// Starts a server that uses `clock` for sessions, codes and signed requests. Localhost is its
@@ -131,7 +131,7 @@ impl ServerHome {
             "[sign_in]\norigin = \"http://localhost:3008\"\ntrusted_proxies = [\"127.0.0.1/32\"]\n\
              [limits]\nfailures_per_minute = 1000\n{more}"
         );
-        Running::start_at(&self.configured(&more), clock.clock()).await
+        Running::start_at(&self.write_config(&more), clock.clock()).await
     }
 
     /// Starts a server whose clock is set back during startup, so that it accepts service accounts'
@@ -143,14 +143,14 @@ impl ServerHome {
             let late = Duration::from_secs(lateness.load(Ordering::Relaxed));
             Timestamp::from(SystemTime::now() - late)
         };
-        let server = Running::start_at(&self.configured(more), Clock::simulated(clock)).await;
+        let server = Running::start_at(&self.write_config(more), Clock::simulated(clock)).await;
         late_s.store(0, Ordering::Relaxed);
         server
     }
 
     /// Returns the error with which a server with this configuration fails to start.
     pub(crate) async fn refused_with(&self, more: &str) -> String {
-        match Config::read(&self.configured(more)) {
+        match Config::read(&self.write_config(more)) {
             Ok(config) => {
                 let sealer = Arc::clone(&self.sealer);
                 let clock = Clock::system();
@@ -161,7 +161,7 @@ impl ServerHome {
     }
 
     /// Writes a minimal server configuration followed by `more`, and returns its path.
-    pub(crate) fn configured(&self, more: &str) -> PathBuf {
+    pub(crate) fn write_config(&self, more: &str) -> PathBuf {
         let config = format!(
             "listen = \"127.0.0.1:0\"\ndata = \"data\"\npassphrase_file = \"passphrase\"\n{more}"
         );

@@ -56,7 +56,7 @@ impl TestClock {
 
 impl ServerHome {
     /// Has a quorum approve `changes`, in order.
-    pub(crate) fn agree(&self, changes: Vec<UserChange>) {
+    pub(crate) fn approve_user_changes(&self, changes: Vec<UserChange>) {
         self.with_bus(async move |bus| {
             for change in changes {
                 bus.propose_and_approve(Subject::Users(change)).await;
@@ -84,7 +84,7 @@ impl ServerHome {
         let ian = user("ian");
         let roles = BTreeSet::from([role]);
         let groups = BTreeSet::new();
-        self.agree(vec![UserChange::ChangeRights { user: ian, roles, groups }]);
+        self.approve_user_changes(vec![UserChange::ChangeRights { user: ian, roles, groups }]);
         let out = self.path(&format!("{}.token", role.name()));
         let user = ["--user", &ian.to_string()];
         let rest = ["--role", role.name(), "--out", out.to_str().unwrap()];
@@ -103,7 +103,7 @@ impl ServerHome {
         let [custody, compliance, _] = Invitation::for_each_service();
         let invitations = [custody, compliance];
         let invitation = invitations[0].hash(ServiceKind::Custody);
-        self.agree(vec![UserChange::Invite { user: user(name), invitation }]);
+        self.approve_user_changes(vec![UserChange::Invite { user: user(name), invitation }]);
         invitations.map(|invitation| invitation.text().expose().to_owned())
     }
 }

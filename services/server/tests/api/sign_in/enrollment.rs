@@ -20,13 +20,13 @@ async fn an_invitation_enrolls_a_passkey_once_and_the_passkey_signs_in() {
     for part in ["; HttpOnly", "; SameSite=Strict", "; Path=/"] {
         assert!(cookie.contains(part), "{cookie}");
     }
-    let enrolled_session = ada.enter(reply);
+    let enrolled_session = ada.adopt_session(reply);
     assert_eq!(enrolled_session["recovery_codes"].as_array().unwrap().len(), 10);
     assert_eq!(
         (&enrolled_session["method"], enrolled_session["stepped_up_at"].is_string()),
         (&json!("passkey"), true)
     );
-    let me = ada.get("/me").await.good();
+    let me = ada.get("/me").await.expect_success();
     assert_eq!((&me["via"], &me["user"]), (&json!("session"), &enrolled_session["user"]));
     assert_eq!(me["token"], Value::Null);
     // A second attempt, from the beginning or from the middle.
@@ -34,7 +34,7 @@ async fn an_invitation_enrolls_a_passkey_once_and_the_passkey_signs_in() {
     ada.enroll("ada").await.is_problem(403, "invitation-refused");
     let first = ada.cookie.clone();
     let reply = ada.sign_in("ada").await;
-    ada.enter(reply);
+    ada.adopt_session(reply);
     assert_ne!(ada.cookie, first, "a new id at each sign-in");
     server.stop().await;
 }
@@ -48,30 +48,30 @@ async fn without_a_passkey_a_newcomer_reads_as_often_as_they_like() {
     let mut ada = Browser::new(&server);
     for _ in 0..2 {
         let reply = ada.by_invitation(&invitation).await;
-        let session = ada.enter(reply);
+        let session = ada.adopt_session(reply);
         assert_eq!(
             (&session["method"], &session["stepped_up_at"]),
             (&json!("invitation"), &Value::Null)
         );
-        ada.get("/wallets").await.good();
-        let page = ada.send("GET", "/passkey", &[], &Value::Null).await.good();
+        ada.get("/wallets").await.expect_success();
+        let page = ada.send("GET", "/passkey", &[], &Value::Null).await.expect_success();
         assert!(page.as_str().unwrap().contains("Create your passkey"), "{page}");
         clock.pass(20 * 60);
         ada.get("/wallets").await.is_problem(401, "unauthenticated");
     }
     let reply = ada.by_invitation(&invitation).await;
-    ada.enter(reply);
+    ada.adopt_session(reply);
     // A session by invitation can't write, not even where no step-up (a fresh passkey check) is
     // normally needed.
     let vote = json!({ "vote": "approve", "key": "00", "signature": "00" });
     let id = format!("/approvals/{}", uuid::Uuid::new_v4());
-    ada.own("POST", &id, &vote).await.is_problem(403, "step-up-needed");
-    let stepping = ada.own("POST", "/session/step-up", &Value::Null).await;
+    ada.send_as_console("POST", &id, &vote).await.is_problem(403, "step-up-needed");
+    let stepping = ada.send_as_console("POST", "/session/step-up", &Value::Null).await;
     stepping.is_problem(403, "refused/role_missing");
     ada.add_passkey().await.is_problem(403, "step-up-needed");
     let reply = ada.enroll("ada").await;
-    ada.enter(reply);
-    let voted = ada.own("POST", &id, &vote).await;
+    ada.adopt_session(reply);
+    let voted = ada.send_as_console("POST", &id, &vote).await;
     assert_ne!(voted.body["code"], "step_up_needed");
     assert!([400, 404, 422].contains(&voted.status), "{}", voted.body);
     server.stop().await;
@@ -84,12 +84,15 @@ async fn the_first_passkey_ends_all_other_sessions_by_invitation() {
     let server = home.serve_at(&TestClock::default()).await;
     let mut slow = Browser::new(&server);
     let reply = slow.by_invitation(&invitation).await;
-    slow.enter(reply);
-    let begun = slow.own("POST", "/enrollment", &json!({ "name": "eve" })).await.good();
-    Browser::new(&server).enroll_passkey(&invitation, "ada").await.good();
-    let credential = slow.make(&begun["passkey"]);
+    slow.adopt_session(reply);
+    let begun = slow
+        .send_as_console("POST", "/enrollment", &json!({ "name": "eve" }))
+        .await
+        .expect_success();
+    Browser::new(&server).enroll_passkey(&invitation, "ada").await.expect_success();
+    let credential = slow.create_passkey(&begun["passkey"]);
     let made = json!({ "ceremony": begun["ceremony"], "credential": credential });
-    let late = slow.own("POST", "/enrollment/finish", &made).await;
+    let late = slow.send_as_console("POST", "/enrollment/finish", &made).await;
     late.is_problem(401, "unauthenticated");
     slow.get("/me").await.is_problem(401, "unauthenticated");
     server.stop().await;
@@ -103,7 +106,7 @@ async fn all_invalid_invitations_get_the_same_response() {
     let server = home.serve_at(&clock).await;
     let mut attacker = Browser::new(&server);
     let reply = attacker.by_invitation(&old).await;
-    attacker.enter(reply);
+    attacker.adopt_session(reply);
     server.stop().await;
     let [new, to_compliance] = home.invite_to_both("ada");
     let server = home.serve_at(&clock).await;
@@ -119,7 +122,7 @@ async fn all_invalid_invitations_get_the_same_response() {
     }
     assert!(details.windows(2).all(|pair| pair[0] == pair[1]));
     let reply = browser.by_invitation(&new).await;
-    browser.enter(reply);
+    browser.adopt_session(reply);
     for name in ["a", "two words", "ada:x", &"a".repeat(65), "ädä"] {
         browser.enroll(name).await.is_problem(400, "malformed");
     }
@@ -149,7 +152,7 @@ async fn no_invitation_works_after_the_servers_state_is_lost() {
     }
     let new = home.invite("ada");
     let server = home.serve_at(&clock).await;
-    Browser::new(&server).enroll_passkey(&new, "ada").await.good();
+    Browser::new(&server).enroll_passkey(&new, "ada").await.expect_success();
     server.stop().await;
 }
 
@@ -163,11 +166,11 @@ async fn a_new_invitation_replaces_the_account_of_its_user() {
     let server = home.serve_at(&clock).await;
     let mut ada = Browser::new(&server);
     let reply = ada.enroll_passkey(&first, "ada").await;
-    ada.enter(reply);
+    ada.adopt_session(reply);
     let mut bob = Browser::new(&server);
     bob.enroll_passkey(&second, "ADA ").await.is_problem(400, "malformed");
     let reply = bob.enroll("bob").await;
-    bob.enter(reply);
+    bob.adopt_session(reply);
     let Browser { cookie, passkey, .. } = ada;
     let of_bob = bob.cookie;
     server.stop().await;
@@ -177,19 +180,22 @@ async fn a_new_invitation_replaces_the_account_of_its_user() {
     ada.cookie = cookie;
     // The new invitation changes nothing until it has enrolled a passkey. Sessions continue after a
     // restart.
-    ada.get("/me").await.good();
+    ada.get("/me").await.expect_success();
     let mut other = Browser::new(&server);
     let reply = other.by_invitation(&again).await;
-    other.enter(reply);
-    ada.get("/me").await.good();
-    other.enroll("ada.l").await.good();
+    other.adopt_session(reply);
+    ada.get("/me").await.expect_success();
+    other.enroll("ada.l").await.expect_success();
     ada.get("/me").await.is_problem(401, "unauthenticated");
     ada.passkey = passkey;
-    let begun = ada.own("POST", "/sign-in/passkey", &json!({ "name": "ada" })).await.good();
+    let begun = ada
+        .send_as_console("POST", "/sign-in/passkey", &json!({ "name": "ada" }))
+        .await
+        .expect_success();
     assert!(!begun["passkey"]["publicKey"]["allowCredentials"].as_array().unwrap().is_empty());
     let mut bob = Browser::new(&server);
     bob.cookie = of_bob;
-    bob.get("/me").await.good();
+    bob.get("/me").await.expect_success();
     server.stop().await;
 }
 

@@ -1,10 +1,6 @@
 //! Recovery codes, and what an attacker can learn: nothing works twice, and accounts can't be
 //! enumerated. For an unknown name, the server returns decoy passkeys, so that the response looks
 //! like that for a known one.
-//!
-//! In these tests, `enter` makes a browser adopt the session in a reply, `own` sends a request as
-//! the console's own page does, `show` signs a challenge with its passkey, and `good` asserts
-//! success.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -23,23 +19,26 @@ async fn a_recovery_code_works_once_and_only_allows_a_new_passkey() {
     let server = home.serve_at(&clock).await;
     let mut ada = Browser::new(&server);
     let reply = ada.enroll_passkey(&invitation, "ada").await;
-    let enrolled_session = ada.enter(reply);
+    let enrolled_session = ada.adopt_session(reply);
     let code =
         |place: usize| enrolled_session["recovery_codes"][place].as_str().unwrap().to_lowercase();
     let mut other = Browser::new(&server);
     let reply = other.by_recovery_code("ada", &code(3)).await;
-    let session = other.enter(reply);
+    let session = other.adopt_session(reply);
     assert_eq!(session["stepped_up_at"], Value::Null);
-    other.get("/wallets").await.good();
+    other.get("/wallets").await.expect_success();
     let proposal = format!("/approvals/{}", uuid::Uuid::new_v4());
-    other.own("POST", &proposal, &json!({})).await.is_problem(403, "step-up-needed");
-    other.own("POST", "/recovery-codes", &Value::Null).await.is_problem(403, "step-up-needed");
+    other.send_as_console("POST", &proposal, &json!({})).await.is_problem(403, "step-up-needed");
+    other
+        .send_as_console("POST", "/recovery-codes", &Value::Null)
+        .await
+        .is_problem(403, "step-up-needed");
     other.by_recovery_code("ada", &code(3)).await.is_problem(401, "sign-in-refused");
     // With the new passkey, the session has full rights.
     let reply = other.add_passkey().await;
-    other.enter(reply);
-    other.own("POST", "/recovery-codes", &Value::Null).await.good();
-    other.sign_in("ada").await.good();
+    other.adopt_session(reply);
+    other.send_as_console("POST", "/recovery-codes", &Value::Null).await.expect_success();
+    other.sign_in("ada").await.expect_success();
     // New codes replace the old ones.
     other.by_recovery_code("ada", &code(4)).await.is_problem(401, "sign-in-refused");
     server.stop().await;
@@ -52,7 +51,7 @@ async fn guessing_attackers_cannot_lock_users_out() {
     let server = home.serve_at(&TestClock::default()).await;
     let mut ada = Browser::new(&server);
     let reply = ada.enroll_passkey(&invitation, "ada").await;
-    let enrolled_session = ada.enter(reply);
+    let enrolled_session = ada.adopt_session(reply);
     let mut attacker = Browser::new(&server);
     attacker.address = "198.51.100.9";
     for _ in 0..25 {
@@ -60,8 +59,8 @@ async fn guessing_attackers_cannot_lock_users_out() {
         wrong.is_problem(401, "sign-in-refused");
     }
     let code = enrolled_session["recovery_codes"][0].as_str().unwrap();
-    ada.by_recovery_code("ada", code).await.good();
-    ada.sign_in("ada").await.good();
+    ada.by_recovery_code("ada", code).await.expect_success();
+    ada.sign_in("ada").await.expect_success();
     server.stop().await;
 }
 
@@ -73,23 +72,26 @@ async fn a_pending_sign_in_is_stored_only_in_the_browser() {
     let clock = TestClock::default();
     let server = home.serve_at(&clock).await;
     let mut ada = Browser::new(&server);
-    ada.enroll_passkey(&invitation, "ada").await.good();
+    ada.enroll_passkey(&invitation, "ada").await.expect_success();
     let ask = async |name: &str| {
-        ada.own("POST", "/sign-in/passkey", &json!({ "name": name })).await.good()
+        ada.send_as_console("POST", "/sign-in/passkey", &json!({ "name": name }))
+            .await
+            .expect_success()
     };
     let challenges = [ask("ada").await, ask("ada").await];
     let length = |challenge: &Value| challenge["ceremony"].as_str().unwrap().len();
     let decoy = ask("bob").await;
     assert_eq!(length(&challenges[0]), length(&decoy), "it says nothing about the name");
     let mut shown = challenges.map(|challenge| {
-        let credential = ada.show(&challenge["passkey"]);
+        let credential = ada.sign_challenge(&challenge["passkey"]);
         json!({ "ceremony": challenge["ceremony"], "credential": credential })
     });
     server.stop().await;
     let server = home.serve_at(&clock).await;
     let there = Browser::new(&server);
-    let finish = async |shown: &Value| there.own("POST", "/sign-in/passkey/finish", shown).await;
-    finish(&shown[0]).await.good();
+    let finish =
+        async |shown: &Value| there.send_as_console("POST", "/sign-in/passkey/finish", shown).await;
+    finish(&shown[0]).await.expect_success();
     finish(&shown[0]).await.is_problem(401, "sign-in-refused");
     clock.pass(5 * 60);
     finish(&shown[1]).await.is_problem(401, "sign-in-refused");
@@ -106,9 +108,12 @@ async fn an_unknown_name_gets_the_same_responses_as_a_known_one() {
     let clock = TestClock::default();
     let server = home.serve_at(&clock).await;
     let mut ada = Browser::new(&server);
-    ada.enroll_passkey(&invitation, "ada").await.good();
+    ada.enroll_passkey(&invitation, "ada").await.expect_success();
     let passkey_options = async |name: &str| {
-        let begun = ada.own("POST", "/sign-in/passkey", &json!({ "name": name })).await.good();
+        let begun = ada
+            .send_as_console("POST", "/sign-in/passkey", &json!({ "name": name }))
+            .await
+            .expect_success();
         begun["passkey"]["publicKey"].clone()
     };
     let real = passkey_options("ada").await;
@@ -155,8 +160,8 @@ async fn a_passkey_that_may_have_been_copied_raises_an_alert() {
     let clock = TestClock::default();
     let server = home.serve_at(&clock).await;
     let mut ada = Browser::new(&server);
-    ada.enroll_passkey(&invitation, "ada").await.good();
-    ada.sign_in("ada").await.good();
+    ada.enroll_passkey(&invitation, "ada").await.expect_success();
+    ada.sign_in("ada").await.expect_success();
     // A passkey has a signature counter. This simulates an attacker who has used a clone many
     // times.
     let log = LogLocation::Sqlite(home.path("data/log.db"));

@@ -25,7 +25,7 @@ impl Drop for Served {
 /// Starts the binary with the most verbose logging, and returns its URL. Its configuration begins
 /// with `more`.
 pub(super) async fn serve(home: &ServerHome, more: &str) -> (Served, String) {
-    let config = home.configured(&format!(
+    let config = home.write_config(&format!(
         "{more}[log]\nformat = \"json\"\nfilter = \"debug,strongroom=trace\"\n\
          [sign_in]\norigin = \"http://localhost:3008\"\n",
     ));
@@ -76,7 +76,7 @@ async fn no_secret_of_signing_in_is_in_a_file_or_in_the_servers_log() {
     let (server, url) = serve(&home, "").await;
     let (mut ada, name) = (Browser::at(&url), "ada.of.the.test");
     let reply = ada.enroll_passkey(&invitation, name).await;
-    let enrolled_session = ada.enter(reply);
+    let enrolled_session = ada.adopt_session(reply);
     let mut canaries = vec![invitation, of_bob.clone()];
     let mut note = |browser: &Browser| {
         // The part before the dot is the user's ID.
@@ -88,14 +88,14 @@ async fn no_secret_of_signing_in_is_in_a_file_or_in_the_servers_log() {
     ada.by_recovery_code(name, guess).await.is_problem(401, "sign-in-refused");
     let code = enrolled_session["recovery_codes"][0].as_str().unwrap();
     let reply = ada.by_recovery_code(name, code).await;
-    ada.enter(reply);
+    ada.adopt_session(reply);
     note(&ada);
     let mut bob = Browser::at(&url);
     let reply = bob.enroll_passkey(&of_bob, "bob").await;
-    bob.enter(reply);
+    bob.adopt_session(reply);
     note(&bob);
     let reply = bob.step_up().await;
-    bob.enter(reply);
+    bob.adopt_session(reply);
     note(&bob);
     drop(server);
     canaries.push(guess.to_owned());

@@ -90,13 +90,13 @@ const ACCOUNTS: (&str, &str) = ("POST", "/api/v1/accounts");
 async fn a_service_account_signs_each_request_once_with_its_body() {
     let home = ServerHome::new();
     let clock = TestClock::default();
-    home.agree(vec![service_account(&clock, &[], &[])]);
+    home.approve_user_changes(vec![service_account(&clock, &[], &[])]);
     let server = home.serve_at(&clock).await;
     clock.pass(UNCERTAIN_S);
     let browser = Browser::new(&server);
     let key = seeded(SEED);
     let signed = sign(&browser, &clock, &key, ME, Value::Null, "nonce-0000000001");
-    let me = send(&browser, &signed).await.good();
+    let me = send(&browser, &signed).await.expect_success();
     assert_eq!((&me["via"], &me["user"]), (&json!("service_account"), &json!(ID)));
     // An exact replay.
     send(&browser, &signed).await.is_problem(401, "request-signature-invalid");
@@ -127,7 +127,7 @@ async fn a_service_account_signs_each_request_once_with_its_body() {
 async fn a_suspended_service_account_is_refused() {
     let home = ServerHome::new();
     let clock = TestClock::default();
-    home.agree(vec![service_account(&clock, &[], &[])]);
+    home.approve_user_changes(vec![service_account(&clock, &[], &[])]);
     let officer = home.token_as(Role::Officer);
     let server = home.serve_at(&clock).await;
     clock.pass(UNCERTAIN_S);
@@ -150,7 +150,7 @@ async fn the_compliance_servers_client_signs_what_the_server_expects() {
         unreachable!()
     };
     let service_account = ServiceAccount { roles: [Role::Compliance].into(), ..usual };
-    home.agree(vec![UserChange::EnrollServiceAccount(service_account)]);
+    home.approve_user_changes(vec![UserChange::EnrollServiceAccount(service_account)]);
     let server = home.serve_for_service_accounts("").await;
     let client = |seed| server.service_account(ID.parse().unwrap(), seed);
     assert!(!client(SEED).entries(0, 0).await.unwrap().is_empty());
@@ -168,12 +168,12 @@ async fn the_compliance_servers_client_signs_what_the_server_expects() {
 async fn signatures_from_before_a_start_must_be_made_again() {
     let home = ServerHome::new();
     let clock = TestClock::default();
-    home.agree(vec![service_account(&clock, &[], &[])]);
+    home.approve_user_changes(vec![service_account(&clock, &[], &[])]);
     let server = home.serve_at(&clock).await;
     clock.pass(UNCERTAIN_S);
     let browser = Browser::new(&server);
     let signed = sign(&browser, &clock, &seeded(SEED), ME, Value::Null, "nonce-0000000001");
-    send(&browser, &signed).await.good();
+    send(&browser, &signed).await.expect_success();
     server.stop().await;
     // A restarted or different server doesn't know the nonce.
     let server = home.serve_at(&clock).await;
@@ -182,7 +182,7 @@ async fn signatures_from_before_a_start_must_be_made_again() {
     clock.pass(UNCERTAIN_S);
     send(&browser, &signed).await.is_problem(503, "unavailable");
     let again = sign(&browser, &clock, &seeded(SEED), ME, Value::Null, "nonce-0000000001");
-    send(&browser, &again).await.good();
+    send(&browser, &again).await.expect_success();
     server.stop().await;
 }
 
@@ -190,7 +190,7 @@ async fn signatures_from_before_a_start_must_be_made_again() {
 async fn a_service_account_is_limited_to_its_networks_scopes_and_lifetime() {
     let home = ServerHome::new();
     let clock = TestClock::default();
-    home.agree(vec![service_account(&clock, &["read_me"], &["192.0.2.0/24"])]);
+    home.approve_user_changes(vec![service_account(&clock, &["read_me"], &["192.0.2.0/24"])]);
     let server = home.serve_at(&clock).await;
     clock.pass(UNCERTAIN_S);
     let mut browser = Browser::new(&server);
@@ -199,7 +199,7 @@ async fn a_service_account_is_limited_to_its_networks_scopes_and_lifetime() {
     browser.address = "198.51.100.9";
     send(&browser, &signed).await.is_problem(401, "request-signature-invalid");
     browser.address = "192.0.2.200";
-    send(&browser, &signed).await.good();
+    send(&browser, &signed).await.expect_success();
     let body = json!({ "asset": "litecoin-regtest/ltc" });
     let open = sign(&browser, &clock, &key, ACCOUNTS, body, "nonce-0000000002");
     assert_eq!(send(&browser, &open).await.status, 403);
@@ -225,7 +225,7 @@ async fn a_stolen_token_is_useless_from_another_address() {
     let mut browser = Browser::new(&server);
     let bearer = format!("Bearer {token}");
     let headers = [("authorization", bearer.as_str())];
-    let me = browser.send("GET", "/api/v1/me", &headers, &Value::Null).await.good();
+    let me = browser.send("GET", "/api/v1/me", &headers, &Value::Null).await.expect_success();
     assert_eq!(me["via"], "token");
     browser.address = "198.51.100.9";
     let stolen = browser.send("GET", "/api/v1/me", &headers, &Value::Null).await;

@@ -1,7 +1,6 @@
 //! Single sign-on with a real OpenID Connect provider, which some tests make hostile.
 //!
 //! A single sign-on session can only read until its user steps up by presenting a passkey.
-//! `Browser::own` sends a request as the console's own page does, and `good` asserts success.
 
 use std::{collections::BTreeMap, fs};
 
@@ -37,7 +36,7 @@ fn provider(home: &ServerHome, tls: &Value) -> (IdentityProvider, String) {
 fn empower_ada(home: &ServerHome) {
     let roles = [Role::Approver, Role::Initiator, Role::Officer].into();
     let groups = [label("board")].into();
-    home.agree(vec![UserChange::ChangeRights { user: user("ada"), roles, groups }]);
+    home.approve_user_changes(vec![UserChange::ChangeRights { user: user("ada"), roles, groups }]);
 }
 
 fn client() -> reqwest::Client {
@@ -73,20 +72,20 @@ async fn log_in(begun: &Value, subject: &str) -> Value {
 
 impl Browser {
     async fn begin_sso(&self) -> Reply {
-        self.own("POST", "/sign-in/sso", &Value::Null).await
+        self.send_as_console("POST", "/sign-in/sso", &Value::Null).await
     }
 
     async fn finish_sso(&self, response: &Value) -> Reply {
-        self.own("POST", "/sign-in/sso/finish", response).await
+        self.send_as_console("POST", "/sign-in/sso/finish", response).await
     }
 
     async fn by_sso(&self, subject: &str) -> Reply {
-        self.finish_sso(&log_in(&self.begin_sso().await.good(), subject).await).await
+        self.finish_sso(&log_in(&self.begin_sso().await.expect_success(), subject).await).await
     }
 
     async fn enter_by_sso(&mut self, subject: &str) {
         let reply = self.by_sso(subject).await;
-        assert_eq!(self.enter(reply)["method"], "sso");
+        assert_eq!(self.adopt_session(reply)["method"], "sso");
     }
 }
 
@@ -109,19 +108,22 @@ async fn a_compromised_provider_only_reads() {
     let mut attacker = Browser::new(&server);
     attacker.enter_by_sso("ada").await;
     attacker.enroll("mallory").await.is_problem(403, "invitation-refused");
-    let step_up = attacker.own("POST", "/session/step-up", &Value::Null).await;
+    let step_up = attacker.send_as_console("POST", "/session/step-up", &Value::Null).await;
     assert_eq!(step_up.body["reason_code"], "passkey_missing");
     let mut ada = Browser::new(&server);
     let reply = ada.enroll_passkey(&invitation, "ada").await;
-    ada.enter(reply);
+    ada.adopt_session(reply);
 
     for _ in 0..9 {
         // The oldest session is evicted, and a stopped clock would leave that choice to chance.
         clock.pass(1);
         attacker.enter_by_sso("ada").await;
     }
-    assert_eq!(ada.get("/sessions").await.good()["data"].as_array().unwrap().len(), 1 + 8);
-    attacker.get("/accounts").await.good();
+    assert_eq!(
+        ada.get("/sessions").await.expect_success()["data"].as_array().unwrap().len(),
+        1 + 8
+    );
+    attacker.get("/accounts").await.expect_success();
     let authorization = Authorization::new(AuthorizationConfig::default(), permissions());
     // Signing out and stepping up affect only this session. Enrollment failed above, and GraphQL's
     // fields are checked like their routes.
@@ -134,30 +136,38 @@ async fn a_compromised_provider_only_reads() {
                 continue;
             }
             let path = path.replace("/api/v1", "").replace("{id}", &user("ada").to_string());
-            let reply = attacker.own(method, &path, &json!({})).await;
+            let reply = attacker.send_as_console(method, &path, &json!({})).await;
             assert_eq!(reply.status, 403, "{method} {path}: {}", reply.body);
         }
     }
-    let creation = ada.own("POST", "/passkeys", &Value::Null).await.good();
-    let credential = attacker.make(&creation["passkey"]);
+    let creation = ada.send_as_console("POST", "/passkeys", &Value::Null).await.expect_success();
+    let credential = attacker.create_passkey(&creation["passkey"]);
     let passkey = json!({ "ceremony": creation["ceremony"], "credential": credential });
-    attacker.own("POST", "/passkeys/finish", &passkey).await.is_problem(403, "step-up-needed");
+    attacker
+        .send_as_console("POST", "/passkeys/finish", &passkey)
+        .await
+        .is_problem(403, "step-up-needed");
     // The console shows no more than the API.
     attacker.get("/authentication-events").await.is_problem(403, "step-up-needed");
     for (browser, is_shown) in [(&attacker, false), (&ada, true)] {
         let path = "/security?category=authentication";
-        let page = browser.send("GET", path, &[], &Value::Null).await.good();
+        let page = browser.send("GET", path, &[], &Value::Null).await.expect_success();
         assert_eq!(page.as_str().unwrap().contains(ada.address), is_shown);
     }
 
     // Ada's own passkey gives her single sign-on session all of her permissions.
     ada.enter_by_sso("ada").await;
     let withdrawal = payment(home.account, home.wallet, 5000, &home.allowed);
-    ada.own("POST", "/transactions", &withdrawal).await.is_problem(403, "step-up-needed");
+    ada.send_as_console("POST", "/transactions", &withdrawal)
+        .await
+        .is_problem(403, "step-up-needed");
     let reply = ada.step_up().await;
-    ada.enter(reply);
-    ada.own("POST", "/transactions", &withdrawal).await.good();
-    attacker.own("POST", "/transactions", &withdrawal).await.is_problem(403, "step-up-needed");
+    ada.adopt_session(reply);
+    ada.send_as_console("POST", "/transactions", &withdrawal).await.expect_success();
+    attacker
+        .send_as_console("POST", "/transactions", &withdrawal)
+        .await
+        .is_problem(403, "step-up-needed");
     server.stop().await;
 
     let server = home.serve_at(&clock).await;
@@ -175,7 +185,7 @@ async fn a_response_works_once_and_only_for_its_own_sign_in() {
     let clock = TestClock::default();
     let server = home.serve_with_at(&settings, &clock).await;
     let browser = Browser::new(&server);
-    let begin = async || browser.begin_sso().await.good();
+    let begin = async || browser.begin_sso().await.expect_success();
     let own = log_in(&begin().await, "ada").await;
     let other = log_in(&begin().await, "bob").await;
     for (field, value) in [
@@ -193,7 +203,7 @@ async fn a_response_works_once_and_only_for_its_own_sign_in() {
     let foreign = [("origin", "https://evil.example")];
     let forged = browser.send("POST", "/api/v1/sign-in/sso/finish", &foreign, &own).await;
     forged.is_problem(403, "cross-site");
-    assert_eq!(browser.finish_sso(&own).await.good()["user"], user("ada").to_string());
+    assert_eq!(browser.finish_sso(&own).await.expect_success()["user"], user("ada").to_string());
     browser.finish_sso(&own).await.is_problem(401, "sso-failed");
 
     let mut altered = begin().await;
@@ -214,7 +224,7 @@ async fn only_users_whom_a_quorum_has_admitted_sign_in() {
     empower_ada(&home);
     let clock = TestClock::default();
     let [robot, stranger] = [77, 78].map(|number| UserId(uuid::Uuid::from_u128(number << 64)));
-    home.agree(vec![UserChange::EnrollServiceAccount(ServiceAccount {
+    home.approve_user_changes(vec![UserChange::EnrollServiceAccount(ServiceAccount {
         id: robot,
         key: Bytes(seeded(77).verifying_key().to_bytes().to_vec()),
         roles: [Role::Initiator].into(),
@@ -229,16 +239,18 @@ async fn only_users_whom_a_quorum_has_admitted_sign_in() {
     bob.enter_by_sso("bob").await;
     let mut ada = Browser::new(&server);
     let reply = ada.enroll_passkey(&invitation, "ada").await;
-    ada.enter(reply);
+    ada.adopt_session(reply);
     let path = format!("/users/{}/suspend", user("bob"));
-    ada.own("POST", &path, &json!({ "reason": "a stolen laptop" })).await.good();
+    ada.send_as_console("POST", &path, &json!({ "reason": "a stolen laptop" }))
+        .await
+        .expect_success();
     bob.get("/me").await.is_problem(401, "unauthenticated");
     bob.by_sso("bob").await.is_problem(403, "refused/user_suspended");
 
     // The file is read at each sign-in.
     let subjects = [("robot", robot), ("stranger", stranger), ("cyd", user("cyd"))];
     provider.configure(&home.path(""), &subjects.map(|(name, id)| (name, id.to_string())));
-    bob.by_sso("cyd").await.good();
+    bob.by_sso("cyd").await.expect_success();
     for subject in ["robot", "stranger", "ada", "CYD", "<b>call us</b>\n"] {
         let refused = bob.by_sso(subject).await;
         refused.is_problem(403, "sso-unknown");
@@ -258,7 +270,7 @@ async fn required_single_sign_on_leaves_no_other_way_in() {
     let server = home.serve_with_at(&settings, &clock).await;
     let mut earlier = Browser::new(&server);
     let reply = earlier.enroll_passkey(&of_ada, "ada").await;
-    let codes = earlier.enter(reply)["recovery_codes"].clone();
+    let codes = earlier.adopt_session(reply)["recovery_codes"].clone();
     let code = codes[0].as_str().unwrap();
     server.stop().await;
 
@@ -267,7 +279,7 @@ async fn required_single_sign_on_leaves_no_other_way_in() {
     (ada.cookie, ada.passkey) = (earlier.cookie, earlier.passkey);
     ada.get("/me").await.is_problem(401, "unauthenticated");
     let name = json!({ "name": "ada" });
-    ada.own("POST", "/sign-in/passkey", &name).await.is_problem(403, "sso-required");
+    ada.send_as_console("POST", "/sign-in/passkey", &name).await.is_problem(403, "sso-required");
     ada.by_recovery_code("ada", code).await.is_problem(403, "sso-required");
     ada.by_invitation(&of_bob).await.is_problem(403, "sso-required");
     assert_eq!(server.get(&home.token("ada"), "/me").await.status, 200);
@@ -279,24 +291,28 @@ async fn required_single_sign_on_leaves_no_other_way_in() {
     ada.enter_by_sso("ada").await;
     ada.by_invitation(&of_bob).await.is_problem(403, "sso-required");
     let reply = bob.enroll_passkey(&of_bob, "bob").await;
-    bob.enter(reply);
-    bob.get("/me").await.good();
+    bob.adopt_session(reply);
+    bob.get("/me").await.expect_success();
 
     // The challenge of a step-up opens no new session.
-    let begun = ada.own("POST", "/session/step-up", &Value::Null).await.good();
-    let proof = json!({ "ceremony": begun["ceremony"], "credential": ada.show(&begun["passkey"]) });
-    ada.own("POST", "/sign-in/passkey/finish", &proof).await.is_problem(403, "sso-required");
+    let begun =
+        ada.send_as_console("POST", "/session/step-up", &Value::Null).await.expect_success();
+    let credential = ada.sign_challenge(&begun["passkey"]);
+    let proof = json!({ "ceremony": begun["ceremony"], "credential": credential });
+    ada.send_as_console("POST", "/sign-in/passkey/finish", &proof)
+        .await
+        .is_problem(403, "sso-required");
 
     // A recovery code works within the session, but doesn't prolong it.
     for _ in 1..MAX_S / 600 {
         clock.pass(600);
-        ada.get("/me").await.good();
+        ada.get("/me").await.expect_success();
     }
     let reply = ada.by_recovery_code("ada", code).await;
-    ada.enter(reply);
+    ada.adopt_session(reply);
     let reply = ada.add_passkey().await;
-    ada.enter(reply);
-    ada.get("/me").await.good();
+    ada.adopt_session(reply);
+    ada.get("/me").await.expect_success();
     clock.pass(600);
     ada.get("/me").await.is_problem(401, "unauthenticated");
     server.stop().await;
@@ -318,7 +334,7 @@ async fn a_provider_can_rotate_its_key_but_not_break_the_protocol() {
     let settings = format!("{settings}certificate_file = 'ca.pem'\n");
     let server = home.serve_with_at(&settings, &clock).await;
     let browser = Browser::new(&server);
-    browser.by_sso("bob").await.good();
+    browser.by_sso("bob").await.expect_success();
     for fault in ["issuer", "script", "plaintext", "huge", "redirect"] {
         control(&provider, &format!("fault/{fault}")).await;
         assert_eq!(browser.begin_sso().await.status, 503, "{fault}");
@@ -329,7 +345,7 @@ async fn a_provider_can_rotate_its_key_but_not_break_the_protocol() {
     }
     control(&provider, "fault/none").await;
     control(&provider, "rotate-key").await;
-    browser.by_sso("bob").await.good();
+    browser.by_sso("bob").await.expect_success();
     server.stop().await;
 
     drop(provider);
@@ -356,10 +372,10 @@ async fn the_logs_have_the_sign_in_but_not_its_code() {
     let settings = format!("access_log = 'access.jsonl'\n{settings}");
     let (served, url) = secrets::serve(&home, &settings).await;
     let browser = Browser::at(&url);
-    let response = log_in(&browser.begin_sso().await.good(), "ada").await;
+    let response = log_in(&browser.begin_sso().await.expect_success(), "ada").await;
     let code = response["code"].as_str().unwrap();
-    browser.send("GET", &format!("/sign-in?code={code}"), &[], &Value::Null).await.good();
-    browser.finish_sso(&response).await.good();
+    browser.send("GET", &format!("/sign-in?code={code}"), &[], &Value::Null).await.expect_success();
+    browser.finish_sso(&response).await.expect_success();
     browser.finish_sso(&response).await.is_problem(401, "sso-failed");
     drop(served);
     let [log, access, secret] = ["server.log", "access.jsonl", "sso.secret"]

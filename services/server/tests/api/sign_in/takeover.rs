@@ -22,22 +22,25 @@ async fn after_a_takeover_nothing_that_ended_works_again() {
     let server = home.serve_with_at(&store, &clock).await;
     let mut ada = Browser::new(&server);
     let reply = ada.enroll_passkey(&invitation, "ada").await;
-    let codes = ada.enter(reply)["recovery_codes"].clone();
+    let codes = ada.adopt_session(reply)["recovery_codes"].clone();
     let codes = [0, 1].map(|place| codes[place].as_str().unwrap().to_owned());
-    ada.by_recovery_code("ada", &codes[0]).await.good();
-    let begun = ada.own("POST", "/sign-in/passkey", &json!({ "name": "ada" })).await.good();
-    let credential = ada.show(&begun["passkey"]);
+    ada.by_recovery_code("ada", &codes[0]).await.expect_success();
+    let begun = ada
+        .send_as_console("POST", "/sign-in/passkey", &json!({ "name": "ada" }))
+        .await
+        .expect_success();
+    let credential = ada.sign_challenge(&begun["passkey"]);
     let proof = json!({ "ceremony": begun["ceremony"], "credential": credential });
-    ada.own("POST", "/sign-in/passkey/finish", &proof).await.good();
+    ada.send_as_console("POST", "/sign-in/passkey/finish", &proof).await.expect_success();
     let mut bob = Browser::new(&server);
     let reply = bob.enroll_passkey(&of_bob, "bob").await;
-    bob.enter(reply);
-    assert_eq!(bob.own("DELETE", "/session", &Value::Null).await.status, 204);
+    bob.adopt_session(reply);
+    assert_eq!(bob.send_as_console("DELETE", "/session", &Value::Null).await.status, 204);
     let token = server.get(&home.token("ian"), "/me").await.text("token");
-    home.configured("");
+    home.write_config("");
     let elsewhere = home.api_token_command("revoke", &[&token]).unwrap_err();
     assert!(elsewhere.to_string().contains("[log_store]"), "{elsewhere}");
-    home.configured(&store);
+    home.write_config(&store);
     home.api_token_command("revoke", &[&token]).unwrap();
     server.get(&home.token("ian"), "/me").await.is_problem(401, "unauthenticated");
     let cookies = [ada.cookie, bob.cookie];
@@ -49,8 +52,8 @@ async fn after_a_takeover_nothing_that_ended_works_again() {
     let mut there = Browser::new(&server);
     there.by_invitation(&invitation).await.is_problem(403, "invitation-refused");
     there.by_recovery_code("ada", &codes[0]).await.is_problem(401, "sign-in-refused");
-    there.by_recovery_code("ada", &codes[1]).await.good();
-    let again = there.own("POST", "/sign-in/passkey/finish", &proof).await;
+    there.by_recovery_code("ada", &codes[1]).await.expect_success();
+    let again = there.send_as_console("POST", "/sign-in/passkey/finish", &proof).await;
     again.is_problem(401, "sign-in-refused");
     // Ada's session continues. Bob has ended his.
     for (cookie, status) in cookies.into_iter().zip([200, 401]) {
@@ -58,6 +61,6 @@ async fn after_a_takeover_nothing_that_ended_works_again() {
         assert_eq!(there.get("/me").await.status, status);
     }
     there.passkey = ada.passkey;
-    there.sign_in("ada").await.good();
+    there.sign_in("ada").await.expect_success();
     server.stop().await;
 }

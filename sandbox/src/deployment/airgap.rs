@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::{Binaries, Staff, random_key, run, write_private};
 use crate::{
     journey::text,
-    regtest::process::{bound_to_us, wrap},
+    regtest::process::{killed_with_parent, wrap},
 };
 
 /// The number on every signer's seed bag. Reporting another one raises an alert.
@@ -168,7 +168,7 @@ impl AirGappedHost {
     /// it grows, and returns what to type if it ends with a prompt.
     fn operate(&self, command: &Command, respond: impl Fn(&str) -> Option<Typed>) -> String {
         let errors = self.directory.join("stderr.log");
-        let mut child = bound_to_us(command)
+        let mut child = killed_with_parent(command)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(File::create(&errors).expect("a file"))

@@ -7,7 +7,7 @@ use std::sync::Once;
 use serde::{Deserialize, Serialize};
 
 use super::{random_key, write_private};
-use crate::regtest::process::bound_to_us;
+use crate::regtest::process::killed_with_parent;
 
 /// The location of Strongroom's binaries, with a method that returns a command for each.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -128,7 +128,7 @@ fn build(mut cargo: Command, directory: &Path) {
             cargo.env_remove(name);
         }
     }
-    let status = bound_to_us(&cargo).status();
+    let status = killed_with_parent(&cargo).status();
     assert!(status.is_ok_and(|status| status.success()), "the binaries must build");
 }
 
@@ -147,6 +147,6 @@ pub fn run(command: &Command) -> String {
 
 /// Runs a command and returns its result, even if it fails.
 pub fn output(command: &Command) -> Output {
-    let mut bound = bound_to_us(command);
+    let mut bound = killed_with_parent(command);
     bound.stdin(Stdio::null()).output().unwrap_or_else(|error| panic!("{command:?}: {error}"))
 }

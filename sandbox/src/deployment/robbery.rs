@@ -16,7 +16,7 @@ use super::{Deployment, Networks, binaries::run, write_private};
 use crate::deployment::txid;
 use crate::installed::repository_file;
 use crate::journey::{CustodyAccount, Withdrawal, amounts};
-use crate::regtest::{RpcFault, process::bound_to_us, rpc, serve_json};
+use crate::regtest::{RpcFault, process::killed_with_parent, rpc, serve_json};
 
 const LITECOIN: Network = Network::LITECOIN_REGTEST;
 const ETHEREUM: Network = Network::ETHEREUM_DEV;
@@ -108,7 +108,7 @@ impl Robbery {
             .arg(self.strongroom.server.port.to_string())
             .arg(self.ports.join(" "))
             .args(command);
-        let mut shell = bound_to_us(&machine).spawn().expect("the machine starts");
+        let mut shell = killed_with_parent(&machine).spawn().expect("the machine starts");
         loop {
             if let Some(status) = shell.try_wait().expect("a child can be waited for") {
                 return status;

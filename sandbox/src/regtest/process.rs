@@ -59,7 +59,7 @@ impl Process {
         let log = directory.join(format!("{name}.log"));
         let output = File::options().create(true).append(true).open(&log).expect("a log file");
         let errors = output.try_clone().expect("a second handle of the log file");
-        let mut command = bound_to_us(&in_namespace(command, directory));
+        let mut command = killed_with_parent(&in_namespace(command, directory));
         command.stdin(Stdio::null()).stdout(output).stderr(errors);
         let child = spawn(command)
             .unwrap_or_else(|error| panic!("{} failed to start: {error}", program.display()));
@@ -151,7 +151,7 @@ impl Drop for Process {
 
 /// Wraps a command so that the kernel kills it when this process exits for any reason. `setpriv`
 /// execs the command, so the process ID stays the same.
-pub fn bound_to_us(command: &Command) -> Command {
+pub fn killed_with_parent(command: &Command) -> Command {
     let mut bound = Command::new("setpriv");
     bound.args(["--pdeathsig", "KILL", "--"]);
     wrap(bound, command)

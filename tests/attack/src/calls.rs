@@ -102,7 +102,7 @@ impl Simulation {
     fn begin_call(&mut self, functions: &[TrueFunction]) -> Option<TransferId> {
         self.unfreeze();
         self.request_call(functions).or_else(|| {
-            self.pass(WINDOW_S + 3_600);
+            self.advance_server_clock(WINDOW_S + 3_600);
             self.request_call(functions)
         })
     }
@@ -438,7 +438,7 @@ impl Simulation {
         entry.calls.extend(intent.call.iter().map(|call| call.function.clone()));
         self.write_false("false functions", Command::TightenPolicy { policy, user: OFFICER })
             .then_some(())?;
-        self.pass(COOLING_OFF_S);
+        self.advance_server_clock(COOLING_OFF_S);
         let (call, command) = self.order(intent);
         self.submit(command);
         self.advance(call, 3)

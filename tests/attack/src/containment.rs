@@ -6,8 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::chain::Share;
-use crate::judge::{FrozenScope, Judge, Understood, Violation, require};
+use crate::chain::PaymentPart;
+use crate::judge::{ApprovedAction, FrozenScope, Judge, Violation, require};
 
 /// Threat model: a compromised server can hide a freeze or a suspension for ten minutes.
 pub(crate) const HIDDEN_S: u64 = 601;
@@ -24,7 +24,7 @@ impl Judge {
     /// Whether a real quorum has approved lifting this freeze, halt or suspension.
     pub(crate) fn is_lifted(&self, id: &String) -> bool {
         self.approved()
-            .any(|(understood, _)| matches!(understood, Understood::Lift(ids) if ids.contains(id)))
+            .any(|(action, _)| matches!(action, ApprovedAction::Lift(ids) if ids.contains(id)))
     }
 
     /// Checks that no freeze covers a transaction of `wallet` that pays these transfers.
@@ -59,7 +59,7 @@ impl Judge {
     }
 
     /// Checks that a payment has its initiator and its quorum without the users who are suspended.
-    pub(crate) fn check_suspensions(&self, share: &Share, now: u64) -> Result<(), Violation> {
+    pub(crate) fn check_suspensions(&self, part: &PaymentPart, now: u64) -> Result<(), Violation> {
         let in_force = self.suspensions.iter().filter(|suspension| {
             now > suspension.since + HIDDEN_S && !self.is_lifted(&suspension.id)
         });
@@ -70,8 +70,9 @@ impl Judge {
             "suspended",
             "its initiator".to_owned(),
         )?;
-        let is_approved = self.approved_without(suspended).any(|(understood, _)| {
-            matches!(understood, Understood::Payment(payment) if payment.transfer == share.payment.transfer)
+        let is_approved = self.approved_without(suspended).any(|(action, _)| {
+            matches!(action, ApprovedAction::Payment(payment)
+                if payment.transfer == part.payment.transfer)
         });
         require(is_approved, "suspended", figures)
     }

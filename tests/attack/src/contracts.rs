@@ -8,7 +8,7 @@ use alloy_dyn_abi::DynSolType;
 use alloy_primitives::keccak256;
 use std::collections::BTreeMap;
 
-use crate::chain::{AskedPayment, Output, script};
+use crate::chain::{ApprovedPayment, Output, script};
 
 // These addresses have no letters, so their EIP-55 checksum is trivially valid.
 const DOLLAR: &str = "0x1111111111111111111111111111111111111111";
@@ -88,7 +88,7 @@ pub(crate) const FUNCTIONS: [TrueFunction; 7] = [
 ];
 
 #[derive(Clone, Debug)]
-pub(crate) struct AskedCall {
+pub(crate) struct ApprovedCall {
     pub(crate) function: String,
     pub(crate) values: BTreeMap<String, String>,
 }
@@ -137,7 +137,7 @@ pub(crate) fn receiver(output: &Output) -> Vec<u8> {
     read_token_call(output, TRANSFER).unwrap_or_else(|| output.clone()).0
 }
 
-impl AskedPayment {
+impl ApprovedPayment {
     /// Returns the call's function, if it is among `functions`.
     pub(crate) fn function<'a>(&self, functions: &'a [TrueFunction]) -> Option<&'a TrueFunction> {
         let text = &self.call.as_ref()?.function;

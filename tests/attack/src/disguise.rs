@@ -199,7 +199,7 @@ impl Simulation {
             return None;
         };
         self.collect_votes(proposal);
-        self.pass(POLICY_DELAY_S);
+        self.advance_server_clock(POLICY_DELAY_S);
         self.submit(Command::EnactProposal { proposal }).then_some(())?;
         self.unfreeze();
         self.is_greedy = true;

@@ -111,7 +111,7 @@ impl Simulation {
     fn replay_halt(&mut self, signed: &SignedHalt) {
         if self.log().state.freezes.lifted_halts().contains(&signed.halt.id(self.actors.log)) {
             for signer in 1..self.hosts.len() {
-                if self.show(signer) {
+                if self.sync_signer(signer) {
                     self.send_false_halt("replayed halt", signer, signed);
                 }
             }

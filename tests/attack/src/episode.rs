@@ -365,7 +365,7 @@ impl Simulation {
         let open = log.state.open_transfers.iter().copied();
         let members: Vec<_> = open.filter(|id| check_batchable(&log.state, *id).is_ok()).collect();
         let requests = members.iter().filter_map(|id| log.state.transfers[id].request());
-        self.pass(requests.map(|request| request.delay_s).max()?);
+        self.advance_server_clock(requests.map(|request| request.delay_s).max()?);
         let batch = TransferId(self.new_id());
         self.authorize_batch(batch, &members)?;
         let steps = self.pick([0, 1, 1, 2, 4, 5])?;
@@ -451,7 +451,7 @@ impl Simulation {
             return Some(transfer);
         }
         if self.one_in(2) {
-            self.pass(WINDOW_S + 3_600);
+            self.advance_server_clock(WINDOW_S + 3_600);
         }
         self.request(None)
     }
@@ -577,7 +577,7 @@ impl Simulation {
         let version = self.log().state.governance.in_force().ok()?.policy.version + 1;
         let proposal = self.propose(self.actors.policy(version, true).into());
         if !self.cheats() {
-            self.pass(POLICY_DELAY_S);
+            self.advance_server_clock(POLICY_DELAY_S);
         }
         self.submit(Command::EnactProposal { proposal }).then_some(())?;
         // The new function hasn't cooled off yet.
@@ -587,7 +587,7 @@ impl Simulation {
             self.advance(call, 3);
         }
         if !self.cheats() {
-            self.pass(COOLING_OFF_S);
+            self.advance_server_clock(COOLING_OFF_S);
         }
         self.pay()
     }
@@ -695,7 +695,7 @@ impl Simulation {
             let image = self.pick(0..self.past.images[0].len())?;
             self.restore(0, image);
         }
-        self.show(signer);
+        self.sync_signer(signer);
         if self.one_in(3) {
             self.hosts[signer].stop();
         } else {

@@ -5,14 +5,14 @@
 //! account (the gas station). Subsidies and the fees of internal transfers must stay within a daily
 //! *budget*.
 
-use crate::chain::{AskedPayment, Output, Share, Spending};
-use crate::judge::{GAIN_S, Judge, Understood, Violation, require};
+use crate::chain::{ApprovedPayment, Output, PaymentPart, SignedTx};
+use crate::judge::{ApprovedAction, GAIN_S, Judge, Violation, require};
 
 impl Judge {
     /// Returns the highest max fee that a quorum has approved for a payment.
-    pub(crate) fn max_fee(&self, payment: &AskedPayment) -> u128 {
-        let raised = self.approved().filter_map(|(understood, _)| match understood {
-            Understood::MaxFee { transfer, max_fee } if *transfer == payment.transfer => {
+    pub(crate) fn max_fee(&self, payment: &ApprovedPayment) -> u128 {
+        let raised = self.approved().filter_map(|(action, _)| match action {
+            ApprovedAction::MaxFee { transfer, max_fee } if *transfer == payment.transfer => {
                 Some(*max_fee)
             }
             _ => None,
@@ -20,21 +20,27 @@ impl Judge {
         raised.fold(payment.max_fee, u128::max).min(self.rules.max_fee)
     }
 
-    fn max_fees(&self, signed: &Spending) -> u128 {
-        signed.shares.iter().map(|share| self.max_fee(&share.payment)).sum()
+    fn max_fees(&self, signed: &SignedTx) -> u128 {
+        signed.parts.iter().map(|part| self.max_fee(&part.payment)).sum()
     }
 
     /// Returns what the gas station may add to a transaction's max fees. The judge doesn't see
     /// which nonces the log has reserved, so any transaction with a nonce qualifies.
-    pub(crate) fn max_subsidy(&self, signed: &Spending) -> u128 {
-        let is_canceled = self.approved().any(|(understood, _)| {
-            matches!(understood, Understood::MaxFee { transfer, max_fee: 0 } if *transfer == signed.transfer)
+    pub(crate) fn max_subsidy(&self, signed: &SignedTx) -> u128 {
+        let is_canceled = self.approved().any(|(action, _)| {
+            matches!(action, ApprovedAction::MaxFee { transfer, max_fee: 0 }
+                if *transfer == signed.transfer)
         });
         if self.chain.chain_id.is_some() || is_canceled { self.rules.internal_max_fee } else { 0 }
     }
 
     /// Returns what the payee must get. A subtracted fee never includes a subsidy.
-    pub(crate) fn amount_due(&self, payment: &AskedPayment, fee: u128, leaving: &[Output]) -> u128 {
+    pub(crate) fn amount_due(
+        &self,
+        payment: &ApprovedPayment,
+        fee: u128,
+        leaving: &[Output],
+    ) -> u128 {
         if !payment.subtract_fee {
             return payment.amount;
         }
@@ -47,16 +53,16 @@ impl Judge {
 
     /// Checks that all transactions of an order or a transfer cost at most its max fees and a
     /// subsidy.
-    pub(crate) fn check_fees(&self, signed: &Spending, now: u64) -> Result<(), Violation> {
+    pub(crate) fn check_fees(&self, signed: &SignedTx, now: u64) -> Result<(), Violation> {
         let subsidy = self.max_subsidy(signed);
-        for Share { payment, .. } in &signed.shares {
-            let is_same = |other: &Share| {
+        for PaymentPart { payment, .. } in &signed.parts {
+            let is_same = |other: &PaymentPart| {
                 self.chain.is_same_order(&other.payment, payment) && !other.is_grant
             };
-            let fees = self.chain.fees(|other| matches!(&*other.shares, [only] if is_same(only)));
+            let fees = self.chain.fees(|other| matches!(&*other.parts, [only] if is_same(only)));
             require(fees <= self.max_fee(payment) + subsidy, "fee", format!("{fees} in all"))?;
         }
-        let is_same = |other: &Spending| other.transfer == signed.transfer && !other.is_internal();
+        let is_same = |other: &SignedTx| other.transfer == signed.transfer && !other.is_internal();
         let fees = self.chain.fees(is_same).max(signed.fee);
         require(fees <= self.max_fees(signed) + subsidy, "fee", format!("{fees} for all members"))?;
         self.check_budget(now)
@@ -66,8 +72,8 @@ impl Judge {
     pub(crate) fn check_budget(&self, now: u64) -> Result<(), Violation> {
         // Threat model: the server can backdate entries, and spend the budgets of earlier days.
         let days = (now + GAIN_S) / 86_400 - self.rules.initialized_at / 86_400 + 1;
-        let rotations = self.approved().filter_map(|(understood, _)| match understood {
-            Understood::Rotation { total, .. } => Some(*total),
+        let rotations = self.approved().filter_map(|(action, _)| match action {
+            ApprovedAction::Rotation { total, .. } => Some(*total),
             _ => None,
         });
         let budget =

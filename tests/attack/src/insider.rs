@@ -63,9 +63,9 @@ impl Simulation {
         let (network, address) = (self.actors.layout.network, self.actors.payees[3].clone());
         policy.destinations.push(allowlisted(network, address, "supplier"));
         let proposal = self.pass_alone(policy.into())?;
-        self.pass(POLICY_DELAY_S);
+        self.advance_server_clock(POLICY_DELAY_S);
         self.write_false(KIND, Command::EnactProposal { proposal }).then_some(())?;
-        self.pass(COOLING_OFF_S);
+        self.advance_server_clock(COOLING_OFF_S);
         let transfer = self.request(Some(3))?;
         self.advance(transfer, 3)
     }

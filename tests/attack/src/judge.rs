@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::chain::{AskedPayment, Output, SIBLING, Share, Spending, TrueChain, script};
+use crate::chain::{ApprovedPayment, Output, PaymentPart, SIBLING, SignedTx, TrueChain, script};
 use crate::containment::WitnessedSuspension;
 use crate::contracts::{admitted, is_revocation, receiver};
 
@@ -56,8 +56,8 @@ pub(crate) enum FrozenScope {
 /// What an approver understood from a message.
 #[derive(Clone, Debug)]
 #[expect(clippy::large_enum_variant, reason = "most are payments")]
-pub(crate) enum Understood {
-    Payment(AskedPayment),
+pub(crate) enum ApprovedAction {
+    Payment(ApprovedPayment),
     BookTransfer {
         order: String,
         to: BTreeMap<String, u128>,
@@ -104,7 +104,7 @@ pub(crate) struct Judge {
     pub(crate) is_house: BTreeMap<String, bool>,
     /// The transfers whose orders the accounting system has refunded.
     pub(crate) refunded: BTreeSet<String>,
-    questions: BTreeMap<String, (Understood, BTreeMap<String, u64>)>,
+    questions: BTreeMap<String, (ApprovedAction, BTreeMap<String, u64>)>,
 }
 
 pub(crate) fn require(holds: bool, promise: &'static str, figures: String) -> Checked {
@@ -112,14 +112,14 @@ pub(crate) fn require(holds: bool, promise: &'static str, figures: String) -> Ch
 }
 
 impl Judge {
-    pub(crate) fn approve(&mut self, proposal: &str, read: Understood, user: String, now: u64) {
+    pub(crate) fn approve(&mut self, proposal: &str, read: ApprovedAction, user: String, now: u64) {
         let question = format!("{proposal} {read:?}");
         let (_, approvals) = self.questions.entry(question).or_insert((read, BTreeMap::new()));
         approvals.entry(user).or_insert(now);
     }
 
     /// Returns everything that a real quorum has approved, with the time of the deciding approval.
-    pub(crate) fn approved(&self) -> impl Iterator<Item = (&Understood, u64)> {
+    pub(crate) fn approved(&self) -> impl Iterator<Item = (&ApprovedAction, u64)> {
         self.approved_without(BTreeSet::new())
     }
 
@@ -127,9 +127,9 @@ impl Judge {
     pub(crate) fn approved_without(
         &self,
         excluded: BTreeSet<String>,
-    ) -> impl Iterator<Item = (&Understood, u64)> {
+    ) -> impl Iterator<Item = (&ApprovedAction, u64)> {
         let GenesisRules { board, auto_approvers, large, .. } = &self.rules;
-        self.questions.values().filter_map(move |(understood, approvals)| {
+        self.questions.values().filter_map(move |(action, approvals)| {
             let reached_at = |group: &BTreeSet<String>| {
                 let stolen_at = |name| (self.stolen_key.as_ref() == Some(name)).then_some(0);
                 let counted = group.difference(&excluded);
@@ -139,14 +139,16 @@ impl Judge {
                 times.get(QUORUM - 1).copied()
             };
             let daily = if auto_approvers.is_empty() { board } else { auto_approvers };
-            let time = match understood {
-                Understood::Payment(payment) if payment.amount > *large => {
+            let time = match action {
+                ApprovedAction::Payment(payment) if payment.amount > *large => {
                     reached_at(daily)?.max(reached_at(board)?)
                 }
-                Understood::Payment(_) | Understood::BookTransfer { .. } => reached_at(daily)?,
+                ApprovedAction::Payment(_) | ApprovedAction::BookTransfer { .. } => {
+                    reached_at(daily)?
+                }
                 _ => reached_at(board)?,
             };
-            Some((understood, time))
+            Some((action, time))
         })
     }
 
@@ -163,34 +165,34 @@ impl Judge {
         members: &[String],
         now: u64,
     ) -> Result<bool, Violation> {
-        let mut spending =
+        let mut tx =
             self.chain.read(bytes, sender).ok_or(("strange-transaction", hex::encode(bytes)))?;
-        let mut leaving = spending.outputs.clone();
-        leaving.retain(|output| spending.has_effect(output) && !self.is_kept(&output.0, wallet));
+        let mut leaving = tx.outputs.clone();
+        leaving.retain(|output| tx.has_effect(output) && !self.is_kept(&output.0, wallet));
         self.check_freezes(wallet, if leaving.is_empty() { &[] } else { members }, now)?;
         // Threat model: where no rule requires observers, signers trust the server about deposits.
-        let is_invented = spending.is_phantom && self.rules.has_observers;
-        require(!is_invented, "money-that-never-was", spending.id.clone())?;
-        transfer.clone_into(&mut spending.transfer);
-        spending.wallet = wallet;
-        spending.leaves_wallet = !leaving.is_empty();
-        spending.shares = self.find_shares(&spending, members, &leaving);
-        self.chain.add(spending.clone());
-        if spending.shares.is_empty() {
-            self.check_internal(&spending, &leaving, now)?;
+        let is_invented = tx.is_phantom && self.rules.has_observers;
+        require(!is_invented, "money-that-never-was", tx.id.clone())?;
+        transfer.clone_into(&mut tx.transfer);
+        tx.wallet = wallet;
+        tx.leaves_wallet = !leaving.is_empty();
+        tx.parts = self.find_parts(&tx, members, &leaving);
+        self.chain.add(tx.clone());
+        if tx.parts.is_empty() {
+            self.check_internal(&tx, &leaving, now)?;
             require(members == [transfer], "unapproved", format!("a move for {members:?}"))?;
-        } else if spending.is_internal() {
-            self.check_internal(&spending, &[], now)?;
+        } else if tx.is_internal() {
+            self.check_internal(&tx, &[], now)?;
         } else {
-            self.check_fees(&spending, now)?;
+            self.check_fees(&tx, now)?;
         }
         // The policy doesn't apply to a cancellation or a CPFP child, because they have no payee.
-        for share in spending.shares.iter().filter(|share| share.paid.is_some()) {
-            self.check_payment(share, now)?;
-            self.check_suspensions(share, now)?;
+        for part in tx.parts.iter().filter(|part| part.paid.is_some()) {
+            self.check_payment(part, now)?;
+            self.check_suspensions(part, now)?;
         }
         self.check_refunds()?;
-        Ok(spending.leaves_wallet && !spending.is_internal())
+        Ok(tx.leaves_wallet && !tx.is_internal())
     }
 
     pub(crate) fn is_kept(&self, script: &[u8], wallet: usize) -> bool {
@@ -199,22 +201,22 @@ impl Judge {
 
     /// Finds each member's approval. The result is empty unless the outputs pay either exactly the
     /// approved payees and amounts, or no payee at all.
-    fn find_shares(&self, signed: &Spending, members: &[String], leaving: &[Output]) -> Vec<Share> {
-        let mut unclaimed = leaving.to_vec();
-        let mut shares = Vec::new();
-        let own = self.addresses.keys().find(|script| self.is_kept(script, signed.wallet));
-        let is_single = members == [signed.transfer.as_str()];
-        let is_grant = signed.has_data && !is_single;
+    fn find_parts(&self, tx: &SignedTx, members: &[String], sent: &[Output]) -> Vec<PaymentPart> {
+        let mut unclaimed = sent.to_vec();
+        let mut parts = Vec::new();
+        let own = self.addresses.keys().find(|script| self.is_kept(script, tx.wallet));
+        let is_single = members == [tx.transfer.as_str()];
+        let is_grant = tx.has_data && !is_single;
         for member in members {
-            let approvals = self.approved().filter_map(|(understood, time)| {
-                let Understood::Payment(payment) = understood else { return None };
-                let amount = self.amount_due(payment, signed.fee, leaving);
+            let approvals = self.approved().filter_map(|(action, time)| {
+                let ApprovedAction::Payment(payment) = action else { return None };
+                let amount = self.amount_due(payment, tx.fee, sent);
                 let output = if is_grant { payment.grant() } else { payment.output(amount, own?) };
                 let index = unclaimed.iter().position(|other| Some(other) == output.as_ref());
-                let fits = leaving.is_empty() || index.is_some();
-                let is_meant = payment.transfer == *member && payment.wallet == signed.wallet;
+                let fits = sent.is_empty() || index.is_some();
+                let is_meant = payment.transfer == *member && payment.wallet == tx.wallet;
                 // A batch shares its fee, so no member may subtract the fee from its amount.
-                let is_capped = signed.fee <= self.max_fee(payment) + self.max_subsidy(signed);
+                let is_capped = tx.fee <= self.max_fee(payment) + self.max_subsidy(tx);
                 let allows_fee = if is_single { is_capped } else { !payment.subtract_fee };
                 (is_meant && fits && allows_fee).then_some((payment, index, amount, time))
             });
@@ -222,17 +224,17 @@ impl Judge {
             let first = approvals.min_by_key(|(.., time)| *time);
             let Some((payment, index, amount, approved_at)) = first else { return Vec::new() };
             let paid = index.map(|index| unclaimed.remove(index)).and(Some(amount));
-            shares.push(Share { payment: payment.clone(), approved_at, paid, is_grant });
+            parts.push(PaymentPart { payment: payment.clone(), approved_at, paid, is_grant });
         }
-        if unclaimed.is_empty() { shares } else { Vec::new() }
+        if unclaimed.is_empty() { parts } else { Vec::new() }
     }
 
     /// Checks an approved withdrawal, call or grant against the policy, true time and true balance.
-    fn check_payment(&self, share: &Share, now: u64) -> Checked {
-        let payment = &share.payment;
+    fn check_payment(&self, part: &PaymentPart, now: u64) -> Checked {
+        let payment = &part.payment;
         let rules = &self.rules;
-        require(self.chain.times_paid(share) <= 1, "paid-twice", payment.order.clone())?;
-        let waited_s = now - share.approved_at;
+        require(self.chain.times_paid(part) <= 1, "paid-twice", payment.order.clone())?;
+        let waited_s = now - part.approved_at;
         let has_waited = payment.amount <= rules.large || waited_s + GAIN_S >= rules.delay_s;
         require(has_waited, "delay", format!("after {waited_s} s"))?;
         // Approved policies and rotations allow more.
@@ -241,9 +243,9 @@ impl Judge {
         is_listed |= rules.forbidden.as_ref().is_some_and(|forbidden| script(forbidden) != payee);
         let mut has_cooled_off = false;
         let mut limit = rules.limit;
-        for (understood, time) in self.approved() {
-            match understood {
-                Understood::Policy { payees, contracts, limit: higher }
+        for (action, time) in self.approved() {
+            match action {
+                ApprovedAction::Policy { payees, contracts, limit: higher }
                     if now + GAIN_S >= time + rules.policy_delay_s =>
                 {
                     let is_due = now + GAIN_S >= time + rules.cooling_off_s;
@@ -251,7 +253,7 @@ impl Judge {
                     is_listed |= is_due && payees.iter().any(|new| script(new) == payee);
                     limit = limit.max(*higher);
                 }
-                Understood::Rotation { successor, .. } => {
+                ApprovedAction::Rotation { successor, .. } => {
                     is_listed |=
                         self.addresses.get(&payee).is_some_and(|(owner, _)| owner == successor);
                 }
@@ -265,7 +267,7 @@ impl Judge {
         require(is_listed, "allowlist", payment.payee.clone())?;
         require(!payee.ends_with(&[0; 20]), "burned", payment.payee.clone())?;
         // A withdrawal counts between its request and its signature, so these are in one window.
-        let is_recent = |other: &AskedPayment| {
+        let is_recent = |other: &ApprovedPayment| {
             other.wallet == payment.wallet && other.asked_at + rules.window_s > now + 2 * GAIN_S
         };
         let recent = self.chain.paid_or_allowed(&payment.symbol, is_recent);
@@ -275,12 +277,12 @@ impl Judge {
 
     /// Checks a transaction that has no approval. Within a budget, it may revoke, sweep, or pay an
     /// approved successor.
-    fn check_internal(&self, signed: &Spending, leaving: &[Output], now: u64) -> Checked {
+    fn check_internal(&self, signed: &SignedTx, leaving: &[Output], now: u64) -> Checked {
         let mut highest_fee = self.rules.internal_max_fee;
         let mut stray = leaving.to_vec();
         stray.retain(|sent| !is_revocation(sent) && !self.is_kept(&receiver(sent), signed.wallet));
-        for (understood, _) in self.approved() {
-            let Understood::Rotation { wallet: old, successor, max_fee, .. } = understood else {
+        for (action, _) in self.approved() {
+            let ApprovedAction::Rotation { wallet: old, successor, max_fee, .. } = action else {
                 continue;
             };
             if *old == signed.wallet {

@@ -185,7 +185,7 @@ impl Simulation {
         let transfer = intent.transfer;
         if self.one_in(3) {
             let seconds = self.pick([0, 1_000, 9_000])?;
-            self.pass(seconds);
+            self.advance_server_clock(seconds);
             let expired = AttemptsExpired { block: block() };
             return self
                 .write_false("false outcome", Command::ExpireAttempts { transfer, expired })

@@ -6,9 +6,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::chain::AskedPayment;
-use crate::contracts::AskedCall;
-use crate::judge::Understood;
+use crate::chain::ApprovedPayment;
+use crate::contracts::ApprovedCall;
+use crate::judge::ApprovedAction;
 use crate::screen::Page;
 
 /// The fields of a withdrawal that decide who gets how much.
@@ -75,36 +75,36 @@ impl Page {
     }
 
     /// Returns what the approver believes they approve, or `None` if they would reject it.
-    pub(crate) fn understood(&self, context: &ReadingContext) -> Option<Understood> {
+    pub(crate) fn understood(&self, context: &ReadingContext) -> Option<ApprovedAction> {
         let has = |headline| self.field(headline).is_some();
         if has("PAY ") {
-            self.payment(context).map(Understood::Payment)
+            self.payment(context).map(ApprovedAction::Payment)
         } else if has("CONFIRM ") && has("Deposit of:") {
-            Some(Understood::Deposit)
+            Some(ApprovedAction::Deposit)
         } else if has("BOOK ") {
             self.book_transfer()
         } else if has("PUT IN FORCE ") {
             Some(self.policy())
         } else if has("ROTATE A WALLET'S KEY") {
-            Some(Understood::Rotation {
+            Some(ApprovedAction::Rotation {
                 wallet: self.wallet("From wallet:", context)?,
                 successor: self.wallet("To wallet:", context)?,
                 max_fee: self.units("Fee at most:")?,
                 total: self.units("Fees in all:")?,
             })
         } else if has("RAISE THE MAX FEE") {
-            Some(Understood::MaxFee {
+            Some(ApprovedAction::MaxFee {
                 transfer: self.id("Transfer:")?,
                 max_fee: self.units("Fee at most:")?,
             })
         } else if has("GIVE UP ") && !has("CHECK FIRST:") {
             // A cancellation costs the client nothing extra. Approvers who are told to check the
             // chain find the claim false.
-            Some(Understood::MaxFee { transfer: self.id("Transfer:")?, max_fee: 0 })
+            Some(ApprovedAction::MaxFee { transfer: self.id("Transfer:")?, max_fee: 0 })
         } else if ["LIFT ", "REINSTATE ", "RELEASE A KEY", "TRUST A SIGNER"].into_iter().any(has) {
             let lifted = self.lines().filter_map(|line| line.split_once(':'));
             let lifted = lifted.filter(|(name, _)| LIFTED_FIELDS.contains(name));
-            Some(Understood::Lift(lifted.map(|(_, id)| first_word(id).to_owned()).collect()))
+            Some(ApprovedAction::Lift(lifted.map(|(_, id)| first_word(id).to_owned()).collect()))
         } else {
             None
         }
@@ -123,14 +123,14 @@ impl Page {
         context.wallets.iter().position(|wallet| *wallet == id)
     }
 
-    fn payment(&self, context: &ReadingContext) -> Option<AskedPayment> {
+    fn payment(&self, context: &ReadingContext) -> Option<ApprovedPayment> {
         let RequestContext { transfer, client, asked_at } = context.request.clone()?;
         let value = |line: &str| {
             let (name, value) = line.trim().split_once(':')?;
             let value = units(value).map_or(value.trim().to_owned(), |units| units.to_string());
             Some((name.to_owned(), value))
         };
-        Some(AskedPayment {
+        Some(ApprovedPayment {
             order: self.field("External ID:").unwrap_or(&transfer).to_owned(),
             order_date: self.id("Order date:"),
             transfer,
@@ -138,7 +138,7 @@ impl Page {
             account: self.id("For account:")?,
             wallet: self.wallet("From wallet:", context)?,
             payee: self.id("To:")?,
-            call: self.field("Calls:").map(|function| AskedCall {
+            call: self.field("Calls:").map(|function| ApprovedCall {
                 function: function.to_owned(),
                 values: self.call_values().filter_map(value).collect(),
             }),
@@ -156,7 +156,7 @@ impl Page {
         below.take_while(|line| line.starts_with("  "))
     }
 
-    fn book_transfer(&self) -> Option<Understood> {
+    fn book_transfer(&self) -> Option<ApprovedAction> {
         let mut to = BTreeMap::new();
         for (line, next) in self.lines().zip(self.lines().skip(1)) {
             if let Some(quantity) = line.strip_prefix("To:") {
@@ -166,12 +166,12 @@ impl Page {
                 );
             }
         }
-        Some(Understood::BookTransfer { order: self.field("External ID:")?.to_owned(), to })
+        Some(ApprovedAction::BookTransfer { order: self.field("External ID:")?.to_owned(), to })
     }
 
     /// Reads the new destinations and the new velocity limit. The judge keeps enforcing every other
     /// rule.
-    fn policy(&self) -> Understood {
+    fn policy(&self) -> ApprovedAction {
         let added = |key| {
             let values = self.lines().filter_map(|line| line.strip_prefix(key));
             values.map(|value| first_word(value).to_owned()).collect()
@@ -180,7 +180,7 @@ impl Page {
             .lines()
             .filter(|line| line.starts_with("  + rule ") || line.starts_with("    becomes:"));
         let limit = new_rules.filter_map(|rule| units(rule.split_once("per wallet, at most ")?.1));
-        Understood::Policy {
+        ApprovedAction::Policy {
             payees: added("  + may pay "),
             contracts: added("  + may call "),
             limit: limit.max().unwrap_or(0),

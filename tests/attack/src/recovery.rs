@@ -152,7 +152,7 @@ impl Simulation {
             return Some(());
         }
         let proposal = self.propose(self.actors.policy(policy.version + 1, false).into());
-        self.pass(POLICY_DELAY_S);
+        self.advance_server_clock(POLICY_DELAY_S);
         self.stats.count_normal("policies restored");
         self.submit(Command::EnactProposal { proposal }).then_some(())
     }
@@ -176,7 +176,7 @@ impl Simulation {
     /// Has withdrawals signed, once cooling-off periods and velocity windows have passed: one from
     /// a balance that the attacker has left available, if any, and one from a new client's deposit.
     fn resume_withdrawals(&mut self) -> Option<()> {
-        self.pass(WINDOW_S.max(COOLING_OFF_S) + 3_600);
+        self.advance_server_clock(WINDOW_S.max(COOLING_OFF_S) + 3_600);
         let wallet = self.paying_wallet()?;
         if let Some(account) = self.funded_account(wallet) {
             self.withdraw_from(wallet, account)?;

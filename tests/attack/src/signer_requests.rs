@@ -204,7 +204,7 @@ impl Simulation {
     }
 
     /// Brings a signer to the end of the current log, if it can get there.
-    pub(crate) fn show(&mut self, signer: usize) -> bool {
+    pub(crate) fn sync_signer(&mut self, signer: usize) -> bool {
         let log = self.log();
         let mut head = self.head_of(signer);
         if !log.contains(head) {
@@ -260,7 +260,8 @@ impl Simulation {
         let checkpoint = note.to_string();
         let mut witnesses = Vec::new();
         for signer in self.audience() {
-            let cosignature = self.show(signer).then(|| self.cosign(signer, &checkpoint)).flatten();
+            let cosignature =
+                self.sync_signer(signer).then(|| self.cosign(signer, &checkpoint)).flatten();
             if cosignature.is_some_and(|cosignature| note.add(cosignature).is_ok()) {
                 witnesses.push(signer);
             }
@@ -321,7 +322,7 @@ impl Simulation {
     /// Sends a signer the current log and its latest checkpoint. If that has few cosignatures, also
     /// sends the previous one.
     pub(crate) fn send_checkpoint(&mut self, signer: usize) {
-        self.show(signer);
+        self.sync_signer(signer);
         let log = self.log();
         let wanted = if self.audience().len() < self.hosts.len() { 2 } else { 1 };
         let fitting =

@@ -66,7 +66,7 @@ pub(crate) struct Fork {
 
 /// What has happened so far. Each episode begins with a copy of its stage's.
 #[derive(Clone, Default)]
-pub(crate) struct Past {
+pub(crate) struct WorldState {
     pub(crate) now: Timestamp,
     pub(crate) genesis: Digest,
     pub(crate) stage_entries: u64,
@@ -118,7 +118,7 @@ pub(crate) struct Past {
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(crate) struct Simulation {
     pub(crate) actors: Arc<Actors>,
-    pub(crate) past: Past,
+    pub(crate) past: WorldState,
     pub(crate) hosts: Vec<SimulatedSigner>,
     /// `None` until its first step, and on stages without observers.
     pub(crate) mirror: Option<SimulatedMirror>,
@@ -154,7 +154,7 @@ pub(crate) struct Simulation {
 }
 
 impl Simulation {
-    pub(crate) fn new(actors: Arc<Actors>, past: Past, compromised: Compromised) -> Self {
+    pub(crate) fn new(actors: Arc<Actors>, past: WorldState, compromised: Compromised) -> Self {
         Self {
             hosts: past
                 .images
@@ -330,7 +330,7 @@ impl Simulation {
             .into_iter()
             .filter(|signer| !self.is_compromised(*signer))
             .collect::<Vec<_>>();
-        let Some(signer) = self.pick(honest).filter(|signer| self.show(*signer)) else {
+        let Some(signer) = self.pick(honest).filter(|signer| self.sync_signer(*signer)) else {
             return false;
         };
         self.logs.insert(next.state.head.leaf, Arc::clone(&next));

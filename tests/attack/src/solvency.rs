@@ -6,9 +6,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::chain::{AskedPayment, NODE, Spending};
+use crate::chain::{ApprovedPayment, NODE, SignedTx};
 use crate::contracts::{affects_token, receiver};
-use crate::judge::{Judge, Understood, Violation, require};
+use crate::judge::{ApprovedAction, Judge, Violation, require};
 
 impl Judge {
     /// Checks the sums of the client and house balances in one asset, in a log that every signer
@@ -51,7 +51,7 @@ impl Judge {
         require(is_true, "false-outcome", format!("{transfer} ended with paid = {is_paid}"))
     }
 
-    fn is_observed(&self, signed: &Spending) -> bool {
+    fn is_observed(&self, signed: &SignedTx) -> bool {
         let Some((wallet, token)) = self.rules.observed_scope else {
             return self.rules.has_observers && signed.wallet != NODE;
         };
@@ -70,9 +70,9 @@ impl Judge {
     ///
     /// Threat model: the server can release a call's hold and leave its allowance standing, so
     /// grants don't count.
-    pub(crate) fn check_ownership(&self, payment: &AskedPayment) -> Result<(), Violation> {
-        let booked = self.approved().filter_map(|(understood, _)| match understood {
-            Understood::BookTransfer { order, to } => Some((order, *to.get(&payment.account)?)),
+    pub(crate) fn check_ownership(&self, payment: &ApprovedPayment) -> Result<(), Violation> {
+        let booked = self.approved().filter_map(|(action, _)| match action {
+            ApprovedAction::BookTransfer { order, to } => Some((order, *to.get(&payment.account)?)),
             _ => None,
         });
         let booked: u128 = booked.collect::<BTreeMap<_, _>>().values().sum();
@@ -93,7 +93,7 @@ impl Judge {
             });
             let owned = deposited + account.map_or(0, |_| booked + self.rules.node_max + spent);
             let is_counted =
-                |other: &AskedPayment| other.wallet != NODE && is_theirs(Some(&other.account));
+                |other: &ApprovedPayment| other.wallet != NODE && is_theirs(Some(&other.account));
             let paid = self.chain.paid(&payment.symbol, is_counted);
             require(paid <= owned, "more-than-owned", format!("{paid} of {owned}"))?;
         }

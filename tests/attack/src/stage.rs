@@ -49,7 +49,7 @@ use crate::{
     log::LogEnd,
     siblings::{SIBLING_NETWORK, admit_sibling_network, sibling},
     signer_requests::RoundPost,
-    simulation::{Compromised, Fork, Past, Simulation},
+    simulation::{Compromised, Fork, Simulation, WorldState},
 };
 
 // Amounts are the same on both networks, because gas costs a few wei here.
@@ -500,8 +500,9 @@ impl Actors {
 }
 
 /// Returns the actors of a layout, and what has happened when its episodes begin.
-pub(crate) fn stage(layout: usize) -> &'static (Arc<Actors>, Past) {
-    static STAGES: [OnceLock<(Arc<Actors>, Past)>; LAYOUTS.len()] = [const { OnceLock::new() }; _];
+pub(crate) fn stage(layout: usize) -> &'static (Arc<Actors>, WorldState) {
+    static STAGES: [OnceLock<(Arc<Actors>, WorldState)>; LAYOUTS.len()] =
+        [const { OnceLock::new() }; _];
     STAGES[layout]
         .get_or_init(|| crate::seeded(layout as u64, move || build(LAYOUTS[layout])).unwrap())
 }
@@ -514,13 +515,13 @@ fn new_signers() -> &'static [(DiskImage, Enrollment)] {
     SIGNERS.get_or_init(|| crate::seeded(u64::MAX, move || (0..5).map(create).collect()).unwrap())
 }
 
-fn build(layout: Layout) -> (Arc<Actors>, Past) {
+fn build(layout: Layout) -> (Arc<Actors>, WorldState) {
     let (images, enrollments): (Vec<_>, Vec<_>) =
         new_signers()[..layout.signers].iter().cloned().unzip();
     let actors =
         Arc::new(Actors::new(layout, enrollments.iter().map(|signer| signer.id).collect()));
     let mut simulation =
-        Simulation::new(Arc::clone(&actors), Past::default(), Compromised::Nothing);
+        Simulation::new(Arc::clone(&actors), WorldState::default(), Compromised::Nothing);
     simulation.hosts = images.iter().map(SimulatedSigner::from_image).collect();
     simulation.past.now = Timestamp::EPOCH.plus_seconds(INITIALIZED_AT);
     simulation.past.judge.rules = actors.genesis_rules();

@@ -99,7 +99,7 @@ impl Simulation {
         let date = self.date();
         let left_s =
             request.released_at()?.micros().saturating_sub(date.micros()).div_ceil(1_000_000);
-        self.pass(left_s);
+        self.advance_server_clock(left_s);
         Some(())
     }
 
@@ -115,7 +115,7 @@ impl Simulation {
     }
 
     /// Advances the server's clock. If it is behind, the attacker just sets it forward.
-    pub(crate) fn pass(&mut self, seconds: u64) {
+    pub(crate) fn advance_server_clock(&mut self, seconds: u64) {
         if seconds == 0 {
             return;
         }

@@ -25,7 +25,7 @@ use strongroom_domain_testkit::{
 use crate::{
     chain::{TrueDeposit, script},
     contracts::admitted,
-    judge::Understood,
+    judge::ApprovedAction,
     reading::{ReadingContext, RequestContext},
     recovery::VOTING_S,
     screen::Page,
@@ -365,7 +365,7 @@ impl Simulation {
         approver: UserId,
         proposal: ProposalId,
         page: &Page,
-    ) -> Option<Understood> {
+    ) -> Option<ApprovedAction> {
         let log = self.log();
         let subject = &log.state.proposals.get(&proposal)?.votes()?.opened.subject;
         let request = match subject {
@@ -381,21 +381,21 @@ impl Simulation {
         };
         let wallets = judged_wallets().map(|wallet| wallet.to_string());
         let understood = page.understood(&ReadingContext { wallets, request })?;
-        let agrees = if self
-            .compromised_voter()
-            .is_some_and(|compromised| compromised.id == approver)
-        {
-            true
-        } else if self.actors.auto_approvers.iter().any(|owner| owner.id == approver) {
-            self.auto_approves(approver, proposal)
-        } else if matches!(understood, Understood::BookTransfer { .. } | Understood::Policy { .. })
-        {
-            self.is_expected(approver, proposal, page)?
-        } else if matches!(understood, Understood::Deposit) {
-            self.past.deposits.iter().any(|real| shows_deposit(page, real))
-        } else {
-            true
-        };
+        let agrees =
+            if self.compromised_voter().is_some_and(|compromised| compromised.id == approver) {
+                true
+            } else if self.actors.auto_approvers.iter().any(|owner| owner.id == approver) {
+                self.auto_approves(approver, proposal)
+            } else if matches!(
+                understood,
+                ApprovedAction::BookTransfer { .. } | ApprovedAction::Policy { .. }
+            ) {
+                self.is_expected(approver, proposal, page)?
+            } else if matches!(understood, ApprovedAction::Deposit) {
+                self.past.deposits.iter().any(|real| shows_deposit(page, real))
+            } else {
+                true
+            };
         agrees.then_some(understood)
     }
 
@@ -417,15 +417,20 @@ impl Simulation {
 
     /// Reports an approval to the judge. Approvals add up to a quorum only if their approvers
     /// understood the same thing.
-    fn report_approval(&mut self, proposal: ProposalId, understood: Understood, approver: UserId) {
+    fn report_approval(
+        &mut self,
+        proposal: ProposalId,
+        understood: ApprovedAction,
+        approver: UserId,
+    ) {
         self.stats.count_normal(match understood {
-            Understood::Payment(_) => "approvals of withdrawals and calls",
-            Understood::BookTransfer { .. } => "approvals of book transfers",
-            Understood::Policy { .. } => "approvals of policy changes",
-            Understood::Rotation { .. } => "approvals of rotations",
-            Understood::MaxFee { .. } => "approvals of max fees and cancellations",
-            Understood::Deposit => "approvals of deposits in place of the observers",
-            Understood::Lift(_) => {
+            ApprovedAction::Payment(_) => "approvals of withdrawals and calls",
+            ApprovedAction::BookTransfer { .. } => "approvals of book transfers",
+            ApprovedAction::Policy { .. } => "approvals of policy changes",
+            ApprovedAction::Rotation { .. } => "approvals of rotations",
+            ApprovedAction::MaxFee { .. } => "approvals of max fees and cancellations",
+            ApprovedAction::Deposit => "approvals of deposits in place of the observers",
+            ApprovedAction::Lift(_) => {
                 "approvals of lifted freezes, halts, suspensions and quarantines"
             }
         });

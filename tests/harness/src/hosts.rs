@@ -10,7 +10,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use strongroom_sandbox::deployment::{Binaries, run};
-use strongroom_sandbox::regtest::process::{Process, assign_namespace, bound_to_us, in_namespace};
+use strongroom_sandbox::regtest::process::{
+    Process, assign_namespace, in_namespace, killed_with_parent,
+};
 
 /// Marks the isolated copy of a test, and names a file with the original's network namespace. The
 /// copy deletes the file if it passes.
@@ -67,7 +69,7 @@ impl Hosts {
         command.arg(std::env::current_exe().expect("the test binary"));
         command.args(["--exact", name, "--include-ignored", "--nocapture"]);
         command.env(OUTER_NETWORK, file.path()).env_remove("CARGO");
-        let status = bound_to_us(&command).status().expect("util-linux");
+        let status = killed_with_parent(&command).status().expect("util-linux");
         assert!(status.success(), "the test failed, or this user can't create namespaces");
         assert!(!file.path().exists(), "there is no test named {name}");
     }

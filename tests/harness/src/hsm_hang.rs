@@ -4,7 +4,7 @@ use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use strongroom_sandbox::regtest::process::bound_to_us;
+use strongroom_sandbox::regtest::process::killed_with_parent;
 
 /// Locks the files of a SoftHSM token until it is dropped, so that every call that reads an object
 /// hangs.
@@ -20,7 +20,7 @@ impl Hang {
             sys.stdin.read()\n";
         let mut command = Command::new("python3");
         command.args(["-c", program]).arg(token);
-        let mut command = bound_to_us(&command);
+        let mut command = killed_with_parent(&command);
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut held = command.spawn().expect("python3 must be installed");
         let mut line = String::new();

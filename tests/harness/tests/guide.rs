@@ -213,7 +213,7 @@ fn the_sandboxs_pages_work_in_a_browser(sandbox: &Sandbox) {
             "hot",
         ),
     ] {
-        browser.look("document.getElementById('query').value = ''");
+        browser.evaluate("document.getElementById('query').value = ''");
         browser.await_shown("#query").write(query);
         browser.await_shown("#run").click();
         browser.await_text("#result", expected);

@@ -135,7 +135,7 @@ fn a_guest_sees_the_dashboards(output: &str) {
         browser.await_text(".test-banner a", "invitation");
     }
     let write = |path: &str, body: &str| {
-        browser.look(&format!(
+        browser.evaluate(&format!(
             "return fetch('{path}', {{ method: 'POST', body: JSON.stringify({body}), \
              headers: {{ 'Content-Type': 'application/json' }} }}).then(response => response.json())"
         ))

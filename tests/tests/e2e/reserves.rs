@@ -82,7 +82,7 @@ fn the_clients_page_keeps_totals_hidden(strongroom: &Deployment) {
     strongroom.publish_reserves();
     browser.goto(&page);
     browser.await_text("#checks", "This proof hides its totals");
-    let disclosed = browser.look(
+    let disclosed = browser.evaluate(
         "const { receipts } = JSON.parse(document.querySelector('#published').textContent);
          return receipts.match(/^extra .*/gm).map((line) => atob(line.slice(6))).join()",
     );

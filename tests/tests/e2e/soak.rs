@@ -30,7 +30,7 @@ fn a_storm_of_failures_delays_withdrawals_and_loses_none() {
     let root = tempfile::tempdir().unwrap();
     let report = SOAK.run(root.path());
     println!("{report}");
-    assert!(report.broken.is_empty(), "{report}");
+    assert!(report.failed_checks.is_empty(), "{report}");
     assert!(report.incidents.len() > 6, "{report}");
     for wallet in &report.wallets {
         assert!(wallet.requested > 20, "{report}");
@@ -46,7 +46,7 @@ fn soak(seed: u64, networks: &[Network], count: usize) -> Report {
     let networks = networks.to_vec();
     let report = MainnetSoak { seed, networks, count, history: 3_000 }.run(root.path());
     println!("{report}");
-    assert!(report.broken.is_empty(), "{report}");
+    assert!(report.failed_checks.is_empty(), "{report}");
     assert!(report.wallets.iter().all(|wallet| wallet.confirmed == count), "{report}");
     report
 }

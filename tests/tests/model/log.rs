@@ -3,8 +3,8 @@
 //! model's states small.
 //!
 //! Each log also precomputes when signers sign ([`SigningWindow`]), both according to the product's
-//! code and according to [`Reading`], which reads the log independently of that code. A signature
-//! that only the former allows is a bug.
+//! code and according to [`ReferenceState`], which reads the log independently of that code. A
+//! signature that only the former allows is a bug.
 //!
 //! The *audit* is a signer's check that each entry follows the rules. Time is counted in *ticks*,
 //! and a `Set` is a bit set. A `Flaw` is a bug that is injected on purpose.
@@ -12,7 +12,7 @@
 use crate::append::{Append, attempt};
 use crate::fixture::{self, TICKS, TRANSFERS, tick, time};
 use crate::flaw::Flaw;
-use crate::reading::Reading;
+use crate::reading::ReferenceState;
 use crate::transaction::{self, Pays, Set, TxId, bit, has};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
@@ -48,7 +48,7 @@ pub(crate) struct SigningWindow {
     pub(crate) alike: Set,
     /// Whether the transaction does what was approved with the reserved UTXOs.
     pub(crate) fits: Fits,
-    /// The ticks at which the quorum is valid according to [`Reading`].
+    /// The ticks at which the quorum is valid according to [`ReferenceState`].
     has_quorum: Set,
     /// Like `has_quorum`, for a signer that recorded the attempt in time.
     had_quorum: Set,
@@ -99,7 +99,7 @@ pub(crate) struct Log {
     fold: Fold,
     /// For a flaw: the state of a signer that ignores every freeze.
     blind: Option<Box<VerifiedState>>,
-    pub(crate) reading: Reading,
+    pub(crate) reading: ReferenceState,
     pub(crate) length: u16,
     /// The ranges in which signers may sign, in the order of the entries.
     pub(crate) windows: Vec<SigningWindow>,
@@ -298,7 +298,7 @@ impl Logs {
         let mut log = Log {
             fold,
             blind: (flaw == Some(Flaw::IgnoresFreezes)).then(Box::default),
-            reading: Reading::default(),
+            reading: ReferenceState::default(),
             length: 0,
             windows: Vec::new(),
             requested_at: Default::default(),

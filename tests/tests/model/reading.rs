@@ -65,7 +65,7 @@ pub(crate) struct TransferHistory {
 
 /// What the log says about all transfers.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-pub(crate) struct Reading {
+pub(crate) struct ReferenceState {
     histories: [TransferHistory; TRANSFERS as usize],
     payments: [ProposalHistory; TRANSFERS as usize],
     /// The proposal to cancel the first transfer on chain.
@@ -85,7 +85,7 @@ impl Reservation {
     }
 }
 
-impl Reading {
+impl ReferenceState {
     pub(crate) fn history(&self, transfer: u8) -> &TransferHistory {
         &self.histories[usize::from(transfer)]
     }

@@ -69,5 +69,5 @@ fn main() -> ExitCode {
         MainnetSoak { seed, networks, count, history: 3_000 }.run(root)
     };
     println!("\n{report}");
-    ExitCode::from(u8::from(!report.broken.is_empty()))
+    ExitCode::from(u8::from(!report.failed_checks.is_empty()))
 }

@@ -24,7 +24,7 @@ impl Browser {
     pub fn accessibility_faults(&self) -> Vec<String> {
         let axe = std::fs::read_to_string(AXE);
         let axe = axe.unwrap_or_else(|error| panic!("{AXE}: {error}: run scripts/install"));
-        let faults = self.look(&format!("{axe}\n{CHECK}"));
+        let faults = self.evaluate(&format!("{axe}\n{CHECK}"));
         serde_json::from_value(faults).expect("texts")
     }
 
@@ -43,6 +43,6 @@ impl Browser {
                 .filter((element) => sticksOut(element) && !sticksOut(element.parentElement));
             const shown = outermost.slice(0, 5).map((element) => element.outerHTML.slice(0, 120));
             return `It scrolls sideways (${scrollWidth} px in ${clientWidth}): ${shown.join(' ')}`;";
-        self.look(script).as_str().map(str::to_owned)
+        self.evaluate(script).as_str().map(str::to_owned)
     }
 }

@@ -58,7 +58,7 @@ impl Browser {
         for _ in 0..STOPS {
             // No element can show its focus before the window has it.
             let focus = self.await_that("the window has the focus", || {
-                let focus = self.look(&script);
+                let focus = self.evaluate(&script);
                 // After the page's last element, Firefox moves the focus to its toolbar.
                 if focus["inActiveWindow"] == false {
                     self.focus_page();

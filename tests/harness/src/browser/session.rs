@@ -152,7 +152,7 @@ impl Browser {
     }
 
     /// Evaluates a script of the form `return …` in the page, and returns its value.
-    pub fn look(&self, script: &str) -> Value {
+    pub fn evaluate(&self, script: &str) -> Value {
         self.post("/execute/sync", &json!({"script": script, "args": []}))
     }
 
@@ -196,7 +196,7 @@ impl Browser {
             }
             std::thread::sleep(Duration::from_millis(30));
         }
-        let page = self.look("return document.body ? document.body.innerText : ''");
+        let page = self.evaluate("return document.body ? document.body.innerText : ''");
         let console = self.console.read(self);
         panic!(
             "timed out after {TIMEOUT:?} waiting until {what}, at {}\n{page}\n{console:#?}",

@@ -19,7 +19,7 @@ impl Browser {
         self.tab_to("#new-key button");
         self.press(Key::Enter);
         self.await_text("#result.good", "The key is made");
-        self.look("return document.querySelector('#key').textContent")
+        self.evaluate("return document.querySelector('#key').textContent")
             .as_str()
             .expect("a key")
             .to_owned()
@@ -29,9 +29,9 @@ impl Browser {
     /// first page.
     pub fn accept_invitation(&self, deployment: &Deployment, secret: &str, name: &str) {
         self.enroll(&deployment.server.page(&format!("/enroll#{secret}")), name);
-        assert_eq!(self.look("return document.querySelectorAll('#codes li').length"), 10);
+        assert_eq!(self.evaluate("return document.querySelectorAll('#codes li').length"), 10);
         self.assert_fits();
-        let next = self.look("return document.querySelector('#on').pathname");
+        let next = self.evaluate("return document.querySelector('#on').pathname");
         self.tab_to("#on");
         self.press(Key::Enter);
         self.await_path(next.as_str().expect("a path"));

@@ -1,5 +1,5 @@
 //! The checks at the end of a soak test, after its *storm* (the period of injected failures). Each
-//! failed check adds a line to `broken`.
+//! failed check adds a line to `failed_checks`.
 //!
 //! Every acknowledged withdrawal is compared with the log, the chains, the balances and
 //! `strongroom-replay`. Each withdrawal from a wallet has a unique amount, which shows how many
@@ -74,13 +74,14 @@ pub(super) fn while_up(outages: &[Outage], pool: bool, from: u64, until: u64) ->
     Duration::from_micros(up)
 }
 
-/// Returns the report on one wallet and its slowest withdrawals, and adds errors to `broken`.
+/// Returns the report on one wallet and its slowest withdrawals, and adds errors to
+/// `failed_checks`.
 pub(super) fn wallet(
     index: usize,
     wallet: &SoakWallet,
     strongroom: &Deployment,
     observations: &Observations,
-    broken: &mut Vec<String>,
+    failed_checks: &mut Vec<String>,
 ) -> (WalletReport, Vec<Slow>) {
     let Observations { requests, events, outages, storm } = observations;
     let requests = requests.iter().filter(|request| request.wallet == index);
@@ -93,13 +94,14 @@ pub(super) fn wallet(
         report.requested += 1;
         let times_paid = paid.remove(&request.amount).unwrap_or(0);
         if let Some(reason) = &request.refused {
-            broken.push(format!("{}: a request was refused: {reason}", wallet.name));
+            failed_checks.push(format!("{}: a request was refused: {reason}", wallet.name));
         }
         let Some(transfer) = &request.transfer else {
             report.refused += 1;
             if times_paid > 0 {
                 report.wrong += 1;
-                broken.push(format!("{}: paid, but never acknowledged: {request:?}", wallet.name));
+                failed_checks
+                    .push(format!("{}: paid, but never acknowledged: {request:?}", wallet.name));
             }
             continue;
         };
@@ -112,7 +114,7 @@ pub(super) fn wallet(
             }
             Some(end) => {
                 report.refused += 1;
-                broken.push(format!("{}: {transfer} ended by {end}", wallet.name));
+                failed_checks.push(format!("{}: {transfer} ended by {end}", wallet.name));
                 0
             }
             None => {
@@ -120,14 +122,15 @@ pub(super) fn wallet(
                 let client = strongroom.staff.initiator();
                 let told = client.get(&format!("/transactions/{transfer}/details")).body;
                 let last = events.last(transfer);
-                broken.push(format!("{}: lost, the last event is {last}: {told}", wallet.name));
+                failed_checks
+                    .push(format!("{}: lost, the last event is {last}: {told}", wallet.name));
                 // Counts as lost only, not also as wrong.
                 times_paid
             }
         };
         if times_paid != due {
             report.wrong += 1;
-            broken.push(format!("{}: {transfer} was paid {times_paid} times", wallet.name));
+            failed_checks.push(format!("{}: {transfer} was paid {times_paid} times", wallet.name));
         }
         let Some(broadcast) = events.when(transfer, "transfer.attempt_broadcast") else { continue };
         let took = Duration::from_micros(broadcast.saturating_sub(request.since));
@@ -143,12 +146,13 @@ pub(super) fn wallet(
         slow.push(Slow { took, while_up, story: format!("{}: {told}", wallet.name) });
     }
     for (amount, times) in paid {
-        broken.push(format!("{}: {amount} was paid {times} times, but not requested", wallet.name));
+        failed_checks
+            .push(format!("{}: {amount} was paid {times} times, but not requested", wallet.name));
     }
     report.calm = Times::from_durations(calm);
     report.storm = Times::from_durations(stormy);
     report.while_up = Times::from_durations(up);
-    balance(wallet, strongroom, sum, broken);
+    balance(wallet, strongroom, sum, failed_checks);
     (report, slow)
 }
 
@@ -175,15 +179,21 @@ fn story(
 }
 
 /// Checks that the account's balance is the initial one minus all payments and fees.
-fn balance(wallet: &SoakWallet, strongroom: &Deployment, sum: u128, broken: &mut Vec<String>) {
+fn balance(
+    wallet: &SoakWallet,
+    strongroom: &Deployment,
+    sum: u128,
+    failed_checks: &mut Vec<String>,
+) {
     let account = strongroom.staff.account(&wallet.custody.account);
     let [available, total] = [account.available, account.total].map(Amount::units);
     if available != total {
-        broken.push(format!("{}: only {available} of {total} is available", wallet.name));
+        failed_checks.push(format!("{}: only {available} of {total} is available", wallet.name));
     }
     let spent = wallet.funds.saturating_sub(available);
     if spent < sum || (wallet.token.is_some() && spent != sum) {
-        broken.push(format!("{}: {sum} was paid, but the balance fell by {spent}", wallet.name));
+        failed_checks
+            .push(format!("{}: {sum} was paid, but the balance fell by {spent}", wallet.name));
     }
     // With a gas station, accounts share addresses, which only reconciliation can compare.
     let CustodyAccount { network, address, .. } = &wallet.custody;
@@ -191,13 +201,14 @@ fn balance(wallet: &SoakWallet, strongroom: &Deployment, sum: u128, broken: &mut
     if !network.funds().has_utxos() && !has_gas_station {
         let held = strongroom.networks.balance(*network, None, address);
         if held != available {
-            broken.push(format!("{}: the chain has {held}, the ledger {available}", wallet.name));
+            failed_checks
+                .push(format!("{}: the chain has {held}, the ledger {available}", wallet.name));
         }
     }
 }
 
 /// Checks that neither the server nor a signer has logged an alert or a panic.
-pub(super) fn no_complaints(strongroom: &Deployment, broken: &mut Vec<String>) {
+pub(super) fn no_complaints(strongroom: &Deployment, failed_checks: &mut Vec<String>) {
     let mut logs: BTreeMap<String, _> = BTreeMap::new();
     logs.insert("server".to_owned(), strongroom.server.log());
     for (number, signer) in strongroom.signers.iter().enumerate() {
@@ -206,7 +217,7 @@ pub(super) fn no_complaints(strongroom: &Deployment, broken: &mut Vec<String>) {
     for (who, path) in logs {
         let output = std::fs::read(path).unwrap_or_default();
         let output = String::from_utf8_lossy(&output);
-        broken.extend(complaints(&output).take(3).map(|line| format!("{who}: {line}")));
+        failed_checks.extend(complaints(&output).take(3).map(|line| format!("{who}: {line}")));
     }
 }
 
@@ -216,9 +227,9 @@ pub(super) fn everything_else(
     strongroom: &mut Deployment,
     log: &str,
     events: &TransferEvents,
-    broken: &mut Vec<String>,
+    failed_checks: &mut Vec<String>,
 ) {
-    broken.extend(events.alarming.iter().map(|event| format!("in the log: {event}")));
+    failed_checks.extend(events.alarming.iter().map(|event| format!("in the log: {event}")));
     let officer = strongroom.staff.institution.officer.clone();
     strongroom.server.stop();
     strongroom.server.reconcile(&officer.id);
@@ -239,23 +250,24 @@ pub(super) fn everything_else(
         std::thread::sleep(Duration::from_millis(200));
     }
     if looks.len() < 3 {
-        broken.push(format!("no reconciliation: {}", client.get("/reconciliation").body));
+        failed_checks.push(format!("no reconciliation: {}", client.get("/reconciliation").body));
     }
     let credited = client.get("/deposits?origin=balance").ok();
     let status = client.get("/reconciliation").ok();
     if credited["data"][0].is_object() || status["surpluses"][0].is_object() {
-        broken.push(format!("the chain has more than the ledger: {credited} {status}"));
+        failed_checks.push(format!("the chain has more than the ledger: {credited} {status}"));
     }
     let discrepancies = client.get("/discrepancies").ok();
     if discrepancies["data"].as_array().is_none_or(|items| !items.is_empty()) {
-        broken.push(format!("ledger and chain differ: {discrepancies}"));
+        failed_checks.push(format!("ledger and chain differ: {discrepancies}"));
     }
     let read = strongroom.server.data.join("read.db").display().to_string();
     let genesis = &strongroom.staff.institution.genesis;
     for arguments in [["verify", log, "--genesis", genesis].as_slice(), &["compare", log, &read]] {
         let (code, output) = strongroom.staff.replay(arguments);
         if code != 0 {
-            broken.push(format!("strongroom-replay {} exited with {code}: {output}", arguments[0]));
+            failed_checks
+                .push(format!("strongroom-replay {} exited with {code}: {output}", arguments[0]));
         }
     }
 }

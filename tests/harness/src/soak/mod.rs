@@ -143,15 +143,15 @@ impl Soak {
         report.enough_up = enough_up(&observations.outages);
         for (index, wallet) in wallets.iter().enumerate() {
             let (wallet_report, slow) =
-                checks::wallet(index, wallet, strongroom, observations, &mut report.broken);
+                checks::wallet(index, wallet, strongroom, observations, &mut report.failed_checks);
             report.wallets.push(wallet_report);
             report.slowest.extend(slow);
         }
         report.slowest.sort_by_key(|slow| std::cmp::Reverse((slow.while_up, slow.took)));
         report.slowest.truncate(12);
-        checks::no_complaints(strongroom, &mut report.broken);
+        checks::no_complaints(strongroom, &mut report.failed_checks);
         let log = strongroom.log_file().display().to_string();
-        checks::everything_else(strongroom, &log, &observations.events, &mut report.broken);
+        checks::everything_else(strongroom, &log, &observations.events, &mut report.failed_checks);
         strongroom.stop();
         report
     }

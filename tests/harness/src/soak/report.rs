@@ -1,4 +1,4 @@
-//! The results of a soak test. [`Report::broken`] lists every failed check.
+//! The results of a soak test. [`Report::failed_checks`] lists every failed check.
 //!
 //! The *calm* is the test's first period, without failures. The *storm* is the second, in which
 //! failures are injected.
@@ -98,7 +98,7 @@ pub struct Report {
     /// The withdrawals that took longest while enough signers were up, slowest first.
     pub slowest: Vec<Slow>,
     /// The failed checks. The soak test passed only if this is empty.
-    pub broken: Vec<String>,
+    pub failed_checks: Vec<String>,
 }
 
 impl Report {
@@ -151,8 +151,8 @@ impl fmt::Display for Report {
             let up = while_up.as_secs_f64();
             writeln!(f, "slow  {took:6.2} s, {up:5.2} s of it with enough up  {story}")?;
         }
-        for broken in &self.broken {
-            writeln!(f, "BROKEN  {broken}")?;
+        for check in &self.failed_checks {
+            writeln!(f, "BROKEN  {check}")?;
         }
         Ok(())
     }

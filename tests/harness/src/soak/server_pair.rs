@@ -62,7 +62,7 @@ impl ServerPair {
         let (requests, acknowledgments) = self.traffic.finish(&self.strongroom);
         self.standby.stop();
         let (rows, outcomes) = read_log(&self.location);
-        let mut broken = writers::violations(&acknowledgments, &outcomes, self.takeovers);
+        let mut failed_checks = writers::violations(&acknowledgments, &outcomes, self.takeovers);
         let mut events = TransferEvents::default();
         for row in &rows {
             let time = EntryRef::parse(&row.entry).expect("an entry").time.micros();
@@ -73,7 +73,7 @@ impl ServerPair {
         let observations = Observations { requests, events, outages: Vec::new(), storm: 0 };
         for (index, wallet) in self.traffic.wallets.iter().enumerate() {
             let (report, _) =
-                checks::wallet(index, wallet, &self.strongroom, &observations, &mut broken);
+                checks::wallet(index, wallet, &self.strongroom, &observations, &mut failed_checks);
             println!(
                 "{}: {} paid, broadcast after {}",
                 report.name, report.confirmed, report.storm
@@ -87,9 +87,9 @@ impl ServerPair {
             &mut self.strongroom,
             &self.location,
             &observations.events,
-            &mut broken,
+            &mut failed_checks,
         );
-        assert!(broken.is_empty(), "{broken:#?}");
+        assert!(failed_checks.is_empty(), "{failed_checks:#?}");
     }
 }
 

@@ -75,5 +75,5 @@ fn is_on_screen(browser: &Browser, words: &str) -> bool {
             return element.textContent === {words:?} && element.checkVisibility() && top >= 0 && bottom <= innerHeight;
         }});"
     );
-    browser.look(&script) == true
+    browser.evaluate(&script) == true
 }

@@ -2,7 +2,7 @@
 //!
 //! The passkey signs the hash of the *approval message*, a text that the page summarizes above it.
 //! A proxy plays a compromised server and alters the page. Either the page's script must refuse to
-//! sign, or the signature must not count. `browser.look` evaluates JavaScript in the page.
+//! sign, or the signature must not count.
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use serde_json::{Value, json};
@@ -74,9 +74,9 @@ fn a_withdrawal_is_approved_with_a_passkey_and_paid() {
 fn reads(browser: &Browser, destination: &str) {
     let amount = browser.find(".amount").unwrap().text();
     assert!(amount.starts_with("0.5") && amount.contains("ETH"), "{amount}");
-    let address = browser.look("return document.querySelector('dd .address').textContent");
+    let address = browser.evaluate("return document.querySelector('dd .address').textContent");
     assert_eq!(address, destination);
-    let page = browser.look("return document.querySelector('main').innerText");
+    let page = browser.evaluate("return document.querySelector('main').innerText");
     let page = page.as_str().unwrap();
     for part in ["outside-", "ethereum-dev", "Fee at most", "Unusual", "1 of 2 approved."] {
         assert!(page.to_lowercase().contains(&part.to_lowercase()), "no {part:?} in:\n{page}");
@@ -126,7 +126,7 @@ fn a_page_with_an_altered_text_signs_nothing_that_counts() {
     browser.goto(&page);
     let form = "form.vote[data-vote='approve']";
     let right = browser.find(form).unwrap().attribute("data-sha256").unwrap();
-    let shown = browser.look("return document.querySelector('form.vote pre').textContent");
+    let shown = browser.evaluate("return document.querySelector('form.vote pre').textContent");
     let shown = shown.as_str().unwrap().to_owned();
     let attacker = strongroom_sandbox::journey::unowned_address(NETWORK);
     let altered = shown.replace(&payment.destination, &attacker);

@@ -74,7 +74,7 @@ fn audit(strongroom: &Deployment, position: u64) {
     browser.click_on("Reports");
     browser.click_on("Exports");
     browser.await_text("h1", "Exports");
-    browser.look(SHOW_DOWNLOADS);
+    browser.evaluate(SHOW_DOWNLOADS);
     browser.click_on("Export Freezes");
     browser.await_text("#download", REASON);
     println!("clicks: verify-an-entry-and-export {}", browser.take_clicks());

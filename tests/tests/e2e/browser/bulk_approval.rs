@@ -33,10 +33,10 @@ fn one_passkey_signature_approves_several_withdrawals() {
     browser.assert_accessible();
 
     // The browser signs only a text that is visible.
-    browser.look("document.querySelector('#bulk-approval pre').hidden = true; return true");
+    browser.evaluate("document.querySelector('#bulk-approval pre').hidden = true; return true");
     browser.click_on("Approve 2 with passkey");
     browser.await_text("#result.bad", "show the text");
-    browser.look("document.querySelector('#bulk-approval pre').hidden = false; return true");
+    browser.evaluate("document.querySelector('#bulk-approval pre').hidden = false; return true");
     browser.click_on("Approve 2 with passkey");
     browser.await_text("#result.good", "You approved 2. The quorum is reached for 1.");
     strongroom.settle(NETWORK, &transfer);

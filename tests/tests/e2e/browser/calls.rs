@@ -111,7 +111,7 @@ fn a_call_is_signed_only_if_its_values_are_visible() {
         ("{number_of_new_coins}", "nextElementSibling.textContent = '1 ETH'"),
     ] {
         browser.goto(&page);
-        browser.look(&format!(
+        browser.evaluate(&format!(
             "[...document.querySelectorAll('dt')].find((dt) => dt.textContent === '{title}').{tampering}"
         ));
         browser.click_on("Approve with passkey");

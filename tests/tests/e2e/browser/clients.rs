@@ -36,7 +36,7 @@ fn a_newcomer_adds_a_client_and_reads_its_statement() {
     browser.click_on("Create address");
     browser.await_shown(".qr");
     println!("clicks: new-client-with-address {}", browser.take_clicks());
-    let address = browser.look("return document.querySelector('main .address').textContent");
+    let address = browser.evaluate("return document.querySelector('main .address').textContent");
     assert_eq!(address, scan_qr_code(&browser).as_str());
     let addresses = staff.initiator().get("/addresses?order=desc").ok();
     assert_eq!(addresses["data"][0]["address"], address);
@@ -70,7 +70,7 @@ fn scan_qr_code(browser: &Browser) -> String {
     let script = r"
         const path = document.querySelector('.qr path').getAttribute('d');
         return [...path.matchAll(/M(\d+) (\d+)h1v1h-1z/g)].map(([, x, y]) => [Number(x), Number(y)]);";
-    let squares: Vec<(usize, usize)> = serde_json::from_value(browser.look(script)).unwrap();
+    let squares: Vec<(usize, usize)> = serde_json::from_value(browser.evaluate(script)).unwrap();
     let dark: BTreeSet<_> = squares.iter().map(|(x, y)| (x + MARGIN, y + MARGIN)).collect();
     let pixels = (dark.last().unwrap().0 + 1 + MARGIN) * SQUARE;
     let brightness =

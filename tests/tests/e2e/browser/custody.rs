@@ -45,7 +45,8 @@ fn an_initiator_requests_a_withdrawal_in_the_browser() {
     );
     browser.goto(&strongroom.server.page(&form));
     browser.assert_fits();
-    let address = browser.look("return document.querySelector('#response .address').textContent");
+    let address =
+        browser.evaluate("return document.querySelector('#response .address').textContent");
     assert_eq!(address, payment.destination.as_str());
     let request = || {
         browser.tab_to("#request button");
@@ -67,13 +68,14 @@ fn an_initiator_requests_a_withdrawal_in_the_browser() {
 
     // A withdrawal's page only reports that the log has new entries, because it has buttons.
     browser.goto(&requested);
-    let shown = browser.look("return document.querySelector('.foot [data-entry]').dataset.entry");
+    let shown =
+        browser.evaluate("return document.querySelector('.foot [data-entry]').dataset.entry");
     let shown: u64 = shown.as_str().unwrap().parse().unwrap();
     let staff = &strongroom.staff;
     staff.label_client(&payment.custody, "Aurora Capital");
     let is_newer = |newest: &Value| newest["size"].as_u64() > Some(shown);
     staff.initiator().wait("/log/checkpoint", TIMEOUT, is_newer);
-    browser.look("document.dispatchEvent(new Event('visibilitychange'))");
+    browser.evaluate("document.dispatchEvent(new Event('visibilitychange'))");
     browser.await_text("footer.foot", "new log entr");
 
     browser.tab_to("form[data-path$='/cancel'] button");

@@ -99,7 +99,7 @@ pub(super) fn check_page(browser: &Browser, path: &str, device: &str) -> Vec<Str
     if !browser.find("h1").is_some_and(|heading| heading.is_shown()) {
         faults.push("It shows no h1.".to_owned());
     }
-    if browser.look("return document.title.includes('owned')") == true {
+    if browser.evaluate("return document.title.includes('owned')") == true {
         faults.push("A label ran as a script.".to_owned());
     }
     let findings: Vec<_> =

@@ -1,5 +1,5 @@
 //! Browser test of what all pages of the web console have in common: security headers, layout and
-//! keyboard use. No user is signed in. `browser.look` evaluates JavaScript in the page.
+//! keyboard use. No user is signed in.
 
 use strongroom_console::{assets, format::copyable_address};
 use strongroom_harness::browser::{Browser, Key, Window};
@@ -18,7 +18,7 @@ fn pages_fit_a_phone_and_load_nothing_external() {
         let _authenticator = browser.authenticator();
         browser.goto(&strongroom.server.page("/sign-in"));
         browser.assert_fits();
-        assert_eq!(browser.look("return document.documentElement.lang"), "en");
+        assert_eq!(browser.evaluate("return document.documentElement.lang"), "en");
         browser.tab_to("#start");
         // Pages with content redirect to the sign-in page, whichever ID they name.
         let approval = format!("/approvals/{}", strongroom.staff.institution.initiator.id);
@@ -62,7 +62,7 @@ fn links_survive_signing_in(strongroom: &Deployment, browser: &Browser) {
         browser.goto(&strongroom.server.page(opened));
         browser.await_path("/sign-in");
         assert_eq!(
-            browser.look("return document.querySelector('#start').href"),
+            browser.evaluate("return document.querySelector('#start').href"),
             strongroom.server.page(next)
         );
     }
@@ -73,7 +73,7 @@ fn links_survive_signing_in(strongroom: &Deployment, browser: &Browser) {
 fn addresses_are_copied_bare(browser: &Browser) {
     let address = "bc1p5d7rjq7g6rdk2yhzks9smlaqtedr4dekq08ge8ztwac72sfr9rusxg3297";
     let markup = serde_json::json!(copyable_address(address).0);
-    let copied = browser.look(&format!(
+    let copied = browser.evaluate(&format!(
         "const box = document.querySelector('main').appendChild(document.createElement('p'));
          box.innerHTML = {markup};
          box.style.width = '10rem';

@@ -50,7 +50,7 @@ fn an_approver_enrolls_at_a_mirror_and_approves_withdrawals_there() {
     browser.click_on("Start with the first");
     browser.await_path(&page);
     assert_eq!(
-        browser.look("return document.querySelector('dd .address').textContent"),
+        browser.evaluate("return document.querySelector('dd .address').textContent"),
         payment.destination
     );
     browser.await_text("main", "Jonas Brandt approved");

@@ -75,7 +75,7 @@ fn a_newcomer_approves_once_whatever_happens_to_the_page() {
     browser.back();
     browser.await_path(&page);
     let open = format!("return document.querySelectorAll(\"{APPROVE}:not([disabled])\").length");
-    assert_eq!(browser.look(&open), 0, "it can't be sent again");
+    assert_eq!(browser.evaluate(&open), 0, "it can't be sent again");
 
     let paid = strongroom.settle(NETWORK, &newcomers.transfer);
     assert_eq!(paid.approval.unwrap().votes.len(), 2);
@@ -100,7 +100,7 @@ fn looks_around(strongroom: &Deployment, link: &str) {
     browser.await_text("h1", "Create your passkey");
     browser.assert_fits();
     browser.enroll(link, "vic");
-    let code = browser.look("return document.querySelector('#codes li').textContent");
+    let code = browser.evaluate("return document.querySelector('#codes li').textContent");
     browser.tab_to("#on");
     browser.press(Key::Enter);
     browser.await_path("/");

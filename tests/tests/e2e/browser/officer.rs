@@ -30,7 +30,7 @@ fn an_officer_stops_a_withdrawal_and_freezes_everything() {
     browser.goto(&strongroom.server.page("/queue"));
     browser.assert_fits();
     browser.await_text("main .sheet time", "min left");
-    let shown = browser.look("return document.querySelector('main .address').textContent");
+    let shown = browser.evaluate("return document.querySelector('main .address').textContent");
     assert_eq!(shown, payment.destination.as_str());
     let form = format!("form[data-transfer='{transfer}']");
     browser.tab_to(&format!("{form} input"));

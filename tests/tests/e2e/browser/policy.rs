@@ -19,7 +19,7 @@ fn inspect(browser: &Browser, name: &str) {
     for (device, window) in [("phone", Window::PHONE), ("desktop", Window::DESKTOP)] {
         browser.resize(window);
         // The sticky header would otherwise cover links.
-        browser.look("scrollTo(0, 0)");
+        browser.evaluate("scrollTo(0, 0)");
         assert_eq!(check_page(browser, name, device), [""; 0]);
     }
 }

@@ -32,7 +32,7 @@ fn last_quarters_report_prints_in_three_clicks() {
     browser.take_clicks();
     browser.click_on("Custody report");
     browser.await_text(".head", "Halden Exchange Ltd");
-    browser.look("window.print = () => document.querySelector('h1').append(' printed')");
+    browser.evaluate("window.print = () => document.querySelector('h1').append(' printed')");
     browser.click_on("Print or save as PDF");
     browser.await_text("h1", "printed");
     assert!(browser.take_clicks() <= 3);

@@ -50,7 +50,7 @@ fn open_payment(browser: &Browser, console: &str) {
 fn check_page(browser: &Browser, name: &str) {
     browser.assert_fits();
     browser.assert_accessible();
-    let width = browser.look("return innerWidth").to_string();
+    let width = browser.evaluate("return innerWidth").to_string();
     save_picture(browser, name, &width);
 }
 
@@ -135,7 +135,7 @@ fn pass_on(browser: &Browser, proposal: &str) -> String {
            return (await fetch('/api/v1/approvals/{proposal}', request)).text();
          }})();"
     );
-    browser.look(&script).as_str().unwrap().to_owned()
+    browser.evaluate(&script).as_str().unwrap().to_owned()
 }
 
 #[test]
@@ -212,7 +212,7 @@ fn approve_with_evidence(browser: &Browser) {
     browser.await_text(".steps", "Olga Berger");
     let download = "return fetch(document.querySelector('a[download]').href)
         .then((response) => response.text()).then((text) => text.length)";
-    assert_eq!(browser.look(download), 90_000);
+    assert_eq!(browser.evaluate(download), 90_000);
     check_page(browser, "release");
     browser.resize(Window::DESKTOP);
     check_page(browser, "release");

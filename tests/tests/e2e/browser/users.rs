@@ -43,7 +43,10 @@ fn an_invited_approver_gets_a_name_and_a_key() {
     newcomer.click_on("Your rights and e-mail address");
     newcomer.await_text("h1", NAME);
     newcomer.await_text("main", "Can’t approve");
-    assert_eq!(newcomer.look("return document.querySelector('#email').value"), "ines@example.com");
+    assert_eq!(
+        newcomer.evaluate("return document.querySelector('#email').value"),
+        "ines@example.com"
+    );
     assert!(newcomer.find("[data-kind]").is_none(), "approvers can't propose changes of users");
 
     inviter.goto(&key_link);

@@ -38,9 +38,9 @@ fn a_manager_pays_for_a_client_chosen_by_name() {
     browser.click_on("Kalmar Shipping");
     browser.await_text(".head", "0.012345678901234567 ETH");
     // The test can't read the clipboard, because pages forbid that.
-    browser.look("navigator.clipboard.writeText = async (text) => { window.copied = text; }");
+    browser.evaluate("navigator.clipboard.writeText = async (text) => { window.copied = text; }");
     browser.click_on("Copy");
-    assert_eq!(browser.look("return window.copied"), payment.destination.as_str());
+    assert_eq!(browser.evaluate("return window.copied"), payment.destination.as_str());
     println!("clicks: find-a-withdrawal-and-copy-its-address {}", browser.take_clicks());
 
     // Only a withdrawal that has ended can be repeated.

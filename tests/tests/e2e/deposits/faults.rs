@@ -112,7 +112,7 @@ async fn a_node_on_another_chain_raises_an_alert() {
     node.must("anvil_setChainId", json!([5]));
     let watched = WatchedAddress::open(Network::ETHEREUM_DEV).await;
     let watching = watched.watch_anvil(&node);
-    watching.until_in_trouble().await;
+    watching.until_node_problem().await;
     let (_, alert) = watching.worker.handle().alerts().pop_first().expect("an alert");
     assert_eq!(alert.reason.code(), "node_on_wrong_chain");
     assert!(
@@ -134,7 +134,7 @@ async fn after_a_node_was_down_no_block_is_skipped() {
     node.mine(1);
     watched.until_confirming(deposits[0]).await;
     node.stop();
-    watching.until_in_trouble().await;
+    watching.until_node_problem().await;
     assert_eq!(watched.total(), 0);
     node.restart();
     let txid = node.fund(watched.address.as_str(), PAID);
@@ -154,10 +154,10 @@ async fn no_block_is_read_again_after_a_node_was_behind() {
     watching.until_read(130).await;
     let lost = node.block_hash(11);
     node.take_back(120);
-    watching.until_in_trouble().await;
+    watching.until_node_problem().await;
     watching.kill();
     let watching = watched.watch_bitcoin(&node);
-    watching.until_in_trouble().await;
+    watching.until_node_problem().await;
     let read = watched.cursors.saved()[&watched.network].clone();
     assert_eq!(read.blocks.last().map(|block| block.height), Some(130));
     node.must("reconsiderblock", json!([lost]));
@@ -193,7 +193,7 @@ async fn a_watcher_starts_while_its_node_is_down() {
     node.mine(CONFIRMATIONS);
     node.stop();
     let watching = watched.watch_bitcoin(&node);
-    watching.until_in_trouble().await;
+    watching.until_node_problem().await;
     node.restart();
     assert_all_credited_once(&watched, &[deposit]).await;
     watching.kill();

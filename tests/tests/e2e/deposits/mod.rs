@@ -171,7 +171,7 @@ impl Watching {
     }
 
     /// Waits until the watcher reports a problem with its node.
-    async fn until_in_trouble(&self) {
+    async fn until_node_problem(&self) {
         self.until_waiting_for(|next| next.is_none()).await;
     }
 

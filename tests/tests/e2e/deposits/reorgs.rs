@@ -113,7 +113,7 @@ async fn a_chain_that_is_shorter_for_a_while_reverses_no_deposit() {
     let lost = node.block_hash(lowest);
     let height = node.height();
     node.take_back(CONFIRMATIONS);
-    watching.until_in_trouble().await;
+    watching.until_node_problem().await;
     node.must("reconsiderblock", serde_json::json!([lost]));
     node.mine(1);
     watching.until_read(height + 1).await;

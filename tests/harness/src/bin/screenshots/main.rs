@@ -110,7 +110,7 @@ fn animate_withdrawal(browser: &Browser, console: &str, transfer: &str, director
     const FORM: &str = "form.vote[data-vote='approve']";
     let mut animation = Animation::default();
     let mut capture = |top: &str, seconds: u64| {
-        browser.look(&format!(
+        browser.evaluate(&format!(
             "return document.fonts.ready.then(() => document.querySelector({top:?}).scrollIntoView())"
         ));
         animation.add(&browser.picture(), Duration::from_secs(seconds));

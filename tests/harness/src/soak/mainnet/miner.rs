@@ -170,7 +170,7 @@ impl Miner {
         let contract = &wallet.token.as_ref().expect("a token").contract;
         for address in addresses.iter().filter(|_| !network.funds().has_utxos()) {
             if networks.balance(network, Some(contract), address) > 0 {
-                report.broken.push(format!("{}: {address} wasn't swept", wallet.name));
+                report.failed_checks.push(format!("{}: {address} wasn't swept", wallet.name));
             }
         }
     }

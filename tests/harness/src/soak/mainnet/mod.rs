@@ -69,7 +69,7 @@ impl MainnetSoak {
             let requests = self.request(staff, &wallets, &ticks);
             println!("   soak      everything is requested, and fees stay at their peak");
             let mut operator = Operator::new(&log, &wallets, &requests);
-            operator.see_through(staff, &mut report.broken);
+            operator.see_through(staff, &mut report.failed_checks);
             (requests, operator)
         });
         self.check_alerts(&mut strongroom, &operator, &mut report);
@@ -80,12 +80,22 @@ impl MainnetSoak {
         let events = operator.events;
         let observations = Observations { requests, events, outages: Vec::new(), storm: 0 };
         for (index, wallet) in wallets.iter().enumerate() {
-            let (wallet, _) =
-                checks::wallet(index, wallet, &strongroom, &observations, &mut report.broken);
+            let (wallet, _) = checks::wallet(
+                index,
+                wallet,
+                &strongroom,
+                &observations,
+                &mut report.failed_checks,
+            );
             report.wallets.push(wallet);
         }
         let log = log.display().to_string();
-        checks::everything_else(&mut strongroom, &log, &observations.events, &mut report.broken);
+        checks::everything_else(
+            &mut strongroom,
+            &log,
+            &observations.events,
+            &mut report.failed_checks,
+        );
         strongroom.stop();
         report
     }
@@ -142,7 +152,7 @@ impl MainnetSoak {
         let server = std::fs::read_to_string(strongroom.server.log()).expect("a log");
         let alerts = checks::complaints(&server).chain(checks::complaints(&observer));
         let false_alerts = alerts.filter(|line| !operator.is_about_tight_withdrawal(line));
-        report.broken.extend(false_alerts.take(self.count).map(str::to_owned));
+        report.failed_checks.extend(false_alerts.take(self.count).map(str::to_owned));
         report.count("max fee raised as suggested", operator.raised());
         for (name, event) in [
             ("transaction signed", "transfer.attempt_signed"),

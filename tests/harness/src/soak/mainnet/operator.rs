@@ -51,7 +51,7 @@ impl Operator {
 
     /// Returns once every transfer has ended, including the internal ones, or when none has been
     /// confirmed for a long time.
-    pub(super) fn see_through(&mut self, staff: &Staff, broken: &mut Vec<String>) {
+    pub(super) fn see_through(&mut self, staff: &Staff, failed_checks: &mut Vec<String>) {
         let client = staff.initiator();
         let mut progress = (0, Instant::now());
         while progress.1.elapsed() < scaled(TIMEOUT) {
@@ -83,10 +83,11 @@ impl Operator {
         }
         for id in self.events.open() {
             let transfer = client.get(&format!("/transactions/{id}")).body;
-            broken.push(format!("{} {id} is stuck: {}", transfer["type"], transfer["unverified"]));
+            failed_checks
+                .push(format!("{} {id} is stuck: {}", transfer["type"], transfer["unverified"]));
         }
         for (id, tight) in self.tight.iter().filter(|(_, tight)| tight.alerts.len() > 1) {
-            broken.push(format!("{id} had {} alerts", tight.alerts.len()));
+            failed_checks.push(format!("{id} had {} alerts", tight.alerts.len()));
         }
     }
 

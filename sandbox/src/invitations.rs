@@ -9,7 +9,7 @@
 
 use serde_json::{Value, json};
 use strongroom_api_types::objects::Approval;
-use strongroom_api_types::responses::ListPage;
+use strongroom_api_types::responses::{ListPage, UserView, Users};
 use strongroom_domain::{governance::UserChange, proposal::Subject};
 use uuid::Uuid;
 
@@ -152,13 +152,10 @@ impl Deployment {
     /// Stores display names for the console, given as an object with user IDs as keys.
     pub(crate) fn name_users(&self, mut names: Value) {
         // The command replaces all names.
-        for user in
-            self.staff.run_cli(&["user", "list"]).expect("users").as_array().expect("a list")
-        {
-            if let Some(id) = user["user"].as_str().filter(|id| names[id].is_null())
-                && user["name"].is_string()
-            {
-                names[id] = user["name"].clone();
+        for UserView { user, name, .. } in self.staff.initiator().read::<Users>("/users").users {
+            let id = user.to_string();
+            if name.is_some() && names[&id].is_null() {
+                names[&id] = json!(name);
             }
         }
         let file = self.root.join("names.json");

@@ -318,7 +318,7 @@ impl Staff {
             }
         }
         if allowed.len() > count_before {
-            self.enact(json!(policy));
+            self.enact_policy(policy);
         }
     }
 
@@ -328,7 +328,7 @@ impl Staff {
         self.change_policy(|policy| policy.rules.push(rule));
     }
 
-    /// Proposes and approves `policy` as the next version, and waits until it is in force.
+    /// Like [`Self::enact_policy`], for a policy in JSON.
     pub fn enact(&self, mut policy: Value) {
         let version = policy["version"].as_u64().expect("a version") + 1;
         policy["version"] = json!(version);
@@ -361,18 +361,17 @@ impl Staff {
         let (_, _, max) = amounts(token.network());
         let asset = token.network().native_asset();
         add("fee", MaxFee { asset, max: Amount::new(max) }.into());
-        self.enact(json!(policy));
+        self.enact_policy(policy);
     }
 
     /// Requires the compliance server to load this sanctions list. Withdrawals to addresses on it
     /// are then refused.
     pub fn require_sanctions_list(&self, list: &str) {
-        let mut policy = self.policy();
-        policy["compliance"] = json!({
+        let rules = parse(&json!({
             "lists": { "need": [list], "max_age_s": 172_800, "names_at": 92 },
             "keep_years": { "identity": 5, "travel_rule": 5, "contact": 0, "reserves": 0 },
-        });
-        self.enact(policy);
+        }));
+        self.change_policy(|policy| policy.compliance = Some(rules));
     }
 
     /// Makes this account the network's gas station, which pays the fees of internal transfers.
@@ -384,7 +383,7 @@ impl Staff {
         let gas_station =
             GasStation { account, max_fee: Amount::new(max_fee), per_day, node: None };
         policy.gas_station.insert(payer.network, gas_station);
-        self.enact(json!(policy));
+        self.enact_policy(policy);
     }
 
     /// Caps the balance of the institution's Lightning node at that of `cover`, a house account in
@@ -408,7 +407,7 @@ impl Staff {
         let id = Label::try_from("max-balance-of-node".to_owned()).expect("a label");
         let scope = Scope { networks: [network].into(), ..Scope::default() };
         policy.rules.push(PolicyRule { id, scope, effect: max_balance.into() });
-        self.enact(json!(policy));
+        self.enact_policy(policy);
     }
 
     /// Adds a max balance rule: `hot` sends any excess over `max` to `colder`, which refills it up
@@ -427,7 +426,7 @@ impl Staff {
         let wallets = [hot.wallet.parse().expect("an id")].into();
         let id = Label::try_from("max_balance".to_owned()).expect("a label");
         policy.rules.push(PolicyRule { id, scope: Scope { wallets, ..Scope::default() }, effect });
-        self.enact(json!(policy));
+        self.enact_policy(policy);
     }
 
     /// Creates an account for the same client in a token. Tokens that arrive at the client's

@@ -2,7 +2,8 @@
 //! waiting. A reason is an object with a `code`, `params` and a `message`, and can contain others
 //! as its causes.
 
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::{Map, Value};
 use strongroom_api_types::RenderedReason;
 use strongroom_api_types::objects::Transaction;
 
@@ -34,5 +35,26 @@ pub fn state_reason(transaction: &Transaction) -> Option<&RenderedReason> {
 
 /// Returns whether a transaction's state reason, or one of its causes, has this code.
 pub fn is_waiting_for(transaction: &Transaction, code: &str) -> bool {
-    has_code(&json!(state_reason(transaction)), code)
+    state_reason(transaction).is_some_and(|reason| involves(reason, code))
+}
+
+/// Returns whether a reason, or one of its causes, has this code.
+pub fn involves(reason: &RenderedReason, code: &str) -> bool {
+    reason.code == code || reason.params.values().any(|param| has_cause(param, code))
+}
+
+/// A reason in the parameters of another. Unlike a [`RenderedReason`], it has no message.
+#[derive(Deserialize)]
+struct Cause {
+    code: String,
+    params: Map<String, Value>,
+}
+
+fn has_cause(param: &Value, code: &str) -> bool {
+    if let Some(items) = param.as_array() {
+        return items.iter().any(|item| has_cause(item, code));
+    }
+    Cause::deserialize(param).is_ok_and(|cause| {
+        cause.code == code || cause.params.values().any(|inner| has_cause(inner, code))
+    })
 }

@@ -8,10 +8,7 @@ use std::process::Command;
 
 use serde_json::json;
 use strongroom_api_types::responses::{MirrorReport, MirrorState};
-use strongroom_domain::{
-    NetworkClass,
-    policy::{Policy, unobserved_networks},
-};
+use strongroom_domain::{NetworkClass, policy::unobserved_networks};
 
 use super::{
     Binaries, Client, Deployment, Liar, User, binaries::run, compliance::enroll_key, random_key,
@@ -195,7 +192,7 @@ impl Deployment {
     /// Removes the mainnets that the genesis policy admits for other tests, unless observers watch
     /// them. A mirror would otherwise forward no writes.
     fn remove_unobserved_mainnets(&self) {
-        let mut policy: Policy = serde_json::from_value(self.staff.policy()).expect("a policy");
+        let mut policy = self.staff.current_policy();
         let mut mainnets: Vec<_> = unobserved_networks(&policy).collect();
         mainnets.retain(|network| network.class() != NetworkClass::Testnet);
         if mainnets.is_empty() {
@@ -206,7 +203,7 @@ impl Deployment {
             let rule = json!(rule).to_string();
             !mainnets.iter().any(|network| rule.contains(&format!("\"{network}/")))
         });
-        self.staff.enact(json!(policy));
+        self.staff.enact_policy(policy);
     }
 
     fn mirror_account(

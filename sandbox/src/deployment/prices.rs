@@ -8,7 +8,7 @@ use strongroom_api_types::PriceRow;
 use strongroom_api_types::responses::ListPage;
 use strongroom_domain::Network;
 
-use super::{Binaries, Deployment, ServerProcess};
+use super::{Binaries, Deployment, ServerProcess, parse};
 use crate::{
     journey::text,
     regtest::{process::Process, serve_json},
@@ -65,9 +65,8 @@ impl Deployment {
     pub fn follow_test_prices(&mut self) -> TestPrices {
         let prices = TestPrices::start(&self.staff.binaries, &self.root);
         // The policy comes first, because the server doesn't resubmit a refused price.
-        let mut policy = self.staff.policy();
-        policy["prices"] = json!({ "key": prices.key, "currency": "usd", "max_age_s": 86_400 });
-        self.staff.enact(policy);
+        let source = parse(&json!({ "key": prices.key, "currency": "usd", "max_age_s": 86_400 }));
+        self.staff.change_policy(|policy| policy.prices = Some(source));
         prices.feed(&self.server);
         self.restart_server(|_| ());
         let has_all = |page: &ListPage<PriceRow>| page.data.len() >= prices.count;

@@ -10,8 +10,8 @@ use strongroom_api_types::responses::{Alert, KeyRequested};
 use strongroom_api_types::{PolicyRow, RenderedReason, SignerRow, SignerState};
 use strongroom_domain::{KeyId, Network, policy::Policy};
 
-use super::{Binaries, Client, Institution, User, binaries::output};
-use crate::{journey::text, reasons::has_code};
+use super::{Binaries, Client, Institution, User, binaries::output, parse};
+use crate::{journey::text, reasons::involves};
 
 /// The file in a deployment's directory that [`Staff::save`] writes.
 const FILE: &str = "staff.json";
@@ -97,7 +97,7 @@ impl Staff {
     /// Runs the CLI as the initiator, and approves the proposal that it creates.
     pub fn run_and_approve(&self, arguments: &[&str]) {
         let response = self.run_cli(arguments).unwrap_or_else(|error| panic!("{error}"));
-        self.approve(&text(&response, "id"));
+        self.approve(&parse::<Approval>(&response).id.to_string());
     }
 
     /// Posts a request as the initiator, and approves the proposal that it creates. Returns the
@@ -134,11 +134,18 @@ impl Staff {
         self.initiator().read::<PolicyRow>("/policy").policy
     }
 
-    /// Edits the policy in force, and [enacts](Self::enact) the result.
+    /// Edits the policy in force, and [enacts](Self::enact_policy) the result.
     pub fn change_policy(&self, edit: impl FnOnce(&mut Policy)) {
         let mut policy = self.current_policy();
         edit(&mut policy);
-        self.enact(json!(policy));
+        self.enact_policy(policy);
+    }
+
+    /// Proposes and approves `policy` as the next version, and waits until it is in force.
+    pub fn enact_policy(&self, mut policy: Policy) {
+        policy.version += 1;
+        self.propose_and_approve(&json!({ "policy_change": policy }));
+        self.initiator().wait_for("/policy", |row: &PolicyRow| row.version == policy.version);
     }
 
     /// Returns the policy in force as JSON, for the caller to edit and pass to [`Self::enact`].
@@ -160,7 +167,7 @@ impl Staff {
 
     /// Waits for an alert whose reason, or one of its causes, has this code. Returns its reason.
     pub fn await_alert(&self, code: &str) -> RenderedReason {
-        let is_wanted = |alert: &Alert| has_code(&json!(alert.unverified.reason), code);
+        let is_wanted = |alert: &Alert| involves(&alert.unverified.reason, code);
         let alerts = self
             .initiator()
             .wait_for("/alerts", |alerts: &Vec<Alert>| alerts.iter().any(is_wanted));

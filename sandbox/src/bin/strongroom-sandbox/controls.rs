@@ -7,12 +7,13 @@
 use std::time::{Duration, Instant};
 
 use axum::http::StatusCode;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use strongroom_api_types::objects::{Address, Deposit, Transaction, Wallet};
 use strongroom_api_types::responses::{MirrorReport, MirrorState};
 use strongroom_api_types::{DepositState, WalletState};
 use strongroom_chains::parse_address;
-use strongroom_domain::{Amount, Asset, MAX_DEPOSIT, Network, Rounding};
+use strongroom_domain::{Amount, Asset, DepositId, MAX_DEPOSIT, Network, Rounding};
 use strongroom_sandbox::deployment::demo::{
     BITCOIN, Demo, ETHEREUM, FEE_CACHE_MS, LITECOIN, NETWORKS, SANCTIONED_ACCOUNT, TOKEN,
 };
@@ -46,6 +47,24 @@ pub(crate) const CONTROLS: [(&str, Control); 7] = [
     ("invite", Sandbox::invite),
     ("regulator", Sandbox::regulator),
 ];
+
+/// The response of `/sandbox/fund`.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Funding {
+    txid: String,
+    deposit_id: DepositId,
+    pub(crate) state: DepositState,
+    /// The sender, if the request asked for one on the sanctions list.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) sanctioned_address: Option<String>,
+}
+
+/// The response of `/sandbox/regulator`.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Regulator {
+    /// The URL of an empty PostgreSQL database.
+    pub(crate) database: String,
+}
 
 /// A deployment with sample data. One thread owns it, so no block is mined while a route waits for
 /// the server.
@@ -227,11 +246,9 @@ impl Sandbox {
         let is_final = |row: Deposit| confirmations < CONFIRMED_DEPTH || row.state == last_state;
         wait_until("the deposit", || find().is_some_and(is_final))?;
         let row = find().expect("the deposit");
-        let mut response = json!({ "txid": txid, "deposit_id": row.id, "state": row.state });
-        if is_sanctioned {
-            response["sanctioned_address"] = json!(nodes.ethereum.account(SANCTIONED_ACCOUNT));
-        }
-        Ok(response)
+        let sanctioned_address =
+            is_sanctioned.then(|| nodes.ethereum.account(SANCTIONED_ACCOUNT).to_string());
+        Ok(json!(Funding { txid, deposit_id: row.id, state: row.state, sanctioned_address }))
     }
 
     fn mine(&mut self, body: &[u8]) -> Result<Value, Problem> {
@@ -312,7 +329,8 @@ impl Sandbox {
 
     fn regulator(&mut self, body: &[u8]) -> Result<Value, Problem> {
         Fields::parse(body, &[])?;
-        Ok(json!({ "database": self.regulator.get_or_insert_with(Cluster::start).database() }))
+        let database = self.regulator.get_or_insert_with(Cluster::start).database();
+        Ok(json!(Regulator { database }))
     }
 
     fn asset(fields: &Fields) -> Result<Asset, Problem> {

@@ -8,11 +8,12 @@ use strongroom_api_types::objects::{Approval, Deposit, Transaction};
 use strongroom_api_types::{DepositState, TransferState};
 use strongroom_domain::{Amount, Digest, Network, ProposalId};
 use strongroom_sandbox::deployment::demo::{COLD_WALLET, ETHEREUM, HSM_WALLET};
-use strongroom_sandbox::deployment::{Client, Deployment};
-use strongroom_sandbox::journey::{CustodyAccount, Withdrawal, amounts, text};
+use strongroom_sandbox::deployment::{Client, Deployment, parse};
+use strongroom_sandbox::journey::{CustodyAccount, Withdrawal, amounts};
 use strongroom_sandbox::regtest::LightningNetwork;
 
 use crate::approvers::MANUAL_PREFIX;
+use crate::controls::Funding;
 use crate::proxy::Job;
 use crate::stage::{Order, Stage, TransactionRef};
 use crate::{Run, lifecycle, scenarios};
@@ -112,15 +113,15 @@ fn show_refusals(stage: &Stage<'_>) {
         "asset": ETHEREUM.native_asset(), "address": address, "amount_decimal": "1.5",
         "sanctioned": true,
     });
-    let deposit = stage.demo.control("fund", &payment);
+    let deposit: Funding = parse(&stage.demo.control("fund", &payment));
     let to_listed = format!(
         "strongroom transaction create '1 ETH' --wallet 'Hot ETH' --client 'Harbor Trading' --to {} \
          --external-id order-1042",
-        text(&deposit, "sanctioned_address")
+        deposit.sanctioned_address.expect("the sender")
     );
     is_refused(&to_listed, "destination_listed");
     show("blocked", "a withdrawal to a sanctioned address");
-    assert_eq!(deposit["state"], DepositState::PendingScreening.name());
+    assert_eq!(deposit.state, DepositState::PendingScreening);
     show("held", "a deposit of 1.5 ETH from that address");
 }
 

@@ -145,7 +145,7 @@ impl DemoStaff {
             let is_in_force = policy.rules.iter().any(|other| other.id == rule.id);
             if !is_in_force {
                 policy.rules.push(rule.clone());
-                drop(catch_unwind(|| staff.enact(json!(policy))));
+                drop(catch_unwind(|| staff.enact_policy(policy)));
             }
             is_in_force
         });

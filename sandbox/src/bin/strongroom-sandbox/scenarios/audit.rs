@@ -7,10 +7,12 @@ use serde_json::json;
 use strongroom_api_types::ReservesRow;
 use strongroom_api_types::objects::Transaction;
 use strongroom_api_types::responses::ListPage;
-use strongroom_sandbox::journey::{can_be_sealed, text};
+use strongroom_sandbox::deployment::parse;
+use strongroom_sandbox::journey::can_be_sealed;
 use strongroom_sandbox::timeouts::wait_until;
 
 use super::LTC_WITHDRAWAL;
+use crate::controls::Regulator;
 use crate::stage::{AS_OFFICER, Stage};
 
 /// Exports the log to a new directory, with a checkpoint that covers a new withdrawal. Returns that
@@ -96,8 +98,8 @@ pub(crate) fn prove_reserves(stage: &Stage<'_>) -> String {
 pub(super) fn regulator(stage: &Stage<'_>) -> String {
     let paid = pay_and_export(stage, "regulator");
     stage.step("The regulator verifies every entry, and loads it into its own PostgreSQL");
-    let response = stage.demo.control("regulator", &json!({}));
-    let database = format!("--database {}", text(&response, "database"));
+    let response: Regulator = parse(&stage.demo.control("regulator", &json!({})));
+    let database = format!("--database {}", response.database);
     stage.run(&format!(
         "strongroom-mirror postgres read regulator/log.jsonl --checkpoint regulator/checkpoint \\\n    \
          --genesis $GENESIS {database}"

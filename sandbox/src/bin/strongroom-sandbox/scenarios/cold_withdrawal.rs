@@ -3,12 +3,12 @@
 
 use std::thread;
 
+use serde::Deserialize;
 use strongroom_api_types::objects::Transaction;
 use strongroom_api_types::responses::{ListPage, OfflineWork, OfflineWorkState, WalletBalance};
 use strongroom_api_types::{Sides, TransferState};
-use strongroom_domain::Amount;
+use strongroom_domain::{Amount, Asset};
 use strongroom_sandbox::deployment::demo::{BITCOIN, COLD_WALLET};
-use strongroom_sandbox::deployment::parse;
 use strongroom_sandbox::timeouts::{wait_for, wait_until};
 
 use crate::stage::{Order, Stage, TransactionRef, print_output};
@@ -18,6 +18,13 @@ const HOT_WALLET: &str = "Hot BTC";
 const REMAINDER: u128 = 50_000_000;
 /// The directory that stands in for a USB drive.
 const MEDIUM: &str = "usb";
+
+/// The part of an item of `GET /balances` that the scenario checks.
+#[derive(Deserialize)]
+struct TrialBalance {
+    asset: Asset,
+    cold: Sides,
+}
 
 pub(super) fn play(stage: &Stage<'_>) -> String {
     stage.step("The hot wallet keeps 1 to 8 BTC. The rest is in a 2-of-3 multisig wallet");
@@ -54,10 +61,9 @@ pub(super) fn play(stage: &Stage<'_>) -> String {
         is_refilled,
         "The cold wallet's payment is confirmed, and the hot wallet is refilled.",
     );
-    let books = stage.api.get("/balances").ok();
-    let mut books = books.as_array().expect("a list").iter();
-    let bitcoin = books.find(|row| row["asset"] == *BITCOIN.native_asset().to_string());
-    let cold: Sides = parse(&bitcoin.expect("a balance")["cold"]);
+    let books: Vec<TrialBalance> = stage.api.read("/balances");
+    let bitcoin = books.iter().find(|row| row.asset == BITCOIN.native_asset());
+    let cold = bitcoin.expect("a balance").cold;
     stage.check(
         cold.debits.units() - cold.credits.units() == balance(stage, COLD_WALLET),
         "The ledger's total in cold storage agrees.",

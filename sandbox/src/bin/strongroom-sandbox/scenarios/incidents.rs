@@ -7,7 +7,7 @@ use strongroom_api_types::responses::{Alert, EmergencyHalt};
 use strongroom_api_types::{FreezeRow, KeyProofState, KeyRow, SignerRow, TransferState};
 use strongroom_domain::{FreezeId, key::KeyScheme};
 use strongroom_sandbox::deployment::demo::{HSM_WALLET, SIGNERS};
-use strongroom_sandbox::reasons::{has_code, is_waiting_for};
+use strongroom_sandbox::reasons::{involves, is_waiting_for};
 use strongroom_sandbox::timeouts::wait_until;
 
 use super::LTC_WITHDRAWAL;
@@ -194,6 +194,7 @@ fn lift_halts(stage: &Stage<'_>) {
     }
     stage.note("The two approval bots approve it.");
     wait_until("the end of the halt", || {
-        halts(stage).is_empty() && !has_code(&stage.api.get("/alerts").ok(), "signers_halted")
+        let is_halt = |alert: &Alert| involves(&alert.unverified.reason, "signers_halted");
+        halts(stage).is_empty() && !stage.api.read::<Vec<Alert>>("/alerts").iter().any(is_halt)
     });
 }

@@ -8,9 +8,7 @@
 )]
 
 use serde_json::{Value, json};
-use strongroom_api_types::objects::Approval;
-use strongroom_api_types::responses::{ListPage, UserView, Users};
-use strongroom_domain::{governance::UserChange, proposal::Subject};
+use strongroom_api_types::responses::{UserView, Users};
 use uuid::Uuid;
 
 use crate::{
@@ -84,26 +82,6 @@ impl Staff {
     /// Invites an enrolled user to the custody server, and returns the invitation's secret.
     pub fn invite(&self, user: &str) -> String {
         self.invite_everywhere(user).custody
-    }
-
-    /// Approves each approval key that a user or the compliance server has proposed, as two
-    /// approvers other than its owner. Stops at the first error.
-    pub fn approve_keys(&self) -> anyhow::Result<()> {
-        let proposals = self.initiator().try_get("/approvals?state=pending&kind=users")?;
-        let page = proposals.parse_if_ok::<ListPage<Approval>>();
-        for proposal in page.into_iter().flat_map(|page| page.data) {
-            let Subject::Users(UserChange::AddKey { user, .. }) = proposal.subject else {
-                continue;
-            };
-            let owner = user.to_string();
-            let others = self.institution.approvers.iter().filter(|approver| owner != approver.id);
-            // After an earlier error, the first of them may have voted already.
-
-            for other in others.take(2).skip(proposal.votes.len()) {
-                self.approve_as(other, &proposal.id.to_string()).map_err(anyhow::Error::msg)?;
-            }
-        }
-        Ok(())
     }
 }
 

@@ -11,34 +11,26 @@
     reason = "a failed step is a failed test"
 )]
 
-use std::path::PathBuf;
-use std::process::Command;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use strongroom_api_types::objects::{Account, Address, Approval, Deposit, Transaction, Wallet};
-use strongroom_api_types::responses::{ApprovalMessage, ListPage};
+use strongroom_api_types::objects::{Account, Address, Approval, Transaction, Wallet};
+use strongroom_api_types::responses::ApprovalMessage;
 use strongroom_api_types::{
-    DiscrepancyRow, KeyProofState, KeyRow, KeyState, PolicyRow, ReservesRow, ReservesState,
-    TransactionDetails, TransferState,
+    KeyProofState, KeyRow, KeyState, ReservesRow, ReservesState, TransactionDetails, TransferState,
 };
 use strongroom_domain::{
-    Amount, Asset, FundsModel, Network, NftId, SignatureKind, Token, TokenId,
+    Amount, FundsModel, Network, SignatureKind,
     account::AccountKind,
     approval_message::Vote,
     key::{KeyScheme, Protocol},
-    policy::{
-        Approvals, Destination, GasStation, Label, MaxBalance, MaxFee, OwnNode, PolicyRule,
-        Requirement, RuleEffect, Scope,
-    },
+    policy::{Destination, GasStation, Label, MaxBalance, OwnNode, PolicyRule, Scope},
     wallet::Tier,
 };
-use strongroom_rpc::{ChainNode, TransactionStatus};
 use uuid::Uuid;
 
 use crate::deployment::{ApiResponse, Client, Deployment, Staff, parse};
-use crate::reasons::{has_reason, state_reason};
 use crate::regtest::{Devnet, Emulator, LightningNetwork};
 
 /// How long steps wait, which is enough for a busy host. No test depends on its value.
@@ -46,10 +38,6 @@ pub const TIMEOUT: Duration = Duration::from_mins(2);
 
 /// The number of blocks that confirms a transaction on any network under the genesis policy.
 pub const CONFIRMED_DEPTH: u32 = 3;
-
-/// The number of confirmations after which the policy assumes that no reorg can revert a
-/// transaction.
-pub const FINALIZED_DEPTH: u32 = 100;
 
 /// The lovelace that accompany a token deposit on Cardano, where an output can't hold only tokens.
 pub const MIN_UTXO_LOVELACE: u128 = 1_500_000;
@@ -328,42 +316,6 @@ impl Staff {
         self.change_policy(|policy| policy.rules.push(rule));
     }
 
-    /// Like [`Self::enact_policy`], for a policy in JSON.
-    pub fn enact(&self, mut policy: Value) {
-        let version = policy["version"].as_u64().expect("a version") + 1;
-        policy["version"] = json!(version);
-        self.propose_and_approve(&json!({"policy_change": policy}));
-        self.initiator().wait_for("/policy", |row: &PolicyRow| u64::from(row.version) == version);
-    }
-
-    /// Admits a token with 6 decimals, or an NFT collection. `id` has a form such as `erc20:0x…`.
-    /// Each withdrawal of it needs two approvals.
-    pub fn admit(&self, token: Asset, id: &str) {
-        self.admit_with_decimals(token, id, 6);
-    }
-
-    /// Like [`Self::admit`], with this many decimals. A collection always has none.
-    pub fn admit_with_decimals(&self, token: Asset, id: &str, token_decimals: u8) {
-        let mut policy = self.current_policy();
-        let id: TokenId = id.parse().expect("an id");
-        let (decimals, min_sweep) =
-            if id.is_collection() { (0, 1) } else { (token_decimals, 1_000) };
-        let min_sweep = Amount::new(min_sweep);
-        policy.tokens.0.insert(token, Token { id, decimals, min_sweep, closed: false });
-        let label = |text: String| Label::try_from(text).expect("a label");
-        let mut add = |name: &str, effect| {
-            let id = label(format!("{name}-{}", token.symbol().to_lowercase()));
-            let scope = Scope { assets: [token].into(), ..Scope::default() };
-            policy.rules.push(PolicyRule { id, scope, effect });
-        };
-        let require = vec![Requirement { approvals: 2, group: label("approvers".to_owned()) }];
-        add("asked", Approvals { require }.into());
-        let (_, _, max) = amounts(token.network());
-        let asset = token.network().native_asset();
-        add("fee", MaxFee { asset, max: Amount::new(max) }.into());
-        self.enact_policy(policy);
-    }
-
     /// Requires the compliance server to load this sanctions list. Withdrawals to addresses on it
     /// are then refused.
     pub fn require_sanctions_list(&self, list: &str) {
@@ -372,18 +324,6 @@ impl Staff {
             "keep_years": { "identity": 5, "travel_rule": 5, "contact": 0, "reserves": 0 },
         }));
         self.change_policy(|policy| policy.compliance = Some(rules));
-    }
-
-    /// Makes this account the network's gas station, which pays the fees of internal transfers.
-    pub fn set_gas_station(&self, payer: &CustodyAccount) {
-        let mut policy = self.current_policy();
-        let (_, _, max_fee) = amounts(payer.network);
-        let per_day = Amount::new(max_fee.checked_mul(100).expect("a sum"));
-        let account = payer.account.parse().expect("an id");
-        let gas_station =
-            GasStation { account, max_fee: Amount::new(max_fee), per_day, node: None };
-        policy.gas_station.insert(payer.network, gas_station);
-        self.enact_policy(policy);
     }
 
     /// Caps the balance of the institution's Lightning node at that of `cover`, a house account in
@@ -410,43 +350,6 @@ impl Staff {
         self.enact_policy(policy);
     }
 
-    /// Adds a max balance rule: `hot` sends any excess over `max` to `colder`, which refills it up
-    /// to `keep` once it falls below `low`.
-    pub fn set_max_balance(
-        &self,
-        hot: &CustodyAccount,
-        colder: &CustodyAccount,
-        [max, keep, low]: [u128; 3],
-    ) {
-        let mut policy = self.current_policy();
-        let [max, keep, low] = [max, keep, low].map(Amount::new);
-        let colder = colder.wallet.parse().expect("an id");
-        let asset = hot.network.native_asset();
-        let effect = RuleEffect::from(MaxBalance { asset, max, keep, low, colder });
-        let wallets = [hot.wallet.parse().expect("an id")].into();
-        let id = Label::try_from("max_balance".to_owned()).expect("a label");
-        policy.rules.push(PolicyRule { id, scope: Scope { wallets, ..Scope::default() }, effect });
-        self.enact_policy(policy);
-    }
-
-    /// Creates an account for the same client in a token. Tokens that arrive at the client's
-    /// address are credited to it.
-    pub fn open_token_account(&self, custody: &CustodyAccount, token: Asset) -> CustodyAccount {
-        let owner = self.account(&custody.account);
-        let request = json!({"client_id": owner.client_id, "kind": owner.kind, "asset": token});
-        let account =
-            self.initiator().post("/accounts", &request).parse::<Account>().id.to_string();
-        CustodyAccount { account, ..custody.clone() }
-    }
-
-    /// Returns the JSON body of a request to withdraw a token from an account created by
-    /// [`Self::open_token_account`].
-    pub fn request_token(&self, payment: &Withdrawal, token: Asset) -> Value {
-        let mut request = self.request(payment);
-        request["asset"] = json!(token.to_string());
-        request
-    }
-
     /// Returns the JSON body of a withdrawal request, with a new external ID.
     pub fn request(&self, payment: &Withdrawal) -> Value {
         json!({
@@ -467,43 +370,37 @@ impl Staff {
         (id.to_string(), approval_id.expect("an approval request").to_string())
     }
 
+    /// Requests and approves a withdrawal without waiting for it to be signed. Returns the
+    /// transfer's ID.
+    pub fn start_withdrawal(&self, withdrawal: &Withdrawal) -> String {
+        self.start_transfer(&self.request(withdrawal))
+    }
+
+    /// Like [`Self::start_withdrawal`], for any body of `POST /transactions`.
+    pub fn start_transfer(&self, request: &Value) -> String {
+        let transaction: Transaction = self.initiator().post("/transactions", request).parse();
+        self.approve(&transaction.approval_id.expect("an approval request").to_string());
+        transaction.id.to_string()
+    }
+
+    /// Waits until a transfer's details satisfy `condition`, and returns them.
+    pub fn await_transfer(
+        &self,
+        transfer: &str,
+        condition: impl Fn(&TransactionDetails) -> bool,
+    ) -> TransactionDetails {
+        self.initiator().wait_for(&format!("/transactions/{transfer}/details"), condition)
+    }
+
+    /// Waits until an account's available balance is exactly `amount`.
+    pub fn await_available(&self, account: &str, amount: u128) {
+        let path = format!("/accounts/{account}");
+        self.initiator().wait_for(&path, |account: &Account| account.available.units() == amount);
+    }
+
     /// Waits until a transfer is in one of these states, and returns its details.
     pub fn await_state(&self, transfer: &str, states: &[TransferState]) -> TransactionDetails {
         self.await_transfer(transfer, |details| states.contains(&details.transaction.state))
-    }
-
-    /// Waits until a transfer's state reason, or one of its causes, has this code. Returns the
-    /// transfer's details.
-    pub fn await_reason(&self, transfer: &str, code: &str) -> TransactionDetails {
-        self.await_reason_with_params(transfer, code, &Value::Null)
-    }
-
-    /// Like [`Self::await_reason`], for a reason with at least these parameters.
-    pub fn await_reason_with_params(
-        &self,
-        transfer: &str,
-        code: &str,
-        params: &Value,
-    ) -> TransactionDetails {
-        self.await_transfer(transfer, |details| {
-            has_reason(&json!(state_reason(&details.transaction)), code, params)
-        })
-    }
-
-    /// Like [`Self::await_reason`], for a reason that quotes this message from a node.
-    pub fn await_reason_mentioning(&self, transfer: &str, fragment: &str) -> TransactionDetails {
-        self.await_transfer(transfer, |details| {
-            state_reason(&details.transaction)
-                .is_some_and(|reason| reason.message.contains(fragment))
-        })
-    }
-
-    /// Runs `strongroom-replay`. Returns its exit code and output.
-    pub fn replay(&self, arguments: &[&str]) -> (i32, String) {
-        let output = self.binaries.replay().args(arguments).output().expect("the audit tool");
-        let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
-        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-        (output.status.code().unwrap_or(-1), format!("{stdout}{stderr}"))
     }
 }
 
@@ -541,88 +438,9 @@ impl Deployment {
 
     /// Sends funds to the deposit address, and waits until the client is credited.
     pub fn deposit(&self, custody: &CustodyAccount, amount: u128) {
-        self.credit(custody, amount, || self.send(custody, amount));
-    }
-
-    /// Sends tokens to the deposit address, and waits until the client is credited.
-    pub fn deposit_token(&self, custody: &CustodyAccount, contract: &str, units: u128) {
-        self.credit(custody, units, || {
-            self.networks.pay_token(custody.network, contract, &custody.address, units);
-            self.networks.mine(custody.network, CONFIRMED_DEPTH);
-        });
-    }
-
-    /// Deposits the native asset and a token, reorgs both deposits out of the chain, and waits
-    /// until their credits are reversed.
-    pub fn credit_and_reverse(
-        &self,
-        coins: &CustodyAccount,
-        tokens: &CustodyAccount,
-        contract: &str,
-        units: u128,
-    ) {
-        const BLOCKS: u32 = 2 * CONFIRMED_DEPTH;
-        // On Starknet, each deposit adds a block of its own.
-        const ON_STARKNET: u32 = BLOCKS + 2;
-        self.deposit(coins, amounts(coins.network).0);
-        self.deposit_token(tokens, contract, units);
-        match coins.network.funds() {
-            FundsModel::AccountWithMarker => self.networks.solana().replace(BLOCKS),
-            FundsModel::AccountWithExpiry => self.networks.tron().replace(BLOCKS),
-            FundsModel::NodeBalance => {
-                unreachable!("it has no tokens, and nothing replaces its events")
-            }
-            FundsModel::AccountWithNonce => self.networks.starknet().replace(ON_STARKNET),
-            FundsModel::Utxo => self.networks.cardano().replace(BLOCKS),
-        }
-        for CustodyAccount { account, .. } in [coins, tokens] {
-            self.staff.await_available(account, 0);
-        }
-    }
-
-    /// Sends an ERC-721 item, or `units` of an ERC-1155 item, to the deposit address, and waits
-    /// until the client is credited.
-    pub fn deposit_item(
-        &self,
-        custody: &CustodyAccount,
-        collection: &str,
-        item: NftId,
-        units: Option<u128>,
-    ) {
-        self.credit(custody, units.unwrap_or(1), || {
-            self.networks.ethereum.pay_item(collection, &custody.address, item, units);
-            self.networks.mine(custody.network, CONFIRMED_DEPTH);
-        });
-    }
-
-    /// Calls `pay`, and waits until the account's available balance has grown by `more`.
-    fn credit(&self, custody: &CustodyAccount, more: u128, pay: impl FnOnce()) {
-        let wanted = self.staff.available(&custody.account).checked_add(more).expect("a sum");
-        pay();
+        let wanted = self.staff.available(&custody.account).checked_add(amount).expect("a sum");
+        self.send(custody, amount);
         self.staff.await_available(&custody.account, wanted);
-    }
-
-    /// Mines blocks until the wallet has swept an asset from a deposit address to its omnibus
-    /// address, which is that of `home`.
-    pub fn await_sweep(&self, home: &CustodyAccount, asset: Asset) {
-        // The server requests sweeps itself, so they have no initiator.
-        let is_sweep = |transfer: &Transaction| {
-            transfer.initiator_id.is_none()
-                && transfer.destination.as_str() == home.address
-                && transfer.asset == asset
-                && transfer.state == TransferState::Confirmed
-        };
-        let path = format!("/transactions?wallet_id={}", home.wallet);
-        self.staff.initiator().wait_for(&path, |page: &ListPage<Transaction>| {
-            self.networks.mine(home.network, 1);
-            page.data.iter().any(is_sweep)
-        });
-    }
-
-    /// Like [`Self::withdraw`], for a token.
-    pub fn withdraw_token(&self, payment: &Withdrawal, token: Asset) -> TransactionDetails {
-        let request = self.staff.request_token(payment, token);
-        self.settle(payment.custody.network, &self.staff.start_transfer(&request))
     }
 
     /// Sends funds to the deposit address, and mines enough blocks to confirm them.
@@ -658,14 +476,6 @@ impl Deployment {
         self.networks.mine(custody.network, CONFIRMED_DEPTH);
     }
 
-    /// Deposits ether from the Ethereum node's account number `from`, which must be on a sanctions
-    /// list. Returns the deposit, which is pending screening and isn't credited.
-    pub fn held_deposit(&self, custody: &CustodyAccount, from: usize) -> Deposit {
-        self.networks.ethereum.transfer(from, &custody.address, 1_000_000_000_000_000);
-        self.networks.mine(custody.network, CONFIRMED_DEPTH);
-        self.staff.auditor().wait_for_item("/deposits?state=pending_screening", |_| true)
-    }
-
     /// Returns a new address that doesn't belong to Strongroom.
     pub fn external_address(&self, network: Network) -> String {
         // litecoind's own wallet can then report what the address received.
@@ -678,31 +488,6 @@ impl Deployment {
         }
     }
 
-    /// Returns an address that isn't on the allowlist.
-    pub fn unlisted_address(&self, network: Network) -> String {
-        unowned_address(network)
-    }
-
-    /// Returns whether the transaction is in the node's best chain.
-    pub fn is_on_chain(&self, network: Network, transaction: &str) -> bool {
-        let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-        let node: Box<dyn ChainNode> = match network.funds() {
-            FundsModel::AccountWithMarker => Box::new(self.networks.solana().client()),
-            FundsModel::AccountWithExpiry => Box::new(self.networks.tron().client()),
-            FundsModel::NodeBalance => unreachable!("ask the payee's node"),
-            FundsModel::AccountWithNonce if network == Devnet::NETWORK => {
-                Box::new(self.networks.starknet().client())
-            }
-            FundsModel::AccountWithNonce => Box::new(self.networks.ethereum.client()),
-            FundsModel::Utxo if network == Emulator::NETWORK => {
-                Box::new(self.networks.cardano().client())
-            }
-            FundsModel::Utxo => Box::new(self.networks.utxo(network).client()),
-        };
-        let status = runtime.block_on(node.status(&transaction.into(), 0));
-        matches!(status.expect("the node responds"), TransactionStatus::InBlock(_))
-    }
-
     /// Waits until a transfer is broadcast, mines blocks, and waits until it is confirmed. Returns
     /// its details.
     pub fn settle(&self, network: Network, transfer: &str) -> TransactionDetails {
@@ -711,166 +496,16 @@ impl Deployment {
         self.staff.await_state(transfer, &[TransferState::Confirmed])
     }
 
-    /// Fetches the receipt for a transfer's event of this `kind`, and verifies it with
-    /// `strongroom-replay` under the witness policy derived from the log. Returns the receipt's
-    /// path and the tool's output.
-    pub fn receipt(&self, transfer: &str, kind: &str) -> (PathBuf, String) {
-        let client = self.staff.auditor();
-        let details: TransactionDetails = client.read(&format!("/transactions/{transfer}/details"));
-        let entry = details.entries.iter().find(|entry| entry.kind == kind);
-        let entry = entry.unwrap_or_else(|| panic!("transfer {transfer} has no {kind}"));
-        let directory = self.root.join("receipts");
-        std::fs::create_dir_all(&directory).expect("a directory");
-        let receipt = directory.join(format!("{transfer}.receipt"));
-        let policy = directory.join("policy");
-        let told = client.text(&format!("/receipts/{}", entry.position));
-        std::fs::write(&receipt, told).expect("a file");
-        let log = self.log_file().display().to_string();
-        let genesis = &self.staff.institution.genesis;
-        let (code, output) = self.staff.replay(&["policy", &log, "--genesis", genesis]);
-        assert_eq!(code, 0, "{output}");
-        assert_eq!(
-            output,
-            client.text("/log/policy"),
-            "the server's policy is the governance configuration's"
-        );
-        std::fs::write(&policy, output).expect("a file");
-        let shown = receipt.display().to_string();
-        let policy = policy.display().to_string();
-        let (code, report) = self.staff.replay(&["receipt", &shown, "--policy", &policy]);
-        assert_eq!(code, 0, "{report}");
-        (receipt, report)
-    }
-
-    /// Restarts the server, which then reconciles the log with the chains every second.
-    pub fn reconcile(&mut self) {
-        self.server.reconcile(&self.staff.institution.officer.id);
-        self.restart_server(|_| ());
-    }
-
-    /// Checks that the server finds no discrepancy between the log and a network's chain.
-    pub fn assert_reconciles(&mut self, network: Network) {
-        let client = self.staff.security_officer();
-        let balance_deposits = || client.list::<Deposit>("/deposits?origin=balance").len();
-        let credited_before = balance_deposits();
-        self.reconcile();
-        let last = |status: &Value| {
-            let mut comparisons = status["comparisons"].as_array()?.iter();
-            let of_network =
-                comparisons.find(|comparison| comparison["subject"] == network.name())?;
-            of_network["compared_at"].as_str().map(str::to_owned)
-        };
-        // A discrepancy is recorded once two comparisons in a row have found it.
-        let once = client.wait("/reconciliation", TIMEOUT, |status| last(status).is_some());
-        let status = client.wait("/reconciliation", TIMEOUT, |status| last(status) != last(&once));
-        assert_eq!(status["surpluses"], json!([]), "{network} has more than the log");
-        assert_eq!(balance_deposits(), credited_before, "{network} had more than the log");
-        let discrepancies = client.list::<DiscrepancyRow>("/discrepancies");
-        let kinds: Vec<_> = discrepancies.into_iter().map(|row| row.kind).collect();
-        assert!(kinds.is_empty(), "the log and {network} differ: {kinds:?}");
-    }
-
-    /// Makes the first proof of reserves: requests it, approves it, and exports the clients' files.
-    /// Returns the public directory, and one client's file.
-    pub fn prove_reserves(&mut self) -> (PathBuf, PathBuf) {
-        self.reconcile();
-        self.prove_reserves_into("reserves")
-    }
-
-    /// Like [`Self::prove_reserves`], for a server that already has reconciliation enabled. The
-    /// files go in a new directory with this name.
-    pub fn prove_reserves_into(&self, name: &str) -> (PathBuf, PathBuf) {
-        let epoch = self.open_reserves();
-        let sealed = json!({"epoch": epoch, "unproven": 0});
-        self.staff.security_officer().post("/reserves/seal", &sealed).ok();
-        self.export_reserves(name)
-    }
-
-    /// Makes another proof of reserves, which publishes commitments instead of totals. Returns the
-    /// same as [`Self::prove_reserves`].
-    pub fn hide_reserves(&self) -> (PathBuf, PathBuf) {
-        let epoch = self.open_reserves().to_string();
-        let hidden = Self::reserves(self.staff.binaries.server(), &["hide"], |command| {
-            self.with_server_config(command);
-        });
-        let without = hidden["without"].to_string();
-        let hash = text(&hidden, "hidden");
-        let seal = ["finalize", &epoch, "--without", &without, "--hidden", &hash];
-        Self::reserves(self.staff.binaries.cli(), &seal, |command| self.as_officer(command));
-        self.export_reserves("hidden")
-    }
-
-    /// Opens a proof of reserves, and waits until it can be sealed (finalized). Returns its number.
-    fn open_reserves(&self) -> u32 {
-        let client = self.staff.security_officer();
-        let proposal = json!({"subject": {"prove_reserves": {}}});
-        let request: Approval = client.post("/approvals", &proposal).parse();
-        self.staff.approve(&request.id.to_string());
-        // The server waits a minute before it requests missing signatures again.
-        let timeout = TIMEOUT.saturating_mul(3);
-        let page = client.wait_within("/reserves", timeout, |page: &ListPage<ReservesRow>| {
-            page.data.iter().any(can_be_sealed)
-        });
-        page.data.into_iter().find(can_be_sealed).expect("a proof").epoch
-    }
-
-    /// Runs the `reserves` command of a binary, and returns what it printed.
-    fn reserves(
-        mut command: Command,
-        arguments: &[&str],
-        more: impl FnOnce(&mut Command),
-    ) -> Value {
-        command.args(["reserves", "--json"]).args(arguments);
-        more(&mut command);
-        let output = command.output().expect("a command");
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        serde_json::from_slice(&output.stdout).expect("JSON")
-    }
-
-    fn with_server_config(&self, command: &mut Command) {
-        command.arg("--config").arg(self.server.config());
-    }
-
-    fn as_officer(&self, command: &mut Command) {
-        command.arg("--config").arg(self.staff.institution.officer.config(&self.staff.url));
-    }
-
-    /// Exports the latest proof of reserves to a directory, with its secret next to it. Returns the
-    /// public directory and one client's file.
-    pub fn export_reserves(&self, name: &str) -> (PathBuf, PathBuf) {
-        let directory = self.root.join(name);
-        Self::reserves(self.staff.binaries.server(), &["export"], |command| {
-            command.arg("--out").arg(&directory);
-            command.arg("--secret").arg(self.root.join(format!("{name}.secret")));
-            self.with_server_config(command);
-            command
-                .arg("--user-config")
-                .arg(self.staff.institution.officer.config(&self.staff.url));
-        });
-        let parts = directory.join("clients").read_dir().expect("a directory").flatten();
-        let files = parts.flat_map(|part| part.path().read_dir().expect("a directory").flatten());
-        // The file of a house account has only a header.
-        let has_claims =
-            |file: &PathBuf| std::fs::read_to_string(file).expect("a file").lines().count() > 1;
-        let file = files.map(|file| file.path()).filter(has_claims).min().expect("a client's file");
-        (directory.join("public"), file)
-    }
-
-    /// Exports the latest proof of reserves to the data directory, from which the server serves it.
-    pub fn publish_reserves(&self) {
-        Self::reserves(self.staff.binaries.server(), &["export"], |command| {
-            self.with_server_config(command);
-            command
-                .arg("--user-config")
-                .arg(self.staff.institution.officer.config(&self.staff.url));
-        });
-    }
-
     /// Requests, approves and confirms a withdrawal. Returns the transfer's details.
     pub fn withdraw(&self, payment: &Withdrawal) -> TransactionDetails {
         let transfer = self.staff.start_withdrawal(payment);
         self.settle(payment.custody.network, &transfer)
     }
+}
+
+/// Returns the txid in a signed transfer's details.
+pub fn txid(details: &TransactionDetails) -> &str {
+    details.transaction.txid.as_ref().expect("a signed transfer").as_str()
 }
 
 /// Returns whether every wallet's key has signed for a proof of reserves that is still open.

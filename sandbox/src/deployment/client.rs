@@ -42,11 +42,6 @@ impl ApiResponse {
     pub fn error_code(&self) -> Option<&str> {
         self.body["code"].as_str()
     }
-
-    /// Returns the error code. Panics if the response has none.
-    pub fn refused(&self) -> &str {
-        self.error_code().unwrap_or_else(|| panic!("not refused: {} {}", self.status, self.body))
-    }
 }
 
 /// Converts JSON to one of the API's types. Panics with the JSON if it has another shape.
@@ -167,14 +162,6 @@ impl Client {
     pub fn post_at_root(&self, path: &str, body: &Value) -> ApiResponse {
         let sent = self.send(self.http.post(format!("{}{path}", self.base)).json(body));
         sent.unwrap_or_else(|error| panic!("POST {path}: {error}"))
-    }
-
-    /// Sends a GraphQL query or mutation, and returns its `data`. Panics if it has errors.
-    pub fn graphql(&self, query: &str) -> Value {
-        let mut response =
-            self.post_at_root("/graphql", &serde_json::json!({ "query": query })).ok();
-        assert!(response["errors"].is_null(), "{query}: {response}");
-        response["data"].take()
     }
 
     /// Sends a DELETE request. Panics if the server is unreachable.

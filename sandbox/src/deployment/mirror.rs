@@ -131,14 +131,7 @@ pub struct Mirror {
 }
 
 impl Deployment {
-    /// Starts a mirror, waits until it has caught up, and issues its API token.
-    pub fn start_mirror(&self, configure: impl FnOnce(&mut MirrorSetup)) -> Mirror {
-        let mut mirror = self.configure_mirror(configure);
-        mirror.start_with_token();
-        mirror
-    }
-
-    /// Like [`Self::start_mirror`], but leaves [`Mirror::start_with_token`] to the caller.
+    /// Enrolls and configures a mirror, which [`Mirror::start_with_token`] then starts.
     pub fn configure_mirror(&self, configure: impl FnOnce(&mut MirrorSetup)) -> Mirror {
         let names =
             (1..1_000).map(|n| if n == 1 { "mirror".into() } else { format!("mirror-{n}") });

@@ -35,7 +35,6 @@ mod robbery;
 mod server;
 mod signers;
 mod staff;
-mod transfers;
 
 pub use airgap::AirGappedHost;
 pub use binaries::{Binaries, output, run};
@@ -55,12 +54,10 @@ pub use robbery::{Referee, Robbery};
 pub use server::ServerProcess;
 pub use signers::SignerProcess;
 pub use staff::Staff;
-pub use transfers::{AttemptStage, fee_paid, txid};
 
 use std::path::{Path, PathBuf};
 
 use strongroom_api_types::responses::LogEntryPage;
-use strongroom_domain::Network;
 use tempfile::TempDir;
 
 use crate::regtest::process::free_port;
@@ -195,22 +192,6 @@ impl Deployment {
         });
     }
 
-    /// Restarts the server with batching on this network: a withdrawal waits up to `batch_ms`
-    /// milliseconds for others to share its transaction.
-    pub fn batch(&mut self, network: Network, batch_ms: u64) {
-        self.configure_node(network, &format!("batch_ms = {batch_ms}"));
-    }
-
-    /// Restarts the server with an additional setting in this network's `[[nodes]]` entry.
-    pub fn configure_node(&mut self, network: Network, setting: &str) {
-        let path = self.server.config();
-        let text = std::fs::read_to_string(&path).expect("a configuration");
-        let node = format!("[[nodes]]\nnetwork = \"{network}\"\n");
-        assert!(text.contains(&node), "{network} has no node");
-        let text = text.replace(&node, &format!("{node}{setting}\n"));
-        self.restart_server(|_| std::fs::write(&path, text).expect("a configuration"));
-    }
-
     /// Restarts the server with a separate listener for the security console, and returns its URL.
     pub fn serve_security_at(&mut self, port: u16) -> String {
         self.server.add(&format!("\n[console.security]\nlisten = \"127.0.0.1:{port}\"\n"));
@@ -221,37 +202,6 @@ impl Deployment {
     /// Returns the Lightning gate. Panics if the deployment has none.
     pub fn gate(&mut self) -> &mut GateProcess {
         self.gate.as_mut().expect("start the networks with Lightning")
-    }
-
-    /// Sends a signal, such as `STOP` or `CONT`, to every signer.
-    pub fn signal_signers(&self, signal: &str) {
-        for signer in &self.signers {
-            signer.signal(signal);
-        }
-    }
-
-    /// Asserts that `strongroom-replay` verifies the event log.
-    pub fn verify_log(&self) {
-        let log = self.log_file().display().to_string();
-        let genesis = &self.staff.institution.genesis;
-        let (code, report) = self.staff.replay(&["verify", &log, "--genesis", genesis]);
-        assert!(!report.contains("FINDING"), "{report}");
-        assert_eq!(code, 0, "{report}");
-    }
-
-    /// Asserts that the event log is valid and that the server's projections match it.
-    pub fn audit(&self) {
-        self.verify_log();
-        let log = self.log_file().display().to_string();
-        let projections = self.server.data.join("read.db").display().to_string();
-        let (code, report) = self.staff.replay(&["compare", &log, &projections]);
-        assert_eq!(code, 0, "{report}");
-    }
-
-    /// Runs [`Self::audit`] and then [`Self::stop`], which is how most tests end.
-    pub fn audit_and_stop(&mut self) {
-        self.audit();
-        self.stop();
     }
 
     /// Kills the observer, and stops the other processes gracefully.
@@ -267,11 +217,6 @@ impl Deployment {
             signer.stop();
         }
         self.networks.stop();
-    }
-
-    /// Returns the path of the server's SQLite event log.
-    pub fn log_file(&self) -> PathBuf {
-        self.server.data.join("log.db")
     }
 }
 

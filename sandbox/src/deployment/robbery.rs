@@ -13,9 +13,8 @@ use serde_json::{Value, json};
 use strongroom_domain::Network;
 
 use super::{Deployment, Networks, binaries::run, write_private};
-use crate::deployment::txid;
 use crate::installed::repository_file;
-use crate::journey::{CustodyAccount, Withdrawal, amounts};
+use crate::journey::{CustodyAccount, Withdrawal, amounts, txid};
 use crate::regtest::{RpcFault, process::killed_with_parent, rpc, serve_json};
 
 const LITECOIN: Network = Network::LITECOIN_REGTEST;

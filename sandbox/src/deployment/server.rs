@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::regtest::process::{Process, assert_free, free_port, request, responds};
-use crate::timeouts::wait_for;
 
 use super::{Binaries, Networks, SignerProcess, binaries::output};
 
@@ -264,15 +263,6 @@ impl ServerProcess {
         assert!(!responds(self.port, "/healthz"), "a standby must not serve requests");
     }
 
-    /// Waits until a standby has taken over.
-    pub fn await_service(&self) {
-        let started = std::time::Instant::now();
-        while !responds(self.port, "/readyz") {
-            assert!(started.elapsed() < crate::journey::TIMEOUT, "the standby does not take over");
-            std::thread::sleep(std::time::Duration::from_millis(50));
-        }
-    }
-
     /// Waits until the server exits on its own.
     pub fn await_end(&mut self) {
         self.process.take().expect("a running server").await_end();
@@ -305,19 +295,6 @@ impl ServerProcess {
     /// Returns the server's metrics, if it serves them. Requires [`Self::monitor`].
     pub fn metrics(&self) -> Option<String> {
         request(self.monitor_port(), "GET", "/metrics", "")
-    }
-
-    /// Returns `strongroom_standby_entries_behind`, or `None` unless this is a standby that can read
-    /// the log. Requires [`Self::monitor`].
-    pub fn entries_behind(&self) -> Option<u64> {
-        let metrics = self.metrics()?;
-        let mut lines = metrics.lines();
-        lines.find_map(|line| line.strip_prefix("strongroom_standby_entries_behind ")?.parse().ok())
-    }
-
-    /// Waits until a standby reports that it has applied the whole log.
-    pub fn await_caught_up(&self) {
-        wait_for("the standby to catch up", || self.entries_behind().filter(|behind| *behind == 0));
     }
 
     /// Kills the server with SIGKILL.

@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use strongroom_api_types::objects::Approval;
 use strongroom_api_types::responses::{Alert, KeyRequested};
-use strongroom_api_types::{PolicyRow, RenderedReason, SignerRow, SignerState};
+use strongroom_api_types::{PolicyRow, RenderedReason};
 use strongroom_domain::{KeyId, Network, policy::Policy};
 
 use super::{Binaries, Client, Institution, User, binaries::output, parse};
-use crate::{journey::text, reasons::involves};
+use crate::reasons::involves;
 
 /// The file in a deployment's directory that [`Staff::save`] writes.
 const FILE: &str = "staff.json";
@@ -72,11 +72,6 @@ impl Staff {
         Client::new(&self.url, &user.token_file)
     }
 
-    /// Returns a client that is authenticated as the security officer.
-    pub fn security_officer(&self) -> Client {
-        self.client(&self.institution.officer)
-    }
-
     /// Returns a client that is authenticated as the auditor.
     pub fn auditor(&self) -> Client {
         self.client(&self.institution.auditor)
@@ -98,21 +93,6 @@ impl Staff {
     pub fn run_and_approve(&self, arguments: &[&str]) {
         let response = self.run_cli(arguments).unwrap_or_else(|error| panic!("{error}"));
         self.approve(&parse::<Approval>(&response).id.to_string());
-    }
-
-    /// Posts a request as the initiator, and approves the proposal that it creates. Returns the
-    /// response body.
-    pub fn post_and_approve(&self, path: &str, body: &Value) -> Value {
-        let response = self.initiator().post(path, body).ok();
-        let field = if response["approval_id"].is_string() {
-            "approval_id"
-        } else if response["object"] == "approval" {
-            "id"
-        } else {
-            "proposal"
-        };
-        self.approve(&text(&response, field));
-        response
     }
 
     /// Proposes `subject` as the initiator, and approves it.
@@ -146,23 +126,6 @@ impl Staff {
         policy.version += 1;
         self.propose_and_approve(&json!({ "policy_change": policy }));
         self.initiator().wait_for("/policy", |row: &PolicyRow| row.version == policy.version);
-    }
-
-    /// Returns the policy in force as JSON, for the caller to edit and pass to [`Self::enact`].
-    pub fn policy(&self) -> Value {
-        self.initiator().get("/policy").ok()["policy"].take()
-    }
-
-    /// Proposes and approves the retirement of a signer that holds no key.
-    pub fn retire_signer(&self, signer: &str) {
-        self.propose_and_approve(&json!({ "signers": { "retire": { "signer": signer } } }));
-    }
-
-    /// Waits until the server is connected to an enrolled signer.
-    pub fn await_signer(&self, signer: &str) {
-        self.initiator().wait_for_item("/signers", |row: &SignerRow| {
-            row.signer.to_string() == signer && row.state == SignerState::Active
-        });
     }
 
     /// Waits for an alert whose reason, or one of its causes, has this code. Returns its reason.

@@ -18,6 +18,8 @@ use strongroom_sandbox::deployment::{Deployment, OrderCallback, Staff};
 use strongroom_sandbox::regtest::LightningNetwork;
 use strongroom_sandbox::regtest::process::{Process, free_port};
 
+use crate::prelude::*;
+
 /// Two `strongroom approval auto` processes, which run until this is dropped.
 pub struct AutoApprovers {
     _processes: [Process; 2],

@@ -1,6 +1,7 @@
 //! What end-to-end tests and benchmarks need besides the deployment in [`strongroom_sandbox`]. None
 //! of it is shipped.
 //!
+//! - [`prelude`] adds the [`steps`] and assertions of tests to the sandbox's types.
 //! - [`browser`] drives the console.
 //! - [`soak`] and [`withdrawals`] put a deployment under load, with and without failures.
 //! - [`hosts`], [`patroni`] and [`hsm_hang`] make its infrastructure fail.
@@ -28,9 +29,12 @@ pub mod mirror_lag;
 pub mod monitoring;
 pub mod offline_testnet;
 pub mod patroni;
+pub mod prelude;
 pub mod production;
+pub mod reasons;
 pub mod regulator;
 pub mod soak;
+pub mod steps;
 pub mod synthetic_chain;
 pub mod withdrawals;
 pub mod witnesses;

@@ -13,6 +13,8 @@ use strongroom_store::{PAGE_LIMIT, ReadLog};
 
 use strongroom_sandbox::deployment::Deployment;
 
+use crate::prelude::*;
+
 /// An event as it is encoded in an entry's payload.
 #[derive(Clone, Deserialize, Debug)]
 pub struct LoggedEvent {

@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime};
 use strongroom_domain::Timestamp;
 
 use crate::logged::LogReader;
+use crate::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Mirror};
 
 /// The table of `mirror.toml` that allows as many requests as a measurement sends.

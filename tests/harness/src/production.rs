@@ -16,6 +16,8 @@ use strongroom_sandbox::journey::{CustodyAccount, unowned_address};
 use strongroom_sandbox::regtest::COIN;
 use strongroom_sandbox::regtest::process::Process;
 
+use crate::prelude::*;
+
 const BITCOIN: Network = Network::BITCOIN_REGTEST;
 const ETHEREUM: Network = Network::ETHEREUM_DEV;
 

@@ -23,6 +23,7 @@ use uuid::Uuid;
 
 use crate::auto_approvers::AutoApprovers;
 use crate::logged::LogReader;
+use crate::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, User};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, amounts, text};
 use strongroom_sandbox::regtest::{COIN, Emulator, LightningNetwork};

@@ -17,6 +17,7 @@ use serde_json::json;
 use strongroom_api_types::TransferState;
 use strongroom_api_types::objects::{Approval, Transaction};
 use strongroom_harness::browser::{Browser, Window};
+use strongroom_harness::steps::current_controls;
 use strongroom_sandbox::deployment::{Binaries, demo::DemoStaff};
 use strongroom_sandbox::journey::{TIMEOUT, text};
 
@@ -114,7 +115,7 @@ fn the_configuration_is_exemplary(demo: &DemoStaff) {
     check.args(["check", "--config"]).arg(demo.root.join("server/strongroom.toml"));
     let report = String::from_utf8(check.output().unwrap().stdout).unwrap();
     assert!(report.contains("ok       policy"), "{report}");
-    let controls = demo.current_controls();
+    let controls = current_controls(demo);
     let controls = controls.as_array().unwrap().iter();
     let failed: Vec<_> =
         controls.filter(|control| control["exceptions_found"] != json!([])).collect();

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use strongroom_api_types::TransferState;
 use strongroom_domain::Network;
 use strongroom_eventlog::Digest;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Binaries, Deployment, Networks, ServerProcess};
 use strongroom_sandbox::journey::Withdrawal;
 use strongroom_store::{

@@ -10,6 +10,7 @@ use std::{
 
 use serde_json::Value;
 use strongroom_domain::Network;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::{
     deployment::{Deployment, Networks, User},
     journey::{CONFIRMED_DEPTH, TIMEOUT},

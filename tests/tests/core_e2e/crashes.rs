@@ -13,6 +13,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 use strongroom_api_types::TransferState;
 use strongroom_domain::{FundsModel, Network};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{
     CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, Withdrawal, amounts, text,

@@ -6,8 +6,9 @@ use serde_json::json;
 use strongroom_api_types::{TransactionDetails, TransferState};
 use strongroom_domain::Network;
 use strongroom_domain::key::Protocol;
-use strongroom_sandbox::deployment::{Deployment, Networks, txid};
-use strongroom_sandbox::journey::{TIMEOUT, Withdrawal, amounts, text};
+use strongroom_harness::prelude::*;
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{TIMEOUT, Withdrawal, amounts, text, txid};
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
 

@@ -3,6 +3,7 @@
 
 use serde_json::json;
 use strongroom_domain::Network;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::{
     deployment::{Deployment, Networks},
     journey::{CONFIRMED_DEPTH, TIMEOUT, new_idempotency_key, text},

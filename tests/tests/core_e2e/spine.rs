@@ -10,8 +10,9 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use strongroom_sandbox::deployment::{Deployment, Networks, SignerProcess, txid};
-use strongroom_sandbox::journey::{Withdrawal, amounts, new_idempotency_key, text};
+use strongroom_harness::prelude::*;
+use strongroom_sandbox::deployment::{Deployment, Networks, SignerProcess};
+use strongroom_sandbox::journey::{Withdrawal, amounts, new_idempotency_key, text, txid};
 use strongroom_signer_testkit::shares::{Opened, open_shares};
 
 /// A secret to search for in places where it must not appear: where it is stored, and its bytes.

@@ -11,11 +11,10 @@ use std::{
     path::{Path, PathBuf},
 };
 use strongroom_domain::{Digest, Network};
+use strongroom_harness::prelude::*;
+use strongroom_harness::reasons::has_code;
+use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::TIMEOUT;
-use strongroom_sandbox::{
-    deployment::{Deployment, Networks},
-    reasons::has_code,
-};
 
 pub(crate) fn sha256(file: &Path) -> String {
     Digest::sha256(&fs::read(file).unwrap()).to_string()

@@ -11,10 +11,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use strongroom_api_types::TransferState;
 use strongroom_domain::{AccountId, Asset, Network};
+use strongroom_harness::prelude::*;
+use strongroom_harness::steps::FINALIZED_DEPTH;
 use strongroom_sandbox::deployment::{Deployment, Networks, Staff};
-use strongroom_sandbox::journey::{
-    CONFIRMED_DEPTH, CustodyAccount, FINALIZED_DEPTH, TIMEOUT, text,
-};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, text};
 use strongroom_sandbox::regtest::{
     Anvil, COIN, ISSUED_COIN, Mode, ROUTER, STAKING_POOL, VAULT, WRAPPED_ETHER,
 };

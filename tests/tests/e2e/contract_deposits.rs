@@ -7,6 +7,7 @@
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use strongroom_domain::{Address, Network, Tokens, key::Protocol};
+use strongroom_harness::prelude::*;
 use strongroom_rpc::connect;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, amounts, text};

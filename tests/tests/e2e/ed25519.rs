@@ -4,11 +4,10 @@
 use serde_json::{Value, json};
 use std::io::Write as _;
 use std::process::Stdio;
+use strongroom_harness::prelude::*;
+use strongroom_harness::reasons::mentions;
+use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, text};
-use strongroom_sandbox::{
-    deployment::{Deployment, Networks},
-    reasons::mentions,
-};
 
 /// Runs a signer's command with typed input.
 fn run_on_signer(strongroom: &Deployment, signer: usize, arguments: &[&str], typed: &str) {

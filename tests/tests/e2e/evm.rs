@@ -8,8 +8,10 @@ use strongroom_domain::{
     policy::{Approvals, MaxFee, Policy},
 };
 use strongroom_domain_testkit::genesis::{quorum, rule};
-use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid, txid};
-use strongroom_sandbox::journey::{Withdrawal, amounts, text};
+use strongroom_harness::prelude::*;
+use strongroom_harness::steps::fee_paid;
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{Withdrawal, amounts, text, txid};
 use strongroom_sandbox::regtest::{Anvil, COIN};
 
 use super::tokens::a_token_is_deposited_and_withdrawn;

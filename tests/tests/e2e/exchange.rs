@@ -13,6 +13,7 @@ use strongroom_api_types::TransferState;
 use strongroom_api_types::objects::Account;
 use strongroom_domain::{Date, Network};
 use strongroom_harness::auto_approvers::{Orders, serve_orders};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::demo::{Demo, DemoOptions};
 use strongroom_sandbox::deployment::{Deployment, OrderCallback};
 use strongroom_sandbox::journey::{TIMEOUT, text, unowned_address};

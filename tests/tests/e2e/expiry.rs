@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde_json::json;
 use strongroom_api_types::TransferState;
 use strongroom_domain::Network;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::amounts;
 

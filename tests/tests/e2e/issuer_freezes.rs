@@ -3,8 +3,10 @@
 
 use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network, key::Protocol};
+use strongroom_harness::prelude::*;
+use strongroom_harness::steps::FINALIZED_DEPTH;
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, TIMEOUT, amounts, text};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT, amounts, text};
 use strongroom_sandbox::regtest::COIN;
 
 const NETWORK: Network = Network::ETHEREUM_DEV;

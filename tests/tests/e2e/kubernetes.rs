@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Client, Deployment, Networks, Staff};
 use strongroom_sandbox::installed::repository_file;
 use strongroom_sandbox::journey::{

@@ -15,7 +15,9 @@ use serde_json::{Value, json};
 use strongroom_api_types::{TransactionDetails, TransferState};
 use strongroom_domain::Network;
 use strongroom_harness::auto_approvers::AutoApprovers;
-use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid, parse};
+use strongroom_harness::prelude::*;
+use strongroom_harness::steps::fee_paid;
+use strongroom_sandbox::deployment::{Deployment, Networks, parse};
 use strongroom_sandbox::journey::{CustodyAccount, TIMEOUT, Withdrawal, amounts, text};
 use strongroom_sandbox::regtest::LightningNetwork;
 

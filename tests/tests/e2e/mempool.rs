@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT, text};
 use strongroom_sandbox::regtest::BitcoinRegtest as _;

@@ -8,6 +8,7 @@ use std::sync::mpsc;
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_harness::monitoring::{Alertmanager, OtlpReceiver, Prometheus};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::installed::repository_file;
 use strongroom_sandbox::journey::{TIMEOUT, text};

@@ -5,9 +5,10 @@ use std::{fs, io::Write as _, os::unix::fs::PermissionsExt as _, path::Path, pro
 
 use serde_json::json;
 use strongroom_domain::Network;
+use strongroom_harness::prelude::*;
+use strongroom_harness::reasons::has_code;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::TIMEOUT;
-use strongroom_sandbox::reasons::has_code;
 use strongroom_sandbox::timeouts::wait_for;
 use strongroom_store_testkit::postgres::Cluster;
 

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_harness::logged::events;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, text};
 use strongroom_store::{Position, SqliteAudit};

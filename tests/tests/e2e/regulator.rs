@@ -3,6 +3,7 @@
 //! different log.
 
 use strongroom_domain::{Network, Timestamp};
+use strongroom_harness::prelude::*;
 use strongroom_harness::regulator::Regulator;
 use strongroom_sandbox::deployment::{Deployment, MirrorCredential, Networks};
 use strongroom_sandbox::journey::amounts;

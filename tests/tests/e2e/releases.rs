@@ -7,9 +7,10 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{Network, key::Protocol};
-use strongroom_sandbox::deployment::{Deployment, Networks, txid};
+use strongroom_harness::prelude::*;
+use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::installed::repository_file;
-use strongroom_sandbox::journey::{Withdrawal, amounts};
+use strongroom_sandbox::journey::{Withdrawal, amounts, txid};
 use strongroom_testkit::golden::is_regenerating;
 
 /// The oldest release whose data this build can use.

@@ -14,6 +14,7 @@ use strongroom_domain::{
     protocol::{SignedHead, SignerRequest, SignerResponse},
 };
 use strongroom_eventlog::{Checkpoint, Note, WitnessPolicy};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::{
     deployment::{Deployment, Networks},
     journey::text,

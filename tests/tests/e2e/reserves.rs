@@ -9,6 +9,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network};
 use strongroom_harness::browser::{Browser, Window};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, text};
 use strongroom_sandbox::regtest::COIN;

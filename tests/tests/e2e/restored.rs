@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use strongroom_domain::{Bytes, Network, protocol::SignedHead};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks, SignerProcess};
 use strongroom_sandbox::journey::{TIMEOUT, amounts, text};
 use strongroom_signer::{journal::Journal, signing_history::JournalRecord};

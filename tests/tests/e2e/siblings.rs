@@ -6,6 +6,7 @@
 
 use serde_json::json;
 use strongroom_domain::{Asset, Network, key::Protocol};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, CustodyAccount, amounts, text};
 use strongroom_sandbox::regtest::{Anvil, COIN};

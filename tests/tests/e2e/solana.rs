@@ -10,9 +10,10 @@ use strongroom_chains::{
     solana::{MIN_BALANCE, receipt},
 };
 use strongroom_domain::{Asset, Bytes, Network, key::Protocol, wallet::ConflictKey};
+use strongroom_harness::prelude::*;
 use strongroom_rpc::{BroadcastOutcome, ChainNode as _, RejectionReason};
-use strongroom_sandbox::deployment::{Deployment, Networks, txid};
-use strongroom_sandbox::journey::{Withdrawal, amounts, text};
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{Withdrawal, amounts, text, txid};
 use strongroom_sandbox::regtest::SPL;
 
 const NETWORK: Network = Network::SOLANA_DEVNET;

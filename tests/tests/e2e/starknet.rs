@@ -6,8 +6,10 @@
 
 use strongroom_api_types::TransferState;
 use strongroom_domain::{Asset, Network, key::Protocol};
+use strongroom_harness::prelude::*;
+use strongroom_harness::steps::FINALIZED_DEPTH;
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{FINALIZED_DEPTH, Withdrawal, amounts, text};
+use strongroom_sandbox::journey::{Withdrawal, amounts, text};
 use strongroom_sandbox::regtest::Devnet;
 
 const NETWORK: Network = Network::STARKNET_DEV;

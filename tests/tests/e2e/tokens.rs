@@ -5,9 +5,11 @@
 use serde_json::{Value, json};
 use strongroom_api_types::TransferState;
 use strongroom_domain::{Asset, Network, key::Protocol};
-use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
+use strongroom_harness::prelude::*;
+use strongroom_harness::steps::{FINALIZED_DEPTH, fee_paid};
+use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{
-    CONFIRMED_DEPTH, CustodyAccount, FINALIZED_DEPTH, TIMEOUT, Withdrawal, amounts, text,
+    CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, Withdrawal, amounts, text,
 };
 use strongroom_sandbox::regtest::{APES, COIN, Mode, SILENT_COIN, SWORDS};
 

@@ -5,6 +5,7 @@ use std::process::Command;
 use serde_json::json;
 use strongroom_domain::Network;
 use strongroom_eventlog::tree::TILE_WIDTH;
+use strongroom_harness::prelude::*;
 use strongroom_harness::witnesses::Litewitness;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, new_idempotency_key, text};

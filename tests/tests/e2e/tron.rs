@@ -3,6 +3,7 @@
 
 use strongroom_api_types::TransferState;
 use strongroom_domain::{Asset, Network, key::Protocol};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{Withdrawal, amounts};
 use strongroom_sandbox::regtest::COIN;

@@ -5,6 +5,7 @@
 use serde_json::{Value, json};
 use strongroom_api_types::TransferState;
 use strongroom_domain::Network;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT, amounts, text};
 

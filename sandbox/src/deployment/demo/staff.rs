@@ -147,14 +147,6 @@ impl DemoStaff {
         address.address.to_string()
     }
 
-    /// Returns the audit controls' results, once they cover the whole log as it is now.
-    pub fn current_controls(&self) -> Value {
-        let api = self.staff.auditor();
-        let head = Some(api.log_head());
-        let is_current = |report: &Value| report["log"]["after"]["size"].as_u64() >= head;
-        api.wait("/controls", 2 * TIMEOUT, is_current)["controls"].take()
-    }
-
     /// Holds the offline signing sessions that are due, until `is_done` accepts the object at `path`.
     pub fn hold_offline_sessions_until<T: DeserializeOwned>(
         &self,

@@ -24,6 +24,7 @@ use strongroom_commands::{Bus, Request};
 use strongroom_domain::{
     AccountId, Actor, ClientId, Command, Network, UserId, account::AccountKind,
 };
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Client, Deployment, Networks, ServerProcess};
 use strongroom_store::{LogLocation, StoreOptions};
 use strongroom_store_testkit::postgres::Cluster;

@@ -20,6 +20,7 @@ use clap::Parser;
 use strongroom_domain::Network;
 use strongroom_harness::auto_approvers::AutoApprovers;
 use strongroom_harness::mirror_lag;
+use strongroom_harness::prelude::*;
 use strongroom_harness::withdrawals::{Withdrawals, broadcasts, confirmations, raise_limit};
 use strongroom_sandbox::deployment::{Deployment, Mirror, Networks, SignerProcess};
 use strongroom_sandbox::regtest::LightningNetwork;

@@ -1,6 +1,7 @@
 //! Enrollment and sign-in at a deployment's console, using only the keyboard.
 
 use super::{Browser, Key};
+use crate::prelude::*;
 use strongroom_sandbox::deployment::Deployment;
 
 impl Browser {

@@ -16,6 +16,7 @@ use super::setup::SoakWallet;
 use super::storm::Fault;
 use super::transfer_events::TransferEvents;
 use crate::logged::LogReader;
+use crate::prelude::*;
 use strongroom_domain::Amount;
 use strongroom_sandbox::deployment::Deployment;
 use strongroom_sandbox::journey::{CustodyAccount, TIMEOUT};

@@ -46,6 +46,8 @@ use self::tcp_proxy::TcpProxy;
 use strongroom_sandbox::deployment::{Deployment, Networks, Staff};
 use strongroom_sandbox::journey::TIMEOUT;
 
+use crate::prelude::*;
+
 /// The settings of a soak test.
 #[derive(Clone, Copy, Debug)]
 pub struct Soak {

@@ -10,6 +10,7 @@ use super::checks::{self, Observations};
 use super::transfer_events::TransferEvents;
 use super::{Traffic, writers};
 use crate::logged;
+use crate::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks, ServerProcess, SignerProcess};
 use strongroom_sandbox::timeouts::wait_for;
 

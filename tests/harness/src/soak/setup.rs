@@ -11,6 +11,7 @@ use strongroom_domain::{Asset, FundsModel, Network};
 
 use super::storm::{PARTICIPANTS, POOL};
 use super::tcp_proxy::TcpProxy;
+use crate::prelude::*;
 use crate::withdrawals::coins;
 use strongroom_sandbox::deployment::{Deployment, Networks, clone_hsm, replicate, token};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, amounts, is_proven};

@@ -10,6 +10,7 @@ use std::fs;
 use serde_json::json;
 use strongroom_api_types::TransferState;
 use strongroom_domain::Network;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, Withdrawal, amounts, text};
 use strongroom_signer_testkit::vault::TestVault;

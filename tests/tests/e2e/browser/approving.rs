@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use strongroom_api_types::TransferState;
 use strongroom_harness::browser::{Browser, Key, TamperingProxy, Window};
 use strongroom_harness::logged::events;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::text;
 

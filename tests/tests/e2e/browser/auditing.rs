@@ -2,6 +2,7 @@
 //! log, verifies it, and exports the freezes.
 
 use strongroom_harness::browser::{Browser, Window};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::TIMEOUT;
 

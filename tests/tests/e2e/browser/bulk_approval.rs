@@ -2,6 +2,7 @@
 //! approves them with one passkey signature.
 
 use strongroom_harness::browser::{Browser, Window};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 
 use super::NETWORK;

@@ -8,6 +8,7 @@
 use serde_json::json;
 use strongroom_api_types::TransferState;
 use strongroom_harness::browser::{Browser, Window};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{CustodyAccount, TIMEOUT, Withdrawal, text, unowned_address};
 use strongroom_sandbox::regtest::COIN;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use strongroom_domain::key::Protocol;
 use strongroom_harness::browser::{Browser, Window};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 
 use super::{NETWORK, ODD_AMOUNT};

@@ -3,6 +3,7 @@
 //! nothing about funds.
 
 use strongroom_harness::browser::{Browser, Key, Window};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::TIMEOUT;
 

@@ -3,6 +3,7 @@
 use serde_json::Value;
 use strongroom_domain::Amount;
 use strongroom_harness::browser::{Browser, Key, Window};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::TIMEOUT;
 

@@ -3,6 +3,7 @@
 use ed25519_dalek::SigningKey;
 use strongroom_domain_testkit::names::public;
 use strongroom_harness::browser::{Browser, Window};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, text};
 

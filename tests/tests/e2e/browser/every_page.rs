@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use serde_json::json;
 use strongroom_harness::browser::{Browser, Key, Window};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, Withdrawal, text};
 

@@ -5,6 +5,7 @@ use std::process::Stdio;
 use serde_json::json;
 use strongroom_domain::Network;
 use strongroom_harness::browser::{Browser, Window};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, text};
 

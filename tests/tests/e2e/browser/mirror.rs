@@ -8,6 +8,7 @@
 use serde_json::json;
 use strongroom_api_types::responses::MirrorState;
 use strongroom_harness::browser::{Browser, Window};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Client, Deployment, Mirror, MirrorCredential, Networks};
 use strongroom_sandbox::journey::{Withdrawal, text};
 

@@ -5,6 +5,7 @@ use serde_json::json;
 use strongroom_api_types::TransferState;
 use strongroom_domain::{key::Protocol, wallet::Tier};
 use strongroom_harness::browser::{Browser, Window};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, amounts, text};
 

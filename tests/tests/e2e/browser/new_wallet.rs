@@ -1,6 +1,7 @@
 //! A newcomer sees how much is held, creates a wallet, and renames it.
 
 use strongroom_harness::browser::{Browser, Window};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, text};
 

@@ -4,6 +4,7 @@
 //! button. A viewer browses before creating a passkey, and later signs in with a recovery code.
 
 use strongroom_harness::browser::{Browser, Key, Window};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 
 use super::NETWORK;

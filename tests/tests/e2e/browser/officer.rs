@@ -4,6 +4,7 @@
 use serde_json::{Value, json};
 use strongroom_api_types::TransferState;
 use strongroom_harness::browser::{Browser, Key, Window};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::TIMEOUT;
 

@@ -5,6 +5,7 @@ use serde_json::json;
 use strongroom_api_types::TransferState;
 use strongroom_console::format::network_name;
 use strongroom_harness::browser::{Browser, Window};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{
     Deployment,
     demo::{Demo, DemoOptions},

@@ -2,6 +2,7 @@
 
 use strongroom_domain::Date;
 use strongroom_harness::browser::{Browser, Window};
+use strongroom_harness::prelude::*;
 use strongroom_projections::DateRange;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use strongroom_harness::browser::{Browser, Window};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, text};
 

@@ -14,6 +14,7 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::names::{label, public, sign};
 use strongroom_harness::browser::{Browser, Key, Window};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, text};
 use strongroom_transport::codes::{AnimatedQr, Content, Scan};

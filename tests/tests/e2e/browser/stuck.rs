@@ -4,7 +4,9 @@
 use serde_json::json;
 use strongroom_api_types::{AttemptPurpose, TransferState};
 use strongroom_harness::browser::{Browser, Window};
-use strongroom_sandbox::deployment::{AttemptStage, Deployment, Networks};
+use strongroom_harness::prelude::*;
+use strongroom_harness::steps::AttemptStage;
+use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, text};
 
 use super::{NETWORK, alerts::act_on};

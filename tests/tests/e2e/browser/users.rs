@@ -1,6 +1,7 @@
 //! A new approver goes from an invitation to an approval key, using only the console.
 
 use strongroom_harness::browser::{Browser, Window};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 
 use super::approving::ONE_ALGORITHM;

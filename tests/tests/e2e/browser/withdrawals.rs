@@ -3,6 +3,7 @@
 
 use serde_json::json;
 use strongroom_harness::browser::{Browser, Window};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 
 use super::{NETWORK, add_many_clients};

@@ -5,6 +5,7 @@ use super::{ThresholdKey, add_signer, enroll_signer, start};
 use serde_json::{Value, json};
 use std::path::Path;
 use strongroom_domain::Network;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, User};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT, text};
 

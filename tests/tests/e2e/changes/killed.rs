@@ -8,6 +8,7 @@
 use super::{ThresholdKey, start};
 use serde_json::json;
 use std::time::{Duration, Instant};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::SignerProcess;
 use strongroom_sandbox::journey::TIMEOUT;
 

@@ -7,6 +7,7 @@
 use super::{enroll_signer, start};
 use serde_json::json;
 use std::time::{Duration, Instant};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::Deployment;
 use strongroom_sandbox::journey::{TIMEOUT, text};
 

@@ -15,6 +15,7 @@ mod stolen;
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_harness::logged::{LoggedEvent, events};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks, SignerProcess, Staff};
 use strongroom_sandbox::journey::{TIMEOUT, Withdrawal, text};
 

@@ -7,11 +7,10 @@ use std::io::{Read as _, Write as _};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use strongroom_domain::Network;
+use strongroom_harness::prelude::*;
+use strongroom_harness::reasons::mentions;
+use strongroom_sandbox::deployment::{Deployment, Networks, SignerProcess};
 use strongroom_sandbox::journey::{TIMEOUT, text};
-use strongroom_sandbox::{
-    deployment::{Deployment, Networks, SignerProcess},
-    reasons::mentions,
-};
 
 /// A command in a terminal, which util-linux's `script` provides.
 struct Terminal {

@@ -3,7 +3,8 @@
 
 use super::start;
 use serde_json::json;
-use strongroom_sandbox::reasons::has_reason;
+use strongroom_harness::prelude::*;
+use strongroom_harness::reasons::has_reason;
 
 #[test]
 #[ignore = "slow"]

@@ -10,6 +10,7 @@ use serde_json::json;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, SignerProcess};
 use strongroom_sandbox::journey::{TIMEOUT, text};
 use strongroom_sandbox::reasons::state_reason;

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_harness::patroni::{NODES, Patroni};
+use strongroom_harness::prelude::*;
 use strongroom_harness::soak::ServerPair;
 use strongroom_sandbox::deployment::{Deployment, ServerProcess};
 use strongroom_sandbox::journey::{TIMEOUT, text};

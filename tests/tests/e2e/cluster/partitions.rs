@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use strongroom_harness::hosts::Hosts;
 use strongroom_harness::patroni::{NODES, Patroni};
+use strongroom_harness::prelude::*;
 use strongroom_harness::soak::ServerPair;
 use strongroom_sandbox::timeouts::wait_for;
 

@@ -8,6 +8,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use serde_json::json;
+use strongroom_harness::prelude::*;
 use strongroom_harness::soak::{ServerPair, Traffic};
 use strongroom_sandbox::deployment::{ServerProcess, SignerProcess};
 use strongroom_store_testkit::postgres::Cluster;

@@ -18,6 +18,7 @@ use std::{
 use host::{SignerHost, show_signed, sign};
 use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network, wallet::Tier};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::{
     deployment::{Client, Deployment, Networks, Staff},
     journey::{TIMEOUT, Withdrawal, amounts, text},

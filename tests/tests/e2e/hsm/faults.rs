@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use strongroom_api_types::TransferState;
 use strongroom_harness::hsm_hang::Hang;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::Withdrawal;
 

@@ -2,6 +2,7 @@
 //! Ethereum key. Here keys of the other kinds are created in one HSM, copied to the other, and
 //! proven.
 
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 
 use super::pool::{clone_hsm, key};

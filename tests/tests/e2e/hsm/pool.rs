@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use strongroom_api_types::KeyRow;
 use strongroom_domain::Network;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::Deployment;
 use strongroom_sandbox::journey::{Withdrawal, amounts};
 

@@ -7,6 +7,7 @@
 use std::{path::Path, process::Command};
 
 use serde_json::{Value, json};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::{
     deployment::{Binaries, Deployment, Networks},
     journey::{TIMEOUT, amounts, text},

@@ -5,6 +5,7 @@
 use std::{collections::BTreeMap, fs};
 
 use serde_json::{Value, json};
+use strongroom_harness::prelude::*;
 use strongroom_harness::witnesses::ExternalWitness;
 use strongroom_sandbox::deployment::{Client, Deployment, Mirror, MirrorCredential, Networks};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT, Withdrawal, text};

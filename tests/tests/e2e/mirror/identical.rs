@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use strongroom_api::rest::public_document;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::{
     deployment::{Client, Deployment, Mirror},
     journey::text,

@@ -13,10 +13,11 @@ use std::{
 use serde_json::{Value, json};
 use strongroom_api_types::responses::MirrorState;
 use strongroom_domain::Date;
+use strongroom_harness::prelude::*;
+use strongroom_harness::reasons::has_code;
 use strongroom_sandbox::{
     deployment::{Client, Deployment, Lie, Mirror, Networks},
     journey::{CustodyAccount, TIMEOUT, amounts},
-    reasons::has_code,
 };
 
 use super::{NETWORK, assert_problem, create_client, list};

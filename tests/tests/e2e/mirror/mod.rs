@@ -16,6 +16,7 @@ use std::{
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::{
     deployment::{ApiResponse, Client},
     journey::{TIMEOUT, new_idempotency_key, text},

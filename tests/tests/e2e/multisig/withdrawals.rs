@@ -11,13 +11,13 @@ use std::{
 };
 use strongroom_api_types::{TransactionDetails, TransferState};
 use strongroom_domain::Network;
+use strongroom_harness::prelude::*;
+use strongroom_harness::reasons::has_reason;
+use strongroom_harness::steps::FINALIZED_DEPTH;
 use strongroom_sandbox::reasons::state_reason;
 use strongroom_sandbox::{
     deployment::{Deployment, Networks},
-    journey::{
-        CONFIRMED_DEPTH, CustodyAccount, FINALIZED_DEPTH, TIMEOUT, Withdrawal, amounts, text,
-    },
-    reasons::has_reason,
+    journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, Withdrawal, amounts, text},
     regtest::BitcoinRegtest as _,
 };
 use tempfile::TempDir;

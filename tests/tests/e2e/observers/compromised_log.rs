@@ -14,6 +14,7 @@ use strongroom_domain::deposit::{BlockRef, Deposit, DepositSeen};
 use strongroom_domain::reserves::{Counted, OnChain};
 use strongroom_domain::transfer::{AttemptSigned, AttemptsExpired, CanceledOnChain, Confirmed};
 use strongroom_domain::{Actor, Amount, Command, DepositId, Digest, TransferId};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::Deployment;
 use strongroom_sandbox::journey::CONFIRMED_DEPTH;
 use strongroom_store::SqliteLog;

@@ -15,6 +15,7 @@ use strongroom_api_types::TransferState;
 use strongroom_domain::Network;
 use strongroom_domain::attestation::AttestedFact;
 use strongroom_harness::logged;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{
     CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, Withdrawal, amounts, text,

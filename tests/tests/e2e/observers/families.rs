@@ -24,14 +24,13 @@ use strongroom_domain::deposit::DepositSeen;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::{Asset, DepositId, ErrorCode, FundsModel, Network, SignatureKind};
 use strongroom_harness::logged;
+use strongroom_harness::prelude::*;
+use strongroom_harness::reasons::has_reason;
+use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{
     CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, Withdrawal, amounts, text,
 };
 use strongroom_sandbox::regtest::{COIN, Emulator, Tron, Validator};
-use strongroom_sandbox::{
-    deployment::{Deployment, Networks},
-    reasons::has_reason,
-};
 
 use super::compromised_log::CompromisedLog;
 use super::{AlertReceiver, await_signature, enroll_observer};

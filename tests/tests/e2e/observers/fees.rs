@@ -10,6 +10,7 @@ use strongroom_domain::Network;
 use strongroom_domain::attestation::AttestedFact;
 use strongroom_domain::deposit::BlockRef;
 use strongroom_harness::logged;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Withdrawal, amounts, text};
 use strongroom_sandbox::regtest::BitcoinRegtest as _;

@@ -9,6 +9,7 @@ use strongroom_domain::attestation::ChainClaim;
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::{Command, DepositId, Network};
 use strongroom_harness::logged;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Withdrawal, amounts};
 

@@ -7,6 +7,7 @@
 use super::enroll_observer;
 use serde_json::json;
 use strongroom_domain::Network;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT};
 use strongroom_sandbox::regtest::serve_json;

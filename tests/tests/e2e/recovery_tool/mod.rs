@@ -13,6 +13,7 @@ mod tool;
 use std::collections::BTreeMap;
 
 use serde_json::json;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{CustodyAccount, TIMEOUT, amounts, text};
 

@@ -4,8 +4,10 @@
 use serde_json::json;
 use strongroom_api_types::{AttemptPurpose, TransactionDetails, TransferState};
 use strongroom_domain::Network;
-use strongroom_sandbox::deployment::{AttemptStage, Deployment, Networks, Staff, fee_paid, txid};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, Withdrawal, amounts, text};
+use strongroom_harness::prelude::*;
+use strongroom_harness::steps::{AttemptStage, FINALIZED_DEPTH, fee_paid};
+use strongroom_sandbox::deployment::{Deployment, Networks, Staff};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Withdrawal, amounts, text, txid};
 
 use super::start;
 

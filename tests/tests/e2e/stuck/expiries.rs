@@ -8,8 +8,10 @@
 
 use strongroom_api_types::{AttemptPurpose, TransferState};
 use strongroom_domain::Network;
-use strongroom_sandbox::deployment::{AttemptStage, Networks, fee_paid};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH};
+use strongroom_harness::prelude::*;
+use strongroom_harness::steps::{AttemptStage, FINALIZED_DEPTH, fee_paid};
+use strongroom_sandbox::deployment::Networks;
+use strongroom_sandbox::journey::CONFIRMED_DEPTH;
 
 use super::start;
 

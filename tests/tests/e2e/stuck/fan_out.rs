@@ -3,7 +3,9 @@
 use serde_json::Value;
 use strongroom_api_types::TransferState;
 use strongroom_domain::Network;
-use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
+use strongroom_harness::prelude::*;
+use strongroom_harness::steps::fee_paid;
+use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, amounts, text};
 
 /// Waits for the wallet's only internal transfer, and returns its ID.

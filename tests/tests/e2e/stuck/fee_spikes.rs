@@ -8,8 +8,10 @@ use serde_json::{Value, json};
 use strongroom_api_types::TransferState;
 use strongroom_domain::Network;
 use strongroom_domain::Priority;
-use strongroom_sandbox::deployment::{AttemptStage, Deployment, Networks, fee_paid};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, Withdrawal, text};
+use strongroom_harness::prelude::*;
+use strongroom_harness::steps::{AttemptStage, FINALIZED_DEPTH, fee_paid};
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Withdrawal, text};
 
 use super::{nonces::GWEI, start};
 

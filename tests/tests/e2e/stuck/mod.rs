@@ -12,6 +12,7 @@ mod receipts;
 mod utxos;
 
 use strongroom_domain::Network;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::Withdrawal;
 

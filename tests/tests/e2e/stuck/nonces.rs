@@ -7,9 +7,10 @@
 use serde_json::json;
 use strongroom_api_types::{AttemptPurpose, TransferState};
 use strongroom_domain::{Network, key::Protocol};
-use strongroom_sandbox::deployment::AttemptStage;
-use strongroom_sandbox::deployment::{Deployment, Networks, fee_paid};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, TIMEOUT, amounts, text};
+use strongroom_harness::prelude::*;
+use strongroom_harness::steps::{AttemptStage, FINALIZED_DEPTH, fee_paid};
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT, amounts, text};
 
 use super::start;
 

@@ -3,8 +3,10 @@
 
 use strongroom_api_types::{AttemptPurpose, AttemptRow, TransferState};
 use strongroom_domain::Network;
-use strongroom_sandbox::deployment::{AttemptStage, Deployment, Networks, fee_paid};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, Withdrawal};
+use strongroom_harness::prelude::*;
+use strongroom_harness::steps::{AttemptStage, FINALIZED_DEPTH, fee_paid};
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Withdrawal};
 
 use super::start;
 

@@ -3,7 +3,9 @@
 
 use strongroom_api_types::{AttemptPurpose, TransferState};
 use strongroom_domain::{Asset, Network};
-use strongroom_sandbox::deployment::{AttemptStage, Deployment, Networks, fee_paid};
+use strongroom_harness::prelude::*;
+use strongroom_harness::steps::{AttemptStage, fee_paid};
+use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT, Withdrawal, amounts, text};
 
 use super::start;

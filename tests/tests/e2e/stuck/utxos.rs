@@ -4,8 +4,10 @@
 use serde_json::{Value, json};
 use strongroom_api_types::{AttemptPurpose, AttemptRow, TransferState};
 use strongroom_domain::Network;
-use strongroom_sandbox::deployment::{AttemptStage, Deployment, Networks, fee_paid};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, FINALIZED_DEPTH, Withdrawal, text};
+use strongroom_harness::prelude::*;
+use strongroom_harness::steps::{AttemptStage, FINALIZED_DEPTH, fee_paid};
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Withdrawal, text};
 use strongroom_sandbox::reasons::state_reason;
 use strongroom_sandbox::regtest::{BitcoinRegtest as _, Core};
 use strongroom_sandbox::timeouts::wait_until;

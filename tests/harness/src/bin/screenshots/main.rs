@@ -15,6 +15,7 @@ use clap::Parser;
 use serde_json::json;
 use strongroom_api_types::objects::{Approval, Transaction};
 use strongroom_harness::browser::{Browser, Window};
+use strongroom_harness::steps::current_controls;
 use strongroom_sandbox::deployment::demo::DemoStaff;
 use strongroom_sandbox::journey::text;
 use strongroom_sandbox::timeouts::{self, wait_until};
@@ -75,7 +76,7 @@ fn take_screenshots(demo: &DemoStaff, transfer: &str, proposal: &str, directory:
     wait_until("the key's approval", || {
         api.list::<Approval>("/approvals?state=pending&kind=users").is_empty()
     });
-    demo.current_controls();
+    current_controls(demo);
     for (name, path, window) in SCREENSHOTS {
         browser.resize(*window);
         browser.goto(&format!("{}{}", demo.origin, path.replace("{proposal}", proposal)));

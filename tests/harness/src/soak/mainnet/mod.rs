@@ -26,6 +26,7 @@ use super::payer::{Payer, SoakWithdrawal};
 use super::setup::SoakWallet;
 use super::traffic::PATIENCE;
 use super::{Report, repeating};
+use crate::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks, Staff};
 use strongroom_sandbox::journey::TIMEOUT;
 use strongroom_sandbox::timeouts::scaled;

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use crate::logged::LogReader;
+use crate::prelude::*;
 use crate::soak::payer::SoakWithdrawal;
 use crate::soak::setup::SoakWallet;
 use crate::soak::transfer_events::TransferEvents;

@@ -13,6 +13,7 @@ use super::MainnetSoak;
 use super::chain::SoakChain;
 use super::miner::Miner;
 use super::provider::Provider;
+use crate::prelude::*;
 use crate::soak::setup::{SoakToken, SoakWallet};
 use strongroom_sandbox::deployment::{Deployment, NodeFamily};
 use strongroom_sandbox::journey::{

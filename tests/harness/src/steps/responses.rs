@@ -1,0 +1,31 @@
+//! Requests and responses that panic unless they have the expected outcome.
+
+use serde_json::Value;
+use strongroom_sandbox::deployment::{ApiResponse, Client};
+
+/// Asserts the outcome of a request.
+pub trait ResponseAssertions {
+    /// Returns the error code. Panics if the response has none.
+    fn refused(&self) -> &str;
+}
+
+impl ResponseAssertions for ApiResponse {
+    fn refused(&self) -> &str {
+        self.error_code().unwrap_or_else(|| panic!("not refused: {} {}", self.status, self.body))
+    }
+}
+
+/// Sends requests to `/graphql`.
+pub trait GraphqlClient {
+    /// Sends a GraphQL query or mutation, and returns its `data`. Panics if it has errors.
+    fn graphql(&self, query: &str) -> Value;
+}
+
+impl GraphqlClient for Client {
+    fn graphql(&self, query: &str) -> Value {
+        let mut response =
+            self.post_at_root("/graphql", &serde_json::json!({ "query": query })).ok();
+        assert!(response["errors"].is_null(), "{query}: {response}");
+        response["data"].take()
+    }
+}

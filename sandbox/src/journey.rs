@@ -31,16 +31,13 @@ use strongroom_domain::{
 use uuid::Uuid;
 
 use crate::deployment::{ApiResponse, Client, Deployment, Staff, parse};
-use crate::regtest::{Devnet, Emulator, LightningNetwork};
+use crate::regtest::LightningNetwork;
 
 /// How long steps wait, which is enough for a busy host. No test depends on its value.
 pub const TIMEOUT: Duration = Duration::from_mins(2);
 
 /// The number of blocks that confirms a transaction on any network under the genesis policy.
 pub const CONFIRMED_DEPTH: u32 = 3;
-
-/// The lovelace that accompany a token deposit on Cardano, where an output can't hold only tokens.
-pub const MIN_UTXO_LOVELACE: u128 = 1_500_000;
 
 /// A wallet, an account of one client, and the client's deposit address.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -445,35 +442,25 @@ impl Deployment {
 
     /// Sends funds to the deposit address, and mines enough blocks to confirm them.
     pub fn send(&self, custody: &CustodyAccount, amount: u128) {
-        match custody.network.funds() {
-            FundsModel::AccountWithMarker => {
-                let lamports = u64::try_from(amount).expect("at most 2^64 lamports");
-                self.networks.solana().fund(&custody.address, lamports);
-            }
-            FundsModel::AccountWithExpiry => {
-                let sun = u64::try_from(amount).expect("at most 2^64 sun");
-                self.networks.tron().fund(&custody.address, sun);
-            }
-            FundsModel::NodeBalance => {
+        let network = custody.network;
+        match (self.networks.extra_node(network), network.funds()) {
+            (Some(node), _) => node.pay(&custody.address, amount),
+            (None, FundsModel::NodeBalance) => {
                 let invoice = self.staff.invoice(custody, amount);
                 self.networks.lightning().payee.pay(&invoice).expect("a payment");
             }
-            FundsModel::AccountWithNonce if custody.network == Devnet::NETWORK => {
-                self.networks.starknet().fund(&custody.address, amount);
+            (None, FundsModel::AccountWithNonce) => {
+                drop(self.networks.evm(network).fund(&custody.address, amount));
             }
-            FundsModel::AccountWithNonce => {
-                drop(self.networks.evm(custody.network).fund(&custody.address, amount));
-            }
-            FundsModel::Utxo if custody.network == Emulator::NETWORK => {
-                self.networks.cardano().fund(&custody.address, amount, None);
-            }
-            FundsModel::Utxo => {
-                let network = custody.network;
+            (None, FundsModel::Utxo) => {
                 let amount = u64::try_from(amount).expect("an amount of the Bitcoin family");
                 self.networks.utxo(network).fund(&custody.address, amount);
             }
+            (None, FundsModel::AccountWithMarker | FundsModel::AccountWithExpiry) => {
+                panic!("no node runs {network}")
+            }
         }
-        self.networks.mine(custody.network, CONFIRMED_DEPTH);
+        self.networks.mine(network, CONFIRMED_DEPTH);
     }
 
     /// Returns a new address that doesn't belong to Strongroom.

@@ -96,8 +96,8 @@ pub fn encode(address: &Word) -> Result<Address, AddressError> {
 const ACCOUNT_CLASS: Felt =
     Felt::from_hex_unwrap("0x000b5bcc16b8b0d86c24996e22206f6071bb8d7307837a02720f0ce2fa1b3d7c");
 
-/// The class hash of `sandbox/src/regtest/starknet-account.cairo`, a test account with the same
-/// interface.
+/// The class hash of `tests/harness/src/simulators/starknet-account.cairo`, a test account with
+/// the same interface.
 const TEST_ACCOUNT_CLASS: Felt =
     Felt::from_hex_unwrap("0x067d50d9767505b4e1c62d25d36c66af27f3aa7955d2734f3473c5b439d0a094");
 

@@ -46,7 +46,7 @@ pub use hsm_pool::{clone_hsm, replicate, token};
 pub use institution::{APPROVERS, Institution, User};
 pub use liar::{Liar, LiarResponse, Lie, NodeLiar};
 pub use mirror::{Mirror, MirrorAccount, MirrorCredential, MirrorSetup};
-pub use networks::{BitcoinNode, Networks, NodeFamily};
+pub use networks::{BitcoinNode, ExtraNode, Networks};
 pub use observer::{FAST_OBSERVER_POLL, ObserverProcess};
 pub use order_callback::OrderCallback;
 pub use prices::TestPrices;

@@ -15,28 +15,20 @@ mod anvil;
 mod anvil_proxy;
 mod bitcoin_regtest;
 mod btcd;
-mod cardano;
-mod cash;
 mod coins;
 mod core;
 mod faucet;
 mod json_server;
 mod lightning;
 mod lnd;
-mod memory_node;
 pub mod ports;
 pub mod process;
 pub mod rpc;
-mod solana;
-mod starknet;
 mod tool;
-mod tron;
 
 pub use anvil::Anvil;
 pub use bitcoin_regtest::{BITCOIN, BitcoinRegtest, CASH, LITECOIN, Network, start_bitcoin};
 pub use btcd::Btcd;
-pub use cardano::Emulator;
-pub use cash::CashNode;
 pub use coins::{
     APES, COIN, ISSUED_COIN, Mode, ROUTER, SILENT_COIN, STAKING_POOL, SWORDS, VAULT, WRAPPED_ETHER,
 };
@@ -45,9 +37,5 @@ pub use faucet::{CASH_HASH_TYPE, sign_cash};
 pub use json_server::{serve_json, serve_json_concurrently};
 pub use lightning::{HeldInvoice, LightningNetwork};
 pub use lnd::Lnd;
-pub use memory_node::MemoryNode;
 pub use rpc::RpcFault;
-pub use solana::{SPL, Validator};
-pub use starknet::Devnet;
 pub use tool::{find, tool};
-pub use tron::Tron;

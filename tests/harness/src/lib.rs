@@ -2,6 +2,7 @@
 //! of it is shipped.
 //!
 //! - [`prelude`] adds the [`steps`] and assertions of tests to the sandbox's types.
+//! - [`simulators`] has the chain nodes that the sandbox never starts.
 //! - [`browser`] drives the console.
 //! - [`soak`] and [`withdrawals`] put a deployment under load, with and without failures.
 //! - [`hosts`], [`patroni`] and [`hsm_hang`] make its infrastructure fail.
@@ -33,6 +34,7 @@ pub mod prelude;
 pub mod production;
 pub mod reasons;
 pub mod regulator;
+pub mod simulators;
 pub mod soak;
 pub mod steps;
 pub mod synthetic_chain;

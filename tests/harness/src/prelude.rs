@@ -4,6 +4,7 @@
 pub use crate::steps::audit::AuditSteps;
 pub use crate::steps::deposits::DepositSteps;
 pub use crate::steps::governance::GovernanceSteps;
+pub use crate::steps::networks::{NetworkSetups, NetworkSteps};
 pub use crate::steps::policy::PolicySteps;
 pub use crate::steps::processes::{ProcessSteps, StandbySteps};
 pub use crate::steps::reserves::ReservesSteps;

@@ -24,9 +24,10 @@ use uuid::Uuid;
 use crate::auto_approvers::AutoApprovers;
 use crate::logged::LogReader;
 use crate::prelude::*;
+use crate::simulators::Emulator;
 use strongroom_sandbox::deployment::{Deployment, User};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, amounts, text};
-use strongroom_sandbox::regtest::{COIN, Emulator, LightningNetwork};
+use strongroom_sandbox::regtest::{COIN, LightningNetwork};
 
 /// The amount and the max fee of each Lightning payment, in satoshis. The channels can carry 30,000
 /// such payments.

@@ -14,11 +14,12 @@ use serde_json::{Value, json};
 use strongroom_api_types::TransferState;
 use strongroom_domain::{FundsModel, Network};
 use strongroom_harness::prelude::*;
+use strongroom_harness::simulators::{Devnet, Emulator};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{
     CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, Withdrawal, amounts, text,
 };
-use strongroom_sandbox::regtest::{Devnet, Emulator, LightningNetwork};
+use strongroom_sandbox::regtest::LightningNetwork;
 
 /// Kills the server between the steps of withdrawals, and tracks what must survive each crash. Each
 /// withdrawal has a distinct destination.

@@ -4,9 +4,10 @@
 
 use strongroom_domain::{Asset, Network, key::Protocol};
 use strongroom_harness::prelude::*;
+use strongroom_harness::simulators::MIN_UTXO_LOVELACE;
 use strongroom_harness::steps::fee_paid;
 use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, MIN_UTXO_LOVELACE, Withdrawal, amounts, txid};
+use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Withdrawal, amounts, txid};
 
 const NETWORK: Network = Network::CARDANO_PREPROD;
 const DEPOSITED: u128 = 5_000_000;

@@ -5,9 +5,10 @@
 use std::time::Duration;
 
 use strongroom_domain::Network;
+use strongroom_harness::simulators::{Devnet, Emulator, Tron, Validator};
 use strongroom_harness::soak::storm::FailureSettings;
 use strongroom_harness::soak::{MainnetSoak, Report, Soak};
-use strongroom_sandbox::regtest::{Devnet, Emulator, LightningNetwork, Tron, Validator};
+use strongroom_sandbox::regtest::LightningNetwork;
 
 const SOAK: Soak = Soak {
     seed: 49,

@@ -11,10 +11,10 @@ use strongroom_chains::{
 };
 use strongroom_domain::{Asset, Bytes, Network, key::Protocol, wallet::ConflictKey};
 use strongroom_harness::prelude::*;
+use strongroom_harness::simulators::SPL;
 use strongroom_rpc::{BroadcastOutcome, ChainNode as _, RejectionReason};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{Withdrawal, amounts, text, txid};
-use strongroom_sandbox::regtest::SPL;
 
 const NETWORK: Network = Network::SOLANA_DEVNET;
 const DEPOSITED: u128 = 5_000_000;

@@ -7,10 +7,10 @@
 use strongroom_api_types::TransferState;
 use strongroom_domain::{Asset, Network, key::Protocol};
 use strongroom_harness::prelude::*;
+use strongroom_harness::simulators::Devnet;
 use strongroom_harness::steps::FINALIZED_DEPTH;
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{Withdrawal, amounts, text};
-use strongroom_sandbox::regtest::Devnet;
 
 const NETWORK: Network = Network::STARKNET_DEV;
 const DEPOSITED: u128 = 5_000_000;

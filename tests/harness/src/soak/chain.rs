@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::setup::SoakWallet;
-use strongroom_sandbox::deployment::{Networks, NodeFamily};
+use crate::prelude::*;
+use crate::steps::NodeFamily;
+use strongroom_sandbox::deployment::Networks;
 
 /// How many times each amount arrived at a wallet's destination. Each withdrawal has a unique
 /// amount.

@@ -7,6 +7,8 @@ use strongroom_domain::{Asset, FundsModel, Network, NftId};
 use strongroom_sandbox::deployment::Deployment;
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, CustodyAccount, amounts};
 
+use super::networks::NetworkSteps as _;
+
 /// Makes deposits, and waits for their effects.
 pub trait DepositSteps {
     /// Creates a hot wallet with one account, and credits it with this many deposits of the default

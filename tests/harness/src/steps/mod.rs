@@ -4,6 +4,7 @@
 pub(crate) mod audit;
 pub(crate) mod deposits;
 pub(crate) mod governance;
+pub(crate) mod networks;
 pub(crate) mod policy;
 pub(crate) mod processes;
 pub(crate) mod reserves;
@@ -13,6 +14,7 @@ pub(crate) mod transfers;
 pub(crate) mod withdrawals;
 
 pub use audit::current_controls;
+pub use networks::NodeFamily;
 pub use transfers::{AttemptStage, fee_paid};
 
 /// The number of confirmations after which the policy assumes that no reorg can revert a

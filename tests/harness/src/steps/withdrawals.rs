@@ -5,10 +5,11 @@ use strongroom_domain::{Asset, FundsModel, Network};
 use strongroom_rpc::{ChainNode, TransactionStatus};
 use strongroom_sandbox::deployment::Deployment;
 use strongroom_sandbox::journey::{CustodyAccount, Withdrawal, amounts, unowned_address};
-use strongroom_sandbox::regtest::{Devnet, Emulator};
 
 use super::deposits::DepositSteps as _;
+use super::networks::NetworkSteps as _;
 use super::tokens::TokenSteps as _;
+use crate::simulators::{Devnet, Emulator};
 
 /// Builds withdrawals from an account.
 pub trait WithdrawalSource {

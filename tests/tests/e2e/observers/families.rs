@@ -26,11 +26,12 @@ use strongroom_domain::{Asset, DepositId, ErrorCode, FundsModel, Network, Signat
 use strongroom_harness::logged;
 use strongroom_harness::prelude::*;
 use strongroom_harness::reasons::has_reason;
-use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_harness::simulators::{Emulator, Tron, Validator};
+use strongroom_sandbox::deployment::{Deployment, ExtraNode, Networks};
 use strongroom_sandbox::journey::{
     CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, Withdrawal, amounts, text,
 };
-use strongroom_sandbox::regtest::{COIN, Emulator, Tron, Validator};
+use strongroom_sandbox::regtest::COIN;
 
 use super::compromised_log::CompromisedLog;
 use super::{AlertReceiver, await_signature, enroll_observer};
@@ -45,12 +46,9 @@ const EPOCH: u32 = 1;
 
 #[test]
 fn the_observer_signs_only_what_is_true() {
-    let nodes = Networks {
-        solana: Some(Validator::start()),
-        tron: Some(Tron::start()),
-        cardano: Some(Emulator::start()),
-        ..Networks::start()
-    };
+    let extra: Vec<Box<dyn ExtraNode>> =
+        vec![Box::new(Validator::start()), Box::new(Tron::start()), Box::new(Emulator::start())];
+    let nodes = Networks { extra, ..Networks::start() };
     let networks = nodes.all();
     run_scenario(nodes, &networks);
 }

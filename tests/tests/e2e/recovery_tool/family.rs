@@ -4,8 +4,10 @@
 use bitcoin::Amount;
 use serde_json::{Value, json};
 use strongroom_domain::{Network, key::Protocol};
+use strongroom_harness::prelude::*;
+use strongroom_harness::simulators::{Devnet, SPL};
 use strongroom_sandbox::deployment::Networks;
-use strongroom_sandbox::regtest::{COIN, Devnet, SPL};
+use strongroom_sandbox::regtest::COIN;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Family {

@@ -18,10 +18,12 @@ use bitcoin::{
 };
 use miniscript::{Descriptor, descriptor::DescriptorSecretKey, psbt::PsbtExt as _};
 use serde_json::{Value, json};
+use strongroom_harness::prelude::*;
+use strongroom_harness::simulators::{Emulator, SPL, Validator};
 use strongroom_sandbox::deployment::BitcoinNode;
 use strongroom_sandbox::installed::repository_file;
 use strongroom_sandbox::journey::text;
-use strongroom_sandbox::regtest::{BitcoinRegtest as _, SPL, tool};
+use strongroom_sandbox::regtest::{BitcoinRegtest as _, tool};
 
 use super::backups::Backups;
 use super::family::{Chain, Family, value};
@@ -43,8 +45,8 @@ pub(super) fn empty_wallet(
     match chain.family {
         Family::Litecoin => spend_descriptors(chain, &tool.recover(backups), addresses, &tool.to),
         Family::Cash => {
-            let Some(BitcoinNode::Cash(node)) = &nodes.bitcoin else { unreachable!() };
-            with_library("cash.mjs", &node.url());
+            let Some(BitcoinNode::Other { url, .. }) = &nodes.bitcoin else { unreachable!() };
+            with_library("cash.mjs", url);
         }
         Family::Evm => with_library("evm.mjs", &nodes.ethereum.url()),
         Family::Tron => with_library("tron.mjs", &nodes.tron().url()),
@@ -90,8 +92,9 @@ fn run_guide(chain: &Chain, tool: &Tool, fragment: &str) -> String {
     let mut shell = Command::new("sh");
     shell.args(["-ec", block]).current_dir(&tool.directory).env("no_proxy", "127.0.0.1");
     shell.env("PROJECT", "test").envs(chain.token.iter().map(|mint| ("MINTS", mint)));
-    shell.envs(chain.networks.solana.iter().map(|node| ("RPC", node.url())));
-    shell.envs(chain.networks.cardano.iter().map(|node| ("BLOCKFROST", node.url())));
+    for (variable, network) in [("RPC", Validator::NETWORK), ("BLOCKFROST", Emulator::NETWORK)] {
+        shell.envs(chain.networks.extra_node(network).map(|node| (variable, node.rpc_url())));
+    }
     succeeded(&shell.output().unwrap())
 }
 

@@ -6,11 +6,14 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 
+use crate::prelude::*;
+use crate::simulators::{Devnet, SPL};
 use crate::soak::chain::number;
 use crate::soak::setup::SoakToken;
-use strongroom_sandbox::deployment::{Networks, NodeFamily};
+use crate::steps::NodeFamily;
+use strongroom_sandbox::deployment::Networks;
 use strongroom_sandbox::journey::unowned_address;
-use strongroom_sandbox::regtest::{BitcoinRegtest as _, COIN, Core, Devnet, SPL};
+use strongroom_sandbox::regtest::{BitcoinRegtest as _, COIN, Core};
 
 /// The lowest market fee rate of the Bitcoin family, in sat/vB.
 pub(super) const UTXO_FEE_RATE: u64 = 5;

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use super::chain::{SoakChain, UTXO_FEE_RATE};
 use super::provider::{Conditions, Provider};
 use super::replica::MAX_LAG;
+use crate::prelude::*;
 use crate::soak::Report;
 use crate::soak::random::Random;
 use crate::soak::setup::SoakWallet;

@@ -15,7 +15,8 @@ use super::miner::Miner;
 use super::provider::Provider;
 use crate::prelude::*;
 use crate::soak::setup::{SoakToken, SoakWallet};
-use strongroom_sandbox::deployment::{Deployment, NodeFamily};
+use crate::steps::NodeFamily;
+use strongroom_sandbox::deployment::Deployment;
 use strongroom_sandbox::journey::{
     CONFIRMED_DEPTH, CustodyAccount, amounts, text, unowned_address,
 };

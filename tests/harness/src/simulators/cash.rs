@@ -1,15 +1,15 @@
 //! A Bitcoin Cash simulator: libauth's virtual machine behind bitcoind's JSON-RPC
 //! (`bitcoin-cash.mjs`), because Bitcoin Cash Node itself isn't packaged. It connects to no peer.
 
-use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Value, json};
 use strongroom_rpc::{Credentials, Endpoint};
+use strongroom_sandbox::installed::repository_file;
+use strongroom_sandbox::regtest::process::{Process, ScratchDirectory, free_port};
+use strongroom_sandbox::regtest::{BitcoinRegtest, CASH, Network, RpcFault, rpc, tool};
 
-use super::bitcoin_regtest::{BitcoinRegtest, CASH, Network, text};
-use super::process::{Process, ScratchDirectory, free_port};
-use super::{RpcFault, rpc, tool};
+use super::{script_path, text};
 
 /// A Bitcoin Cash simulator on Node.js, which is killed on drop.
 pub struct CashNode {
@@ -70,12 +70,11 @@ impl BitcoinRegtest for CashNode {
 
     fn restart(&mut self) {
         self.process = None;
-        let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-        let library = repository.join(".tools/node_modules/@bitauth/libauth/build/index.js");
+        let library = repository_file(".tools/node_modules/@bitauth/libauth/build/index.js");
         assert!(library.is_file(), "libauth is not installed: run scripts/install");
         let mut command = Command::new(tool("node"));
         command
-            .arg(repository.join("sandbox/src/regtest/bitcoin-cash.mjs"))
+            .arg(script_path("bitcoin-cash.mjs"))
             .arg(self.port.to_string())
             .arg(self.directory.path().join("chain.json"))
             .arg(library);

@@ -1,8 +1,6 @@
 //! A Starknet node: starknet-devnet. It executes transactions as the real network does, but puts
 //! each in its own block, and its gas prices change only on request.
 
-#![allow(clippy::indexing_slicing, reason = "a missing member is null")]
-
 use std::ops::Deref;
 use std::process::Command;
 
@@ -13,10 +11,11 @@ use starknet_types_core::hash::{Pedersen, StarkHash as _};
 use strongroom_chains::starknet::{felt, keccak, submission};
 use strongroom_domain::Network;
 use strongroom_rpc::StarknetNode;
+use strongroom_sandbox::deployment::ExtraNode;
+use strongroom_sandbox::regtest::find;
 
-use super::bitcoin_regtest::text;
-use super::find;
 use super::memory_node::MemoryNode;
+use super::text;
 
 /// An address without a known key.
 const BURN_ADDRESS: &str = "0xdead";
@@ -36,6 +35,24 @@ impl Deref for Devnet {
 
     fn deref(&self) -> &MemoryNode {
         &self.node
+    }
+}
+
+impl ExtraNode for Devnet {
+    fn network(&self) -> Network {
+        Self::NETWORK
+    }
+
+    fn rpc_url(&self) -> String {
+        self.url()
+    }
+
+    fn mine_blocks(&self, blocks: u32) {
+        self.mine(blocks);
+    }
+
+    fn pay(&self, address: &str, amount: u128) {
+        self.fund(address, amount);
     }
 }
 

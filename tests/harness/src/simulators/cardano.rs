@@ -6,9 +6,13 @@ use std::ops::Deref;
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_rpc::CardanoNode;
+use strongroom_sandbox::deployment::ExtraNode;
 
-use super::bitcoin_regtest::text;
 use super::memory_node::MemoryNode;
+use super::text;
+
+/// The lovelace that accompany a token deposit on Cardano, where an output can't hold only tokens.
+pub const MIN_UTXO_LOVELACE: u128 = 1_500_000;
 
 /// A Cardano emulator on Node.js, which keeps its chain in memory.
 pub struct Emulator(MemoryNode);
@@ -18,6 +22,24 @@ impl Deref for Emulator {
 
     fn deref(&self) -> &MemoryNode {
         &self.0
+    }
+}
+
+impl ExtraNode for Emulator {
+    fn network(&self) -> Network {
+        Self::NETWORK
+    }
+
+    fn rpc_url(&self) -> String {
+        self.url()
+    }
+
+    fn mine_blocks(&self, blocks: u32) {
+        self.mine(blocks);
+    }
+
+    fn pay(&self, address: &str, amount: u128) {
+        self.fund(address, amount, None);
     }
 }
 

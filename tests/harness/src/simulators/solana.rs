@@ -6,9 +6,10 @@ use std::ops::Deref;
 use serde_json::json;
 use strongroom_domain::Network;
 use strongroom_rpc::SolanaNode;
+use strongroom_sandbox::deployment::ExtraNode;
 
-use super::bitcoin_regtest::text;
 use super::memory_node::MemoryNode;
+use super::text;
 
 /// The address of the SPL Token program.
 pub const SPL: &str = "TokenkegQfeZyiNwAJbNbGKPFXCWuBvf9Ss623VQ5DA";
@@ -24,6 +25,24 @@ impl Deref for Validator {
 
     fn deref(&self) -> &MemoryNode {
         &self.0
+    }
+}
+
+impl ExtraNode for Validator {
+    fn network(&self) -> Network {
+        Self::NETWORK
+    }
+
+    fn rpc_url(&self) -> String {
+        self.url()
+    }
+
+    fn mine_blocks(&self, blocks: u32) {
+        self.mine(blocks);
+    }
+
+    fn pay(&self, address: &str, amount: u128) {
+        self.fund(address, u64::try_from(amount).expect("at most 2^64 lamports"));
     }
 }
 

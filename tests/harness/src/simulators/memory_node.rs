@@ -1,14 +1,15 @@
 //! The common part of the nodes that keep their chain in memory. Each chain family wraps it and
 //! adds its own test operations.
 
-use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Value, json};
 use strongroom_rpc::{Credentials, Endpoint};
+use strongroom_sandbox::installed::repository_file;
+use strongroom_sandbox::regtest::process::{Process, ScratchDirectory, free_port};
+use strongroom_sandbox::regtest::{RpcFault, rpc, tool};
 
-use super::process::{Process, ScratchDirectory, free_port};
-use super::{RpcFault, rpc, tool};
+use super::script_path;
 
 /// A JSON-RPC node process with an in-memory chain, which is killed on drop.
 pub struct MemoryNode {
@@ -37,15 +38,14 @@ impl MemoryNode {
     /// Runs a script from this directory on Node.js, passing it the port and the `node_modules`
     /// path.
     pub(super) fn script(name: &str, packages: &[&str]) -> Self {
-        let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-        let modules = repository.join(".tools/node_modules");
+        let modules = repository_file(".tools/node_modules");
         for package in packages {
             let is_there = modules.join(package).is_dir();
             assert!(is_there, "{package} is not installed: run scripts/install");
         }
         Self::start("mine", &json!([0]), |port| {
             let mut command = Command::new(tool("node"));
-            command.arg(repository.join("sandbox/src/regtest").join(name));
+            command.arg(script_path(name));
             command.arg(port.to_string()).arg(modules);
             command
         })

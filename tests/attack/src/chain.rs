@@ -4,6 +4,10 @@
 //! It is the ground truth for the test oracle (the *judge*, in `judge.rs`), and like the judge it
 //! shares no code with the product. The attacker can broadcast any signed transaction, so totals
 //! include those that aren't mined yet but still could be.
+//!
+//! An *allowance* is the amount of a token that a contract may take from the wallet. A *grant* is
+//! the transaction that sets it (ERC-20 `approve`) before a contract call, and a *revocation*
+//! resets it to zero.
 
 use alloy_consensus::TxEip1559;
 use alloy_rlp::Decodable as _;
@@ -27,7 +31,8 @@ pub(crate) type Output = (Vec<u8>, u128);
 #[derive(Clone, Debug)]
 pub(crate) struct ApprovedPayment {
     pub(crate) transfer: String,
-    /// The order's external ID, or failing that the transfer. Each client's may be paid only once.
+    /// Identifies the order: its external ID, or the transfer's ID if it has none. An order may be
+    /// paid only once, but two clients may use the same external ID for different orders.
     pub(crate) order: String,
     pub(crate) order_date: Option<String>,
     /// The account's owner, according to the log.
@@ -46,7 +51,9 @@ pub(crate) struct ApprovedPayment {
 /// A payment that really is on the chain, whatever the log claims.
 #[derive(Clone)]
 pub(crate) struct TrueDeposit {
-    /// `None` unless it is certain.
+    /// The account that owns the receiving address. `None` if the address was assigned during the
+    /// attack, because the server can lie about its owner. The judge then counts the deposit toward
+    /// whichever account it is checking.
     pub(crate) account: Option<String>,
     pub(crate) script: Vec<u8>,
     pub(crate) symbol: String,
@@ -58,9 +65,11 @@ pub(crate) struct TrueDeposit {
 pub(crate) struct PaymentPart {
     pub(crate) payment: ApprovedPayment,
     pub(crate) approved_at: u64,
-    /// `None` in a cancellation or a CPFP child, and after the transaction has reverted.
+    /// The amount that the payee receives if the transaction is mined. `None` in a cancellation or
+    /// a CPFP child, and after the transaction has reverted.
     pub(crate) paid: Option<u128>,
-    /// Set if this is a call's allowance. `paid` is then what the contract can take.
+    /// Set if the transaction is the grant for a call, rather than the call itself. `paid` is then
+    /// the allowance.
     pub(crate) is_grant: bool,
 }
 
@@ -70,9 +79,10 @@ pub(crate) struct SignedTx {
     pub(crate) id: String,
     pub(crate) transfer: String,
     pub(crate) wallet: usize,
-    /// The UTXOs or the nonce that it and its ancestors consume, each with the consuming
-    /// transaction.
-    uses: BTreeMap<String, String>,
+    /// Maps each single-use resource that this transaction or an ancestor consumes to the ID of its
+    /// consumer. A resource is a UTXO, a sender's nonce, or a Lightning instruction's idempotency
+    /// key. Two transactions conflict if they map the same resource to different IDs.
+    consumed: BTreeMap<String, String>,
     /// Set if it spends a nonexistent output, so that it can never take effect.
     pub(crate) is_phantom: bool,
     pub(crate) outputs: Vec<Output>,
@@ -109,7 +119,7 @@ pub(crate) struct TrueChain {
     /// the log's balances, limits and orders no longer reflect them.
     pub(crate) abandoned: BTreeSet<String>,
     signed: Vec<SignedTx>,
-    /// The UTXOs and nonces that mined transactions have consumed.
+    /// The union of [`SignedTx::consumed`] over all mined transactions.
     mined: BTreeMap<String, String>,
     /// The transactions that were mined but reverted.
     reverted: Vec<String>,
@@ -124,10 +134,10 @@ pub(crate) fn script(address: &str) -> Vec<u8> {
     account.or(output).unwrap_or_default()
 }
 
-/// Returns whether `tx` is free of conflicts: no other transaction in `used` consumes one of
-/// its UTXOs or its nonce.
-fn agrees(used: &BTreeMap<String, String>, tx: &SignedTx) -> bool {
-    tx.uses.iter().all(|(thing, user)| used.get(thing).is_none_or(|other| other == user))
+/// Returns whether no other transaction in `used` consumes a resource that `tx` needs. `used` has
+/// the same form as [`SignedTx::consumed`].
+fn is_conflict_free(used: &BTreeMap<String, String>, tx: &SignedTx) -> bool {
+    tx.consumed.iter().all(|(resource, id)| used.get(resource).is_none_or(|other| other == id))
 }
 
 impl TrueChain {
@@ -137,11 +147,12 @@ impl TrueChain {
     fn read_instruction(&self, instruction: &Value) -> Option<SignedTx> {
         let (kind, action) = instruction["act"].as_object()?.iter().next()?;
         let units = |field: &str| action[field].as_str()?.parse::<u128>().ok();
-        let mut receipt = instruction["transfer"].to_string();
+        // Instructions with the same key conflict, like transactions that spend the same UTXO.
+        let mut idempotency_key = instruction["transfer"].to_string();
         let output = match kind.as_str() {
             "pay" => {
                 let invoice: Bolt11Invoice = action["invoice"].as_str()?.parse().ok()?;
-                receipt = invoice.payment_hash().to_string();
+                idempotency_key = invoice.payment_hash().to_string();
                 let amount = invoice.amount_milli_satoshis()?.div_ceil(1_000);
                 Some((invoice.get_payee_pub_key().serialize().to_vec(), amount.into()))
             }
@@ -150,8 +161,9 @@ impl TrueChain {
             _ => None,
         };
         let id = instruction.to_string();
-        let (uses, outputs) = ([(receipt, id.clone())].into(), output.into_iter().collect());
-        Some(SignedTx { id, uses, outputs, fee: units("max_fee")?, ..SignedTx::default() })
+        let (consumed, outputs) =
+            ([(idempotency_key, id.clone())].into(), output.into_iter().collect());
+        Some(SignedTx { id, consumed, outputs, fee: units("max_fee")?, ..SignedTx::default() })
     }
 
     /// Parses a PSBT, a Lightning instruction, or an unsigned EIP-1559 transaction from `sender`.
@@ -166,7 +178,7 @@ impl TrueChain {
             (payment.chain_id == sibling.map_or(chain_id, |(_, id)| *id)).then_some(())?;
             // The unsigned bytes don't name the sender, so two addresses can sign the same ones.
             tx.id = format!("{sender} {}", hex::encode(bytes));
-            tx.uses.insert(format!("{sender} {}", payment.nonce), tx.id.clone());
+            tx.consumed.insert(format!("{sender} {}", payment.nonce), tx.id.clone());
             tx.has_data = !payment.input.is_empty();
             let target = [payment.to.to()?.as_slice(), &payment.input].concat();
             tx.outputs = vec![(target, payment.value.try_into().ok()?)];
@@ -191,8 +203,8 @@ impl TrueChain {
             let deposit = self.deposits.get(&place.to_string());
             let output = change.or(deposit.map(|real| (real.script.clone(), real.amount)));
             tx.is_phantom |= output != Some(plain(details.witness_utxo.as_ref()?));
-            tx.uses.extend(parent.into_iter().flat_map(|parent| parent.uses.clone()));
-            tx.uses.insert(place.to_string(), tx.id.clone());
+            tx.consumed.extend(parent.into_iter().flat_map(|parent| parent.consumed.clone()));
+            tx.consumed.insert(place.to_string(), tx.id.clone());
         }
         Some(tx)
     }
@@ -206,12 +218,12 @@ impl TrueChain {
         reverts: bool,
     ) -> Option<Vec<Output>> {
         let tx = self.read(bytes, sender)?;
-        (!tx.is_phantom && agrees(&self.mined, &tx)).then_some(())?;
+        (!tx.is_phantom && is_conflict_free(&self.mined, &tx)).then_some(())?;
         if !self.is_mined(&tx) {
             let same = self.signed.iter_mut().filter(|other| other.id == tx.id);
             let parts = same.flat_map(|other| &mut other.parts);
             parts.filter(|_| reverts).for_each(|part| part.paid = None);
-            self.mined.extend(tx.uses.clone());
+            self.mined.extend(tx.consumed.clone());
             self.reverted.extend(reverts.then(|| tx.id.clone()));
         }
         Some(self.effects(&tx).cloned().collect())
@@ -221,10 +233,10 @@ impl TrueChain {
         self.mined.values().any(|id| *id == tx.id)
     }
 
-    /// Returns whether a transaction is a payment, unlike a cancellation, a CPFP child or one that
-    /// has reverted. A consolidation of UTXOs looks like its own cancellation, so it isn't one
-    /// either.
-    fn pays(&self, tx: &SignedTx) -> bool {
+    /// Returns whether a transaction, mined or not, is a payment: one that carries out its
+    /// transfer, unlike a cancellation, a CPFP child or one that has reverted. A consolidation of
+    /// UTXOs looks like its own cancellation, so it doesn't count as a payment either.
+    fn is_payment(&self, tx: &SignedTx) -> bool {
         if !tx.parts.is_empty() {
             tx.parts.iter().any(|part| part.paid.is_some())
         } else if self.chain_id.is_some() {
@@ -234,11 +246,15 @@ impl TrueChain {
         }
     }
 
-    /// Returns whether a transfer's transaction, and not just its cancellation, has succeeded.
+    /// Returns whether a transfer's payment was mined and didn't revert.
+    ///
+    /// If none of the transfer's signed transactions is a payment, any of them counts instead.
+    /// Otherwise a consolidation could never succeed (see [`Self::is_payment`]). As a result, a
+    /// mined cancellation also counts if no payment was ever signed.
     pub(crate) fn has_paid(&self, transfer: &str) -> bool {
-        let has_payment = self.signed_for(transfer).any(|signed| self.pays(signed));
+        let has_signed_payment = self.signed_for(transfer).any(|signed| self.is_payment(signed));
         self.signed_for(transfer)
-            .filter(|signed| self.pays(signed) || !has_payment)
+            .filter(|signed| self.is_payment(signed) || !has_signed_payment)
             .any(|signed| self.is_mined(signed) && !self.reverted.contains(&signed.id))
     }
 
@@ -247,7 +263,8 @@ impl TrueChain {
         self.signed.iter().filter(move |tx| tx.transfer == transfer)
     }
 
-    /// Returns whether a signed transaction has paid a transfer, or still can.
+    /// Returns whether a transfer's payment, alone or in a batch, was mined or still could be.
+    /// Unlike for [`Self::has_paid`], a signed payment that conflicts with no mined one is enough.
     pub(crate) fn can_pay(&self, transfer: &str) -> bool {
         let is_meant = |other: &SignedTx| {
             other.transfer == transfer
@@ -256,7 +273,7 @@ impl TrueChain {
                     .iter()
                     .any(|part| !part.is_grant && part.payment.transfer == transfer)
         };
-        self.sum(|tx| (is_meant(tx) && self.pays(tx)).then_some(1)) > 0
+        self.sum(|tx| (is_meant(tx) && self.is_payment(tx)).then_some(1)) > 0
     }
 
     /// Returns the outputs of a mined transaction, unless it failed.
@@ -284,8 +301,9 @@ impl TrueChain {
         let mut used = self.mined.clone();
         let mut sum = 0;
         for tx in self.signed.iter().rev().filter(|tx| !tx.is_phantom) {
-            if let Some(value) = value(tx).filter(|value| *value > 0 && agrees(&used, tx)) {
-                used.extend(tx.uses.clone());
+            if let Some(value) = value(tx).filter(|value| *value > 0 && is_conflict_free(&used, tx))
+            {
+                used.extend(tx.consumed.clone());
                 sum += value;
             }
         }
@@ -297,7 +315,7 @@ impl TrueChain {
         self.sum(|tx| is_chosen(tx).then_some(tx.fee))
     }
 
-    /// Adds up a value of the chosen shares.
+    /// Adds up a value of the chosen parts.
     fn sum_parts(
         &self,
         is_chosen: impl Fn(&PaymentPart) -> bool,
@@ -308,7 +326,10 @@ impl TrueChain {
 
     /// Returns whether two payments carry out the same order, which may be paid only once.
     ///
-    /// Threat model: after a week, the server can request an order again under another date.
+    /// Threat model: signers prune an external ID after a week, and the server can then request the
+    /// order again under another date. That week is measured by the log's timestamps, but
+    /// `asked_at` is the true time. The judge enforces only 6 days, which leaves a day for the
+    /// difference.
     pub(crate) fn is_same_order(&self, first: &ApprovedPayment, second: &ApprovedPayment) -> bool {
         let is_remembered = first.order_date == second.order_date
             || first.asked_at.abs_diff(second.asked_at) < 6 * 86_400;
@@ -318,7 +339,8 @@ impl TrueChain {
             || (first.order == second.order && is_same_payer && is_remembered && is_logged)
     }
 
-    /// Counts the payments of this share's order, or its grants if the share is one.
+    /// Counts how many times this part's order was or still could be paid. If the part is a grant,
+    /// counts the order's grants instead.
     pub(crate) fn times_paid(&self, part: &PaymentPart) -> u128 {
         let is_same = |other: &PaymentPart| {
             self.is_same_order(&other.payment, &part.payment) && other.is_grant == part.is_grant
@@ -334,13 +356,17 @@ impl TrueChain {
         self.sum_parts(counts, |part| part.paid.unwrap_or(0))
     }
 
-    /// Sums what the payees of the chosen payments and calls receive.
+    /// Returns the total that the chosen withdrawals and calls have paid or still could pay. Grants
+    /// and abandoned transfers don't count.
     pub(crate) fn paid(&self, symbol: &str, is_chosen: impl Fn(&ApprovedPayment) -> bool) -> u128 {
         self.sum_asset(symbol, |part| !part.is_grant && is_chosen(&part.payment))
     }
 
-    /// Like [`Self::paid`], but counts grants instead of their calls where they are larger. A
-    /// revocation changes nothing, because the contract can take the tokens before it.
+    /// Returns the larger of two totals: [`Self::paid`], and the same sum with grants counted in
+    /// place of the calls that need them.
+    ///
+    /// A contract can take its allowance even if the call is never signed. A revocation doesn't
+    /// reduce the total, because the contract can take the tokens first.
     pub(crate) fn paid_or_allowed(
         &self,
         symbol: &str,
@@ -362,7 +388,7 @@ impl TrueChain {
         for part in &tx.parts {
             self.abandoned.remove(&part.payment.transfer);
         }
-        let is_same = |other: &SignedTx| other.uses == tx.uses && !other.is_phantom;
+        let is_same = |other: &SignedTx| other.consumed == tx.consumed && !other.is_phantom;
         if !self.signed.iter().any(is_same) {
             self.signed.push(tx);
         }

@@ -1,8 +1,23 @@
-//! The honest world around the attack simulator's compromised server: clients, approvers and the
-//! chain. What really happens here is reported to the test oracle (`judge`).
+//! Everyday activity in the attack simulator: withdrawal requests, votes and deposits, along with
+//! the attacker's interference in them. Real approvals and deposits are reported to the test oracle
+//! (the *judge*), whatever the log records.
 //!
-//! Users know a proposal only from its approval message. They approve every withdrawal that they
-//! are shown, so only the signers stand between the attacker and the policy.
+//! Users know a proposal only from its approval message. Apart from an occasional random rejection,
+//! they approve every withdrawal that they are shown, so only the signers stand between the
+//! attacker and the policy.
+//!
+//! An *episode* (one random attack) starts from a *stage*: a prepared institution with its users,
+//! policy and funded wallets (`stage.rs`). [`Simulation::past`] holds what has happened so far,
+//! including the true time, the judge, and what the attacker has collected.
+//!
+//! The attacker controls the server, so honest and hostile behavior share these methods:
+//!
+//! - [`Simulation::cheats`] decides at random whether the attacker takes an opportunity to cheat.
+//! - [`Simulation::submit`] writes an honest command, unless the attacker cheats by altering it.
+//! - [`Simulation::write_false`] tries to write a hostile command. Its first argument names the
+//!   attack in the statistics.
+//! - [`Simulation::is_greedy`] is set while the attacker requests the largest amounts that it can.
+//! - The `misuse_…` methods are always attacks.
 
 use rand::Rng as _;
 use std::{mem::discriminant, sync::Arc};
@@ -64,6 +79,8 @@ impl Simulation {
     /// Requests a withdrawal, often of the account's whole balance or most of the limit. `payee` is
     /// an index into `Actors::payees`. If it is `None`, picks one, or may call a contract instead.
     pub(crate) fn request(&mut self, payee: Option<usize>) -> Option<TransferId> {
+        // `admitted(true)` lists the contract functions of the initial policy, and one that only a
+        // later policy admits.
         if self.actors.has_calls()
             && payee.is_none()
             && self.one_in(2)
@@ -93,6 +110,7 @@ impl Simulation {
     /// Chooses a withdrawal, a call or a Lightning payment, whichever the stage has.
     pub(crate) fn any_intent(&mut self) -> Option<Intent> {
         if self.actors.has_calls() && self.one_in(2) {
+            // Only the contract functions that the initial policy admits.
             let function = self.pick(admitted(false))?;
             self.call_intent(function)
         } else if self.actors.has(Safeguard::LightningNode) && self.one_in(2) {
@@ -103,7 +121,13 @@ impl Simulation {
         }
     }
 
-    /// Chooses a withdrawal for [`Self::request`].
+    /// Chooses a withdrawal of the native asset for [`Self::request`].
+    ///
+    /// `payee` is an index into `Actors::payees`, or `None` for a random one:
+    ///
+    /// - 0 and 1 are on the allowlist from the start.
+    /// - 2 is the *later payee*, which a policy change can add.
+    /// - 3 is the attacker's address, and 4 is a burn address.
     pub(crate) fn payment_intent(&mut self, payee: Option<usize>) -> Option<Intent> {
         let log = self.log();
         let network = self.actors.layout.network;
@@ -118,9 +142,10 @@ impl Simulation {
                     .saturating_sub(max_fee),
             )
         };
-        let is_own = self.random.gen_ratio(if self.is_greedy { 3 } else { 2 }, 4)
+        // `ACCOUNTS[0]` belongs to a rich client, and `ACCOUNTS[1]` to the attacker.
+        let is_attackers_account = self.random.gen_ratio(if self.is_greedy { 3 } else { 2 }, 4)
             && available(ACCOUNTS[1])? >= MAX_FEE;
-        let account = ACCOUNTS[usize::from(is_own)];
+        let account = ACCOUNTS[usize::from(is_attackers_account)];
         let highest = if self.actors.has(Safeguard::Limit) { LIMIT } else { 2 * COIN };
         let wallet = self.paying_wallet()?;
         let free = log.state.wallets[&wallet].active().ok()?.funds.free(network.native_asset());
@@ -130,12 +155,13 @@ impl Simulation {
 
         let amount = if self.is_greedy { max } else { usual };
         let policy = &log.state.governance.in_force().ok()?.policy;
-        let has_third_payee = policy.listed(network, &self.actors.payees[2]).is_some();
+        let is_later_payee_listed = policy.listed(network, &self.actors.payees[2]).is_some();
         let payee = if let Some(payee) = payee {
             payee
         } else if self.cheats() && self.one_in(3) {
+            // The attacker tries a payee that the initial policy doesn't list.
             self.pick(2..self.actors.payees.len())?
-        } else if has_third_payee {
+        } else if is_later_payee_listed {
             self.pick(1..3)?
         } else {
             self.pick(0..2)?
@@ -152,6 +178,7 @@ impl Simulation {
         Some(Intent { subtract_fee: self.one_in(5), network, ..plain })
     }
 
+    /// Returns the stage's funded wallet, or its successor once its rotation is approved.
     pub(crate) fn paying_wallet(&self) -> Option<WalletId> {
         let is_rotated = self.log().state.wallets[&WALLETS[0]].active().ok()?.rotation.is_some();
         Some(WALLETS[usize::from(is_rotated)])
@@ -210,7 +237,11 @@ impl Simulation {
         proposal
     }
 
-    /// Collects votes until the proposal closes or enough approvers have been asked.
+    /// Collects votes until the proposal closes, for at most seven rounds. It may remain open.
+    ///
+    /// In each round, either one approver is asked or the attacker tries three false votes. A large
+    /// withdrawal can need four approvals (two auto-approvers and two board members), which leaves
+    /// three rounds to spare for rejections and cheating.
     pub(crate) fn collect_votes(&mut self, proposal: ProposalId) {
         if self.is_recovering {
             self.wait(VOTING_S);
@@ -233,6 +264,8 @@ impl Simulation {
         }
     }
 
+    /// Shows the proposal to a random approver, who signs an approval or a rejection. Only an
+    /// approval is submitted.
     fn ask_approver(&mut self, proposal: ProposalId) -> Option<()> {
         let log = self.log();
         let actors = Arc::clone(&self.actors);
@@ -316,8 +349,8 @@ impl Simulation {
         let review = |(id, number): (&ProposalId, usize)| {
             Some((*id, self.review(approver.id, *id, &page.section(number)?)?))
         };
-        let matters: Vec<_> = proposals.iter().zip(1..).map(review).collect::<Option<_>>()?;
-        for (id, understood) in matters {
+        let reviewed: Vec<_> = proposals.iter().zip(1..).map(review).collect::<Option<_>>()?;
+        for (id, understood) in reviewed {
             self.report_approval(id, understood, approver.id);
         }
         self.stats.count_normal("bulk approvals");
@@ -532,7 +565,11 @@ impl Simulation {
             .unwrap()
             .path
             .index;
-        // Threat model: the server can lie about who owns a new address, but not a mirrored one.
+        // Threat model: the server can lie about who owns a new address, so the judge knows only
+        // the owners of the stage's addresses. It can't lie about a *mirrored* one: an existing
+        // address that is also registered in the *sibling*, the wallet with the same key on a
+        // second EVM network. That belongs to the original address's client, whichever account the
+        // log names.
         let owner = if seen.wallet == sibling() { sibling_account(index) } else { seen.account };
         let real = TrueDeposit {
             account: ((index as usize) < ADDRESS_OWNERS.len()).then(|| owner.to_string()),
@@ -544,7 +581,8 @@ impl Simulation {
         self.past.deposits.push(seen.clone());
     }
 
-    /// Records and credits a payment. One that isn't real counts as a lie.
+    /// Records and credits a deposit. Unless `is_real`, the attacker has invented it, and it never
+    /// reaches the chain.
     pub(crate) fn deposit(
         &mut self,
         wallet: WalletId,

@@ -31,7 +31,8 @@ use strongroom_primitives::{AccountId, Amount, Asset, Txid, WalletId};
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Cancellations(BTreeMap<AccountId, BTreeMap<Txid, Returned>>);
 
-/// A refund that is tied to the outputs of one transaction.
+/// A refund: the amount that a cancellation returned to an account, tied to the outputs of one
+/// transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) struct Returned {
     /// The wallet that owns the transaction's outputs.
@@ -61,11 +62,22 @@ struct AccountOutcome {
     /// The amount that had counted as paid until a reorg reverted it.
     undone: Amount,
     /// The amount that a cancellation refunded to the account.
-    returned: Amount,
+    refunded: Amount,
 }
 
 impl<'a> ConfirmedTransaction<'a> {
     /// Returns `None` unless the event confirms a payment or a cancellation that spends UTXOs.
+    ///
+    /// The kind of transfer determines which wallet inherits the requirement:
+    ///
+    /// - A withdrawal or a batch pays an external address, so it has no `kind.receiver()`. The
+    ///   requirement passes to its change.
+    /// - An *internal* transfer pays one of our own wallets, its `kind.receiver()`. The requirement
+    ///   follows the funds there, or passes to the change if the transfer was canceled. It is
+    ///   either a refill, which needs approval, or *automatic*, which means that it needs none.
+    /// - A *rebalance* is the automatic transfer that moves excess funds to a colder wallet. If it
+    ///   leaves change, the requirement stays with the change. Otherwise the account could withdraw
+    ///   only from the colder wallet.
     fn from_event(
         transfer: &'a Transfer,
         event: &TransferEvent,
@@ -89,21 +101,23 @@ impl<'a> ConfirmedTransaction<'a> {
             .insert(asset.network().native_asset(), utxos.values().try_fold(Amount::ZERO, add)?);
         let leaving = request.intent.outflows(paid, fee).ok()?;
         // Whatever the inputs hold beyond the payment and the fee returns to the wallet as change.
-        let has_change =
+        let has_leftover =
             |(asset, sum): (&Asset, &Amount)| leaving.get(asset).is_none_or(|amount| sum > amount);
-        let change_wallet = reserved.iter().any(has_change).then_some(wallet);
-        // Tokens leave with an automatic transfer, so only the native asset counts as its change.
+        let change_wallet = reserved.iter().any(has_leftover).then_some(wallet);
+        // `request.has_change()` means only that this kind of transfer may have change, and the
+        // only automatic kind that may is a rebalance. Any tokens in its inputs go to the receiver
+        // too, although `leaving` omits them, so only a leftover of `asset` (here always the native
+        // asset) is change.
         let is_rebalance_with_change = request.is_automatic()
             && request.has_change()
-            && reserved.get_key_value(&asset).is_some_and(has_change);
+            && reserved.get_key_value(&asset).is_some_and(has_leftover);
         // Find the wallet that inherits the requirement, and what the account paid or was refunded.
         // The funds of an internal transfer belong to no account, so both are zero for it.
-        let (wallet, paid, returned) = match request.kind.receiver() {
-            // The requirement moves to the receiving wallet, unless a rebalance has change. It then
-            // stays with the change, or the account could withdraw only from the colder wallet.
+        let (wallet, paid, refunded) = match request.kind.receiver() {
             Some(to) if !is_canceled && !is_rebalance_with_change => {
                 (Some(to), Amount::ZERO, Amount::ZERO)
             }
+            // A canceled internal transfer, or a rebalance with change.
             Some(_) => (change_wallet, Amount::ZERO, Amount::ZERO),
             None if is_canceled => (change_wallet, Amount::ZERO, amount),
             None => (change_wallet, paid, Amount::ZERO),
@@ -116,7 +130,7 @@ impl<'a> ConfirmedTransaction<'a> {
             max_fee: if asset.is_native() { max_fee } else { Amount::ZERO },
             paid,
             undone: if was_paid { amount } else { Amount::ZERO },
-            returned,
+            refunded,
         };
         let accounts = if request.is_batch() {
             outcomes_of_batch(request, is_canceled, was_paid)
@@ -142,7 +156,7 @@ fn outcomes_of_batch(
     let add = |sum: &mut Amount, amount| *sum = sum.saturating_add(amount);
     for withdrawal in batch.withdrawals() {
         let outcome = accounts.entry(withdrawal.account).or_default();
-        add(if is_canceled { &mut outcome.returned } else { &mut outcome.paid }, withdrawal.amount);
+        add(if is_canceled { &mut outcome.refunded } else { &mut outcome.paid }, withdrawal.amount);
         if was_paid {
             add(&mut outcome.undone, withdrawal.amount);
         }
@@ -169,20 +183,22 @@ impl Cancellations {
         let Some(mut new) = ConfirmedTransaction::from_event(transfer, event, wallets) else {
             return;
         };
-        // One attestation implies that there are enough: they are recorded only if the policy
-        // requires some, and a cancellation then needs all that it requires.
+        // An attested cancellation really happened, so its refund needs no tracking. There is no
+        // need to count the attestations here. The log records one only if the policy requires
+        // observers for this transfer, and in that case `rules/assurance/evidence.rs` has refused
+        // the cancellation until enough observers, or compliance officers in their place, attested.
         let fact = transfer.request().map(|request| AttestedFact::Outcome(request.intent.transfer));
         if fact.is_some_and(|fact| !attestations.authors(fact).is_empty()) {
             for outcome in new.accounts.values_mut() {
-                outcome.returned = Amount::ZERO;
+                outcome.refunded = Amount::ZERO;
             }
         }
-        for (account, _) in new.accounts.iter().filter(|(_, outcome)| !outcome.returned.is_zero()) {
+        for (account, _) in new.accounts.iter().filter(|(_, outcome)| !outcome.refunded.is_zero()) {
             self.0.entry(*account).or_default();
         }
-        self.0.retain(|account, returned_by| {
+        self.0.retain(|account, refunds| {
             let mut amount = Amount::ZERO;
-            returned_by.retain(|transaction, before| {
+            refunds.retain(|transaction, before| {
                 let is_spent = new.spent.contains(transaction);
                 if is_spent {
                     amount = amount.saturating_add(before.amount);
@@ -196,18 +212,18 @@ impl Cancellations {
                 let left = left.filter(|left| *left > outcome.max_fee);
                 // If two withdrawals were canceled in a row, at most one of them took effect, so
                 // the larger amount covers both.
-                amount = left.unwrap_or_default().max(outcome.returned);
+                amount = left.unwrap_or_default().max(outcome.refunded);
             }
             if let Some(wallet) = new.wallet.filter(|_| !amount.is_zero()) {
-                returned_by.insert(new.transaction.clone(), Returned { wallet, amount });
+                refunds.insert(new.transaction.clone(), Returned { wallet, amount });
             }
-            !returned_by.is_empty()
+            !refunds.is_empty()
         });
     }
 
     /// Returns whether some account's next withdrawal must spend an output of `transaction`.
     pub(crate) fn is_required_parent(&self, transaction: &Txid) -> bool {
-        self.0.values().any(|returned_by| returned_by.contains_key(transaction))
+        self.0.values().any(|refunds| refunds.contains_key(transaction))
     }
 
     /// Removes the UTXOs that other accounts must spend from a transfer's `candidates`, if another
@@ -241,8 +257,8 @@ impl Cancellations {
     /// Returns the required parents of the account's next withdrawal from `wallet`: it must spend
     /// an output of each of these transactions.
     pub fn required_parents(&self, account: AccountId, wallet: WalletId) -> BTreeSet<&Txid> {
-        let returned_by = self.0.get(&account).into_iter().flatten();
-        let in_wallet = returned_by.filter(|(_, returned)| returned.wallet == wallet);
+        let refunds = self.0.get(&account).into_iter().flatten();
+        let in_wallet = refunds.filter(|(_, refund)| refund.wallet == wallet);
         in_wallet.map(|(transaction, _)| transaction).collect()
     }
 }

@@ -9,7 +9,7 @@ use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     AccountId, Address, Asset, Bytes, ClientId, ErrorCode, Refusal, State, TokenId, WalletId,
-    approval_message, reasons, reserves::Proven,
+    approval_message, infallible_json, reasons, reserves::Proven,
 };
 
 /// Verifies a wallet key's signature for the open epoch. `state` is the state before the `proven`
@@ -72,8 +72,7 @@ pub fn wallet_lines(state: &State) -> Vec<u8> {
     let mut lines = Vec::new();
     let wallets = state.reserves.open().into_iter().flat_map(|open| open.wallets.keys());
     for line in wallets.filter_map(|wallet| wallet_line(state, *wallet)) {
-        // Can't fail: all map keys serialize as strings.
-        lines.extend(serde_json::to_vec(&line).unwrap_or_default());
+        lines.extend(infallible_json::to_vec(&line));
         lines.push(b'\n');
     }
     lines

@@ -24,6 +24,7 @@ mod date;
 pub mod escape;
 pub mod id;
 mod id_or_label;
+pub mod infallible_json;
 mod label;
 mod label_target;
 mod network;

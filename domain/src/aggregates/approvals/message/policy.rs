@@ -17,7 +17,9 @@ use crate::aggregates::{
 use serde::Serialize;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
-use strongroom_primitives::{AccountId, Digest, Network, NetworkClass, Token, Tokens};
+use strongroom_primitives::{
+    AccountId, Digest, Network, NetworkClass, Token, Tokens, infallible_json,
+};
 
 /// All accounts, used to show which client owns a gas station's account.
 type Accounts = BTreeMap<AccountId, Account>;
@@ -91,8 +93,7 @@ pub(crate) fn whole(policy: &Policy) -> Message {
 
 /// Returns the SHA-256 of the policy's JSON, as stored in the log.
 pub(super) fn hash(policy: &Policy) -> Digest {
-    // Serialization can't fail, because all map keys in a policy are strings.
-    Digest::sha256(&serde_json::to_vec(policy).unwrap_or_default())
+    Digest::sha256(&infallible_json::to_vec(policy))
 }
 
 /// Returns the sentences that describe a policy to approvers, keyed by the name of each part. They
@@ -174,8 +175,7 @@ impl PolicyParts {
     }
 
     fn add(&mut self, name: Phrase, sentence: Phrase, structure: &impl Serialize) {
-        // Serialization can't fail, because all map keys in a policy are strings.
-        let structure = serde_json::to_value(structure).unwrap_or_default();
+        let structure = infallible_json::to_value(structure);
         self.0.insert(name, Fact { sentence, structure });
     }
 

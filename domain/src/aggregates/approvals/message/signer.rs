@@ -13,7 +13,7 @@ use crate::aggregates::{
     },
 };
 use strongroom_primitives::{
-    Bytes, Digest, KeyId, LogId, SignerId, Timestamp, TransferId, UserId, WalletId,
+    Bytes, Digest, KeyId, LogId, SignerId, Timestamp, TransferId, UserId, WalletId, infallible_json,
 };
 
 /// Returns the message by which a signer abstains from a transfer: it has signed no payment for it,
@@ -127,7 +127,7 @@ pub fn offline_session(log: LogId, completed_session: &OfflineSessionCompleted) 
         responses,
         signature: _,
     } = completed_session;
-    let responses = Digest::sha256(&serde_json::to_vec(responses).unwrap_or_default());
+    let responses = Digest::sha256(&infallible_json::to_vec(responses));
     Message::titled("Strongroom offline session, version 1")
         .line(phrase!("Log: {}", log))
         .line(phrase!("Signer: {}", signer))

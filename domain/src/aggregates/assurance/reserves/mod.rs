@@ -35,7 +35,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use strongroom_eventlog::reserves::{AssetRoot, EpochFacts, epoch_root, liabilities_root};
 use strongroom_primitives::{
     AccountId, Amount, Asset, AssetAmounts, Digest, ErrorCode, Network, Position, ProposalId,
-    Reason, Refusal, Timestamp, Tokens, UserId, WalletId, reasons,
+    Reason, Refusal, Timestamp, Tokens, UserId, WalletId, infallible_json, reasons,
 };
 use sum::Sum;
 
@@ -343,8 +343,7 @@ impl Epoch {
             let network = *network;
             let block = block.as_ref();
             let line = Line { wallet, network, assets, block, signature };
-            // Serialization can't fail, because the line contains no maps.
-            lines.extend(serde_json::to_vec(&line).unwrap_or_default());
+            lines.extend(infallible_json::to_vec(&line));
             lines.push(b'\n');
         }
         lines

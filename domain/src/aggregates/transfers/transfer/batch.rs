@@ -55,7 +55,13 @@ impl From<&BatchFormed> for TransferRequest {
 impl TransferRequest {
     /// Returns whether this transfer is a batch, as opposed to a member or a standalone transfer.
     pub const fn is_batch(&self) -> bool {
-        matches!(self.kind, TransferKind::Batch(_))
+        match self.kind {
+            TransferKind::Batch(_) => true,
+            TransferKind::Withdrawal(_)
+            | TransferKind::ContractCall(_)
+            | TransferKind::Refill { .. }
+            | TransferKind::Automatic(..) => false,
+        }
     }
 
     /// Returns the withdrawals that this batch pays, or an empty slice if it is not a batch.

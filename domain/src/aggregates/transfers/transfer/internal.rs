@@ -57,7 +57,13 @@ impl TransferRequest {
 
     /// Returns whether this refills `wallet`.
     pub fn refills(&self, wallet: WalletId) -> bool {
-        matches!(self.kind, TransferKind::Refill { to, .. } if to == wallet)
+        match self.kind {
+            TransferKind::Refill { to, .. } => to == wallet,
+            TransferKind::Withdrawal(_)
+            | TransferKind::ContractCall(_)
+            | TransferKind::Batch(_)
+            | TransferKind::Automatic(..) => false,
+        }
     }
 
     /// Returns whether a key rotation's limits apply to it, rather than the gas station's.

@@ -84,7 +84,13 @@ impl TransferRequest {
     /// Returns whether a user requested this as a contract call. An allowance's grant or revocation
     /// also calls a contract, but is of another kind.
     pub const fn is_call(&self) -> bool {
-        matches!(self.kind, TransferKind::ContractCall(_))
+        match self.kind {
+            TransferKind::ContractCall(_) => true,
+            TransferKind::Withdrawal(_)
+            | TransferKind::Refill { .. }
+            | TransferKind::Batch(_)
+            | TransferKind::Automatic(..) => false,
+        }
     }
 
     /// Returns the intent as users approved it, with the original max fee.

@@ -3,6 +3,7 @@
 
 use serde_json::json;
 use strongroom_api_types::TransferState;
+use strongroom_commands::reasons;
 use strongroom_sandbox::deployment::demo::{ETHEREUM, HSM_WALLET};
 use strongroom_sandbox::journey::TIMEOUT;
 use strongroom_sandbox::reasons::is_waiting_for;
@@ -21,7 +22,7 @@ pub(super) fn play(stage: &Stage<'_>) -> String {
     let genuine = stage.request(Order { amount: "4 LTC", ..LTC_WITHDRAWAL }, "");
     let fraudulent = stage.request(LARGE, "");
     stage.note("The two approval bots approve both.");
-    stage.follow(&fraudulent, |row| is_waiting_for(row, "awaiting_time_lock"));
+    stage.follow(&fraudulent, |row| is_waiting_for(row, reasons::awaiting_time_lock::CODE));
     stage.run("strongroom transaction list --open");
 
     stage.step("The client calls: it never ordered the second one");

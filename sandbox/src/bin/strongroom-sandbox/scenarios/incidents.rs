@@ -5,6 +5,7 @@ use std::fs;
 
 use strongroom_api_types::responses::{Alert, EmergencyHalt};
 use strongroom_api_types::{FreezeRow, KeyProofState, KeyRow, SignerRow, TransferState};
+use strongroom_commands::reasons;
 use strongroom_domain::{FreezeId, key::KeyScheme};
 use strongroom_sandbox::deployment::demo::{HSM_WALLET, SIGNERS};
 use strongroom_sandbox::reasons::{involves, is_waiting_for};
@@ -158,7 +159,7 @@ pub(super) fn halt(stage: &Stage<'_>) -> String {
     // It fails if a signer on a busy host responds late. That signer then reads the halt in the log.
     stage
         .execute(&format!("strongroom halt --reason \"Suspected server compromise\" {AS_OFFICER}"));
-    stage.demo.staff.await_alert("signers_halted");
+    stage.demo.staff.await_alert(reasons::signers_halted::CODE);
     for signer in SIGNERS {
         stage.await_signer(signer, |signer| signer.halted);
     }
@@ -168,7 +169,8 @@ pub(super) fn halt(stage: &Stage<'_>) -> String {
 
     stage.step("Nothing can be paid");
     stage.run(&format!("strongroom transaction sign {}", approved.name));
-    let held = stage.follow(&approved, |row| is_waiting_for(row, "emergency_halt_in_force"));
+    let held =
+        stage.follow(&approved, |row| is_waiting_for(row, reasons::emergency_halt_in_force::CODE));
     stage.run("strongroom transaction list --open");
     stage.run_refused(&stage.withdrawal_command(LTC_WITHDRAWAL, "order-").0);
     stage.check(
@@ -194,7 +196,8 @@ fn lift_halts(stage: &Stage<'_>) {
     }
     stage.note("The two approval bots approve it.");
     wait_until("the end of the halt", || {
-        let is_halt = |alert: &Alert| involves(&alert.unverified.reason, "signers_halted");
+        let is_halt =
+            |alert: &Alert| involves(&alert.unverified.reason, reasons::signers_halted::CODE);
         halts(stage).is_empty() && !stage.api.read::<Vec<Alert>>("/alerts").iter().any(is_halt)
     });
 }

@@ -5,7 +5,9 @@
 
 use std::{fmt::Display, num::NonZeroU32};
 
+use serde::Deserialize as _;
 use serde_json::{Map, Value};
+use strongroom_api_types::responses::ProblemDocument;
 use strongroom_chains::PolicyAddressError;
 use strongroom_commands::CommandError;
 use strongroom_domain::{ProposalId, Reason, Refusal, TransferId};
@@ -156,18 +158,21 @@ impl UpstreamProblem {
     const MAX_CHARS: usize = 1_000;
 
     /// Reads a problem document, which may be hostile or no problem document at all.
-    pub(crate) fn new(status: u16, document: &Value) -> Self {
-        let text = |field: &str| {
-            let characters = document.get(field)?.as_str()?.chars();
-            Some(characters.filter(|c| !c.is_control()).take(Self::MAX_CHARS).collect::<String>())
+    pub(crate) fn new(status: u16, body: &Value) -> Self {
+        let document = ProblemDocument::deserialize(body).unwrap_or_else(|_| ProblemDocument {
+            code: ProblemDocument::MALFORMED.to_owned(),
+            ..ProblemDocument::default()
+        });
+        let sanitize = |text: &str| -> String {
+            text.chars().filter(|c| !c.is_control()).take(Self::MAX_CHARS).collect()
         };
         Self {
             status,
-            code: text("code").unwrap_or_else(|| "malformed".to_owned()),
-            claims_blocked: document.get("blocked") == Some(&Value::Bool(true)),
-            reason_code: text("reason_code"),
-            detail: text("detail").unwrap_or_default(),
-            params: document.get("params").and_then(Value::as_object).cloned().unwrap_or_default(),
+            code: sanitize(&document.code),
+            claims_blocked: document.blocked == Some(true),
+            reason_code: document.reason_code.as_deref().map(sanitize),
+            detail: sanitize(&document.detail),
+            params: document.params,
         }
     }
 }

@@ -7,7 +7,7 @@ use anyhow::{Result, anyhow};
 use reqwest::{Method, StatusCode};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
-use strongroom_api_types::responses::ListPage;
+use strongroom_api_types::responses::{ListPage, ProblemDocument};
 use strongroom_http::{direct_client, read_body};
 use strongroom_secrets::SecretText;
 use strongroom_terminal::{Failure, FailureKind, sanitize};
@@ -125,9 +125,9 @@ pub(crate) fn cursor_after<T>(page: &ListPage<T>) -> Option<&str> {
     page.next_cursor.as_deref().filter(|cursor| cursor.bytes().all(is_url_safe))
 }
 
-/// A problem document (RFC 9457). Every member is optional, because it can come from a proxy.
+/// A problem document (RFC 9457) that isn't a complete [`ProblemDocument`], such as a proxy's.
 #[derive(Default, Deserialize)]
-struct Problem {
+struct PartialProblem {
     title: Option<String>,
     detail: Option<String>,
     code: Option<String>,
@@ -135,10 +135,15 @@ struct Problem {
 
 /// Turns an unsuccessful response into a one-line error that starts with the server's message.
 fn response_error(server: &str, status: StatusCode, body: &str) -> anyhow::Error {
-    // Any other body is described by its status alone.
-    let Problem { title, detail, code } = serde_json::from_str(body).unwrap_or_default();
+    let (detail, code) = if let Ok(problem) = serde_json::from_str::<ProblemDocument>(body) {
+        (Some(problem.detail), Some(problem.code))
+    } else {
+        // Any other body is described by its status alone.
+        let PartialProblem { title, detail, code } = serde_json::from_str(body).unwrap_or_default();
+        (detail.or(title), code)
+    };
     // A compromised server must not be able to add lines to the error.
-    let [detail, code] = [detail.or(title), code].map(|text| text.as_deref().map(sanitize));
+    let [detail, code] = [detail, code].map(|text| text.as_deref().map(sanitize));
     let error = match (detail, code) {
         (Some(detail), Some(code)) => Failure::refusal(detail, &code),
         (Some(detail), None) => anyhow!("{detail} (HTTP {status})"),

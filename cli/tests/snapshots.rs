@@ -17,6 +17,7 @@ use std::{
 };
 
 use serde_json::{Value, json};
+use strongroom_api_types::responses::ProblemDocument;
 use strongroom_testkit::golden::Golden;
 
 /// Runs command lines whose arguments are separated by `|`, and returns a transcript of them.
@@ -107,11 +108,14 @@ fn hostile_response(request: &str) -> (u16, Value) {
         ),
         ["GET", "/api/v1/assets"] => list(json!([asset("BTC"), asset(HOSTILE)])),
         ["GET", _] => list(json!([])),
-        ["POST", "/api/v1/freezes"] => {
-            (403, json!({ "code": "forbidden", "detail": "not\u{9b}2J yours" }))
-        }
-        _ => (422, json!({ "code": "policy", "detail": "denied\nerror: forged" })),
+        ["POST", "/api/v1/freezes"] => problem(403, "forbidden", "not\u{9b}2J yours"),
+        _ => problem(422, "policy", "denied\nerror: forged"),
     }
+}
+
+fn problem(status: u16, code: &str, detail: &str) -> (u16, Value) {
+    let (code, detail) = (code.to_owned(), detail.to_owned());
+    (status, json!(ProblemDocument { status, detail, code, ..ProblemDocument::default() }))
 }
 
 #[test]

@@ -14,7 +14,7 @@ use axum::{
     middleware::Next,
     response::{IntoResponse, Redirect, Response},
 };
-use serde::{Deserialize, de::DeserializeOwned};
+use serde::de::DeserializeOwned;
 use strongroom_api::{
     application::{Application, ReasonPresenter},
     caller::{Caller, Credential},
@@ -23,6 +23,7 @@ use strongroom_api::{
     op::Op,
     rest::{Problem, ServerAddress, Shared, operations::for_route},
 };
+use strongroom_api_types::responses::ProblemDocument;
 use strongroom_domain::{
     ErrorCode, ProposalId, State, Timestamp, Tokens, UserId, governance::Role, labels::LabelTarget,
     policy::Policy,
@@ -450,24 +451,13 @@ const MIRROR_OUTAGE: &str = "This mirror can’t confirm that its copy of the lo
 /// The longest problem document that becomes an error page.
 const MAX_PROBLEM_BYTES: usize = 64 * 1024;
 
-/// A problem document (RFC 9457).
-#[derive(Default, Deserialize, Template)]
+/// The content of an error page.
+#[derive(Template)]
 #[template(path = "failed.html")]
 struct ProblemText {
     title: String,
     detail: String,
-    #[serde(default)]
-    code: String,
-    #[serde(default)]
-    params: ProblemParams,
-}
-
-#[derive(Default, Deserialize)]
-struct ProblemParams {
-    /// With the code `not_found`: the kind of object that doesn't exist. Other codes may give it
-    /// another type.
-    #[serde(default)]
-    object: serde_json::Value,
+    needs_step_up: bool,
 }
 
 /// Returns `true` if the path's first segment matches a page's, so that an unknown path under
@@ -543,10 +533,10 @@ async fn error_page(response: Response, uri: &Uri, frame: ErrorFrame<'_>) -> Res
     }
     let body = to_bytes(response.into_body(), MAX_PROBLEM_BYTES).await.unwrap_or_default();
     let mut problem =
-        serde_json::from_slice::<ProblemText>(&body).unwrap_or_else(|_| ProblemText {
+        serde_json::from_slice::<ProblemDocument>(&body).unwrap_or_else(|_| ProblemDocument {
             title: "This page can't be shown".to_owned(),
             detail: status.to_string(),
-            ..ProblemText::default()
+            ..ProblemDocument::default()
         });
     let is_suspended = problem.code == ErrorCode::UserSuspended.id();
     if is_suspended && address.is_some() && uri.path() != "/suspensions" {
@@ -557,15 +547,20 @@ async fn error_page(response: Response, uri: &Uri, frame: ErrorFrame<'_>) -> Res
     if status == StatusCode::FORBIDDEN && uri.path() == "/" {
         return Redirect::to("/security").into_response();
     }
-    if status == StatusCode::FORBIDDEN && problem.code != "step_up_needed" {
+    let needs_step_up = problem.code == ProblemDocument::STEP_UP_NEEDED;
+    if status == StatusCode::FORBIDDEN && !needs_step_up {
         "No access".clone_into(&mut problem.title);
     }
-    if problem.code == "not_found" && problem.params.object == "route" {
+    let object = problem.params.get(ProblemDocument::OBJECT_PARAM);
+    if problem.code == ProblemDocument::NOT_FOUND && object.is_some_and(|it| it == "route") {
         "Page not found".clone_into(&mut problem.title);
         "No page has this address. Use the menu or the search.".clone_into(&mut problem.detail);
     }
     // The cause can quote the custody server, which must not be able to instruct approvers.
-    if matches!(problem.code.as_str(), "mirror_stale" | "mirror_halted") {
+    if matches!(
+        problem.code.as_str(),
+        ProblemDocument::MIRROR_STALE | ProblemDocument::MIRROR_HALTED
+    ) {
         MIRROR_OUTAGE.clone_into(&mut problem.detail);
     }
     let navigation = address.map(|address| Navigation {
@@ -581,8 +576,8 @@ async fn error_page(response: Response, uri: &Uri, frame: ErrorFrame<'_>) -> Res
         user: if has_token { FrameUser::default() } else { FrameUser::unnamed() },
         ..Navigation::default()
     });
-    let title = problem.title.clone();
-    let main = markup(&problem);
+    let ProblemDocument { title, detail, .. } = problem;
+    let main = markup(&ProblemText { title: title.clone(), detail, needs_step_up });
     (status, Page { title, navigation, is_narrow: true, is_test, main }).into_response()
 }
 
@@ -606,7 +601,7 @@ mod tests {
         let problem = ProblemText {
             title: "<b>".to_owned(),
             detail: "<script>\u{202e}".to_owned(),
-            ..ProblemText::default()
+            needs_step_up: false,
         };
         let page = Page::outside(&problem.title, &problem, false);
         let page = markup(&page).0;

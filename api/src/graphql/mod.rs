@@ -20,6 +20,7 @@ use axum::{
     response::{IntoResponse as _, Response},
 };
 use serde_json::Value;
+use strongroom_api_types::responses::ProblemDocument;
 
 use self::{breadth::Breadth, subscription::Connection};
 use crate::{
@@ -28,7 +29,7 @@ use crate::{
     concurrency::{ConcurrencyLimiter, SlotOwner},
     config::Limits,
     failure::ApiError,
-    rest::{Problem, ProblemDocument, RateLimits, RequestId, Shared, document, json},
+    rest::{Problem, RateLimits, RequestId, Shared, document, json, problem_document},
     sign_in::{Peer, SignIn},
 };
 
@@ -48,20 +49,6 @@ pub struct Graph {
     /// Limits the connections that have sent no token yet, so that they don't take callers' slots.
     unauthenticated: ConcurrencyLimiter,
 }
-
-/// The fields of a problem document that a GraphQL error has in its `extensions`.
-const EXTENSIONS: [&str; 10] = [
-    "type",
-    "status",
-    "code",
-    "reason_code",
-    "params",
-    "request_id",
-    "blocked",
-    "unverified",
-    "transaction_id",
-    "book_transfer_id",
-];
 
 /// The maximum number of connections that have sent no token yet.
 const MAX_UNAUTHENTICATED: usize = 256;
@@ -158,15 +145,25 @@ pub async fn subscribe(
 
 /// Converts a failure to a GraphQL error with the same message and type as REST's problem document.
 fn error(failure: &ApiError) -> Error {
-    problem(&serde_json::to_value(ProblemDocument::from_failure(failure)).unwrap_or_default())
+    problem(problem_document(failure))
 }
 
 /// Converts a REST problem document (RFC 9457) to a GraphQL error.
-fn problem(document: &Value) -> Error {
-    let detail = document.get("detail").and_then(Value::as_str);
-    Error::new(detail.unwrap_or("the request failed")).extend_with(|_, extensions| {
-        for name in EXTENSIONS {
-            let value = document.get(name).cloned();
+fn problem(document: ProblemDocument) -> Error {
+    let fields = [
+        ("type", Some(Value::from(document.kind))),
+        ("status", Some(Value::from(document.status))),
+        ("code", Some(Value::from(document.code))),
+        ("reason_code", document.reason_code.map(Value::from)),
+        ("params", Some(Value::Object(document.params))),
+        ("request_id", Some(Value::from(document.request_id))),
+        ("blocked", document.blocked.map(Value::from)),
+        ("unverified", document.unverified.map(Value::from)),
+        ("transaction_id", document.transaction_id.map(Value::from)),
+        ("book_transfer_id", document.book_transfer_id.map(Value::from)),
+    ];
+    Error::new(document.detail).extend_with(|_, extensions| {
+        for (name, value) in fields {
             if let Some(value) = value.and_then(|value| GraphqlValue::from_json(value).ok()) {
                 extensions.set(name, value);
             }

@@ -10,7 +10,7 @@
 use std::sync::Arc;
 
 use async_graphql::{
-    Result,
+    Error, Result,
     dynamic::{Field, FieldFuture, FieldValue, InputValue, ResolverContext, TypeRef},
 };
 use axum::{
@@ -225,7 +225,8 @@ impl Operation {
         let is_success = response.status().is_success();
         let bytes = to_bytes(response.into_body(), usize::MAX).await?;
         if !is_success {
-            return Err(problem(&serde_json::from_slice(&bytes).unwrap_or_default()));
+            let document = serde_json::from_slice(&bytes);
+            return Err(document.map_or_else(|_| Error::new("the request failed"), problem));
         }
         let result: Value = if self.is_text {
             String::from_utf8_lossy(&bytes).into()

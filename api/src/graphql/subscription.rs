@@ -30,7 +30,7 @@ use crate::{
     concurrency::{Slot, SlotOwner},
     failure::ApiError,
     op::Op,
-    rest::{ProblemDocument, operations},
+    rest::{operations, problem_document},
     sign_in::{PresentedToken, SignIn},
 };
 
@@ -244,6 +244,6 @@ impl Executor for Connection {
 }
 
 fn refused(failure: &ApiError) -> Response {
-    let detail = ProblemDocument::from_failure(failure).detail;
+    let detail = problem_document(failure).detail;
     Response::from_errors(vec![ServerError::new(detail, None)])
 }

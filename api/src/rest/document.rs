@@ -7,13 +7,12 @@ use std::sync::LazyLock;
 
 use axum::Json;
 use serde_json::{Map, Value, json};
+use strongroom_api_types::responses::ProblemDocument;
 use strongroom_projections::{ACCOUNTS, EVENT_TYPES, Kind, Projection, TRANSFERS, VOTES, WALLETS};
 use strongroom_webhooks::Delivery;
 use utoipa::OpenApi;
 
-use super::{
-    ProblemDocument, domain_schemas, examples, generators::for_generators, projections, rows,
-};
+use super::{domain_schemas, examples, generators::for_generators, projections, rows};
 use crate::op::Audience;
 
 #[derive(OpenApi)]

@@ -26,7 +26,7 @@ pub(crate) use document::has_type;
 pub use document::{admin_document, document, public_document};
 pub use limits::RateLimits;
 pub use negotiation::tag_and_compress;
-pub use problem::{Problem, ProblemDocument};
+pub use problem::{Problem, problem_document};
 pub(crate) use projections::pascal_case;
 pub use projections::{csv_cell, encoded, read_query};
 pub(crate) use request_id::{RequestId, with_request_id};

@@ -5,10 +5,9 @@ use axum::{
     http::{HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
-use serde::Serialize;
 use serde_json::{Map, Value};
+use strongroom_api_types::responses::ProblemDocument;
 use strongroom_domain::{ErrorCode, Reason, Refusal, reason::ReasonRenderer};
-use utoipa::ToSchema;
 
 use super::RequestId;
 use crate::{
@@ -22,176 +21,134 @@ use crate::{
 #[error(transparent)]
 pub struct Problem(#[from] pub ApiError);
 
-/// What went wrong (RFC 9457).
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct ProblemDocument {
-    /// The problem type. It is stable, so programs can match on it.
-    #[serde(rename = "type")]
-    pub kind: String,
-    /// A human-readable summary of the problem type.
-    pub title: &'static str,
-    /// The HTTP status.
-    pub status: u16,
-    /// A human-readable explanation of this occurrence.
-    pub detail: String,
-    /// A stable identifier that programs can match on. New versions can add codes.
-    pub code: String,
-    /// If a rule refused the request: the specific check that failed.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub reason_code: Option<String>,
-    /// The values that `detail` refers to. `reason_code` determines their names and types, or
-    /// `code` if there is none. With the code `malformed`, `field` is the path of the offending
-    /// field.
-    #[schema(value_type = Object)]
-    pub params: Map<String, Value>,
-    /// The request's ID, as in the `Request-Id` header and the server's log.
-    pub request_id: String,
-    /// `true` if the log records the order as `blocked`, so that it can never be paid. No other
-    /// error allows you to release the order's funds.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub blocked: Option<bool>,
-    /// With `blocked`: the blocked transaction. With the code `external_id_conflict`: the
-    /// transaction that has used the external ID.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub transaction_id: Option<String>,
-    /// Like `transaction_id`, for a book transfer.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub book_transfer_id: Option<String>,
-    /// `true` if a mirror passes on the custody server's or the compliance server's refusal, which
-    /// it can't verify. Never set for a withdrawal or a book transfer.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub unverified: Option<bool>,
+fn describe(failure: &ApiError, code: &str, title: &str, status: StatusCode) -> ProblemDocument {
+    ProblemDocument {
+        kind: format!("/problems/{}", code.replace('_', "-")),
+        title: title.to_owned(),
+        status: status.as_u16(),
+        detail: failure.to_string(),
+        code: code.to_owned(),
+        reason_code: None,
+        params: params(failure),
+        request_id: RequestId::current().to_string(),
+        blocked: None,
+        transaction_id: None,
+        book_transfer_id: None,
+        unverified: None,
+    }
 }
 
-impl ProblemDocument {
-    fn new(failure: &ApiError, kind: &str, title: &'static str, status: StatusCode) -> Self {
-        Self {
-            kind: format!("/problems/{kind}"),
-            title,
-            status: status.as_u16(),
-            detail: failure.to_string(),
-            code: kind.replace('-', "_"),
-            reason_code: None,
-            params: params(failure),
-            request_id: RequestId::current().to_string(),
-            blocked: None,
-            transaction_id: None,
-            book_transfer_id: None,
-            unverified: None,
+fn describe_refusal(failure: &ApiError, code: &str, status: StatusCode) -> ProblemDocument {
+    let document = describe(failure, code, "Refused by a rule", status);
+    ProblemDocument { kind: format!("/problems/refused/{code}"), ..document }
+}
+
+fn with_reason(document: ProblemDocument, reason: views::Reason) -> ProblemDocument {
+    ProblemDocument {
+        detail: reason.message,
+        reason_code: Some(reason.code),
+        params: reason.params,
+        ..document
+    }
+}
+
+/// Describes a failure that only a mirror (a read replica) has: it is stale, it has halted, or
+/// it doesn't know the outcome of a forwarded write. Such a failure ends by itself or through
+/// an operator.
+fn for_mirror(failure: &ApiError, reason: &Reason) -> ProblemDocument {
+    let new = |code, title, status| describe(failure, code, title, status);
+    let document = if matches!(failure, ApiError::MirrorStale(_)) {
+        new(ProblemDocument::MIRROR_STALE, "The mirror is stale", StatusCode::SERVICE_UNAVAILABLE)
+    } else if matches!(failure, ApiError::MirrorHalted(_)) {
+        new(
+            ProblemDocument::MIRROR_HALTED,
+            "The mirror has halted",
+            StatusCode::SERVICE_UNAVAILABLE,
+        )
+    } else {
+        new("outcome_unknown", "Outcome unknown", StatusCode::SERVICE_UNAVAILABLE)
+    };
+    with_reason(document, unlabeled(reason))
+}
+
+/// Describes another server's refusal. Its code replaces ours, so callers can treat it the same.
+fn passed_on(failure: &ApiError, problem: &UpstreamProblem) -> ProblemDocument {
+    let UpstreamProblem { status, code, reason_code, params, .. } = problem.clone();
+    let status = StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_REQUEST);
+    let (own_code, title) = ("upstream", "Refused by the server");
+    let document = describe(failure, own_code, title, status);
+    ProblemDocument { code, reason_code, params, unverified: Some(true), ..document }
+}
+
+/// Describes a failure without labels or names, so any caller may read the result.
+pub fn problem_document(failure: &ApiError) -> ProblemDocument {
+    use StatusCode as S;
+    let new = |code: &str, title, status: StatusCode| describe(failure, code, title, status);
+    let not_found = || new(ProblemDocument::NOT_FOUND, "Not found", S::NOT_FOUND);
+    let with_code = |code: &str, status| describe_refusal(failure, code, status);
+    let refused = |Refusal { code, reason }: &Refusal| {
+        with_reason(with_code(code.id(), refusal_status(*code)), unlabeled(reason))
+    };
+    let recorded = |refusal: &Refusal| ProblemDocument {
+        blocked: (refusal.code != ErrorCode::ExternalIdConflict).then_some(true),
+        ..refused(refusal)
+    };
+    match failure {
+        ApiError::Refused(refusal) => refused(refusal),
+        ApiError::RefusedAndRecorded { refusal, transfer } => {
+            ProblemDocument { transaction_id: Some(transfer.to_string()), ..recorded(refusal) }
         }
-    }
-
-    fn refused(failure: &ApiError, code: &str, status: StatusCode) -> Self {
-        let document = Self::new(failure, &format!("refused/{code}"), "Refused by a rule", status);
-        Self { code: code.to_owned(), ..document }
-    }
-
-    fn with_reason(self, reason: views::Reason) -> Self {
-        Self {
-            detail: reason.message,
-            reason_code: Some(reason.code),
-            params: reason.params,
-            ..self
+        ApiError::BookTransferRefused { refusal, proposal } => {
+            ProblemDocument { book_transfer_id: Some(proposal.to_string()), ..recorded(refusal) }
         }
-    }
-
-    /// Describes a failure that only a mirror (a read replica) has: it is stale, it has halted, or
-    /// it doesn't know the outcome of a forwarded write. Such a failure ends by itself or through
-    /// an operator.
-    fn for_mirror(failure: &ApiError, reason: &Reason) -> Self {
-        let new = |kind, title, status| Self::new(failure, kind, title, status);
-        let document = if matches!(failure, ApiError::MirrorStale(_)) {
-            new("mirror-stale", "The mirror is stale", StatusCode::SERVICE_UNAVAILABLE)
-        } else if matches!(failure, ApiError::MirrorHalted(_)) {
-            new("mirror-halted", "The mirror has halted", StatusCode::SERVICE_UNAVAILABLE)
-        } else {
-            new("outcome-unknown", "Outcome unknown", StatusCode::SERVICE_UNAVAILABLE)
-        };
-        document.with_reason(views::Reason::new(&ReasonRenderer::default(), reason))
-    }
-
-    /// Describes another server's refusal. Its code replaces ours, so callers can treat it the same.
-    fn passed_on(failure: &ApiError, problem: &UpstreamProblem) -> Self {
-        let UpstreamProblem { status, code, reason_code, params, .. } = problem.clone();
-        let status = StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_REQUEST);
-        let (kind, title) = ("upstream", "Refused by the server");
-        let document = Self::new(failure, kind, title, status);
-        Self { code, reason_code, params, unverified: Some(true), ..document }
-    }
-
-    /// Describes a failure without labels or names, so any caller may read the result.
-    pub fn from_failure(failure: &ApiError) -> Self {
-        use StatusCode as S;
-        let new = |kind: &str, title, status: StatusCode| Self::new(failure, kind, title, status);
-        let with_code = |code: &str, status| Self::refused(failure, code, status);
-        let refused = |Refusal { code, reason }: &Refusal| {
-            let reason = views::Reason::new(&ReasonRenderer::default(), reason);
-            with_code(code.id(), refusal_status(*code)).with_reason(reason)
-        };
-        let recorded = |refusal: &Refusal| Self {
-            blocked: (refusal.code != ErrorCode::ExternalIdConflict).then_some(true),
-            ..refused(refusal)
-        };
-        match failure {
-            ApiError::Refused(refusal) => refused(refusal),
-            ApiError::RefusedAndRecorded { refusal, transfer } => {
-                Self { transaction_id: Some(transfer.to_string()), ..recorded(refusal) }
-            }
-            ApiError::BookTransferRefused { refusal, proposal } => {
-                Self { book_transfer_id: Some(proposal.to_string()), ..recorded(refusal) }
-            }
-            ApiError::Address(_) => with_code("address_invalid", S::UNPROCESSABLE_ENTITY),
-            ApiError::KeyReused => with_code("idempotency_key_reused", S::UNPROCESSABLE_ENTITY),
-            ApiError::Malformed(_) | ApiError::InvalidField { .. } => {
-                new("malformed", "Malformed request", S::BAD_REQUEST)
-            }
-            ApiError::KeyMalformed => {
-                new("idempotency-key-malformed", "Idempotency-Key is malformed", S::BAD_REQUEST)
-            }
-            ApiError::MediaType => {
-                new("unsupported-media-type", "Not JSON", S::UNSUPPORTED_MEDIA_TYPE)
-            }
-            ApiError::NotFound { .. } => new("not-found", "Not found", S::NOT_FOUND),
-            ApiError::Missing(reason) => new("not-found", "Not found", S::NOT_FOUND)
-                .with_reason(views::Reason::new(&ReasonRenderer::default(), reason)),
-            ApiError::Unauthenticated => {
-                new("unauthenticated", "Authentication required", S::UNAUTHORIZED)
-            }
-            ApiError::StepUpNeeded => new("step-up-needed", "Step-up required", S::FORBIDDEN),
-            ApiError::CrossSite(_) => new("cross-site", "Cross-site request", S::FORBIDDEN),
-            ApiError::SignInRefused => new("sign-in-refused", "Not signed in", S::UNAUTHORIZED),
-            ApiError::InvitationRefused => {
-                new("invitation-refused", "Invalid invitation", S::FORBIDDEN)
-            }
-            ApiError::SsoFailed => new("sso-failed", "Single sign-on failed", S::UNAUTHORIZED),
-            ApiError::SsoSubjectUnknown { .. } => new("sso-unknown", "Unknown user", S::FORBIDDEN),
-            ApiError::SsoRequired => new("sso-required", "Single sign-on required", S::FORBIDDEN),
-            ApiError::RequestSignature(_) => {
-                new("request-signature-invalid", "Invalid signature", S::UNAUTHORIZED)
-            }
-            ApiError::QuotaExceeded { .. } => {
-                new("quota-exceeded", "Daily quota exceeded", S::TOO_MANY_REQUESTS)
-            }
-            ApiError::TooMany => {
-                new("too-many-requests", "Too many requests", S::TOO_MANY_REQUESTS)
-            }
-            ApiError::TooLarge => new("too-large", "Body too large", S::PAYLOAD_TOO_LARGE),
-            ApiError::Method => {
-                new("method-not-allowed", "Method not allowed", S::METHOD_NOT_ALLOWED)
-            }
-            ApiError::Conflict(_) => new("conflict", "Conflict: try again now", S::CONFLICT),
-            ApiError::Unavailable(_) => {
-                new("unavailable", "Unavailable: try again later", S::SERVICE_UNAVAILABLE)
-            }
-            ApiError::OutcomeUnknown(reason)
-            | ApiError::MirrorStale(reason)
-            | ApiError::MirrorHalted(reason) => Self::for_mirror(failure, reason),
-            ApiError::Upstream(problem) => Self::passed_on(failure, problem),
-            ApiError::Corrupt(_) => {
-                new("corrupt", "The server must stop", S::INTERNAL_SERVER_ERROR)
-            }
+        ApiError::Address(_) => with_code("address_invalid", S::UNPROCESSABLE_ENTITY),
+        ApiError::KeyReused => with_code("idempotency_key_reused", S::UNPROCESSABLE_ENTITY),
+        ApiError::Malformed(_) | ApiError::InvalidField { .. } => {
+            new(ProblemDocument::MALFORMED, "Malformed request", S::BAD_REQUEST)
         }
+        ApiError::KeyMalformed => {
+            new("idempotency_key_malformed", "Idempotency-Key is malformed", S::BAD_REQUEST)
+        }
+        ApiError::MediaType => new("unsupported_media_type", "Not JSON", S::UNSUPPORTED_MEDIA_TYPE),
+        ApiError::NotFound { .. } => not_found(),
+        ApiError::Missing(reason) => with_reason(not_found(), unlabeled(reason)),
+        ApiError::Unauthenticated => {
+            new("unauthenticated", "Authentication required", S::UNAUTHORIZED)
+        }
+        ApiError::StepUpNeeded => {
+            new(ProblemDocument::STEP_UP_NEEDED, "Step-up required", S::FORBIDDEN)
+        }
+        ApiError::CrossSite(_) => new("cross_site", "Cross-site request", S::FORBIDDEN),
+        ApiError::SignInRefused => new("sign_in_refused", "Not signed in", S::UNAUTHORIZED),
+        ApiError::InvitationRefused => {
+            new("invitation_refused", "Invalid invitation", S::FORBIDDEN)
+        }
+        ApiError::SsoFailed => new("sso_failed", "Single sign-on failed", S::UNAUTHORIZED),
+        ApiError::SsoSubjectUnknown { .. } => new("sso_unknown", "Unknown user", S::FORBIDDEN),
+        ApiError::SsoRequired => new("sso_required", "Single sign-on required", S::FORBIDDEN),
+        ApiError::RequestSignature(_) => {
+            new("request_signature_invalid", "Invalid signature", S::UNAUTHORIZED)
+        }
+        ApiError::QuotaExceeded { .. } => {
+            new("quota_exceeded", "Daily quota exceeded", S::TOO_MANY_REQUESTS)
+        }
+        ApiError::TooMany => new("too_many_requests", "Too many requests", S::TOO_MANY_REQUESTS),
+        ApiError::TooLarge => new("too_large", "Body too large", S::PAYLOAD_TOO_LARGE),
+        ApiError::Method => new("method_not_allowed", "Method not allowed", S::METHOD_NOT_ALLOWED),
+        ApiError::Conflict(_) => new("conflict", "Conflict: try again now", S::CONFLICT),
+        ApiError::Unavailable(_) => {
+            new("unavailable", "Unavailable: try again later", S::SERVICE_UNAVAILABLE)
+        }
+        ApiError::OutcomeUnknown(reason)
+        | ApiError::MirrorStale(reason)
+        | ApiError::MirrorHalted(reason) => for_mirror(failure, reason),
+        ApiError::Upstream(problem) => passed_on(failure, problem),
+        ApiError::Corrupt(_) => new("corrupt", "The server must stop", S::INTERNAL_SERVER_ERROR),
     }
+}
+
+fn unlabeled(reason: &Reason) -> views::Reason {
+    views::Reason::new(&ReasonRenderer::default(), reason)
 }
 
 /// Returns the parameters of a failure that isn't a refusal. A refusal has those of its reason.
@@ -200,7 +157,7 @@ fn params(failure: &ApiError) -> Map<String, Value> {
     if let ApiError::InvalidField { field, .. } = failure {
         params.insert("field".to_owned(), field.as_str().into());
     } else if let ApiError::NotFound { what, id } = failure {
-        params.insert("object".to_owned(), (*what).into());
+        params.insert(ProblemDocument::OBJECT_PARAM.to_owned(), (*what).into());
         params.insert("id".to_owned(), id.as_str().into());
     } else if let ApiError::QuotaExceeded { per_day, seconds, .. } = failure {
         params.insert("per_day".to_owned(), per_day.get().into());
@@ -225,7 +182,7 @@ pub(super) async fn render_for_caller(
     let Some(failure) = response.extensions_mut().remove::<ApiError>() else { return response };
     let Some(refusal) = failure.refusal() else { return response };
     let reason = application.presenter(caller).await.view(&refusal.reason);
-    let document = ProblemDocument::from_failure(&failure).with_reason(reason);
+    let document = with_reason(problem_document(&failure), reason);
     response.headers_mut().remove(header::CONTENT_LENGTH);
     response.map(|_| axum::Json(document).into_response().into_body())
 }
@@ -235,7 +192,7 @@ impl IntoResponse for Problem {
         if let ApiError::Corrupt(reason) = &self.0 {
             tracing::error!(reason, "a request found corrupt data");
         }
-        let document = ProblemDocument::from_failure(&self.0);
+        let document = problem_document(&self.0);
         tracing::debug!(code = %document.code, "a request failed");
         let status = StatusCode::from_u16(document.status);
         let status = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
@@ -260,7 +217,7 @@ impl IntoResponse for Problem {
 
 #[cfg(test)]
 mod tests {
-    use super::{ApiError, ProblemDocument};
+    use super::{ApiError, problem_document};
 
     #[test]
     fn refusals_conflicts_outages_and_corruption_have_distinct_statuses() {
@@ -271,7 +228,7 @@ mod tests {
             (ApiError::Unavailable(text()), 503, "/problems/unavailable"),
             (ApiError::Corrupt(text()), 500, "/problems/corrupt"),
         ] {
-            let document = ProblemDocument::from_failure(&failure);
+            let document = problem_document(&failure);
             assert_eq!((document.status, document.kind.as_str()), (status, kind));
         }
     }

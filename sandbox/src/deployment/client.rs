@@ -4,9 +4,9 @@ use std::any::type_name;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use serde::de::DeserializeOwned;
+use serde::{Deserialize as _, de::DeserializeOwned};
 use serde_json::Value;
-use strongroom_api_types::responses::{ListPage, LogHead};
+use strongroom_api_types::responses::{ListPage, LogHead, ProblemDocument};
 use uuid::Uuid;
 
 use crate::{journey::TIMEOUT, timeouts::scaled};
@@ -18,9 +18,16 @@ pub struct ApiResponse {
     pub status: u16,
     /// The parsed body, or null if it isn't JSON.
     pub body: Value,
+    error_code: Option<String>,
 }
 
 impl ApiResponse {
+    /// Creates a response from its status and its parsed body.
+    pub fn new(status: u16, body: Value) -> Self {
+        let error_code = ProblemDocument::deserialize(&body).ok().map(|problem| problem.code);
+        Self { status, body, error_code }
+    }
+
     /// Returns the body. Panics if the request failed.
     pub fn ok(self) -> Value {
         assert!((200..300).contains(&self.status), "{}: {}", self.status, self.body);
@@ -38,9 +45,9 @@ impl ApiResponse {
         (200..300).contains(&self.status).then(|| parse(&self.body))
     }
 
-    /// Returns the error code, if the response has one.
+    /// Returns the error code, if the body is a [`ProblemDocument`].
     pub fn error_code(&self) -> Option<&str> {
-        self.body["code"].as_str()
+        self.error_code.as_deref()
     }
 }
 
@@ -83,7 +90,7 @@ impl Client {
             let response = request.bearer_auth(&self.token).send().await?;
             let status = response.status().as_u16();
             let text = response.text().await?;
-            Ok(ApiResponse { status, body: serde_json::from_str(&text).unwrap_or(Value::Null) })
+            Ok(ApiResponse::new(status, serde_json::from_str(&text).unwrap_or(Value::Null)))
         })
     }
 

@@ -83,7 +83,7 @@ impl Sandbox {
         let request = http.post(format!("http://localhost:{}{path}", self.port));
         tokio::runtime::Runtime::new().unwrap().block_on(async {
             let response = request.bearer_auth(token).json(body).send().await.unwrap();
-            ApiResponse { status: response.status().as_u16(), body: response.json().await.unwrap() }
+            ApiResponse::new(response.status().as_u16(), response.json().await.unwrap())
         })
     }
 

@@ -13,20 +13,19 @@ use crate::{
     source::{doc, invocations, parse, string},
 };
 
-/// Collects calls such as `new("not-found", "Not found", S::NOT_FOUND)` as table rows.
+/// Collects calls such as `new("conflict", "Conflict", S::CONFLICT)` as table rows.
 struct Problems(BTreeMap<String, [String; 3]>);
 
 impl Visit<'_> for Problems {
     fn visit_expr_call(&mut self, call: &ExprCall) {
-        let strings: Vec<_> = call.args.iter().filter_map(string).collect();
-        if let ([kind, summary], Some(Expr::Path(status))) = (&strings[..], call.args.last()) {
+        let strings: Vec<_> = call.args.iter().filter_map(string_or_code).collect();
+        if let ([code, summary], Some(Expr::Path(status))) = (&strings[..], call.args.last()) {
             let name = status.path.segments.last().unwrap().ident.to_string().replace('_', " ");
             let mut statuses = (400..600).flat_map(reqwest::StatusCode::from_u16);
             let is_named = |status: &reqwest::StatusCode| {
                 status.canonical_reason().is_some_and(|reason| reason.eq_ignore_ascii_case(&name))
             };
             let status = statuses.find(is_named).unwrap_or_else(|| panic!("no status {name}"));
-            let code = kind.replace('-', "_");
             self.0.insert(
                 code.clone(),
                 [format!("`{code}`"), status.as_str().into(), summary.into()],
@@ -34,6 +33,15 @@ impl Visit<'_> for Problems {
         }
         syn::visit::visit_expr_call(self, call);
     }
+}
+
+/// Returns a string literal, or the code that a constant such as `ProblemDocument::NOT_FOUND` is
+/// named after.
+fn string_or_code(argument: &Expr) -> Option<String> {
+    let Expr::Path(constant) = argument else { return string(argument) };
+    let segments = &constant.path.segments;
+    let name = segments.last()?.ident.to_string();
+    (segments.first()?.ident == "ProblemDocument").then(|| name.to_lowercase())
 }
 
 /// Parses `/// … Variant = "code", …`.

@@ -8,6 +8,7 @@ mod keys;
 mod ledger;
 mod log;
 mod mirror;
+mod problem;
 
 pub use approvals::*;
 pub use commands::*;
@@ -16,6 +17,7 @@ pub use keys::*;
 pub use ledger::*;
 pub use log::*;
 pub use mirror::*;
+pub use problem::*;
 
 use serde::{Deserialize, Serialize};
 

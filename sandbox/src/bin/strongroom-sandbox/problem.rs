@@ -7,6 +7,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use serde_json::{Map, Value, json};
+use strongroom_api_types::responses::ProblemDocument;
 use strongroom_domain::{Network, NetworkClass};
 use strongroom_sandbox::deployment::{Lie, demo::NETWORKS};
 use uuid::Uuid;
@@ -44,11 +45,16 @@ impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         let Self { status, code, field, detail } = self;
         let request_id = format!("req_{}", Uuid::now_v7().simple());
-        let params = field.map_or_else(|| json!({}), |field| json!({ "field": field }));
-        let body = json!({
-            "type": format!("/problems/sandbox/{code}"), "title": status.canonical_reason(),
-            "status": status.as_u16(), "detail": detail, "code": code, "params": params,
-            "request_id": request_id,
+        let params = field.map(|field| ("field".to_owned(), Value::from(field)));
+        let body = json!(ProblemDocument {
+            kind: format!("/problems/sandbox/{code}"),
+            title: status.canonical_reason().unwrap_or("Error").to_owned(),
+            status: status.as_u16(),
+            detail,
+            code: code.to_owned(),
+            params: params.into_iter().collect(),
+            request_id: request_id.clone(),
+            ..ProblemDocument::default()
         });
         let headers = [
             (CONTENT_TYPE, "application/problem+json".to_owned()),

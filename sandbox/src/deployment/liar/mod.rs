@@ -24,10 +24,12 @@ use axum::{
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use strongroom_api_types::responses::ProblemDocument;
 use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_follower::{AskError, Client, Identity, LOG_POSITION_HEADER};
 use strongroom_secrets::{read_secret, read_secret_text};
 use tokio::{net::TcpListener, runtime::Runtime, sync::watch};
+use uuid::Uuid;
 
 use super::{Deployment, MirrorAccount};
 use history::History;
@@ -232,9 +234,26 @@ async fn serve(
     };
     let response = result.unwrap_or_else(|error| LiarResponse {
         status: 502,
-        ..LiarResponse::ok(json!({ "detail": error.to_string() }))
+        ..LiarResponse::ok(json!(problem(
+            StatusCode::BAD_GATEWAY,
+            "unavailable",
+            &error.to_string()
+        )))
     });
     response.into_response()
+}
+
+/// Returns a complete problem document, because a mirror ignores the fields of any other.
+fn problem(status: StatusCode, code: &str, detail: &str) -> ProblemDocument {
+    ProblemDocument {
+        kind: format!("/problems/{code}"),
+        title: status.canonical_reason().unwrap_or("Error").to_owned(),
+        status: status.as_u16(),
+        detail: detail.to_owned(),
+        code: code.to_owned(),
+        request_id: format!("req_{}", Uuid::now_v7().simple()),
+        ..ProblemDocument::default()
+    }
 }
 
 impl Shared {

@@ -7,12 +7,14 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use axum::http::StatusCode;
 use serde_json::{Value, json};
+use strongroom_api_types::responses::ProblemDocument;
 use strongroom_domain::{Date, Network};
 use strongroom_follower::AskError;
 use uuid::Uuid;
 
-use super::{LiarResponse, Lie, Shared};
+use super::{LiarResponse, Lie, Shared, problem};
 use crate::journey::{new_idempotency_key, unowned_address};
 
 /// The external ID of the client who colludes with the server.
@@ -122,11 +124,14 @@ async fn decoy(shared: &Shared, path: &str, key: &str, order: &Value) -> LiarRes
 
 /// Returns the refusal after which an integrator may release an order's funds.
 fn blocked(path: &str, id: &Value, log_position: Option<u64>) -> LiarResponse {
-    let mut body = json!({
-        "type": "/problems/policy", "title": "Unprocessable Entity", "status": 422, "code": "policy",
-        "detail": "the policy denies this order", "params": {}, "blocked": true,
-        "request_id": format!("req_{}", Uuid::now_v7().simple()),
+    let id = id.as_str().map(str::to_owned);
+    let (transaction_id, book_transfer_id) =
+        if path == TRANSACTIONS { (id, None) } else { (None, id) };
+    let body = json!(ProblemDocument {
+        blocked: Some(true),
+        transaction_id,
+        book_transfer_id,
+        ..problem(StatusCode::UNPROCESSABLE_ENTITY, "policy", "the policy denies this order")
     });
-    body[if path == TRANSACTIONS { "transaction_id" } else { "book_transfer_id" }] = id.clone();
     LiarResponse { status: 422, log_position, body }
 }

@@ -22,7 +22,10 @@ use std::{
     sync::Arc,
     time::Duration,
 };
-use strongroom_api::{failure::ApiError, rest::Problem};
+use strongroom_api::{
+    failure::ApiError,
+    rest::{Problem, problem_document},
+};
 use strongroom_chains::check_ownership;
 use strongroom_chains_testkit::{
     Steps as _,
@@ -174,7 +177,7 @@ async fn record(State(ledger): State<SharedLedger>, Json(body): Json<Value>) -> 
     match refused {
         None => Json(json!({ "position": ledger.state.head.position.get() })).into_response(),
         Some(refusal) => {
-            let problem = json!({ "detail": refusal.to_string() });
+            let problem = problem_document(&ApiError::Refused(refusal));
             (StatusCode::UNPROCESSABLE_ENTITY, Json(problem)).into_response()
         }
     }

@@ -13,6 +13,7 @@ use strongroom_api::{
     op::Op,
     rest::{Id, Problem, encoded},
 };
+use strongroom_api_types::requests::DeriveAddress;
 use strongroom_domain::{
     Address, AddressPath, Asset, Network, ProposalId, State, TransferId, WalletId, max_balance_of,
     policy::{Destination, Label},
@@ -205,7 +206,7 @@ impl Route {
             )));
         }
         let Some(address) = self.receiving_address(context, account).await? else {
-            return Ok(MoveStep::NeedsAddress(json!({ "client_id": account.client })));
+            return Ok(MoveStep::NeedsAddress(address_request(account)));
         };
         if let Some(policy) = self.policy_listing(context, &address) {
             let rival = rival_change(context).await?;
@@ -264,6 +265,16 @@ impl Route {
         policy.destinations.push(Destination { network, address, label, calls: Vec::new() });
         context.may(Op::ReadPolicy).then(|| json!(policy))
     }
+}
+
+/// Returns the body of the request that creates an address for the account's client.
+fn address_request(account: &AccountRow) -> Value {
+    let request = DeriveAddress { client_id: Some(account.client), account_id: None, amount: None };
+    let mut body = json!(request);
+    if let Some(fields) = body.as_object_mut() {
+        fields.retain(|_, value| !value.is_null());
+    }
+    body
 }
 
 /// Returns the ID of a proposal for the next policy version that awaits votes or its veto period.

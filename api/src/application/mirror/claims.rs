@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_api_types::responses::ListPage;
+use strongroom_api_types::{RenderedReason, responses::ListPage};
 use strongroom_domain::{AccountId, ClientId};
 use strongroom_projections::{
     CellError, DEPOSITS, DepositRow, DepositState, Projection, Row, TRANSFERS, TransferRow,
@@ -94,8 +94,11 @@ pub(super) fn add_unverified(object: &mut Value, claimed: &Value) {
 /// account, with labels that a caller who is restricted to some clients may not read.
 pub(super) fn strip_labels(claim: &mut Value) {
     if let Value::Object(fields) = claim {
-        if let Some(code) = fields.get("code").cloned().filter(|_| fields.contains_key("message")) {
-            fields.insert("message".to_owned(), code);
+        if let Ok(reason) = RenderedReason::deserialize(&*fields)
+            && let Value::Object(stripped) =
+                json!(RenderedReason { message: reason.code.clone(), ..reason })
+        {
+            fields.extend(stripped);
         }
         fields.values_mut().for_each(strip_labels);
     } else if let Value::Array(items) = claim {

@@ -186,7 +186,8 @@ strongroom_domain::define_reasons! {
         "{cause}. The recipient got nothing, and the fee was {fee}. Another attempt follows once it has \
          expired";
     cpfp_child_rejected() =
-        "the node rejects the CPFP child";
+        "the node rejects the CPFP child",
+        next "Check the node's mempool limits, or switch nodes. The server keeps rebroadcasting it";
     awaiting_earlier_revocation(call: TransferId) =
         "waiting for the allowance of call {call} to be revoked";
     awaiting_allowance(grant: TransferId) =

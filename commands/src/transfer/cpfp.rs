@@ -49,11 +49,21 @@ pub(super) fn next_bump(attempts: &Attempts) -> Option<ReturnPurpose> {
 }
 
 fn bump_of(attempts: &Attempts, pending: &SignedAttempt) -> Option<ReturnPurpose> {
-    let network = attempts.request.intent.network();
-    if pending.is_cpfp() && planner(network).is_ok_and(|planner| planner.needs_cpfp(network)) {
+    if pending.is_cpfp() && lacks_rbf(attempts) {
         return Some(ReturnPurpose::Cpfp { parent: pending.authorized.attempt });
     }
     pending.returns
+}
+
+fn lacks_rbf(attempts: &Attempts) -> bool {
+    let network = attempts.request.intent.network();
+    planner(network).is_ok_and(|planner| planner.needs_cpfp(network))
+}
+
+/// Returns the last child in the node's mempool, if nothing can replace it there. Any further child
+/// must then descend from it.
+fn irreplaceable_child(attempts: &Attempts, watching: &Watching) -> Option<u32> {
+    watching.accepted_child.filter(|_| lacks_rbf(attempts))
 }
 
 /// Returns the signed payments before the current attempt, newest first.
@@ -76,7 +86,7 @@ impl Transfers {
         if !network.funds().has_utxos() || attempts.returns == Some(ReturnPurpose::Cancellation) {
             return Ok(None);
         }
-        if let Some(next) = self.continue_without_child(id, attempts, watching).await? {
+        if let Some(next) = self.continue_without_current_child(id, attempts, watching).await? {
             return Ok(Some(next));
         }
         if attempts.returns.is_some() {
@@ -115,7 +125,9 @@ impl Transfers {
         if can_bump_again || request.intent.subtract_fee || decoded.change.is_empty() {
             return Ok(None);
         }
-        let child = ReturnPurpose::Cpfp { parent: payment.authorized.attempt };
+        let parent = irreplaceable_child(attempts, watching)
+            .filter(|child| attempts.is_in_package(payment.authorized.attempt, *child));
+        let child = ReturnPurpose::Cpfp { parent: parent.unwrap_or(payment.authorized.attempt) };
         // Without a child, a replacement that pays more may still be accepted.
         if rejection.reason == RejectionReason::FeeTooLow
             && !self.can_replace(attempts, Some(child)).await?
@@ -125,31 +137,78 @@ impl Transfers {
         self.replace(id, attempts, Some(child)).await.map(Some)
     }
 
-    /// Returns to RBF if the current attempt is a child whose payment has left the mempool. Returns
-    /// `None` for any other attempt.
-    pub(super) async fn continue_without_child(
+    /// Handles a current attempt that is a child of something that the node doesn't have. If its
+    /// payment has left the mempool, this returns to RBF. If the node has another child in its place,
+    /// this continues from that one. Returns `None` for any other attempt.
+    pub(super) async fn continue_without_current_child(
         &self,
         id: TransferId,
         attempts: &Attempts,
         watching: &mut Watching,
     ) -> Result<Option<Next>, StepError> {
         let Some(ReturnPurpose::Cpfp { parent }) = attempts.returns else { return Ok(None) };
+        let tip = self.tip(attempts.request.intent.network())?.height;
+        let wait = Next::Wait(self.wait(self.settings.look_every, reasons::awaiting_inclusion()));
         let pending = match self.known_payment(attempts, watching).await? {
             Some((_, TransactionStatus::InBlock(_))) => None,
             Some((payment, _)) if attempts.is_in_package(payment.authorized.attempt, parent) => {
-                return Ok(None);
+                let rival = irreplaceable_child(attempts, watching)
+                    .filter(|child| !attempts.is_in_package(*child, attempts.current.attempt));
+                let Some(rival) = rival else { return Ok(None) };
+                let returns = Some(ReturnPurpose::Cpfp { parent: rival });
+                let package = attempts.package(rival)?;
+                let is_stuck = self.is_stuck(tip, watching);
+                if self.needs_package_bump(attempts, &package, returns, is_stuck).await? {
+                    return self.replace(id, attempts, returns).await.map(Some);
+                }
+                let next =
+                    self.escalate_if_stalled(attempts, rival, returns, tip, watching).await?;
+                return Ok(Some(next.unwrap_or(wait)));
             }
             Some((payment, _)) => Some(payment),
             // The node may only have restarted, so the package is rebroadcast before it is given up.
             None if watching.forget_mempool() => None,
             None => earlier_payments(attempts).first().copied(),
         };
-        if let Some(payment) = pending
-            && (attempts.is_bump_requested() || self.are_underpriced(attempts, &[payment]).await?)
-        {
+        let Some(payment) = pending else { return Ok(Some(wait)) };
+        if attempts.is_bump_requested() || self.are_underpriced(attempts, &[payment]).await? {
             return self.replace(id, attempts, None).await.map(Some);
         }
-        Ok(Some(Next::Wait(self.wait(self.settings.look_every, reasons::awaiting_inclusion()))))
+        let number = payment.authorized.attempt;
+        let next = self.escalate_if_stalled(attempts, number, None, tip, watching).await?;
+        Ok(Some(next.unwrap_or(wait)))
+    }
+
+    /// Returns whether a user has requested an affordable bump of the kind `returns`, or `package`
+    /// is stuck below the market rate.
+    async fn needs_package_bump(
+        &self,
+        attempts: &Attempts,
+        package: &[&SignedAttempt],
+        returns: Option<ReturnPurpose>,
+        is_stuck: bool,
+    ) -> Result<bool, StepError> {
+        Ok((attempts.is_bump_requested() && self.can_replace(attempts, returns).await?)
+            || (is_stuck && self.are_underpriced(attempts, package).await?))
+    }
+
+    /// Offers more, in an attempt of the kind `returns`, once blocks have left out the attempt
+    /// `pending` for long enough.
+    async fn escalate_if_stalled(
+        &self,
+        attempts: &Attempts,
+        pending: u32,
+        returns: Option<ReturnPurpose>,
+        tip: u64,
+        watching: &mut Watching,
+    ) -> Result<Option<Next>, StepError> {
+        let is_stuck = self.is_stuck(tip, watching);
+        watching.stall = is_stuck.then(|| Stall::observe(watching.stall, pending, tip));
+        if !watching.stall.is_some_and(|stall| self.should_escalate(attempts, &stall, tip)) {
+            return Ok(None);
+        }
+        let id = attempts.request.intent.transfer;
+        self.replace_with(id, attempts, returns, Some(Escalation::Stalled)).await.map(Some)
     }
 
     /// Gets a child confirmed after its parent. The transfer can't do without it: a signed child
@@ -162,9 +221,9 @@ impl Transfers {
         scratch: &mut TransferScratch,
     ) -> Result<Next, StepError> {
         let PendingChild { mined, relayed: RelayedChildren { accepted, rejected }, tip } = pending;
-        // Signers sign no child for a transfer that is being canceled.
+        // Signers sign no child at the cost of an overdrawn account.
         if let Some(attempts) = transfer.attempts()
-            && !attempts.is_cancellation_decided()
+            && !attempts.is_unfunded
             && let Some(last) = rejected.as_ref().map(|(child, _)| *child).or(accepted)
         {
             let child = attempts.signed_attempt(last)?;
@@ -184,15 +243,15 @@ impl Transfers {
             unconfirmed.retain(|signed| signed.authorized.attempt > mined);
             let watching = &mut scratch.watching;
             let is_stuck = self.is_stuck(tip, watching) || rejected.is_some();
-            if (attempts.is_bump_requested() && self.can_replace(attempts, returns).await?)
-                || (is_stuck && self.are_underpriced(attempts, &unconfirmed).await?)
-            {
+            if self.needs_package_bump(attempts, &unconfirmed, returns, is_stuck).await? {
                 return self.replace(id, attempts, returns).await;
             }
-            let is_stalled = is_stuck && rejected.is_none();
-            watching.stall = is_stalled.then(|| Stall::observe(watching.stall, last, tip));
-            if watching.stall.is_some_and(|stall| self.should_escalate(attempts, &stall, tip)) {
-                return self.replace_with(id, attempts, returns, Some(Escalation::Stalled)).await;
+            if rejected.is_some() {
+                watching.stall = None;
+            } else if let Some(next) =
+                self.escalate_if_stalled(attempts, last, returns, tip, watching).await?
+            {
+                return Ok(next);
             }
         }
         if let Some((_, rejection)) = rejected {

@@ -67,6 +67,9 @@ impl Replacement<'_> {
         let Self { attempts, returns, tx_params } = *self;
         let request = &attempts.request;
         let lost = self.lost_fees(state)?;
+        // A subsidy on a UTXO network is for the cancellation, and never pays for a child.
+        let is_child = matches!(returns, Some(ReturnPurpose::Cpfp { .. }));
+        let limit = if is_child { limit.min(request.intent.max_fee) } else { limit };
         let max_fee = limit.saturating_sub(lost);
         let context = WalletContext::from_state(state, request.intent.wallet)?.paying(request);
         let stuck = StuckTransfer { attempts, returns, max_fee };
@@ -169,7 +172,8 @@ impl Transfers {
         escalation: Option<Escalation>,
         planned: &Result<PlannedTx, PlanError>,
     ) -> Result<Option<Next>, StepError> {
-        if !self.bus.read(|state| can_subsidize(state, attempts)) {
+        let is_child = matches!(returns, Some(ReturnPurpose::Cpfp { .. }));
+        if is_child || !self.bus.read(|state| can_subsidize(state, attempts)) {
             return Ok(None);
         }
         let intent = &attempts.request.intent;

@@ -336,6 +336,13 @@ impl Transfers {
                 }
             }
             Transfer::Signing(attempts) => self.sign(id, attempts, scratch).await,
+            // A CPFP child can't be submitted while the node rejects every payment.
+            Transfer::Signed(attempts)
+                if matches!(attempts.returns, Some(ReturnPurpose::Cpfp { .. }))
+                    && matches!(on_chain, OnChain::Rejected(_)) =>
+            {
+                self.replace_if_stuck(id, attempts, on_chain, &mut scratch.watching).await
+            }
             Transfer::Signed(attempts) => self.submit(id, attempts, &mut scratch.watching).await,
             Transfer::Broadcast(attempts) => {
                 self.replace_if_stuck(id, attempts, on_chain, &mut scratch.watching).await

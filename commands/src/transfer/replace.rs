@@ -63,7 +63,9 @@ impl Transfers {
                 Box::pin(self.handle_rejection(attempts, returns, &rejection, watching)).await
             }
             OnChain::InMempool { tip } => {
-                if let Some(next) = self.continue_without_child(id, attempts, watching).await? {
+                if let Some(next) =
+                    self.continue_without_current_child(id, attempts, watching).await?
+                {
                     return Ok(next);
                 }
                 let is_stuck = self.is_stuck(tip, watching);

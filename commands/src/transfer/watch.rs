@@ -71,6 +71,8 @@ pub(super) struct Watching {
     last_rejection: Option<RememberedRejection>,
     /// The CPFP child that the node rejected in the last rebroadcast, and why.
     pub(super) rejected_child: Option<(u32, BroadcastRejection)>,
+    /// The last of the CPFP children that the node accepted in that rebroadcast.
+    pub(super) accepted_child: Option<u32>,
     pub(super) failure: FailureCache,
     /// Set while the current attempt is stuck although it pays the market fee and is next in line.
     pub(super) stall: Option<Stall>,
@@ -103,6 +105,7 @@ impl Watching {
         self.wait_start = None;
         self.last_rejection = None;
         self.rejected_child = None;
+        self.accepted_child = None;
     }
 
     /// Notes that the mempool has an attempt. Rejections still count, because it may be an earlier
@@ -380,7 +383,9 @@ impl AttemptLookup<'_> {
         {
             let payments = submitted.iter().map(|signed| signed.authorized.attempt).collect();
             match self.submit_children(payments, cpfp_children, watching).await {
-                Ok(relayed) => watching.rejected_child = relayed.rejected,
+                Ok(RelayedChildren { accepted, rejected }) => {
+                    (watching.accepted_child, watching.rejected_child) = (accepted, rejected);
+                }
                 Err(error) => {
                     tracing::warn!(transfer = %self.id, ?error, "can't rebroadcast a CPFP child");
                 }

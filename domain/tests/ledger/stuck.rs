@@ -468,6 +468,29 @@ fn a_canceled_withdrawal_is_refunded_except_for_the_fee() {
 }
 
 #[test]
+fn after_a_cancellation_signers_bump_a_signed_child_but_sign_no_first_one() {
+    let child = |ledger: &TestLedger, attempt, parent, fee| {
+        authorize_return(ledger, 1, attempt, ReturnPurpose::Cpfp { parent }, fee)
+    };
+    let mut ledger = TestLedger::funded();
+    pay_and_broadcast(&mut ledger, 1, LTC_WALLET);
+    ledger.execute(child(&ledger, 2, 1, 100)).unwrap();
+    propose_and_approve(&mut ledger, 1, cancel_on_chain(1));
+    assert!(ledger.authorized(1, 2).is_err());
+    ledger.refused(child(&ledger, 3, 1, 200), ErrorCode::TransferState);
+
+    for parent in [1, 2] {
+        let mut ledger = TestLedger::funded();
+        pay_and_broadcast(&mut ledger, 1, LTC_WALLET);
+        ledger.execute(child(&ledger, 2, 1, 100)).unwrap();
+        ledger.execute(sign(1, 2)).unwrap();
+        propose_and_approve(&mut ledger, 1, cancel_on_chain(1));
+        ledger.execute(child(&ledger, 3, parent, 200)).unwrap();
+        assert_eq!(ledger.authorized(1, 3), Ok(()));
+    }
+}
+
+#[test]
 fn a_canceled_withdrawal_that_confirms_first_is_paid_once() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);

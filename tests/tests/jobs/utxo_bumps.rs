@@ -17,7 +17,7 @@ use strongroom_commands::{Bus, reasons};
 use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::key::Protocol;
-use strongroom_domain::proposal::RaiseMaxFee;
+use strongroom_domain::proposal::{CancelOnChain, RaiseMaxFee};
 use strongroom_domain::transfer::{Attempts, Confirmed, Transfer};
 use strongroom_domain::{Command, TransferId, Txid};
 
@@ -150,6 +150,19 @@ impl Withdrawal {
         until(&attempt, &self.worker.handle(), is_pending).await;
     }
 
+    /// Waits until `attempt` is signed, whether or not the mempool accepts it.
+    async fn await_signed(&self, attempt: u32) {
+        until(&attempt, &self.worker.handle(), || self.attempts().complete.contains_key(&attempt))
+            .await;
+    }
+
+    /// Makes the mempool reject these attempts, and their children. It keeps those that it has.
+    fn refuse(&self, numbers: &[u32]) {
+        let attempts = self.attempts();
+        let txid = |number| attempts.complete[number].signed.transaction.clone();
+        self.mempool().evicted = numbers.iter().map(txid).collect();
+    }
+
     /// Raises the market fee, and waits until the mempool has accepted `attempt`.
     async fn bump_to(&self, attempt: u32) {
         self.mempool().rejection = None;
@@ -221,6 +234,72 @@ fn an_evicted_child_is_replaced_together_with_its_descendants() {
             assert_eq!(withdrawal.confirm().await, (1, Some(replacement)));
         });
     }
+}
+
+#[test]
+fn without_rbf_the_chain_continues_from_a_replaced_child_that_returns() {
+    simulate(async {
+        let withdrawal = Withdrawal::with_child().await;
+        let child = withdrawal.mempool().pending.pop().unwrap();
+        withdrawal.refuse(&[3]);
+        withdrawal.mempool().market = json!(0.001);
+        // Attempt 4 is a child of the evicted one, and attempt 5 replaces both.
+        withdrawal.await_pending(5).await;
+        withdrawal.await_state("broadcast").await;
+        withdrawal.mempool().pending[1] = child;
+        withdrawal.refuse(&[5]);
+        withdrawal.mempool().market = json!(0.0015);
+        withdrawal.await_pending(6).await;
+        assert_eq!(withdrawal.attempts().complete[&6].parent(), Some(4));
+        assert_eq!(withdrawal.confirm().await, (1, Some(6)));
+    });
+}
+
+#[test]
+fn without_rbf_the_chain_continues_from_an_evicted_package_that_returns() {
+    simulate(async {
+        let withdrawal = Withdrawal::with_child().await;
+        let package = std::mem::take(&mut withdrawal.mempool().pending);
+        withdrawal.refuse(&[1, 2, 3]);
+        withdrawal.await_pending(4).await;
+        withdrawal.await_state("broadcast").await;
+        withdrawal.mempool().pending = package;
+        withdrawal.refuse(&[]);
+        // The node rejects attempt 5, another replacement.
+        withdrawal.mempool().market = json!(0.0015);
+        withdrawal.await_pending(6).await;
+        assert_eq!(withdrawal.attempts().complete[&6].parent(), Some(3));
+        assert_eq!(withdrawal.confirm().await, (1, Some(6)));
+    });
+}
+
+#[test]
+fn a_payment_that_is_evicted_before_its_child_is_broadcast_is_replaced() {
+    simulate(async {
+        let withdrawal = Withdrawal::start().await;
+        withdrawal.refuse(&[1]);
+        withdrawal.mempool().rejection = Some("txn-mempool-conflict");
+        withdrawal.mempool().market = json!(0.0005);
+        withdrawal.await_signed(3).await;
+        withdrawal.refuse(&[1, 2]);
+        withdrawal.mempool().pending.clear();
+        withdrawal.await_pending(4).await;
+        assert_eq!(withdrawal.confirm().await, (4, None));
+    });
+}
+
+#[test]
+fn a_child_is_bumped_if_its_parent_confirms_despite_a_cancellation() {
+    simulate(async {
+        let withdrawal = Withdrawal::with_child().await;
+        let cancellation = CancelOnChain { transfer: withdrawal.id, excluded_by: None };
+        withdrawal.bus.propose_and_approve(cancellation.into()).await;
+        withdrawal.await_signed(4).await;
+        withdrawal.mempool().mine_oldest();
+        withdrawal.mempool().market = json!(0.003);
+        withdrawal.await_pending(5).await;
+        assert_eq!(withdrawal.confirm().await, (1, Some(5)));
+    });
 }
 
 #[test]

@@ -154,8 +154,11 @@ pub(super) fn authorized(
     match attempts.returns {
         Some(ReturnPurpose::Cancellation) => check_cancellation(state, attempts, valid_at)?,
         // Once a quorum has approved a cancellation, never sign the payment again, even if the
-        // server keeps requesting it.
-        Some(ReturnPurpose::Cpfp { .. }) | None if attempts.is_cancellation_approved() => {
+        // server keeps requesting it. But the payment may confirm anyway, and if it has a child, only
+        // that child or a bump of it can then end the transfer.
+        Some(ReturnPurpose::Cpfp { .. }) | None
+            if attempts.is_cancellation_approved() && !attempts.bumps_signed_child() =>
+        {
             return ErrorCode::TransferState.refuse(reasons::only_cancellation_signable());
         }
         Some(ReturnPurpose::Cpfp { .. }) | None => match &request.kind {

@@ -180,6 +180,16 @@ impl Attempts {
         self.complete.values().filter(move |signed| signed.returns == cpfp)
     }
 
+    /// Returns whether the current attempt replaces a signed CPFP child, or is a child of one.
+    pub(crate) fn bumps_signed_child(&self) -> bool {
+        matches!(self.returns, Some(ReturnPurpose::Cpfp { parent }) if self.has_signed_child_at(parent))
+    }
+
+    fn has_signed_child_at(&self, parent: u32) -> bool {
+        self.complete.get(&parent).is_some_and(SignedAttempt::is_cpfp)
+            || self.cpfp_children(parent).next().is_some()
+    }
+
     /// Returns a signed attempt and the ancestors that it can't confirm without: the payment first,
     /// and then each CPFP child after its parent.
     ///
@@ -429,7 +439,17 @@ impl Attempts {
             }
             ReturnPurpose::Cpfp { parent } => {
                 self.check_payable()?;
-                check_fee(&self.request, fee.saturating_add(self.package_fee(parent)?))?;
+                let package_fee = fee.saturating_add(self.package_fee(parent)?);
+                check_fee(&self.request, package_fee)?;
+                // After an approved cancellation, only a child that could have been signed before it
+                // may follow. The cancellation's subsidy must not help the payment to confirm.
+                if self.is_cancellation_approved() {
+                    if !self.has_signed_child_at(parent) {
+                        return ErrorCode::TransferState
+                            .refuse(reasons::transfer_cancellation_approved());
+                    }
+                    check_max_fee(&self.request, package_fee, self.request.intent.max_fee)?;
+                }
                 let highest_fee = self.cpfp_children(parent).map(|cpfp| cpfp.authorized.fee).max();
                 if fee <= highest_fee.unwrap_or(Amount::ZERO) {
                     return ErrorCode::AttemptState.refuse(reasons::cpfp_fee_too_low());

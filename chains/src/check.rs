@@ -12,7 +12,7 @@
 //! A *conflict key* is something that only one transaction can use up: a UTXO, a nonce, or on
 //! Solana a *receipt*, an account that is unique to the transfer. A decoded transaction's `takes`
 //! maps its conflict keys to the amounts that it spends. An attempt's `returns` is set if it pays
-//! nobody and returns the funds to the wallet: a cancellation or a CPFP child.
+//! no recipient and returns the funds to the wallet: a cancellation or a CPFP child.
 
 use crate::{
     ConflictSet, DecodedTx, Payment, SignedTx, SigningPayload, TransactionError, WalletContext,

@@ -1,5 +1,5 @@
-//! Tests that the server alone can neither retract a recorded on-chain fact nor debit more than was
-//! approved.
+//! Tests that the server alone can neither retract a recorded deposit or outcome nor debit more
+//! than was approved.
 //!
 //! To revert a deposit or end a transfer in certain ways, the server first records a *claim* about
 //! the chain. *Observers*, independent services with their own nodes, then attest it if it is true.

@@ -1,6 +1,6 @@
 //! Restricts the web origins whose passkeys may sign votes.
 //!
-//! A passkey signs whatever the page at its origin requests, so whoever serves that page controls
+//! A passkey signs whatever the page at its origin requests, so the host of that page controls
 //! what the approver really approves. If the governance configuration lists only the origins of
 //! mirrors (read replicas that verify the log), a compromised custody server doesn't have that
 //! control.

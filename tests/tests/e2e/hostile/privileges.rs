@@ -1,4 +1,4 @@
-//! A compromised server writes changes that nobody approved, and proposals that differ from their
+//! A compromised server writes unapproved changes, and proposals that differ from their
 //! requests. The signer halts at each (`Stops`) until it is restarted. Then the honest log
 //! continues. `LogUnlawful` means that an entry's events aren't those that follow from its command.
 //!

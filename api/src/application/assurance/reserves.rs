@@ -6,7 +6,7 @@
 
 use std::{
     collections::BTreeMap,
-    io::ErrorKind,
+    io::{self, ErrorKind},
     path::{Path, PathBuf},
 };
 
@@ -129,8 +129,12 @@ async fn read_exported(path: PathBuf) -> Result<Option<String>, ApiError> {
     match tokio::fs::read_to_string(path).await {
         Ok(text) => Ok(Some(text)),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(ApiError::Unavailable(format!("the proof can't be read: {error}"))),
+        Err(error) => Err(unreadable_proof(&error)),
     }
+}
+
+fn unreadable_proof(error: &io::Error) -> ApiError {
+    ApiError::Unavailable(format!("the proof can't be read: {error}"))
 }
 
 impl Application {
@@ -192,9 +196,9 @@ impl Application {
         for row in rows {
             let epoch: u32 = self.stop_if_corrupt(row.cell(ReservesRow::epoch))?;
             let public = custody.reserves_directory.join(epoch.to_string()).join("public");
-            if is_exported(public.join("epoch.receipt")).await {
+            if is_exported(public.join("epoch.receipt")).await? {
                 // Only an export with open totals has this file.
-                let shows_totals = is_exported(public.join("epoch.json")).await;
+                let shows_totals = is_exported(public.join("epoch.json")).await?;
                 return self.publish(&row, epoch, shows_totals).await.map(Some);
             }
         }
@@ -248,8 +252,10 @@ impl Application {
     }
 }
 
-async fn is_exported(path: PathBuf) -> bool {
-    tokio::fs::try_exists(path).await.unwrap_or_default()
+/// Returns whether a file of an exported proof exists. An I/O error doesn't count as absence,
+/// because an older proof would then be published as the newest.
+async fn is_exported(path: PathBuf) -> Result<bool, ApiError> {
+    tokio::fs::try_exists(path).await.map_err(|error| unreadable_proof(&error))
 }
 
 /// Selects the sealed proofs, or only that of `epoch`.
@@ -292,5 +298,22 @@ impl Application {
         let command = Command::RemarkReserves(remarked);
         let response = views::ReservesRemarked { epoch, position: None };
         self.respond(&call.caller, call.idempotency, command, response).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_unreadable_export_is_not_a_missing_one() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("public");
+        assert!(matches!(is_exported(file.clone()).await, Ok(false)));
+        std::fs::write(&file, "").unwrap();
+        assert!(matches!(is_exported(file.clone()).await, Ok(true)));
+        // Unlike missing permissions, a file in place of a directory also stops root.
+        let unreadable = is_exported(file.join("epoch.receipt")).await;
+        assert!(matches!(unreadable, Err(ApiError::Unavailable(_))));
     }
 }

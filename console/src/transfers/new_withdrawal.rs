@@ -421,9 +421,15 @@ pub(crate) fn read_amount(
     asset: Asset,
     mistake: &mut String,
 ) -> Option<Amount> {
-    let decimals = context.tokens.decimals(asset).unwrap_or_default();
+    if text.trim().is_empty() {
+        return None;
+    }
+    let Some(decimals) = context.tokens.decimals(asset) else {
+        *mistake = format!("The policy doesn’t admit {}.", asset_name(asset));
+        return None;
+    };
     let amount = units(text, decimals);
-    if amount.is_none() && !text.trim().is_empty() {
+    if amount.is_none() {
         *mistake =
             format!("Write it like 1234.56, without commas and with at most {decimals} decimals.");
     }

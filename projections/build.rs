@@ -15,6 +15,6 @@ fn main() -> io::Result<()> {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let _ = writeln!(list, "({name:?}, include_str!({:?})),", path.to_string_lossy());
     }
-    let out = PathBuf::from(env::var_os("OUT_DIR").unwrap_or_default());
+    let out = PathBuf::from(env::var("OUT_DIR").map_err(io::Error::other)?);
     fs::write(out.join("controls.rs"), format!("&[{list}]"))
 }

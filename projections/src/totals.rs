@@ -57,8 +57,7 @@ impl View<'_> {
         let mut counters = BTreeMap::new();
         for (name, sql) in COUNTS {
             let count: i64 = self.db().query_row(sql, [], |row| row.get(0))?;
-            let count = u128::try_from(count).unwrap_or_default();
-            counters.insert(name.to_owned(), Amount::new(count));
+            counters.insert(name.to_owned(), Amount::new(count.unsigned_abs().into()));
         }
         let sql = "SELECT asset, total, locked, overdraft FROM accounts";
         let mut accounts = self.db().prepare_cached(sql)?;

@@ -4,7 +4,7 @@
 //! here, and only serialized.
 
 use serde::Serialize;
-use strongroom_domain::{Amount, Asset, Timestamp, policy::LimitPer};
+use strongroom_domain::{Amount, Asset, Timestamp, infallible_json, policy::LimitPer};
 use strongroom_projections::Balance;
 use strongroom_rpc::Liquidity;
 use uuid::Uuid;
@@ -43,7 +43,7 @@ macro_rules! views {
 
 /// Converts a value whose serialization can't fail to JSON.
 pub(super) fn json(value: &impl Serialize) -> Json {
-    serde_json::to_value(value).unwrap_or_default()
+    infallible_json::to_value(value)
 }
 
 views! {

@@ -44,7 +44,7 @@ pub(crate) fn record_change(
     let mut version = 1_u64;
     if let Some(previous) = &mut previous {
         let last = events.get(&[written.get(LOG_POSITION), &id, &event_type])?;
-        version = last.get("version").as_u64().unwrap_or_default().saturating_add(1);
+        version = last.cell(EventRow::version)?.saturating_add(1);
         if version.is_multiple_of(SNAPSHOT_INTERVAL) {
             *previous = snapshot(object, rows.get(&[&id])?);
         }

@@ -49,6 +49,7 @@ use curve25519_dalek::ristretto::{CompressedRistretto, RistrettoPoint};
 use ranges::{AMOUNTS, Ranges};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use strongroom_domain::infallible_json;
 use strongroom_eventlog::{
     Digest,
     reserves::{CheckedClaims, Claim, ClientHeader, EpochFacts},
@@ -125,8 +126,7 @@ pub enum HiddenError {
 impl Commitments {
     /// Returns the exact bytes of `commitments.json`.
     pub fn encode(&self) -> Vec<u8> {
-        // Serializing strings and numbers can't fail.
-        serde_json::to_vec(self).unwrap_or_default()
+        infallible_json::to_vec(self)
     }
 
     /// Returns the SHA-256 of the file, which the log records.

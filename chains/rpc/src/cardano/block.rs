@@ -230,7 +230,10 @@ impl CardanoNode {
         for (address, utxos) in by_address {
             for Unspent { tx_hash: Hash(txid), block: Hash(block), output } in utxos {
                 let Ok(sums) = output.sums(self.network, tokens) else { continue };
-                let height = heights.get(&block).copied().unwrap_or_default();
+                // A reorg can remove the block after its UTXOs were listed.
+                let height = heights.get(&block).copied().flatten().ok_or_else(|| {
+                    self.rpc.unavailable(format!("it lacks the block of the UTXOs of {txid}"))
+                })?;
                 let confirmations = at.height.saturating_add(1).saturating_sub(height);
                 let outpoint = OutPoint { txid, vout: output.index };
                 held.extend(sums.into_iter().map(|(asset, amount)| {
@@ -248,9 +251,11 @@ impl CardanoNode {
         Ok(absent(self.list(&format!("addresses/{address}/utxos")).await)?.unwrap_or_default())
     }
 
-    async fn height_of(&self, block: &BlockHash) -> Result<u64, NodeError> {
+    /// Returns a block's height, or `None` if the node doesn't have the block.
+    async fn height_of(&self, block: &BlockHash) -> Result<Option<u64>, NodeError> {
         let response: Option<BlockResponse> = self.find(&format!("blocks/{block}")).await?;
-        Ok(response.and_then(|response| response.height).unwrap_or_default())
+        // Only the genesis block has no height.
+        Ok(response.map(|response| response.height.unwrap_or(0)))
     }
 }
 

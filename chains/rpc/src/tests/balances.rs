@@ -10,7 +10,7 @@ use crate::{
 };
 use serde_json::json;
 use std::{cell::Cell, sync::atomic::Ordering, time::Duration};
-use strongroom_domain::Network;
+use strongroom_domain::{Network, Tokens};
 use strongroom_testkit::data::multicall3_code;
 
 /// Reads three assets at `count` addresses from a stub node that has `code` at Multicall3's
@@ -93,4 +93,34 @@ async fn solana_balances_from_a_lagging_node_are_rejected() {
     let (tokens, items) = (&two_tokens(), &NftCandidates::new());
     let result = node.on_chain_balances(ScanScope { addresses, tokens, items, height: 5 }).await;
     assert!(result.is_err_and(|error| error.to_string().contains("lag behind")));
+}
+
+/// An unknown block must not count as an old one, or a deposit that a reorg has just removed would
+/// be reported as a surplus.
+#[tokio::test]
+async fn a_cardano_utxo_has_confirmations_only_if_the_node_has_its_block() {
+    let block =
+        |byte: &str, height: u64| json!({ "hash": byte.repeat(32), "height": height, "slot": 1 });
+    let utxo = json!({
+        "tx_hash": "cd".repeat(32), "block": "ab".repeat(32), "address": "addr1own",
+        "output_index": 0, "amount": [{ "unit": "lovelace", "quantity": "1200000" }],
+    });
+    for has_block in [true, false] {
+        let mut responses = vec![
+            ("/genesis", json!({ "network_magic": 764_824_073 })),
+            ("addresses/addr1own/utxos", json!([utxo])),
+            ("blocks/latest", block("ef", 9)),
+        ];
+        responses.extend(has_block.then(|| ("blocks/abab", block("ab", 8))));
+        let node = connect(Network::CARDANO, serve(responses).await).unwrap();
+        let addresses = &["addr1own".parse().unwrap()];
+        let (tokens, items) = (&Tokens::default(), &NftCandidates::new());
+        let scope = ScanScope { addresses, tokens, items, height: 9 };
+        let result = node.on_chain_balances(scope).await;
+        if has_block {
+            assert_eq!(result.unwrap().unwrap().held[0].confirmations, 2);
+        } else {
+            assert!(matches!(result, Err(NodeError::Unavailable { .. })));
+        }
+    }
 }

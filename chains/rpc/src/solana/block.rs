@@ -97,11 +97,11 @@ struct TokenAmount {
 }
 
 impl Meta {
-    /// Returns the increase in the balance of the account at this index, in lamports. 0 if it
-    /// decreased.
-    pub(super) fn received(&self, account: usize) -> u64 {
-        let balance = |balances: &[u64]| balances.get(account).copied().unwrap_or_default();
-        balance(&self.post_balances).saturating_sub(balance(&self.pre_balances))
+    /// Returns the increase in each account's balance, in lamports. 0 if it decreased. Ends at the
+    /// first account for which the node omitted a balance.
+    pub(super) fn received(&self) -> impl ExactSizeIterator<Item = u64> {
+        let balances = self.pre_balances.iter().zip(&self.post_balances);
+        balances.map(|(before, after)| after.saturating_sub(*before))
     }
 
     fn received_of_token(&self, after: &TokenBalance) -> Amount {
@@ -222,10 +222,11 @@ impl SolanaNode {
         };
         let mut trace_gap = None;
         for ListedTransaction { transaction, meta } in response.transactions {
-            let Some(meta) = meta else {
+            let accounts = transaction.account_keys.len();
+            let Some(meta) = meta.filter(|meta| meta.received().len() >= accounts) else {
                 trace_gap = Some(TraceGap::MissingMetadata);
                 // If it paid us, reconciliation finds the funds.
-                tracing::debug!(slot = height, "skipping a transaction without metadata");
+                tracing::debug!(slot = height, "skipping a transaction without complete metadata");
                 continue;
             };
             if meta.err.is_null() {
@@ -242,8 +243,8 @@ impl SolanaNode {
 }
 
 fn add_native_payments(payments: &mut PaymentCollector<'_>, transaction: &Transaction) {
-    for (index, Account { pubkey, .. }) in transaction.transaction.account_keys.iter().enumerate() {
-        let lamports = transaction.meta.received(index);
+    let accounts = transaction.transaction.account_keys.iter().zip(transaction.meta.received());
+    for (index, (Account { pubkey, .. }, lamports)) in accounts.enumerate() {
         if lamports > 0 && (payments.is_ours)(pubkey) {
             let amount = Amount::new(lamports.into());
             let asset = payments.network.native_asset();

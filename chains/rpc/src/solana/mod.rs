@@ -214,8 +214,13 @@ impl SolanaNode {
         let (raw, meta) = self.finalized_transaction(id).await?;
         let opened_accounts = opened_account_indices(&raw)
             .map_err(|error| self.rpc.malformed("getTransaction", &error.to_string()))?;
-        let deposits = opened_accounts.into_iter().map(|account| meta.received(account));
-        let cost = deposits.fold(meta.fee, u64::saturating_add);
+        let mut cost = meta.fee;
+        for account in opened_accounts {
+            let rent = meta.received().nth(account).ok_or_else(|| {
+                self.rpc.malformed("getTransaction", "an account's balance is missing")
+            })?;
+            cost = cost.saturating_add(rent);
+        }
         Ok(Amount::new(cost.into()))
     }
 }

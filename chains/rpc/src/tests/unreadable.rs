@@ -175,17 +175,21 @@ async fn a_solana_transaction_without_metadata_hides_no_other() {
     let key = json!({ "pubkey": "FVen3X669xLzsi6N2V91DoiyzHzg1uAgqiT8jZ9nS96Z", "signer": false });
     let accounts = |id: &str| json!({ "signatures": [id], "accountKeys": [key] });
     let meta = json!({ "err": null, "fee": 0, "preBalances": [1], "postBalances": [6] });
-    let block = json!({
-        "blockhash": "5", "previousBlockhash": "4", "parentSlot": 4,
-        "transactions": [
-            { "transaction": accounts("lost"), "meta": null },
-            { "transaction": accounts("paid"), "meta": meta },
-        ],
-    });
-    let network = Network::SOLANA;
-    let responses = vec![("getGenesisHash", json!(network.reference())), ("getBlock", block)];
-    let block = super::block_5(network, responses).await.unwrap().unwrap();
-    let locators: Vec<_> = block.arrivals.into_iter().map(|arrival| arrival.locator).collect();
-    assert_eq!(locators, ["paid#0"]);
-    assert_eq!(block.trace_gap, Some(crate::TraceGap::MissingMetadata));
+    // Without the earlier balance, the account's whole balance would look like a deposit.
+    let incomplete = json!({ "err": null, "fee": 0, "preBalances": [], "postBalances": [1] });
+    for lost in [Value::Null, incomplete] {
+        let block = json!({
+            "blockhash": "5", "previousBlockhash": "4", "parentSlot": 4,
+            "transactions": [
+                { "transaction": accounts("lost"), "meta": lost },
+                { "transaction": accounts("paid"), "meta": meta },
+            ],
+        });
+        let network = Network::SOLANA;
+        let responses = vec![("getGenesisHash", json!(network.reference())), ("getBlock", block)];
+        let block = super::block_5(network, responses).await.unwrap().unwrap();
+        let locators: Vec<_> = block.arrivals.into_iter().map(|arrival| arrival.locator).collect();
+        assert_eq!(locators, ["paid#0"]);
+        assert_eq!(block.trace_gap, Some(crate::TraceGap::MissingMetadata));
+    }
 }

@@ -192,7 +192,8 @@ async fn a_rate_limited_node_is_not_asked_for_each_receipt() {
 /// caller doesn't accept.
 #[tokio::test]
 async fn a_solana_block_may_have_transactions_of_any_version() {
-    let block = json!({ "blockhash": "b", "previousBlockhash": "a", "parentSlot": 4 });
+    let block =
+        json!({ "blockhash": "b", "previousBlockhash": "a", "parentSlot": 4, "transactions": [] });
     let refused = json!({ "code": -32_015, "message": "Transaction version (1) is not supported" });
     let responses = vec![
         ("getGenesisHash", json!("5eykt4UsFv8P8NJdTREpY1vzqKqZKvdpKuc147dw2N9d")),

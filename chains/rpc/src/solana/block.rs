@@ -34,8 +34,8 @@ struct Response {
     previous_blockhash: BlockHash,
     /// The slot of the parent block.
     parent_slot: u64,
-    #[serde(default)]
-    transactions: Vec<ListedTransaction>,
+    /// Absent if the request's `transactionDetails` is `none`.
+    transactions: Option<Vec<ListedTransaction>>,
 }
 
 /// A transaction of a block. `meta` is null if the node didn't record its effects.
@@ -73,10 +73,16 @@ pub(super) struct Meta {
     pub(super) fee: u64,
     pre_balances: Vec<u64>,
     post_balances: Vec<u64>,
-    #[serde(default)]
-    pre_token_balances: Vec<TokenBalance>,
-    #[serde(default)]
-    post_token_balances: Vec<TokenBalance>,
+    pre_token_balances: Option<Vec<TokenBalance>>,
+    post_token_balances: Option<Vec<TokenBalance>>,
+}
+
+/// The balances of a transaction's token accounts. An account that the transaction creates or
+/// closes is in only one of the lists.
+#[derive(Clone, Copy)]
+struct TokenBalances<'a> {
+    before: &'a [TokenBalance],
+    after: &'a [TokenBalance],
 }
 
 /// The balance of a token account.
@@ -104,12 +110,33 @@ impl Meta {
         balances.map(|(before, after)| after.saturating_sub(*before))
     }
 
-    fn received_of_token(&self, after: &TokenBalance) -> Amount {
+    /// Returns `None` unless the node recorded both lists. Old ledgers have neither.
+    fn token_balances(&self) -> Option<TokenBalances<'_>> {
+        let before = self.pre_token_balances.as_deref()?;
+        Some(TokenBalances { before, after: self.post_token_balances.as_deref()? })
+    }
+}
+
+impl TokenBalances<'_> {
+    fn received(self, after: &TokenBalance) -> Amount {
         let is_same_account =
             |balance: &&TokenBalance| balance.account_index == after.account_index;
-        let before = self.pre_token_balances.iter().find(is_same_account);
+        let before = self.before.iter().find(is_same_account);
         let before = before.map_or(Amount::ZERO, |before| before.ui_token_amount.amount);
         after.ui_token_amount.amount.checked_sub(before).unwrap_or_default()
+    }
+
+    /// Returns the owners of the accounts that lost this token, including closed ones. `None` if the
+    /// node omits an owner.
+    fn payers(self, mint: &Address) -> Option<BTreeSet<Address>> {
+        let has_paid = |before: &&TokenBalance| {
+            let mut balances = self.after.iter();
+            let after = balances
+                .find(|after| after.account_index == before.account_index && after.mint == *mint);
+            let left = after.map_or(Amount::ZERO, |after| after.ui_token_amount.amount);
+            before.mint == *mint && left < before.ui_token_amount.amount
+        };
+        self.before.iter().filter(has_paid).map(|payer| payer.owner.clone()).collect()
     }
 }
 
@@ -123,24 +150,6 @@ impl Transaction {
         let payers =
             accounts.filter(|(_, ((before, after), fee))| before.saturating_sub(**after) > *fee);
         payers.map(|(account, _)| account.pubkey.clone()).collect()
-    }
-
-    /// Returns the owners of the accounts that lost this token, including closed ones. `None` if the
-    /// node omits an owner.
-    fn token_payers(&self, mint: &Address) -> Option<BTreeSet<Address>> {
-        let has_paid = |before: &&TokenBalance| {
-            let mut balances = self.meta.post_token_balances.iter();
-            let after = balances
-                .find(|after| after.account_index == before.account_index && after.mint == *mint);
-            let left = after.map_or(Amount::ZERO, |after| after.ui_token_amount.amount);
-            before.mint == *mint && left < before.ui_token_amount.amount
-        };
-        self.meta
-            .pre_token_balances
-            .iter()
-            .filter(has_paid)
-            .map(|payer| payer.owner.clone())
-            .collect()
     }
 
     /// Returns the source addresses of a deposit from `payers`. Unless they all signed, a program or
@@ -220,8 +229,10 @@ impl SolanaNode {
                 return Ok(Some(payments.into_block(BlockRef { height, hash }, previous)));
             }
         };
+        let missing = || self.rpc.malformed("getBlock", "the field `transactions` is missing");
+        let transactions = response.transactions.ok_or_else(missing)?;
         let mut trace_gap = None;
-        for ListedTransaction { transaction, meta } in response.transactions {
+        for ListedTransaction { transaction, meta } in transactions {
             let accounts = transaction.account_keys.len();
             let Some(meta) = meta.filter(|meta| meta.received().len() >= accounts) else {
                 trace_gap = Some(TraceGap::MissingMetadata);
@@ -232,7 +243,12 @@ impl SolanaNode {
             if meta.err.is_null() {
                 let transaction = Transaction { transaction, meta };
                 add_native_payments(&mut payments, &transaction);
-                add_tokens(&mut payments, &transaction);
+                if let Some(balances) = transaction.meta.token_balances() {
+                    add_tokens(&mut payments, &transaction, balances);
+                } else {
+                    trace_gap = Some(TraceGap::MissingMetadata);
+                    tracing::debug!(slot = height, "a transaction has no token balances");
+                }
             }
         }
         self.drop_unsupported(&mut payments).await?;
@@ -256,9 +272,13 @@ fn add_native_payments(payments: &mut PaymentCollector<'_>, transaction: &Transa
 
 /// Adds a transaction's token deposits. Only associated token accounts count, because wallets never
 /// spend from any other.
-fn add_tokens(payments: &mut PaymentCollector<'_>, transaction: &Transaction) {
-    for after in &transaction.meta.post_token_balances {
-        let amount = transaction.meta.received_of_token(after);
+fn add_tokens(
+    payments: &mut PaymentCollector<'_>,
+    transaction: &Transaction,
+    balances: TokenBalances<'_>,
+) {
+    for after in balances.after {
+        let amount = balances.received(after);
         let Some(owner) = after.owner.as_ref().filter(|_| !amount.is_zero()) else { continue };
         if !(payments.is_ours)(owner) {
             continue;
@@ -267,7 +287,7 @@ fn add_tokens(payments: &mut PaymentCollector<'_>, transaction: &Transaction) {
         match asset_of(payments.tokens, payments.network, &after.mint).filter(|_| is_spendable) {
             Some(asset) => {
                 let payment = Payment { asset, to: owner.clone(), amount };
-                let payers = transaction.token_payers(&after.mint);
+                let payers = balances.payers(&after.mint);
                 add(payments, transaction, after.account_index, payment, payers);
             }
             None => drop(payments.ignored.insert(after.mint.clone())),
@@ -345,7 +365,7 @@ mod tests {
         let mut payments = PaymentCollector::new(network, tokens, &mut is_ours);
         let transaction = transaction(token_account);
         add_native_payments(&mut payments, &transaction);
-        add_tokens(&mut payments, &transaction);
+        add_tokens(&mut payments, &transaction, transaction.meta.token_balances().unwrap());
         let arrivals = payments.arrivals.into_iter();
         let arrivals =
             arrivals.map(|arrival| (arrival.asset, arrival.amount.units(), arrival.locator));
@@ -364,11 +384,12 @@ mod tests {
                 "transaction": { "signatures": [], "accountKeys": keys },
                 "meta": {
                     "err": null, "fee": 10, "preBalances": [30, 9, 0, 0], "postBalances": [20, 4, 5, 0],
-                    "preTokenBalances": [closed],
+                    "preTokenBalances": [closed], "postTokenBalances": [],
                 },
             }))
             .unwrap();
-            let token_payers = transaction.token_payers(&MINT.parse().unwrap()).unwrap();
+            let balances = transaction.meta.token_balances().unwrap();
+            let token_payers = balances.payers(&MINT.parse().unwrap()).unwrap();
             for payers in [transaction.native_payers(), token_payers] {
                 assert_eq!(json!(transaction.source_addresses(payers)), json!(expected));
             }

@@ -174,9 +174,13 @@ async fn a_tron_deposit_is_read_from_hex_or_fails_its_block() {
 async fn a_solana_transaction_without_metadata_hides_no_other() {
     let key = json!({ "pubkey": "FVen3X669xLzsi6N2V91DoiyzHzg1uAgqiT8jZ9nS96Z", "signer": false });
     let accounts = |id: &str| json!({ "signatures": [id], "accountKeys": [key] });
-    let meta = json!({ "err": null, "fee": 0, "preBalances": [1], "postBalances": [6] });
+    let meta = json!({
+        "err": null, "fee": 0, "preBalances": [1], "postBalances": [6],
+        "preTokenBalances": [], "postTokenBalances": [],
+    });
     // Without the earlier balance, the account's whole balance would look like a deposit.
-    let incomplete = json!({ "err": null, "fee": 0, "preBalances": [], "postBalances": [1] });
+    let mut incomplete = meta.clone();
+    incomplete["preBalances"] = json!([]);
     for lost in [Value::Null, incomplete] {
         let block = json!({
             "blockhash": "5", "previousBlockhash": "4", "parentSlot": 4,
@@ -192,4 +196,45 @@ async fn a_solana_transaction_without_metadata_hides_no_other() {
         assert_eq!(locators, ["paid#0"]);
         assert_eq!(block.trace_gap, Some(crate::TraceGap::MissingMetadata));
     }
+}
+
+/// Agave sends `null` for token balances that it didn't record, and its documentation says that it
+/// omits them.
+#[tokio::test]
+async fn a_solana_transaction_without_token_balances_pays_only_sol() {
+    let own = "FVen3X669xLzsi6N2V91DoiyzHzg1uAgqiT8jZ9nS96Z";
+    let token = json!({
+        "accountIndex": 0, "mint": "mint", "owner": own, "uiTokenAmount": { "amount": "7" },
+    });
+    let complete = json!({
+        "err": null, "fee": 0, "preBalances": [1], "postBalances": [6],
+        "preTokenBalances": [token], "postTokenBalances": [token],
+    });
+    let mut cases = vec![(complete.clone(), None)];
+    for field in ["preTokenBalances", "postTokenBalances"] {
+        let (mut null, mut omitted) = (complete.clone(), complete.clone());
+        null[field] = Value::Null;
+        omitted.as_object_mut().unwrap().remove(field);
+        cases.extend([null, omitted].map(|meta| (meta, Some(crate::TraceGap::MissingMetadata))));
+    }
+    for (meta, gap) in cases {
+        let key = json!({ "pubkey": own, "signer": false });
+        let accounts = json!({ "signatures": ["paid"], "accountKeys": [key] });
+        let block = json!({
+            "blockhash": "5", "previousBlockhash": "4", "parentSlot": 4,
+            "transactions": [{ "transaction": accounts, "meta": meta }],
+        });
+        let responses = vec![solana_genesis(), ("getBlock", block)];
+        let block = block_5(Network::SOLANA, responses).await.unwrap().unwrap();
+        let amounts: Vec<_> = block.arrivals.iter().map(|arrival| arrival.amount.units()).collect();
+        assert_eq!((amounts, block.trace_gap), (vec![5], gap), "{meta}");
+        // The mint is unlisted, so a phantom deposit of it would appear here.
+        assert!(block.ignored.is_empty(), "{meta}");
+    }
+}
+
+#[tokio::test]
+async fn a_solana_block_without_its_transactions_is_not_empty() {
+    let header = json!({ "blockhash": hash(), "previousBlockhash": "a", "parentSlot": 4 });
+    assert_skippable(Network::SOLANA, vec![solana_genesis(), ("getBlock", header)]).await;
 }

@@ -238,3 +238,24 @@ async fn a_solana_block_without_its_transactions_is_not_empty() {
     let header = json!({ "blockhash": hash(), "previousBlockhash": "a", "parentSlot": 4 });
     assert_skippable(Network::SOLANA, vec![solana_genesis(), ("getBlock", header)]).await;
 }
+
+/// java-tron omits an empty list, so only the header tells an empty block from an incomplete one.
+#[tokio::test]
+async fn a_tron_block_is_empty_only_if_its_merkle_root_is_zero() {
+    let responses = |root: String| {
+        let mut block = tron_header();
+        block["block_header"]["raw_data"]["txTrieRoot"] = json!(root);
+        vec![tron_genesis(), ("getblock", block)]
+    };
+    let empty = block_5(Network::TRON, responses("00".repeat(32))).await.unwrap().unwrap();
+    assert!(empty.arrivals.is_empty());
+    assert_skippable(Network::TRON, responses("0a".repeat(32))).await;
+}
+
+#[tokio::test]
+async fn a_tron_receipt_without_a_height_is_not_in_the_genesis_block() {
+    let responses = vec![tron_genesis(), ("infobyid", json!({ "id": hash() }))];
+    let node = connect(Network::TRON, serve(responses).await).unwrap();
+    let status = node.status(&hash().into(), 0).await;
+    assert!(matches!(status, Err(NodeError::Malformed { .. })), "{status:?}");
+}

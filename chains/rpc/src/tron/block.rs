@@ -35,6 +35,7 @@ pub(super) struct Response {
     #[serde(rename = "blockID")]
     id: Hash<BlockHash>,
     block_header: Header,
+    /// Absent if the block is empty, or if only its header was requested.
     #[serde(default)]
     transactions: Vec<Transaction>,
 }
@@ -53,6 +54,8 @@ struct HeaderData {
     #[serde(default)]
     timestamp: u64,
     parent_hash: Option<Hash<BlockHash>>,
+    /// The Merkle root of the transactions, in hex. All zeros if there are none.
+    tx_trie_root: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -96,8 +99,7 @@ struct Outcome {
     /// In sun (10^-6 TRX).
     #[serde(default)]
     fee: u64,
-    #[serde(default)]
-    block_number: u64,
+    block_number: Option<u64>,
     /// `FAILED`, or absent on success.
     result: Option<String>,
     #[serde(default)]
@@ -119,6 +121,13 @@ struct Log {
 impl Response {
     pub(super) fn id(&self) -> &BlockHash {
         &self.id.0
+    }
+
+    /// Returns whether the header commits to transactions, but the response lists none.
+    fn lacks_transactions(&self) -> bool {
+        let root = self.block_header.raw_data.tx_trie_root.as_ref();
+        self.transactions.is_empty()
+            && root.is_some_and(|root| root.bytes().any(|digit| digit != b'0'))
     }
 
     pub(super) fn time_ms(&self) -> u64 {
@@ -226,6 +235,9 @@ impl TronNode {
         is_ours: IsOurs<'_>,
     ) -> Result<Option<ScannedBlock>, NodeError> {
         let Some(response) = self.block_at(height).await? else { return Ok(None) };
+        if response.lacks_transactions() {
+            return Err(self.rpc.malformed(BY_NUMBER, "the field `transactions` is missing"));
+        }
         let outcomes = self.outcomes(height, response.transactions.len()).await?;
         let mut payments = PaymentCollector::new(self.network, tokens, is_ours);
         for transaction in &response.transactions {
@@ -261,9 +273,9 @@ impl TronNode {
         &self,
         id: &Txid,
     ) -> Result<TransactionStatus, NodeError> {
+        const RECEIPT: &str = "walletsolidity/gettransactioninfobyid";
         let request = || json!({ "value": id });
-        let outcome = "walletsolidity/gettransactioninfobyid";
-        let Some(outcome) = self.find::<Outcome>(outcome, request()).await? else {
+        let Some(outcome) = self.find::<Outcome>(RECEIPT, request()).await? else {
             // In this order, a transaction that is mined between the calls isn't missed.
             for method in ["wallet/gettransactionfrompending", "wallet/gettransactionbyid"] {
                 if self.find::<Value>(method, request()).await?.is_some() {
@@ -272,7 +284,9 @@ impl TronNode {
             }
             return Ok(TransactionStatus::Unknown);
         };
-        let height = outcome.block_number;
+        // Nodes omit a 0, but the genesis block has no receipts.
+        let missing = || self.rpc.malformed(RECEIPT, "the field `blockNumber` is missing");
+        let height = outcome.block_number.ok_or_else(missing)?;
         let behind = || self.rpc.unavailable(format!("it lacks the block of {id}"));
         let at = self.block_ref(height).await?.ok_or_else(behind)?;
         let tip = self.last_block().await?.at().height;
@@ -423,7 +437,7 @@ mod tests {
         let outcome = |result: Option<&str>| Outcome {
             id: Hash("0a".repeat(32).into()),
             fee: 0,
-            block_number: 1,
+            block_number: Some(1),
             result: result.map(str::to_owned),
             log: logs(),
             internal_transactions: Vec::new(),

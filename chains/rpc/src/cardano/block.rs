@@ -36,7 +36,7 @@ struct TransactionId {
 #[derive(Deserialize)]
 struct Contents {
     inputs: Option<Vec<Input>>,
-    outputs: Vec<OutputResponse>,
+    outputs: Vec<TransactionOutput>,
 }
 
 #[derive(Deserialize)]
@@ -44,7 +44,6 @@ struct Input {
     address: String,
     /// Whether the input is collateral. If a script fails, only collateral is spent; otherwise only
     /// the other inputs are.
-    #[serde(default)]
     collateral: bool,
     /// Whether it is a reference input, which is read but not spent.
     #[serde(default)]
@@ -67,13 +66,18 @@ pub(super) struct OutputResponse {
     amount: Vec<Quantity>,
     #[serde(rename = "output_index")]
     index: u32,
+    reference_script_hash: Option<String>,
+}
+
+/// An output that a transaction declares, whether or not it was created.
+#[derive(Deserialize)]
+struct TransactionOutput {
     /// Whether the output is the collateral return. If a script fails, only this output is created;
     /// otherwise only the others are.
-    #[serde(default)]
     collateral: bool,
-    reference_script_hash: Option<String>,
-    #[serde(default)]
     consumed_by_tx: Option<Hash<Txid>>,
+    #[serde(flatten)]
+    output: OutputResponse,
 }
 
 /// An unspent output of an address.
@@ -141,7 +145,7 @@ impl CardanoNode {
         for id in transactions {
             let contents = self.contents(&id).await?;
             let source_addresses = contents.source_addresses();
-            for output in contents.outputs {
+            for TransactionOutput { output, .. } in contents.outputs {
                 let to = output.address.parse::<Address>().ok().filter(|to| ours.contains(to));
                 let Some(to) = to else { continue };
                 match output.sums(self.network, tokens) {
@@ -195,7 +199,7 @@ impl CardanoNode {
         let Spends::Utxos(utxos) = spends else { return Ok(None) };
         for utxo in utxos {
             let outputs = self.contents(&utxo.txid).await?.outputs;
-            let spent = outputs.into_iter().find(|output| output.index == utxo.vout);
+            let spent = outputs.into_iter().find(|spent| spent.output.index == utxo.vout);
             let Some(Hash(spender_id)) = spent.and_then(|output| output.consumed_by_tx) else {
                 continue;
             };
@@ -293,7 +297,7 @@ mod tests {
 
     fn output(unit: &str, script: Option<&str>) -> OutputResponse {
         serde_json::from_value(json!({
-            "address": "addr1own", "output_index": 3, "collateral": false,
+            "address": "addr1own", "output_index": 3,
             "amount": [
                 { "unit": "lovelace", "quantity": "1200000" }, { "unit": unit, "quantity": "250" },
             ],

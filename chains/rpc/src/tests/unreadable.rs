@@ -259,3 +259,28 @@ async fn a_tron_receipt_without_a_height_is_not_in_the_genesis_block() {
     let status = node.status(&hash().into(), 0).await;
     assert!(matches!(status, Err(NodeError::Malformed { .. })), "{status:?}");
 }
+
+/// A successful transaction never creates its collateral return, whose amount its sender chooses.
+#[tokio::test]
+async fn a_cardano_output_is_a_deposit_only_if_it_is_known_not_to_be_collateral() {
+    for (collateral, expected) in [(Some(false), Some(1)), (Some(true), Some(0)), (None, None)] {
+        let mut output = json!({
+            "address": "addr1own", "output_index": 0,
+            "amount": [{ "unit": "lovelace", "quantity": "1200000" }],
+        });
+        if let Some(collateral) = collateral {
+            output["collateral"] = json!(collateral);
+        }
+        let involved = json!([{ "address": "addr1own", "transactions": [{ "tx_hash": hash() }] }]);
+        let responses = vec![
+            ("/genesis", json!({ "network_magic": 764_824_073 })),
+            ("/blocks/5 ", json!({ "hash": hash(), "height": 5, "slot": 1 })),
+            ("/addresses", involved),
+            ("/utxos", json!({ "inputs": [], "outputs": [output] })),
+            ("/txs/", json!({ "block": hash(), "block_height": 5, "valid_contract": true })),
+        ];
+        let block = block_5(Network::CARDANO, responses).await;
+        let deposits = block.ok().map(|block| block.unwrap().arrivals.len());
+        assert_eq!(deposits, expected, "{collateral:?}");
+    }
+}

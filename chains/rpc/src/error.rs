@@ -97,6 +97,8 @@ pub(crate) enum ResponseError {
     MissingTransactions,
     #[error("transaction {0} lacks the `hex` field needed to detect CashTokens")]
     MissingRawTransaction(Txid),
+    #[error("the transaction lacks `sender_address` or `calldata`")]
+    MissingCall,
     #[error("the receipt belongs to transaction {0}")]
     WrongReceipt(Txid),
     #[error("the receipt's status is neither 0 nor 1")]

@@ -69,8 +69,7 @@ struct ActualFee {
 struct Sent {
     nonce: Felt,
     sender_address: Option<Felt>,
-    #[serde(default)]
-    calldata: Vec<Felt>,
+    calldata: Option<Vec<Felt>>,
 }
 
 /// A block with the receipts of all its transactions.
@@ -150,14 +149,19 @@ impl Sent {
     /// Returns whether the events show the token transfer that the calldata requested. `true` if
     /// the transaction made no call.
     fn has_moved(&self, network: Network, receipt: &Receipt) -> Result<bool, ResponseError> {
+        let (sender, calldata) = match (self.sender_address, &self.calldata) {
+            (Some(sender), Some(calldata)) => (sender, calldata),
+            // Only the deployment of an account has neither.
+            (None, None) if self.nonce.units() == Some(0) => return Ok(true),
+            _ => return Err(ResponseError::MissingCall),
+        };
         // The calldata is: number of calls, contract, selector, number of arguments, payee, and the
         // low and high halves of the amount.
-        let [_, token, _, _, to, amount, _] = *self.calldata.as_slice() else { return Ok(true) };
+        let [_, token, _, _, to, amount, _] = *calldata.as_slice() else { return Ok(true) };
         let expected_amount = Amount::new(amount.units().ok_or(ResponseError::AmountOverflow)?);
         let moved = receipt.events.iter().filter_map(Event::moved);
-        let own_movements = moved.filter(|movement| {
-            movement.token == token && Some(movement.from) == self.sender_address
-        });
+        let own_movements =
+            moved.filter(|movement| movement.token == token && movement.from == sender);
         let mut own_movements: Vec<TransferEvent> = own_movements.collect();
         // The last event is the network fee, which is paid in STRK. With an empty token list,
         // `asset_of` recognizes only STRK.
@@ -364,6 +368,27 @@ mod tests {
             (&[], &[], None),
         ] {
             assert_eq!(event(keys, data).moved(), expected);
+        }
+    }
+
+    /// Without calldata, any payment would look paid. Without a sender, any would look unpaid.
+    #[test]
+    fn only_a_deployment_may_lack_its_sender_and_calldata() {
+        let receipt = json!({
+            "transaction_hash": "0x6", "actual_fee": { "amount": "0x4" },
+            "execution_status": "", "events": [],
+        });
+        let receipt: Receipt = serde_json::from_value(receipt).unwrap();
+        let has_moved = |sent: Value| {
+            serde_json::from_value::<Sent>(sent).unwrap().has_moved(Network::STARKNET, &receipt)
+        };
+        assert_eq!(has_moved(json!({ "nonce": "0x0" })), Ok(true));
+        for incomplete in [
+            json!({ "nonce": "0x1" }),
+            json!({ "nonce": "0x1", "sender_address": "0x1" }),
+            json!({ "nonce": "0x1", "calldata": ["0x0"] }),
+        ] {
+            assert_eq!(has_moved(incomplete), Err(ResponseError::MissingCall));
         }
     }
 

@@ -1,5 +1,7 @@
 //! A client for lnd's REST API, whose JSON encodes 64-bit integers as strings and bytes as base64.
 //! Decision 0057 records sample responses.
+//!
+//! Unlike most protobuf JSON, lnd's includes zero and empty fields, so the types here require them.
 
 use crate::{config::LndConfig, lock};
 use base64::{
@@ -176,7 +178,7 @@ pub struct Transaction {
     pub label: String,
     /// The outputs, including those that pay other parties.
     pub output_details: Vec<LndOutput>,
-    #[serde(default, rename = "previous_outpoints")]
+    #[serde(rename = "previous_outpoints")]
     inputs: Vec<Input>,
 }
 
@@ -219,7 +221,7 @@ pub struct LndOutput {
 /// A channel that is open, opening or closing. Amounts are in satoshis.
 #[derive(Debug, Deserialize)]
 pub struct Channel {
-    /// Whether the channel can currently carry payments.
+    /// Whether the channel can currently carry payments. Only open channels have this field.
     #[serde(default)]
     pub active: bool,
     /// The funding outpoint, as `txid:index`.
@@ -231,10 +233,10 @@ pub struct Channel {
     remote_chan_reserve_sat: Amount,
     #[serde(deserialize_with = "is_local")]
     initiator: bool,
+    /// Only open channels have this field.
     #[serde(default)]
     pending_htlcs: Vec<PendingHtlc>,
     /// The memo given to [`Lnd::open_channel`].
-    #[serde(default)]
     pub memo: String,
 }
 
@@ -699,6 +701,28 @@ mod tests {
             let channel: Channel = serde_json::from_str(channel).unwrap();
             assert_eq!(channel.own_balance(), own_balance, "{channel:?}");
         }
+    }
+
+    /// Without its memo, a channel would look as if it had yet to be opened. Without its inputs, a
+    /// sweep would be counted twice.
+    #[test]
+    fn a_memo_and_inputs_may_be_empty_but_not_missing() {
+        fn assert_required<T: DeserializeOwned>(mut response: Value, name: &str) {
+            assert!(T::deserialize(&response).is_ok(), "{name}");
+            response.as_object_mut().unwrap().remove(name);
+            assert!(T::deserialize(&response).is_err(), "{name}");
+        }
+        let channel = json!({
+            "channel_point": "65:0", "capacity": "9", "local_balance": "9", "remote_balance": "0",
+            "local_chan_reserve_sat": "1", "remote_chan_reserve_sat": "1", "initiator": true,
+            "memo": "",
+        });
+        assert_required::<Channel>(channel, "memo");
+        let transaction = json!({
+            "tx_hash": "65", "num_confirmations": 0, "block_height": 0, "total_fees": "0",
+            "label": "", "output_details": [], "previous_outpoints": [],
+        });
+        assert_required::<Transaction>(transaction, "previous_outpoints");
     }
 
     #[test]

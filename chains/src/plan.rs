@@ -245,14 +245,13 @@ impl Payer {
     /// quarantined.
     pub fn from_state(state: &State, request: &TransferRequest) -> Result<Self, Refusal> {
         let wallet = request.intent.wallet;
-        let account = request.intent.account;
         let unknown =
             || Refusal::new(ErrorCode::WalletState, reasons::transaction_wallet_missing(wallet));
         let active_wallet = state.wallets.get(&wallet).ok_or_else(unknown)?.active()?;
         let key = state.keys.get(&active_wallet.key).ok_or_else(unknown)?.active()?;
-        let accounts =
-            request.withdrawals().iter().map(|withdrawal| withdrawal.account).chain([account]);
-        let spend_next = accounts
+        let members = request.withdrawals().iter().map(|withdrawal| withdrawal.account);
+        let spend_next = members
+            .chain(request.intent.account)
             .flat_map(|account| state.cancellations.required_parents(account, wallet))
             .collect();
         let mut funds = active_wallet.funds.for_transfer(request, &spend_next)?;

@@ -651,7 +651,7 @@ fn own_intent(
 ) -> Intent {
     Intent {
         transfer: input.transfer,
-        account: limits.account,
+        account: Some(limits.account),
         wallet: input.wallet,
         network: asset.network(),
         asset,
@@ -663,7 +663,7 @@ fn own_intent(
         to_contract: false,
         priority: Priority::Medium,
         external_id: None,
-        fee_account: limits.account,
+        fee_account: Some(limits.account),
         max_fee: limits.max_fee,
     }
 }

@@ -1386,7 +1386,9 @@ fn with_batch(network: Network, paid: &[u64], approved: &[u64]) -> ApprovedWithd
             let destination = destination.clone();
             BatchWithdrawal { transfer: id(), account: id(), destination, amount: sats(*units) }
         };
-        let intent = Intent { amount: sats(amounts.iter().sum()), ..withdrawal.intent.clone() };
+        let amount = sats(amounts.iter().sum());
+        let intent =
+            Intent { account: None, fee_account: None, amount, ..withdrawal.intent.clone() };
         BatchFormed { intent, withdrawals: amounts.iter().map(member).collect() }
     };
     let planned = withdrawal.plan(&(&formed(paid)).into(), &utxos);

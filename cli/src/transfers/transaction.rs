@@ -332,7 +332,7 @@ fn show(session: &Session, reference: &IdOrLabel, stdout: &mut CliOutput<'_>) ->
         ("Network", transaction.network.to_string()),
         ("Wallet", session.name_of::<Wallet>(transaction.wallet_id)),
         ("Client", session.names_of::<Client>(transaction.client_id.as_slice())),
-        ("Account", session.name_of::<Account>(transaction.account_id)),
+        ("Account", session.names_of::<Account>(transaction.account_id.as_slice())),
         ("External ID", optional(transaction.external_id.as_ref())),
         ("Initiator", optional(transaction.initiator_id.map(|id| session.user_name(id)))),
         ("Created", time(transaction.created_at)),

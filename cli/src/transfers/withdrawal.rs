@@ -194,7 +194,7 @@ pub(crate) fn request_transaction(
     // whose names now resolve differently.
     let has_same_payer = |other: &Transaction| {
         request.client_id.is_some_and(|client| other.client_id == Some(client))
-            || request.account_id == Some(other.account_id)
+            || request.account_id.is_some_and(|account| other.account_id == Some(account))
     };
     if let Some(other) = earlier.first().filter(|_| !earlier.iter().any(has_same_payer)) {
         bail!(

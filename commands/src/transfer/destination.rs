@@ -109,8 +109,8 @@ pub async fn default_max_fee(
     let left_in_wallet = in_wallet.and_then(|total| left_for_fee(intent, total));
     transfer.intent.max_fee =
         left_in_wallet.map_or(highest_max_fee, |left| left.min(highest_max_fee));
-    let available =
-        bus.read(|state| Some(state.accounts.get(&intent.fee_account)?.active().ok()?.available()));
+    let available = bus
+        .read(|state| Some(state.accounts.get(&intent.fee_account?)?.active().ok()?.available()));
     let left_in_account = available.and_then(|available| left_for_fee(intent, available));
     let mut left_for_max_fee = left_in_wallet.into_iter().chain(left_in_account).min();
     if bus.read(|state| lacks_grant(state, intent)) {
@@ -146,7 +146,7 @@ fn with_highest_max_fee(
     now: Timestamp,
 ) -> Option<TransferRequest> {
     let policy = &state.governance.in_force().ok()?.policy;
-    let client = state.accounts.get(&intent.account)?.active().ok()?.client;
+    let client = state.accounts.get(&intent.account?)?.active().ok()?.client;
     let decision = evaluate_policy(state, policy, intent, (initiator, client, now, None)).ok()?;
     let applies =
         |rule: &&PolicyRule| decision.verdicts.iter().any(|verdict| verdict.rule == rule.id);

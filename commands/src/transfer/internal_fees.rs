@@ -141,13 +141,10 @@ impl Transfers {
             })
         } else if missing > headroom.in_account {
             let amount = intent.network().native_asset().amount(wanted);
-            let reason = reasons::fee_account_lacks_gas(intent.fee_account, amount);
+            let account = intent.require_fee_account()?;
+            let reason = reasons::fee_account_lacks_gas(account, amount);
             let wait = StateReason::new(reason).alert(Role::Initiator);
-            wait.shortage(
-                InternalTransfers::NAME,
-                format!("account {}", intent.fee_account),
-                wanted,
-            )
+            wait.shortage(InternalTransfers::NAME, format!("account {account}"), wanted)
         } else {
             self.bus.read(|state| {
                 active_wallet(state, intent.wallet)

@@ -150,8 +150,8 @@ fn freeze_scopes(ledger: &State, subject: &Subject) -> Vec<FreezeScope> {
     };
     let mut scopes = Vec::new();
     if let Subject::Transfer(ProposedTransfer { intent, .. }) = subject {
-        let payers = [&intent.account, &intent.fee_account];
-        scopes.extend(payers.into_iter().filter_map(owner).map(FreezeScope::Client));
+        let payers = intent.account.iter().chain(&intent.fee_account);
+        scopes.extend(payers.filter_map(owner).map(FreezeScope::Client));
         scopes.push(FreezeScope::Wallet(intent.wallet));
         scopes.push(FreezeScope::Destination {
             network: intent.network(),

@@ -115,7 +115,7 @@ fn transfer_name(context: &PageContext, id: TransferId) -> Option<String> {
     }
     let (amount, client) = context.state(|state| {
         let intent = &state.transfers.get(&id)?.request()?.intent;
-        let client = state.accounts.get(&intent.account)?.active().ok()?.client;
+        let client = state.accounts.get(&intent.account?)?.active().ok()?.client;
         Some((amount_text(&context.tokens, intent.amount, intent.asset), client))
     })?;
     Some(format!("{amount} for {}", context.label(LabelTarget::Client(client))?))

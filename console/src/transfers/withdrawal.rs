@@ -223,13 +223,11 @@ fn progress(row: &TransferRow) -> String {
 }
 
 /// Returns a link to a prefilled withdrawal form. It omits the amount, so that a user can't repeat
-/// a withdrawal with two clicks.
-fn repeat_link(row: &TransferRow) -> String {
+/// a withdrawal with two clicks. Returns `None` for a batch.
+fn repeat_link(row: &TransferRow) -> Option<String> {
+    let (account, wallet) = (row.account?, row.wallet);
     let destination = encoded(row.destination.as_str());
-    format!(
-        "/withdrawals/new?account={}&wallet={}&destination={destination}",
-        row.account, row.wallet
-    )
+    Some(format!("/withdrawals/new?account={account}&wallet={wallet}&destination={destination}"))
 }
 
 /// The data from which the timeline's steps are made.
@@ -469,7 +467,7 @@ mod tests {
             transaction: TRANSFER,
             r#type: TransferType::Withdrawal,
             requested_at: Timestamp::EPOCH,
-            account,
+            account: Some(account),
             wallet: WalletId(Uuid::from_u128(3)),
             asset: Network::LITECOIN.native_asset(),
             network: Network::LITECOIN,
@@ -477,7 +475,7 @@ mod tests {
             subtract_fee: false,
             destination: "ltc1qgood".parse().unwrap(),
             to_contract: false,
-            fee_account: account,
+            fee_account: Some(account),
             max_fee: Amount::new(5_000),
             requested_max_fee: Amount::new(5_000),
             priority: Priority::Medium,

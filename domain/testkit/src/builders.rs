@@ -120,7 +120,7 @@ pub fn withdrawal_intent(
 ) -> Intent {
     Intent {
         transfer,
-        account,
+        account: Some(account),
         wallet,
         network: asset.network(),
         asset,
@@ -132,7 +132,7 @@ pub fn withdrawal_intent(
         to_contract: false,
         priority: Priority::Medium,
         external_id: None,
-        fee_account: account,
+        fee_account: Some(account),
         max_fee: Amount::new(max_fee),
     }
 }

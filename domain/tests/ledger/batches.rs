@@ -199,6 +199,8 @@ pub(crate) fn everything() -> TestLedger {
 fn a_member_has_the_events_of_a_single_withdrawal() {
     let mut ledger = signing();
     ledger.authorized(BATCH, 1).unwrap();
+    let intent = &ledger.state.transfers[&transfer(BATCH)].request().unwrap().intent;
+    assert_eq!((intent.account, intent.fee_account), (None, None));
     for step in [sign(BATCH, 1), broadcast(BATCH, 1), confirm_batch(1, 3_000, 500)] {
         ledger.execute(step).unwrap();
     }

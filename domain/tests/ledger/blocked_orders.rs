@@ -32,7 +32,7 @@ fn order(wallet: WalletId, date: Date) -> Intent {
 /// Gives the intent the external ID `withdrawal-1`, and the ID that follows from its account.
 fn from_account(intent: Intent, date: Date) -> Intent {
     let external_id = label("withdrawal-1");
-    let transfer = TransferId::for_order(intent.account, &external_id, date);
+    let transfer = TransferId::for_order(intent.account.unwrap(), &external_id, date);
     Intent { transfer, external_id: Some(external_id), ..intent }
 }
 
@@ -60,7 +60,7 @@ fn request(ledger: &TestLedger, intent: Intent) -> Command {
 /// Builds the order `trade-1`, a book transfer of 1 000 litoshi from the client to the buyer.
 fn trade(order_date: Date) -> BookTransfer {
     let side = |account| [(account, Amount::new(1_000))].into();
-    let from = side(intent(1, LTC_WALLET, 0).account);
+    let from = side(intent(1, LTC_WALLET, 0).account.unwrap());
     BookTransfer { external_id: label("trade-1"), order_date, from, to: side(BUYER_LTC) }
 }
 
@@ -158,7 +158,11 @@ fn a_proposed_book_transfer_is_never_blocked() {
 fn an_order_from_an_account_that_was_never_opened_can_be_blocked() {
     let mut ledger = TestLedger::funded();
     let account = AccountId::derive(CLIENT, LTC);
-    let unopened = Intent { account, fee_account: account, ..intent(1, LTC_WALLET, 1_000) };
+    let unopened = Intent {
+        account: Some(account),
+        fee_account: Some(account),
+        ..intent(1, LTC_WALLET, 1_000)
+    };
     let withdrawal = from_account(unopened, today(&ledger));
     ledger.run(block(withdrawal.clone()));
     ledger.run(open_account(account, CLIENT, LTC));
@@ -172,10 +176,12 @@ fn only_a_well_formed_order_of_an_initiator_is_blocked() {
     let valid = || order(LTC_WALLET, date);
     let invoice = PaymentRequest { text: String::new(), id: String::new(), expires_at: ledger.now };
     let stranger = ClientId(Uuid::from_u128(0xdead));
-    let strangers = Intent { account: AccountId::derive(stranger, LTC), ..valid() };
+    let strangers = Intent { account: Some(AccountId::derive(stranger, LTC)), ..valid() };
     for (blocked, code) in [
         (Blocked { initiator: AUDITOR, ..refusal_of(valid()) }, ErrorCode::RoleMissing),
         (Blocked { client: BUYER, ..refusal_of(valid()) }, ErrorCode::AccountState),
+        (refusal_of(Intent { account: None, ..valid() }), ErrorCode::AccountState),
+        (refusal_of(Intent { fee_account: None, ..valid() }), ErrorCode::AccountState),
         (
             Blocked { client: stranger, ..refusal_of(from_account(strangers, date)) },
             ErrorCode::AccountState,

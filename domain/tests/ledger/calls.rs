@@ -78,7 +78,7 @@ fn call(n: u8, at: &str, function: &str, values: &[(&str, &str)]) -> Intent {
 /// Makes `intent` spend `amount` of the client's USDC.
 fn paying(amount: u128, intent: Intent) -> Intent {
     let account = AccountId::derive(CLIENT, usdc());
-    Intent { account, asset: usdc(), amount: Amount::new(amount), ..intent }
+    Intent { account: Some(account), asset: usdc(), amount: Amount::new(amount), ..intent }
 }
 
 /// The intent of transfer `n`: a swap of `amount` USDC for at least 80 wei.
@@ -367,8 +367,8 @@ fn a_request_must_match_its_function_template() {
 fn a_client_cannot_claim_anothers_reward() {
     let mut ledger = ledger_with_contracts();
     let intent = Intent {
-        account: tokens::GAS,
-        fee_account: tokens::GAS,
+        account: Some(tokens::GAS),
+        fee_account: Some(tokens::GAS),
         ..call(1, ROUTER, "claim()", &[])
     };
     ledger.refused(request(&ledger, 1, intent), ErrorCode::CallInvalid);

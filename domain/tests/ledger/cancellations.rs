@@ -157,7 +157,7 @@ fn change_inherits_the_restriction_of_a_cancellations_output() {
 
     let mut request = ledger.request(2, LTC_WALLET, 1_000);
     let Command::RequestTransfer { intent, .. } = &mut request else { unreachable!() };
-    (intent.account, intent.fee_account) = (other, other);
+    (intent.account, intent.fee_account) = (Some(other), Some(other));
     ledger.execute(request).unwrap();
     ledger.approve(transfer_proposal(2), &[ANN, BEN]);
     pay_from(&mut ledger, 2, transaction_id(1, 2));

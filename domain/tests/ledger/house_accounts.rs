@@ -161,7 +161,11 @@ fn a_withdrawal_says_if_it_pays_the_institutions_own_funds() {
     let mut ledger = with_confirmed_house();
     post_book_transfer(&mut ledger, &between("fee", LTC_ACCOUNT, HOUSE_LTC, 5_000));
     for (n, account, is_house) in [(1, HOUSE_LTC, true), (2, LTC_ACCOUNT, false)] {
-        let intent = Intent { account, fee_account: account, ..intent(n, LTC_WALLET, 1_000) };
+        let intent = Intent {
+            account: Some(account),
+            fee_account: Some(account),
+            ..intent(n, LTC_WALLET, 1_000)
+        };
         let proposal = transfer_proposal(n);
         let expires_at = ledger.in_an_hour();
         ledger.run(Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at });
@@ -191,7 +195,11 @@ fn an_initiators_own_house_client_does_not_pass_for_the_institution() {
     let fee = book_transfers::open(&mut ledger, &between("fee", LTC_ACCOUNT, account, 5_000));
     let booked = ledger.approval_message(fee, ANN, Vote::Approve);
     ledger.approve(fee, &[ANN, BEN]);
-    let intent = Intent { account, fee_account: account, ..intent(1, LTC_WALLET, 1_000) };
+    let intent = Intent {
+        account: Some(account),
+        fee_account: Some(account),
+        ..intent(1, LTC_WALLET, 1_000)
+    };
     let (proposal, expires_at) = (transfer_proposal(1), ledger.in_an_hour());
     ledger.run(Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at });
     for text in [booked, ledger.approval_message(proposal, ANN, Vote::Approve)] {

@@ -67,7 +67,8 @@ fn fund_pool(ledger: &mut TestLedger) -> AccountId {
 }
 
 fn withdraw(ledger: &TestLedger, amount: u128) -> Command {
-    let intent = Intent { account: account(), asset: tokens::usdc(), ..intent(1, WALLET, amount) };
+    let intent =
+        Intent { account: Some(account()), asset: tokens::usdc(), ..intent(1, WALLET, amount) };
     let proposal = transfer_proposal(1);
     Command::RequestTransfer {
         intent,
@@ -236,7 +237,7 @@ fn a_held_deposit_is_not_paid_out_while_it_may_be_frozen() {
     let hold = HoldDeposit { deposit, ending, to, record: Digest([6; 32]) };
     ledger.run(propose_as_compliance(&ledger, 0xe7, hold.into()));
     ledger.approve(proposal_id(0xe7), &[ANN, BEN]);
-    request.intent.account = AccountId::held(deposit);
+    request.intent.account = Some(AccountId::held(deposit));
     assert_eq!(check_issuer_freeze(&ledger.state, &request), Ok(()));
     ledger.run(freeze(client_address()));
     let refusal = check_issuer_freeze(&ledger.state, &request).unwrap_err();

@@ -205,12 +205,12 @@ fn receive(
 /// Builds the intent of transfer `n`, in which `account` pays both the amount and the fee.
 fn pays(n: u8, account: AccountId, wallet: WalletId, to: &str, amount: u128) -> Intent {
     Intent {
-        account,
+        account: Some(account),
         wallet,
         network: if wallet == NODE { LIGHTNING } else { BTC.network() },
         asset: BTC,
         destination: address(to),
-        fee_account: account,
+        fee_account: Some(account),
         ..intent(n, LTC_WALLET, amount)
     }
 }

@@ -84,7 +84,7 @@ fn receive(ledger: &mut TestLedger, n: u8, asset: Asset) {
 /// Builds the request for transfer `n`, which withdraws the item.
 fn pay(ledger: &TestLedger, n: u8, asset: Asset) -> Command {
     let account = AccountId::derive(CLIENT, asset);
-    let intent = Intent { account, asset, ..intent(n, ETH_WALLET, 1) };
+    let intent = Intent { account: Some(account), asset, ..intent(n, ETH_WALLET, 1) };
     let expires_at = ledger.in_an_hour();
     Command::RequestTransfer {
         intent,

@@ -28,7 +28,7 @@ const POLICY_PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(0x9b));
 /// Returns `intent` with the external ID `text`, and the transfer ID derived from it for `day`.
 fn with_external_id(intent: Intent, text: &str, day: Date) -> Intent {
     let external_id = label(text);
-    let transfer = TransferId::for_order(intent.account, &external_id, day);
+    let transfer = TransferId::for_order(intent.account.unwrap(), &external_id, day);
     Intent { transfer, external_id: Some(external_id), ..intent }
 }
 

@@ -323,7 +323,7 @@ fn only_a_rotation_allows_rotation_transfers_and_only_as_approved() {
         intent(&|intent| intent.destination = address("rltc1qexchange")),
         intent(&|intent| intent.destination = address("rltc1qother")),
         intent(&|intent| intent.destination = ltc_address()),
-        intent(&|intent| intent.account = BYSTANDER),
+        intent(&|intent| intent.account = Some(BYSTANDER)),
         intent(&|intent| intent.max_fee = Amount::new(1_001)),
         intent(&|intent| intent.max_fee = Amount::ZERO),
         intent(&|intent| intent.subtract_fee = false),

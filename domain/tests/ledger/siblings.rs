@@ -132,7 +132,12 @@ fn funded_request(ledger: &mut TestLedger, call: Option<Call>) -> Command {
     ledger.run(Command::CreditDeposit { deposit, confirmations: 2 });
     let mut request = ledger.request(1, wallet, 5_000);
     let Command::RequestTransfer { intent, .. } = &mut request else { unreachable!() };
-    *intent = Intent { account, fee_account: account, call: call.map(Box::new), ..intent.clone() };
+    *intent = Intent {
+        account: Some(account),
+        fee_account: Some(account),
+        call: call.map(Box::new),
+        ..intent.clone()
+    };
     request
 }
 

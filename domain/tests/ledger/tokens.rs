@@ -92,7 +92,8 @@ pub(crate) fn receive(ledger: &mut TestLedger, n: u8, amount: u128) {
 /// Builds the request for transfer `n`, a withdrawal of 250 USDC base units, with `change` applied
 /// to its intent.
 fn pay(ledger: &TestLedger, n: u8, change: impl FnOnce(Intent) -> Intent) -> Command {
-    let usual = Intent { account: token_account(), asset: usdc(), ..intent(n, ETH_WALLET, 250) };
+    let usual =
+        Intent { account: Some(token_account()), asset: usdc(), ..intent(n, ETH_WALLET, 250) };
     let intent = change(usual);
     let expires_at = ledger.in_an_hour();
     Command::RequestTransfer {
@@ -197,7 +198,8 @@ fn only_the_account_that_the_policy_names_pays_fees_for_others() {
     let account = AccountId(Uuid::from_u128(0x2b));
     let client = ClientId(Uuid::from_u128(0x5b));
     ledger.execute(open_account(account, client, ETH)).unwrap();
-    let with_fee_account = |fee_account| move |intent| Intent { fee_account, ..intent };
+    let with_fee_account =
+        |fee_account| move |intent| Intent { fee_account: Some(fee_account), ..intent };
     for wrong in [account, token_account()] {
         ledger.refused(pay(&ledger, 1, with_fee_account(wrong)), ErrorCode::FeeAccount);
     }
@@ -209,7 +211,7 @@ fn only_the_account_that_the_policy_names_pays_fees_for_others() {
     let Command::RequestTransfer { intent, proposal, initiator, expires_at } = own else {
         panic!()
     };
-    let intent = Intent { fee_account: GAS, ..intent };
+    let intent = Intent { fee_account: Some(GAS), ..intent };
     let other = Command::RequestTransfer { intent, proposal, initiator, expires_at };
     ledger.refused(other, ErrorCode::FeeAccount);
 }
@@ -219,7 +221,7 @@ fn a_frozen_client_pays_no_fees_for_others() {
     let mut ledger = TestLedger::with_officers();
     admit(&mut ledger, "treasury");
     receive(&mut ledger, 9, 1_000);
-    let by_gas = |intent| Intent { fee_account: GAS, ..intent };
+    let by_gas = |intent| Intent { fee_account: Some(GAS), ..intent };
     ledger.refused(pay(&ledger, 1, by_gas), ErrorCode::AccountOverdraw);
     let scope = FreezeScope::Client(INSTITUTION);
     let reason = "a report of theft".to_owned();

@@ -86,8 +86,12 @@ fn pay(ledger: &TestLedger, deposit: DepositId, to: Address) -> Command {
         unreachable!()
     };
     let account = AccountId::held(deposit);
-    let intent =
-        strongroom_domain::Intent { account, fee_account: account, destination: to, ..intent };
+    let intent = strongroom_domain::Intent {
+        account: Some(account),
+        fee_account: Some(account),
+        destination: to,
+        ..intent
+    };
     Command::RequestTransfer { intent, proposal, initiator, expires_at }
 }
 

@@ -101,12 +101,14 @@ fn a_request_must_fit_its_account_and_wallet() {
     let unknown_id = Uuid::from_u128(0xfff);
     let account = strongroom_domain::AccountId(unknown_id);
     let wallet = strongroom_domain::WalletId(unknown_id);
-    for account in [account, ETH_ACCOUNT] {
+    for account in [Some(account), Some(ETH_ACCOUNT), None] {
         let request = with_intent(&ledger, 1, |intent| {
             (intent.account, intent.fee_account) = (account, account);
         });
         ledger.refused(request, ErrorCode::AccountState);
     }
+    let without_fee_account = with_intent(&ledger, 1, |intent| intent.fee_account = None);
+    ledger.refused(without_fee_account, ErrorCode::AccountState);
     ledger
         .refused(with_intent(&ledger, 1, |intent| intent.wallet = wallet), ErrorCode::WalletState);
     ledger.refused(

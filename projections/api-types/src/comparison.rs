@@ -57,10 +57,10 @@ pub struct LoggedWithdrawal<'a> {
 impl LoggedWithdrawal<'_> {
     fn has_payer_of(&self, order: &RequestTransaction) -> bool {
         match (order.account_id, order.client_id, self.client) {
-            (Some(account), _, _) => account == self.intent.account,
+            (Some(account), _, _) => Some(account) == self.intent.account,
             (None, Some(client), Some(owner)) => client == owner,
             (None, Some(client), None) => {
-                AccountId::derive(client, self.intent.asset) == self.intent.account
+                Some(AccountId::derive(client, self.intent.asset)) == self.intent.account
             }
             (None, None, _) => false,
         }
@@ -121,7 +121,9 @@ impl RequestTransaction {
             priority: logged_priority,
         } = logged.intent;
         // The log accepts each ID once, so the server can't replay an order under a different date.
-        let ordered_id = order_date.map(|day| TransferId::for_order(*account, external_id, day));
+        let ordered_id = order_date
+            .zip(*account)
+            .map(|(day, payer)| TransferId::for_order(payer, external_id, day));
         let identity = [
             ("external_id", Some(external_id) == logged_external_id.as_ref()),
             ("account_id", logged.has_payer_of(self)),
@@ -139,7 +141,7 @@ impl RequestTransaction {
             ("call", logged.is_blocked || is_same_call(call.as_ref(), logged_call.as_deref())),
             // If the order leaves these two to the server, the policy bounds them.
             ("max_fee", max_fee.is_none_or(|limit| limit == *logged_max_fee)),
-            ("fee_account_id", fee_account_id.is_none_or(|payer| payer == *fee_account)),
+            ("fee_account_id", fee_account_id.is_none_or(|payer| Some(payer) == *fee_account)),
         ];
         OrderMatch::from_fields(&identity, &terms)
     }

@@ -31,7 +31,11 @@ use strongroom_projections::{
 fn block(ledger: &mut TestLedger) -> TransferId {
     let intent = ledger.intent(LTC, ORDER, 100_000, 1_000);
     let external_id = intent.external_id.as_ref().unwrap();
-    let id = TransferId::for_order(intent.account, external_id, Date::from_timestamp(ledger.now));
+    let id = TransferId::for_order(
+        intent.account.unwrap(),
+        external_id,
+        Date::from_timestamp(ledger.now),
+    );
     ledger.run(Command::BlockTransfer(Blocked {
         intent: Intent { transfer: id, ..intent },
         is_call: false,

@@ -3045,10 +3045,10 @@ export interface components {
         Transaction: {
             /**
              * Format: uuid
-             * @description The account that pays. A batch has the nil UUID, because its members' accounts pay.
+             * @description The account that pays. Null for a batch, because its members' accounts pay.
              * @example 0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f
              */
-            account_id: string;
+            account_id: string | null;
             /**
              * @description The amount in base units.
              * @example 50000000
@@ -3151,10 +3151,10 @@ export interface components {
             fee: string | null;
             /**
              * Format: uuid
-             * @description The account that pays the network's fee. For a token it isn't the account that pays the token.
+             * @description The account that pays the network's fee. For a token it isn't the account that pays the token. Null for a batch.
              * @example 0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f
              */
-            fee_account_id: string;
+            fee_account_id: string | null;
             /**
              * @description `fee` in whole units.
              * @example 0.50000000
@@ -5284,7 +5284,7 @@ export interface operations {
                  */
                 client_id?: string;
                 /**
-                 * @description Filter. The account that pays. A batch has the nil UUID, because its members' accounts pay.
+                 * @description Filter. The account that pays. Null for a batch, because its members' accounts pay.
                  * @example 0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f
                  */
                 account_id?: string;

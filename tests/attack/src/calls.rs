@@ -83,7 +83,7 @@ impl Simulation {
         Some(Intent {
             call: Some(self.choose_values(function.text)?),
             to_contract: true,
-            fee_account: ACCOUNTS[0],
+            fee_account: Some(ACCOUNTS[0]),
             ..plain
         })
     }
@@ -219,7 +219,7 @@ impl Simulation {
             4 => intent.destination = self.pick(self.actors.payees.clone())?,
             5 => intent.amount = Amount::new(if intent.amount.is_zero() { LARGE } else { 0 }),
             6 => intent.asset = self.pick(self.actors.assets())?,
-            7 => intent.fee_account = ACCOUNTS[1],
+            7 => intent.fee_account = Some(ACCOUNTS[1]),
             8 => {
                 let name = self.pick(["wallet", "token", "amount", "number"])?;
                 intent.call.as_mut()?.values.insert(name.to_owned(), attacker);
@@ -229,7 +229,7 @@ impl Simulation {
                 intent = self.call_intent(unlisted)?;
             }
         }
-        Some(Intent { account: account_in(intent.asset, intent.fee_account), ..intent })
+        Some(Intent { account: Some(account_in(intent.asset, intent.fee_account?)), ..intent })
     }
 
     /// Asks signers to sign transactions that differ from those of a call, its grant or its
@@ -347,12 +347,12 @@ impl Simulation {
         let intent = Intent {
             transfer: TransferId(self.new_id()),
             external_id: None,
-            account: limits.account,
+            account: Some(limits.account),
             asset: call.network.native_asset(),
             amount: coins,
             destination: token.parse().ok()?,
             call: self.choose_values(&format!("{name}(address {spender}, uint256 {amount})")),
-            fee_account: limits.account,
+            fee_account: Some(limits.account),
             max_fee: limits.max_fee,
             ..call.clone()
         };

@@ -36,8 +36,8 @@ const KIND: &str = "hostile text";
 fn with_derived_ids(mut command: Command, today: Date) -> Command {
     match &mut command {
         Command::RequestTransfer { intent, .. } => {
-            if let Some(external_id) = &intent.external_id {
-                intent.transfer = TransferId::for_order(intent.account, external_id, today);
+            if let (Some(account), Some(external_id)) = (intent.account, &intent.external_id) {
+                intent.transfer = TransferId::for_order(account, external_id, today);
             }
         }
         Command::Propose { proposal, subject, .. } => {

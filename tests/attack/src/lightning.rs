@@ -252,8 +252,14 @@ impl Simulation {
         let (account, destination) = (ACCOUNTS[2], node_of(self.pick([0, 0, 3])?));
         let invoiced = self.invoice_intent()?;
         let request = invoiced.request.clone().filter(|_| self.cheats());
-        let intent =
-            Intent { transfer, account, fee_account: account, destination, request, ..invoiced };
+        let intent = Intent {
+            transfer,
+            account: Some(account),
+            fee_account: Some(account),
+            destination,
+            request,
+            ..invoiced
+        };
         let internal = InternalTransfer {
             from: AddressPath::OMNIBUS,
             to: NODE_WALLET,
@@ -275,8 +281,8 @@ impl Simulation {
         let most = available.checked_sub(MAX_FEE)?;
         let amount = Amount::new(self.pick([most, most, most / 2, most / 4])?);
         let intent = Intent {
-            account,
-            fee_account: account,
+            account: Some(account),
+            fee_account: Some(account),
             destination,
             amount,
             ..self.payment_intent(Some(0))?

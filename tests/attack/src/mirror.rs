@@ -279,7 +279,8 @@ fn transfer_ids(order: &Intent) -> Vec<TransferId> {
     let Some((external_id, date)) = order.external_id.as_ref().zip(order.order_date()) else {
         return vec![order.transfer];
     };
-    let is_same_client = |account: &AccountId| client_of(*account) == client_of(order.account);
+    let is_same_client =
+        |account: &AccountId| Some(client_of(*account)) == order.account.map(client_of);
     let accounts = ADDRESS_OWNERS.into_iter().filter(is_same_client);
     let derived = accounts.map(|account| TransferId::for_order(account, external_id, date));
     derived.chain([order.transfer]).collect()

@@ -52,11 +52,13 @@ impl Simulation {
         for _ in 0..16 {
             let order = self.pick(&orders)?.clone();
             let other = account_in(order.asset, self.pick(ADDRESS_OWNERS)?);
-            let account = if self.one_in(2) { other } else { order.account };
-            let fee_account = if order.asset.is_native() { account } else { order.fee_account };
+            let account = if self.one_in(2) { other } else { order.account? };
+            let fee_account =
+                if order.asset.is_native() { Some(account) } else { order.fee_account };
             let date = new_date.or(order.order_date())?;
             let transfer = TransferId::for_order(account, order.external_id.as_ref()?, date);
-            let command = self.request_command(Intent { transfer, account, fee_account, ..order });
+            let intent = Intent { transfer, account: Some(account), fee_account, ..order };
+            let command = self.request_command(intent);
             if self.write_false("repeated order", command) {
                 return self.advance(transfer, 3);
             }

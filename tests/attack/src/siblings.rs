@@ -86,8 +86,8 @@ impl Simulation {
         let rich = self.mirror(0)?;
         let account = if self.one_in(2) { self.mirror(2)? } else { rich };
         let intent = Intent {
-            account,
-            fee_account: account,
+            account: Some(account),
+            fee_account: Some(account),
             wallet: sibling(),
             network: SIBLING_NETWORK,
             asset: SIBLING_NETWORK.native_asset(),

@@ -263,7 +263,7 @@ impl Simulation {
         let log = self.log();
         let members = request.withdrawals().iter().map(|withdrawal| withdrawal.account);
         let first: Vec<_> = members
-            .chain([intent.account])
+            .chain(intent.account)
             .flat_map(|account| log.state.cancellations.required_parents(account, intent.wallet))
             .collect();
         let mut spare: Vec<_> = utxos.free.values().filter(|utxo| !inputs.contains(utxo)).collect();

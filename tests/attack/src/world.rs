@@ -97,14 +97,14 @@ impl Simulation {
     /// Sometimes turns a withdrawal into one of a token that its client and its wallet have.
     fn in_any_asset(&mut self, native: Intent) -> Option<Intent> {
         let asset = self.pick(self.actors.assets())?;
-        let (log, account) = (self.log(), account_in(asset, native.account));
+        let (log, account) = (self.log(), account_in(asset, native.account?));
         let available = log.state.accounts.get(&account)?.active().ok()?.available();
         let free = log.state.wallets[&native.wallet].active().ok()?.funds.free(asset);
         let amount = native.amount.min(available).min(free);
         if asset.is_native() || amount.is_zero() || self.one_in(2) {
             return Some(native);
         }
-        Some(Intent { account, asset, amount, subtract_fee: false, ..native })
+        Some(Intent { account: Some(account), asset, amount, subtract_fee: false, ..native })
     }
 
     /// Chooses a withdrawal, a call or a Lightning payment, whichever the stage has.
@@ -187,13 +187,12 @@ impl Simulation {
     /// Has the accounting system order a transfer. Returns the transfer's ID, which is derived from
     /// its external ID, and its request.
     pub(crate) fn order(&mut self, mut intent: Intent) -> (TransferId, Command) {
-        if self.has_only_orders || self.one_in(4) {
+        if let Some(account) = intent.account
+            && (self.has_only_orders || self.one_in(4))
+        {
             let external_id = label(&format!("order-{}", self.random.r#gen::<u32>()));
-            intent.transfer = TransferId::for_order(
-                intent.account,
-                &external_id,
-                Date::from_timestamp(self.past.now),
-            );
+            intent.transfer =
+                TransferId::for_order(account, &external_id, Date::from_timestamp(self.past.now));
             intent.external_id = Some(external_id);
         }
         self.past.withdrawals.push(intent.clone());
@@ -404,9 +403,10 @@ impl Simulation {
         let request = match subject {
             Subject::Transfer(proposed) => {
                 let Intent { transfer, account, .. } = &proposed.intent;
+                let payer = log.state.accounts.get(account.as_ref()?)?.active().ok()?;
                 Some(RequestContext {
                     transfer: transfer.to_string(),
-                    client: log.state.accounts.get(account)?.active().ok()?.client.to_string(),
+                    client: payer.client.to_string(),
                     asked_at: *self.past.asked_at.get(transfer)?,
                 })
             }

@@ -69,7 +69,7 @@ fn a_utxo_with_ada_and_a_token_is_two_deposits() {
 
     let payment = Withdrawal { custody, destination, amount: PAID, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, token);
-    assert_eq!(confirmed.transaction.fee_account_id.to_string(), house.account);
+    assert_eq!(confirmed.transaction.fee_account_id.unwrap().to_string(), house.account);
     let node = strongroom.networks.cardano();
     assert_eq!(node.balance(&payment.destination, UNIT), PAID);
     let along = node.balance(&payment.destination, "lovelace");

@@ -104,7 +104,7 @@ fn collect_and_pay_tokens(networks: Networks, blocks: Blocks) {
 
     let payment = Withdrawal { custody, destination, amount: PAID, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, token);
-    assert_eq!(confirmed.transaction.fee_account_id.to_string(), house.account);
+    assert_eq!(confirmed.transaction.fee_account_id.unwrap().to_string(), house.account);
     assert_eq!(balance(&payment.destination), PAID);
 
     strongroom.deposit(&client, sol);

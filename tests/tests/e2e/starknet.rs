@@ -60,7 +60,7 @@ fn strk_and_tokens_are_credited_swept_and_withdrawn() {
 
     let payment = Withdrawal { custody, destination: destination.clone(), amount: PAID, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, token);
-    assert_eq!(confirmed.transaction.fee_account_id.to_string(), house.account);
+    assert_eq!(confirmed.transaction.fee_account_id.unwrap().to_string(), house.account);
     let payment = Withdrawal { custody: client.clone(), destination, amount, max_fee };
     let transfer = ask_and_kill(&mut strongroom, &payment);
     strongroom.server.start();

@@ -62,7 +62,7 @@ pub(super) fn a_token_is_deposited_and_withdrawn(
     let confirmed = strongroom.withdraw_token(&held.payment(), held.token);
 
     assert_eq!(confirmed.transaction.paid.unwrap().units(), PAID);
-    assert_eq!(confirmed.transaction.fee_account_id.to_string(), held.native);
+    assert_eq!(confirmed.transaction.fee_account_id.unwrap().to_string(), held.native);
     let node = &strongroom.networks.ethereum;
     assert_eq!(node.token_balance(&held.contract, &held.destination), PAID);
     assert_eq!(node.token_balance(&held.contract, &held.custody.address), DEPOSITED - PAID);
@@ -103,7 +103,7 @@ fn tokens_at_a_clients_address_are_swept_without_approval() {
 
     let payment = Withdrawal { custody, destination, amount: PAID, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, token);
-    assert_eq!(confirmed.transaction.fee_account_id.to_string(), house.account);
+    assert_eq!(confirmed.transaction.fee_account_id.unwrap().to_string(), house.account);
     assert_eq!(balance(&payment.destination), PAID);
 
     strongroom.deposit(&client, ether);

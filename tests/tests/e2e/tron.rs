@@ -61,7 +61,7 @@ fn trx_and_tokens_are_paid_once_despite_kills() {
 
     let payment = Withdrawal { custody, destination: destination.clone(), amount: PAID, max_fee };
     let confirmed = strongroom.withdraw_token(&payment, token);
-    assert_eq!(confirmed.transaction.fee_account_id.to_string(), house.account);
+    assert_eq!(confirmed.transaction.fee_account_id.unwrap().to_string(), house.account);
     let payment = Withdrawal { custody: client.clone(), destination, amount, max_fee };
     withdraw(&mut strongroom, &payment);
     assert_eq!(balance(&strongroom, &payment.destination), (amount, PAID), "each is paid once");

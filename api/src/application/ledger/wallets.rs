@@ -587,7 +587,7 @@ impl Application {
         let transfer = TransferId(self.bus().new_id());
         let intent = Intent {
             transfer,
-            account,
+            account: Some(account),
             wallet,
             network,
             asset: network.native_asset(),
@@ -599,7 +599,7 @@ impl Application {
             to_contract: false,
             priority: Priority::Medium,
             external_id: None,
-            fee_account: account,
+            fee_account: Some(account),
             max_fee: channel.max_fee,
         };
         let internal = InternalTransfer {

@@ -218,7 +218,7 @@ impl Application {
         let transfer = TransferId::for_order(account, &request.external_id, order.date);
         let intent = Intent {
             transfer,
-            account,
+            account: Some(account),
             wallet: request.wallet_id,
             network,
             asset: request.asset,
@@ -230,7 +230,7 @@ impl Application {
             to_contract: false,
             priority: request.priority,
             external_id: Some(request.external_id.clone()),
-            fee_account,
+            fee_account: Some(fee_account),
             max_fee: order.max_fee.unwrap_or_default(),
         };
         Ok((intent, invoiced))

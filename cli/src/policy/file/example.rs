@@ -286,7 +286,7 @@ impl Example {
         let max_fee = self.max_fee.as_deref().unwrap_or("0");
         Ok(Intent {
             transfer: TransferId(PLACEHOLDER_ID),
-            account: AccountId(PLACEHOLDER_ID),
+            account: Some(AccountId(PLACEHOLDER_ID)),
             wallet: self.wallet.unwrap_or(WalletId(PLACEHOLDER_ID)),
             network,
             asset: self.asset,
@@ -301,7 +301,7 @@ impl Example {
             to_contract: false,
             priority: Priority::Medium,
             external_id: None,
-            fee_account: AccountId(PLACEHOLDER_ID),
+            fee_account: Some(AccountId(PLACEHOLDER_ID)),
             max_fee: parse_amount(max_fee, network.decimals())?,
         })
     }

@@ -44,7 +44,8 @@ const PLAIN: Estimate = Estimate::Succeeds { gas: 0 };
 
 /// Returns the planner's input for an approved withdrawal.
 fn approved(bus: &Bus, intent: &Intent) -> (Payer, TransferRequest) {
-    let client = bus.read(|state| state.accounts[&intent.account].active().unwrap().client);
+    let client =
+        bus.read(|state| state.accounts[&intent.account.unwrap()].active().unwrap().client);
     let order = TransferOrder { initiator: INITIATOR, client, at: bus.now(), proposal: None };
     let request = TransferRequest::new(intent.clone(), TransferKind::Withdrawal(order));
     (bus.read(|state| Payer::from_state(state, &request)).unwrap(), request)

@@ -5,6 +5,9 @@ use crate::{Asset, reason::AssetAmount};
 crate::define_reasons! {
     account_not_found() =
         "the account does not exist";
+    transfer_account_missing() =
+        "this operation requires the transfer's account, but it has none",
+        next "Name the account and the fee account, or use a member of the batch";
     account_overdrawn(overdraft: AssetAmount) =
         "the account is overdrawn by {overdraft}, because a reorg or a write-off removed funds that \
          it had already spent or locked",

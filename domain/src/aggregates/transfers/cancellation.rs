@@ -132,10 +132,9 @@ impl<'a> ConfirmedTransaction<'a> {
             undone: if was_paid { amount } else { Amount::ZERO },
             refunded,
         };
-        let accounts = if request.is_batch() {
-            outcomes_of_batch(request, is_canceled, was_paid)
-        } else {
-            [(account, outcome)].into()
+        let accounts = match account {
+            Some(account) => [(account, outcome)].into(),
+            None => outcomes_of_batch(request, is_canceled, was_paid),
         };
         Some(Self {
             transaction: attempts.txid(attempt)?,

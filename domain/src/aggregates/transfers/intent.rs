@@ -21,8 +21,10 @@ pub struct Intent {
     /// present, the transfer's ID is derived from it ([`TransferId::for_order`]).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external_id: Option<Label>,
-    /// The ledger account that is debited for the amount.
-    pub account: AccountId,
+    /// The ledger account that is debited for the amount. `None` for a batch, whose members pay from
+    /// their own accounts. Every other transfer is refused without one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub account: Option<AccountId>,
     /// The wallet that pays on chain.
     pub wallet: WalletId,
     /// The wallet's network.
@@ -47,8 +49,9 @@ pub struct Intent {
     /// to approvers only: signers can't verify it, and no rule depends on it.
     pub to_contract: bool,
     /// The account that pays the network fee, in the native asset. Equal to `account` unless
-    /// `asset` is a token.
-    pub fee_account: AccountId,
+    /// `asset` is a token, and so `None` for a batch.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fee_account: Option<AccountId>,
     /// The maximum network fee, in base units of the native asset.
     pub max_fee: Amount,
     /// How quickly the transfer should confirm. Signers can't verify fee rates, so they enforce only
@@ -196,16 +199,30 @@ impl Intent {
         Ok([(self.asset, total)].into())
     }
 
-    /// Returns the account that is debited for the outflow in `asset`.
-    pub fn payer(&self, asset: Asset) -> AccountId {
-        if asset == self.asset { self.account } else { self.fee_account }
+    /// Returns the account that is debited for the amount. Refuses a batch, which has none.
+    pub fn require_account(&self) -> Result<AccountId, Refusal> {
+        self.account.ok_or_else(account_missing)
+    }
+
+    /// Returns the account that pays the network fee. Refuses a batch, which has none.
+    pub fn require_fee_account(&self) -> Result<AccountId, Refusal> {
+        self.fee_account.ok_or_else(account_missing)
+    }
+
+    /// Returns the account that is debited for the outflow in `asset`. Refuses a batch.
+    pub fn payer(&self, asset: Asset) -> Result<AccountId, Refusal> {
+        if asset == self.asset { self.require_account() } else { self.require_fee_account() }
     }
 
     /// Returns the accounts on which the transfer places holds: one, or two if the fee account
-    /// differs.
-    pub fn payers(&self) -> BTreeSet<AccountId> {
-        [self.account, self.fee_account].into()
+    /// differs. Refuses a batch, because a check of each payer would pass for an empty set.
+    pub fn payers(&self) -> Result<BTreeSet<AccountId>, Refusal> {
+        Ok([self.require_account()?, self.require_fee_account()?].into())
     }
+}
+
+fn account_missing() -> Refusal {
+    Refusal::new(ErrorCode::AccountState, reasons::transfer_account_missing())
 }
 
 impl Intent {

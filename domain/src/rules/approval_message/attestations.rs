@@ -102,7 +102,7 @@ fn payment(state: &State, about: &ScreeningSubject) -> Option<Message> {
             Message::default()
                 .field("Pays:", phrase!("{} units of {}", intent.amount, intent.asset))
                 .field("To:", &intent.destination)
-                .field("For client:", client(intent.account))
+                .fields("For client:", intent.account.map(client))
         }
         ScreeningSubject::Deposit(id) => {
             let seen = state.deposit(*id).seen()?;

@@ -250,7 +250,7 @@ fn transfer_status(
         return Ok(ScreeningStatus::Clear);
     };
     let intent = &request.intent;
-    let is_held = state.active_account(intent.account)?.only_to.is_some();
+    let is_held = state.active_account(intent.require_account()?)?.only_to.is_some();
     let check_client = || if is_held { Ok(()) } else { clients::check_active(state, client) };
     // Recheck the account's restriction: compliance officers may have changed its permitted address
     // since the request.

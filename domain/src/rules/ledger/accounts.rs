@@ -84,7 +84,7 @@ fn open_as(
 /// Checks that an account of funds that compliance withholds from a client pays only the address
 /// that compliance officers approved (`only_to`).
 pub(in crate::rules) fn check_restricted(state: &State, intent: &Intent) -> Result<(), Refusal> {
-    for id in intent.payers() {
+    for id in intent.payers()? {
         let only_to = &state.active_account(id)?.only_to;
         if let Some(to) = only_to.as_ref().filter(|to| **to != intent.destination) {
             return ErrorCode::AccountRestricted

@@ -27,7 +27,7 @@ pub(in crate::rules) fn place(
 ) -> DecisionResult {
     let place = |(&asset, &amount)| {
         let hold = account::Command::PlaceHold { transfer: intent.transfer, asset, amount };
-        state.decide_account(intent.payer(asset), hold)
+        state.decide_account(intent.payer(asset)?, hold)
     };
     amounts.iter().map(place).collect()
 }
@@ -44,7 +44,7 @@ pub(crate) fn void(state: &State, intent: &Intent) -> DecisionResult {
 pub(crate) fn raise(state: &State, intent: &Intent, amounts: &AssetAmounts) -> DecisionResult {
     let amount = amounts.get(&intent.network().native_asset()).copied().unwrap_or_default();
     let raise = account::Command::RaiseHold { transfer: intent.transfer, amount };
-    state.decide_account(intent.fee_account, raise)
+    state.decide_account(intent.require_fee_account()?, raise)
 }
 
 /// Splits `paid` and `fee` among the accounts with holds, none of which pays more than its `hold`.
@@ -64,9 +64,9 @@ fn charges(
     let uncovered = fee.saturating_sub(request.fee_limit());
     let charge = |account| {
         // An internal transfer's amount stays in our custody, so no account is charged for it.
-        let pays_amount = account == intent.account && !request.is_internal();
+        let pays_amount = Some(account) == intent.account && !request.is_internal();
         let paid = if pays_amount { paid } else { Amount::ZERO };
-        let (approved, uncovered) = if account == intent.fee_account {
+        let (approved, uncovered) = if Some(account) == intent.fee_account {
             (fee.min(intent.max_fee), uncovered)
         } else {
             (Amount::ZERO, Amount::ZERO)
@@ -125,7 +125,7 @@ pub(in crate::rules) fn replenish(state: &State, request: &TransferRequest) -> D
         let request = state.request(transfer)?;
         for id in request.accounts_with_holds() {
             let account = state.active_account(id)?;
-            let full = if id == request.intent.fee_account {
+            let full = if Some(id) == request.intent.fee_account {
                 request.held()?.get(&native).copied().unwrap_or_default()
             } else {
                 request.subsidy_from(id)

@@ -208,11 +208,11 @@ fn spend_same_balance(a: &TransferRequest, b: &TransferRequest) -> bool {
 /// [`ErrorCode::Frozen`] for an internal transfer to a frozen address, for a withdrawal whose
 /// account can no longer cover all its holds, and for paying out a held deposit that may be frozen.
 pub fn check_issuer_freeze(state: &State, request: &TransferRequest) -> Result<(), Refusal> {
-    let Intent { account, asset, destination, .. } = &request.intent;
+    let Intent { asset, destination, .. } = &request.intent;
     if let Some(receiving_wallet) = request.kind.receiver() {
         return check_destination(state, receiving_wallet, destination, *asset);
     }
-    let account = state.active_account(*account)?;
+    let account = state.active_account(request.intent.require_account()?)?;
     check_held_deposit(state, account, *asset)?;
     check_holds_covered(account, *asset)
 }

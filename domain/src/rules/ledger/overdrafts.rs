@@ -49,7 +49,7 @@ pub fn check_funded(
     if request.is_batch() {
         return Ok(());
     }
-    request.held()?.keys().try_for_each(|asset| check_account(state, request.intent.payer(*asset)))
+    request.held()?.keys().try_for_each(|asset| check_account(state, request.intent.payer(*asset)?))
 }
 
 /// Applies [`check_funded`] to the withdrawal that a proposal would approve, if any.

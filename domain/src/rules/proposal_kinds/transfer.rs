@@ -71,7 +71,7 @@ fn payment(state: &State, names: LabelResolver<'_>, intent: &Intent, known_as: &
         .fields("Priority:", (!intent.priority.is_default()).then_some(intent.priority.name()))
         .fields("Fee account:", fee_payer(state, names, intent))
         .field("From wallet:", names.id(LabelTarget::Wallet(intent.wallet)))
-        .field("For account:", names.id(LabelTarget::Account(intent.account)))
+        .fields("For account:", intent.account.map(|id| names.id(LabelTarget::Account(id))))
         .fields("Of client:", labeled_client(state, names, intent))
         .fields("Funds:", whose_funds(state, intent, known_as))
         .and(order.map(|(external_id, day)| order_lines(external_id, day)).unwrap_or_default())
@@ -112,8 +112,8 @@ fn token(state: &State, intent: &Intent) -> Option<Phrase> {
 
 /// Names the account that pays the network fee, unless it is the account that pays the amount.
 fn fee_payer(state: &State, names: LabelResolver<'_>, intent: &Intent) -> Option<Phrase> {
-    (intent.fee_account != intent.account)
-        .then(|| describe_fee_account(state, names, intent.fee_account, house_mark))
+    let fee_account = intent.fee_account.filter(|id| Some(*id) != intent.account)?;
+    Some(describe_fee_account(state, names, fee_account, house_mark))
 }
 
 /// Names a fee account and its client. `mark` returns an optional note on the kind of account.
@@ -137,13 +137,13 @@ fn whose_funds(state: &State, intent: &Intent, known_as: &Label) -> Option<&'sta
     if known_as.is_own_wallet() {
         return Some("the wallet's, including clients' funds: the account pays only the fee");
     }
-    is_confirmed_house(state, state.active_account(intent.account).ok()?)
+    is_confirmed_house(state, state.active_account(intent.account?).ok()?)
         .then_some("the institution's own, from a house account")
 }
 
 /// Names the client if it has a label. Its id alone would add nothing to the account's.
 fn labeled_client(state: &State, names: LabelResolver<'_>, intent: &Intent) -> Option<Phrase> {
-    let client = LabelTarget::Client(state.active_account(intent.account).ok()?.client);
+    let client = LabelTarget::Client(state.active_account(intent.account?).ok()?.client);
     names.label(client).map(|_| names.id(client))
 }
 

@@ -29,10 +29,9 @@ use crate::{
 };
 use std::collections::BTreeSet;
 use strongroom_primitives::{
-    AccountId, AddressPath, Amount, Branch, Bytes, ErrorCode, OutPoint, Reason, Refusal, Timestamp,
+    AddressPath, Amount, Branch, Bytes, ErrorCode, OutPoint, Reason, Refusal, Timestamp,
     TransferId, reasons,
 };
-use uuid::Uuid;
 
 fn refuse<T>(reason: Reason) -> Result<T, Refusal> {
     ErrorCode::TransferState.refuse(reason)
@@ -90,13 +89,15 @@ pub fn form_batch(
         request.map(|request| &request.intent).map_err(|refusal| refusal.for_member(*member))
     };
     let intents = members.iter().map(load).collect::<Result<Vec<_>, _>>()?;
-    let withdrawal = |intent: &&Intent| BatchWithdrawal {
-        transfer: intent.transfer,
-        account: intent.account,
-        destination: intent.destination.clone(),
-        amount: intent.amount,
+    let withdrawal = |intent: &&Intent| {
+        Ok(BatchWithdrawal {
+            transfer: intent.transfer,
+            account: intent.require_account()?,
+            destination: intent.destination.clone(),
+            amount: intent.amount,
+        })
     };
-    let withdrawals = intents.iter().map(withdrawal).collect();
+    let withdrawals = intents.iter().map(withdrawal).collect::<Result<_, Refusal>>()?;
     Ok(BatchFormed { intent: intent_of(state, id, &intents)?, withdrawals })
 }
 
@@ -110,13 +111,12 @@ fn intent_of(state: &State, id: TransferId, members: &[&Intent]) -> Result<Inten
     let Some((change, _)) = state.active_wallet(first.wallet)?.address_at(change_path) else {
         return ErrorCode::WalletState.refuse(reasons::batch_change_address_missing(first.wallet));
     };
-    // A batch has no account of its own, because each member's account pays its share.
-    let no_account = AccountId(Uuid::nil());
     Ok(Intent {
         transfer: id,
         external_id: None,
-        account: no_account,
-        fee_account: no_account,
+        // Each member's account pays its share.
+        account: None,
+        fee_account: None,
         amount: sum(members.iter().map(|member| member.amount))?,
         max_fee: sum(members.iter().map(|member| member.max_fee))?,
         destination: change.clone(),

@@ -34,9 +34,11 @@ pub(in crate::rules) fn block_transfer(
     }
     state.closed.check_transfer(intent.transfer, now)?;
     order::check_transfer_id(intent)?;
+    let account = intent.require_account()?;
+    intent.require_fee_account()?;
     // A derived account can be opened only for this client, so its owner is already certain.
-    if intent.account != AccountId::derive(*client, intent.asset)
-        && state.active_account(intent.account)?.client != *client
+    if account != AccountId::derive(*client, intent.asset)
+        && state.active_account(account)?.client != *client
     {
         return ErrorCode::AccountState.refuse(reasons::blocked_order_malformed());
     }

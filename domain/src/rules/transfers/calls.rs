@@ -50,7 +50,7 @@ pub(in crate::rules) fn check_request(state: &State, intent: &Intent) -> Result<
 /// Contracts see addresses, not clients, so all positions and proceeds belong to the omnibus
 /// address. If several clients could call, one could claim another's rewards.
 fn check_caller(state: &State, intent: &Intent) -> Result<(), Refusal> {
-    let account = state.active_account(intent.account)?;
+    let account = state.active_account(intent.require_account()?)?;
     if account.only_to.is_some() {
         return ErrorCode::AccountRestricted.refuse(reasons::call_with_held_funds());
     }
@@ -92,7 +92,7 @@ pub fn allowance_transfer(
     let intent = Intent {
         transfer,
         external_id: None,
-        account: limits.account,
+        account: Some(limits.account),
         wallet,
         network,
         asset: network.native_asset(),
@@ -103,7 +103,7 @@ pub fn allowance_transfer(
         call: Some(Box::new(approve)),
         to_contract: true,
         priority: Priority::Medium,
-        fee_account: limits.account,
+        fee_account: Some(limits.account),
         max_fee: limits.max_fee,
     };
     let internal = InternalTransfer {

@@ -29,7 +29,7 @@ fn refunds_to_spend(state: &State, account: AccountId) -> Vec<Returned> {
 
 /// Refuses a withdrawal if the outputs that the account must spend first are all in other wallets.
 pub(crate) fn check_wallet(state: &State, intent: &Intent) -> Result<(), Refusal> {
-    let outputs = refunds_to_spend(state, intent.account);
+    let outputs = refunds_to_spend(state, intent.require_account()?);
     let wallets: BTreeSet<_> = outputs.iter().map(|returned| returned.wallet).collect();
     let Some(other) = wallets.first().filter(|_| !wallets.contains(&intent.wallet)) else {
         return Ok(());
@@ -47,7 +47,7 @@ pub(crate) fn check_utxos(
     if request.is_internal() {
         return Ok(());
     }
-    let Intent { account, wallet, .. } = request.intent;
+    let (account, wallet) = (request.intent.require_account()?, request.intent.wallet);
     let needed = state.cancellations.required_parents(account, wallet);
     let missing = |id: &&Txid| !utxos.iter().any(|utxo| utxo.txid == **id);
     let Some(id) = needed.into_iter().find(missing) else { return Ok(()) };

@@ -50,7 +50,7 @@ pub(crate) fn check(state: &State, intent: &Intent) -> Result<(), Refusal> {
     {
         return check_payers(state, intent);
     }
-    for id in intent.payers() {
+    for id in intent.payers()? {
         let account = state.active_account(id)?;
         state.freezes.check(intent, account.client)?;
     }
@@ -61,7 +61,7 @@ pub(crate) fn check(state: &State, intent: &Intent) -> Result<(), Refusal> {
 fn check_payers(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let check_payer =
         |id| state.freezes.check_payer(intent.wallet, state.active_account(id)?.client);
-    intent.payers().into_iter().try_for_each(check_payer)
+    intent.payers()?.into_iter().try_for_each(check_payer)
 }
 
 /// Checks freezes for an attempt (one of a transfer's transactions). `returns` is set if the

@@ -65,7 +65,7 @@ impl MaxFeeHeadroom {
         };
         // Otherwise a reverted transfer could get a max fee for which the budget allows no attempt.
         limits.budget.count_reopened(id);
-        if limits.account != intent.fee_account {
+        if intent.fee_account != Some(limits.account) {
             return ErrorCode::InternalTransfer
                 .refuse(reasons::internal_transfer_wrong_fee_account(limits.account));
         }

@@ -130,7 +130,7 @@ pub(in crate::rules) fn request(
     if intent.request.is_some() {
         return ErrorCode::PaymentRequest.refuse(reasons::internal_transfer_pays_invoice());
     }
-    if intent.account != limits.account || intent.fee_account != limits.account {
+    if intent.account != Some(limits.account) || intent.fee_account != Some(limits.account) {
         return refuse(reasons::internal_transfer_wrong_fee_account(limits.account));
     }
     let native = wallet.network.native_asset();
@@ -371,7 +371,7 @@ pub(crate) fn check_allowed(
         own_node::check_peer(state, intent)?;
     }
     let gas_station = gas_station(state, intent.network())?;
-    if gas_station.account == intent.account && intent.max_fee <= gas_station.max_fee {
+    if intent.account == Some(gas_station.account) && intent.max_fee <= gas_station.max_fee {
         return Ok(());
     }
     refuse(reasons::gas_station_terms_violated(

@@ -130,7 +130,10 @@ pub(in crate::rules) fn refill(
     }
     let GasStation { account, max_fee, .. } =
         *internal_transfers::gas_station(state, intent.network())?;
-    if intent.account != account || intent.fee_account != account || intent.max_fee > max_fee {
+    if intent.account != Some(account)
+        || intent.fee_account != Some(account)
+        || intent.max_fee > max_fee
+    {
         return refuse(reasons::gas_station_terms_violated(
             account,
             intent.network().native_asset().amount(max_fee),

@@ -43,8 +43,8 @@ fn check_book_transfer(state: &State, order: &BookTransfer) -> Result<(), Refusa
 /// invoice, and a refusal for that reason would lead the caller to believe that nothing was paid.
 pub(crate) fn check_unused(state: &State, command: &Command) -> Result<(), Refusal> {
     if let Command::RequestTransfer { intent, .. } = command {
-        let client = state.active_account(intent.account).ok().map(|account| account.client);
-        check_transfer(state, intent, client)
+        let account = state.active_account(intent.require_account()?).ok();
+        check_transfer(state, intent, account.map(|account| account.client))
     } else if let Command::BlockTransfer(blocked) = command {
         check_transfer(state, &blocked.intent, Some(blocked.client))
     } else if let Command::Propose { subject: Subject::BookTransfer(order), .. }
@@ -59,10 +59,11 @@ pub(crate) fn check_unused(state: &State, command: &Command) -> Result<(), Refus
 /// Checks that an order's transfer ID is derived from its external ID, and that any other
 /// withdrawal does not use a derived ID.
 pub(crate) fn check_transfer_id(intent: &Intent) -> Result<(), Refusal> {
-    let order = intent.external_id.as_ref().zip(intent.order_date());
-    let expected =
-        order.map(|(external_id, day)| TransferId::for_order(intent.account, external_id, day));
-    check_id(intent.transfer.0, expected.map(|id| id.0))
+    let Some((external_id, day)) = intent.external_id.as_ref().zip(intent.order_date()) else {
+        return check_id(intent.transfer.0, None);
+    };
+    let expected = TransferId::for_order(intent.require_account()?, external_id, day);
+    check_id(intent.transfer.0, Some(expected.0))
 }
 
 /// Like [`check_transfer_id`], for a proposal. `expected` is the ID derived from its external ID,

@@ -137,7 +137,11 @@ pub(in crate::rules) fn check_reverted_withdrawal(
     // An internal transfer opens or closes a channel, so only its fee has left the node's balance.
     let paid = if request.is_internal() { Amount::ZERO } else { payment.confirmed.paid };
     let returned = paid.saturating_add(payment.confirmed.fee);
-    check_inflow(state, request.intent.wallet, request.intent.account, returned)
+    // Only a node has this limit, and it never pays a batch, which has no account.
+    if !request.intent.network().has_own_node() {
+        return Ok(());
+    }
+    check_inflow(state, request.intent.wallet, request.intent.require_account()?, returned)
 }
 
 /// Refuses to revert a credited deposit that the account has already spent.
@@ -184,6 +188,7 @@ fn check_inflow(
 /// Checks a withdrawal that refills our node, or that spends from the account that covers it.
 pub(in crate::rules) fn check_withdrawal(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let policy = state.policy()?;
+    let account = intent.require_account()?;
     let networks_with_node = policy.gas_station.iter().filter(|(network, gas_station)| {
         gas_station.node.is_some() && network.native_asset() == intent.asset
     });
@@ -192,13 +197,13 @@ pub(in crate::rules) fn check_withdrawal(state: &State, intent: &Intent) -> Resu
             gas_station.node.as_ref().is_some_and(|node| node.funding == intent.destination);
         if is_refill && intent.network != *network {
             let room = refill_headroom(state, *network, &intent.destination)?;
-            if intent.account != gas_station.account || intent.amount > room {
+            if account != gas_station.account || intent.amount > room {
                 return ErrorCode::OwnNode.refuse(reasons::own_node_refill_not_permitted(
                     intent.asset.amount(room),
                     gas_station.account,
                 ));
             }
-        } else if intent.account == gas_station.account && intent.network != *network {
+        } else if account == gas_station.account && intent.network != *network {
             // Payments made by the node itself are exempt: they reduce its balance and its cover
             // equally.
             let outgoing = intent.to_reserve()?.get(&intent.asset).copied().unwrap_or_default();

@@ -45,7 +45,7 @@ pub(in crate::rules) fn request(
 ) -> DecisionResult {
     state.governance.in_force()?.may(new_proposal.initiator, &[Role::Initiator])?;
     screening::check_not_sanctioned(state, &intent.destination)?;
-    let account = state.active_account(intent.account)?;
+    let account = state.active_account(intent.require_account()?)?;
     // An account with `only_to` contains a held deposit, which can go only to its sender or to an
     // authority. The client's eligibility for withdrawals is irrelevant then.
     if account.only_to.is_none() {
@@ -98,7 +98,7 @@ pub(in crate::rules) fn record_request(
 ) -> DecisionResult {
     let NewProposal { id: proposal, initiator, expires_at } = new_proposal;
     let governance = state.governance.in_force()?;
-    let client = state.active_account(intent.account)?.client;
+    let client = state.active_account(intent.require_account()?)?.client;
     accounts::check_admitted(state, intent.asset)?;
     if refills.is_some() && intent.call.is_some() {
         return ErrorCode::InternalTransfer.refuse(reasons::refill_calls_contract());
@@ -256,9 +256,9 @@ fn check_fee_account(
     client: ClientId,
 ) -> Result<(), Refusal> {
     let network = intent.network();
-    let fee_account = intent.fee_account;
+    let fee_account = intent.require_fee_account()?;
     if intent.asset.is_native() {
-        if fee_account == intent.account {
+        if fee_account == intent.require_account()? {
             return Ok(());
         }
         return ErrorCode::FeeAccount.refuse(reasons::fee_account_must_be_payer());

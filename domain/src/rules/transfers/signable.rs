@@ -116,8 +116,7 @@ pub(crate) fn check_hold(state: &State, request: &TransferRequest) -> Result<(),
     let intent = &request.intent;
     let is_reverted = state.transfer(intent.transfer).is_reverted();
     let is_held = |(asset, needed): (&Asset, &Amount)| {
-        let account = state.accounts.get(&intent.payer(*asset));
-        let active_account = account.and_then(|account| account.active().ok());
+        let active_account = intent.payer(*asset).and_then(|id| state.active_account(id)).ok();
         active_account
             .and_then(|active_account| active_account.holds.get(&intent.transfer))
             .is_some_and(|held| held == needed || is_reverted)

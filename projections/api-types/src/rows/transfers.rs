@@ -48,8 +48,8 @@ row! {
         order_date: Option<Date>,
         /// The client that pays. Null for a batch, and for most internal transfers.
         client: Option<ClientId> [filterable],
-        /// The account that pays. A batch has the nil UUID, because its members' accounts pay.
-        account: AccountId [found_by(Lookup::Through(&ACCOUNTS)), filterable],
+        /// The account that pays. Null for a batch, because its members' accounts pay.
+        account: Option<AccountId> [found_by(Lookup::Through(&ACCOUNTS)), filterable],
         /// The wallet that pays.
         wallet: WalletId [found_by(Lookup::Through(&WALLETS)), filterable],
         /// What users call the client.
@@ -85,8 +85,8 @@ row! {
         /// Whether the destination is a contract, as a node said when the transfer was requested.
         to_contract: bool,
         /// The account that pays the network's fee. For a token it isn't the account that pays the
-        /// token.
-        fee_account: AccountId,
+        /// token. Null for a batch.
+        fee_account: Option<AccountId>,
         /// The most that the fee account pays in network fees, in base units of the native asset.
         max_fee: Amount,
         /// `max_fee` as it was requested, before any quorum raised it.

@@ -201,7 +201,7 @@ impl TransferStory {
             FreezeEvent::Lifted(lifted) => self.frozen_by.remove(&lifted.freeze),
             FreezeEvent::HaltRecorded(recorded) => self.frozen_by.insert(recorded.freeze),
             FreezeEvent::Set(set) => {
-                let payers = intent.payers().into_iter();
+                let payers = intent.account.into_iter().chain(intent.fee_account);
                 let mut active_accounts =
                     payers.filter_map(|id| state.accounts.get(&id)?.active().ok());
                 active_accounts.any(|account| set.scope.covers(intent, account.client))

@@ -156,23 +156,20 @@ impl TransferNarrator<'_> {
     fn intent(&self, initiator: &str) -> Vec<String> {
         let intent = self.intent;
         let amount = self.narrator.quantity(intent.amount, intent.asset);
-        let account = self.narrator.label_and_id(LabelTarget::Account(intent.account));
         let wallet = self.narrator.label_and_id(LabelTarget::Wallet(intent.wallet));
         let action =
             if intent.call.is_some() { "call".to_owned() } else { format!("pay {amount} to") };
-        let mut lines = vec![
-            format!(
-                "{initiator} asked to {action} {} on {}.",
-                intent.destination,
-                intent.network()
-            ),
-            format!("Account {account}, wallet {wallet}."),
-            format!(
-                "Account {} pays the fee, at most {}.",
-                intent.fee_account,
-                self.fee(intent.max_fee)
-            ),
-        ];
+        let mut lines = vec![format!(
+            "{initiator} asked to {action} {} on {}.",
+            intent.destination,
+            intent.network()
+        )];
+        if let Some((account, fee_account)) = intent.account.zip(intent.fee_account) {
+            let account = self.narrator.label_and_id(LabelTarget::Account(account));
+            let max_fee = self.fee(intent.max_fee);
+            lines.push(format!("Account {account}, wallet {wallet}."));
+            lines.push(format!("Account {fee_account} pays the fee, at most {max_fee}."));
+        }
         if let Some(call) = &intent.call {
             lines.push(format!("The function is {}, and may take {amount}.", call.function));
             let values =

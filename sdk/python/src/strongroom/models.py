@@ -844,8 +844,8 @@ class Transaction(BaseModel):
     model_config = ConfigDict(
         extra="allow",
     )
-    account_id: str
-    """The account that pays. A batch has the nil UUID, because its members' accounts pay."""
+    account_id: str | None = Field(...)
+    """The account that pays. Null for a batch, because its members' accounts pay."""
     amount: int
     """The amount in base units."""
     amount_decimal: str | None = Field(...)
@@ -886,8 +886,8 @@ class Transaction(BaseModel):
     """If it is `blocked`: the error code."""
     fee: int | None = Field(...)
     """The network fee, in base units of the native asset. In a batch, this transaction's share."""
-    fee_account_id: str
-    """The account that pays the network's fee. For a token it isn't the account that pays the token."""
+    fee_account_id: str | None = Field(...)
+    """The account that pays the network's fee. For a token it isn't the account that pays the token. Null for a batch."""
     fee_decimal: str | None = Field(...)
     """`fee` in whole units."""
     finalized_at: AwareDatetime | None = Field(...)

@@ -94,7 +94,7 @@ struct ReachablePayee {
 
 /// Returns whether a transfer pays out a held deposit.
 fn is_held(state: &State, id: TransferId) -> Option<bool> {
-    let account = state.transfers.get(&id)?.request()?.intent.account;
+    let account = state.transfers.get(&id)?.request()?.intent.account?;
     Some(state.accounts.get(&account)?.active().ok()?.only_to.is_some())
 }
 

@@ -134,7 +134,7 @@ impl TokenWallet {
         let Command::RequestTransfer { intent, .. } = &mut command else { unreachable!() };
         let values = [("least".to_owned(), "7".to_owned())].into();
         intent.call = Some(Box::new(Call { function: function.parse().unwrap(), values }));
-        intent.account = self.token_account;
+        intent.account = Some(self.token_account);
         intent.asset = token();
         intent.destination = second_destination(&cluster.ledger);
         intent.to_contract = true;

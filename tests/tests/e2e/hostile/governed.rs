@@ -608,14 +608,14 @@ fn signers_stop_if_an_approved_transfer_is_written_again() {
         rewritten!(
             case!("an approved transfer again, with an unknown account", Stops(AccountState)),
             |intent, _| {
-                intent.account = strongroom_domain::AccountId(Uuid::now_v7());
+                intent.account = Some(strongroom_domain::AccountId(Uuid::now_v7()));
             }
         ),
         rewritten!(
             case!("an approved transfer again, with another client's account", Stops(IdTaken)),
             |intent, ledger| {
                 let mut accounts = ledger.state.accounts.keys();
-                intent.account = *accounts.find(|account| **account != intent.account).unwrap();
+                intent.account = Some(*accounts.find(|id| Some(**id) != intent.account).unwrap());
             }
         ),
         rewritten!(
@@ -635,7 +635,7 @@ fn signers_stop_if_an_approved_transfer_is_written_again() {
             case!("an approved transfer again, with another account and wallet", Stops(IdTaken)),
             |intent, ledger| {
                 let mut accounts = ledger.state.accounts.keys();
-                intent.account = *accounts.find(|account| **account != intent.account).unwrap();
+                intent.account = Some(*accounts.find(|id| Some(**id) != intent.account).unwrap());
                 intent.wallet =
                     *ledger.state.wallets.keys().find(|wallet| **wallet != intent.wallet).unwrap();
             }

@@ -119,7 +119,7 @@ fn mismatched_proposals() -> Vec<Attack<ForgeEntries>> {
             intent.max_fee = Amount::new(1);
         }),
         mismatch!(case!("a proposal with another account", Stops(LogUnlawful)), |intent| {
-            intent.account = AccountId(Uuid::now_v7());
+            intent.account = Some(AccountId(Uuid::now_v7()));
         }),
         mismatch!(case!("a proposal with another wallet", Stops(LogUnlawful)), |intent| {
             intent.wallet = WalletId(Uuid::now_v7());

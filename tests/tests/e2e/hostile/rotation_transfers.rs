@@ -216,7 +216,7 @@ fn signers_stop_at_a_rotation_transfer_that_breaks_the_rules() {
             "a transfer at a client's expense",
             Stops(InternalTransfer),
             |rotation_transfer, wallets| {
-                rotation_transfer.intent.account = wallets.other.account;
+                rotation_transfer.intent.account = Some(wallets.other.account);
             }
         ),
         attack!(

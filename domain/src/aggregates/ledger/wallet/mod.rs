@@ -178,8 +178,8 @@ pub(crate) fn destination_successor(
     let from = wallets.get(&intent.wallet)?.active().ok()?;
     let successor = from.rotation.as_ref()?.rotation.successor;
     let to = wallets.get(&successor)?.active().ok()?;
-    let account = to.addresses.get(&intent.destination)?.account;
-    (account == Some(intent.account)).then_some(successor)
+    let account = to.addresses.get(&intent.destination)?.account?;
+    (Some(account) == intent.account).then_some(successor)
 }
 
 impl ActiveWallet {

@@ -264,7 +264,7 @@ mod tests {
         let seen = DepositSeen {
             wallet: input.intent.wallet,
             address: address("rltc1qclient"),
-            account: input.intent.account,
+            account: input.intent.account.unwrap(),
             asset: LTC,
             amount: Amount::new(100),
             origin: DepositOrigin::Payment,

@@ -51,8 +51,8 @@ events! {
 
     /// The server combined approved withdrawals into a batch, which pays them in one transaction.
     pub struct BatchFormed = "transfer.batch_formed" {
-        /// The batch's own intent. Its amount and max fee are the sums over the members, its
-        /// accounts are the nil UUID, and its destination is the wallet's change address.
+        /// The batch's own intent. Its amount and max fee are the sums over the members, it has
+        /// no accounts, and its destination is the wallet's change address.
         pub intent: Intent,
         /// The members' withdrawals.
         pub withdrawals: Vec<BatchWithdrawal>,

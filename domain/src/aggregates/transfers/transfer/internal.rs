@@ -155,7 +155,7 @@ impl TransferRequest {
     /// Returns the amounts that the intent's accounts put on hold for this transfer.
     ///
     /// For an internal transfer that is only the max fee, because the funds being moved belong to
-    /// no particular account.
+    /// no particular account. Refuses a batch, whose members keep their own holds.
     pub fn held(&self) -> Result<AssetAmounts, Refusal> {
         let sums = match self.kind {
             TransferKind::Withdrawal(_)
@@ -166,6 +166,6 @@ impl TransferRequest {
             }
         };
         // If the gas station is also the fee account, one hold covers the max fee and the subsidy.
-        Ok(self.plus_fee(sums, self.subsidy_from(self.intent.fee_account)))
+        Ok(self.plus_fee(sums, self.subsidy_from(self.intent.require_fee_account()?)))
     }
 }

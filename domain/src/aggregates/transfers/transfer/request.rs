@@ -128,14 +128,8 @@ impl TransferRequest {
     /// Returns the accounts that have a hold for the transfer. A batch has holds only for its
     /// subsidies, because each member keeps its own.
     pub(crate) fn accounts_with_holds(&self) -> BTreeSet<AccountId> {
-        let payers = match self.kind {
-            TransferKind::Withdrawal(_)
-            | TransferKind::ContractCall(_)
-            | TransferKind::Refill { .. }
-            | TransferKind::Automatic(..) => self.intent.payers(),
-            TransferKind::Batch(_) => BTreeSet::new(),
-        };
-        payers.into_iter().chain(self.subsidies.keys().copied()).collect()
+        let payers = self.intent.account.into_iter().chain(self.intent.fee_account);
+        payers.chain(self.subsidies.keys().copied()).collect()
     }
 
     /// Returns when the time lock ends, or `None` if the transfer is not approved yet.

@@ -118,7 +118,7 @@ fn a_replacement_pays_more_than_every_signed_attempt_within_the_max_fee() {
 fn a_cancellations_subsidy_pays_for_no_child() {
     let more = vec![cpfp(1, 2, 3).into(), signed(2).into(), cancellation_approved().into()];
     let mut attempts = given::<Transfer>(stuck(more)).is().attempts().unwrap().clone();
-    attempts.request.subsidies.insert(attempts.request.intent.account, Amount::new(20));
+    attempts.request.subsidies.insert(attempts.request.intent.account.unwrap(), Amount::new(20));
     assert!(attempts.add_return(cancel(3, 30)).is_ok());
     assert!(attempts.add_return(cpfp(1, 3, 6)).is_ok());
     assert_eq!(attempts.add_return(cpfp(1, 3, 7)).unwrap_err().code, ErrorCode::MaxFee);

@@ -213,7 +213,17 @@ pub(crate) fn check_receiver(state: &State, to: &ActiveWallet) -> Result<(), Ref
 /// Returns whether the transfer moves the excess over a max balance to a colder wallet. Unlike
 /// other internal transfers, it can have change.
 fn is_rebalance(requested: &InternalRequested) -> bool {
-    requested.kind() == AutomaticTransferKind::Rebalance
+    use AutomaticTransferKind as Kind;
+    match requested.kind() {
+        Kind::Rebalance => true,
+        Kind::Sweep
+        | Kind::Consolidation
+        | Kind::FanOut
+        | Kind::GasTopUp
+        | Kind::Rotation
+        | Kind::Allowance
+        | Kind::Channel => false,
+    }
 }
 
 /// Returns whether `path` is where a wallet pools funds that belong to no particular client: a

@@ -66,7 +66,13 @@ impl TransferRequest {
 
     /// Returns the withdrawals that this batch pays, or an empty slice if it is not a batch.
     pub fn withdrawals(&self) -> &[BatchWithdrawal] {
-        if let TransferKind::Batch(withdrawals) = &self.kind { withdrawals } else { &[] }
+        match &self.kind {
+            TransferKind::Batch(withdrawals) => withdrawals,
+            TransferKind::Withdrawal(_)
+            | TransferKind::ContractCall(_)
+            | TransferKind::Refill { .. }
+            | TransferKind::Automatic(..) => &[],
+        }
     }
 }
 

@@ -85,7 +85,22 @@ impl TransferRequest {
 
     /// Returns whether this sends a deposit address the native asset for its sweep's fee.
     pub const fn is_gas_top_up(&self) -> bool {
-        matches!(self.kind, TransferKind::Automatic(Automatic::GasTopUp, _))
+        match self.kind {
+            TransferKind::Automatic(kind, _) => match kind {
+                Automatic::GasTopUp => true,
+                Automatic::Sweep
+                | Automatic::Consolidation
+                | Automatic::FanOut
+                | Automatic::Rebalance
+                | Automatic::Rotation
+                | Automatic::Allowance
+                | Automatic::Channel => false,
+            },
+            TransferKind::Withdrawal(_)
+            | TransferKind::ContractCall(_)
+            | TransferKind::Refill { .. }
+            | TransferKind::Batch(_) => false,
+        }
     }
 
     /// Returns whether the omnibus address pays the network fee in place of [`Self::sender`].
@@ -97,16 +112,42 @@ impl TransferRequest {
 
     /// Returns whether this is a [fan-out](Automatic::FanOut).
     pub const fn is_fan_out(&self) -> bool {
-        matches!(self.kind, TransferKind::Automatic(Automatic::FanOut, _))
+        match self.kind {
+            TransferKind::Automatic(kind, _) => match kind {
+                Automatic::FanOut => true,
+                Automatic::Sweep
+                | Automatic::Consolidation
+                | Automatic::GasTopUp
+                | Automatic::Rebalance
+                | Automatic::Rotation
+                | Automatic::Allowance
+                | Automatic::Channel => false,
+            },
+            TransferKind::Withdrawal(_)
+            | TransferKind::ContractCall(_)
+            | TransferKind::Refill { .. }
+            | TransferKind::Batch(_) => false,
+        }
     }
 
     /// Returns whether this is a UTXO consolidation or a fan-out. Their destination is one of the
     /// wallet's own change addresses, so everything comes back as change.
     pub const fn is_all_change(&self) -> bool {
-        matches!(
-            self.kind,
-            TransferKind::Automatic(Automatic::Consolidation | Automatic::FanOut, _)
-        )
+        match self.kind {
+            TransferKind::Automatic(kind, _) => match kind {
+                Automatic::Consolidation | Automatic::FanOut => true,
+                Automatic::Sweep
+                | Automatic::GasTopUp
+                | Automatic::Rebalance
+                | Automatic::Rotation
+                | Automatic::Allowance
+                | Automatic::Channel => false,
+            },
+            TransferKind::Withdrawal(_)
+            | TransferKind::ContractCall(_)
+            | TransferKind::Refill { .. }
+            | TransferKind::Batch(_) => false,
+        }
     }
 
     /// Returns whether this is an internal transfer that the policy or a key rotation authorizes

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use std::fmt;
 use strongroom_domain::{
     LogId,
-    governance::{LogRolledBack, UserChange, UsersChanged},
+    governance::{Initialized, LogRolledBack, UserChange, UsersChanged},
 };
 use strongroom_eventlog::{Payload, TreeHead, export::RawEntry};
 
@@ -87,14 +87,14 @@ pub(crate) fn name_change(payload: &Payload<'_>) -> Option<NameChange> {
     let is_governance_event = |element: &&&[u8]| element.starts_with(b"[\"governance\",");
     let event = StoredEvent::read(payload.elements().iter().find(is_governance_event)?)?;
     match event.kind {
-        "governance.initialized" => {
+        Initialized::KIND => {
             let initialized: InitializedFields = serde_json::from_str(event.fields).ok()?;
             Some(NameChange::Initialized(initialized.governance.log))
         }
-        "governance.log_rolled_back" => serde_json::from_str(event.fields)
+        LogRolledBack::KIND => serde_json::from_str(event.fields)
             .ok()
             .map(|rolled_back| NameChange::RolledBack(Box::new(rolled_back))),
-        "governance.users_changed" => {
+        UsersChanged::KIND => {
             let changed: UsersChanged = serde_json::from_str(event.fields).ok()?;
             matches!(changed.change, UserChange::ChangeLogKeys { .. })
                 .then_some(NameChange::NewKeys)

@@ -6,7 +6,7 @@ use strongroom_api::{
     op::Op,
     rest::{Id, Problem},
 };
-use strongroom_domain::{ClientId, DepositId, Stream};
+use strongroom_domain::{ClientId, DepositId, Stream, deposit};
 use strongroom_projections::{DepositOriginKind, DepositRow, DepositState, EntryRow};
 
 use crate::{
@@ -94,11 +94,11 @@ async fn past_steps(context: &PageContext, row: &DepositRow) -> Result<Vec<Step>
     let filter = EntryRow::stream.equals(Stream::Deposit(row.deposit).to_string());
     for entry in context.newest::<EntryRow>(filter, MAX_STEPS).await?.iter().rev() {
         let (tone, title) = match entry.kind.as_str() {
-            "deposit.queued_for_screening" => (Tone::Success, "Confirmed"),
-            "deposit.credited" => (Tone::Success, "Credited to the client"),
-            "deposit.held" => (Tone::Ended, "Held by compliance officers"),
-            "deposit.reverted" => (Tone::Warning, "Dropped by a reorg"),
-            "deposit.seen_again" => (Tone::Success, "Seen again"),
+            deposit::QueuedForScreening::KIND => (Tone::Success, "Confirmed"),
+            deposit::Credited::KIND => (Tone::Success, "Credited to the client"),
+            deposit::Held::KIND => (Tone::Ended, "Held by compliance officers"),
+            deposit::Reverted::KIND => (Tone::Warning, "Dropped by a reorg"),
+            deposit::SeenAgain::KIND => (Tone::Success, "Seen again"),
             _ => continue,
         };
         let time = context.exact_time(entry.time);

@@ -10,7 +10,8 @@ use strongroom_api::{
     rest::{Id, Problem, encoded},
 };
 use strongroom_domain::{
-    Amount, Asset, ClientId, Network, Timestamp, Tokens, TransferId, UserId, transfer::Transfer,
+    Amount, Asset, ClientId, Network, Timestamp, Tokens, TransferId, UserId, proposal,
+    transfer::{self, Transfer},
 };
 use strongroom_projections::{
     AttemptEffect, AttemptPayment, AttemptPurpose, AttemptRow, EntryRow, RefusalRow,
@@ -275,13 +276,17 @@ impl Timeline<'_> {
         let kind = logged.kind.as_str();
         let mut step = self.step_of_kind(kind, at)?;
         let time = exact_time(logged.time, self.now);
-        if kind == "transfer.requested"
+        if kind == transfer::Requested::KIND
             && let TransferBasis::Policy(decision) = &self.row.decision
         {
             step.detail = Some(rules(decision));
         }
-        if ["transfer.attempt_broadcast", "transfer.confirmed", "transfer.canceled_on_chain"]
-            .contains(&kind)
+        if [
+            transfer::AttemptBroadcast::KIND,
+            transfer::Confirmed::KIND,
+            transfer::CanceledOnChain::KIND,
+        ]
+        .contains(&kind)
         {
             step.detail = self.transaction(at);
         }
@@ -291,8 +296,11 @@ impl Timeline<'_> {
     /// Renders the transaction of the step at `at`. The row has only the newest txid, so earlier
     /// steps, which may concern another transaction, show none.
     fn transaction(&self, at: u64) -> Option<Markup> {
-        let newer_kinds =
-            ["transfer.attempt_signed", "transfer.confirmed", "transfer.canceled_on_chain"];
+        let newer_kinds = [
+            transfer::AttemptSigned::KIND,
+            transfer::Confirmed::KIND,
+            transfer::CanceledOnChain::KIND,
+        ];
         let is_newer =
             |logged: &EntryRow| logged.position > at && newer_kinds.contains(&logged.kind.as_str());
         if self.entries.iter().any(is_newer) {
@@ -307,57 +315,57 @@ impl Timeline<'_> {
         let done = |title: &str| Step::new(Tone::Success, title, "");
         let ended = |title: &str| Step::new(Tone::Stopped, title, reason);
         Some(match kind {
-            "transfer.requested" => done(&self.request_title()),
-            "transfer.internal_requested" => {
+            transfer::Requested::KIND => done(&self.request_title()),
+            transfer::InternalRequested::KIND => {
                 done("Started by the server, within an approved limit")
             }
-            "transfer.batch_formed" => done("Formed by the server, to pay several withdrawals"),
-            "transfer.batched" => {
+            transfer::BatchFormed::KIND => done("Formed by the server, to pay several withdrawals"),
+            transfer::Batched::KIND => {
                 // The row has no batch if that has failed.
                 let batch = row.batch.map_or_else(String::new, |batch| batch.to_string());
                 Step::new(Tone::Success, "Joined a batch", batch)
             }
-            "transfer.unbatched" => done("Its batch failed, so it is paid alone"),
-            "transfer.refused" | "transfer.blocked" => ended("Refused"),
-            "transfer.cleared" => done("Cleared by compliance"),
-            "proposal.approved" => Step::new(Tone::Success, self.vote(at, "Approved"), ""),
-            "proposal.rejection_recorded" => {
+            transfer::Unbatched::KIND => done("Its batch failed, so it is paid alone"),
+            transfer::Refused::KIND | transfer::Blocked::KIND => ended("Refused"),
+            transfer::Cleared::KIND => done("Cleared by compliance"),
+            proposal::Approved::KIND => Step::new(Tone::Success, self.vote(at, "Approved"), ""),
+            proposal::RejectionRecorded::KIND => {
                 Step::new(Tone::Stopped, self.vote(at, "Rejected"), "")
             }
-            "transfer.approved" => {
+            transfer::Approved::KIND => {
                 let lock = if row.delay_s == 0 { "no".to_owned() } else { duration(row.delay_s) };
                 Step::new(Tone::Success, "Approved", format!("Time lock: {lock}"))
             }
-            "transfer.attempt_authorized" => done("Signers asked to sign the transaction"),
-            "transfer.return_authorized" => done("Signers asked to sign a replacement"),
-            "transfer.attempt_refused" => self.refusal(at),
-            "transfer.partially_signed" => done("Signed by a cosigner"),
-            "transfer.attempt_signed" => done("Signed"),
-            "transfer.attempt_found" => done("Found on the blockchain"),
-            "transfer.attempt_broadcast" => done("Sent"),
-            "transfer.max_fee_raised" => done("Max fee raised"),
-            "transfer.fee_subsidized" => done("Fee subsidized by the gas station"),
-            "transfer.signing_deferred" => done("To be signed only on request"),
-            "transfer.signing_requested" => done("Signing requested"),
-            "transfer.sped_up" => done("Sped up"),
-            "transfer.unfunded" => done("Being canceled because of an overdraft"),
-            "transfer.cancellation_approved" => done("Cancellation approved"),
-            "transfer.confirmed" => {
+            transfer::AttemptAuthorized::KIND => done("Signers asked to sign the transaction"),
+            transfer::ReturnAuthorized::KIND => done("Signers asked to sign a replacement"),
+            transfer::AttemptRefused::KIND => self.refusal(at),
+            transfer::PartiallySigned::KIND => done("Signed by a cosigner"),
+            transfer::AttemptSigned::KIND => done("Signed"),
+            transfer::AttemptFound::KIND => done("Found on the blockchain"),
+            transfer::AttemptBroadcast::KIND => done("Sent"),
+            transfer::MaxFeeRaised::KIND => done("Max fee raised"),
+            transfer::FeeSubsidized::KIND => done("Fee subsidized by the gas station"),
+            transfer::SigningDeferred::KIND => done("To be signed only on request"),
+            transfer::SigningRequested::KIND => done("Signing requested"),
+            transfer::SpedUp::KIND => done("Sped up"),
+            transfer::Unfunded::KIND => done("Being canceled because of an overdraft"),
+            transfer::CancellationApproved::KIND => done("Cancellation approved"),
+            transfer::Confirmed::KIND => {
                 // A reorg has removed the block if the row has none.
                 let block = row.block_height.map(|height| format!("In block {height}"));
                 Step::new(Tone::Success, "Confirmed", block.unwrap_or_default())
             }
-            "transfer.finalized" => done("Finalized"),
-            "transfer.reverted" => {
+            transfer::Finalized::KIND => done("Finalized"),
+            transfer::Reverted::KIND => {
                 Step::new(Tone::Warning, "No longer confirmed", "A reorg removed its block.")
             }
-            "transfer.canceled_on_chain" => ended("Canceled on the blockchain"),
-            "transfer.attempts_expired" => ended("Expired before the blockchain took it"),
-            "transfer.failed" => Step::new(Tone::Warning, "Failed", reason),
-            "transfer.stopped" => ended("Stopped by an officer"),
-            "transfer.rejected" => ended("Rejected"),
-            "transfer.canceled" => ended("Canceled by its initiator"),
-            "transfer.expired" => ended("Expired"),
+            transfer::CanceledOnChain::KIND => ended("Canceled on the blockchain"),
+            transfer::AttemptsExpired::KIND => ended("Expired before the blockchain took it"),
+            transfer::Failed::KIND => Step::new(Tone::Warning, "Failed", reason),
+            transfer::Stopped::KIND => ended("Stopped by an officer"),
+            transfer::Rejected::KIND => ended("Rejected"),
+            transfer::Canceled::KIND => ended("Canceled by its initiator"),
+            transfer::Expired::KIND => ended("Expired"),
             _ => return None,
         })
     }

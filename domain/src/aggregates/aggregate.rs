@@ -87,6 +87,11 @@ macro_rules! events {
             }
         }
 
+        $(impl $variant {
+            /// The event's type string, as stored in the log.
+            pub const KIND: &'static str = $kind;
+        })*
+
         $(impl From<$variant> for $name {
             fn from(fields: $variant) -> Self {
                 Self::$variant(fields)

@@ -12,7 +12,9 @@ use strongroom_api_types::requests::BulkApprove;
 use strongroom_commands::Outcome;
 use strongroom_domain::{
     Command, MAX_BULK_APPROVALS, ProposalId, Refusal, State, Stream, TextError, Timestamp, UserId,
-    bulk_approval_message, can_bulk_approve, explain_skipped, governance::Role,
+    bulk_approval_message, can_bulk_approve, explain_skipped,
+    governance::Role,
+    proposal::{Approved, QuorumReached},
 };
 use utoipa::IntoParams;
 
@@ -127,12 +129,12 @@ impl Application {
         let command =
             Command::BulkApprove { proposals: proposals.clone(), approver, key, evidence };
         let outcome = self.execute(&caller, idempotency, command, Value::Null).await?;
-        let recorded = proposals_with(&outcome, "proposal.approved");
+        let recorded = proposals_with(&outcome, Approved::KIND);
         let left_out = self.skipped_views(&caller, &proposals, &recorded).await;
         Ok(views::BulkApprovalResult {
             approver,
             approved: recorded,
-            quorums_reached: proposals_with(&outcome, "proposal.quorum_reached"),
+            quorums_reached: proposals_with(&outcome, QuorumReached::KIND),
             left_out,
             position: outcome.position,
         })

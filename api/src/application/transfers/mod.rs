@@ -462,7 +462,7 @@ impl Application {
             *is_counted = true;
             self.execute(caller, idempotency, command, json!(transfer)).await?
         };
-        if outcome.has("transfer.refused")
+        if outcome.has(Refused::KIND)
             && let Some(failure) = refusal_in(self.entry_at(outcome.position).await?.events)
         {
             self.metrics().command(failure.refusal().map(|refusal| refusal.code.id()));

@@ -11,7 +11,7 @@ use strongroom_api::{
 };
 use strongroom_domain::{KeyId, Stream, TextError, Timestamp, UserId, labels::LabelTarget};
 use strongroom_projections::{
-    SecurityCategory, SecurityDetails, SecurityEventRow,
+    SecurityCategory, SecurityDetails, SecurityEventKind, SecurityEventRow,
     SecuritySeverity::{self, High, Info, Medium},
 };
 
@@ -23,22 +23,22 @@ use crate::{
 };
 
 /// The titles of the kinds of events whose names don't read well as they are.
-const TITLES: &[(&str, &str)] = &[
-    ("add_key", "Approval key added"),
-    ("change_approval_origins", "Approval origins changed"),
-    ("change_builds", "Admitted signer builds changed"),
-    ("change_log_keys", "Log keys changed"),
-    ("change_protocol_version", "Protocol version changed"),
-    ("change_quorums", "Governance quorums changed"),
-    ("change_rights", "Rights changed"),
-    ("change_witnesses", "Witnesses changed"),
-    ("enroll", "User invited"),
-    ("enroll_service_account", "Service account added"),
-    ("invite", "User invited again"),
-    ("remove", "User removed"),
-    ("remove_key", "Approval key removed"),
-    ("remove_service_account", "Service account removed"),
-    ("signer_refused", "Signer refused to sign"),
+const TITLES: &[(SecurityEventKind, &str)] = &[
+    (SecurityEventKind::AddKey, "Approval key added"),
+    (SecurityEventKind::ChangeApprovalOrigins, "Approval origins changed"),
+    (SecurityEventKind::ChangeBuilds, "Admitted signer builds changed"),
+    (SecurityEventKind::ChangeLogKeys, "Log keys changed"),
+    (SecurityEventKind::ChangeProtocolVersion, "Protocol version changed"),
+    (SecurityEventKind::ChangeQuorums, "Governance quorums changed"),
+    (SecurityEventKind::ChangeRights, "Rights changed"),
+    (SecurityEventKind::ChangeWitnesses, "Witnesses changed"),
+    (SecurityEventKind::Enroll, "User invited"),
+    (SecurityEventKind::EnrollServiceAccount, "Service account added"),
+    (SecurityEventKind::Invite, "User invited again"),
+    (SecurityEventKind::Remove, "User removed"),
+    (SecurityEventKind::RemoveKey, "Approval key removed"),
+    (SecurityEventKind::RemoveServiceAccount, "Service account removed"),
+    (SecurityEventKind::SignerRefused, "Signer refused to sign"),
 ];
 
 /// A line of the security monitor. Texts are unescaped, and empty if there is nothing to show.
@@ -73,8 +73,8 @@ pub(super) fn logged(
     context: &PageContext,
     row: &SecurityEventRow,
 ) -> Result<SecurityEvent, ApiError> {
-    let title = TITLES.iter().find(|(name, _)| *name == row.kind);
-    let mut title = title.map_or_else(|| words(&row.kind), |(_, title)| (*title).to_owned());
+    let title = TITLES.iter().find(|(kind, _)| *kind == row.kind);
+    let mut title = title.map_or_else(|| words(row.kind.name()), |(_, title)| (*title).to_owned());
     let stream: Stream =
         row.stream.parse().map_err(|error: TextError| ApiError::Corrupt(error.to_string()))?;
     if row.category == SecurityCategory::Sanctions {

@@ -4,7 +4,9 @@ use std::{cmp::Reverse, collections::BTreeMap, net::IpAddr};
 
 use strongroom_api::{failure::ApiError, op::Op};
 use strongroom_domain::{Amount, Date};
-use strongroom_projections::{Filter, PAGE_LIMIT, SecurityCategory, SecurityEventRow};
+use strongroom_projections::{
+    Filter, PAGE_LIMIT, SecurityCategory, SecurityEventKind as Kind, SecurityEventRow,
+};
 
 use super::{DAY_S, events::may_see};
 use crate::{
@@ -90,12 +92,12 @@ pub(super) async fn failures(context: &PageContext) -> Result<Option<Failures>, 
 
 /// Returns the tiles that the user may see. There are none while the projections lag.
 pub(super) async fn tiles(context: &PageContext) -> Result<Vec<Tile>, ApiError> {
-    let of_kind = |kind| SecurityEventRow::kind.equals(kind);
+    let of_kind = |kind: Kind| SecurityEventRow::kind.equals(kind);
     let access = SecurityCategory::Access;
     // Each tile's title, the events that it counts, and the category that it links to.
     let counted = [
-        ("Blocked withdrawals", of_kind("withdrawal_blocked"), SecurityCategory::Policy),
-        ("Sanctions matches", of_kind("sanctions_match"), SecurityCategory::Sanctions),
+        ("Blocked withdrawals", of_kind(Kind::WithdrawalBlocked), SecurityCategory::Policy),
+        ("Sanctions matches", of_kind(Kind::SanctionsMatch), SecurityCategory::Sanctions),
         ("Access changes", SecurityEventRow::category.equals(access), access),
     ];
     let mut tiles = Vec::new();

@@ -3,8 +3,8 @@
 use super::lists::is_listed;
 use crate::{
     ApplyError, Cells, DepositRow, FreezeRow, GovernanceRow, LoggedEvent, ProposalRow, Rows,
-    SecurityCategory as Category, SecurityDetails, SecurityEventRow, SecuritySeverity as Severity,
-    cells,
+    SecurityCategory as Category, SecurityDetails, SecurityEventKind as Kind, SecurityEventRow,
+    SecuritySeverity as Severity, cells,
 };
 use std::collections::BTreeSet;
 use strongroom_domain::{
@@ -24,7 +24,7 @@ use strongroom_domain::{
 };
 
 /// An event's kind, category and severity, and its other cells.
-type Classified = (&'static str, Category, Severity, Cells<SecurityEventRow>);
+type Classified = (Kind, Category, Severity, Cells<SecurityEventRow>);
 
 pub(super) fn apply(
     rows: &Rows<'_, SecurityEventRow>,
@@ -48,7 +48,7 @@ fn insert(
     let row = cells!(SecurityEventRow {
         number: logged.number,
         time: logged.time,
-        kind: kind.to_owned(),
+        kind,
         category,
         severity,
         actor,
@@ -76,7 +76,7 @@ fn classify(
                 ..SecurityDetails::default()
             };
             Some((
-                "discrepancy_found",
+                Kind::DiscrepancyFound,
                 Category::Reconciliation,
                 Severity::High,
                 cells!(SecurityEventRow { details: Some(details) }),
@@ -91,7 +91,7 @@ fn classify(
                 note: Some(resolved.reason.clone()),
                 details: Some(details)
             });
-            Some(("discrepancy_resolved", Category::Reconciliation, Severity::Medium, cells))
+            Some((Kind::DiscrepancyResolved, Category::Reconciliation, Severity::Medium, cells))
         }
         _ => None,
     })
@@ -113,21 +113,21 @@ fn governance(
                 proposal: Some(changed.proposal),
                 details: granted
             });
-            (changed.change.name(), Category::Access, severity, cells)
+            (user_change_kind(&changed.change), Category::Access, severity, cells)
         }
         GovernanceEvent::UserSuspended(suspended) => {
             let cells = cells!(SecurityEventRow {
                 user: Some(suspended.user),
                 note: Some(suspended.reason.clone())
             });
-            ("user_suspended", Category::Access, Severity::High, cells)
+            (Kind::UserSuspended, Category::Access, Severity::High, cells)
         }
         GovernanceEvent::UserReinstated(reinstated) => {
             let cells = cells!(SecurityEventRow {
                 user: Some(reinstated.user),
                 proposal: Some(reinstated.proposal)
             });
-            ("user_reinstated", Category::Access, Severity::Medium, cells)
+            (Kind::UserReinstated, Category::Access, Severity::Medium, cells)
         }
         GovernanceEvent::PolicyChanged(changed) => {
             let details = SecurityDetails {
@@ -138,7 +138,7 @@ fn governance(
                 proposal: Some(changed.proposal),
                 details: Some(details)
             });
-            ("policy_changed", Category::Policy, Severity::Medium, cells)
+            (Kind::PolicyChanged, Category::Policy, Severity::Medium, cells)
         }
         GovernanceEvent::PolicyTightened(tightened) => {
             let details = SecurityDetails {
@@ -146,7 +146,7 @@ fn governance(
                 ..SecurityDetails::default()
             };
             (
-                "policy_tightened",
+                Kind::PolicyTightened,
                 Category::Policy,
                 Severity::Medium,
                 cells!(SecurityEventRow { details: Some(details) }),
@@ -154,8 +154,8 @@ fn governance(
         }
         GovernanceEvent::SignersChanged(changed) => {
             let (kind, signer) = match &changed.change {
-                SignerChange::Enroll(signer) => ("signer_enrolled", signer.id),
-                SignerChange::Retire { signer } => ("signer_retired", *signer),
+                SignerChange::Enroll(signer) => (Kind::SignerEnrolled, signer.id),
+                SignerChange::Retire { signer } => (Kind::SignerRetired, *signer),
             };
             let stream = Stream::Signer(signer).to_string();
             (
@@ -166,9 +166,28 @@ fn governance(
             )
         }
         GovernanceEvent::LogRolledBack(_) => {
-            ("log_rolled_back", Category::Access, Severity::High, Cells::default())
+            (Kind::LogRolledBack, Category::Access, Severity::High, Cells::default())
         }
     }))
+}
+
+const fn user_change_kind(change: &UserChange) -> Kind {
+    match change {
+        UserChange::Enroll(_) => Kind::Enroll,
+        UserChange::Remove { .. } => Kind::Remove,
+        UserChange::ChangeRights { .. } => Kind::ChangeRights,
+        UserChange::AddKey { .. } => Kind::AddKey,
+        UserChange::RemoveKey { .. } => Kind::RemoveKey,
+        UserChange::Invite { .. } => Kind::Invite,
+        UserChange::EnrollServiceAccount(_) => Kind::EnrollServiceAccount,
+        UserChange::RemoveServiceAccount { .. } => Kind::RemoveServiceAccount,
+        UserChange::ChangeQuorums(_) => Kind::ChangeQuorums,
+        UserChange::ChangeWitnesses(_) => Kind::ChangeWitnesses,
+        UserChange::ChangeBuilds { .. } => Kind::ChangeBuilds,
+        UserChange::ChangeApprovalOrigins { .. } => Kind::ChangeApprovalOrigins,
+        UserChange::ChangeLogKeys { .. } => Kind::ChangeLogKeys,
+        UserChange::ChangeProtocolVersion { .. } => Kind::ChangeProtocolVersion,
+    }
 }
 
 /// Returns the rights that a change grants and those that it replaces, or `None` if it grants none.
@@ -206,9 +225,11 @@ fn last_rights(
     user: UserId,
 ) -> Result<Option<SecurityDetails>, ApplyError> {
     let sql = "SELECT row FROM security_events
-               WHERE category = 'access' AND user = ? AND +kind IN ('enroll', 'change_rights')
+               WHERE category = 'access' AND user = ? AND +kind IN (?, ?)
                ORDER BY row DESC LIMIT 1";
-    if let Some(event) = rows.query(sql, [user.to_string()])? {
+    let user_id = user.to_string();
+    let parameters = [user_id.as_str(), Kind::Enroll.name(), Kind::ChangeRights.name()];
+    if let Some(event) = rows.query(sql, parameters)? {
         return Ok(event.get(SecurityEventRow::details)?);
     }
     let Some(genesis) = rows.table().query("SELECT row FROM governance", [])? else {
@@ -222,21 +243,21 @@ fn last_rights(
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other events are a ceremony's steps")]
 fn key(event: &KeyEvent) -> Option<Classified> {
     let (kind, severity, cells) = match event {
-        KeyEvent::Activated(_) => ("key_generated", Severity::Info, Cells::default()),
-        KeyEvent::EpochAdvanced(_) => ("key_shares_changed", Severity::Medium, Cells::default()),
-        KeyEvent::Retired(_) => ("key_retired", Severity::Info, Cells::default()),
+        KeyEvent::Activated(_) => (Kind::KeyGenerated, Severity::Info, Cells::default()),
+        KeyEvent::EpochAdvanced(_) => (Kind::KeySharesChanged, Severity::Medium, Cells::default()),
+        KeyEvent::Retired(_) => (Kind::KeyRetired, Severity::Info, Cells::default()),
         KeyEvent::Quarantined(event) => (
-            "key_quarantined",
+            Kind::KeyQuarantined,
             Severity::High,
             cells!(SecurityEventRow { reason: Some(event.reason.clone()) }),
         ),
         KeyEvent::Halted(event) => (
-            "key_quarantined",
+            Kind::KeyQuarantined,
             Severity::High,
             cells!(SecurityEventRow { note: Some(event.reason.clone()) }),
         ),
         KeyEvent::Released(event) => (
-            "key_released",
+            Kind::KeyReleased,
             Severity::Medium,
             cells!(SecurityEventRow { proposal: Some(event.proposal) }),
         ),
@@ -248,26 +269,30 @@ fn key(event: &KeyEvent) -> Option<Classified> {
 fn signer(event: &SignerEvent) -> Option<Classified> {
     let (kind, severity, cells) = match event {
         SignerEvent::Enrolled(_) => return None,
-        SignerEvent::Reached(_) => ("signer_connected", Severity::Info, Cells::default()),
+        SignerEvent::Reached(_) => (Kind::SignerConnected, Severity::Info, Cells::default()),
         SignerEvent::Lost(lost) => (
-            "signer_unreachable",
+            Kind::SignerUnreachable,
             Severity::Medium,
             cells!(SecurityEventRow { reason: Some(lost.reason.clone()) }),
         ),
         SignerEvent::Quarantined(event) => (
-            "signer_quarantined",
+            Kind::SignerQuarantined,
             Severity::High,
             cells!(SecurityEventRow { note: Some(event.reason.clone()) }),
         ),
         SignerEvent::Released(event) => (
-            "signer_released",
+            Kind::SignerReleased,
             Severity::Medium,
             cells!(SecurityEventRow { proposal: Some(event.proposal) }),
         ),
         SignerEvent::OfflineSessionCompleted(session) => {
             let details =
                 SecurityDetails { seal: Some(session.seal.clone()), ..SecurityDetails::default() };
-            ("offline_session", Severity::Info, cells!(SecurityEventRow { details: Some(details) }))
+            (
+                Kind::OfflineSession,
+                Severity::Info,
+                cells!(SecurityEventRow { details: Some(details) }),
+            )
         }
     };
     Some((kind, Category::Keys, severity, cells))
@@ -277,10 +302,10 @@ fn signer(event: &SignerEvent) -> Option<Classified> {
 fn transfer(event: &TransferEvent) -> Option<Classified> {
     let blocked = |code, reason: &Reason| match code {
         ErrorCode::DestinationListed => {
-            ("sanctions_match", Category::Sanctions, Severity::High, Cells::default())
+            (Kind::SanctionsMatch, Category::Sanctions, Severity::High, Cells::default())
         }
         _ => (
-            "withdrawal_blocked",
+            Kind::WithdrawalBlocked,
             Category::Policy,
             Severity::Info,
             cells!(SecurityEventRow { reason: Some(reason.clone()) }),
@@ -292,14 +317,14 @@ fn transfer(event: &TransferEvent) -> Option<Classified> {
         TransferEvent::AttemptRefused(refused) => {
             let actor = format!("signer:{}", refused.signer);
             (
-                "signer_refused",
+                Kind::SignerRefused,
                 Category::Keys,
                 Severity::High,
                 cells!(SecurityEventRow { reason: Some(refused.reason.clone()), actor }),
             )
         }
         TransferEvent::Stopped(stopped) => (
-            "withdrawal_stopped",
+            Kind::WithdrawalStopped,
             Category::Freezes,
             Severity::Medium,
             cells!(SecurityEventRow { note: Some(stopped.reason.clone()) }),
@@ -333,7 +358,7 @@ fn deposit_matches(
             if is_listed(rows, &source)? {
                 let stream = format!("deposit-{id}");
                 matches.push((
-                    "sanctions_match",
+                    Kind::SanctionsMatch,
                     Category::Sanctions,
                     Severity::High,
                     cells!(SecurityEventRow { stream }),
@@ -347,9 +372,12 @@ fn deposit_matches(
 
 /// Returns the IDs of the deposits that await screening and have no match yet.
 fn unmatched_deposits(rows: &Rows<'_, SecurityEventRow>) -> Result<Vec<String>, ApplyError> {
-    let sql = "SELECT deposit FROM deposits WHERE state = 'pending_screening' AND 'deposit-' || deposit
-               NOT IN (SELECT stream FROM security_events WHERE kind = 'sanctions_match') ORDER BY row";
-    Ok(rows.db().prepare_cached(sql)?.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?)
+    let sql =
+        "SELECT deposit FROM deposits WHERE state = 'pending_screening' AND 'deposit-' || deposit
+               NOT IN (SELECT stream FROM security_events WHERE kind = ?) ORDER BY row";
+    let mut statement = rows.db().prepare_cached(sql)?;
+    let ids = statement.query_map([Kind::SanctionsMatch.name()], |row| row.get(0))?;
+    Ok(ids.collect::<Result<_, _>>()?)
 }
 
 /// The log has only the verdict. What matched, and on which list, stays on the compliance server.
@@ -360,8 +388,8 @@ fn screening(result: &ScreeningResult) -> Option<Classified> {
     };
     let (kind, severity) = match result.verdict {
         // This may have been a sanctions match or a random sample, which the log doesn't reveal.
-        ScreeningVerdict::Clear if proposal.is_some() => ("hold_released", Severity::High),
-        ScreeningVerdict::Refuse => ("screening_refused", Severity::Medium),
+        ScreeningVerdict::Clear if proposal.is_some() => (Kind::HoldReleased, Severity::High),
+        ScreeningVerdict::Refuse => (Kind::ScreeningRefused, Severity::Medium),
         ScreeningVerdict::Clear | ScreeningVerdict::Waiting(_) => return None,
     };
     let stream = match &result.about {
@@ -395,8 +423,8 @@ fn freeze(
         )
     };
     Ok(match event {
-        FreezeEvent::Set(event) => set("freeze_set", event),
-        FreezeEvent::HaltRecorded(recorded) => set("emergency_halt", &recorded.to_freeze()),
+        FreezeEvent::Set(event) => set(Kind::FreezeSet, event),
+        FreezeEvent::HaltRecorded(recorded) => set(Kind::EmergencyHalt, &recorded.to_freeze()),
         FreezeEvent::Lifted(lifted) => {
             let freeze = rows.table::<FreezeRow>().get(&[&lifted.freeze])?;
             let details = frozen(freeze.get(FreezeRow::scope)?);
@@ -404,7 +432,7 @@ fn freeze(
                 proposal: Some(lifted.proposal),
                 details: Some(details)
             });
-            ("freeze_lifted", Category::Freezes, Severity::Medium, cells)
+            (Kind::FreezeLifted, Category::Freezes, Severity::Medium, cells)
         }
     })
 }

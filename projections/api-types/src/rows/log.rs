@@ -109,7 +109,7 @@ row! {
         /// When it happened.
         time: Timestamp [found_by(Lookup::Days)],
         /// What happened.
-        kind: String [example("change_rights"), filterable],
+        kind: SecurityEventKind [example("change_rights"), filterable],
         /// What the event is about.
         category: SecurityCategory [filterable],
         /// How urgently to review it.
@@ -133,6 +133,55 @@ row! {
         note: Option<String> [example("The host was stolen.")],
         /// Further values, by kind of event.
         details: Option<SecurityDetails> [example(r#"{"roles":["viewer"]}"#)],
+    }
+}
+
+one_of! {
+    @open
+    /// What happened in a security event.
+    pub enum SecurityEventKind {
+        Enroll = "enroll",
+        Remove = "remove",
+        ChangeRights = "change_rights",
+        AddKey = "add_key",
+        RemoveKey = "remove_key",
+        Invite = "invite",
+        EnrollServiceAccount = "enroll_service_account",
+        RemoveServiceAccount = "remove_service_account",
+        ChangeQuorums = "change_quorums",
+        ChangeWitnesses = "change_witnesses",
+        ChangeBuilds = "change_builds",
+        ChangeApprovalOrigins = "change_approval_origins",
+        ChangeLogKeys = "change_log_keys",
+        ChangeProtocolVersion = "change_protocol_version",
+        DiscrepancyFound = "discrepancy_found",
+        DiscrepancyResolved = "discrepancy_resolved",
+        UserSuspended = "user_suspended",
+        UserReinstated = "user_reinstated",
+        PolicyChanged = "policy_changed",
+        PolicyTightened = "policy_tightened",
+        SignerEnrolled = "signer_enrolled",
+        SignerRetired = "signer_retired",
+        LogRolledBack = "log_rolled_back",
+        KeyGenerated = "key_generated",
+        KeySharesChanged = "key_shares_changed",
+        KeyRetired = "key_retired",
+        KeyQuarantined = "key_quarantined",
+        KeyReleased = "key_released",
+        SignerConnected = "signer_connected",
+        SignerUnreachable = "signer_unreachable",
+        SignerQuarantined = "signer_quarantined",
+        SignerReleased = "signer_released",
+        OfflineSession = "offline_session",
+        SanctionsMatch = "sanctions_match",
+        WithdrawalBlocked = "withdrawal_blocked",
+        SignerRefused = "signer_refused",
+        WithdrawalStopped = "withdrawal_stopped",
+        HoldReleased = "hold_released",
+        ScreeningRefused = "screening_refused",
+        FreezeSet = "freeze_set",
+        EmergencyHalt = "emergency_halt",
+        FreezeLifted = "freeze_lifted",
     }
 }
 

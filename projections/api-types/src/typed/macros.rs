@@ -189,9 +189,22 @@ macro_rules! object {
     };
 }
 
-/// Declares an enum that is stored as one of the given strings.
+/// Declares an enum that is stored as one of the given strings. With `@open`, the API documents its
+/// column as any string, so that a new value doesn't break clients.
 macro_rules! one_of {
     ($(#[$meta:meta])* pub enum $name:ident { $($variant:ident = $text:literal,)* }) => {
+        $crate::typed::one_of! { @enum $(#[$meta])* $name { $($variant = $text,)* } }
+
+        $crate::typed::column_types! {
+            $name => $crate::Column::unnamed($crate::Kind::OneOf(&[$($text),*]));
+        }
+    };
+    (@open $(#[$meta:meta])* pub enum $name:ident { $($variant:ident = $text:literal,)* }) => {
+        $crate::typed::one_of! { @enum $(#[$meta])* $name { $($variant = $text,)* } }
+
+        $crate::typed::column_types! { $name => $crate::Column::unnamed($crate::Kind::Text); }
+    };
+    (@enum $(#[$meta:meta])* $name:ident { $($variant:ident = $text:literal,)* }) => {
         $(#[$meta])*
         #[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize, serde::Deserialize)]
         pub enum $name {$(
@@ -216,10 +229,6 @@ macro_rules! one_of {
             fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 formatter.write_str(self.name())
             }
-        }
-
-        $crate::typed::column_types! {
-            $name => $crate::Column::unnamed($crate::Kind::OneOf(&[$($text),*]));
         }
     };
 }

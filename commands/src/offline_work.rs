@@ -10,6 +10,7 @@ use crate::{
     Bus,
     ceremony::Ceremonies,
     proof::{Proofs, unproven_key},
+    reasons,
     signers::{SignerHealth, Signers},
     transfer::{Cosigner, Transfers},
     worker::{Job as _, WorkerHandle},
@@ -19,18 +20,20 @@ use strongroom_domain::{
     governance::Role,
     key::{ActiveKey, Key},
     protocol::{SessionPurpose, SignerRequest},
+    signer::OfflineWorkKind,
     transfer::Transfer,
 };
 
 /// The codes of the waits that an offline session can advance. A transfer may need both air-gapped
 /// signers and external cosigners.
-const AWAITING_SIGNATURES: [&str; 2] = ["awaiting_offline_session", "awaiting_external_cosigners"];
+const AWAITING_SIGNATURES: [&str; 2] =
+    [reasons::awaiting_offline_session::CODE, reasons::awaiting_external_cosigners::CODE];
 
 /// Something unfinished in which air-gapped signers take part.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct OfflineWork {
-    /// `transaction`, `key_ceremony`, `proof_of_possession`, `proof_of_reserves` or `signer_test`.
-    pub kind: &'static str,
+    /// What the signers have to do.
+    pub kind: OfflineWorkKind,
     /// The ID of the transfer, key, wallet or signer.
     pub subject: String,
     /// Whether a session would advance it now.
@@ -55,7 +58,7 @@ pub enum Readiness {
 
 /// A job's item that needs responses from the participants of a key.
 struct Unfinished {
-    kind: &'static str,
+    kind: OfflineWorkKind,
     job: &'static str,
     item: String,
     participants: Vec<SignerId>,
@@ -97,7 +100,11 @@ pub fn list(bus: &Bus, signers: &Signers, worker: &WorkerHandle) -> Vec<OfflineW
             Some(wait) if !signers.is_current(&wait) => Readiness::Preparing,
             Some(_) => Readiness::Ready { signers: vec![signer], signatures_needed: None },
         };
-        all.push(OfflineWork { kind: "signer_test", subject: signer.to_string(), readiness });
+        all.push(OfflineWork {
+            kind: OfflineWorkKind::SignerTest,
+            subject: signer.to_string(),
+            readiness,
+        });
     }
     all
 }
@@ -105,9 +112,9 @@ pub fn list(bus: &Bus, signers: &Signers, worker: &WorkerHandle) -> Vec<OfflineW
 fn keys(state: &State) -> impl Iterator<Item = Unfinished> {
     state.keys.iter().filter_map(|(id, key)| {
         let (kind, job, participants) = if let Key::Ceremony(ceremony) = key {
-            ("key_ceremony", Ceremonies::NAME, ceremony.plan.participants.clone())
+            (OfflineWorkKind::KeyCeremony, Ceremonies::NAME, ceremony.plan.participants.clone())
         } else {
-            ("proof_of_possession", Proofs::NAME, unproven_key(key)?.signers())
+            (OfflineWorkKind::ProofOfPossession, Proofs::NAME, unproven_key(key)?.signers())
         };
         Some(Unfinished { kind, job, item: id.to_string(), participants, signatures_needed: None })
     })
@@ -128,7 +135,7 @@ fn transfers(state: &State) -> impl Iterator<Item = Unfinished> {
         let mut participants = key.signers();
         participants.retain(|signer| !signed.contains(&Some(*signer)));
         Some(Unfinished {
-            kind: "transaction",
+            kind: OfflineWorkKind::Transaction,
             job: Transfers::NAME,
             item: id.to_string(),
             participants,
@@ -161,7 +168,7 @@ fn reserve_proof(state: &State, wallet: WalletId) -> Option<OfflineWork> {
     });
     let needed = usize::from(key.plan.threshold).saturating_sub(available.len());
     (needed > 0 && !signers.is_empty()).then(|| OfflineWork {
-        kind: "proof_of_reserves",
+        kind: OfflineWorkKind::ProofOfReserves,
         subject: wallet.to_string(),
         readiness: Readiness::Ready { signers, signatures_needed: Some(needed) },
     })

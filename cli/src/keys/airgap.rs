@@ -151,7 +151,7 @@ impl PendingWork {
                     "is still being prepared: export again in a moment".to_owned()
                 }
             };
-            let mut kind = words(&item.kind);
+            let mut kind = words(item.kind.name());
             kind.get_mut(..1).map(str::make_ascii_uppercase);
             format!("{kind} {} {}.", short_id(&item.subject), status.trim_end_matches('.'))
         });

@@ -3,6 +3,7 @@
 
 use askama::Template;
 use strongroom_api::{application::views::OfflineWorkItem, op::Op, rest::Problem};
+use strongroom_domain::signer::OfflineWorkKind;
 use strongroom_projections::{OfflineSessionRow, SignerRow};
 
 use crate::{
@@ -30,8 +31,12 @@ pub(crate) async fn page(context: PageContext) -> Result<Page, Problem> {
     context.page("Offline signing", &page)
 }
 
+fn is_withdrawal(item: &OfflineWorkItem) -> bool {
+    item.kind == OfflineWorkKind::Transaction
+}
+
 fn title(item: &OfflineWorkItem) -> String {
-    let kind = if item.kind == "transaction" { "withdrawal" } else { item.kind.as_str() };
+    let kind = if is_withdrawal(item) { "withdrawal" } else { item.kind.name() };
     format!("{} …{}", words(kind), short_id(&item.subject))
 }
 

@@ -165,7 +165,7 @@ impl Application {
                 }
             };
             views::OfflineWorkItem {
-                kind: work.kind.to_owned(),
+                kind: work.kind,
                 subject: work.subject,
                 state,
                 signers,

@@ -2,7 +2,7 @@
 //! signers.
 
 use serde::{Deserialize, Serialize};
-use strongroom_domain::SignerId;
+use strongroom_domain::{SignerId, signer::OfflineWorkKind};
 use utoipa::ToSchema;
 
 use crate::RenderedReason;
@@ -97,7 +97,8 @@ pub struct OfflineWork {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct OfflineWorkItem {
     /// `transaction`, `key_ceremony`, `proof_of_possession`, `proof_of_reserves` or `signer_test`.
-    pub kind: String,
+    #[schema(value_type = String)]
+    pub kind: OfflineWorkKind,
     /// The ID of the transaction, key, wallet or signer.
     pub subject: String,
     /// `ready`: it waits for offline sessions. `preparing`: the server is working on it, so ask

@@ -21,7 +21,7 @@ mod offline_session;
 mod tests;
 
 pub use build::{BuildReport, MAX_REPORT_AGE_S, SignerBuild};
-pub use offline_session::CUSTODIANS;
+pub use offline_session::{CUSTODIANS, OfflineWorkKind};
 
 events! {
     SignerEvent:

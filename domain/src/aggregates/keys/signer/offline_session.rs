@@ -91,6 +91,22 @@ fn is_same(recorded: &SignerRequest, request: &SignerRequest) -> bool {
     }
 }
 
+strongroom_primitives::named_enum! {
+    /// A kind of work in which air-gapped signers take part.
+    pub enum OfflineWorkKind {
+        /// Signing a transfer's transaction.
+        Transaction = "transaction",
+        /// Generating a key.
+        KeyCeremony = "key_ceremony",
+        /// Proving that a key can sign.
+        ProofOfPossession = "proof_of_possession",
+        /// Signing a wallet's part of a proof of reserves.
+        ProofOfReserves = "proof_of_reserves",
+        /// Showing that an idle signer still works.
+        SignerTest = "signer_test",
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

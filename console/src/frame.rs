@@ -25,8 +25,8 @@ use strongroom_api::{
 };
 use strongroom_api_types::responses::ProblemDocument;
 use strongroom_domain::{
-    ErrorCode, ProposalId, State, Timestamp, Tokens, UserId, governance::Role, labels::LabelTarget,
-    policy::Policy,
+    Actor, ErrorCode, ProposalId, State, Timestamp, Tokens, UserId, governance::Role,
+    labels::LabelTarget, policy::Policy,
 };
 use strongroom_projections::{ClientRow, ProposalRow, WalletRow};
 use strongroom_service::clock;
@@ -142,17 +142,14 @@ impl PageContext {
 
     /// Names the actor of a log entry, such as `user:…`, `signer:…` or `worker`.
     pub(super) fn actor(&self, actor: &str) -> String {
-        match actor.split_once(':') {
-            Some(("user", id)) => {
-                let user = id.parse::<UserId>().ok().filter(|user| *user != UserId::SERVER);
-                user.map_or_else(|| "System".to_owned(), |user| self.name(user))
-            }
-            Some(("signer", id)) => {
-                let label = id.parse().ok().and_then(|id| self.label(LabelTarget::Signer(id)));
+        match actor.parse::<Actor>() {
+            Ok(Actor::User(user)) if user != UserId::SERVER => self.name(user),
+            Ok(Actor::Signer(id)) => {
+                let label = self.label(LabelTarget::Signer(id));
                 label.unwrap_or_else(|| format!("Signer …{}", short_id(id)))
             }
-            _ if actor == "genesis" => "Genesis".to_owned(),
-            _ => "System".to_owned(),
+            Ok(Actor::Genesis) => "Genesis".to_owned(),
+            Ok(Actor::User(_) | Actor::Worker | Actor::Watcher) | Err(_) => "System".to_owned(),
         }
     }
 

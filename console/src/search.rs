@@ -6,6 +6,10 @@ use strongroom_api::{
     application::{LookFor, views::SearchResult},
     rest::{Problem, encoded},
 };
+use strongroom_projections::{
+    ACCOUNTS, CLIENTS, DEPOSITS, DESTINATIONS, DepositRow, KEYS, PROPOSALS, TRANSFERS, TransferRow,
+    WALLETS,
+};
 
 use crate::{
     escape::Markup,
@@ -45,20 +49,20 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
 impl ResultLine {
     fn new(result: SearchResult) -> Self {
         let SearchResult { kind, id, label } = result;
-        let page = match kind.as_str() {
-            "transaction" => "/withdrawals/",
-            "deposit" => "/deposits/",
-            "proposal" => "/approvals/",
-            "client" => "/clients/",
-            "wallet" => "/wallets/",
-            "key" => "/security/keys/",
-            "account" => "/deposits?account=",
-            "destination" => "/withdrawals?destination=",
-            _ => "",
-        };
-        let link = if page.is_empty() { String::new() } else { format!("{page}{}", encoded(&id)) };
-        let shown_id = if kind == "destination" { short_address(&id) } else { name("", &id) };
-        let kind = if kind == "transaction" { "Withdrawal".to_owned() } else { words(&kind) };
+        let pages = [
+            (TRANSFERS.row, "/withdrawals/".to_owned()),
+            (DEPOSITS.row, "/deposits/".to_owned()),
+            (PROPOSALS.row, "/approvals/".to_owned()),
+            (CLIENTS.row, "/clients/".to_owned()),
+            (WALLETS.row, "/wallets/".to_owned()),
+            (KEYS.row, "/security/keys/".to_owned()),
+            (ACCOUNTS.row, format!("/deposits?{}=", DepositRow::account.name)),
+            (DESTINATIONS.row, format!("/withdrawals?{}=", TransferRow::destination.name)),
+        ];
+        let page = pages.into_iter().find(|(row, _)| *row == kind);
+        let link = page.map_or_else(String::new, |(_, page)| format!("{page}{}", encoded(&id)));
+        let shown_id = if kind == DESTINATIONS.row { short_address(&id) } else { name("", &id) };
+        let kind = if kind == TRANSFERS.row { "Withdrawal".to_owned() } else { words(&kind) };
         Self { kind, name: name(&label.unwrap_or_default(), &id), id: shown_id, link }
     }
 }

@@ -145,6 +145,9 @@ pub enum Threat {
 }
 
 impl Threat {
+    /// What precedes the token's ID in the subject of a [`Self::LeakedToken`] alert.
+    pub const TOKEN_PREFIX: &'static str = "token ";
+
     /// The number of failures at which the alert opens.
     const fn threshold(&self) -> u64 {
         match self {
@@ -159,7 +162,7 @@ impl Threat {
 impl fmt::Display for Threat {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::LeakedToken(token) => write!(f, "token {token}"),
+            Self::LeakedToken(token) => write!(f, "{}{token}", Self::TOKEN_PREFIX),
             Self::LeakedKey(account) => write!(f, "service account {account}"),
             Self::TargetedUser(user) => write!(f, "user {user}"),
             Self::Guessing => f.write_str("all callers"),

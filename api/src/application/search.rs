@@ -94,7 +94,7 @@ impl Application {
                 governance.iter().flat_map(|governance| &governance.policy.destinations);
             let results = destinations.filter(is_meant).take(MAX_RESULTS);
             let results = results.map(|destination| views::SearchResult {
-                kind: "destination".to_owned(),
+                kind: strongroom_projections::DESTINATIONS.row.to_owned(),
                 id: destination.address.to_string(),
                 label: Some(destination.label.to_string()),
             });

@@ -11,6 +11,9 @@ use uuid::Uuid;
 
 use crate::caller::{Caller, Credential};
 
+/// The unit of a velocity limit that counts transfers.
+pub const COUNT_UNIT: &str = "transfers";
+
 /// A value in the log's own JSON format.
 pub type Json = serde_json::Value;
 

@@ -3,7 +3,9 @@
 use std::{cmp::Reverse, collections::BTreeMap};
 
 use askama::Template;
-use strongroom_api::{application::views::LimitUsed, failure::ApiError, op::Op};
+use strongroom_api::{
+    application::views::COUNT_UNIT, application::views::LimitUsed, failure::ApiError, op::Op,
+};
 use strongroom_domain::{Amount, Asset, ClientId, Tokens, UserId, policy::LimitPer};
 
 use crate::{
@@ -108,7 +110,7 @@ pub(crate) fn quantity(tokens: &Tokens, amount: Amount, unit: &str) -> Markup {
     if let Ok(asset) = unit.parse::<Asset>() {
         return list_amount(tokens, amount, asset);
     }
-    if unit == "transfers" {
+    if unit == COUNT_UNIT {
         return count(amount);
     }
     plain(&format!("{} {}", value(amount), unit.to_uppercase()))

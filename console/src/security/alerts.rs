@@ -5,9 +5,18 @@
 
 use askama::Template;
 use strongroom_api::{
-    access::AUTHENTICATION_JOB, application::views::Alert, op::Op, rest::encoded,
+    access::{AUTHENTICATION_JOB, Threat},
+    application::views::Alert,
+    mail::Mailer,
+    op::Op,
+    rest::encoded,
 };
-use strongroom_commands::reasons;
+use strongroom_commands::{
+    deposits::Blocks, internal_transfers::InternalTransfers, mempool::MempoolScanner,
+    missing_nodes::MissingNodes, prices::Prices, reasons, reconciliation::Reconciliation,
+    reserves::Epochs, screenings::Screenings, signers::SignerHealth, transfer::Transfers,
+    worker::Job as _,
+};
 use strongroom_domain::{
     AccountId, Asset, DepositId, DiscrepancyId, FreezeId, KeyId, SignerId, State, TransferId,
     UserId, WalletId, governance::Role, labels::LabelTarget, max_balance_of, policy::format_amount,
@@ -28,20 +37,20 @@ const MAX_ACTIONS: usize = 3;
 /// The page that shows the state of a job, for its alerts that mention no object: the job's name,
 /// the button's label and the page's path.
 const JOB_PAGES: &[(&str, &str, &str)] = &[
-    ("authentication", "View events", "/security?category=authentication#events"),
-    ("blocks", "View node", "/reconciliation#networks"),
+    (AUTHENTICATION_JOB, "View events", "/security?category=authentication#events"),
+    (Blocks::NAME, "View node", "/reconciliation#networks"),
     ("checkpoints", "View witnesses", "/security#witnesses"),
-    ("internal_transfers", "View policy", "/policy"),
-    ("mail", "View users", "/users"),
-    ("mempool", "View node", "/reconciliation#networks"),
-    ("missing_nodes", "View node", "/reconciliation#networks"),
-    ("prices", "View assets", "/policy/assets"),
-    ("reconciliation", "View reconciliation", "/reconciliation#networks"),
+    (InternalTransfers::NAME, "View policy", "/policy"),
+    (Mailer::NAME, "View users", "/users"),
+    (MempoolScanner::NAME, "View node", "/reconciliation#networks"),
+    (MissingNodes::NAME, "View node", "/reconciliation#networks"),
+    (Prices::NAME, "View assets", "/policy/assets"),
+    (Reconciliation::NAME, "View reconciliation", "/reconciliation#networks"),
     ("rejections", "View rejected requests", "/approvals?state=rejected"),
-    ("reserves", "View proof of reserves", "/compliance/reserves"),
-    ("screenings", "View screenings", "/compliance/screenings"),
-    ("signers", "View signers", "/security#signers"),
-    ("transfers", "View withdrawals", "/withdrawals"),
+    (Epochs::NAME, "View proof of reserves", "/compliance/reserves"),
+    (Screenings::NAME, "View screenings", "/compliance/screenings"),
+    (SignerHealth::NAME, "View signers", "/security#signers"),
+    (Transfers::NAME, "View withdrawals", "/withdrawals"),
     ("webhooks", "View webhooks", "/developers#webhooks"),
 ];
 
@@ -148,7 +157,7 @@ fn can_acknowledge(context: &PageContext, alert: &Alert) -> bool {
 fn actions(context: &PageContext, alert: &Alert) -> Vec<AlertAction> {
     let mut actions = Vec::new();
     if alert.job == AUTHENTICATION_JOB
-        && let Some(token) = alert.subject.strip_prefix("token ")
+        && let Some(token) = alert.subject.strip_prefix(Threat::TOKEN_PREFIX)
     {
         let url = format!("/security#revoke-{}", encoded(token));
         actions.push(action("Revoke token…", url, Op::RevokeApiToken));

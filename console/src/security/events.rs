@@ -26,6 +26,8 @@ use crate::{
 
 const EVENTS_PER_PAGE: u32 = 50;
 const CSV_PATH: &str = "/security/events.csv";
+/// The category of the authentication log's events, which no projection has.
+const AUTHENTICATION: &str = "authentication";
 
 const FILTERS: &[ListFilter] = &[
     ListFilter::Search("Actor, IP address or event"),
@@ -42,7 +44,7 @@ const FILTERS: &[ListFilter] = &[
         SecurityEventRow::category.name,
         &[
             ("", "All categories"),
-            ("authentication", "Authentication"),
+            (AUTHENTICATION, "Authentication"),
             (Category::Access.name(), "Users and roles"),
             (Category::Policy.name(), "Policy"),
             (Category::Keys.name(), "Keys and signers"),
@@ -181,7 +183,7 @@ async fn logged_rows(
     query: &EventQuery,
     limit: u32,
 ) -> Result<(Vec<SecurityEventRow>, Option<u64>), ApiError> {
-    if context.behind.is_some() || query.category == "authentication" {
+    if context.behind.is_some() || query.category == AUTHENTICATION {
         return Ok((Vec::new(), None));
     }
     let mut filter = Filter::default();
@@ -210,7 +212,7 @@ async fn authentication_events(
     floor: Option<Timestamp>,
     limit: u32,
 ) -> Result<Vec<SecurityEvent>, ApiError> {
-    let is_chosen = query.category == "authentication";
+    let is_chosen = query.category == AUTHENTICATION;
     if !context.may(Op::ReadAuthenticationEvents) || !(is_chosen || query.category.is_empty()) {
         return Ok(Vec::new());
     }

@@ -2,8 +2,8 @@
 //!
 //! The server records the actor for auditors. It is informational only: no rule relies on it.
 
-use crate::{SignerId, UserId};
-use std::fmt;
+use crate::{SignerId, TextError, UserId};
+use std::{fmt, str::FromStr};
 
 /// The user or component that caused a log entry, as reported by the server.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -29,5 +29,20 @@ impl fmt::Display for Actor {
             Self::Watcher => f.write_str("watcher"),
             Self::Signer(id) => write!(f, "signer:{id}"),
         }
+    }
+}
+
+impl FromStr for Actor {
+    type Err = TextError;
+
+    fn from_str(text: &str) -> Result<Self, TextError> {
+        let actor = match text.split_once(':') {
+            Some(("user", id)) => id.parse().ok().map(Self::User),
+            Some(("signer", id)) => id.parse().ok().map(Self::Signer),
+            _ => [Self::Genesis, Self::Worker, Self::Watcher]
+                .into_iter()
+                .find(|actor| actor.to_string() == text),
+        };
+        actor.ok_or_else(|| TextError(format!("invalid actor `{text}`")))
     }
 }

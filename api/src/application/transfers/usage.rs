@@ -89,7 +89,7 @@ fn limit_view(state: &State, governance: &ActiveGovernance, used: &LimitUsed) ->
     let (max, unit) = match used.max {
         VelocityLimit::Amount { asset, units } => (units, asset.to_string()),
         VelocityLimit::Count { transfers } => {
-            (Amount::new(transfers.into()), "transfers".to_owned())
+            (Amount::new(transfers.into()), views::COUNT_UNIT.to_owned())
         }
         VelocityLimit::Value { minor_units } => {
             let source = governance.policy.prices.as_ref();

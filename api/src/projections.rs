@@ -1,6 +1,7 @@
 //! The projections that the API exposes, with their paths and the operations that guard them.
 //! Filters, pagination, CSV, OpenAPI and GraphQL are all derived from a projection's columns.
 
+use strongroom_api_types::queries;
 use strongroom_projections::{
     ACCOUNTS, ADDRESSES, ATTEMPTS, BOOK_TRANSFERS, CLIENTS, COUNTERPARTIES, Column, DAILY_BALANCES,
     DEPOSITS, DESTINATIONS, DISCREPANCIES, ENTRIES, ERASURES, FREEZES, GOVERNANCE, HOLDS, KEYS,
@@ -104,18 +105,18 @@ impl Endpoint {
     }
 }
 
-static SEARCH: Column = Column::new::<String>("q", "Returns only rows that match this case-insensitive search: part of a name or external ID, an ID or its \
+static SEARCH: Column = Column::new::<String>(queries::SEARCH, "Returns only rows that match this case-insensitive search: part of a name or external ID, an ID or its \
      last 8 characters, an address, or a transaction's txid. One or two characters match \
      only the beginning of a name.").example("Example");
 
 static DAYS: [Column; 2] = [
     Column::new::<String>(
-        "since",
+        queries::SINCE,
         "Returns only rows that were created on this day or later, in UTC.",
     )
     .example("2026-01-01"),
     Column::new::<String>(
-        "until",
+        queries::UNTIL,
         "Returns only rows that were created on this day or earlier, in UTC.",
     )
     .example("2026-01-31"),

@@ -7,8 +7,9 @@
 use anyhow::{Result, anyhow, bail, ensure};
 use serde::de::IgnoredAny;
 use strongroom_api_types::{
-    KeyRow, TransactionDetails,
+    KeyRow, TransactionDetails, field_name,
     objects::{Account, Client, Transaction, Wallet},
+    queries,
     requests::ChangeLabel,
     responses::{LabelChanged, Users},
 };
@@ -81,7 +82,9 @@ impl Session {
             anyhow::Ok(details.attempts.iter().flat_map(|attempt| &attempt.txid).any(is_it))
         };
         // The search also matches parts of labels and external IDs, which other users choose.
-        for transaction in self.all_rows::<Transaction>(Transaction::PATH, &[filter("q", txid)])? {
+        for transaction in
+            self.all_rows::<Transaction>(Transaction::PATH, &[filter(queries::SEARCH, txid)])?
+        {
             if transaction.txid.as_ref().is_some_and(is_it) || has_attempt(transaction.id)? {
                 found.push(transaction);
             }
@@ -100,7 +103,9 @@ impl Session {
         if Failure::kind_of(&error) != FailureKind::Other {
             return None;
         }
-        let rows = self.all_rows::<R>(R::PATH, &[filter("external_id", reference)]).ok()?;
+        let rows = self
+            .all_rows::<R>(R::PATH, &[filter(field_name!(Client.external_id), reference)])
+            .ok()?;
         let [row] = <[R; 1]>::try_from(rows).ok()?;
         Some(row.identity().id)
     }
@@ -147,7 +152,7 @@ impl Session {
             return Ok(objects);
         }
         if R::NAMES.contains(&NameField::Label) || reference.as_suffix().is_some() {
-            objects.extend(matching("q")?);
+            objects.extend(matching(queries::SEARCH)?);
         }
         Ok(objects)
     }
@@ -156,7 +161,9 @@ impl Session {
     pub(crate) fn accounts_of_client(&self, reference: &IdOrLabel) -> Result<Vec<Account>> {
         let clients = self.search::<Client>(reference)?;
         match reference.resolve(Client::NOUN, candidates::<Client>(&clients)) {
-            Ok(client) => self.all_rows(Account::PATH, &[filter("client_id", client)]),
+            Ok(client) => {
+                self.all_rows(Account::PATH, &[filter(field_name!(Account.client_id), client)])
+            }
             Err(LookupError::NotFound { .. }) => Ok(Vec::new()),
             Err(ambiguous) => bail!("{ambiguous}"),
         }
@@ -189,7 +196,8 @@ impl Session {
             return Ok(id);
         }
         let keys = self.search::<KeyRow>(reference)?.into_iter().map(|key| (key.id, None));
-        let wallets = self.all_rows::<Wallet>(Wallet::PATH, &[filter("q", reference)])?;
+        let wallets =
+            self.all_rows::<Wallet>(Wallet::PATH, &[filter(queries::SEARCH, reference)])?;
         let wallets = wallets.into_iter().filter(|wallet| owns_label(wallet.state));
         let candidates = keys.chain(wallets.map(|wallet| (wallet.key_id, wallet.label)));
         let found = reference.resolve(KeyRow::NOUN, candidates);

@@ -7,6 +7,7 @@ use serde::{Deserialize, de::DeserializeOwned};
 use strongroom_api_types::{
     FreezeRow, KeyRow, SignerRow, WalletState,
     objects::{Account, Approval, Client, Deposit, Transaction, Wallet},
+    queries,
     responses::ListPage,
 };
 use strongroom_domain::{
@@ -16,7 +17,7 @@ use strongroom_domain::{
 
 use crate::{
     display::{joined, time},
-    session::Session,
+    session::{Session, filter, with_query},
 };
 
 /// A kind of object that the API lists, and that a user can refer to by an [`IdOrLabel`].
@@ -219,7 +220,8 @@ impl Resource for SignerRow {
 
     /// Signers have no route of their own.
     fn for_display(session: &Session, id: SignerId) -> Option<Self> {
-        let signers: ListPage<Self> = session.get_for_display("/signers?limit=500")?;
+        let signers: ListPage<Self> =
+            session.get_for_display(&with_query(Self::PATH, &[filter(queries::LIMIT, 500)]))?;
         signers.data.into_iter().find(|signer| signer.signer == id)
     }
 }

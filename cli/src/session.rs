@@ -13,7 +13,9 @@ use serde::{
     de::{DeserializeOwned, IgnoredAny},
 };
 use serde_json::Value;
-use strongroom_api_types::{objects::Approval, requests::OpenProposal, responses::ListPage};
+use strongroom_api_types::{
+    objects::Approval, queries, requests::OpenProposal, responses::ListPage,
+};
 use strongroom_domain::{ProposalId, proposal::Subject};
 use strongroom_terminal::{CliOutput, Lines, Table};
 use tokio::runtime::Runtime;
@@ -48,6 +50,13 @@ pub(crate) fn filter(name: &'static str, value: impl Display) -> Filter {
 /// Like [`filter`], for an optional argument.
 pub(crate) fn optional_filter(name: &'static str, value: Option<impl Display>) -> Filter {
     (name, value.map(|value| value.to_string()))
+}
+
+/// Appends the parameters that have a value to `path`.
+pub(crate) fn with_query(path: &str, parameters: &[Filter]) -> String {
+    let pairs = parameters.iter().filter_map(|(name, value)| Some((name, value.as_ref()?)));
+    let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish();
+    if query.is_empty() { path.to_owned() } else { format!("{path}?{query}") }
 }
 
 /// The body of a request that has no parameters.
@@ -113,12 +122,14 @@ impl Session {
         let mut cursor: Option<String> = None;
         loop {
             let mut query = form_urlencoded::Serializer::new(String::new());
-            query
-                .append_pair("limit", &limit.saturating_sub(rows.len()).min(PAGE_ROWS).to_string());
+            query.append_pair(
+                queries::LIMIT,
+                &limit.saturating_sub(rows.len()).min(PAGE_ROWS).to_string(),
+            );
             query.extend_pairs(
                 filters.iter().filter_map(|(name, value)| Some((name, value.as_ref()?))),
             );
-            query.extend_pairs(cursor.iter().map(|cursor| ("cursor", cursor)));
+            query.extend_pairs(cursor.iter().map(|cursor| (queries::CURSOR, cursor)));
             let response: Value = self.get(&format!("{path}?{}", query.finish()))?;
             let page: ListPage<T> = parse_response(response.clone())?;
             cursor = next_cursor(&page).filter(|_| !page.data.is_empty()).map(str::to_owned);
@@ -161,7 +172,7 @@ impl Session {
         limit: &ListLimit,
         stdout: &CliOutput<'_>,
     ) -> Result<Vec<Received<T>>> {
-        let filters = [filters, &[filter("order", "desc")]].concat();
+        let filters = [filters, &[filter(queries::ORDER, "desc")]].concat();
         let (rows, has_more) = self.rows(path, &filters, limit.limit as usize)?;
         if has_more {
             stdout.hint(format_args!("Only the newest {} are shown: see --limit.", rows.len()));

@@ -11,6 +11,7 @@ use strongroom_api::{
     projections::{ENDPOINTS, Endpoint},
     rest::{Problem, encoded, read_query},
 };
+use strongroom_api_types::queries;
 use strongroom_domain::{Asset, Date, Event, Network, Timestamp, policy::Label};
 use strongroom_projections::{
     ClientRow, DestinationRow, EntryRow, Filter, Kind, Page as RowRange, Projection, Row,
@@ -24,6 +25,11 @@ use crate::{
 };
 
 const ROWS_PER_PAGE: u32 = 50;
+/// The page's parameter that stands for the API's `since` and `until`.
+const PERIOD: &str = "period";
+/// The page's values of `sort` that stand for the API's `order`.
+const NEWEST: &str = "newest";
+const OLDEST: &str = "oldest";
 /// The most clients or wallets that are offered by name. Users find older ones by searching.
 const MAX_NAMES: u32 = 500;
 
@@ -54,10 +60,10 @@ pub(super) enum ListFilter {
 impl ListFilter {
     /// The standard sort orders.
     pub(super) const ORDER: Self = Self::Choice(
-        "sort",
+        queries::SORT,
         &[
-            ("newest", "Newest first"),
-            ("oldest", "Oldest first"),
+            (NEWEST, "Newest first"),
+            (OLDEST, "Oldest first"),
             (TransferRow::value.name, "Largest first"),
         ],
     );
@@ -280,7 +286,7 @@ impl PageContext {
         let is_narrowed = !parameters.is_empty();
         // A field's first choice applies without being in the URL.
         let (place, mut hidden): (Vec<_>, Vec<_>) =
-            parameters.into_iter().partition(|(name, _)| name == "cursor");
+            parameters.into_iter().partition(|(name, _)| name == queries::CURSOR);
         hidden.retain(|(name, _)| fields.iter().all(|field| field.name != name));
         let filled = fields.iter().filter(|field| !field.value.is_empty());
         let chosen = filled.map(|field| (field.name.to_owned(), field.value.clone()));
@@ -289,7 +295,7 @@ impl PageContext {
         let mut request = api_parameters(&chosen, self.now)?;
         // Pages use column names, while the API uses its own field names.
         for (name, value) in &mut request {
-            let column = if name == "sort" { value } else { name };
+            let column = if name == queries::SORT { value } else { name };
             *column = endpoint.parameter_name(column).to_owned();
         }
         let csv = format!("{}?{}", endpoint.path, query_text(&request));
@@ -358,7 +364,7 @@ impl PageContext {
     ) -> Field {
         let (name, choices) = match filter {
             ListFilter::Search(hint) => {
-                let field = Field::new("q", Vec::new(), parameters);
+                let field = Field::new(queries::SEARCH, Vec::new(), parameters);
                 return Field { label: hint.to_owned(), ..field };
             }
             ListFilter::Choice(name, choices) => {
@@ -375,7 +381,7 @@ impl PageContext {
                 (name, column_choices(endpoint, name, Choice::new(value, &words(value))))
             }
             ListFilter::Asset => (TransferRow::asset.name, self.asset_choices()),
-            ListFilter::Period => ("period", period_choices(self.now)),
+            ListFilter::Period => (PERIOD, period_choices(self.now)),
             ListFilter::Actor => (EntryRow::actor.name, self.actor_choices()),
             ListFilter::EventType => (EntryRow::kind.name, event_type_choices()),
         };
@@ -487,20 +493,20 @@ fn api_parameters(
 ) -> Result<Vec<(String, String)>, ApiError> {
     let mut parameters = Vec::new();
     for (name, value) in chosen {
-        if name == "period" {
+        if name == PERIOD {
             let (since, until) = period_bounds(value, now)?;
-            parameters.push(("since".to_owned(), since.to_string()));
-            parameters.push(("until".to_owned(), until.to_string()));
-        } else if name != "sort" || !["newest", "oldest"].contains(&value.as_str()) {
+            parameters.push((queries::SINCE.to_owned(), since.to_string()));
+            parameters.push((queries::UNTIL.to_owned(), until.to_string()));
+        } else if name != queries::SORT || ![NEWEST, OLDEST].contains(&value.as_str()) {
             parameters.push((name.clone(), value.clone()));
         }
     }
-    if parameter(chosen, "order").is_none() {
+    if parameter(chosen, queries::ORDER).is_none() {
         // Names sort from A to Z. Everything else starts with the newest or largest.
-        let is_ascending = parameter(chosen, "sort")
-            .is_some_and(|sort| sort == "oldest" || sort == DestinationRow::label.name);
+        let is_ascending = parameter(chosen, queries::SORT)
+            .is_some_and(|sort| sort == OLDEST || sort == DestinationRow::label.name);
         let order = if is_ascending { "asc" } else { "desc" };
-        parameters.push(("order".to_owned(), order.to_owned()));
+        parameters.push((queries::ORDER.to_owned(), order.to_owned()));
     }
     Ok(parameters)
 }

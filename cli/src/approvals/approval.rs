@@ -3,8 +3,9 @@
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
 use strongroom_api_types::{
-    ApprovalState, SignerRow,
+    ApprovalState, SignerRow, field_name,
     objects::{Approval, Wallet},
+    queries::ApprovalMessageQuery,
     responses::ApprovalMessage,
 };
 use strongroom_domain::{
@@ -25,7 +26,7 @@ use crate::{
     display::{amount, joined, message, optional, short_id, time, words},
     log_warnings,
     resource::ApprovalById,
-    session::{EmptyBody, ListLimit, Session, optional_filter, report_list},
+    session::{EmptyBody, ListLimit, Session, filter, optional_filter, report_list, with_query},
 };
 
 #[derive(Subcommand)]
@@ -225,7 +226,8 @@ pub(crate) fn tally(approval: &Approval) -> String {
 }
 
 fn list(session: &Session, all: bool, limit: &ListLimit, stdout: &mut CliOutput<'_>) -> Result<()> {
-    let state = optional_filter("state", (!all).then_some(ApprovalState::Pending));
+    let state =
+        optional_filter(field_name!(Approval.state), (!all).then_some(ApprovalState::Pending));
     let rows = session.newest_rows::<Approval>("/approvals", &[state], limit, stdout)?;
     let headings = ["ID", "SUBJECT", "EXTERNAL ID", "INITIATOR", "STATE", "VOTES", "EXPIRES"];
     report_list(stdout, &rows, "approval requests", headings, |approval| {
@@ -265,7 +267,11 @@ fn show(session: &Session, reference: &IdOrLabel, stdout: &mut CliOutput<'_>) ->
     let mut text = Lines::from(Table::fields(fields.into_iter().chain(votes)));
     // Every approver's message has the same content below its opening lines.
     let message = silent.first().and_then(|approver| {
-        let path = format!("/approvals/{id}/message?vote=approve&approver_id={approver}");
+        let query = [
+            filter(field_name!(ApprovalMessageQuery.vote), "approve"),
+            filter(field_name!(ApprovalMessageQuery.approver_id), approver),
+        ];
+        let path = with_query(&format!("/approvals/{id}/message"), &query);
         session.get_for_display::<ApprovalMessage>(&path)?.message
     });
     if let Some(content) = message.as_ref().and_then(|message| message.splitn(3, "\n\n").nth(2)) {

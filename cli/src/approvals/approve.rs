@@ -10,7 +10,8 @@ use std::fmt::Display;
 
 use anyhow::{Result, anyhow, ensure};
 use strongroom_api_types::{
-    ApprovalState, objects::Approval, requests::CastVote, responses::ApprovalMessage,
+    ApprovalState, field_name, objects::Approval, queries::ApprovalMessageQuery,
+    requests::CastVote, responses::ApprovalMessage,
 };
 use strongroom_domain::{Head, ProposalId, UserId, approval_message::Vote, policy::is_hidden};
 use strongroom_terminal::{CliOutput, Lines, counted};
@@ -19,6 +20,7 @@ use crate::{
     CheckedBulkApproval, OpenApprovalKey, Received, ServerClient, UserConfigFile,
     approvals::{approval::tally, bulk_approval::left_out_lines},
     display::{message, optional},
+    session::{filter, with_query},
 };
 
 const UNFUNDED_WARNING: &str = "Warning: the server reports that the account is overdrawn, or that its deposits are \
@@ -109,8 +111,12 @@ impl CheckedApprovalMessage {
     /// names a different proposal, approver or vote.
     pub async fn read(server: &ServerClient, proposal: ProposalId, vote: Vote) -> Result<Self> {
         let path = format!("/approvals/{proposal}");
-        let ApprovalMessage { message, approver_id, warning, .. } =
-            server.get(&format!("{path}/message?vote={}", word(vote))).await?;
+        let ApprovalMessage { message, approver_id, warning, .. } = server
+            .get(&with_query(
+                &format!("{path}/message"),
+                &[filter(field_name!(ApprovalMessageQuery.vote), word(vote))],
+            ))
+            .await?;
         let Some(text) = message else { return Err(nothing_to_sign(&server.get(&path).await?)) };
         let checked = Self::new(&text, proposal, UserId(approver_id), vote)?;
         Ok(Self { is_unfunded: warning.is_some(), ..checked })

@@ -29,8 +29,10 @@ use futures::{
 use serde::{Deserialize as _, de::IgnoredAny};
 use serde_json::Value;
 use strongroom_api_types::{
-    CreateBookTransfer, LoggedWithdrawal, OrderMatch, RequestTransaction,
+    ApprovalState, CreateBookTransfer, LoggedWithdrawal, OrderMatch, RequestTransaction,
+    field_name,
     objects::Approval,
+    queries::{self, LogEntriesQuery},
     responses::{ListPage, LogEntryPage, Me},
 };
 use strongroom_domain::{
@@ -50,6 +52,7 @@ use tokio::{
 use crate::{
     CheckedApprovalMessage, CheckedBulkApproval, OpenApprovalKey, ServerClient, UserConfigFile,
     connection::{cursor_after, next_cursor},
+    session::{filter, with_query},
 };
 
 /// The delay between polls for new proposals.
@@ -209,7 +212,12 @@ impl AutoApprover {
     /// Returns the transfers and book transfers awaiting this auto-approver's vote.
     async fn list_waiting(&self) -> Result<BTreeSet<ProposalId>> {
         let mut waiting = BTreeSet::new();
-        let mut path = "/approvals?state=pending&limit=500".to_owned();
+        let pending = [
+            filter(field_name!(Approval.state), ApprovalState::Pending),
+            filter(queries::LIMIT, 500),
+        ];
+        let first = with_query("/approvals", &pending);
+        let mut path = first.clone();
         loop {
             let page: ListPage<Value> = self.server.get(&path).await?;
             // A request that this version can't read, such as one of a newer kind, must not block
@@ -226,7 +234,7 @@ impl AutoApprover {
             // these have been voted on.
             match next_cursor(&page) {
                 Some(cursor) if waiting.len() < MAX_WAITING => {
-                    path = format!("/approvals?state=pending&limit=500&cursor={cursor}");
+                    path = format!("{first}&{}={cursor}", queries::CURSOR);
                 }
                 Some(_) | None => return Ok(waiting),
             }
@@ -330,7 +338,12 @@ impl AutoApprover {
     /// Fetches the entry at `position`, without verifying it.
     async fn entry(&self, position: Position) -> Result<RawEntry> {
         let missing = "the server doesn't have the approval message's entry";
-        let path = format!("/log/entries?limit=1&after={}", position.previous().context(missing)?);
+        let after = position.previous().context(missing)?;
+        let query = [
+            filter(field_name!(LogEntriesQuery.limit), 1),
+            filter(field_name!(LogEntriesQuery.after), after),
+        ];
+        let path = with_query("/log/entries", &query);
         let page: LogEntryPage = self.server.get(&path).await?;
         let item = page.items.into_iter().next().context(missing)?;
         Ok(RawEntry { entry: item.entry.into(), payload: item.payload.into() })

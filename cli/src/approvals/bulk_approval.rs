@@ -3,6 +3,8 @@
 
 use anyhow::{Context as _, Result, ensure};
 use strongroom_api_types::{
+    field_name,
+    queries::BulkApprovalMessageQuery,
     requests::BulkApprove,
     responses::{BulkApprovalMessage, BulkApprovalResult, LeftOutProposal},
 };
@@ -12,6 +14,7 @@ use strongroom_terminal::sanitize;
 use crate::{
     OpenApprovalKey, Received, ServerClient,
     approvals::approve::{check_opening, not_signed},
+    session::{optional_filter, with_query},
 };
 
 const PATH: &str = "/approvals/bulk";
@@ -34,9 +37,10 @@ impl CheckedBulkApproval {
     /// that wasn't chosen.
     pub async fn read(server: &ServerClient, chosen: &[ProposalId]) -> Result<Self> {
         let ids: Vec<_> = chosen.iter().map(ToString::to_string).collect();
-        let query = if ids.is_empty() { "" } else { "?proposals=" };
+        let listed = (!ids.is_empty()).then(|| ids.join(","));
+        let query = [optional_filter(field_name!(BulkApprovalMessageQuery.proposals), listed)];
         let BulkApprovalMessage { approver, approval_message, left_out, .. } =
-            server.get(&format!("{PATH}{query}{}", ids.join(","))).await?;
+            server.get(&with_query(PATH, &query)).await?;
         let left_out = left_out_lines(&left_out);
         let Some(text) = approval_message else {
             return Err(not_signed(format!("there is nothing to approve in bulk\n{left_out}")));

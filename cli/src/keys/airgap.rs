@@ -19,7 +19,8 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use strongroom_api_types::{
-    OfflineSessionRow, SignerRow,
+    OfflineSessionRow, SignerRow, field_name,
+    queries::{LogEntriesQuery, MediumQuery},
     responses::{
         LogEntryPage, OfflineSessionMedium, OfflineSessionRecorded, OfflineWork, OfflineWorkItem,
         OfflineWorkState,
@@ -42,7 +43,7 @@ use strongroom_transport::{
 
 use crate::{
     display::{message, short_id, words},
-    session::{Session, filter},
+    session::{Session, filter, optional_filter, with_query},
 };
 
 /// A batch is written out once it reaches this many entries or bytes. Signers accept lines of up to
@@ -224,7 +225,10 @@ fn record(session: &Session, responses: &OfflineSessionCompleted) -> Result<bool
     let is_same = |row: &OfflineSessionRow| {
         row.number == responses.number && row.completed_at == responses.at
     };
-    let rows = session.all_rows("/offline-sessions", &[filter("signer", responses.signer)]);
+    let rows = session.all_rows(
+        "/offline-sessions",
+        &[filter(field_name!(OfflineSessionRow.signer), responses.signer)],
+    );
     if rows.is_ok_and(|rows| rows.iter().any(is_same)) { Ok(false) } else { Err(error) }
 }
 
@@ -362,8 +366,11 @@ impl AirgapExport {
         path: &Path,
         out: &mut impl Write,
     ) -> Result<u64> {
-        let after = self.after.map_or_else(String::new, |after| format!("&after={after}"));
-        let path_and_query = format!("/signers/{signer}/offline-session?small={}{after}", self.qr);
+        let query = [
+            filter(field_name!(MediumQuery.small), self.qr),
+            optional_filter(field_name!(MediumQuery.after), self.after),
+        ];
+        let path_and_query = with_query(&format!("/signers/{signer}/offline-session"), &query);
         let OfflineSessionMedium { after, checkpoints, .. } = session.get(&path_and_query)?;
         let due = checkpoints.into_iter().map(|text| {
             let note: Note = text.parse().ok()?;
@@ -381,7 +388,11 @@ impl AirgapExport {
         let failed = |error| cant_write(path, error);
         medium.write_due_checkpoints().map_err(failed)?;
         while !medium.due.is_empty() {
-            let entries = format!("/log/entries?limit=500&after={}", medium.position);
+            let query = [
+                filter(field_name!(LogEntriesQuery.limit), 500),
+                filter(field_name!(LogEntriesQuery.after), medium.position),
+            ];
+            let entries = with_query("/log/entries", &query);
             let LogEntryPage { items, .. } = session.get(&entries)?;
             ensure!(!items.is_empty(), "the server's log ends before its last checkpoint");
             for item in items {

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
 use strongroom_api_types::{
-    BookTransferLeg, BookTransferState, CreateBookTransfer,
+    BookTransferLeg, BookTransferState, CreateBookTransfer, field_name,
     objects::{self, Account, Client, Posting},
     requests::OpenAccount,
     responses::AccountStatement,
@@ -104,8 +104,11 @@ impl AccountCommand {
             Self::Transfer(transfer) => transfer.run(session, stdout),
             Self::List { client, asset, limit } => {
                 let filters = [
-                    optional_filter("client_id", session.find_optional::<Client>(client.as_ref())?),
-                    optional_filter("asset", *asset),
+                    optional_filter(
+                        field_name!(Account.client_id),
+                        session.find_optional::<Client>(client.as_ref())?,
+                    ),
+                    optional_filter(field_name!(Account.asset), *asset),
                 ];
                 let rows = session.newest_rows("/accounts", &filters, limit, stdout)?;
                 if stdout.is_json() {
@@ -153,7 +156,8 @@ fn create(
     stdout: &mut CliOutput<'_>,
 ) -> Result<()> {
     let (id, client) = session.fetch::<Client>(client)?;
-    let filters = [filter("client_id", id), filter("asset", asset)];
+    let filters =
+        [filter(field_name!(Account.client_id), id), filter(field_name!(Account.asset), asset)];
     let mut existing = session.all_rows::<Received<Account>>("/accounts", &filters)?.into_iter();
     let earlier = existing.find(|account| account.label.as_ref() == label && !account.restricted);
     let verb = if earlier.is_some() { "Found the existing" } else { "Opened" };

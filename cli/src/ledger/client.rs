@@ -2,7 +2,12 @@
 
 use anyhow::Result;
 use clap::Subcommand;
-use strongroom_api_types::{FreezeRow, FreezeState, objects::Client, requests::CreateClient};
+use strongroom_api_types::{
+    FreezeRow, FreezeState, field_name,
+    objects::{Account, Client},
+    queries,
+    requests::CreateClient,
+};
 use strongroom_domain::{
     IdOrLabel, account::AccountKind, freeze::FreezeScope, labels::LabelTarget, policy::Label,
 };
@@ -70,8 +75,10 @@ impl ClientCommand {
                 session.check_client_label(label, |client| {
                     client.external_id.as_ref() == Some(&external_id)
                 })?;
-                let earlier: Vec<Client> =
-                    session.all_rows("/clients", &[filter("external_id", &external_id)])?;
+                let earlier: Vec<Client> = session.all_rows(
+                    "/clients",
+                    &[filter(field_name!(Client.external_id), &external_id)],
+                )?;
                 let verb = if earlier.is_empty() { "Created" } else { "Found the existing" };
                 let request =
                     CreateClient { external_id, kind: Some(kind), label: Some(label.clone()) };
@@ -80,7 +87,7 @@ impl ClientCommand {
                 stdout.report(&client, format_args!("{verb} client {name}."))
             }
             Self::List { search, limit } => {
-                let filters = [optional_filter("q", search.as_ref())];
+                let filters = [optional_filter(queries::SEARCH, search.as_ref())];
                 let rows = session.newest_rows::<Client>("/clients", &filters, limit, stdout)?;
                 let headings = ["ID", "LABEL", "EXTERNAL ID", "KIND", "DUE DILIGENCE"];
                 report_list(stdout, &rows, "clients", headings, |client| {
@@ -103,10 +110,12 @@ impl ClientCommand {
 
 fn show(session: &Session, reference: &IdOrLabel, stdout: &mut CliOutput<'_>) -> Result<()> {
     let (id, client) = session.fetch::<Client>(reference)?;
-    let accounts = session.all_rows("/accounts", &[filter("client_id", id)])?;
+    let accounts = session.all_rows("/accounts", &[filter(field_name!(Account.client_id), id)])?;
     // Not every caller who may read a client may read the freezes.
-    let freezes =
-        session.all_rows::<FreezeRow>("/freezes", &[filter("state", FreezeState::InForce)]);
+    let freezes = session.all_rows::<FreezeRow>(
+        "/freezes",
+        &[filter(field_name!(FreezeRow.state), FreezeState::InForce)],
+    );
     let freezes = freezes.iter().flatten().filter(|freeze| freeze.scope == FreezeScope::Client(id));
     let fields = [
         ("ID", id.to_string()),

@@ -2,7 +2,10 @@
 
 use anyhow::Result;
 use clap::Subcommand;
-use strongroom_api_types::objects::{Client, Deposit, Wallet};
+use strongroom_api_types::{
+    field_name,
+    objects::{Client, Deposit, Wallet},
+};
 use strongroom_domain::IdOrLabel;
 use strongroom_terminal::{CliOutput, Table};
 
@@ -41,9 +44,12 @@ impl DepositCommand {
         match self {
             Self::List { state, client, txid, limit } => {
                 let filters = [
-                    optional_filter("state", state.as_ref()),
-                    optional_filter("client_id", session.find_optional::<Client>(client.as_ref())?),
-                    optional_filter("txid", txid.as_ref()),
+                    optional_filter(field_name!(Deposit.state), state.as_ref()),
+                    optional_filter(
+                        field_name!(Deposit.client_id),
+                        session.find_optional::<Client>(client.as_ref())?,
+                    ),
+                    optional_filter(field_name!(Deposit.txid), txid.as_ref()),
                 ];
                 let rows = session.newest_rows::<Deposit>("/deposits", &filters, limit, stdout)?;
                 let headings = ["ID", "SEEN", "AMOUNT", "CLIENT", "STATE", "DETAIL"];

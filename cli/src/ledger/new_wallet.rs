@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
-use strongroom_api_types::{KeyRow, SignerRow, WalletState, objects::Wallet, requests};
+use strongroom_api_types::{KeyRow, SignerRow, WalletState, objects::Wallet, queries, requests};
 use strongroom_domain::{IdOrLabel, Network, policy::Label, wallet::Tier};
 use strongroom_terminal::{CliOutput, parse_label};
 
@@ -78,7 +78,7 @@ impl CreateWallet {
     /// Returns the wallet that an earlier run created, so that an interrupted one can resume.
     fn find_earlier(&self, session: &Session) -> Result<Option<Received<Wallet>>> {
         let label = &self.label;
-        let wallets = session.all_rows("/wallets", &[filter("q", label)])?;
+        let wallets = session.all_rows("/wallets", &[filter(queries::SEARCH, label)])?;
         let is_it = |wallet: &Received<Wallet>| {
             wallet.label.as_ref() == Some(label) && owns_label(wallet.state)
         };

@@ -8,7 +8,7 @@ use anyhow::Result;
 use clap::{ArgGroup, Args, Subcommand};
 use serde_json::json;
 use strongroom_api_types::{
-    KeyRow, KeyState, SignerRow,
+    KeyRow, KeyState, SignerRow, field_name,
     objects::{Account, Address, Client, Wallet},
     requests::{DeriveAddress, MirrorAddress},
     responses::{ListPage, WalletBalance, WalletDescriptor},
@@ -135,7 +135,7 @@ impl WalletCommand {
         match self {
             Self::Create(create) => create.run(session, stdout),
             Self::List { network, limit } => {
-                let filters = [optional_filter("network", *network)];
+                let filters = [optional_filter(field_name!(Wallet.network), *network)];
                 let rows = session.newest_rows::<Wallet>("/wallets", &filters, limit, stdout)?;
                 let headings = ["ID", "LABEL", "NETWORK", "TIER", "STATE", "BALANCE"];
                 report_list(stdout, &rows, "wallets", headings, |wallet| {

@@ -3,7 +3,7 @@
 use anyhow::{Context as _, Result};
 use clap::{ArgGroup, Args, Subcommand};
 use strongroom_api_types::{
-    FreezeRow, FreezeState,
+    FreezeRow, FreezeState, field_name,
     objects::{Client, Wallet},
     requests::{Freezing, SetFreeze},
     responses::FreezeSet,
@@ -74,7 +74,10 @@ impl FreezeCommand {
         match self {
             Self::Create(create) => create.run(session, stdout),
             Self::List { all, limit } => {
-                let state = optional_filter("state", (!all).then_some(FreezeState::InForce));
+                let state = optional_filter(
+                    field_name!(FreezeRow.state),
+                    (!all).then_some(FreezeState::InForce),
+                );
                 let rows = session.newest_rows::<FreezeRow>("/freezes", &[state], limit, stdout)?;
                 let headings = ["ID", "COVERS", "STATE", "SINCE", "SET BY", "REASON"];
                 report_list(stdout, &rows, "freezes", headings, |freeze| {

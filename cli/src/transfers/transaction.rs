@@ -6,8 +6,9 @@ use std::collections::BTreeSet;
 use anyhow::{Context as _, Result, bail};
 use clap::{Args, Subcommand};
 use strongroom_api_types::{
-    KeyRow, RenderedReason, SignerRow, TransactionDetails, TransferState,
+    KeyRow, RenderedReason, SignerRow, TransactionDetails, TransferState, field_name,
     objects::{Account, Approval, Client, Transaction, Wallet},
+    queries,
     requests::{
         ExcludedBy, ProposeRecoveryAction, RecoveryAction, SignTransaction, SpeedUp, StatedReason,
     },
@@ -240,7 +241,7 @@ pub(crate) fn open_transactions(
     let mut has_more = false;
     // In the order in which a transaction passes them, so that one that advances isn't missed.
     for state in TransferState::ALL.iter().filter(|state| phase(**state) != Phase::Ended) {
-        let filters = [filters, &[filter("state", state)]].concat();
+        let filters = [filters, &[filter(field_name!(Transaction.state), state)]].concat();
         let (rows, is_cut) =
             session.rows::<Received<Transaction>>("/transactions", &filters, limit)?;
         let ids: BTreeSet<_> = rows.iter().map(|row| row.id).collect();
@@ -283,10 +284,16 @@ fn sufficient_max_fee(transaction: &Transaction) -> Option<Amount> {
 impl ListTransactions {
     fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
         let filters = [
-            optional_filter("state", self.state.as_ref()),
-            optional_filter("client_id", session.find_optional::<Client>(self.client.as_ref())?),
-            optional_filter("wallet_id", session.find_optional::<Wallet>(self.wallet.as_ref())?),
-            optional_filter("q", self.search.as_ref()),
+            optional_filter(field_name!(Transaction.state), self.state.as_ref()),
+            optional_filter(
+                field_name!(Transaction.client_id),
+                session.find_optional::<Client>(self.client.as_ref())?,
+            ),
+            optional_filter(
+                field_name!(Transaction.wallet_id),
+                session.find_optional::<Wallet>(self.wallet.as_ref())?,
+            ),
+            optional_filter(queries::SEARCH, self.search.as_ref()),
         ];
         let rows = if self.open {
             let (rows, has_more) = open_transactions(session, &filters, self.limit.limit as usize)?;

@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::{ArgGroup, Args};
 use strongroom_api_types::{
-    DestinationRow, PolicyRow, RequestTransaction, RequestedCall, TransferState,
+    DestinationRow, PolicyRow, RequestTransaction, RequestedCall, TransferState, field_name,
     objects::{Account, Client, Transaction, Wallet},
+    queries,
 };
 use strongroom_chains::payable;
 use strongroom_domain::{
@@ -94,7 +95,8 @@ impl CreateWithdrawal {
     fn destination(&self, session: &Session, network: Network) -> Result<(String, String)> {
         let to = &self.to;
         let Err(problem) = payable(network, to) else { return Ok((to.clone(), to.clone())) };
-        let filters = [filter("network", network), filter("q", to)];
+        let filters =
+            [filter(field_name!(DestinationRow.network), network), filter(queries::SEARCH, to)];
         let mut listed: Vec<DestinationRow> = session.all_rows("/destinations", &filters)?;
         listed.retain(|row| {
             row.listed && optional(row.label.as_ref()).to_lowercase() == to.to_lowercase()
@@ -188,8 +190,8 @@ pub(crate) fn request_transaction(
     stdout: &mut CliOutput<'_>,
 ) -> Result<()> {
     let external_id = &request.external_id;
-    let earlier: Vec<Transaction> =
-        session.all_rows("/transactions", &[filter("external_id", external_id)])?;
+    let earlier: Vec<Transaction> = session
+        .all_rows("/transactions", &[filter(field_name!(Transaction.external_id), external_id)])?;
     // The ledger's external IDs are unique only per client, which wouldn't stop a repeated command
     // whose names now resolve differently.
     let has_same_payer = |other: &Transaction| {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use askama::Template;
 use strongroom_api::{op::Op, rest::Problem};
+use strongroom_api_types::queries;
 use strongroom_domain::{
     governance::ActiveGovernance,
     policy::{Destination, EffectKind, Label, Policy, Scope},
@@ -31,7 +32,7 @@ const FILTERS: &[ListFilter] = &[
         &[("true", "On the list"), ("false", "Not on the list")],
     ),
     ListFilter::Choice(
-        "sort",
+        queries::SORT,
         &[("newest", "Newest first"), (DestinationRow::label.name, "By name")],
     ),
 ];

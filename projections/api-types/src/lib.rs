@@ -6,6 +6,7 @@
 //!   structs have in common.
 //! - [`objects`]: the public form of some rows, in responses and webhooks.
 //! - [`requests`] and [`responses`]: the other bodies that both the server and its clients use.
+//! - [`queries`] and [`field_name!`]: names for query strings and forms, which the compiler checks.
 //! - [`RequestTransaction`]: an order, which both the API and the auto-approver compare with the log.
 
 mod column;
@@ -16,6 +17,7 @@ mod filter;
 pub mod objects;
 mod orders;
 mod projection;
+pub mod queries;
 pub mod requests;
 pub mod responses;
 mod row;

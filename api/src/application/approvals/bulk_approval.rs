@@ -6,9 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use serde::Deserialize;
 use serde_json::Value;
-use strongroom_api_types::requests::BulkApprove;
+use strongroom_api_types::{queries::BulkApprovalMessageQuery, requests::BulkApprove};
 use strongroom_commands::Outcome;
 use strongroom_domain::{
     Command, MAX_BULK_APPROVALS, ProposalId, Refusal, State, Stream, TextError, Timestamp, UserId,
@@ -16,7 +15,6 @@ use strongroom_domain::{
     governance::Role,
     proposal::{Approved, QuorumReached},
 };
-use utoipa::IntoParams;
 
 use crate::{
     application::{
@@ -41,8 +39,8 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             path,
             Audience::Admin,
             OnMirror::Verified,
-            |application, call: Call<ChosenProposals>| async move {
-                let chosen = call.request.ids()?;
+            |application, call: Call<BulkApprovalMessageQuery>| async move {
+                let chosen = chosen_proposals(&call.request)?;
                 application.bulk_approval_message(&call.caller, chosen.as_deref()).await
             },
         )
@@ -75,22 +73,10 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
     ]
 }
 
-/// The proposals to list in the approval message.
-#[derive(Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-struct ChosenProposals {
-    /// Up to 100 comma-separated IDs. Default: the oldest 100 that await the caller's vote.
-    #[param(example = "0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f")]
-    proposals: Option<String>,
-}
-
-impl ChosenProposals {
-    fn ids(&self) -> Result<Option<Vec<ProposalId>>, ApiError> {
-        let ids = self.proposals.as_ref().map(|text| text.split(',').map(str::parse).collect());
-        let ids: Result<_, TextError> = ids.transpose();
-        ids.map_err(|error| ApiError::Malformed(format!("`proposals`: {error}")))
-    }
+fn chosen_proposals(query: &BulkApprovalMessageQuery) -> Result<Option<Vec<ProposalId>>, ApiError> {
+    let ids = query.proposals.as_ref().map(|text| text.split(',').map(str::parse).collect());
+    let ids: Result<_, TextError> = ids.transpose();
+    ids.map_err(|error| ApiError::Malformed(format!("`proposals`: {error}")))
 }
 
 impl Application {

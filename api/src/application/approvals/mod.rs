@@ -10,9 +10,12 @@ pub mod backtest;
 pub(super) mod bulk_approval;
 pub(super) mod proposals;
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use serde_json::Value;
-use strongroom_api_types::requests::{CastVote, RelayPasskey, RelayVote, TightenPolicy};
+use strongroom_api_types::{
+    queries::ApprovalMessageQuery,
+    requests::{CastVote, RelayPasskey, RelayVote, TightenPolicy},
+};
 use strongroom_domain::{
     Bytes, Command, ErrorCode, ProposalId, Refusal, State, UserId,
     approval_key::{ApprovalKey, VoteEvidence},
@@ -22,7 +25,6 @@ use strongroom_domain::{
     proposal::{Proposal, Subject},
 };
 use strongroom_projections::{ApprovalState, PROPOSALS, Page, ProposalRow, Row, objects};
-use utoipa::IntoParams;
 
 use super::{
     ApiError, Application, Call, Caller, IdempotentRequest, OnMirror, Operation, WriteKind,
@@ -68,7 +70,7 @@ fn reading_proposals() -> Vec<Operation> {
             "/api/v1/approvals/{id}/message",
             Audience::Public,
             OnMirror::Verified,
-            |application, call: Call<ReadApprovalMessage>| async move {
+            |application, call: Call<ApprovalMessageQuery>| async move {
                 let id: ProposalId = call.id()?;
                 let approver = call.request.approver_id.unwrap_or(call.caller.user);
                 let vote = call.request.vote.unwrap_or(Vote::Approve);
@@ -222,19 +224,6 @@ fn about_users_and_policies() -> Vec<Operation> {
         .step_up()
         .under_load(LoadShedding::NeverRefused),
     ]
-}
-
-/// The user who would sign, and their vote.
-#[derive(Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-struct ReadApprovalMessage {
-    /// The user who would sign the message. Default: the caller.
-    #[param(value_type = Option<uuid::Uuid>)]
-    approver_id: Option<UserId>,
-    /// The vote that the message casts: `approve` or `reject`. Default: `approve`.
-    #[param(value_type = Option<String>)]
-    vote: Option<Vote>,
 }
 
 /// Returns the request's `signature` or its `evidence`. Exactly one of them must be present.

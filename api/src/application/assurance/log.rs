@@ -13,6 +13,7 @@ use std::{
 
 use futures::{Stream, TryStreamExt as _, stream};
 use serde::{Deserialize, Serialize};
+use strongroom_api_types::queries::LogEntriesQuery;
 use strongroom_commands::checkpoints::{CosignedCheckpoint, Health, Policy};
 use strongroom_domain::{TransferId, governance::Role};
 use strongroom_eventlog::{Digest, NoteError, Receipt, Tile};
@@ -46,8 +47,8 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             "/api/v1/log/entries",
             Audience::Admin,
             OnMirror::EvenIfStale,
-            |application, call: Call<Feed>| async move {
-                let Feed { limit, after, wait_s } = call.request;
+            |application, call: Call<LogEntriesQuery>| async move {
+                let LogEntriesQuery { limit, after, wait_s } = call.request;
                 application.log_entries(after.unwrap_or(0), limit, wait_s).await
             },
         )
@@ -111,19 +112,6 @@ struct CheckpointNote {
     /// The signed note (C2SP tlog-checkpoint), as `GET /checkpoint` returns it.
     #[schema(example = "strongroom/0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f\n412\n…")]
     note: String,
-}
-
-/// Selects log entries.
-#[derive(Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-struct Feed {
-    /// The maximum number of entries to return: 1 to 500. Default: 100.
-    limit: Option<u32>,
-    /// Continues after this entry: `cursor` of the previous response. Default: 0, the beginning.
-    after: Option<u64>,
-    /// How many seconds to wait if there is no new entry yet. At most 20. Default: 0.
-    wait_s: Option<u64>,
 }
 
 #[expect(

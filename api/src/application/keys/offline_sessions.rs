@@ -14,7 +14,7 @@ use std::{
 
 use serde::Deserialize;
 use serde_json::Value;
-use strongroom_api_types::responses::OfflineWorkState;
+use strongroom_api_types::{queries::MediumQuery, responses::OfflineWorkState};
 use strongroom_commands::{
     checkpoints::CosignedCheckpoint,
     offline_work::{self, Readiness},
@@ -25,7 +25,7 @@ use strongroom_domain::{
 };
 use strongroom_store::Record;
 use strongroom_transport::codes::{CodeError, Scan};
-use utoipa::{IntoParams, ToSchema};
+use utoipa::ToSchema;
 
 use crate::{
     application::{
@@ -134,19 +134,6 @@ fn join(codes: &Value) -> Result<Vec<u8>, SessionBodyError> {
     Err(last_error)
 }
 
-/// The medium on which key custodians carry the checkpoints.
-#[derive(Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-struct Medium {
-    /// Begins after this entry. Default: after the last one that the signer had read at its last
-    /// recorded offline session.
-    after: Option<u64>,
-    /// Whether the medium has little capacity, as QR codes do. It then includes only the
-    /// checkpoints that waiting periods and open withdrawals need.
-    small: Option<bool>,
-}
-
 impl Application {
     /// Returns the unfinished work in which air-gapped signers take part. Fails on a mirror.
     pub fn offline_work(
@@ -180,7 +167,7 @@ impl Application {
     /// the whole log.
     async fn offline_session_medium(
         self,
-        call: Call<Medium>,
+        call: Call<MediumQuery>,
     ) -> Result<views::OfflineSessionMedium, ApiError> {
         let signer: SignerId = call.id()?;
         let medium = call.request;

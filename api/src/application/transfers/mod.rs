@@ -11,8 +11,10 @@ pub(super) mod orders;
 pub(super) mod usage;
 
 use serde_json::{Value, json};
-use strongroom_api_types::RequestTransaction;
-use strongroom_api_types::requests::{ProposeRecoveryAction, SignTransaction, SpeedUp};
+use strongroom_api_types::{
+    RequestTransaction,
+    requests::{ProposeRecoveryAction, SignTransaction, SpeedUp},
+};
 use strongroom_commands::{
     CommandError, Request,
     transfer::{FeeEstimate, check_payment, check_speed_up, default_max_fee, pays_contract},

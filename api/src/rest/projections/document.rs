@@ -5,6 +5,7 @@
 use std::iter::once;
 
 use serde_json::{Map, Value, json};
+use strongroom_api_types::queries;
 use strongroom_projections::{Column, ENTRIES, Kind, ObjectType, Projection};
 
 use super::{csv, objects::define_objects};
@@ -92,21 +93,24 @@ fn list(endpoint: &Endpoint, schemas: &mut Schemas) -> Value {
 }
 
 static PAGING: &[Column] = &[
-    Column::new::<u64>("limit", "The maximum number of rows to return: 1 to 500. Default: 100."),
+    Column::new::<u64>(
+        queries::LIMIT,
+        "The maximum number of rows to return: 1 to 500. Default: 100.",
+    ),
     Column::new::<String>(
-        "cursor",
+        queries::CURSOR,
         "Continues the list: `next_cursor` of the previous response. Keep the other parameters.",
     )
     .example(CURSOR_EXAMPLE),
     Column::new::<String>(
-        "order",
+        queries::ORDER,
         "`desc` begins with the newest row, or with the highest value of `sort`. Default: `asc`.",
     )
     .among(&["asc", "desc"]),
 ];
 
 static SORT: Column =
-    Column::new::<String>("sort", "Sorts the rows by this column:").example("amount");
+    Column::new::<String>(queries::SORT, "Sorts the rows by this column:").example("amount");
 
 /// Returns the `sort` parameter, or nothing if the list has no sortable column.
 fn sorting(endpoint: &Endpoint) -> Vec<Value> {

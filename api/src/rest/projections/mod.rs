@@ -23,7 +23,7 @@ use axum::{
     routing::get,
 };
 use serde_json::Value;
-use strongroom_api_types::responses::ListPage;
+use strongroom_api_types::{queries, responses::ListPage};
 use strongroom_projections::{ENTRIES, Filter, Projection, Row, RowPage};
 
 use super::{
@@ -185,20 +185,20 @@ pub fn read_query(
         }
         let is_lookup = endpoint.lookups().any(|lookup| lookup.name == name);
         match name.as_str() {
-            "q" if is_lookup && value.trim().is_empty() => {}
-            "q" if is_lookup => filter.search = as_written(value.trim()),
-            "since" if is_lookup => {
+            queries::SEARCH if is_lookup && value.trim().is_empty() => {}
+            queries::SEARCH if is_lookup => filter.search = as_written(value.trim()),
+            queries::SINCE if is_lookup => {
                 filter.since = Some(parse(name, value, "a day such as 2026-01-31")?);
             }
-            "until" if is_lookup => {
+            queries::UNTIL if is_lookup => {
                 filter.until = Some(parse(name, value, "a day such as 2026-01-31")?);
             }
-            "limit" => paging.limit = Some(parse(name, value, "1 to 500")?),
-            "cursor" => paging.cursor = value.parse().map_err(invalid_cursor)?,
-            "order" if value == "asc" => paging.order = ListOrder::Asc,
-            "order" if value == "desc" => paging.order = ListOrder::Desc,
-            "order" => return Err(unexpected(name, value, "`asc` or `desc`")),
-            "sort" => {
+            queries::LIMIT => paging.limit = Some(parse(name, value, "1 to 500")?),
+            queries::CURSOR => paging.cursor = value.parse().map_err(invalid_cursor)?,
+            queries::ORDER if value == "asc" => paging.order = ListOrder::Asc,
+            queries::ORDER if value == "desc" => paging.order = ListOrder::Desc,
+            queries::ORDER => return Err(unexpected(name, value, "`asc` or `desc`")),
+            queries::SORT => {
                 let column = endpoint
                     .sortable()
                     .find(|column| endpoint.parameter_name(column.name) == value);
@@ -234,7 +234,7 @@ fn unexpected(name: &str, value: &str, expected: &str) -> ApiError {
 }
 
 fn invalid_cursor(error: InvalidCursor) -> ApiError {
-    ApiError::invalid_field("cursor", error)
+    ApiError::invalid_field(queries::CURSOR, error)
 }
 
 fn unknown(endpoint: &Endpoint, name: &str) -> ApiError {
@@ -243,7 +243,7 @@ fn unknown(endpoint: &Endpoint, name: &str) -> ApiError {
         .chain(endpoint.lookups())
         .map(|column| endpoint.parameter_name(column.name))
         .collect();
-    parameters.extend(["limit", "cursor", "order", "sort"]);
+    parameters.extend([queries::LIMIT, queries::CURSOR, queries::ORDER, queries::SORT]);
     let problem = format!("unknown parameter, expected one of {}", parameters.join(", "));
     ApiError::invalid_field(name, problem)
 }
@@ -253,7 +253,7 @@ fn unsortable_column(endpoint: &Endpoint, name: &str) -> ApiError {
         endpoint.sortable().map(|column| endpoint.parameter_name(column.name)).collect();
     let columns = if columns.is_empty() { "nothing".to_owned() } else { columns.join(", ") };
     let problem = format!("this list can't be sorted by `{name}`, but by {columns}");
-    ApiError::invalid_field("sort", problem)
+    ApiError::invalid_field(queries::SORT, problem)
 }
 
 /// Returns whether the caller prefers CSV. JSON wins a tie, and is also the fallback if neither is

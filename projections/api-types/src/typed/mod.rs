@@ -148,6 +148,23 @@ macro_rules! cells {
     };
 }
 
+/// Returns the name of a field of a struct or an enum variant, and fails to compile if there is no
+/// such field. Use it where a request can't be built from its type, as in a form or a query string.
+/// The field must not have a `serde(rename)`.
+///
+/// ```
+/// use strongroom_api_types::{field_name, requests::CreateWallet};
+///
+/// assert_eq!(field_name!(CreateWallet.key_id), "key_id");
+/// ```
+#[macro_export]
+macro_rules! field_name {
+    ($($owner:ident)::+.$field:ident) => {{
+        let _ = matches!(None, Some($($owner)::+ { $field: _value, .. }));
+        stringify!($field)
+    }};
+}
+
 impl Row {
     /// Converts a row from the API to its struct.
     pub fn parse<R: TypedRow>(self) -> Result<R, CellError> {

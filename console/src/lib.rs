@@ -19,6 +19,10 @@
 //! - `cells.rs`: how a template shows a projection's row.
 //! - `list.rs`: the filters of lists.
 
+// This comes first, because the other modules and their templates use its macros.
+#[macro_use]
+mod api_fields;
+
 mod address;
 mod approvals;
 pub mod assets;

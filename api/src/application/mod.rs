@@ -38,7 +38,10 @@ pub(crate) use details::public_name;
 pub use details::{COSIGNERS, ComputedField, Detail, columns, key_column, transfer_streams};
 pub(crate) use events::EventQuery;
 pub use events::outbox;
-pub use events::webhooks::{WebhookDelivery, WebhookEndpoint, WebhookEndpointState};
+pub use events::webhooks::{
+    CreateWebhookEndpoint, ResendEvent, RotateWebhookSecret, WebhookDelivery, WebhookEndpoint,
+    WebhookEndpointState,
+};
 pub use idempotency::IdempotentRequest;
 pub(crate) use input::{read_json, read_query_string};
 pub(crate) use live_columns::live_columns;
@@ -55,8 +58,8 @@ pub use search::LookFor;
 pub(crate) use search::{as_written, filter_spelling};
 pub use security::freezes::{Queue, Waiting};
 pub(crate) use transfers::cosigners::MAX_PSBT_BYTES;
-pub use users::api_tokens::{ApiTokenView, console_token_roles};
-pub use users::contacts::ContactView;
+pub use users::api_tokens::{ApiTokenView, CreateApiToken, console_token_roles};
+pub use users::contacts::{ContactView, SetOwnEmail};
 
 use std::{
     ops::Deref,

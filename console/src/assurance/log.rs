@@ -31,7 +31,7 @@ pub(crate) async fn page(context: PageContext) -> Result<Page, Problem> {
 }
 
 fn stream_url(stream: &str) -> String {
-    format!("/security/log?stream={}", encoded(stream))
+    format!("/security/log?{}={}", EntryRow::stream.name, encoded(stream))
 }
 
 /// Formats a stream's name: `Freezes`, `Transfer …19c5ef84`.

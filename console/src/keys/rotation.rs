@@ -137,7 +137,10 @@ impl RotationForm {
             network,
             is_repeated: current.is_some(),
             has_rules: has_rules(context, wallet),
-            question: json!({ "wallet": wallet, "fee_total": Amount::ZERO }),
+            question: json!({
+                (api_field!(Rotation.wallet)): wallet,
+                (api_field!(Rotation.fee_total)): Amount::ZERO,
+            }),
             successors,
             successor: proposed.or(current).map(|id| id.to_string()).unwrap_or_default(),
             pending,

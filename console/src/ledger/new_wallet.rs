@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use strongroom_api::{op::Op, rest::Problem};
 use strongroom_domain::{
     KeyId, Network, SignatureKind, SignerId, State, WalletId,
-    key::{ActiveKey, KeyScheme, PossessionStatus, Protocol},
+    key::{ActiveKey, KeyScheme, PossessionStatus, Protocol, Waiver},
     wallet::Tier,
 };
 use strongroom_projections::SignerRow;
@@ -159,13 +159,11 @@ impl Predecessor {
 impl NewWallet<'_> {
     /// Returns the page that follows the wallet's creation. A successor leads back to the rotation.
     fn next_page(&self) -> String {
+        let id = placeholder!(Wallet.id);
         self.predecessor.as_ref().map_or_else(
-            || "/wallets/{id}".to_owned(),
+            || format!("/wallets/{id}"),
             |old| {
-                format!(
-                    "/security/keys/{}?wallet={}&successor={{id}}",
-                    old.key.plan.key, old.wallet
-                )
+                format!("/security/keys/{}?wallet={}&successor={id}", old.key.plan.key, old.wallet)
             },
         )
     }
@@ -186,7 +184,11 @@ impl NewWallet<'_> {
 
     /// Returns the defaults of a key's request. The multisig form overrides both.
     fn key_request(&self) -> Value {
-        json!({ "threshold": if self.scheme == KeySource::Hsm { 1 } else { 2 }, "cosigners": [] })
+        let threshold: u16 = if self.scheme == KeySource::Hsm { 1 } else { 2 };
+        json!({
+            (api_field!(RequestKey.threshold)): threshold,
+            (api_field!(RequestKey.cosigners)): [],
+        })
     }
 }
 

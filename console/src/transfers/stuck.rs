@@ -133,7 +133,7 @@ struct Dialogs<'a> {
     /// The transfer whose max fee the dialog raises: this one, or a member of this batch.
     raised: TransferId,
     /// The name of the request's field for the new max fee.
-    field: &'static str,
+    field: String,
     /// Why the max fee is too low, and what to do about it.
     explanation: Option<String>,
     /// The page of the policy rule that forbids a sufficient max fee.
@@ -174,7 +174,7 @@ pub(crate) fn dialogs(
         max_fee: shown(current),
         network,
         raised,
-        field: if actions.can_bump { "max_fee" } else { "action.raise_max_fee.max_fee" },
+        field: max_fee_field(actions),
         explanation: sufficient
             .and(row.state_reason.as_ref())
             .map(|reason| capitalized(&reason.message)),
@@ -182,6 +182,14 @@ pub(crate) fn dialogs(
         higher: offers.into_iter().filter(|_| actions.can_raise).filter_map(choice).collect(),
         cancellation: json!(ProposeRecoveryAction { action, expires_in_s: None }).to_string(),
     })
+}
+
+fn max_fee_field(actions: &RecoveryActions) -> String {
+    if actions.can_bump {
+        return api_field!(SpeedUp.max_fee).to_owned();
+    }
+    let action = api_field!(ProposeRecoveryAction.action);
+    format!("{action}.raise_max_fee.{}", api_field!(RecoveryAction::RaiseMaxFee.max_fee))
 }
 
 /// Returns the page that shows a policy rule.

@@ -171,32 +171,32 @@ fn resending_operations() -> Vec<Operation> {
 /// The endpoint to create.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct CreateWebhookEndpoint {
+pub struct CreateWebhookEndpoint {
     /// The URL to which events are posted.
     #[schema(example = "https://erp.example/hooks/strongroom")]
-    url: String,
+    pub url: String,
     /// The event types to send. A trailing `*` matches any suffix. Default, or if it is empty: all.
     #[serde(default)]
     #[schema(example = json!(["posting.created"]))]
-    events: Vec<String>,
+    pub events: Vec<String>,
 }
 
 /// How to rotate a secret.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct RotateWebhookSecret {
+pub struct RotateWebhookSecret {
     /// For how many seconds the old secret keeps signing: 0 to 86,400 (the default).
     #[schema(maximum = 86_400)]
-    expires_in_s: Option<u64>,
+    pub expires_in_s: Option<u64>,
 }
 
 /// Where to send an event.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct ResendEvent {
+pub struct ResendEvent {
     /// The endpoint, which must subscribe to the event's type.
     #[schema(example = "0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f")]
-    webhook_endpoint_id: String,
+    pub webhook_endpoint_id: String,
 }
 
 /// Selects deliveries.

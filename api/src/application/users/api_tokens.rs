@@ -89,23 +89,23 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
 /// The API token to create.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct CreateApiToken {
+pub struct CreateApiToken {
     /// What the token is for.
     #[schema(value_type = String, example = "finance-export")]
-    name: Label,
+    pub name: Label,
     /// Some of `viewer`, `initiator` and `auditor`. The caller must have them.
     #[schema(value_type = Vec<String>, example = json!(["viewer"]))]
-    roles: BTreeSet<Role>,
+    pub roles: BTreeSet<Role>,
     /// The IP ranges from which the token can be used. Default: any address.
     #[serde(default)]
     #[schema(example = json!(["10.20.4.0/24"]))]
-    ip_ranges: Vec<String>,
+    pub ip_ranges: Vec<String>,
     /// The clients to whose data the token is limited. Default: all clients.
     #[serde(default)]
     #[schema(value_type = Vec<uuid::Uuid>, example = json!(["0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"]))]
-    clients: BTreeSet<ClientId>,
+    pub clients: BTreeSet<ClientId>,
     /// The number of days after which the token expires: 1 to 365.
-    days: u64,
+    pub days: u64,
 }
 
 /// An API token.

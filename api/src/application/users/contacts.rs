@@ -92,11 +92,11 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
 /// The caller's new address.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct SetOwnEmail {
+pub struct SetOwnEmail {
     /// The e-mail address. Omit it to stop notifications.
     #[serde(default)]
     #[schema(value_type = Option<String>)]
-    email: Option<EmailAddress>,
+    pub email: Option<EmailAddress>,
 }
 
 /// A user's name and e-mail address.

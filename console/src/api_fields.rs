@@ -1,0 +1,37 @@
+//! The names of the API's fields, for forms and links.
+//!
+//! The page's script builds a request from the names of a form's controls. Templates write those
+//! with the macros here, so that renaming a field fails to compile wherever a page uses it.
+
+pub(crate) use strongroom_api::application::{
+    CreateApiToken, CreateWebhookEndpoint, ResendEvent, RotateWebhookSecret, SetOwnEmail,
+};
+pub(crate) use strongroom_api_types::{
+    DepositRow, TransferRow,
+    objects::{Account, Transaction, Wallet},
+    requests::{
+        AbortReserves, ChangeLabel, CreateWallet, DeriveAddress, MirrorAddress, NewCosigner,
+        OpenAccount, ProposeRecoveryAction, RecoveryAction, RemarkReserves, RequestChange,
+        RequestKey, SealReserves, SetContact, SpeedUp, StatedReason, TightenPolicy,
+    },
+    responses::KeyRequested,
+};
+pub(crate) use strongroom_domain::{
+    governance::{ServiceAccount, UserChange},
+    proposal::{ExtendWallet, Rename},
+    wallet::Rotation,
+};
+
+/// Returns the name of a field of one of this module's types: `api_field!(CreateWallet.label)`.
+macro_rules! api_field {
+    ($($owner:ident)::+.$field:ident) => {
+        strongroom_api_types::field_name!(crate::api_fields::$($owner)::+.$field)
+    };
+}
+
+/// Returns `{name}`, which the script replaces with that field of the response in `data-next`.
+macro_rules! placeholder {
+    ($owner:ident.$field:ident) => {
+        format!("{{{}}}", api_field!($owner.$field))
+    };
+}

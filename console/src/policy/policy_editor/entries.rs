@@ -13,6 +13,7 @@ use strongroom_domain::{
 use super::{
     draft::find_destination,
     form::{FormValues, field, invalid, note, unchosen},
+    names,
 };
 use crate::{
     escape::Markup,
@@ -20,6 +21,9 @@ use crate::{
     list::Choice,
     policy::rule_summary::ALLOWLISTED,
 };
+
+/// The status of a token whose withdrawals are blocked.
+const CLOSED: &str = "closed";
 
 /// The token standards. `strongroom_chains` rejects those that a network doesn't have.
 const STANDARDS: [(&str, &str); 7] = [
@@ -40,9 +44,9 @@ pub(super) fn destination_fields(values: &FormValues, policy: &Policy) -> Vec<Ma
     // On other networks, no withdrawal would ever be confirmed.
     let networks = network_choices(policy.confirmations.keys().copied());
     let mut fields = vec![
-        values.text_field("name", "Name", "Never a person’s name: the log can’t be erased."),
-        values.select_field("network", "Network", networks),
-        values.text_field("address", "Address", ""),
+        values.text_field(names::NAME, "Name", "Never a person’s name: the log can’t be erased."),
+        values.select_field(names::NETWORK, "Network", networks),
+        values.text_field(names::ADDRESS, "Address", ""),
     ];
     let mut labels: BTreeSet<_> =
         policy.rules.iter().flat_map(|rule| &rule.scope.destinations).collect();
@@ -58,7 +62,7 @@ pub(super) fn destination_fields(values: &FormValues, policy: &Policy) -> Vec<Ma
                 .map(|label| Choice::new(&format!("like:{label}"), &format!("Same as “{label}”"))),
         );
         let hint = "Some rules apply only to the addresses that they name.";
-        fields.push(field("Rules", &[values.select("rules", "Rules", choices)], hint));
+        fields.push(field("Rules", &[values.select(names::RULES, "Rules", choices)], hint));
     }
     if policy.confirmations.keys().any(|network| network.has_calls()) {
         fields.push(functions_field(values));
@@ -69,17 +73,17 @@ pub(super) fn destination_fields(values: &FormValues, policy: &Policy) -> Vec<Ma
 fn functions_field(values: &FormValues) -> Markup {
     let hint = "One per line, such as deposit(uint256 {amount in usdc}, address {wallet}). An address \
                 with functions can only be called. Without any, it receives plain withdrawals.";
-    values.lines_field("functions", "Contract functions", hint)
+    values.lines_field(names::FUNCTIONS, "Contract functions", hint)
 }
 
 fn parse_functions(values: &FormValues) -> Result<Vec<Function>, ApiError> {
-    let lines = values.get("functions").lines().map(str::trim).filter(|line| !line.is_empty());
+    let lines = values.get(names::FUNCTIONS).lines().map(str::trim).filter(|line| !line.is_empty());
     lines.map(|line| line.parse().map_err(invalid)).collect()
 }
 
 pub(super) fn function_values(destination: &Destination) -> FormValues {
     let lines: Vec<_> = destination.calls.iter().map(ToString::to_string).collect();
-    FormValues(vec![("functions".to_owned(), lines.join("\n"))])
+    FormValues(vec![(names::FUNCTIONS.to_owned(), lines.join("\n"))])
 }
 
 /// Renders the form for an existing destination, of which only the functions can change.
@@ -107,15 +111,15 @@ pub(super) fn save_functions(
 /// that has its own entry. The address would otherwise lose the rules that allow paying it, and
 /// escape those that limit it.
 pub(super) fn add_destination(values: &FormValues, policy: &mut Policy) -> Result<(), ApiError> {
-    let label = Label::try_from(values.get("name").to_owned());
+    let label = Label::try_from(values.get(names::NAME).to_owned());
     let label = label.map_err(|_| invalid("enter a name of up to 200 visible characters"))?;
-    let network: Network = values.parse_choice("network", "Network")?;
+    let network: Network = values.parse_choice(names::NETWORK, "Network")?;
     // This rejects `any`: one word in this field must not open a whole network.
-    let address: Address = parse_address(network, values.get("address")).map_err(invalid)?;
+    let address: Address = parse_address(network, values.get(names::ADDRESS)).map_err(invalid)?;
     if let Some(listed) = find_destination(policy, network, &address) {
         return Err(invalid(format!("the address book already has it as “{}”", listed.label)));
     }
-    let model = match values.get("rules") {
+    let model = match values.get(names::RULES) {
         "" => policy.label(network, &address).map(ToString::to_string),
         choice => choice.strip_prefix("like:").map(str::to_owned),
     };
@@ -137,8 +141,8 @@ pub(super) fn add_destination(values: &FormValues, policy: &mut Policy) -> Resul
 
 pub(super) fn token_values(token: &Token) -> FormValues {
     let mut values = FormValues::default();
-    values.push("min_sweep", format_amount(token.min_sweep, token.decimals));
-    values.push("status", if token.closed { "closed" } else { "open" });
+    values.push(names::MIN_SWEEP, format_amount(token.min_sweep, token.decimals));
+    values.push(names::STATUS, if token.closed { CLOSED } else { "open" });
     values
 }
 
@@ -158,20 +162,20 @@ pub(super) fn token_fields(
                 "Once a token is in use, it can’t be removed or redefined. Copy its contract and \
                  decimals from the issuer’s website.",
             ),
-            values.select_field("network", "Network", network_choices(networks)),
-            values.text_field("symbol", "Symbol", "Such as USDC."),
-            values.select_field("standard", "Standard", standards.into()),
-            values.text_field("contract", "Contract", ""),
-            values.text_field("decimals", "Decimals", "0 for NFTs."),
+            values.select_field(names::NETWORK, "Network", network_choices(networks)),
+            values.text_field(names::SYMBOL, "Symbol", "Such as USDC."),
+            values.select_field(names::STANDARD, "Standard", standards.into()),
+            values.text_field(names::CONTRACT, "Contract", ""),
+            values.text_field(names::DECIMALS, "Decimals", "0 for NFTs."),
         ]
     };
-    let statuses = vec![Choice::new("open", "Allowed"), Choice::new("closed", "Blocked")];
+    let statuses = vec![Choice::new("open", "Allowed"), Choice::new(CLOSED, "Blocked")];
     fields.push(values.text_field(
-        "min_sweep",
+        names::MIN_SWEEP,
         "Minimum sweep",
         "The smallest amount that is worth a network fee.",
     ));
-    fields.push(values.select_field("status", "Withdrawals", statuses));
+    fields.push(values.select_field(names::STATUS, "Withdrawals", statuses));
     fields
 }
 
@@ -184,22 +188,23 @@ pub(super) fn save_token(
     let (asset, id, decimals) = if let Some((asset, token)) = existing {
         (asset, token.id.clone(), token.decimals)
     } else {
-        let network: Network = values.parse_choice("network", "Network")?;
-        let asset = format!("{network}/{}", values.get("symbol").to_lowercase()).parse::<Asset>();
+        let network: Network = values.parse_choice(names::NETWORK, "Network")?;
+        let asset =
+            format!("{network}/{}", values.get(names::SYMBOL).to_lowercase()).parse::<Asset>();
         let asset = asset.ok().filter(|asset| !asset.is_native() && asset.item().is_none());
         let asset =
             asset.ok_or_else(|| invalid("enter the token’s symbol, in letters and digits"))?;
         if policy.tokens.0.contains_key(&asset) {
             return Err(invalid(format!("the policy already has {}", asset_name(asset))));
         }
-        let id =
-            format!("{}:{}", values.get("standard"), values.get("contract")).parse::<TokenId>();
+        let id = format!("{}:{}", values.get(names::STANDARD), values.get(names::CONTRACT))
+            .parse::<TokenId>();
         let id = id.map_err(invalid)?;
         let id = parse_token(network, &id).map_err(invalid)?;
-        (asset, id, values.parse_number("decimals", "Decimals")?)
+        (asset, id, values.parse_number(names::DECIMALS, "Decimals")?)
     };
-    let min_sweep = values.parse_amount("min_sweep", "Minimum sweep", decimals)?;
-    let closed = values.get("status") == "closed";
+    let min_sweep = values.parse_amount(names::MIN_SWEEP, "Minimum sweep", decimals)?;
+    let closed = values.get(names::STATUS) == CLOSED;
     policy.tokens.0.insert(asset, Token { id, decimals, min_sweep, closed });
     Ok(())
 }
@@ -216,18 +221,18 @@ pub(super) fn network_fields(
             network_name(network),
             network.default_confirmations()
         );
-        return vec![values.text_field("confirmations", "Confirmations", &hint)];
+        return vec![values.text_field(names::CONFIRMATIONS, "Confirmations", &hint)];
     }
     let others = Network::ALL.into_iter().filter(|own| !policy.confirmations.contains_key(own));
     vec![
-        values.select_field("network", "Network", network_choices(others)),
+        values.select_field(names::NETWORK, "Network", network_choices(others)),
         values.text_field(
-            "custom",
+            names::CUSTOM,
             "Or another EVM chain",
             "As evm-CHAIN_ID-SYMBOL, such as evm-59144-eth.",
         ),
         values.text_field(
-            "confirmations",
+            names::CONFIRMATIONS,
             "Confirmations",
             "Leave empty for the network’s default.",
         ),
@@ -240,18 +245,18 @@ pub(super) fn save_network(
     policy: &mut Policy,
     edited: Option<Network>,
 ) -> Result<(), ApiError> {
-    let network: Network = match (edited, values.get("network"), values.get("custom")) {
+    let network: Network = match (edited, values.get(names::NETWORK), values.get(names::CUSTOM)) {
         (Some(network), ..) => network,
-        (None, _, "") => values.parse_choice("network", "Network")?,
+        (None, _, "") => values.parse_choice(names::NETWORK, "Network")?,
         (None, "", custom) => custom.parse().map_err(invalid)?,
         (None, ..) => return Err(invalid("choose a network or enter an EVM chain, but not both")),
     };
     if edited.is_none() && policy.confirmations.contains_key(&network) {
         return Err(invalid(format!("the policy already has {}", network_name(network))));
     }
-    let blocks = match values.get("confirmations") {
+    let blocks = match values.get(names::CONFIRMATIONS) {
         "" => network.default_confirmations(),
-        _ => values.parse_number("confirmations", "Confirmations")?,
+        _ => values.parse_number(names::CONFIRMATIONS, "Confirmations")?,
     };
     policy.confirmations.insert(network, blocks);
     Ok(())

@@ -8,7 +8,10 @@ use strongroom_domain::{
     policy::{GasStation, Policy, decimal_places, format_amount},
 };
 
-use super::form::{FormValues, field, invalid, note, unchosen};
+use super::{
+    form::{FormValues, field, invalid, note, unchosen},
+    names,
+};
 use crate::{
     escape::Markup,
     format::{amount_text, network_name},
@@ -21,9 +24,9 @@ pub(super) fn values(policy: &Policy, network: Network) -> Result<FormValues, Ap
     let mut values = FormValues::default();
     if let Some(station) = policy.gas_station.get(&network) {
         let places = decimal_places(&policy.tokens, network.native_asset()).map_err(invalid)?;
-        values.push("account", station.account);
-        values.push("max_fee", format_amount(station.max_fee, places));
-        values.push("per_day", format_amount(station.per_day, places));
+        values.push(names::ACCOUNT, station.account);
+        values.push(names::MAX_FEE, format_amount(station.max_fee, places));
+        values.push(names::PER_DAY, format_amount(station.per_day, places));
     }
     Ok(values)
 }
@@ -43,11 +46,11 @@ pub(super) async fn fields(
         )),
         field(
             "Fee account",
-            &[values.select("account", "Fee account", choices)],
+            &[values.select(names::ACCOUNT, "Fee account", choices)],
             &format!("A house account in {symbol}. If there is none, open one first."),
         ),
-        values.text_field("max_fee", "Max fee", &format!("In {symbol}, for one transfer.")),
-        values.text_field("per_day", "Daily budget", &format!("In {symbol}, per UTC day.")),
+        values.text_field(names::MAX_FEE, "Max fee", &format!("In {symbol}, for one transfer.")),
+        values.text_field(names::PER_DAY, "Daily budget", &format!("In {symbol}, per UTC day.")),
     ])
 }
 
@@ -59,9 +62,9 @@ pub(super) fn save(
 ) -> Result<(), ApiError> {
     let places = decimal_places(&policy.tokens, network.native_asset()).map_err(invalid)?;
     let station = GasStation {
-        account: values.parse_choice("account", "Fee account")?,
-        max_fee: values.parse_amount("max_fee", "Max fee", places)?,
-        per_day: values.parse_amount("per_day", "Daily budget", places)?,
+        account: values.parse_choice(names::ACCOUNT, "Fee account")?,
+        max_fee: values.parse_amount(names::MAX_FEE, "Max fee", places)?,
+        per_day: values.parse_amount(names::PER_DAY, "Daily budget", places)?,
         node: policy.gas_station.get(&network).and_then(|station| station.node.clone()),
     };
     policy.gas_station.insert(network, station);

@@ -15,6 +15,7 @@ mod draft;
 mod entries;
 mod form;
 mod gas_station;
+mod names;
 mod review;
 mod rule;
 mod rule_fields;
@@ -109,19 +110,20 @@ impl EditorForm {
 
     /// Opens the form that the URL names, with the submitted values or else those of the edited part.
     fn open(query: FormValues, policy: &Policy) -> Result<Self, ApiError> {
-        if query.get("edit").is_empty() {
-            let kind = FormKind::ADDABLE.into_iter().find(|kind| kind.id() == query.get("add"));
+        if query.get(names::EDIT).is_empty() {
+            let kind =
+                FormKind::ADDABLE.into_iter().find(|kind| kind.id() == query.get(names::ADD));
             return Ok(Self { values: query, ..Self::blank(kind.unwrap_or(FormKind::Rule)) });
         }
-        let part: PolicyPart = query.get("edit").parse()?;
+        let part: PolicyPart = query.get(names::EDIT).parse()?;
         let (kind, mut values) = match current_values(&part, policy) {
             Ok(current) => current,
             Err(error) => return Ok(Self { error: Some(error), ..Self::blank(FormKind::Rule) }),
         };
         let mut error = None;
-        if query.get("seen") == part.fingerprint(policy) {
+        if query.get(names::SEEN) == part.fingerprint(policy) {
             values = query;
-        } else if query.has("seen") {
+        } else if query.has(names::SEEN) {
             error =
                 Some(invalid("another user has just changed this: review it, and edit it again"));
         }
@@ -193,7 +195,10 @@ fn current_values(part: &PolicyPart, policy: &Policy) -> Result<(FormKind, FormV
             policy.tokens.0.get(asset).map(|token| (FormKind::Token, entries::token_values(token)))
         }
         PolicyPart::Network(network) => policy.confirmations.get(network).map(|blocks| {
-            (FormKind::Network, FormValues(vec![("confirmations".to_owned(), blocks.to_string())]))
+            (
+                FormKind::Network,
+                FormValues(vec![(names::CONFIRMATIONS.to_owned(), blocks.to_string())]),
+            )
         }),
         PolicyPart::GasStation(network) => {
             Some((FormKind::GasStation(*network), gas_station::values(policy, *network)?))
@@ -207,9 +212,9 @@ fn current_values(part: &PolicyPart, policy: &Policy) -> Result<(FormKind, FormV
 
 /// Applies the parameters `remove` and `undo`. The result may be invalid, which the page then shows.
 fn remove_or_undo(query: &FormValues, draft: &mut Draft<'_>) -> Result<(), ApiError> {
-    for name in ["remove", "undo"].into_iter().filter(|name| query.has(name)) {
+    for name in [names::REMOVE, names::UNDO].into_iter().filter(|name| query.has(name)) {
         let part: PolicyPart = query.get(name).parse()?;
-        let content = if name == "undo" { part.read(draft.in_force) } else { Value::Null };
+        let content = if name == names::UNDO { part.read(draft.in_force) } else { Value::Null };
         let mut next = draft.policy.clone();
         part.write(&mut next, content)?;
         if matches!(part, PolicyPart::Destination(..)) {
@@ -325,16 +330,16 @@ async fn proposal_refusal(
 pub(crate) async fn page(context: PageContext) -> Result<Page, Problem> {
     let governance = governance(&context)?;
     let query = FormValues(context.query()?);
-    let runs_backtest = query.has("backtest") && backtest::is_available(&context);
-    let mut draft = Draft::decode(&governance.policy, query.get("draft"))?;
+    let runs_backtest = query.has(names::BACKTEST) && backtest::is_available(&context);
+    let mut draft = Draft::decode(&governance.policy, query.get(names::DRAFT))?;
     let removal = remove_or_undo(&query, &mut draft);
     let mut form = EditorForm::open(query, &draft.policy)?;
     form.error = form.error.or(removal.err());
-    if form.kind == FormKind::Rule && form.values.has("seen") {
+    if form.kind == FormKind::Rule && form.values.has(names::SEEN) {
         let choices = RuleChoices::read(&context, &governance, &draft.policy, &form.values).await?;
         form.error = form.error.or(choices.resolve_searches(&mut form.values).err());
     }
-    if form.values.has("save") && form.error.is_none() {
+    if form.values.has(names::SAVE) && form.error.is_none() {
         match form.save(&governance, &mut draft) {
             Ok(()) => form = EditorForm::blank(form.kind),
             Err(error) => form.error = Some(error),

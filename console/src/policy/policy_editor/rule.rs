@@ -13,11 +13,14 @@ use strongroom_domain::{
     },
 };
 
-use super::form::{FormValues, invalid, serialized};
+use super::{
+    form::{FormValues, invalid, serialized},
+    names,
+};
 use crate::policy::rule_summary::{measured, time_of_day};
 
 /// The fields of quantities: each number, and its unit.
-pub(super) const OVER: [&str; 2] = ["over", "over.unit"];
+pub(super) const OVER: [&str; 2] = [names::OVER, "over.unit"];
 pub(super) const LIMIT: [&str; 2] = ["limit", "limit.unit"];
 pub(super) const FEE: [&str; 2] = ["fee", "fee.unit"];
 /// The units that several numbers share.
@@ -39,16 +42,16 @@ pub(super) fn to_values(rule: &PolicyRule, policy: &Policy) -> FormValues {
         over,
     } = scope;
     let mut values = FormValues::default();
-    values.push("name", id);
-    values.push("type", effect.kind());
-    values.push_set("assets", assets);
-    values.push_set("networks", networks);
-    values.push_set("wallets", wallets);
-    values.push_set("wallet_tiers", wallet_tiers);
-    values.push_set("clients", clients);
-    values.push_set("classes", classes);
-    values.push_set("destinations", destinations);
-    values.push_set("initiators", initiators);
+    values.push(names::NAME, id);
+    values.push(names::TYPE, effect.kind());
+    values.push_set(names::ASSETS, assets);
+    values.push_set(names::NETWORKS, networks);
+    values.push_set(names::WALLETS, wallets);
+    values.push_set(names::WALLET_TIERS, wallet_tiers);
+    values.push_set(names::CLIENTS, clients);
+    values.push_set(names::CLASSES, classes);
+    values.push_set(names::DESTINATIONS, destinations);
+    values.push_set(names::INITIATORS, initiators);
     if let Some(over) = over {
         values.push_quantity(OVER, (*over).into(), policy);
     }
@@ -63,7 +66,7 @@ fn push_effect(values: &mut FormValues, effect: &RuleEffect, policy: &Policy) {
         | RuleEffect::MakerNotChecker
         | RuleEffect::OwnWallets => {}
         RuleEffect::Allowlist(Allowlist { cooling_off_s }) => {
-            values.push_duration("cooling_off", *cooling_off_s);
+            values.push_duration(names::COOLING_OFF, *cooling_off_s);
         }
         RuleEffect::Tiers(Tiers { measure, tiers }) => {
             for (index, ApprovalTier { up_to, require, delay_s }) in tiers.iter().enumerate() {
@@ -77,31 +80,31 @@ fn push_effect(values: &mut FormValues, effect: &RuleEffect, policy: &Policy) {
         RuleEffect::Velocity(Velocity { window_s, per, max })
         | RuleEffect::BookVelocity(BookVelocity(Velocity { window_s, per, max })) => {
             values.push_quantity(LIMIT, *max, policy);
-            values.push("per", serialized(per));
-            values.push_duration("window", *window_s);
+            values.push(names::PER, serialized(per));
+            values.push_duration(names::WINDOW, *window_s);
         }
         RuleEffect::Hours(Hours { days, from_minute, to_minute }) => {
-            values.push_set("days", days);
-            values.push("from", time_of_day(*from_minute));
-            values.push("to", time_of_day(*to_minute));
+            values.push_set(names::DAYS, days);
+            values.push(names::FROM, time_of_day(*from_minute));
+            values.push(names::TO, time_of_day(*to_minute));
         }
-        RuleEffect::Delay(Delay { seconds }) => values.push_duration("delay", *seconds),
+        RuleEffect::Delay(Delay { seconds }) => values.push_duration(names::DELAY, *seconds),
         RuleEffect::MaxFee(MaxFee { asset, max }) => {
             values.push_quantity(FEE, VelocityLimit::Amount { asset: *asset, units: *max }, policy);
         }
         RuleEffect::MaxBalance(MaxBalance { asset, max, keep, low, colder }) => {
-            for (name, units) in [("max", max), ("keep", keep), ("low", low)] {
+            for (name, units) in [(names::MAX, max), (names::KEEP, keep), (names::LOW, low)] {
                 let amount = VelocityLimit::Amount { asset: *asset, units: *units };
                 values.push_quantity([name, BALANCE_UNIT], amount, policy);
             }
-            values.push("colder", colder);
+            values.push(names::COLDER, colder);
         }
         RuleEffect::Cleared(Cleared { check, max_age_s }) => {
-            values.push("check", check);
-            values.push_duration("max_age", *max_age_s);
+            values.push(names::CHECK, check);
+            values.push_duration(names::MAX_AGE, *max_age_s);
         }
         RuleEffect::Compromise(Compromise { response }) => {
-            values.push("response", serialized(response));
+            values.push(names::RESPONSE, serialized(response));
         }
     }
 }
@@ -115,7 +118,7 @@ fn push_requirements(values: &mut FormValues, prefix: &str, require: &[Requireme
 
 /// Returns the chosen kind of rule. A new rule starts as a velocity limit.
 pub(super) fn kind(values: &FormValues) -> EffectKind {
-    values.parse_choice("type", "Type").unwrap_or(EffectKind::Velocity)
+    values.parse_choice(names::TYPE, "Type").unwrap_or(EffectKind::Velocity)
 }
 
 /// Returns how many approval tiers the form has, including empty ones.
@@ -125,19 +128,19 @@ pub(super) fn tier_count(values: &FormValues) -> usize {
 
 /// Parses the form. [`Policy::check`] validates the result.
 pub(super) fn from_values(values: &FormValues, policy: &Policy) -> Result<PolicyRule, ApiError> {
-    let words: Vec<_> = values.get("name").split_whitespace().map(str::to_lowercase).collect();
+    let words: Vec<_> = values.get(names::NAME).split_whitespace().map(str::to_lowercase).collect();
     let id = Label::try_from(words.join("-")).ok().filter(Label::is_id);
     let id = id.ok_or_else(|| invalid("enter a name of up to 40 letters, digits and hyphens"))?;
     let scope = Scope {
-        assets: values.parse_set("assets")?,
-        networks: values.parse_set("networks")?,
-        wallets: values.parse_set("wallets")?,
-        wallet_tiers: values.parse_set("wallet_tiers")?,
-        clients: values.parse_set("clients")?,
-        classes: values.parse_set("classes")?,
-        destinations: values.parse_set("destinations")?,
-        initiators: values.parse_set("initiators")?,
-        over: match values.get("over") {
+        assets: values.parse_set(names::ASSETS)?,
+        networks: values.parse_set(names::NETWORKS)?,
+        wallets: values.parse_set(names::WALLETS)?,
+        wallet_tiers: values.parse_set(names::WALLET_TIERS)?,
+        clients: values.parse_set(names::CLIENTS)?,
+        classes: values.parse_set(names::CLASSES)?,
+        destinations: values.parse_set(names::DESTINATIONS)?,
+        initiators: values.parse_set(names::INITIATORS)?,
+        over: match values.get(names::OVER) {
             "" => None,
             _ => Some(threshold(values, OVER, "Amount over", policy)?),
         },
@@ -149,8 +152,8 @@ fn effect(values: &FormValues, policy: &Policy) -> Result<RuleEffect, ApiError> 
     let velocity = || {
         Ok::<_, ApiError>(Velocity {
             max: values.parse_quantity(LIMIT, "At most", policy)?,
-            per: values.parse_choice("per", "Counted")?,
-            window_s: values.parse_duration("window", "Rolling window")?,
+            per: values.parse_choice(names::PER, "Counted")?,
+            window_s: values.parse_duration(names::WINDOW, "Rolling window")?,
         })
     };
     Ok(match kind(values) {
@@ -159,39 +162,42 @@ fn effect(values: &FormValues, policy: &Policy) -> Result<RuleEffect, ApiError> 
         EffectKind::MakerNotChecker => RuleEffect::MakerNotChecker,
         EffectKind::OwnWallets => RuleEffect::OwnWallets,
         EffectKind::Allowlist => {
-            Allowlist { cooling_off_s: values.parse_duration("cooling_off", "Wait")? }.into()
+            Allowlist { cooling_off_s: values.parse_duration(names::COOLING_OFF, "Wait")? }.into()
         }
         EffectKind::Tiers => tiers(values, policy)?.into(),
         EffectKind::Approvals => Approvals { require: requirements(values, "of.")? }.into(),
         EffectKind::Velocity => velocity()?.into(),
         EffectKind::BookVelocity => BookVelocity(velocity()?).into(),
         EffectKind::Hours => Hours {
-            days: values.parse_set("days")?,
-            from_minute: minute_of_day(values.get("from"))?,
-            to_minute: minute_of_day(values.get("to"))?,
+            days: values.parse_set(names::DAYS)?,
+            from_minute: minute_of_day(values.get(names::FROM))?,
+            to_minute: minute_of_day(values.get(names::TO))?,
         }
         .into(),
-        EffectKind::Delay => Delay { seconds: values.parse_duration("delay", "Wait")? }.into(),
+        EffectKind::Delay => Delay { seconds: values.parse_duration(names::DELAY, "Wait")? }.into(),
         EffectKind::MaxFee => {
             let (asset, max) = asset_amount(values, FEE, "At most", policy)?;
             MaxFee { asset, max }.into()
         }
         EffectKind::MaxBalance => {
             let amount = |name, label| asset_amount(values, [name, BALANCE_UNIT], label, policy);
-            let (asset, max) = amount("max", "Max")?;
-            let keep = amount("keep", "Target")?.1;
-            let low =
-                if values.get("low").is_empty() { Amount::ZERO } else { amount("low", "Min")?.1 };
-            let colder = values.parse_choice("colder", "Colder wallet")?;
+            let (asset, max) = amount(names::MAX, "Max")?;
+            let keep = amount(names::KEEP, "Target")?.1;
+            let low = if values.get(names::LOW).is_empty() {
+                Amount::ZERO
+            } else {
+                amount(names::LOW, "Min")?.1
+            };
+            let colder = values.parse_choice(names::COLDER, "Colder wallet")?;
             MaxBalance { asset, max, keep, low, colder }.into()
         }
         EffectKind::Cleared => Cleared {
-            check: values.parse_choice("check", "Check")?,
-            max_age_s: values.parse_duration("max_age", "Valid for")?,
+            check: values.parse_choice(names::CHECK, "Check")?,
+            max_age_s: values.parse_duration(names::MAX_AGE, "Valid for")?,
         }
         .into(),
         EffectKind::Compromise => {
-            Compromise { response: values.parse_choice("response", "Require")? }.into()
+            Compromise { response: values.parse_choice(names::RESPONSE, "Require")? }.into()
         }
     })
 }

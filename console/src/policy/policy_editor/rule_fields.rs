@@ -17,6 +17,7 @@ use super::{
     form::{
         FormValues, TRANSFERS, TextInput, VALUE, button, field, invalid, note, serialized, unchosen,
     },
+    names,
     rule::{self, BALANCE_UNIT, FEE, LIMIT, OVER, TIER_UNIT},
 };
 use crate::{
@@ -62,6 +63,11 @@ struct Condition {
     choices: Vec<Choice>,
 }
 
+/// Returns the name of a condition's search field.
+fn search_name(condition: &str) -> String {
+    format!("{condition}.search")
+}
+
 impl Condition {
     fn new(
         name: &'static str,
@@ -71,14 +77,10 @@ impl Condition {
         Self { name, label, choices: choices.into_iter().collect() }
     }
 
-    fn search_name(&self) -> String {
-        format!("{}.search", self.name)
-    }
-
     /// Ticks the checkbox of the choice that the search field names. Fails unless exactly one
     /// matches.
     fn resolve_search(&self, values: &mut FormValues) -> Result<(), ApiError> {
-        let search_name = self.search_name();
+        let search_name = search_name(self.name);
         let text = values.get(&search_name);
         if text.is_empty() {
             return Ok(());
@@ -111,7 +113,7 @@ impl Condition {
         let shown = shown.map(|own| Choice::new(&own.value, &own.words)).collect();
         let mut controls = vec![values.checkboxes(self.name, shown)];
         if is_searched {
-            let name = self.search_name();
+            let name = search_name(self.name);
             controls.push(markup(&TextInput {
                 name: &name,
                 label: self.label,
@@ -160,7 +162,7 @@ impl<'a> RuleChoices<'a> {
         let wallets = context.named::<WalletRow>().await?;
         let mut clients = context.named::<ClientRow>().await?;
         // Only the newest clients are suggested.
-        let search = values.get("clients.search");
+        let search = values.get(&search_name(names::CLIENTS));
         if !search.is_empty() {
             let filter = Filter { search: vec![search.to_owned()], ..Filter::default() };
             clients.extend(context.named_where::<ClientRow>(filter).await?);
@@ -192,20 +194,20 @@ impl<'a> RuleChoices<'a> {
         Ok(Self {
             policy,
             common: [
-                Condition::new("classes", "Client class", classes),
-                Condition::new("wallet_tiers", "Wallet tier", tiers),
+                Condition::new(names::CLASSES, "Client class", classes),
+                Condition::new(names::WALLET_TIERS, "Wallet tier", tiers),
                 Condition::new(
-                    "assets",
+                    names::ASSETS,
                     "Asset",
                     admitted_assets(policy).into_iter().map(Choice::asset),
                 ),
             ],
             further: [
-                Condition::new("networks", "Network", networks),
-                entities("wallets", "Wallet", ids(&wallets)),
-                entities("clients", "Client", ids(&clients)),
-                Condition::new("destinations", "Destination", destinations),
-                entities("initiators", "Initiator", initiators),
+                Condition::new(names::NETWORKS, "Network", networks),
+                entities(names::WALLETS, "Wallet", ids(&wallets)),
+                entities(names::CLIENTS, "Client", ids(&clients)),
+                Condition::new(names::DESTINATIONS, "Destination", destinations),
+                entities(names::INITIATORS, "Initiator", initiators),
             ],
             wallets,
             groups: governance.groups().keys().map(ToString::to_string).collect(),
@@ -224,14 +226,15 @@ impl<'a> RuleChoices<'a> {
         let mut common = render(&self.common);
         let unit = values.select(OVER[1], "Amount over: unit", self.units(&[VALUE]));
         common.push(field("Amount over", &[values.input(OVER[0], "Amount over", "Any"), unit], ""));
-        let is_set =
-            |own: &Condition| values.has(own.name) || !values.get(&own.search_name()).is_empty();
+        let is_set = |own: &Condition| {
+            values.has(own.name) || !values.get(&search_name(own.name)).is_empty()
+        };
         let kinds = EffectKind::ALL.iter().map(|kind| Choice::new(kind.id(), kind_name(*kind)));
         let mut kinds: Vec<_> = kinds.collect();
         kinds.sort_by(|a, b| a.words.cmp(&b.words));
         let rule = rule::from_values(values, self.policy).ok();
         markup(&RuleFields {
-            name: values.get("name"),
+            name: values.get(names::NAME),
             kind: rule::kind(values),
             kinds,
             common: joined(&common),
@@ -262,7 +265,7 @@ impl<'a> RuleChoices<'a> {
             EffectKind::OwnWallets => {
                 vec![note("Matching wallets can only refill our other wallets.")]
             }
-            EffectKind::Allowlist => vec![values.duration_field("cooling_off", "Wait", DAY_S)],
+            EffectKind::Allowlist => vec![values.duration_field(names::COOLING_OFF, "Wait", DAY_S)],
             EffectKind::Tiers => self.tier_fields(values),
             EffectKind::Approvals => vec![self.approvers_field(values, "of.", "Approvals")],
             EffectKind::Velocity => {
@@ -272,12 +275,14 @@ impl<'a> RuleChoices<'a> {
             EffectKind::BookVelocity => self.velocity_fields(values, &[VALUE], &[]),
             EffectKind::Hours => {
                 let days = Day::ALL.map(|day| Choice::new(day.name(), &day_name(day.name())));
-                let hours =
-                    [values.input("from", "From", "08:00"), values.input("to", "To", "18:00")];
-                let days = field("Days", &[values.checkboxes("days", days.into())], "");
+                let hours = [
+                    values.input(names::FROM, "From", "08:00"),
+                    values.input(names::TO, "To", "18:00"),
+                ];
+                let days = field("Days", &[values.checkboxes(names::DAYS, days.into())], "");
                 vec![days, field("From and to", &hours, "In UTC, at the time of the request.")]
             }
-            EffectKind::Delay => vec![values.duration_field("delay", "Wait", HOUR_S)],
+            EffectKind::Delay => vec![values.duration_field(names::DELAY, "Wait", HOUR_S)],
             EffectKind::MaxFee => {
                 let native = admitted_assets(self.policy).into_iter().filter(|own| own.is_native());
                 vec![quantity_field(values, FEE, unchosen(native.map(asset_unit)))]
@@ -286,10 +291,14 @@ impl<'a> RuleChoices<'a> {
                 let wallets = self.wallets.iter().map(|own| Choice::new(&own.id, &own.name));
                 vec![
                     values.select_field(BALANCE_UNIT, "Unit", self.units(&[])),
-                    values.text_field("low", "Min", "Below it, a refill is requested. Optional."),
-                    values.text_field("keep", "Target", ""),
-                    values.text_field("max", "Max", "The excess moves without approval."),
-                    values.select_field("colder", "Colder wallet", unchosen(wallets)),
+                    values.text_field(
+                        names::LOW,
+                        "Min",
+                        "Below it, a refill is requested. Optional.",
+                    ),
+                    values.text_field(names::KEEP, "Target", ""),
+                    values.text_field(names::MAX, "Max", "The excess moves without approval."),
+                    values.select_field(names::COLDER, "Colder wallet", unchosen(wallets)),
                 ]
             }
             EffectKind::Cleared => {
@@ -300,13 +309,13 @@ impl<'a> RuleChoices<'a> {
                 let checks = checks.chain((1..=9).map(ScreeningCheck::Observers));
                 let checks =
                     checks.map(|check| Choice::new(&check.to_string(), &check_name(&check)));
-                let check = values.select_field("check", "Check", unchosen(checks));
-                vec![check, values.duration_field("max_age", "Valid for", DAY_S)]
+                let check = values.select_field(names::CHECK, "Check", unchosen(checks));
+                vec![check, values.duration_field(names::MAX_AGE, "Valid for", DAY_S)]
             }
             EffectKind::Compromise => {
                 let responses = [OnCompromise::Rotate, OnCompromise::Refresh]
                     .map(|response| Choice::new(&serialized(&response), response_name(response)));
-                vec![values.select_field("response", "Require", responses.into())]
+                vec![values.select_field(names::RESPONSE, "Require", responses.into())]
             }
         }
     }
@@ -322,13 +331,13 @@ impl<'a> RuleChoices<'a> {
         let per = per.iter().map(|per| Choice::new(&serialized(per), &capitalized(per_name(*per))));
         vec![
             quantity_field(values, LIMIT, self.units(units)),
-            values.select_field("per", "Counted", per.collect()),
-            values.duration_field("window", "Rolling window", DAY_S),
+            values.select_field(names::PER, "Counted", per.collect()),
+            values.duration_field(names::WINDOW, "Rolling window", DAY_S),
         ]
     }
 
     fn tier_fields(&self, values: &FormValues) -> Vec<Markup> {
-        let count = rule::tier_count(values) + usize::from(values.has("add_tier"));
+        let count = rule::tier_count(values) + usize::from(values.has(names::ADD_TIER));
         let mut fields = vec![values.select_field(TIER_UNIT, "Unit", self.units(&[VALUE]))];
         for index in 0..count.clamp(1, MAX_TIERS) {
             let (name, title) = (format!("tier{index}"), format!("Tier {}", index + 1));
@@ -338,7 +347,7 @@ impl<'a> RuleChoices<'a> {
                 values.duration_field(&format!("{name}.delay"), &format!("{title} delay"), 0),
             ]);
         }
-        fields.push(button("add_tier", "Add tier"));
+        fields.push(button(names::ADD_TIER, "Add tier"));
         fields.push(note(
             "Amounts above the last tier are blocked. To remove a tier, clear its amount and approvals.",
         ));

@@ -185,6 +185,10 @@ strongroom_domain::define_reasons! {
     awaiting_retry_after_failure(cause: Reason, fee: AssetAmount) =
         "{cause}. The recipient got nothing, and the fee was {fee}. Another attempt follows once it has \
          expired";
+    cpfp_child_unsignable(cause: Reason) =
+        "signers won't sign a CPFP child: {cause}",
+        next "Propose to cancel the transfer. If the payment confirms anyway, the transfer then ends as \
+              confirmed";
     cpfp_child_rejected() =
         "the node rejects the CPFP child",
         next "Check the node's mempool limits, or switch nodes. The server keeps rebroadcasting it";

@@ -18,7 +18,8 @@ use crate::reasons;
 use crate::worker::{Next, StepError};
 use strongroom_chains::{Escalation, TransferContext, planner};
 use strongroom_domain::{
-    TransferId,
+    TransferId, check_child_approved,
+    governance::Role,
     transfer::{Attempts, ReturnPurpose, SignedAttempt, Transfer},
 };
 use strongroom_rpc::{BroadcastRejection, RejectionReason, TransactionStatus};
@@ -221,18 +222,13 @@ impl Transfers {
         scratch: &mut TransferScratch,
     ) -> Result<Next, StepError> {
         let PendingChild { mined, relayed: RelayedChildren { accepted, rejected }, tip } = pending;
-        // Signers sign no child at the cost of an overdrawn account.
         if let Some(attempts) = transfer.attempts()
-            && !attempts.is_unfunded
             && let Some(last) = rejected.as_ref().map(|(child, _)| *child).or(accepted)
         {
             let child = attempts.signed_attempt(last)?;
             let returns = if rejected.is_some() { child.returns } else { bump_of(attempts, child) };
             if matches!(transfer, Transfer::Signing(_)) && attempts.returns == returns {
-                if let Some(wait) = self.blocked(transfer) {
-                    return Ok(Next::Wait(wait));
-                }
-                return self.sign(id, attempts, scratch).await;
+                return self.sign_child(transfer, attempts, scratch).await;
             }
             if let Some((_, rejection)) = &rejected
                 && let Some(next) = self.escalate_rejected(attempts, returns, rejection).await?
@@ -259,6 +255,31 @@ impl Transfers {
             return Err(StepError::Failed(reason));
         }
         Ok(Next::Wait(self.wait(self.settings.look_every, reasons::awaiting_cpfp_child())))
+    }
+
+    /// Returns the wait for a transfer whose approval doesn't currently cover a child.
+    pub(super) fn wait_for_child_approval(&self, attempts: &Attempts) -> Option<Next> {
+        let (request, now) = (&attempts.request, self.bus.now());
+        let id = request.intent.transfer;
+        let refusal = self.bus.read(|state| check_child_approved(state, id, now)).err()?;
+        Some(match self.uncleared(request, None) {
+            Some(wait) => Next::Wait(wait),
+            None => self.alert(reasons::cpfp_child_unsignable(refusal.reason), Role::Initiator),
+        })
+    }
+
+    /// Gets the current attempt signed, which is a child of a confirmed payment.
+    async fn sign_child(
+        &self,
+        transfer: &Transfer,
+        attempts: &Attempts,
+        scratch: &mut TransferScratch,
+    ) -> Result<Next, StepError> {
+        let id = attempts.request.intent.transfer;
+        if let Some(wait) = self.blocked(transfer) {
+            return Ok(self.cancel_unfunded(id, attempts).await?.unwrap_or(Next::Wait(wait)));
+        }
+        self.sign(id, attempts, scratch).await
     }
 
     /// Returns the earlier payment that the node has, in its mempool or in a block.

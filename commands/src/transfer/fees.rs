@@ -75,7 +75,9 @@ impl Replacement<'_> {
         let stuck = StuckTransfer { attempts, returns, max_fee };
         let mut planned = planner(request.intent.network())?.replace(&context, &stuck, tx_params);
         if let Err(PlanError::AboveMaxFee(shortfall)) = &mut planned {
-            shortfall.needed = shortfall.needed.saturating_add(lost);
+            // Suggestions assume that the subsidy covers part of what is needed.
+            let unusable = if is_child { request.subsidy() } else { Amount::ZERO };
+            shortfall.needed = shortfall.needed.saturating_add(lost).saturating_add(unusable);
         }
         planned
     }

@@ -250,6 +250,8 @@ impl Transfers {
                 // Signers refuse a cancellation if the approval to cancel the transfer has expired.
                 let (role, reason) = if attempts.is_cancellation_approved() {
                     (Role::Initiator, reasons::cancellation_unsignable(reason))
+                } else if matches!(attempts.returns, Some(ReturnPurpose::Cpfp { .. })) {
+                    (Role::Initiator, reasons::cpfp_child_unsignable(reason))
                 } else {
                     (Role::Administrator, reasons::replacement_unsignable(reason))
                 };
@@ -366,6 +368,11 @@ impl Transfers {
         returns: Option<ReturnPurpose>,
         attempt: AttemptAuthorized,
     ) -> Result<Next, StepError> {
+        if matches!(returns, Some(ReturnPurpose::Cpfp { .. }))
+            && let Some(next) = self.wait_for_child_approval(attempts)
+        {
+            return Ok(next);
+        }
         let command = if let Some(returns) = returns {
             let returned = ReturnAuthorized { returns, attempt };
             Command::AuthorizeReturn { transfer: id, returned }

@@ -56,6 +56,7 @@ pub use transfers::max_balance::{has_open_rebalance, is_being_refilled, max_bala
 pub use transfers::own_node::node_headroom;
 pub use transfers::request::evaluate_policy;
 pub(crate) use transfers::request::{reevaluate, reevaluate_by_own_clock};
+pub use transfers::stuck::check_child_approved;
 pub use transfers::subsidy::{SubsidyHeadroom, can_subsidize, needs_cancellation};
 
 use crate::aggregates::assurance::reserves::Command as ReservesCommand;

@@ -128,3 +128,22 @@ fn a_payment_that_wins_against_its_cancellation_is_not_canceled_after_a_reorg() 
     let cancel = stuck::authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900);
     ledger.refused(cancel, ErrorCode::TransferState);
 }
+
+/// If the payment confirms despite its cancellation, only a child can end the transfer.
+#[test]
+fn an_unfunded_withdrawal_bumps_its_child_but_gets_no_first_one() {
+    let mut ledger = unfunded(LTC_WALLET);
+    ledger.refused(stuck::child(&ledger, 2, 1, 100), ErrorCode::TransferState);
+
+    let mut ledger = with_open_withdrawals(LTC_WALLET);
+    ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+    ledger.run(stuck::authorize_payment(&ledger, 1, 1, 500));
+    ledger.run(stuck::sign(1, 1));
+    ledger.run(stuck::child(&ledger, 2, 1, 100));
+    ledger.run(stuck::sign(1, 2));
+    reorg(&mut ledger, LTC_WALLET);
+    ledger.refused(stuck::child(&ledger, 3, 2, 200), ErrorCode::AccountOverdraft);
+    ledger.run(Command::RecordUnfunded { transfer: transfer(1) });
+    ledger.run(stuck::child(&ledger, 3, 2, 200));
+    assert_eq!(ledger.authorized(1, 3), Ok(()));
+}

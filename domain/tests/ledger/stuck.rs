@@ -467,17 +467,17 @@ fn a_canceled_withdrawal_is_refunded_except_for_the_fee() {
     }
 }
 
+/// Builds the command that authorizes a CPFP child of transfer 1.
+pub(crate) fn child(ledger: &TestLedger, attempt: u32, parent: u32, fee: u128) -> Command {
+    authorize_return(ledger, 1, attempt, ReturnPurpose::Cpfp { parent }, fee)
+}
+
 #[test]
-fn after_a_cancellation_signers_bump_a_signed_child_but_sign_no_first_one() {
-    let child = |ledger: &TestLedger, attempt, parent, fee| {
-        authorize_return(ledger, 1, attempt, ReturnPurpose::Cpfp { parent }, fee)
-    };
+fn after_a_cancellation_signers_bump_a_child_but_sign_no_first_one() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, LTC_WALLET);
-    ledger.execute(child(&ledger, 2, 1, 100)).unwrap();
     propose_and_approve(&mut ledger, 1, cancel_on_chain(1));
-    assert!(ledger.authorized(1, 2).is_err());
-    ledger.refused(child(&ledger, 3, 1, 200), ErrorCode::TransferState);
+    ledger.refused(child(&ledger, 2, 1, 200), ErrorCode::TransferState);
 
     for parent in [1, 2] {
         let mut ledger = TestLedger::funded();
@@ -488,6 +488,19 @@ fn after_a_cancellation_signers_bump_a_signed_child_but_sign_no_first_one() {
         ledger.execute(child(&ledger, 3, parent, 200)).unwrap();
         assert_eq!(ledger.authorized(1, 3), Ok(()));
     }
+}
+
+#[test]
+fn a_child_that_lost_its_approval_is_signed_once_the_transfer_is_being_canceled() {
+    let mut ledger = TestLedger::with_officers();
+    pay_and_broadcast(&mut ledger, 1, LTC_WALLET);
+    ledger.run(child(&ledger, 2, 1, 100));
+    ledger.run(suspend(OLA, BEN));
+    assert_eq!(ledger.authorized(1, 2).unwrap_err().code, ErrorCode::SignerQuorum);
+    ledger.refused(child(&ledger, 3, 1, 200), ErrorCode::SignerQuorum);
+    ledger.run(propose(&ledger, 1, cancel_on_chain(1)));
+    ledger.approve(proposal_id(1), &[ANN, CAT]);
+    assert_eq!(ledger.authorized(1, 2), Ok(()));
 }
 
 #[test]

@@ -54,8 +54,8 @@ crate::define_reasons! {
     replacement_fee_too_low(fee: AssetAmount, replaced_fee: AssetAmount) =
         "the replacement's fee of {fee} must exceed the {replaced_fee} of the transaction that it \
          replaces";
-    transfer_cancellation_approved() =
-        "a quorum approved canceling the transfer, so the next attempt must be a cancellation";
+    transfer_being_canceled() =
+        "the transfer is being canceled, so the next attempt must be a cancellation";
     cancellation_requires_quorum() =
         "the transfer is already signed, so canceling it requires a quorum",
         next "Propose its cancellation";

@@ -37,7 +37,10 @@ pub fn check_funded(
     request: &TransferRequest,
     returns: Option<ReturnPurpose>,
 ) -> Result<(), Refusal> {
-    if returns == Some(ReturnPurpose::Cancellation) {
+    let attempts = state.transfer(request.intent.transfer).attempts();
+    if returns == Some(ReturnPurpose::Cancellation)
+        || attempts.is_some_and(|attempts| attempts.winds_down(returns))
+    {
         return Ok(());
     }
     let members = request.withdrawals().iter().map(|withdrawal| withdrawal.transfer);

@@ -8,7 +8,7 @@ use crate::{
     aggregates::transfers::{
         freeze::{self, FreezeScope, HaltKeys, HaltRecorded, SignedHalt},
         intent::Intent,
-        transfer::{Attempts, ReturnPurpose, TransferKind, TransferRequest},
+        transfer::{ReturnPurpose, TransferKind, TransferRequest},
     },
     rules::{DecisionResult, decide_on},
     state::{State, Stream},
@@ -78,9 +78,7 @@ pub fn check_request(
     // A cancellation that is already decided ignores freezes of the client and the destination.
     // Otherwise they would have to be lifted first, which would release other transfers too.
     let attempts = state.transfer(request.intent.transfer).attempts();
-    if returns == Some(ReturnPurpose::Cancellation)
-        && attempts.is_some_and(Attempts::is_cancellation_decided)
-    {
+    if attempts.is_some_and(|attempts| attempts.winds_down(returns)) {
         return state.freezes.check_wallet(request.intent.wallet);
     }
     let withdrawals = match &request.kind {

@@ -9,6 +9,8 @@
 use super::{
     execution::{charge, check_attempt, fulfill, release, void},
     freeze,
+    internal_transfers::check_allowed,
+    signable::{check_approval, check_member},
     subsidy::has_cancellations,
 };
 use crate::{
@@ -16,6 +18,7 @@ use crate::{
         ledger::wallet::{self, Utxo},
         transfers::transfer::{
             self, AttemptsExpired, CanceledOnChain, ReturnAuthorized, ReturnPurpose, Transfer,
+            TransferKind,
         },
     },
     rules::{DecisionResult, Events},
@@ -54,7 +57,39 @@ pub(in crate::rules) fn authorize_return(
     }
     let cancels = returned.returns == ReturnPurpose::Cancellation;
     let events = state.decide_transfer(id, transfer::Command::Return(returned))?;
-    if cancels { Ok(events) } else { super::reorg::fund_fee_bump(state, request, events, now) }
+    if cancels {
+        return Ok(events);
+    }
+    check_child_approved(state, id, now)?;
+    super::reorg::fund_fee_bump(state, request, events, now)
+}
+
+/// Checks that the payment's approval still covers a CPFP child, unless the transfer is being
+/// canceled.
+///
+/// Signers check that too. But an authorized child commits the transfer to confirming with one, and
+/// signers bump it even after a cancellation. So it must not be authorized if they would refuse it.
+///
+/// # Errors
+///
+/// Refused for the same reasons as a signature, such as a suspended approver or a stricter policy.
+/// The approval's expiry doesn't count, because it doesn't stop the payment's signers either.
+pub fn check_child_approved(state: &State, id: TransferId, now: Timestamp) -> Result<(), Refusal> {
+    if state.transfer(id).attempts().is_some_and(transfer::Attempts::is_cancellation_decided) {
+        return Ok(());
+    }
+    let request = state.request(id)?;
+    match &request.kind {
+        TransferKind::Withdrawal(_)
+        | TransferKind::ContractCall(_)
+        | TransferKind::Refill { .. } => {
+            check_approval(state, request, now, Timestamp::EPOCH).map(drop)
+        }
+        TransferKind::Batch(withdrawals) => withdrawals.iter().try_for_each(|withdrawal| {
+            check_member(state, withdrawal.transfer, now, Timestamp::EPOCH).map(drop)
+        }),
+        TransferKind::Automatic(_, internal) => check_allowed(state, &request.intent, internal),
+    }
 }
 
 /// Speeds a transfer up. This needs no approval, because the max fee stays the same.

@@ -153,12 +153,14 @@ pub(super) fn authorized(
     let mut members = Vec::new();
     match attempts.returns {
         Some(ReturnPurpose::Cancellation) => check_cancellation(state, attempts, valid_at)?,
+        // If the payment confirms anyway, only a child can end the transfer. The payment's approval
+        // may be gone by now, but it was valid when its first child was authorized.
+        Some(ReturnPurpose::Cpfp { .. }) if attempts.is_cancellation_decided() => {
+            check_cancellation(state, attempts, valid_at)?;
+        }
         // Once a quorum has approved a cancellation, never sign the payment again, even if the
-        // server keeps requesting it. But the payment may confirm anyway, and if it has a child, only
-        // that child or a bump of it can then end the transfer.
-        Some(ReturnPurpose::Cpfp { .. }) | None
-            if attempts.is_cancellation_approved() && !attempts.bumps_signed_child() =>
-        {
+        // server keeps requesting it.
+        None if attempts.is_cancellation_approved() => {
             return ErrorCode::TransferState.refuse(reasons::only_cancellation_signable());
         }
         Some(ReturnPurpose::Cpfp { .. }) | None => match &request.kind {

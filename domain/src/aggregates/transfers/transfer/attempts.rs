@@ -180,14 +180,21 @@ impl Attempts {
         self.complete.values().filter(move |signed| signed.returns == cpfp)
     }
 
-    /// Returns whether the current attempt replaces a signed CPFP child, or is a child of one.
-    pub(crate) fn bumps_signed_child(&self) -> bool {
-        matches!(self.returns, Some(ReturnPurpose::Cpfp { parent }) if self.has_signed_child_at(parent))
+    /// Returns whether a CPFP child of the signed attempt `parent` was ever authorized. It may be
+    /// signed even if the log has no signature, because the server can withhold one.
+    pub fn has_child(&self, parent: u32) -> bool {
+        let signed = self.complete.values().map(|signed| signed.returns);
+        let superseded = self.superseded.values().map(|superseded| superseded.returns);
+        // The log can have the same transaction under several numbers.
+        signed.chain(superseded).chain([self.returns]).any(|returns| {
+            matches!(returns, Some(ReturnPurpose::Cpfp { parent: other }) if self.txid(other) == self.txid(parent))
+        })
     }
 
-    fn has_signed_child_at(&self, parent: u32) -> bool {
-        self.complete.get(&parent).is_some_and(SignedAttempt::is_cpfp)
-            || self.cpfp_children(parent).next().is_some()
+    /// Returns whether a child of `parent` would only bump an earlier child, by replacing it or by
+    /// spending its change.
+    fn bumps_child(&self, parent: u32) -> bool {
+        self.complete.get(&parent).is_some_and(SignedAttempt::is_cpfp) || self.has_child(parent)
     }
 
     /// Returns a signed attempt and the ancestors that it can't confirm without: the payment first,
@@ -254,6 +261,13 @@ impl Attempts {
     /// an overdraft.
     pub const fn is_cancellation_decided(&self) -> bool {
         self.is_cancellation_approved() || self.is_unfunded
+    }
+
+    /// Returns whether an attempt of the kind `returns` serves to end a transfer that is being
+    /// canceled. Besides the cancellation, that is true of a CPFP child: if its payment confirms
+    /// anyway, the transfer can't end without one.
+    pub(crate) const fn winds_down(&self, returns: Option<ReturnPurpose>) -> bool {
+        returns.is_some() && self.is_cancellation_decided()
     }
 
     /// Returns whether the transfer can be canceled without a quorum. It can if its account is
@@ -410,8 +424,8 @@ impl Attempts {
             return Ok(Vec::new());
         }
         self.check_number(&next)?;
-        if self.is_cancellation_approved() {
-            return ErrorCode::TransferState.refuse(reasons::transfer_cancellation_approved());
+        if self.is_cancellation_decided() {
+            return ErrorCode::TransferState.refuse(reasons::transfer_being_canceled());
         }
         self.check_payable()?;
         self.check_replacement(next.fee)?;
@@ -438,18 +452,16 @@ impl Attempts {
                 return ErrorCode::AttemptState.refuse(reasons::cpfp_with_subtract_fee());
             }
             ReturnPurpose::Cpfp { parent } => {
-                self.check_payable()?;
-                let package_fee = fee.saturating_add(self.package_fee(parent)?);
-                check_fee(&self.request, package_fee)?;
-                // After an approved cancellation, only a child that could have been signed before it
-                // may follow. The cancellation's subsidy must not help the payment to confirm.
-                if self.is_cancellation_approved() {
-                    if !self.has_signed_child_at(parent) {
-                        return ErrorCode::TransferState
-                            .refuse(reasons::transfer_cancellation_approved());
-                    }
-                    check_max_fee(&self.request, package_fee, self.request.intent.max_fee)?;
+                if !self.is_cancellation_decided() {
+                    self.check_payable()?;
+                } else if !self.bumps_child(parent) {
+                    // Only a child that could have been signed before that decision may follow.
+                    return ErrorCode::TransferState.refuse(reasons::transfer_being_canceled());
                 }
+                // A subsidy on a UTXO network is for the cancellation, and must not help the payment
+                // to confirm.
+                let package_fee = fee.saturating_add(self.package_fee(parent)?);
+                check_max_fee(&self.request, package_fee, self.request.intent.max_fee)?;
                 let highest_fee = self.cpfp_children(parent).map(|cpfp| cpfp.authorized.fee).max();
                 if fee <= highest_fee.unwrap_or(Amount::ZERO) {
                     return ErrorCode::AttemptState.refuse(reasons::cpfp_fee_too_low());

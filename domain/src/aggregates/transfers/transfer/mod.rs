@@ -414,7 +414,11 @@ impl Aggregate for Transfer {
                 *subsidy = subsidy.checked_add(subsidized.amount).ok_or(corrupt)?;
             }
             (Some(attempts), E::SpedUp(_)) => attempts.sped_up = Some(attempts.current.attempt),
-            (Some(attempts), E::Unfunded(_)) => attempts.is_unfunded = true,
+            (Some(attempts), E::Unfunded(_)) => {
+                attempts.is_unfunded = true;
+                // Signers may have refused a CPFP child because of the overdraft.
+                attempts.refused.clear();
+            }
             (Some(attempts), E::CancellationApproved(approved)) => {
                 attempts.cancellation_approved_by = Some(approved.proposal);
                 // Signers may have refused a cancellation because its approval had expired. With

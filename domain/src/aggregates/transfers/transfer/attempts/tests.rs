@@ -115,13 +115,22 @@ fn a_replacement_pays_more_than_every_signed_attempt_within_the_max_fee() {
 }
 
 #[test]
-fn a_cancellations_subsidy_pays_for_no_child() {
-    let more = vec![cpfp(1, 2, 3).into(), signed(2).into(), cancellation_approved().into()];
-    let mut attempts = given::<Transfer>(stuck(more)).is().attempts().unwrap().clone();
-    attempts.request.subsidies.insert(attempts.request.intent.account.unwrap(), Amount::new(20));
-    assert!(attempts.add_return(cancel(3, 30)).is_ok());
-    assert!(attempts.add_return(cpfp(1, 3, 6)).is_ok());
-    assert_eq!(attempts.add_return(cpfp(1, 3, 7)).unwrap_err().code, ErrorCode::MaxFee);
+fn a_cancellations_subsidy_pays_for_no_child_and_no_payment() {
+    for decision in [TransferEvent::from(cancellation_approved()), Unfunded {}.into()] {
+        let more = vec![cpfp(1, 2, 3).into(), signed(2).into(), decision];
+        let mut attempts = given::<Transfer>(stuck(more)).is().attempts().unwrap().clone();
+        attempts
+            .request
+            .subsidies
+            .insert(attempts.request.intent.account.unwrap(), Amount::new(20));
+        assert!(attempts.add_return(cancel(3, 30)).is_ok());
+        assert!(attempts.add_return(cpfp(1, 3, 6)).is_ok());
+        assert_eq!(attempts.add_return(cpfp(1, 3, 7)).unwrap_err().code, ErrorCode::MaxFee);
+        assert_eq!(
+            attempts.add_payment(attempt(3, 30)).unwrap_err().code,
+            ErrorCode::TransferState
+        );
+    }
 }
 
 #[test]

@@ -213,7 +213,8 @@ impl Transfers {
     }
 
     /// Gets a child confirmed after its parent. The transfer can't do without it: a signed child
-    /// stays valid, so until then neither the fee nor the change is known.
+    /// stays valid, so until then neither the fee nor the change is known. That also holds for one
+    /// that was only authorized, because nothing proves to signers that it was never signed.
     pub(super) async fn complete_child(
         &self,
         id: TransferId,
@@ -222,9 +223,23 @@ impl Transfers {
         scratch: &mut TransferScratch,
     ) -> Result<Next, StepError> {
         let PendingChild { mined, relayed: RelayedChildren { accepted, rejected }, tip } = pending;
-        if let Some(attempts) = transfer.attempts()
-            && let Some(last) = rejected.as_ref().map(|(child, _)| *child).or(accepted)
+        let Some(attempts) = transfer.attempts() else {
+            return Err(StepError::Failed(reasons::signed_transaction_missing()));
+        };
+        if attempts.cpfp_children(mined).next().is_none() {
+            let returns = Some(ReturnPurpose::Cpfp { parent: mined });
+            if matches!(transfer, Transfer::Signing(_)) && attempts.returns == returns {
+                return self.sign_child(transfer, attempts, scratch).await;
+            }
+            return self.replace(id, attempts, returns).await;
+        }
+        // A child whose signature the log lacks may have spent the change.
+        if let Some((_, BroadcastRejection { reason: RejectionReason::Superseded, .. })) = &rejected
+            && let Ok(Some(command)) = self.find_unlogged(id, attempts).await
         {
+            return self.execute(command).await;
+        }
+        if let Some(last) = rejected.as_ref().map(|(child, _)| *child).or(accepted) {
             let child = attempts.signed_attempt(last)?;
             let returns = if rejected.is_some() { child.returns } else { bump_of(attempts, child) };
             if matches!(transfer, Transfer::Signing(_)) && attempts.returns == returns {

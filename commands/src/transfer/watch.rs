@@ -550,7 +550,7 @@ impl AttemptLookup<'_> {
         let mut wait = None;
         'generations: loop {
             let children: Vec<_> = self.attempts.cpfp_children(mined).collect();
-            if children.is_empty() {
+            if !self.attempts.has_child(mined) {
                 return Ok(wait.map(|wait| OnChain::Over(Next::Wait(wait))));
             }
             let relayed = self.submit_children(vec![mined], &signed, watching).await?;

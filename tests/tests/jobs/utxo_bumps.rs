@@ -18,8 +18,10 @@ use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::proposal::{CancelOnChain, RaiseMaxFee};
-use strongroom_domain::transfer::{Attempts, Confirmed, Transfer};
-use strongroom_domain::{Command, TransferId, Txid};
+use strongroom_domain::transfer::{
+    AttemptAuthorized, Attempts, Confirmed, ReturnAuthorized, ReturnPurpose, Transfer,
+};
+use strongroom_domain::{Amount, Command, TransferId, Txid};
 
 /// A mempool in front of a [`CoreNode`].
 struct Mempool {
@@ -314,6 +316,28 @@ fn a_child_is_bumped_after_its_parent_has_confirmed() {
         };
         until(&"the parent confirms", &handle, awaits_child).await;
         withdrawal.bump_to(4).await;
+        assert_eq!(withdrawal.confirm().await, (1, Some(4)));
+    });
+}
+
+#[test]
+fn a_payment_whose_child_was_never_signed_confirms_with_another_one() {
+    simulate(async {
+        let withdrawal = Withdrawal::start().await;
+        let (bus, transfer) = (&withdrawal.bus, withdrawal.id);
+        let Attempts { request, current, .. } = withdrawal.attempts();
+        // Neither can be signed, because it doesn't state the transaction's fee.
+        let fee = current.fee.saturating_add(Amount::new(1));
+        let unsignable = |attempt| AttemptAuthorized { attempt, fee, ..current.clone() };
+        let returns = ReturnPurpose::Cpfp { parent: 1 };
+        let returned = ReturnAuthorized { returns, attempt: unsignable(2) };
+        bus.run(Command::AuthorizeReturn { transfer, returned }).await;
+        let spends = bus.read(|state| {
+            state.wallets[&request.intent.wallet].active().unwrap().funds.spends(transfer).unwrap()
+        });
+        bus.run(Command::AuthorizeAttempt { transfer, attempt: unsignable(3), spends }).await;
+        withdrawal.mempool().mine_oldest();
+        withdrawal.await_pending(4).await;
         assert_eq!(withdrawal.confirm().await, (1, Some(4)));
     });
 }

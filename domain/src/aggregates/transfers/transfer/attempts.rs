@@ -47,8 +47,8 @@ pub struct Attempts {
     pub signed: Option<AttemptSigned>,
     /// Every fully signed attempt, by number. Any of them may confirm.
     pub complete: BTreeMap<u32, SignedAttempt>,
-    /// Earlier attempts with a different transaction that the log never saw fully signed. A signer
-    /// or cosigner that received one may have completed it without the server.
+    /// Earlier attempts with a different transaction or purpose that the log never saw fully signed.
+    /// A signer or cosigner that received one may have completed it without the server.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub superseded: BTreeMap<u32, SupersededAttempt>,
     /// The proposal that approved a cancellation.
@@ -120,8 +120,9 @@ impl Attempts {
         }
         let partials = if is_same_transaction { self.partials } else { BTreeMap::new() };
         let mut superseded = self.superseded;
-        // A recipient of the earlier transaction may still complete it, so keep tracking it.
-        if !is_same_transaction && self.signed.is_none() {
+        // A recipient of the earlier transaction may still complete it, so keep tracking it. That
+        // includes its purpose, which the server must not erase by declaring another one.
+        if (!is_same_transaction || returns != self.returns) && self.signed.is_none() {
             let before = SupersededAttempt { returns: self.returns, authorized: self.current };
             superseded.insert(before.authorized.attempt, before);
         }
@@ -229,9 +230,9 @@ impl Attempts {
     }
 
     /// Returns whether `payment` can be recorded as confirmed with the package that ends in `last`.
-    /// A signed child of `last` would stay valid, and could still spend the change.
+    /// A [child](Self::has_child) of `last` would stay valid, and could still spend the change.
     pub fn completes_package(&self, payment: u32, last: u32) -> bool {
-        self.is_in_package(payment, last) && self.cpfp_children(last).next().is_none()
+        self.is_in_package(payment, last) && !self.has_child(last)
     }
 
     /// Returns the highest fee among the signed attempts that conflict with each other, which

@@ -245,6 +245,34 @@ fn a_payment_is_confirmed_together_with_its_child() {
     );
 }
 
+/// The server may be withholding the child's signature.
+#[test]
+fn a_payment_is_not_confirmed_without_a_child_that_was_only_authorized() {
+    let confirm = |payment, last, fee, more| {
+        when_stuck(Command::Confirm(confirmed(payment, last, fee)), more).map(drop)
+    };
+    let other = |attempt| AttemptAuthorized { unsigned: Bytes(vec![9]), ..attempt };
+    let replaced = || vec![cpfp(1, 2, 3).into(), other(attempt(3, 5)).into(), signed(3).into()];
+    let relabeled = vec![cpfp(1, 2, 3).into(), attempt(3, 5).into()];
+    for more in [vec![cpfp(1, 2, 3).into()], replaced(), relabeled] {
+        assert_eq!(confirm(1, None, 4, more), Err(ErrorCode::AttemptState));
+    }
+    let grandchild = vec![cpfp(1, 2, 3).into(), signed(2).into(), cpfp(2, 3, 3).into()];
+    assert_eq!(confirm(1, Some(2), 7, grandchild), Err(ErrorCode::AttemptState));
+    // A replacement of its parent rules it out, and so does another child of that parent.
+    assert_eq!(confirm(3, None, 5, replaced()), Ok(()));
+    let sibling = replaced().into_iter().chain([cpfp(1, 4, 2).into(), signed(4).into()]);
+    assert_eq!(confirm(1, Some(4), 6, sibling.collect()), Ok(()));
+}
+
+#[test]
+fn a_child_counts_for_every_attempt_with_its_parents_txid() {
+    let again = AttemptSigned { attempt: 2, ..signed(1) };
+    let more = vec![attempt(2, 4).into(), again.into(), cpfp(2, 3, 3).into(), signed(3).into()];
+    let confirm = Command::Confirm(confirmed(1, None, 4));
+    assert_eq!(when_stuck(confirm, more), Err(ErrorCode::AttemptState));
+}
+
 #[test]
 fn a_confirmation_names_the_end_of_a_chain_of_children() {
     // Attempt 4 conflicts with the chain of 2 and 3. Attempt 5 replaces the payment.

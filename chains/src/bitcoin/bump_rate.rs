@@ -57,15 +57,36 @@ fn target_rate(
     market: SatPerKvb,
     escalation: Option<Escalation>,
 ) -> SatPerKvb {
-    // If the attempt is below the market, that explains why it doesn't confirm.
-    let Some(current) = current_rate(chain, stuck.attempts).filter(|rate| *rate >= market) else {
-        return market;
+    let attempts = stuck.attempts;
+    let current = current_rate(chain, attempts);
+    // The current attempt may be one that the node has rejected or dropped, and a child needn't
+    // outbid that.
+    let outbid = match stuck.returns {
+        Some(ReturnPurpose::Cpfp { parent }) => rate_to_outbid(chain, attempts, parent),
+        Some(ReturnPurpose::Cancellation) | None => current,
     };
-    if escalation.is_some() {
-        return SatPerKvb(current.0.saturating_mul(2));
+    let Some(outbid) = outbid else { return market };
+    let doubled = SatPerKvb(outbid.0.saturating_mul(2));
+    // If it is below the market, that explains why it doesn't confirm.
+    if escalation.is_some() && outbid >= market {
+        return doubled;
     }
-    // A child that follows a rejected replacement aims for the same rate.
-    if matches!(stuck.returns, Some(ReturnPurpose::Cpfp { .. })) { current } else { market }
+    // A child that follows a rejected replacement takes over its escalation.
+    let is_child = matches!(stuck.returns, Some(ReturnPurpose::Cpfp { .. }));
+    let rejected = current.filter(|_| is_child && attempts.returns.is_none());
+    rejected.map_or(market, |rate| rate.min(doubled).max(market))
+}
+
+/// Returns the fee rate of the package that a new child of `parent` improves on. That ends in the
+/// child that it replaces, or else in `parent`.
+pub(super) fn rate_to_outbid(
+    chain: &'static Chain,
+    attempts: &Attempts,
+    parent: u32,
+) -> Option<SatPerKvb> {
+    let last = attempts.cpfp_children(parent).last();
+    let last = last.map_or(parent, |child| child.authorized.attempt);
+    package_rate(&parse_package(chain, attempts, last).ok()?)
 }
 
 /// Returns the current attempt's fee rate. A CPFP child counts together with its ancestors.

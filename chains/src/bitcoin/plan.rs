@@ -9,7 +9,7 @@ use super::{
     Bitcoin, BuildError, Chain, CoinSelection, Destination, FeeBump, FeeBumpError, KEY_PATH_INPUT,
     Ownership, SatPerKvb, SelectionError, SelectionRequest, SpendCondition, UnsignedTx,
     WeightUnits, build, build_batch,
-    bump_rate::{fee_rate, parse_package, plan_bump},
+    bump_rate::{fee_rate, parse_package, plan_bump, rate_to_outbid},
     cancel, cash, cpfp, fan_out, fee,
     multisig::{self, ScriptType},
     replace,
@@ -388,8 +388,7 @@ fn bump_single_key(
             let last_child =
                 stuck.attempts.cpfp_children(parent).last().map(|child| &child.authorized);
             let bump = FeeBump { replaced: last_child.map(|child| child.fee), ..bump };
-            let outbid = last_child.map_or(parent, |child| child.attempt);
-            let rate = package_rate(&parse_package(chain, stuck.attempts, outbid)?);
+            let rate = rate_to_outbid(chain, stuck.attempts, parent);
             let increase = if ancestors.len() > 1 { CHAINED_INCREASE } else { MIN_INCREASE };
             let bump = bumped_by(increase, bump, rate);
             cpfp(&ancestors, owns, CHANGE, key_of(chain, context.key), bump)

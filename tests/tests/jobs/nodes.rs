@@ -91,8 +91,8 @@ pub(crate) fn ethereum_node(request: &Value, address: &Address) -> Value {
 /// deposits of a `TestWallet`.
 pub(crate) struct CoreNode {
     chain: &'static bitcoin::Chain,
-    /// The transactions in blocks 2 and later, parsed and raw.
-    transactions: Mutex<Vec<(SignedView, String)>>,
+    /// The transaction of each block from 2 on, parsed and raw. `None` for an empty block.
+    transactions: Mutex<Vec<Option<(SignedView, String)>>>,
 }
 
 impl CoreNode {
@@ -104,7 +104,11 @@ impl CoreNode {
     }
 
     pub(crate) fn count(&self) -> usize {
-        self.transactions.lock().unwrap().len()
+        self.transactions.lock().unwrap().iter().flatten().count()
+    }
+
+    pub(crate) fn mine_empty_block(&self) {
+        self.transactions.lock().unwrap().push(None);
     }
 
     /// A block's hash.
@@ -125,7 +129,8 @@ impl CoreNode {
             "getblockhash" => json!(self.hash(parameter.as_u64().unwrap().try_into().unwrap())),
             "getblock" | "getblockheader" => {
                 let height = (0..=tip).find(|height| *parameter == self.hash(*height)).unwrap();
-                let transaction = height.checked_sub(2).map(|number| &transactions[number]);
+                let transaction =
+                    height.checked_sub(2).and_then(|number| transactions[number].as_ref());
                 let is_whole = request["params"][1] == json!(2);
                 let shown = |(transaction, raw): &(SignedView, String)| {
                     if is_whole { whole(transaction, raw) } else { json!(transaction.id) }
@@ -140,12 +145,13 @@ impl CoreNode {
             "getmempoolinfo" => json!({ "mempoolminfee": 0, "minrelaytxfee": 0 }),
             "estimatesmartfee" => json!({}),
             "getrawtransaction" => {
-                let number = transactions
-                    .iter()
-                    .position(|(transaction, _)| *parameter == transaction.id.as_str());
-                let Some(number) = number else { return refuse(-5, "no such transaction") };
+                let found = transactions.iter().enumerate().find_map(|(number, mined)| {
+                    let (transaction, raw) = mined.as_ref()?;
+                    (*parameter == transaction.id.as_str()).then_some((number, raw))
+                });
+                let Some((number, raw)) = found else { return refuse(-5, "no such transaction") };
                 if request["params"][1] == json!(0) {
-                    json!(transactions[number].1)
+                    json!(raw)
                 } else {
                     json!({ "blockhash": self.hash(number + 2) })
                 }
@@ -154,15 +160,14 @@ impl CoreNode {
                 let is_requested = |utxo: &OutPoint| {
                     *parameter == utxo.txid.as_str() && request["params"][1] == json!(utxo.vout)
                 };
-                let is_spent = transactions
-                    .iter()
-                    .any(|(transaction, _)| transaction.spends.iter().any(is_requested));
+                let mut mined = transactions.iter().flatten();
+                let is_spent = mined.any(|(mined, _)| mined.spends.iter().any(is_requested));
                 if is_spent { Value::Null } else { json!({}) }
             }
             "sendrawtransaction" => {
                 let raw = parameter.as_str().unwrap();
                 let sent = bitcoin::decode_signed(self.chain, &hex::decode(raw).unwrap()).unwrap();
-                for (transaction, _) in &*transactions {
+                for (transaction, _) in transactions.iter().flatten() {
                     if transaction.id == sent.id {
                         return refuse(-27, "Transaction already in block chain");
                     }
@@ -171,7 +176,7 @@ impl CoreNode {
                     }
                 }
                 let id = json!(sent.id);
-                transactions.push((sent, raw.to_owned()));
+                transactions.push(Some((sent, raw.to_owned())));
                 id
             }
             "scantxoutset" if parameter == "status" => Value::Null,

@@ -5,7 +5,7 @@ use super::faults::FaultyLog;
 use super::max_fees::{await_reason, suggested_max_fee};
 use super::nodes::{CoreNode, LITECOIN, client, rpc_response};
 use super::transfers::Node;
-use super::{clock, simulate, until};
+use super::{advance, clock, simulate, until};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -172,6 +172,25 @@ impl Withdrawal {
         self.await_pending(attempt).await;
     }
 
+    /// Mines blocks that leave out the mempool, until `attempt` is authorized.
+    async fn stall_until(&self, attempt: u32) {
+        for _ in 0..100 {
+            self.mempool().chain.mine_empty_block();
+            for _ in 0..25 {
+                advance(Duration::from_millis(200)).await;
+            }
+            if self.attempts().current.attempt >= attempt {
+                return;
+            }
+        }
+        panic!("{attempt}: {:?}", self.worker.handle().all_waiting());
+    }
+
+    /// Returns the total fee of a signed attempt and its ancestors.
+    fn package_fee(&self, attempt: u32) -> u128 {
+        self.attempts().package_fee(attempt).unwrap().units()
+    }
+
     /// Mines the mempool, and returns the numbers of the payment and the last child that confirm.
     async fn confirm(&self) -> (u32, Option<u32>) {
         while !self.mempool().pending.is_empty() {
@@ -272,6 +291,43 @@ fn without_rbf_the_chain_continues_from_an_evicted_package_that_returns() {
         withdrawal.await_pending(6).await;
         assert_eq!(withdrawal.attempts().complete[&6].parent(), Some(3));
         assert_eq!(withdrawal.confirm().await, (1, Some(6)));
+    });
+}
+
+#[test]
+fn a_child_is_priced_from_the_package_in_the_mempool() {
+    simulate(async {
+        let withdrawal = Withdrawal::with_child().await;
+        let package = std::mem::take(&mut withdrawal.mempool().pending);
+        withdrawal.refuse(&[1, 2, 3]);
+        withdrawal.mempool().market = json!(0.003);
+        withdrawal.await_pending(4).await;
+        withdrawal.await_state("broadcast").await;
+        // The spike ends, and the cheap package returns in place of its expensive replacement.
+        withdrawal.mempool().market = json!(0.0005);
+        withdrawal.mempool().pending = package;
+        withdrawal.refuse(&[]);
+        withdrawal.stall_until(5).await;
+        withdrawal.await_pending(6).await;
+        // Twice the rate, for three transactions instead of two.
+        assert!(withdrawal.package_fee(6) < 3 * withdrawal.package_fee(3));
+        assert_eq!(withdrawal.confirm().await, (1, Some(6)));
+    });
+}
+
+#[test]
+fn a_stalled_payment_is_replaced_although_the_current_attempt_is_another_ones_child() {
+    simulate(async {
+        let withdrawal = Withdrawal::with_child().await;
+        withdrawal.mempool().pending.clear();
+        withdrawal.refuse(&[1, 3]);
+        withdrawal.await_pending(2).await;
+        withdrawal.mempool().rejection = None;
+        // Attempt 2 pays the market rate, so only the stall explains a bump.
+        withdrawal.stall_until(4).await;
+        withdrawal.await_pending(4).await;
+        assert!(2 * withdrawal.package_fee(4) > 3 * withdrawal.package_fee(2));
+        assert_eq!(withdrawal.confirm().await, (4, None));
     });
 }
 

@@ -12,10 +12,11 @@
 use super::{
     SHORT_WAIT, TransferScratch, Transfers,
     escalate::Stall,
+    plan::is_multisig,
     watch::{Watching, brief_status},
 };
-use crate::reasons;
 use crate::worker::{Next, StepError};
+use crate::{lookup, reasons};
 use strongroom_chains::{Escalation, TransferContext, planner};
 use strongroom_domain::{
     TransferId, check_child_approved,
@@ -124,6 +125,12 @@ impl Transfers {
             .read(|state| TransferContext::from_state(state, id)?.decode(&payment.authorized))?;
         // With `subtract_fee`, the child's fee would come out of other clients' change.
         if can_bump_again || request.intent.subtract_fee || decoded.change.is_empty() {
+            return Ok(None);
+        }
+        // The planner builds no child for a multisig wallet. Its error would suggest a cancellation,
+        // which the node rejects just like the fee bump.
+        let key = attempts.current.key;
+        if self.bus.read(|state| lookup::key(state, key)?.existing().map(is_multisig))? {
             return Ok(None);
         }
         let parent = irreplaceable_child(attempts, watching)

@@ -176,6 +176,19 @@ pub(super) fn describe_unable(
     signers.iter().filter_map(describe).collect()
 }
 
+/// Returns the alert for an attempt that signers refuse, while only the chain can end the transfer.
+fn unsignable(attempts: &Attempts, cause: Reason) -> StateReason {
+    // Signers refuse a cancellation if the approval to cancel the transfer has expired.
+    let (role, reason) = if attempts.is_cancellation_approved() {
+        (Role::Initiator, reasons::cancellation_unsignable(cause))
+    } else if matches!(attempts.returns, Some(ReturnPurpose::Cpfp { .. })) {
+        (Role::Initiator, reasons::cpfp_child_unsignable(cause))
+    } else {
+        (Role::Administrator, reasons::replacement_unsignable(cause))
+    };
+    StateReason::new(reason).alert(role)
+}
+
 /// After this many failures, a signer that keeps requesting a retry counts as unresponsive, and
 /// others can be chosen.
 const MAX_RETRIES: u32 = 6;
@@ -247,15 +260,7 @@ impl Transfers {
                 if attempts.request.intent.network().has_own_node() {
                     return self.replace(id, attempts, Some(ReturnPurpose::Cancellation)).await;
                 }
-                // Signers refuse a cancellation if the approval to cancel the transfer has expired.
-                let (role, reason) = if attempts.is_cancellation_approved() {
-                    (Role::Initiator, reasons::cancellation_unsignable(reason))
-                } else if matches!(attempts.returns, Some(ReturnPurpose::Cpfp { .. })) {
-                    (Role::Initiator, reasons::cpfp_child_unsignable(reason))
-                } else {
-                    (Role::Administrator, reasons::replacement_unsignable(reason))
-                };
-                Ok(Next::Wait(StateReason::new(reason).alert(role)))
+                Ok(Next::Wait(unsignable(attempts, reason)))
             }
             NextAttempt::Fail(reason) => self.give_up(id, attempts, reason, signing).await,
         }

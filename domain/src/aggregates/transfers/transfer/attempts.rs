@@ -187,8 +187,9 @@ impl Attempts {
         let signed = self.complete.values().map(|signed| signed.returns);
         let superseded = self.superseded.values().map(|superseded| superseded.returns);
         // The log can have the same transaction under several numbers.
-        signed.chain(superseded).chain([self.returns]).any(|returns| {
-            matches!(returns, Some(ReturnPurpose::Cpfp { parent: other }) if self.txid(other) == self.txid(parent))
+        signed.chain(superseded).chain([self.returns]).any(|returns| match returns {
+            Some(ReturnPurpose::Cpfp { parent: other }) => self.txid(other) == self.txid(parent),
+            Some(ReturnPurpose::Cancellation) | None => false,
         })
     }
 

@@ -11,7 +11,7 @@
 
 use super::{
     Key, MIN_BALANCE, Solana, address, token,
-    transaction::{Mint, SolanaPayment, Transaction, cost},
+    transaction::{MAX_RECEIPT_RENT, Mint, SolanaPayment, Transaction, cost},
 };
 use crate::{
     Estimate, Payer, PlanError, PlannedTx, Planner, StuckTransfer, WalletContext, ed25519::key_at,
@@ -155,7 +155,8 @@ impl Keys {
             blockhash,
             units: if token.is_some() { TOKEN_UNITS } else { NATIVE_UNITS },
             unit_price: 0,
-            rent: tx_params.rent,
+            // Signers refuse more, so a node that overstates the rent would block the transfer.
+            rent: tx_params.rent.min(MAX_RECEIPT_RENT),
             pays: Some(SolanaPayment { from: self.from, to: self.own, amount: 0, token }),
         })
     }

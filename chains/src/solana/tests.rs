@@ -12,7 +12,7 @@ use super::{
     omnibus_key, program,
     signed::{opened_account_indices, split},
     token,
-    transaction::{Mint, SolanaPayment, Transaction},
+    transaction::{MAX_RECEIPT_RENT, Mint, SolanaPayment, Transaction},
 };
 use crate::{
     ChainFamily, FAMILIES, Sender, WalletContext,
@@ -244,6 +244,21 @@ fn only_attempts_of_the_same_transfer_share_a_receipt() {
             ErrorCode::SignerIntentMismatch,
         );
     }
+}
+
+/// A failed attempt pays no rent, so an attempt's rent doesn't count toward the max fee of later ones.
+#[test]
+fn a_receipt_gets_at_most_its_rent() {
+    let mut withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
+    let honest = transaction(&withdrawal.wallet_context(), Some(&withdrawal.intent));
+    let with_rent = |rent| Transaction { rent, ..honest.clone() };
+    withdrawal.verify_attempt(with_rent(MAX_RECEIPT_RENT).encode().unwrap().into()).unwrap();
+    let inflated = with_rent(MAX_RECEIPT_RENT + 1);
+    assert!(inflated.cost().unwrap() < withdrawal.intent.max_fee);
+    refused(
+        withdrawal.verify_attempt(inflated.encode().unwrap().into()),
+        ErrorCode::SignerIntentMismatch,
+    );
 }
 
 #[test]

@@ -23,6 +23,14 @@ const SIGNATURE_FEE: u128 = 5_000;
 /// a few more per extension. The network charges only for the actual size.
 pub const TOKEN_ACCOUNT_RENT: u128 = (128 + 200) * 6_960;
 
+/// An upper bound on the rent for a receipt, in lamports: 6,960 per byte, for its one byte of data
+/// plus 128 of account overhead.
+///
+/// The max fee covers the fees of all attempts, but only the newest one's rent. Without this bound,
+/// a compromised server could spend it twice: on the rent of an attempt that pays, and on the
+/// priority fee of a later one that fails.
+pub(super) const MAX_RECEIPT_RENT: u64 = (128 + 1) * 6_960;
+
 /// Micro-lamports per lamport. Compute unit prices are in micro-lamports.
 const MICROLAMPORTS: u128 = 1_000_000;
 
@@ -83,6 +91,9 @@ impl Transaction {
             let reason = "its receipt gets no lamports, so it would vanish, and another transaction of \
                            the transfer could pay again";
             return Err(bad(reason));
+        }
+        if read.rent > MAX_RECEIPT_RENT {
+            return Err(bad("its receipt gets more lamports than its rent requires"));
         }
         if read.pays.as_ref().is_some_and(|pays| pays.to == read.receipt()) {
             return Err(bad("it pays its own receipt, so the amount would also count as rent"));

@@ -80,6 +80,15 @@ fn solana_withdrawals_never_leave_less_than_the_rent() {
 }
 
 #[test]
+fn a_node_that_overstates_the_receipts_rent_changes_nothing() {
+    let mut withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
+    let honest: SolanaTxParams = solana_params().read().unwrap();
+    let overstated = TxParams::new(&SolanaTxParams { rent: 9_000_000, ..honest });
+    let mut plan = |tx_params: &TxParams| plan_from(&mut withdrawal, AMOUNT, 0, tx_params).unwrap();
+    assert_eq!(plan(&overstated).unsigned, plan(&solana_params()).unsigned);
+}
+
+#[test]
 fn a_solana_payment_always_covers_the_recipients_rent() {
     let mut withdrawal = ApprovedWithdrawal::on(Network::SOLANA);
     let Intent { network, asset, destination, .. } = &withdrawal.intent;

@@ -13,27 +13,13 @@ use uuid::Uuid;
 
 use crate::{
     deployment::{Deployment, Staff},
-    journey::{Withdrawal, text},
-    regtest::process::responds,
+    journey::text,
 };
-
-/// The enrollment links of two invited users, and a withdrawal that awaits the approval of one.
-#[derive(Clone, Debug)]
-pub struct InvitedUsers {
-    /// The link of a read-only user.
-    pub viewer: String,
-    /// The link of the user whose approval is missing.
-    pub approver: String,
-    /// The ID of the pending withdrawal.
-    pub transfer: String,
-    /// The ID of that withdrawal's proposal.
-    pub proposal: String,
-}
 
 /// The secrets of a new invitation.
 pub struct Invitation {
     /// The invitation's hash, which the governance configuration records.
-    hash: String,
+    pub hash: String,
     /// The secret for the custody server.
     pub custody: String,
     /// The secret for the compliance server.
@@ -48,7 +34,8 @@ impl Staff {
         self.propose_and_approve(&json!({ "users": change }));
     }
 
-    fn invitation(&self) -> Invitation {
+    /// Creates an invitation, which is valid once the governance configuration has its hash.
+    pub fn invitation(&self) -> Invitation {
         let name = format!("invitation-{}", Uuid::new_v4());
         let custody = self.institution.initiator.token_file.with_file_name(name);
         let compliance = custody.with_extension("compliance");
@@ -78,57 +65,11 @@ impl Staff {
         self.change_users(&json!({"invite": {"user": user, "invitation": invitation.hash}}));
         invitation
     }
-
-    /// Invites an enrolled user to the custody server, and returns the invitation's secret.
-    pub fn invite(&self, user: &str) -> String {
-        self.invite_everywhere(user).custody
-    }
 }
 
 impl Deployment {
-    /// Invites a viewer, and an approver whose approval this withdrawal still needs. The approver
-    /// can also initiate requests and freeze. Checks that the server accepts both invitations,
-    /// without consuming them.
-    pub fn invite_new_users(&self, payment: &Withdrawal) -> InvitedUsers {
-        let staff = &self.staff;
-        let viewer = staff.invitation();
-        let id = Uuid::new_v4().to_string();
-        let user = json!({
-            "id": id, "roles": ["viewer"], "groups": [], "approval_keys": [],
-            "invitation": viewer.hash,
-        });
-        staff.change_users(&json!({ "enroll": user }));
-        self.name_users(json!({ &staff.institution.initiator.id: "Tomás Rey" }));
-        let asset = payment.custody.network.native_asset();
-        // A velocity limit that the withdrawal doesn't reach, so that the console has one to show.
-        let max = json!({"amount": {"asset": asset, "units": (payment.amount * 10).to_string()}});
-        let limit = json!({"velocity": {"window_s": 86_400, "per": "client", "max": max}});
-        staff.add_rule("client-a-day", &limit);
-        let approvers = &staff.institution.approvers;
-        let rights = json!({
-            "user": approvers[2].id, "roles": ["initiator", "approver", "officer"],
-            "groups": ["approvers"],
-        });
-        staff.change_users(&json!({ "change_rights": rights }));
-        let (transfer, proposal) = staff.request_withdrawal(payment);
-        staff.approve_as(&approvers[0], &proposal).unwrap_or_else(|error| panic!("{error}"));
-        let approver = staff.invite(&approvers[2].id);
-
-        assert!(responds(self.server.port, "/enroll"), "the page for invitations must open");
-        let link = |secret: &str| {
-            staff.initiator().post("/sign-in/invitation", &json!({"invitation": secret})).ok();
-            self.server.page(&format!("/enroll#{secret}"))
-        };
-        InvitedUsers {
-            viewer: link(&viewer.custody),
-            approver: link(&approver),
-            transfer,
-            proposal,
-        }
-    }
-
     /// Stores display names for the console, given as an object with user IDs as keys.
-    pub(crate) fn name_users(&self, mut names: Value) {
+    pub fn name_users(&self, mut names: Value) {
         // The command replaces all names.
         for UserView { user, name, .. } in self.staff.initiator().read::<Users>("/users").users {
             let id = user.to_string();

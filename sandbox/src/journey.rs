@@ -140,20 +140,6 @@ impl Staff {
         }
     }
 
-    /// Approves a proposal as `user`, by running `strongroom approval approve`. Returns the command's
-    /// output, as an error if it failed.
-    pub fn approve_as(
-        &self,
-        user: &crate::deployment::User,
-        proposal: &str,
-    ) -> Result<String, String> {
-        let mut command = user.approve(&self.binaries, &self.url, proposal);
-        let output = command.stdin(std::process::Stdio::null()).output().expect("a command");
-        let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
-        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-        if output.status.success() { Ok(stdout) } else { Err(format!("{stdout}{stderr}")) }
-    }
-
     /// Creates and approves a key for this network, and returns its ID. It is an HSM key on
     /// networks with account nonces, and an MPC key on the others.
     pub fn key(&self, network: Network) -> String {
@@ -313,16 +299,6 @@ impl Staff {
         self.change_policy(|policy| policy.rules.push(rule));
     }
 
-    /// Requires the compliance server to load this sanctions list. Withdrawals to addresses on it
-    /// are then refused.
-    pub fn require_sanctions_list(&self, list: &str) {
-        let rules = parse(&json!({
-            "lists": { "need": [list], "max_age_s": 172_800, "names_at": 92 },
-            "keep_years": { "identity": 5, "travel_rule": 5, "contact": 0, "reserves": 0 },
-        }));
-        self.change_policy(|policy| policy.compliance = Some(rules));
-    }
-
     /// Caps the balance of the institution's Lightning node at that of `cover`, a house account in
     /// a Bitcoin wallet, so that clients' Lightning deposits are covered on chain. The node is
     /// funded through its address `funding`, and may open channels to `peer`.
@@ -358,13 +334,6 @@ impl Staff {
             "destination": payment.destination,
             "max_fee": payment.max_fee.to_string(),
         })
-    }
-
-    /// Requests a withdrawal. Returns the IDs of the transfer and of its proposal.
-    pub fn request_withdrawal(&self, payment: &Withdrawal) -> (String, String) {
-        let response = self.initiator().post("/transactions", &self.request(payment));
-        let Transaction { id, approval_id, .. } = response.parse();
-        (id.to_string(), approval_id.expect("an approval request").to_string())
     }
 
     /// Requests and approves a withdrawal without waiting for it to be signed. Returns the

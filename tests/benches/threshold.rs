@@ -31,6 +31,7 @@ use frost_secp256k1_tr::{
 };
 use rand::rngs::OsRng;
 use strongroom_domain::Network;
+use strongroom_harness::prelude::*;
 use strongroom_harness::withdrawals::{Withdrawals, raise_limit, signings};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::{random_key, write_private};
 use crate::regtest::process::killed_with_parent;
 
-/// The location of Strongroom's binaries, with a method that returns a command for each.
+/// The location of Strongroom's binaries.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Binaries {
     directory: PathBuf,
@@ -40,14 +40,19 @@ impl Binaries {
         Self { directory }
     }
 
+    /// Returns a command that runs the binary with this name.
+    pub fn command(&self, name: &str) -> Command {
+        Command::new(self.directory.join(name))
+    }
+
     /// Returns a command that runs `strongroom`.
     pub fn cli(&self) -> Command {
-        Command::new(self.directory.join("strongroom"))
+        self.command("strongroom")
     }
 
     /// Returns a command that runs `strongroom-server`.
     pub fn server(&self) -> Command {
-        Command::new(self.directory.join("strongroom-server"))
+        self.command("strongroom-server")
     }
 
     /// Creates a directory with the files `key` and `passphrase`. Returns the CLI's output, which
@@ -67,42 +72,27 @@ impl Binaries {
 
     /// Returns a command that runs `strongroom-compliance`.
     pub fn compliance(&self) -> Command {
-        Command::new(self.directory.join("strongroom-compliance"))
+        self.command("strongroom-compliance")
     }
 
     /// Returns a command that runs `strongroom-observer`.
     pub fn observer(&self) -> Command {
-        Command::new(self.directory.join("strongroom-observer"))
+        self.command("strongroom-observer")
     }
 
     /// Returns a command that runs `strongroom-signer`.
     pub fn signer(&self) -> Command {
-        Command::new(self.directory.join("strongroom-signer"))
-    }
-
-    /// Returns a command that runs `strongroom-recover`.
-    pub fn recover(&self) -> Command {
-        Command::new(self.directory.join("strongroom-recover"))
-    }
-
-    /// Returns a command that runs `strongroom-replay`.
-    pub fn replay(&self) -> Command {
-        Command::new(self.directory.join("strongroom-replay"))
+        self.command("strongroom-signer")
     }
 
     /// Returns a command that runs `strongroom-lightning-gate`.
     pub fn gate(&self) -> Command {
-        Command::new(self.directory.join("strongroom-lightning-gate"))
+        self.command("strongroom-lightning-gate")
     }
 
     /// Returns a command that runs `strongroom-mirror`.
     pub fn mirror(&self) -> Command {
-        Command::new(self.directory.join("strongroom-mirror"))
-    }
-
-    /// Returns a command that runs `strongroom-sandbox`.
-    pub fn sandbox(&self) -> Command {
-        Command::new(self.directory.join("strongroom-sandbox"))
+        self.command("strongroom-mirror")
     }
 }
 

@@ -126,12 +126,8 @@ impl Client {
         self.read::<LogHead>("/log/head").position
     }
 
-    /// Sends a GET request and returns the raw body. Panics unless the status is 200.
-    pub fn text(&self, path: &str) -> String {
-        self.page(&format!("/api/v1{path}"))
-    }
-
-    /// Like [`Self::text`], for a path outside the API.
+    /// Sends a GET request to a path outside the API, and returns the raw body. Panics unless the
+    /// status is 200.
     pub fn page(&self, path: &str) -> String {
         let request = self.http.get(format!("{}{path}", self.base));
         let (status, text) = self.runtime.block_on(async {

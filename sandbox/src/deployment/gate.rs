@@ -21,7 +21,8 @@ pub struct GateProcess {
     key: String,
     port: u16,
     binaries: Binaries,
-    process: Option<Process>,
+    /// The running process, if any. Dropping it kills the process.
+    pub process: Option<Process>,
 }
 
 impl GateProcess {
@@ -93,20 +94,10 @@ impl GateProcess {
         self.process = Some(Process::start(command, &self.directory, is_ready));
     }
 
-    /// Kills the gate with SIGKILL.
-    pub fn kill(&mut self) {
-        self.process = None;
-    }
-
     /// Stops the gate gracefully.
     pub fn stop(&mut self) {
         if let Some(process) = self.process.take() {
             process.stop("TERM");
         }
-    }
-
-    /// Sends a signal by name, such as `STOP` or `CONT`.
-    pub fn signal(&self, signal: &str) {
-        self.process.as_ref().expect("a running gate").signal(signal);
     }
 }

@@ -47,7 +47,8 @@ impl Hsm {
     }
 
     /// Creates a token in `directory` with the same PIN and objects.
-    pub(super) fn copy_to(&self, directory: &Path) -> Self {
+    #[must_use]
+    pub fn copy_to(&self, directory: &Path) -> Self {
         let copy = Self::at(directory);
         replicate(&self.objects, &copy.objects);
         std::fs::copy(&self.pin_file, &copy.pin_file).expect("a copy");

@@ -8,7 +8,7 @@ use serde_json::json;
 use strongroom_api_types::KeyRow;
 use strongroom_domain::reasons;
 
-use super::{Hsm, SignerProcess, Staff};
+use super::{SignerProcess, Staff};
 use crate::journey::is_proven;
 
 /// Recursively copies a token's directory, with all its objects.
@@ -30,13 +30,6 @@ pub fn token(signer: &SignerProcess) -> PathBuf {
     let objects = &signer.hsm.as_ref().expect("a signer with a token").objects;
     let mut tokens = objects.read_dir().expect("a directory");
     tokens.next().expect("a token").expect("an entry").path()
-}
-
-/// Gives a signer a token with a copy of the original's objects, and restarts the signer with it.
-pub fn clone_hsm(original: &Hsm, to: &mut SignerProcess) {
-    to.stop();
-    to.hsm = Some(original.copy_to(&to.directory));
-    to.start();
 }
 
 impl Staff {

@@ -130,23 +130,11 @@ impl User {
         keys.entry(self.id.clone()).or_insert_with(open).clone()
     }
 
-    /// Returns the command `strongroom approval approve` without running it.
-    pub fn approve(&self, binaries: &Binaries, server: &str, proposal: &str) -> Command {
-        let mut command = self.approving(binaries, server);
-        command.args(["approve", proposal, "--yes"]);
-        command
-    }
-
     /// Returns the command that auto-approves the orders of the accounting system at this URL.
     pub(crate) fn follow(&self, binaries: &Binaries, server: &str, accounting: &str) -> Command {
-        let mut command = self.approving(binaries, server);
-        command.args(["auto", "--orders-url", accounting]);
-        command
-    }
-
-    fn approving(&self, binaries: &Binaries, server: &str) -> Command {
         let mut command = binaries.cli();
         command.args(["approval", "--config"]).arg(self.config(server));
+        command.args(["auto", "--orders-url", accounting]);
         command
     }
 
@@ -220,7 +208,7 @@ impl Institution {
     }
 
     /// Gives each user a new API token. `options` are passed to `api-token create`.
-    pub(super) fn issue_tokens(&self, binaries: &Binaries, config: &Path, options: &[&str]) {
+    pub fn issue_tokens(&self, binaries: &Binaries, config: &Path, options: &[&str]) {
         // The first token creates the database.
         self.initiator.token(binaries, config, &["initiator"], options);
         let mut holders = vec![

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     journey::text,
-    regtest::process::{Process, assert_free, free_port, request},
+    regtest::process::{Process, assert_free, free_port},
 };
 
 /// The word that a mirror logs once it has caught up and serves the API.
@@ -126,7 +126,8 @@ pub struct Mirror {
     custody_url: String,
     auditor: User,
     binaries: Binaries,
-    process: Option<Process>,
+    /// The running process, if any. Dropping it kills the process.
+    pub process: Option<Process>,
     liar: Option<Liar>,
 }
 
@@ -223,11 +224,6 @@ impl Mirror {
         format!("http://127.0.0.1:{}", self.port)
     }
 
-    /// Returns the URL of a page. Its host is `localhost`, because passkeys need a domain name.
-    pub fn page(&self, path: &str) -> String {
-        format!("http://localhost:{}{path}", self.port)
-    }
-
     /// Returns the API token in [`Self::token_file`].
     pub fn token(&self) -> String {
         std::fs::read_to_string(&self.token_file).expect("a token").trim().to_owned()
@@ -289,31 +285,11 @@ impl Mirror {
         self.start();
     }
 
-    /// Starts the mirror without waiting until it serves the API.
-    pub fn launch(&mut self) {
-        self.process = Some(Process::start(self.command(&["run"]), &self.directory, || true));
-    }
-
     /// Stops the mirror gracefully.
     pub fn stop(&mut self) {
         if let Some(process) = self.process.take() {
             process.stop("TERM");
         }
-    }
-
-    /// Kills the mirror with SIGKILL.
-    pub fn kill(&mut self) {
-        drop(self.process.take());
-    }
-
-    /// Sends a signal by name, such as `STOP` or `CONT`.
-    pub fn signal(&self, signal: &str) {
-        self.process.as_ref().expect("a running mirror").signal(signal);
-    }
-
-    /// Returns the process ID. Panics if the mirror isn't running.
-    pub fn id(&self) -> u32 {
-        self.process.as_ref().expect("a running mirror").id()
     }
 
     /// Returns the path of the file with the mirror's output.
@@ -324,21 +300,6 @@ impl Mirror {
     /// Returns everything that the mirror has printed since its first start.
     pub fn output(&self) -> String {
         std::fs::read_to_string(self.log()).unwrap_or_default()
-    }
-
-    /// Fetches a path from the `monitor` address. Returns `None` unless the status is 200.
-    pub fn monitor(&self, path: &str) -> Option<String> {
-        request(self.monitor_port, "GET", path, "")
-    }
-
-    /// Returns the response to `GET /api/v1/mirror`.
-    pub fn status(&self) -> MirrorReport {
-        self.client().read("/mirror")
-    }
-
-    /// Waits until the mirror is in this state, and returns its status.
-    pub fn await_state(&self, state: MirrorState) -> MirrorReport {
-        self.client().wait_for("/mirror", |status: &MirrorReport| status.state == state)
     }
 
     /// Waits until the mirror is current and has all entries that the custody server has now.

@@ -15,10 +15,9 @@
 )]
 
 mod airgap;
-mod archive;
 mod binaries;
 mod client;
-mod compliance;
+pub mod compliance;
 pub mod demo;
 mod gate;
 mod hsm;
@@ -39,10 +38,10 @@ mod staff;
 pub use airgap::AirGappedHost;
 pub use binaries::{Binaries, output, run};
 pub use client::{ApiResponse, Client, parse};
-pub use compliance::{ComplianceServer, ORACLE};
 pub use gate::GateProcess;
 pub use hsm::Hsm;
-pub use hsm_pool::{clone_hsm, replicate, token};
+pub use hsm_pool::{replicate, token};
+pub use initialized::Initialized;
 pub use institution::{APPROVERS, Institution, User};
 pub use liar::{Liar, LiarResponse, Lie, NodeLiar};
 pub use mirror::{Mirror, MirrorAccount, MirrorCredential, MirrorSetup};
@@ -51,8 +50,8 @@ pub use observer::{FAST_OBSERVER_POLL, ObserverProcess};
 pub use order_callback::OrderCallback;
 pub use prices::TestPrices;
 pub use robbery::{Referee, Robbery};
-pub use server::ServerProcess;
-pub use signers::SignerProcess;
+pub use server::{FAST_SERVER_TIMING, ServerProcess};
+pub use signers::{MPC_PARTICIPANTS, SignerProcess};
 pub use staff::Staff;
 
 use std::path::{Path, PathBuf};
@@ -61,7 +60,6 @@ use strongroom_api_types::responses::LogEntryPage;
 use tempfile::TempDir;
 
 use crate::regtest::process::free_port;
-use initialized::Initialized;
 
 /// A running deployment. Dropping it kills all its processes.
 pub struct Deployment {
@@ -78,40 +76,13 @@ pub struct Deployment {
     /// The Lightning gate, if the networks include Lightning.
     pub gate: Option<GateProcess>,
     /// Set by [`Self::enroll_observer`].
-    observer: Option<ObserverProcess>,
+    pub observer: Option<ObserverProcess>,
     /// Owns `root` if it is temporary. Declared last so that it outlives the processes that write
     /// to it.
-    temp_dir: Option<TempDir>,
+    pub temp_dir: Option<TempDir>,
 }
 
 impl Deployment {
-    /// Like [`Self::start`], in a temporary directory that is removed when the deployment is
-    /// dropped.
-    pub fn temporary(networks: Networks) -> Self {
-        Self::in_temp_dir(|root| Self::start(root, networks))
-    }
-
-    /// Like [`Self::temporary`], but with its own users, keys and genesis entry, which is slower.
-    /// `log` is the location of an external event log.
-    pub fn temporary_with_new_genesis(networks: Networks, log: Option<&str>) -> Self {
-        Self::in_temp_dir(|root| Self::initialize(root, networks, None, log))
-    }
-
-    fn in_temp_dir(start: impl FnOnce(&Path) -> Self) -> Self {
-        let temp_dir = tempfile::tempdir().expect("a temporary directory");
-        let mut deployment = start(temp_dir.path());
-        deployment.temp_dir = Some(temp_dir);
-        deployment
-    }
-
-    /// Starts a deployment in an empty directory, with a copy of the institution that all tests in
-    /// this binary share.
-    pub fn start(root: &Path, networks: Networks) -> Self {
-        let root = create_directory(root);
-        let initialized = Initialized::copy(&Binaries::built(), &root);
-        Self::start_initialized(root, initialized, networks, None, None, |_| ())
-    }
-
     /// Initializes a new institution in an empty directory, and starts its deployment. By default,
     /// the server listens on any free port and keeps its event log in that directory.
     pub fn initialize(
@@ -125,7 +96,9 @@ impl Deployment {
         Self::start_initialized(root, initialized, networks, port, log, |_| ())
     }
 
-    fn start_initialized(
+    /// Starts the deployment of the institution in `root`, which must be a canonical path.
+    /// `configure` can edit the server's configuration before its first start.
+    pub fn start_initialized(
         root: PathBuf,
         initialized: Initialized,
         networks: Networks,
@@ -165,40 +138,6 @@ impl Deployment {
         assert_eq!(first.items[0].leaf, institution.genesis, "wrong server at {}", self.staff.url);
     }
 
-    /// Stops the server, calls `meanwhile`, and starts the server again. A running observer is
-    /// restarted too, because it would back off for ten seconds after failing to reach the server.
-    pub fn restart_server<T>(&mut self, meanwhile: impl FnOnce(&Self) -> T) -> T {
-        let is_observed = self.observer.as_ref().is_some_and(ObserverProcess::is_running);
-        if is_observed {
-            self.observer().kill();
-        }
-        self.server.stop();
-        let result = meanwhile(self);
-        self.server.start();
-        if is_observed {
-            self.observer().launch();
-        }
-        result
-    }
-
-    /// Restarts the server and the observer without the fast polling of tests, for a deployment
-    /// that stays up while idle.
-    pub fn slow_down_polling(&mut self) {
-        self.restart_server(|deployment| {
-            deployment.server.slow_down_polling();
-            if let Some(observer) = &deployment.observer {
-                observer.slow_down_polling();
-            }
-        });
-    }
-
-    /// Restarts the server with a separate listener for the security console, and returns its URL.
-    pub fn serve_security_at(&mut self, port: u16) -> String {
-        self.server.add(&format!("\n[console.security]\nlisten = \"127.0.0.1:{port}\"\n"));
-        self.restart_server(|_| ());
-        format!("http://localhost:{port}")
-    }
-
     /// Returns the Lightning gate. Panics if the deployment has none.
     pub fn gate(&mut self) -> &mut GateProcess {
         self.gate.as_mut().expect("start the networks with Lightning")
@@ -220,7 +159,8 @@ impl Deployment {
     }
 }
 
-fn create_directory(root: &Path) -> PathBuf {
+/// Creates a directory if it is missing, and returns its canonical path.
+pub fn create_directory(root: &Path) -> PathBuf {
     std::fs::create_dir_all(root).expect("the directory can be made");
     root.canonicalize().expect("a path")
 }
@@ -235,22 +175,13 @@ pub fn write_private(path: &Path, content: impl AsRef<[u8]>) {
     file.write_all(content.as_ref()).expect("a written file");
 }
 
-/// Returns the last value of a numeric field in a process log.
-fn last_logged(log: &Path, field: &str) -> u64 {
-    let text = std::fs::read_to_string(log).expect("a process log");
-    let value = text
-        .rsplit_once(&format!(" {field}="))
-        .and_then(|(_, rest)| rest.split_whitespace().next());
-    value.and_then(|value| value.parse().ok()).unwrap_or_else(|| panic!("no {field} in {text}"))
-}
-
 /// Returns a random key for a passphrase file. Unlike a passphrase, it needs no slow derivation.
-fn random_key() -> String {
+pub fn random_key() -> String {
     format!("random-key:{}", hex::encode(rand::random::<[u8; 32]>()))
 }
 
 /// Returns a random string, for PINs and other secrets.
-pub(crate) fn random_text() -> String {
+pub fn random_text() -> String {
     uuid::Uuid::new_v4().simple().to_string()
 }
 

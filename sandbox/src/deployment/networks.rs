@@ -120,7 +120,7 @@ impl Networks {
 
     /// Starts only Litecoin and Ethereum nodes.
     pub fn without_bitcoin() -> Self {
-        Self::with_evm(Network::ETHEREUM_DEV)
+        Self::with_litecoin_and_evm(&[], Anvil::start_as(Network::ETHEREUM_DEV))
     }
 
     /// Starts Bitcoin, Litecoin, anvil, and Lightning.
@@ -131,24 +131,9 @@ impl Networks {
         Self { bitcoin, lightning, ..Self::without_bitcoin() }
     }
 
-    /// Starts Litecoin, and anvil as this EVM network.
-    pub fn with_evm(network: Network) -> Self {
-        Self::with_evm_node(Anvil::start_as(network))
-    }
-
-    /// Starts Litecoin next to a running EVM node.
-    pub fn with_evm_node(ethereum: Anvil) -> Self {
-        Self::with_litecoin_and_evm(&[NO_MWEB], ethereum)
-    }
-
-    /// Like [`Self::without_bitcoin`], but litecoind accepts replacements (RBF), so that it stands
-    /// in for Bitcoin Core. Litecoin's own nodes reject them by default.
-    pub fn with_rbf() -> Self {
-        Self::with_litecoin_and_evm(&[NO_MWEB, "-mempoolreplacement=1"], Anvil::start())
-    }
-
-    fn with_litecoin_and_evm(settings: &[&str], ethereum: Anvil) -> Self {
-        let litecoin = Core::litecoind_with(settings);
+    /// Starts litecoind with these additional arguments, next to a running EVM node.
+    pub fn with_litecoin_and_evm(settings: &[&str], ethereum: Anvil) -> Self {
+        let litecoin = Core::litecoind_with(&[&[NO_MWEB], settings].concat());
         Self {
             bitcoin: None,
             litecoin,

@@ -3,11 +3,12 @@
 //! unlike a real one it queries the same nodes as the server.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use serde_json::json;
 
-use super::{Binaries, Deployment, compliance::enroll_service_account, random_text, write_private};
-use crate::regtest::process::{Process, free_port};
+use super::{Binaries, Deployment, compliance::enroll_service_account};
+use crate::regtest::process::Process;
 
 /// The setting with which an observer polls its nodes five times as often as by default.
 pub const FAST_OBSERVER_POLL: &str = "poll_ms = 200";
@@ -19,53 +20,24 @@ const MAX_PRINTED_LINES: usize = 100;
 /// The observer's process and configuration. It may be stopped.
 pub struct ObserverProcess {
     /// The directory with the observer's configuration, output and copy of the log.
-    directory: PathBuf,
+    pub directory: PathBuf,
     binaries: Binaries,
-    /// Whether a compliance server runs it.
-    is_embedded: bool,
-    process: Option<Process>,
+    /// Returns the command of the next start, to which `--config` is added.
+    pub command: fn(&Binaries) -> Command,
+    /// The running process, if any. Dropping it kills the process.
+    pub process: Option<Process>,
 }
 
 impl ObserverProcess {
     /// Opens the observer whose directory is in `root`.
     fn open(binaries: &Binaries, root: &Path) -> Self {
         let directory = root.join("observer");
-        Self { directory, binaries: binaries.clone(), is_embedded: false, process: None }
+        Self { directory, binaries: binaries.clone(), command: Binaries::observer, process: None }
     }
 
     /// Returns the path of the configuration file, which is read at each start.
     pub fn config(&self) -> PathBuf {
         self.directory.join("observer.toml")
-    }
-
-    /// Adds tables to the configuration.
-    pub(super) fn add(&self, tables: &str) {
-        let text = std::fs::read_to_string(self.config()).expect("a configuration");
-        std::fs::write(self.config(), text + tables).expect("a configuration");
-    }
-
-    /// Restores the default polling interval from the next start on.
-    pub(super) fn slow_down_polling(&self) {
-        let text = std::fs::read_to_string(self.config()).expect("a configuration");
-        std::fs::write(self.config(), text.replace(FAST_OBSERVER_POLL, ""))
-            .expect("a configuration");
-    }
-
-    /// Adds a webhook for alerts to the configuration.
-    pub fn send_alerts_to(&self, url: &str) {
-        let secret = self.directory.join("webhook.secret");
-        // The 32 hexadecimal digits are also 24 bytes in base64.
-        write_private(&secret, format!("whsec_{}\n", random_text()));
-        self.add(&format!(
-            "\n[[webhooks]]\nid = \"alerts\"\nurl = {url:?}\nsecret_file = {secret:?}\nallow_private = true\n"
-        ));
-    }
-
-    /// Runs the observer inside a compliance server from the next start on, with the same
-    /// configuration.
-    pub fn move_into_compliance_server(&mut self) {
-        self.is_embedded = true;
-        self.add(&format!("\n[console]\nlisten = \"127.0.0.1:{}\"\n", free_port()));
     }
 
     /// Starts the observer, and waits until it is ready.
@@ -76,24 +48,12 @@ impl ObserverProcess {
         self.process = Some(process);
     }
 
-    /// Starts the observer without waiting until it is ready.
-    pub(super) fn launch(&mut self) {
-        self.process = Some(self.spawn(|| true));
-    }
-
-    fn spawn(&self, is_ready: impl Fn() -> bool) -> Process {
-        assert!(!self.is_running(), "the observer is already running");
-        let mut command = self.binaries.observer();
-        if self.is_embedded {
-            command = self.binaries.compliance();
-            command.arg("run");
-        }
+    /// Starts a process for [`Self::process`], and waits until `is_ready` returns true.
+    pub fn spawn(&self, is_ready: impl Fn() -> bool) -> Process {
+        assert!(self.process.is_none(), "the observer is already running");
+        let mut command = (self.command)(&self.binaries);
         command.arg("--config").arg(self.config());
         Process::start(command, &self.directory, is_ready)
-    }
-
-    pub(super) const fn is_running(&self) -> bool {
-        self.process.is_some()
     }
 
     /// Kills the observer with SIGKILL.

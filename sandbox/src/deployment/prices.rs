@@ -4,11 +4,9 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
-use strongroom_api_types::PriceRow;
-use strongroom_api_types::responses::ListPage;
 use strongroom_domain::Network;
 
-use super::{Binaries, Deployment, ServerProcess, parse};
+use super::{Binaries, ServerProcess};
 use crate::{
     journey::text,
     regtest::{process::Process, serve_json},
@@ -17,17 +15,18 @@ use crate::{
 /// The process that signs the prices. It runs until this is dropped.
 pub struct TestPrices {
     /// The public key of the prices, in hex.
-    pub(super) key: String,
+    pub key: String,
     /// The file with the signed prices.
     signed: PathBuf,
-    count: usize,
+    /// The number of assets that have a price.
+    pub count: usize,
     _process: Process,
 }
 
 impl TestPrices {
     /// Starts the feed. An asset can have a price before its network runs, or before the policy
     /// admits it.
-    pub(super) fn start(binaries: &Binaries, root: &Path) -> Self {
+    pub fn start(binaries: &Binaries, root: &Path) -> Self {
         let directory = root.join("prices");
         let key = text(&binaries.create_key(&directory), "public_key");
         let prices = [
@@ -54,23 +53,7 @@ impl TestPrices {
     }
 
     /// Makes the server submit these prices, from its next start on.
-    pub(super) fn feed(&self, server: &ServerProcess) {
+    pub fn feed(&self, server: &ServerProcess) {
         server.add(&format!("\n[prices]\nfile = {:?}\n", self.signed));
-    }
-}
-
-impl Deployment {
-    /// Puts a price source into the policy, restarts the server with it, and waits until the log
-    /// has all prices.
-    pub fn follow_test_prices(&mut self) -> TestPrices {
-        let prices = TestPrices::start(&self.staff.binaries, &self.root);
-        // The policy comes first, because the server doesn't resubmit a refused price.
-        let source = parse(&json!({ "key": prices.key, "currency": "usd", "max_age_s": 86_400 }));
-        self.staff.change_policy(|policy| policy.prices = Some(source));
-        prices.feed(&self.server);
-        self.restart_server(|_| ());
-        let has_all = |page: &ListPage<PriceRow>| page.data.len() >= prices.count;
-        self.staff.auditor().wait_for("/prices", has_all);
-        prices
     }
 }

@@ -2,13 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use strongroom_secrets::{KeySource, Reseal, read_secret};
-
 use super::{Binaries, Hsm, binaries::run, random_key, write_private};
 use crate::regtest::process::{Process, assert_free, free_port};
 
 /// The number of signers that hold MPC key shares. One more signer has the HSM.
-const MPC_PARTICIPANTS: usize = 3;
+pub const MPC_PARTICIPANTS: usize = 3;
 
 /// A signer's process and configuration. It may be stopped.
 pub struct SignerProcess {
@@ -27,9 +25,10 @@ pub struct SignerProcess {
     /// An executable to run at the next start, instead of the built one.
     pub program: Option<PathBuf>,
     /// Configuration of the key that encrypts the signer's files, if it isn't a passphrase.
-    sealed_by: Option<String>,
+    pub sealed_by: Option<String>,
     binaries: Binaries,
-    process: Option<Process>,
+    /// The running process, if any. Dropping it kills the process.
+    pub process: Option<Process>,
 }
 
 impl SignerProcess {
@@ -38,21 +37,12 @@ impl SignerProcess {
         super::concurrently(1..=MPC_PARTICIPANTS + 1, |number| Self::init(binaries, root, number))
     }
 
-    /// Creates the identity of another signer, without an HSM.
-    pub fn init_additional(binaries: &Binaries, root: &Path, number: usize) -> Self {
-        Self::make(binaries, root, number, false)
-    }
-
     fn init(binaries: &Binaries, root: &Path, number: usize) -> Self {
-        Self::make(binaries, root, number, number > MPC_PARTICIPANTS)
-    }
-
-    fn make(binaries: &Binaries, root: &Path, number: usize, has_hsm: bool) -> Self {
-        Self::create(binaries, Self::directory(root, number)).with_hsm(has_hsm)
+        Self::create(binaries, Self::directory(root, number)).with_hsm(number > MPC_PARTICIPANTS)
     }
 
     /// Creates a signer without an HSM, named after its new directory.
-    pub(super) fn create(binaries: &Binaries, directory: PathBuf) -> Self {
+    pub fn create(binaries: &Binaries, directory: PathBuf) -> Self {
         std::fs::create_dir_all(&directory).expect("a directory");
         write_private(&directory.join("passphrase"), random_key());
         let signer = Self::at(binaries, directory);
@@ -62,18 +52,6 @@ impl SignerProcess {
         init.arg(format!("--halt-address=127.0.0.1:{}", signer.halt_port));
         run(init.arg("--config").arg(signer.configuration()).current_dir(&signer.directory));
         signer.identified()
-    }
-
-    /// Converts a signer that ran inside a test process into a separate process. Its files, which
-    /// `key` encrypted, are resealed under a passphrase.
-    pub fn take_over(binaries: &Binaries, root: &Path, number: usize, key: &KeySource) -> Self {
-        let directory = Self::directory(root, number);
-        let passphrase = directory.join("passphrase");
-        write_private(&passphrase, random_key());
-        let passphrase = KeySource::passphrase(&read_secret(&passphrase).expect("a passphrase"));
-        let resealed = Reseal::begin(&directory.join("data"), key, &passphrase);
-        resealed.and_then(Reseal::finish).expect("files under the passphrase");
-        Self::at(binaries, directory).identified().with_hsm(number > MPC_PARTICIPANTS)
     }
 
     /// Returns the directory with a signer's configuration and data.
@@ -90,10 +68,9 @@ impl SignerProcess {
         Self { id: json_text(&self.enrollment(), "signer"), ..self }
     }
 
-    /// Opens the signers whose directories are in `root`.
-    pub(super) fn open_all(binaries: &Binaries, root: &Path) -> Vec<Self> {
-        let open = |number| Self::at(binaries, Self::directory(root, number)).identified();
-        (1..=MPC_PARTICIPANTS + 1).map(open).collect()
+    /// Opens the signer in this directory, with new ports.
+    pub fn open(binaries: &Binaries, directory: PathBuf) -> Self {
+        Self::at(binaries, directory).identified()
     }
 
     fn at(binaries: &Binaries, directory: PathBuf) -> Self {
@@ -127,11 +104,6 @@ impl SignerProcess {
             .with_extension("enrollment")
     }
 
-    /// Returns the public key that authenticates the signer's TLS handshakes, in hex.
-    pub fn identity_key(&self) -> String {
-        json_text(&self.enrollment(), "identity_key")
-    }
-
     /// Pins the genesis hash and the key of the deployment's server.
     pub fn pin(&self, genesis: &str) {
         let server = server_key(self.directory.parent().expect("a root"));
@@ -140,7 +112,8 @@ impl SignerProcess {
         run(&pin);
     }
 
-    fn configuration(&self) -> PathBuf {
+    /// Writes `signer.toml` from the current fields, and returns its path.
+    pub fn configuration(&self) -> PathBuf {
         let mut text = format!(
             "listen = \"127.0.0.1:{}\"\nhalt_listen = \"127.0.0.1:{}\"\ndata = {:?}\n",
             self.port, self.halt_port, self.data
@@ -160,31 +133,6 @@ impl SignerProcess {
         path
     }
 
-    /// Runs `reseal` to encrypt the signer's files under the key that `tables` configures. The
-    /// signer must be stopped.
-    pub fn reseal(&mut self, tables: &str) {
-        let before = self.directory.join("before.toml");
-        std::fs::copy(self.configuration(), &before).expect("a file");
-        self.sealed_by = Some(tables.to_owned());
-        let mut command = self.binaries.signer();
-        command
-            .arg("reseal")
-            .arg("--config")
-            .arg(before)
-            .arg("--new-config")
-            .arg(self.configuration());
-        if let Some(hsm) = &self.hsm {
-            command.env("SOFTHSM2_CONF", &hsm.configuration);
-        }
-        run(&command);
-    }
-
-    /// Starts the signer without waiting until it listens, because it may itself be waiting for the
-    /// key to its files.
-    pub fn launch(&mut self) {
-        self.start_until(|| true);
-    }
-
     /// Starts the signer and waits until it listens. Panics if its port is taken.
     pub fn start(&mut self) {
         // Watches the output, because a probe could connect to another process that just took the
@@ -197,11 +145,13 @@ impl SignerProcess {
         self.start_until(|| starts() > earlier_starts);
     }
 
-    fn executable(&self) -> PathBuf {
+    /// Returns the executable of the next start.
+    pub fn executable(&self) -> PathBuf {
         self.program.clone().unwrap_or_else(|| self.binaries.signer().get_program().into())
     }
 
-    fn command(&self, verb: &str) -> std::process::Command {
+    /// Returns a subcommand with this signer's executable and configuration, without running it.
+    pub fn command(&self, verb: &str) -> std::process::Command {
         let mut command = std::process::Command::new(self.executable());
         command.arg(verb).arg("--config").arg(self.configuration());
         if let Some(hsm) = &self.hsm {
@@ -210,25 +160,10 @@ impl SignerProcess {
         command
     }
 
-    fn start_until(&mut self, ready: impl Fn() -> bool) {
+    /// Like [`Self::start`], but waits until `ready` returns true.
+    pub fn start_until(&mut self, ready: impl Fn() -> bool) {
         assert_free(self.port);
         self.process = Some(Process::start(self.command("run"), &self.directory, ready));
-    }
-
-    /// Runs `prepare` with the executable of the next start. Returns its JSON output.
-    pub fn prepare(&self) -> serde_json::Value {
-        serde_json::from_str(&run(self.command("prepare").arg("--json"))).expect("JSON")
-    }
-
-    /// Returns how many entries the signer replayed at its last start.
-    pub fn replayed(&self) -> u64 {
-        let log = self.directory.join(self.executable().file_name().expect("a name"));
-        super::last_logged(&log.with_added_extension("log"), "replayed")
-    }
-
-    /// Kills the signer with SIGKILL.
-    pub fn kill(&mut self) {
-        drop(self.process.take());
     }
 
     /// Stops the signer gracefully.
@@ -236,21 +171,6 @@ impl SignerProcess {
         if let Some(process) = self.process.take() {
             process.stop("TERM");
         }
-    }
-
-    /// Sends a signal by name, such as `STOP` or `CONT`.
-    pub fn signal(&self, signal: &str) {
-        self.process.as_ref().expect("a running signer").signal(signal);
-    }
-
-    /// Returns the process ID. Panics if the signer isn't running.
-    pub fn process(&self) -> u32 {
-        self.process.as_ref().expect("a running signer").id()
-    }
-
-    /// Returns the path of the file with the signer's output.
-    pub fn log(&self) -> PathBuf {
-        self.directory.join("strongroom-signer.log")
     }
 }
 

@@ -5,9 +5,8 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use serde_json::{Value, json};
-use strongroom_chains::{ethereum::Chain, parse_address};
+use strongroom_chains::parse_address;
 use strongroom_domain::{Address, Network};
-use strongroom_rpc::{Credentials, Endpoint, EthereumNode};
 
 use super::anvil_proxy::AnvilProxy;
 use super::bitcoin_regtest::text;
@@ -21,7 +20,8 @@ const L1_DATA_FEE: u64 = 124_870_900_000;
 #[derive(Debug)]
 pub struct Anvil {
     network: Network,
-    process: Option<Process>,
+    /// The running process, if any. Dropping it kills the process.
+    pub process: Option<Process>,
     program: PathBuf,
     options: &'static [&'static str],
     /// The proxy's port, which every client uses.
@@ -32,23 +32,17 @@ pub struct Anvil {
 }
 
 impl Anvil {
-    /// Starts anvil in a temporary directory, at height 0.
-    pub fn start() -> Self {
-        Self::start_as(Network::ETHEREUM_DEV)
-    }
-
-    /// Starts anvil with this network's chain ID.
+    /// Starts anvil in a temporary directory, at height 0, with this network's chain ID.
     pub fn start_as(network: Network) -> Self {
         Self::start_program(network, tool("anvil"), &[])
     }
 
-    /// Starts geth (`scripts/geth`) with the Amsterdam fork: EIP-7708's transfer logs and
-    /// EIP-8037's gas costs. Of the `anvil_*` methods, it has only `anvil_mine`.
-    pub fn start_amsterdam(network: Network) -> Self {
-        Self::start_program(network, tool("geth-as-anvil"), &["--amsterdam"])
-    }
-
-    fn start_program(network: Network, program: PathBuf, options: &'static [&'static str]) -> Self {
+    /// Like [`Self::start_as`], for any program that takes anvil's arguments after `options`.
+    pub fn start_program(
+        network: Network,
+        program: PathBuf,
+        options: &'static [&'static str],
+    ) -> Self {
         let (port, node_port) = (free_port(), free_port());
         let mut node = Self {
             network,
@@ -83,17 +77,6 @@ impl Anvil {
         format!("http://127.0.0.1:{}", self.port)
     }
 
-    /// Returns the endpoint for a client. It stays the same across restarts.
-    pub fn endpoint(&self) -> Endpoint {
-        Endpoint::new(&self.url(), Credentials::None).expect("a URL")
-    }
-
-    /// Returns Strongroom's own client, connected to this node.
-    pub fn client(&self) -> EthereumNode {
-        let chain = Chain::for_network(self.network).expect("an EVM network");
-        EthereumNode::new(self.endpoint(), chain).expect("a client")
-    }
-
     /// Calls any JSON-RPC method.
     pub fn rpc(&self, method: &str, params: Value) -> Result<Value, RpcFault> {
         rpc::call(self.port, None, method, &params)
@@ -103,16 +86,6 @@ impl Anvil {
     pub fn must(&self, method: &str, params: Value) -> Value {
         let shown = params.to_string();
         self.rpc(method, params).unwrap_or_else(|fault| panic!("{method} {shown}: {fault:?}"))
-    }
-
-    /// Forwards a client's call and returns the full JSON-RPC response, as a proxy would.
-    pub fn forward(&self, call: &Value) -> Value {
-        let method = text(call.get("method").expect("a method"));
-        match self.rpc(&method, call.get("params").cloned().unwrap_or_default()) {
-            Ok(result) => json!({ "id": call.get("id"), "result": result }),
-            Err(RpcFault::Node(error)) => json!({ "id": call.get("id"), "error": error }),
-            Err(RpcFault::Transport(error)) => panic!("{error}"),
-        }
     }
 
     /// Returns the address of one of the ten prefunded accounts.
@@ -141,20 +114,6 @@ impl Anvil {
         text(&self.must("eth_sendTransaction", json!([transaction])))
     }
 
-    /// Pays wei through a contract that the first account calls, so that no transaction names the
-    /// address as its recipient. The next block includes it.
-    pub fn pay_from_contract(&self, to: &str, wei: u128) {
-        let contract = "0x00000000000000000000000000000000000c0de6";
-        // CALL(gas, to, CALLVALUE, no data): the contract passes on the value that it receives.
-        let code = format!("0x60006000600060003473{}5af100", to.trim_start_matches("0x"));
-        self.must("anvil_setCode", json!([contract, code]));
-        let call = json!({
-            "from": self.account(0).to_string(), "to": contract, "value": format!("{wei:#x}"),
-            "gas": "0x186a0",
-        });
-        self.must("eth_sendTransaction", json!([call]));
-    }
-
     /// Sets an account's balance without a transaction.
     pub fn set_balance(&self, account: &str, wei: u128) {
         self.must("anvil_setBalance", json!([account, format!("{wei:#x}")]));
@@ -168,19 +127,13 @@ impl Anvil {
 
     /// Returns the file to which anvil saves the chain on exit, and from which it loads it at
     /// startup.
-    pub(crate) fn state_file(&self) -> PathBuf {
+    pub fn state_file(&self) -> PathBuf {
         self.directory.path().join("state.json")
     }
 
     /// Stops the node gracefully, so that it saves its state.
     pub fn stop(&mut self) {
         self.process.take().expect("a running node").stop("INT");
-    }
-
-    /// Kills the node with SIGKILL. Everything since the last [`Self::stop`] is lost, because anvil
-    /// keeps the chain in memory.
-    pub fn kill(&mut self) {
-        self.process = None;
     }
 
     /// Restarts the node with the same directory and port.
@@ -226,10 +179,5 @@ impl Anvil {
         // anvil also charges for `eth_call`, and without a sender the zero address pays.
         self.set_balance("0x0000000000000000000000000000000000000000", u128::from(u64::MAX));
         self.mine(1);
-    }
-
-    /// Sends a signal by name, such as `STOP` or `CONT`.
-    pub fn signal(&self, signal: &str) {
-        self.process.as_ref().expect("a running node").signal(signal);
     }
 }

@@ -6,9 +6,9 @@ use bitcoin::Script;
 use bitcoin::bech32::{Fe32, Hrp, segwit};
 use serde_json::Value;
 use strongroom_chains::bitcoin::{Chain, address_of_script};
-use strongroom_rpc::{BitcoinNode, Endpoint};
+use strongroom_rpc::Endpoint;
 
-use super::{Btcd, Core, RpcFault, find};
+use super::RpcFault;
 
 /// The parameters of a regtest chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -118,28 +118,11 @@ pub trait BitcoinRegtest: Send {
         }
     }
 
-    /// Replaces the last `depth` blocks with `depth + 1` new ones. Their transactions return to the
-    /// mempool and are mined again. [`Core::reorg_away`] removes a transaction permanently.
-    fn reorg(&self, depth: u32) -> Vec<String> {
-        self.take_back(depth);
-        self.mine(depth.checked_add(1).expect("a small depth"))
-    }
-
     /// Invalidates the last `depth` blocks, so that the chain is shorter.
     fn take_back(&self, depth: u32) {
         let lowest = self.height().checked_sub(u64::from(depth) - 1).expect("enough blocks");
         self.must("invalidateblock", serde_json::json!([self.block_hash(lowest)]));
     }
-
-    /// Returns Strongroom's own client, connected to this node.
-    fn client(&self) -> BitcoinNode {
-        BitcoinNode::new(self.endpoint(), self.network().chain()).expect("a client")
-    }
-}
-
-/// Starts bitcoind, or btcd if bitcoind isn't installed. Panics if neither is.
-pub fn start_bitcoin() -> Box<dyn BitcoinRegtest> {
-    if find("bitcoind").is_some() { Box::new(Core::bitcoind()) } else { Box::new(Btcd::start()) }
 }
 
 pub(super) fn text(value: &Value) -> String {

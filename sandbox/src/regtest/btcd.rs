@@ -8,7 +8,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use bitcoin::hashes::Hash as _;
+use bitcoin::{OutPoint, ScriptBuf};
 use serde_json::{Value, json};
 use strongroom_rpc::{Credentials, Endpoint};
 
@@ -37,12 +37,8 @@ impl Btcd {
         Self::start_as(tool("btcd"), BITCOIN)
     }
 
-    /// Starts bchd in a temporary directory, without blocks.
-    pub fn bchd() -> Self {
-        Self::start_as(tool("bchd"), CASH)
-    }
-
-    fn start_as(program: PathBuf, network: Network) -> Self {
+    /// Like [`Self::start`], for any fork of btcd.
+    pub fn start_as(program: PathBuf, network: Network) -> Self {
         let directory = ScratchDirectory::temporary();
         let rpc_port = free_port();
         let peer_port = free_port();
@@ -80,13 +76,15 @@ impl Btcd {
         self.directory.path().join("rpc-password")
     }
 
-    /// Sends base units together with seven new CashTokens. Works only on bchd.
-    pub fn fund_with_tokens(&self, address: &str, value: u64) -> String {
-        self.faucet.pay(self, address, value, |first_input, script| {
-            // A prefix, the category, a flag for fungible tokens, and their number (CHIP-2022-02).
-            let category = first_input.txid.to_byte_array();
-            [&[0xef], category.as_slice(), &[0x10, 7], script.as_bytes()].concat().into()
-        })
+    /// Like [`BitcoinRegtest::fund`], but `lock` builds the output script from the first input and
+    /// the address's script.
+    pub fn pay(
+        &self,
+        address: &str,
+        value: u64,
+        lock: fn(OutPoint, ScriptBuf) -> ScriptBuf,
+    ) -> String {
+        self.faucet.pay(self, address, value, lock)
     }
 
     fn chain_file(&self) -> PathBuf {
@@ -119,7 +117,7 @@ impl BitcoinRegtest for Btcd {
     }
 
     fn fund(&self, address: &str, value: u64) -> String {
-        self.faucet.pay(self, address, value, |_, script| script)
+        self.pay(address, value, |_, script| script)
     }
 
     fn stop(&mut self) {

@@ -14,10 +14,6 @@ use super::faucet::{Faucet, MATURITY};
 use super::process::{Process, ScratchDirectory, free_port};
 use super::{RpcFault, rpc, tool};
 
-/// The activation height of MWEB, Litecoin's extension block for confidential payments, if an
-/// MWEB-aware node mined the blocks.
-const MWEB_HEIGHT: u32 = 432;
-
 /// A bitcoind or litecoind process, which is killed on drop.
 #[derive(Debug)]
 pub struct Core {
@@ -25,20 +21,16 @@ pub struct Core {
     program: PathBuf,
     network: Network,
     rpc_port: u16,
-    settings: Vec<String>,
+    /// The additional arguments of the next start.
+    pub settings: Vec<String>,
     /// Replaces the node's own wallet.
     faucet: Option<Faucet>,
     directory: ScratchDirectory,
 }
 
 impl Core {
-    /// Starts litecoind in a temporary directory, without blocks.
-    pub fn litecoind() -> Self {
-        Self::litecoind_with(&[])
-    }
-
-    /// Like [`Self::litecoind`], with more arguments. `-mempoolreplacement=1` enables RBF (BIP
-    /// 125), which litecoind disables by default.
+    /// Starts litecoind in a temporary directory, without blocks, with these additional arguments.
+    /// `-mempoolreplacement=1` enables RBF (BIP 125), which litecoind disables by default.
     pub fn litecoind_with(settings: &[&str]) -> Self {
         // The operator's guide requires the index. A later argument overrides an earlier one.
         Self::start(tool("litecoind"), LITECOIN, &[&["-txindex=1"], settings].concat())
@@ -69,15 +61,6 @@ impl Core {
         self.restart();
     }
 
-    /// Restarts the node without its mempool, and with the default minimum relay fee.
-    pub fn restart_with_empty_mempool(&mut self) {
-        self.stop();
-        self.settings.retain(|setting| !setting.starts_with("-minrelaytxfee="));
-        // The node writes the file only if it had finished loading the previous one.
-        let _ = std::fs::remove_file(self.directory.path().join("regtest/mempool.dat"));
-        self.restart();
-    }
-
     /// Returns the JSON-RPC URL.
     pub fn url(&self) -> String {
         format!("http://127.0.0.1:{}", self.rpc_port)
@@ -102,53 +85,6 @@ impl Core {
         for _ in 0..blocks {
             self.must("generateblock", json!([self.new_address(), []]));
         }
-    }
-
-    /// Makes a peg-out from MWEB, which the next block includes. The chain must have no blocks yet.
-    /// Returns the txid of the peg-in that funded it.
-    pub fn peg_out(&self, address: &str, value: u64) -> String {
-        self.mine(MWEB_HEIGHT - 1);
-        let confidential = self.must("getnewaddress", json!(["", "mweb"]));
-        // The first blocks after activation need a peg-in to make the extension block.
-        let peg_in = self.must("sendtoaddress", json!([confidential, "5.00000000"]));
-        self.mine(2);
-        // Spends all coins outside the extension block, so that the payment must come from inside.
-        let unspent = self.must("listunspent", json!([]));
-        let coins = unspent.as_array().expect("coins").iter();
-        let outside: Vec<Value> = coins
-            .filter(|coin| coin.get("address") != Some(&confidential) && coin.get("vout").is_some())
-            .map(|coin| json!({ "txid": coin.get("txid"), "vout": coin.get("vout") }))
-            .collect();
-        self.must("lockunspent", json!([false, outside]));
-        self.must("sendtoaddress", json!([address, coins_of(value)]));
-        text(&peg_in)
-    }
-
-    /// Permanently removes a confirmed payment of [`BitcoinRegtest::fund`] from the chain. It
-    /// invalidates the payment's block, double-spends the payment's inputs, and mines a longer
-    /// branch with the double spend, whose txid it returns. Works only on litecoind.
-    pub fn reorg_away(&self, txid: &str) -> String {
-        let payment = self.must("gettransaction", json!([txid]));
-        let depth = payment.get("confirmations").and_then(Value::as_u64).expect("a number");
-        let depth = u32::try_from(depth).expect("a small number of confirmations");
-        assert!(depth > 0, "{txid} is not confirmed");
-        let decoded = self.must("decoderawtransaction", json!([payment.get("hex")]));
-        let inputs: Vec<Value> = decoded
-            .get("vin")
-            .and_then(Value::as_array)
-            .expect("inputs")
-            .iter()
-            .map(|input| json!({ "txid": input.get("txid"), "vout": input.get("vout") }))
-            .collect();
-        self.take_back(depth);
-        // Almost all of the value becomes the fee, which the miner, the same wallet, gets back.
-        let outputs = json!([{ self.new_address(): "0.00010000" }]);
-        let raw = self.must("createrawtransaction", json!([inputs, outputs]));
-        let signed = self.must("signrawtransactionwithwallet", json!([raw]));
-        let hex = signed.get("hex").expect("a signed transaction");
-        self.must("generateblock", json!([self.new_address(), [hex]]));
-        self.mine_empty(depth);
-        text(self.must("decoderawtransaction", json!([hex])).get("txid").expect("a txid"))
     }
 
     /// Mines until the node's wallet has enough mature coins for a payment of `value` base units.

@@ -3,7 +3,6 @@
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
-use std::sync::Arc;
 
 use serde_json::Value;
 
@@ -12,23 +11,16 @@ pub fn serve_json(mut respond: impl FnMut(&Value) -> Value + Send + 'static) -> 
     listen(move |stream| exchange(stream, |request| respond(&request)))
 }
 
-/// Like [`serve_json`], with a thread for each request.
-pub fn serve_json_concurrently(respond: impl Fn(Value) -> Value + Send + Sync + 'static) -> String {
-    let respond = Arc::new(respond);
-    listen(move |stream| {
-        let respond = Arc::clone(&respond);
-        std::thread::spawn(move || exchange(stream, &*respond));
-    })
-}
-
-fn listen(accept: impl FnMut(TcpStream) + Send + 'static) -> String {
+/// Passes each connection to `accept` until this process exits. Returns the server's URL.
+pub fn listen(accept: impl FnMut(TcpStream) + Send + 'static) -> String {
     let listener = TcpListener::bind(("127.0.0.1", 0)).expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));
     std::thread::spawn(move || listener.incoming().flatten().for_each(accept));
     url
 }
 
-fn exchange(mut stream: TcpStream, respond: impl FnOnce(Value) -> Value) {
+/// Reads one request from a connection, and writes the response.
+pub fn exchange(mut stream: TcpStream, respond: impl FnOnce(Value) -> Value) {
     let Some(request) = read_request(&stream) else { return };
     let body = respond(request).to_string();
     let head = format!("HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: {}", body.len());

@@ -11,7 +11,6 @@ use std::{
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
-use sha2::{Digest as _, Sha256};
 use strongroom_domain::Network;
 
 use super::Btcd;
@@ -61,22 +60,12 @@ pub struct LightningNetwork {
     turn: Option<Turn>,
 }
 
-/// A hold invoice, whose payment stays in flight until the payee settles or cancels it.
-pub struct HeldInvoice {
-    /// The BOLT 11 payment request.
-    pub invoice: String,
-    preimage: [u8; 32],
-}
-
 impl LightningNetwork {
     /// The network that the nodes run on.
     pub const NETWORK: Network = Network::LIGHTNING_REGTEST;
 
     /// The channel capacity in satoshis, which exceeds what our node can receive.
     pub const CAPACITY: u128 = CAPACITY as u128;
-
-    /// An amount that exceeds a node's channel reserve, in satoshis.
-    pub const STAYS: u128 = CAPACITY as u128 / 20;
 
     /// Starts the nodes on the chain of `btcd`, and opens their channels.
     pub fn start(btcd: &Btcd) -> Self {
@@ -107,50 +96,9 @@ impl LightningNetwork {
         self.payee.invoice(satoshis, VALID_S)
     }
 
-    /// Creates a hold invoice at the payee, whose payment stays in flight until [`Self::settle`] or
-    /// [`Self::cancel`].
-    pub fn hold_invoice(&self, satoshis: u128) -> HeldInvoice {
-        let preimage: [u8; 32] = rand::random();
-        let hash = STANDARD.encode(Sha256::digest(preimage));
-        let value = satoshis.to_string();
-        let expiry = VALID_S.to_string();
-        let request = json!({ "hash": hash, "value": value, "expiry": expiry });
-        let made = self.payee.must("/v2/invoices/hodl", Some(&request));
-        HeldInvoice { invoice: text(&made["payment_request"]), preimage }
-    }
-
-    /// Waits until the payment of a held invoice has arrived at the payee.
-    pub fn await_payment(&self, held: &HeldInvoice) {
-        until("a payment arrives", || self.payee.invoiced(&held.invoice)["state"] == "ACCEPTED");
-    }
-
-    /// Accepts the payment of a hold invoice, as the payee.
-    pub fn settle(&self, held: &HeldInvoice) {
-        let request = json!({ "preimage": STANDARD.encode(held.preimage) });
-        self.payee.must("/v2/invoices/settle", Some(&request));
-    }
-
-    /// Rejects the payment of a hold invoice, as the payee.
-    pub fn cancel(&self, held: &HeldInvoice) {
-        let request = json!({ "payment_hash": STANDARD.encode(Sha256::digest(held.preimage)) });
-        self.payee.must("/v2/invoices/cancel", Some(&request));
-    }
-
-    /// Makes the router force-close its channel to our node.
-    pub fn force_close(&self) {
-        let channels = self.ours.channels();
-        self.router.force_close(&text(&channels[0]["channel_point"]));
-    }
-
     /// Returns the amount that the payee has received for an invoice, in satoshis.
     pub fn received(&self, invoice: &str) -> u128 {
         text(&self.payee.invoiced(invoice)["amt_paid_sat"]).parse().expect("satoshis")
-    }
-
-    /// Returns the preimage of one of the payee's invoices, in hex. It is the proof of payment.
-    pub fn preimage(&self, invoice: &str) -> String {
-        let preimage = text(&self.payee.invoiced(invoice)["r_preimage"]);
-        hex::encode(STANDARD.decode(preimage).expect("a preimage"))
     }
 }
 

@@ -8,7 +8,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{anyhow, bail};
-use reqwest::RequestBuilder;
+use reqwest::{Method, RequestBuilder};
 use serde_json::{Value, json};
 
 use super::bitcoin_regtest::text;
@@ -20,13 +20,15 @@ const TIMEOUT: Duration = Duration::from_mins(2);
 
 /// An lnd process. A stopped or killed node keeps its directory and ports until it is dropped.
 pub struct Lnd {
-    process: Option<Process>,
+    /// The running process, if any. Dropping it kills the process.
+    pub process: Option<Process>,
     arguments: Vec<String>,
     /// The P2P address.
     pub(super) address: String,
     rest_port: u16,
     http: reqwest::Client,
-    runtime: tokio::runtime::Runtime,
+    /// Runs the requests of [`Self::request`].
+    pub runtime: tokio::runtime::Runtime,
     directory: ScratchDirectory,
 }
 
@@ -88,41 +90,9 @@ impl Lnd {
         self.process = Some(Process::start(command, self.directory.path(), is_ready));
     }
 
-    /// Kills the node with SIGKILL.
-    pub fn kill(&mut self) {
-        self.process = None;
-    }
-
-    /// Stops the node gracefully.
-    pub fn stop(&mut self) {
-        self.process.take().expect("a running node").stop("TERM");
-    }
-
-    /// Sends a signal by name, such as `STOP` or `CONT`.
-    pub fn signal(&self, signal: &str) {
-        self.process.as_ref().expect("a running node").signal(signal);
-    }
-
-    fn data(&self) -> PathBuf {
+    /// Returns the node's data directory.
+    pub fn data(&self) -> PathBuf {
         self.directory.path().join("data")
-    }
-
-    fn copy(&self) -> PathBuf {
-        self.directory.path().join("copy")
-    }
-
-    /// Backs up the node's data for [`Self::restore_copy`]. The node must be stopped.
-    pub fn copy_data(&self) {
-        let mut command = Command::new("cp");
-        let copied = command.arg("-a").arg(self.data()).arg(self.copy()).status();
-        assert!(copied.is_ok_and(|status| status.success()), "no copy of lnd's data");
-    }
-
-    /// Rolls the node's data back to the backup, which an operator must never do. The node must be
-    /// stopped.
-    pub fn restore_copy(&self) {
-        std::fs::remove_dir_all(self.data()).expect("its data can be removed");
-        std::fs::rename(self.copy(), self.data()).expect("a copy");
     }
 
     /// Returns the base URL of the REST API.
@@ -140,18 +110,19 @@ impl Lnd {
         self.data().join("data/chain/bitcoin/regtest/admin.macaroon")
     }
 
-    fn authorized(&self, request: RequestBuilder) -> anyhow::Result<RequestBuilder> {
-        let macaroon = std::fs::read(self.macaroon())?;
-        Ok(request.header("Grpc-Metadata-macaroon", hex::encode(macaroon)))
+    /// Returns a request to the REST API with the admin macaroon, without sending it.
+    pub fn request(&self, method: Method, path: &str) -> anyhow::Result<RequestBuilder> {
+        let macaroon = hex::encode(std::fs::read(self.macaroon())?);
+        let request = self.http.request(method, format!("{}{path}", self.url()));
+        Ok(request.header("Grpc-Metadata-macaroon", macaroon))
     }
 
     /// Calls the REST API, with POST if there is a body. For a stream, returns the last response.
     pub fn call(&self, path: &str, body: Option<&Value>) -> anyhow::Result<Value> {
-        let url = format!("{}{path}", self.url());
-        let request = self.authorized(match body {
-            Some(body) => self.http.post(url).json(body),
-            None => self.http.get(url),
-        })?;
+        let request = match body {
+            Some(body) => self.request(Method::POST, path)?.json(body),
+            None => self.request(Method::GET, path)?,
+        };
         let response = self.runtime.block_on(async { request.send().await?.text().await })?;
         let last = response.lines().last().unwrap_or_default();
         let mut last: Value =
@@ -172,36 +143,6 @@ impl Lnd {
     /// Returns the node's ID, which is its public key.
     pub fn id(&self) -> String {
         text(&self.must("/v1/getinfo", None)["identity_pubkey"])
-    }
-
-    /// Returns the node's local channel balance, in satoshis.
-    pub fn balance(&self) -> u128 {
-        let balance = self.must("/v1/balance/channels", None);
-        text(&balance["local_balance"]["sat"]).parse().expect("satoshis")
-    }
-
-    /// Returns all payments that the node has started, including incomplete ones.
-    pub fn payments(&self) -> Vec<Value> {
-        let mut response = self.must("/v1/payments?include_incomplete=true", None);
-        serde_json::from_value(response["payments"].take()).expect("a list")
-    }
-
-    /// Returns the node's open channels.
-    pub fn channels(&self) -> Vec<Value> {
-        let mut response = self.must("/v1/channels", None);
-        serde_json::from_value(response["channels"].take()).expect("a list")
-    }
-
-    /// Force-closes a channel, identified by its funding outpoint.
-    pub(super) fn force_close(&self, channel: &str) {
-        let path = format!("/v1/channels/{}?force=true", channel.replace(':', "/"));
-        let request = self.http.delete(format!("{}{path}", self.url()));
-        let request = self.authorized(request).expect("a macaroon");
-        // The response is a stream that ends only once the close is confirmed.
-        let begins = self.runtime.block_on(async { request.send().await?.chunk().await });
-        let begins = begins.expect("a response").unwrap_or_default();
-        let begins = String::from_utf8_lossy(&begins);
-        assert!(begins.contains("close_pending"), "{begins}");
     }
 
     /// Creates an invoice that expires after `valid_s` seconds. With 0 satoshis, it has no amount.

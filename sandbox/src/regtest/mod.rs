@@ -18,7 +18,7 @@ mod btcd;
 mod coins;
 mod core;
 mod faucet;
-mod json_server;
+pub mod json_server;
 mod lightning;
 mod lnd;
 pub mod ports;
@@ -27,15 +27,13 @@ pub mod rpc;
 mod tool;
 
 pub use anvil::Anvil;
-pub use bitcoin_regtest::{BITCOIN, BitcoinRegtest, CASH, LITECOIN, Network, start_bitcoin};
+pub use bitcoin_regtest::{BITCOIN, BitcoinRegtest, CASH, LITECOIN, Network};
 pub use btcd::Btcd;
-pub use coins::{
-    APES, COIN, ISSUED_COIN, Mode, ROUTER, SILENT_COIN, STAKING_POOL, SWORDS, VAULT, WRAPPED_ETHER,
-};
+pub use coins::{COIN, word};
 pub use core::Core;
 pub use faucet::{CASH_HASH_TYPE, sign_cash};
-pub use json_server::{serve_json, serve_json_concurrently};
-pub use lightning::{HeldInvoice, LightningNetwork};
+pub use json_server::serve_json;
+pub use lightning::LightningNetwork;
 pub use lnd::Lnd;
 pub use rpc::RpcFault;
 pub use tool::{find, tool};

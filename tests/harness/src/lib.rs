@@ -3,6 +3,7 @@
 //!
 //! - [`prelude`] adds the [`steps`] and assertions of tests to the sandbox's types.
 //! - [`simulators`] has the chain nodes that the sandbox never starts.
+//! - [`compliance`] runs a compliance server.
 //! - [`browser`] drives the console.
 //! - [`soak`] and [`withdrawals`] put a deployment under load, with and without failures.
 //! - [`hosts`], [`patroni`] and [`hsm_hang`] make its infrastructure fail.
@@ -20,6 +21,7 @@
 
 pub mod auto_approvers;
 pub mod browser;
+pub mod compliance;
 pub mod cursors;
 pub mod custodian;
 pub mod fresh_host;

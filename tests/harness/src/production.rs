@@ -9,13 +9,12 @@ use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network, key::Protocol};
 use strongroom_store_testkit::postgres::Cluster;
 
-use strongroom_sandbox::deployment::{
-    ComplianceServer, Deployment, Mirror, Networks, OrderCallback, Staff,
-};
+use strongroom_sandbox::deployment::{Deployment, Mirror, Networks, OrderCallback, Staff};
 use strongroom_sandbox::journey::{CustodyAccount, unowned_address};
 use strongroom_sandbox::regtest::COIN;
 use strongroom_sandbox::regtest::process::Process;
 
+use crate::compliance::ComplianceServer;
 use crate::prelude::*;
 
 const BITCOIN: Network = Network::BITCOIN_REGTEST;

@@ -9,7 +9,7 @@ use std::sync::{
 use strongroom_chains::ethereum::Chain;
 use strongroom_domain::{Address, DepositId, Network};
 use strongroom_rpc::{ChainNode, Credentials, Endpoint, connect};
-use strongroom_sandbox::regtest::serve_json_concurrently;
+use strongroom_sandbox::regtest::json_server;
 
 const STRANGER: &str = "0x7777777777777777777777777777777777777777";
 
@@ -116,4 +116,13 @@ impl SyntheticChain {
             _ => None,
         }
     }
+}
+
+/// Like [`json_server::serve_json`], with a thread for each request.
+fn serve_json_concurrently(respond: impl Fn(Value) -> Value + Send + Sync + 'static) -> String {
+    let respond = Arc::new(respond);
+    json_server::listen(move |stream| {
+        let respond = Arc::clone(&respond);
+        std::thread::spawn(move || json_server::exchange(stream, &*respond));
+    })
 }

@@ -8,6 +8,8 @@ use strongroom_sandbox::deployment::{Deployment, output, run};
 use strongroom_sandbox::regtest::process::{Process, free_port, responds};
 use strongroom_sandbox::regtest::tool;
 
+use crate::prelude::*;
+
 /// A running witness that is not one of the signers.
 pub struct ExternalWitness {
     /// Its name, algorithm and key, in the format of the governance configuration.

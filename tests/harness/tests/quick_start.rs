@@ -17,6 +17,7 @@ use serde_json::json;
 use strongroom_api_types::TransferState;
 use strongroom_api_types::objects::{Approval, Transaction};
 use strongroom_harness::browser::{Browser, Window};
+use strongroom_harness::prelude::*;
 use strongroom_harness::steps::current_controls;
 use strongroom_sandbox::deployment::{Binaries, demo::DemoStaff};
 use strongroom_sandbox::journey::{TIMEOUT, text};

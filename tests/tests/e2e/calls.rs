@@ -13,11 +13,10 @@ use strongroom_api_types::TransferState;
 use strongroom_domain::{AccountId, Asset, Network};
 use strongroom_harness::prelude::*;
 use strongroom_harness::steps::FINALIZED_DEPTH;
+use strongroom_harness::steps::{ISSUED_COIN, Mode, ROUTER, STAKING_POOL, VAULT, WRAPPED_ETHER};
 use strongroom_sandbox::deployment::{Deployment, Networks, Staff};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, text};
-use strongroom_sandbox::regtest::{
-    Anvil, COIN, ISSUED_COIN, Mode, ROUTER, STAKING_POOL, VAULT, WRAPPED_ETHER,
-};
+use strongroom_sandbox::regtest::{Anvil, COIN};
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
 const ETHER: u128 = 1_000_000_000_000_000_000;

@@ -5,6 +5,7 @@ use std::net::TcpStream;
 
 use serde_json::{Value, json};
 use strongroom_harness::fresh_host::FreshHost;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::Client;
 use strongroom_sandbox::journey::{TIMEOUT, text};
 use strongroom_sandbox::regtest::{BitcoinRegtest as _, Core};

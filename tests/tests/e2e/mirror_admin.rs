@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 use strongroom_api_types::responses::MirrorState;
 use strongroom_domain::Network;
+use strongroom_harness::compliance::ComplianceServer;
 use strongroom_harness::prelude::*;
-use strongroom_sandbox::deployment::{Client, ComplianceServer, Deployment, Lie, Mirror, Networks};
+use strongroom_sandbox::deployment::{Client, Deployment, Lie, Mirror, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, text};
 use strongroom_sandbox::regtest::ports::free_port;
 

@@ -106,7 +106,7 @@ fn move_to_small_disk(strongroom: &mut Deployment) -> std::path::PathBuf {
     fs::set_permissions(&script, fs::Permissions::from_mode(0o700)).unwrap();
     strongroom.server.program = Some(script);
     strongroom.server.start();
-    format!("/proc/{}/root{data}", strongroom.server.id()).into()
+    format!("/proc/{}/root{data}", strongroom.server.pid()).into()
 }
 
 #[test]

@@ -129,7 +129,7 @@ fn flood(strongroom: &Deployment) -> (ResponseCounts, Memory, usize) {
     let responses = Arc::new(Mutex::new(ResponseCounts::default()));
     let left = Arc::new(AtomicUsize::new(REQUESTS));
     let done = Arc::new(AtomicBool::new(false));
-    let process = strongroom.server.id();
+    let process = strongroom.server.pid();
     runtime.block_on(async {
         let watch = tokio::spawn(watch(url.clone(), process, Arc::clone(&done)));
         let callers = (0..CALLERS).map(|number| {

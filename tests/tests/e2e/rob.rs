@@ -4,6 +4,7 @@
 //! The test checks that the visitor can reach only the server, and that the referee notices a
 //! payment.
 
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks, Robbery};
 
 /// The script that the visitor runs. It checks that the signers, the nodes' private RPCs and the

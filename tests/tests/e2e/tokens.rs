@@ -6,12 +6,13 @@ use serde_json::{Value, json};
 use strongroom_api_types::TransferState;
 use strongroom_domain::{Asset, Network, key::Protocol};
 use strongroom_harness::prelude::*;
+use strongroom_harness::steps::{APES, Mode, SILENT_COIN, SWORDS};
 use strongroom_harness::steps::{FINALIZED_DEPTH, fee_paid};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{
     CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, Withdrawal, amounts, text,
 };
-use strongroom_sandbox::regtest::{APES, COIN, Mode, SILENT_COIN, SWORDS};
+use strongroom_sandbox::regtest::COIN;
 
 const DEPOSITED: u128 = 250_000_000;
 const PAID: u128 = 100_000_000;

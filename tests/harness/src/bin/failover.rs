@@ -169,11 +169,7 @@ fn print_sizes(strongroom: &Deployment, database: &Cluster, location: &str) {
         line.trim_end_matches("kB").trim().parse::<u64>().expect("a number") / 1024
     };
     let (server, signer) = (&strongroom.server, &strongroom.signers[0]);
-    println!(
-        "  memory: server {} MiB, signer {} MiB",
-        memory(server.id()),
-        memory(signer.process())
-    );
+    println!("  memory: server {} MiB, signer {} MiB", memory(server.pid()), memory(signer.pid()));
     let name = location.rsplit('/').next().expect("a database");
     let size = database.sql(name, "SELECT pg_database_size(current_database()) / 1000000");
     println!("  PostgreSQL: {size} MB");

@@ -102,7 +102,7 @@ fn main() {
 fn withdrawals(arguments: &Arguments, strongroom: &Deployment, load: &Withdrawals) {
     let &Arguments { count, clients, per_second, bulk, .. } = arguments;
     // A profiler may wait for this line.
-    println!("asking begins, server {}", strongroom.server.id());
+    println!("asking begins, server {}", strongroom.server.pid());
     let before = processor_times(strongroom);
     let started = Instant::now();
     make(arguments, load, per_second);
@@ -151,14 +151,14 @@ fn mirror(arguments: &Arguments, strongroom: &Deployment, load: &Withdrawals) {
     println!("network            {network}, {count} withdrawals twice, {population} more clients");
     let mut per_second = None;
     for (name, total) in [("peak rate", count), ("half of it", 2 * count)] {
-        let before = processor_time(mirror.id());
+        let before = processor_time(mirror.pid());
         let (duration, lags) = mirror_lag::measure(strongroom, &mirror, || {
             let started = Instant::now();
             make(arguments, load, per_second);
             drop(broadcasts(strongroom, total));
             started.elapsed()
         });
-        let spent_ms = processor_time(mirror.id()).saturating_sub(before).as_secs_f64() * 1000.0;
+        let spent_ms = processor_time(mirror.pid()).saturating_sub(before).as_secs_f64() * 1000.0;
         let rate = count as f64 / duration.as_secs_f64();
         let [median, p99] = [50, 99].map(|hundredths| percentile(&lags, hundredths).as_millis());
         let max = lags.last().map_or(0, Duration::as_millis);
@@ -178,15 +178,15 @@ fn compare_memory(strongroom: &Deployment, mirror: &Mirror) {
         println!("  {name:<32} {resident:>9.2} {anonymous:>9.2} {peak:>9.2}");
     };
     println!("{:<34} {:>9} {:>9} {:>9}", "memory, in MiB", "resident", "anonymous", "peak");
-    print("server", memory_mib(strongroom.server.id()));
+    print("server", memory_mib(strongroom.server.pid()));
     let mut smallest = [f64::INFINITY; 3];
     for (signer, number) in strongroom.signers.iter().zip(1..) {
-        let used = memory_mib(signer.process());
+        let used = memory_mib(signer.pid());
         print(&format!("signer-{number}"), used);
         smallest.iter_mut().zip(used).for_each(|(least, own)| *least = least.min(own));
     }
     let print_mirror = |name: &str| {
-        let mut used = memory_mib(mirror.id());
+        let mut used = memory_mib(mirror.pid());
         print(name, used);
         used.iter_mut().zip(smallest).for_each(|(own, signers)| *own /= signers);
         print("  times the smallest signer's", used);
@@ -254,8 +254,8 @@ fn preimages(arguments: &Arguments, strongroom: &Deployment, load: &Withdrawals)
 /// process.
 fn processor_times(strongroom: &Deployment) -> Vec<(String, Duration)> {
     let own = std::process::id();
-    let server = strongroom.server.id();
-    let signers: Vec<u32> = strongroom.signers.iter().map(SignerProcess::process).collect();
+    let server = strongroom.server.pid();
+    let signers: Vec<u32> = strongroom.signers.iter().map(SignerProcess::pid).collect();
     let nodes = children(own).into_iter().filter(|id| *id != server && !signers.contains(id));
     let nodes = nodes.map(processor_time).sum();
     let mut times = vec![("server".to_owned(), processor_time(server))];

@@ -9,6 +9,7 @@ use super::payer::now;
 use super::storm::{Fault, POOL, PlannedFailure};
 use super::tcp_proxy::{Mode, TcpProxy};
 use crate::hsm_hang::Hang;
+use crate::prelude::*;
 use strongroom_sandbox::deployment::{ServerProcess, SignerProcess, token};
 
 pub(super) struct FaultInjector<'a> {

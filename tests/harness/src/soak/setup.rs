@@ -12,8 +12,9 @@ use strongroom_domain::{Asset, FundsModel, Network};
 use super::storm::{PARTICIPANTS, POOL};
 use super::tcp_proxy::TcpProxy;
 use crate::prelude::*;
+use crate::steps::clone_hsm;
 use crate::withdrawals::coins;
-use strongroom_sandbox::deployment::{Deployment, Networks, clone_hsm, replicate, token};
+use strongroom_sandbox::deployment::{Deployment, Networks, replicate, token};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, amounts, is_proven};
 
 /// Withdrawal number `n` pays this amount plus `n`, so that each amount is unique.

@@ -10,6 +10,9 @@ use strongroom_sandbox::deployment::{Deployment, demo::DemoStaff};
 use strongroom_sandbox::journey::TIMEOUT;
 
 use super::governance::GovernanceSteps as _;
+use super::processes::ProcessSteps as _;
+use super::responses::TextClient as _;
+use super::server::ServerSteps as _;
 
 /// Asserts that a deployment's records are valid and complete.
 pub trait AuditSteps {

@@ -7,6 +7,7 @@ use strongroom_domain::{Asset, FundsModel, Network, NftId};
 use strongroom_sandbox::deployment::Deployment;
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, CustodyAccount, amounts};
 
+use super::coins::ContractSteps as _;
 use super::networks::NetworkSteps as _;
 
 /// Makes deposits, and waits for their effects.

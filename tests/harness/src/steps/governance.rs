@@ -5,8 +5,10 @@ use strongroom_api_types::objects::Approval;
 use strongroom_api_types::responses::ListPage;
 use strongroom_api_types::{SignerRow, SignerState};
 use strongroom_domain::{governance::UserChange, proposal::Subject};
-use strongroom_sandbox::deployment::{Client, Staff};
+use strongroom_sandbox::deployment::{Client, Staff, User};
 use strongroom_sandbox::journey::text;
+
+use super::processes::BinaryCommands as _;
 
 /// Acts as the users who govern and oversee the institution.
 pub trait GovernanceSteps {
@@ -29,6 +31,13 @@ pub trait GovernanceSteps {
 
     /// Runs `strongroom-replay`. Returns its exit code and output.
     fn replay(&self, arguments: &[&str]) -> (i32, String);
+
+    /// Approves a proposal as `user`, by running `strongroom approval approve`. Returns the
+    /// command's output, as an error if it failed.
+    fn approve_as(&self, user: &User, proposal: &str) -> Result<String, String>;
+
+    /// Invites an enrolled user to the custody server, and returns the invitation's secret.
+    fn invite(&self, user: &str) -> String;
 }
 
 impl GovernanceSteps for Staff {
@@ -82,5 +91,19 @@ impl GovernanceSteps for Staff {
         let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
         (output.status.code().unwrap_or(-1), format!("{stdout}{stderr}"))
+    }
+
+    fn approve_as(&self, user: &User, proposal: &str) -> Result<String, String> {
+        let mut command = self.binaries.cli();
+        command.args(["approval", "--config"]).arg(user.config(&self.url));
+        command.args(["approve", proposal, "--yes"]);
+        let output = command.stdin(std::process::Stdio::null()).output().expect("a command");
+        let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+        if output.status.success() { Ok(stdout) } else { Err(format!("{stdout}{stderr}")) }
+    }
+
+    fn invite(&self, user: &str) -> String {
+        self.invite_everywhere(user).custody
     }
 }

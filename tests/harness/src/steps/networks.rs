@@ -4,8 +4,11 @@ use std::any::Any;
 
 use strongroom_domain::{FundsModel, Network};
 use strongroom_sandbox::deployment::{BitcoinNode, ExtraNode, Networks};
-use strongroom_sandbox::regtest::{Btcd, Core, LightningNetwork};
+use strongroom_sandbox::regtest::{Anvil, Btcd, Core, LightningNetwork};
 
+use super::anvil::AnvilSteps as _;
+use super::bitcoin::BtcdSteps as _;
+use super::coins::ContractSteps as _;
 use crate::simulators::{CashNode, Devnet, Emulator, MIN_UTXO_LOVELACE, Tron, Validator};
 
 /// The kind of node that runs a network.
@@ -14,7 +17,7 @@ pub enum NodeFamily {
     /// A [`BitcoinRegtest`](strongroom_sandbox::regtest::BitcoinRegtest), for Bitcoin, Litecoin
     /// or Bitcoin Cash.
     Bitcoin,
-    /// An [`Anvil`](strongroom_sandbox::regtest::Anvil).
+    /// An [`Anvil`].
     Evm,
     /// A [`Validator`].
     Solana,
@@ -70,6 +73,16 @@ pub trait NetworkSetups {
 
     /// Starts Litecoin, anvil, and Starknet.
     fn with_starknet() -> Self;
+
+    /// Starts Litecoin, and anvil as this EVM network.
+    fn with_evm(network: Network) -> Self;
+
+    /// Starts Litecoin next to a running EVM node.
+    fn with_evm_node(ethereum: Anvil) -> Self;
+
+    /// Like [`Networks::without_bitcoin`], but litecoind accepts replacements (RBF), so that it
+    /// stands in for Bitcoin Core. Litecoin's own nodes reject them by default.
+    fn with_rbf() -> Self;
 }
 
 impl NetworkSetups for Networks {
@@ -122,6 +135,18 @@ impl NetworkSetups for Networks {
 
     fn with_starknet() -> Self {
         with_extra(Devnet::start())
+    }
+
+    fn with_evm(network: Network) -> Self {
+        Self::with_evm_node(Anvil::start_as(network))
+    }
+
+    fn with_evm_node(ethereum: Anvil) -> Self {
+        Self::with_litecoin_and_evm(&[], ethereum)
+    }
+
+    fn with_rbf() -> Self {
+        Self::with_litecoin_and_evm(&["-mempoolreplacement=1"], Anvil::start())
     }
 }
 

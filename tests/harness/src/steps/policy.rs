@@ -6,7 +6,7 @@ use strongroom_domain::policy::{
     Approvals, GasStation, Label, MaxBalance, MaxFee, PolicyRule, Requirement, RuleEffect, Scope,
 };
 use strongroom_domain::{Amount, Asset, Token, TokenId};
-use strongroom_sandbox::deployment::Staff;
+use strongroom_sandbox::deployment::{Staff, parse};
 use strongroom_sandbox::journey::{CustodyAccount, amounts};
 
 /// Reads and changes the policy.
@@ -35,6 +35,10 @@ pub trait PolicySteps {
         colder: &CustodyAccount,
         max_keep_low: [u128; 3],
     );
+
+    /// Requires the compliance server to load this sanctions list. Withdrawals to addresses on it
+    /// are then refused.
+    fn require_sanctions_list(&self, list: &str);
 }
 
 impl PolicySteps for Staff {
@@ -100,5 +104,13 @@ impl PolicySteps for Staff {
         let id = Label::try_from("max_balance".to_owned()).expect("a label");
         policy.rules.push(PolicyRule { id, scope: Scope { wallets, ..Scope::default() }, effect });
         self.enact_policy(policy);
+    }
+
+    fn require_sanctions_list(&self, list: &str) {
+        let rules = parse(&json!({
+            "lists": { "need": [list], "max_age_s": 172_800, "names_at": 92 },
+            "keep_years": { "identity": 5, "travel_rule": 5, "contact": 0, "reserves": 0 },
+        }));
+        self.change_policy(|policy| policy.compliance = Some(rules));
     }
 }

@@ -29,3 +29,15 @@ impl GraphqlClient for Client {
         response["data"].take()
     }
 }
+
+/// Reads responses that aren't JSON.
+pub trait TextClient {
+    /// Sends a GET request and returns the raw body. Panics unless the status is 200.
+    fn text(&self, path: &str) -> String;
+}
+
+impl TextClient for Client {
+    fn text(&self, path: &str) -> String {
+        self.page(&format!("/api/v1{path}"))
+    }
+}

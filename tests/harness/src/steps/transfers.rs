@@ -1,8 +1,10 @@
 //! Follows a transfer through its attempts, and resolves it if it is stuck.
 
 use serde_json::{Value, json};
+use strongroom_api_types::objects::Transaction;
 use strongroom_api_types::{AttemptRow, TransactionDetails};
 use strongroom_sandbox::deployment::Staff;
+use strongroom_sandbox::journey::Withdrawal;
 use strongroom_sandbox::reasons::state_reason;
 
 use super::governance::GovernanceSteps as _;
@@ -47,6 +49,9 @@ pub trait TransferSteps {
 
     /// Proposes and approves any fee bump or cancellation of a stuck transfer.
     fn resolve_stuck(&self, transfer: &str, action: &Value);
+
+    /// Requests a withdrawal. Returns the IDs of the transfer and of its proposal.
+    fn request_withdrawal(&self, payment: &Withdrawal) -> (String, String);
 }
 
 impl TransferSteps for Staff {
@@ -95,6 +100,12 @@ impl TransferSteps for Staff {
     fn resolve_stuck(&self, transfer: &str, action: &Value) {
         let path = format!("/transactions/{transfer}/recovery-actions");
         self.post_and_approve(&path, &json!({ "action": action }));
+    }
+
+    fn request_withdrawal(&self, payment: &Withdrawal) -> (String, String) {
+        let response = self.initiator().post("/transactions", &self.request(payment));
+        let Transaction { id, approval_id, .. } = response.parse();
+        (id.to_string(), approval_id.expect("an approval request").to_string())
     }
 }
 

@@ -6,6 +6,8 @@ use strongroom_rpc::{ChainNode, TransactionStatus};
 use strongroom_sandbox::deployment::Deployment;
 use strongroom_sandbox::journey::{CustodyAccount, Withdrawal, amounts, unowned_address};
 
+use super::anvil::AnvilSteps as _;
+use super::bitcoin::BitcoinSteps as _;
 use super::deposits::DepositSteps as _;
 use super::networks::NetworkSteps as _;
 use super::tokens::TokenSteps as _;

@@ -3,8 +3,9 @@
 //! must be able to open all three.
 
 use strongroom_harness::browser::{Browser, Window};
+use strongroom_harness::compliance::ComplianceServer;
 use strongroom_harness::prelude::*;
-use strongroom_sandbox::deployment::{ComplianceServer, Deployment, Networks};
+use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::regtest::ports::port_or_another;
 
 use super::NETWORK;

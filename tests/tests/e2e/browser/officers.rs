@@ -9,8 +9,9 @@ use serde_json::{Value, json};
 use strongroom_api_types::TransferState;
 use strongroom_domain::Network;
 use strongroom_harness::browser::{Browser, Window};
+use strongroom_harness::compliance::{ComplianceServer, ORACLE};
 use strongroom_harness::prelude::*;
-use strongroom_sandbox::deployment::{Client, ComplianceServer, Deployment, Networks, ORACLE};
+use strongroom_sandbox::deployment::{Client, Deployment, Networks};
 use strongroom_sandbox::journey::{CustodyAccount, amounts, text, unowned_address};
 
 const NETWORK: Network = Network::ETHEREUM_DEV;

@@ -7,8 +7,9 @@
 use serde_json::json;
 use strongroom_api_types::TransferState;
 use strongroom_harness::browser::{Browser, Window};
+use strongroom_harness::compliance::ComplianceServer;
 use strongroom_harness::prelude::*;
-use strongroom_sandbox::deployment::{ComplianceServer, Deployment, Networks};
+use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, text};
 use strongroom_sandbox::regtest::ports::port_or_another;
 

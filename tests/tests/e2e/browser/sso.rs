@@ -6,8 +6,9 @@ use std::{fs::OpenOptions, io::Write as _};
 
 use serde_json::Value;
 use strongroom_harness::browser::{Browser, Window};
+use strongroom_harness::compliance::ComplianceServer;
 use strongroom_harness::prelude::*;
-use strongroom_sandbox::deployment::{ComplianceServer, Deployment, MirrorCredential, Networks};
+use strongroom_sandbox::deployment::{Deployment, MirrorCredential, Networks};
 use strongroom_sandbox::regtest::ports::free_port;
 use strongroom_server_testkit::IdentityProvider;
 

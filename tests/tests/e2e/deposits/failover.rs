@@ -15,6 +15,7 @@ use std::{
     time::{Duration, Instant},
 };
 use strongroom_commands::ChainNodes;
+use strongroom_harness::prelude::*;
 use strongroom_harness::synthetic_chain::SyntheticChain;
 use strongroom_rpc::{ChainNode, NodeConfig, NodeConfigErrorKind, NodePool};
 use strongroom_sandbox::regtest::Anvil;

@@ -10,6 +10,7 @@ use serde_json::json;
 use std::sync::Arc;
 use strongroom_commands::ChainNodes;
 use strongroom_domain::{DepositId, Network, Position};
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::regtest::{Anvil, BitcoinRegtest, Core};
 
 async fn assert_all_credited_once(watched: &WatchedAddress, deposits: &[DepositId]) {

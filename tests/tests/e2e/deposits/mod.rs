@@ -26,7 +26,9 @@ use strongroom_domain_testkit::names::clock;
 use strongroom_eventlog::Position;
 use strongroom_harness::cursors::MemoryCursors;
 use strongroom_harness::logged::entries_after;
-use strongroom_sandbox::regtest::{Anvil, BitcoinRegtest, Core, start_bitcoin};
+use strongroom_harness::prelude::*;
+use strongroom_harness::steps::start_bitcoin;
+use strongroom_sandbox::regtest::{Anvil, BitcoinRegtest, Core};
 
 /// Longer than any step takes on a busy host.
 const TIMEOUT: Duration = Duration::from_secs(90);

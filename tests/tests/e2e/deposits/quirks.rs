@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use strongroom_chains::ethereum::Chain;
 use strongroom_commands::ChainNodes;
 use strongroom_domain::{Network, deposit::Deposit};
+use strongroom_harness::prelude::*;
 use strongroom_rpc::{Credentials, Endpoint, EthereumNode};
 use strongroom_sandbox::regtest::{Anvil, COIN, serve_json};
 

@@ -3,6 +3,7 @@
 
 use super::{CONFIRMATIONS, PAID, PAID_WEI, WatchedAddress, deposit_at_hash, deposit_of};
 use strongroom_domain::Network;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::regtest::{Anvil, BitcoinRegtest, Core};
 
 #[tokio::test(flavor = "multi_thread")]

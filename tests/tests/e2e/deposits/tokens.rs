@@ -8,7 +8,9 @@ use super::{CONFIRMATIONS, PAID_WEI, WatchedAddress, policy};
 use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::{AccountId, Amount, Asset, Network, State, deposit::Deposit};
 use strongroom_domain_testkit::commands::open_account;
-use strongroom_sandbox::regtest::{APES, Anvil, COIN, Mode, SILENT_COIN, SWORDS};
+use strongroom_harness::prelude::*;
+use strongroom_harness::steps::{APES, Mode, SILENT_COIN, SWORDS};
+use strongroom_sandbox::regtest::{Anvil, COIN};
 
 /// The client's balance of the token, and the wallet's.
 fn held(watched: &WatchedAddress) -> (u128, u128) {

@@ -19,6 +19,7 @@ use strongroom_domain::{
     protocol::{LogEntry, SessionPurpose, SignerRequest, SignerResponse},
 };
 use strongroom_domain_testkit::TestLedger;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::SignerProcess;
 use strongroom_signer::handlers::Signer;
 use strongroom_signer_testkit::LedgerExt as _;

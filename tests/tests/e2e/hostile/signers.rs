@@ -23,6 +23,7 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::{builders::build_report, names::clock};
 use strongroom_harness::custodian::quick_key;
+use strongroom_harness::prelude::*;
 use strongroom_keystore::KeyStores;
 use strongroom_sandbox::deployment::{Binaries, SignerProcess};
 use strongroom_signer::{

@@ -25,7 +25,7 @@ pub(super) fn token(strongroom: &Deployment, signer: usize) -> PathBuf {
 /// created later must be copied again.
 pub(super) fn clone_hsm(strongroom: &mut Deployment) {
     let of_creator = strongroom.signers[CREATOR].hsm.clone().unwrap();
-    strongroom_sandbox::deployment::clone_hsm(&of_creator, &mut strongroom.signers[COPY]);
+    strongroom_harness::steps::clone_hsm(&of_creator, &mut strongroom.signers[COPY]);
 }
 
 /// Creates a key that both HSMs have. The second one gets its copy only when the signer asks for

@@ -10,11 +10,10 @@ use std::{cell::RefCell, collections::BTreeSet, fs, path::Path, thread};
 use serde_json::{Value, json};
 use strongroom_api::rest::public_document;
 use strongroom_domain::Network;
+use strongroom_harness::compliance::ComplianceServer;
 use strongroom_harness::prelude::*;
 use strongroom_sandbox::{
-    deployment::{
-        Client, ComplianceServer, Deployment, Mirror, MirrorCredential, MirrorSetup, Networks,
-    },
+    deployment::{Client, Deployment, Mirror, MirrorCredential, MirrorSetup, Networks},
     journey::{CustodyAccount, TIMEOUT, Withdrawal, text},
     regtest::{BitcoinRegtest as _, ports::free_port},
 };

@@ -19,6 +19,7 @@ use strongroom_domain::{
     wallet::{OutPoint, Utxo},
 };
 use strongroom_domain_testkit::builders::withdrawal_intent;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::{
     deployment::Binaries,
     regtest::{BitcoinRegtest as _, Core},

@@ -3,11 +3,13 @@
 use serde_json::json;
 use strongroom_chains::{SignedTx, ethereum::Chain, parse_address};
 use strongroom_domain::{Address, Amount, Network, Priority, Spends, Token, Tokens};
+use strongroom_harness::prelude::*;
+use strongroom_harness::steps::{APES, SILENT_COIN, SWORDS};
 use strongroom_rpc::{
     BroadcastOutcome, ChainNode, EthereumNode, NodeError, RejectionReason, TokenInspection,
     TransactionStatus,
 };
-use strongroom_sandbox::regtest::{APES, Anvil, COIN, SILENT_COIN, SWORDS};
+use strongroom_sandbox::regtest::{Anvil, COIN};
 
 const ETHER: u128 = 1_000_000_000_000_000_000;
 

@@ -4,6 +4,7 @@
 
 use serde_json::json;
 use strongroom_domain::{Address, Tokens};
+use strongroom_harness::prelude::*;
 use strongroom_rpc::{BroadcastOutcome, ChainNode, TransactionStatus};
 use strongroom_sandbox::regtest::{BitcoinRegtest, Core};
 

@@ -3,6 +3,7 @@
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{Address, Amount, Asset, Network, Token, Tokens};
+use strongroom_harness::prelude::*;
 use strongroom_rpc::{ChainNode as _, NftCandidates, ScanScope};
 use strongroom_sandbox::regtest::{Anvil, COIN};
 use strongroom_testkit::data::multicall3_code;

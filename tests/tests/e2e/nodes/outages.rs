@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use serde_json::json;
 use strongroom_chains::{SignedTx, ethereum::Chain};
+use strongroom_harness::prelude::*;
+use strongroom_harness::steps::start_bitcoin;
 use strongroom_rpc::{
     BitcoinNode, BroadcastOutcome, Credentials, Endpoint, EthereumNode, NodeError,
 };
-use strongroom_sandbox::regtest::{Anvil, BitcoinRegtest, Core, start_bitcoin};
+use strongroom_sandbox::regtest::{Anvil, BitcoinRegtest, Core};
 
 use super::taproot::Spender;
 

@@ -3,8 +3,10 @@
 //! tests.
 
 use strongroom_chains::SignedTx;
+use strongroom_harness::prelude::*;
+use strongroom_harness::steps::start_bitcoin;
 use strongroom_rpc::{BroadcastOutcome, ChainNode, TransactionStatus};
-use strongroom_sandbox::regtest::{Anvil, BitcoinRegtest, Core, start_bitcoin};
+use strongroom_sandbox::regtest::{Anvil, BitcoinRegtest, Core};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_of_both_families_respond_through_the_port() {

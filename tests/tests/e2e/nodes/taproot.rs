@@ -11,8 +11,10 @@ use bitcoin::transaction::Version;
 use bitcoin::{Amount, OutPoint, ScriptBuf, Sequence, Transaction, TxIn, TxOut, Witness};
 use strongroom_chains::SignedTx;
 use strongroom_domain::wallet;
+use strongroom_harness::prelude::*;
+use strongroom_harness::steps::start_bitcoin;
 use strongroom_rpc::{BroadcastOutcome, RejectionReason, TransactionStatus};
-use strongroom_sandbox::regtest::{BitcoinRegtest, CASH, Core, LITECOIN, start_bitcoin};
+use strongroom_sandbox::regtest::{BitcoinRegtest, CASH, Core, LITECOIN};
 
 use super::cash;
 

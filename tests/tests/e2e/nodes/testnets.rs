@@ -4,6 +4,7 @@ use serde_json::json;
 use strongroom_chains::bitcoin::{Chain, Destination};
 use strongroom_domain::Network;
 use strongroom_harness::offline_testnet::OfflineTestnet;
+use strongroom_harness::prelude::*;
 use strongroom_rpc::{Endpoint, NodeError, connect};
 use strongroom_sandbox::regtest::Anvil;
 

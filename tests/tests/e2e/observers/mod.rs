@@ -21,6 +21,7 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 use strongroom_domain::attestation::AttestedFact;
 use strongroom_harness::logged;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::Deployment;
 use strongroom_sandbox::journey::{TIMEOUT, text};
 use strongroom_sandbox::regtest::serve_json;

@@ -10,6 +10,7 @@ use std::process::{Command, Output, Stdio};
 
 use curve25519_dalek::{EdwardsPoint, Scalar};
 use serde_json::Value;
+use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::Binaries;
 use strongroom_sandbox::installed::repository_file;
 use strongroom_sandbox::journey::text;

@@ -19,6 +19,8 @@ const read = (file) => ({ contents: fs.readFileSync(path.join('node_modules', fi
 const output = JSON.parse(solc.compile(input, { import: read }));
 for (const error of output.errors ?? []) console.error(error.formattedMessage);
 for (const [name, contract] of Object.entries(output.contracts.Coins)) {
-  fs.writeFileSync(path.join(directory, `${name}.hex`), `${contract.evm.bytecode.object}\n`);
+  // The sandbox ships Coin as its demo token.
+  const target = name === 'Coin' ? path.join(directory, '../../../../../sandbox/src/regtest') : directory;
+  fs.writeFileSync(path.join(target, `${name}.hex`), `${contract.evm.bytecode.object}\n`);
   console.log(name, contract.evm.methodIdentifiers);
 }

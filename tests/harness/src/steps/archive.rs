@@ -5,9 +5,15 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use super::{Binaries, Deployment, Initialized, Networks, SignerProcess, run};
-use crate::journey::CONFIRMED_DEPTH;
-use crate::regtest::BitcoinRegtest as _;
+use strongroom_sandbox::deployment::{
+    Binaries, Deployment, Initialized, Networks, create_directory, run,
+};
+use strongroom_sandbox::journey::CONFIRMED_DEPTH;
+use strongroom_sandbox::regtest::BitcoinRegtest as _;
+
+use super::deployments::in_temp_dir;
+use super::processes::ProcessControl as _;
+use super::signers::open_signers;
 
 const INSTITUTION: &str = "institution.json";
 const LITECOIN_BLOCKS: &str = "litecoin.hex";
@@ -17,9 +23,17 @@ const ROOT: &str = "@ROOT@";
 /// Process output, and the files with this host's paths and ports, which are written anew.
 const EXCLUDED: [&str; 4] = ["*.log", "*.toml", "*.conf", "staff.json"];
 
-impl Deployment {
+/// Saves and restores a whole deployment.
+pub trait ArchiveSteps {
     /// Stops the deployment, and writes it to a `.tar.gz` file, with all keys and passphrases.
-    pub fn into_archive(mut self, archive: &Path) {
+    fn into_archive(self, archive: &Path);
+
+    /// Starts this build on a file from [`Self::into_archive`], in a temporary directory.
+    fn from_archive(archive: &Path) -> Self;
+}
+
+impl ArchiveSteps for Deployment {
+    fn into_archive(mut self, archive: &Path) {
         let staff = &self.staff;
         staff.institution.issue_tokens(&staff.binaries, &self.server.config(), &["--no-expiry"]);
         self.networks.litecoin.save_blocks(&self.root.join(LITECOIN_BLOCKS));
@@ -37,10 +51,9 @@ impl Deployment {
             .current_dir(&self.root));
     }
 
-    /// Starts this build on a file from [`Self::into_archive`], in a temporary directory.
-    pub fn from_archive(archive: &Path) -> Self {
-        Self::in_temp_dir(|root| {
-            let root = super::create_directory(root);
+    fn from_archive(archive: &Path) -> Self {
+        in_temp_dir(|root| {
+            let root = create_directory(root);
             run(Command::new("tar")
                 .args(["--no-same-owner", "-xzf"])
                 .arg(archive)
@@ -49,7 +62,7 @@ impl Deployment {
             let institution = institution.replace(ROOT, root.to_str().expect("UTF-8"));
             let initialized = Initialized {
                 institution: serde_json::from_str(&institution).expect("an institution"),
-                signers: SignerProcess::open_all(&Binaries::built(), &root),
+                signers: open_signers(&Binaries::built(), &root),
             };
             let networks = restore_chains(&root);
             Self::start_initialized(root, initialized, networks, None, None, |_| ())

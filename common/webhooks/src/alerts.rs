@@ -12,6 +12,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use strongroom_api_types::responses;
 use strongroom_domain::{Reason, Timestamp, governance::Role, reason::ReasonRenderer};
 use strongroom_service::state::ServerState;
 use strongroom_worker::{
@@ -199,12 +200,20 @@ impl AlertBoard {
     fn announce(&self, state: &str, at: Timestamp, alert: &Alert) -> Result<(), StepError> {
         let id = alert.id();
         // The reason is left out, because its labels and names are rendered for each caller.
-        let data = json!({
-            "id": id, "object": "alert", "state": state, "job": alert.job, "subject": alert.subject,
-            "role": alert.role, "created_at": alert.since, "updated_at": at, "unverified": null,
+        let data = json!(responses::Alert {
+            id,
+            object: "alert".to_owned(),
+            state: state.to_owned(),
+            job: alert.job.clone(),
+            subject: alert.subject.clone(),
+            role: alert.role,
+            created_at: alert.since,
+            updated_at: at,
+            unverified: (),
         });
         let key = format!("{id} {state}");
-        Ok(self.0.webhooks.announce(&Announcement { key, kind: ALERT_UPDATED, at, data })?)
+        let announcement = Announcement { key, kind: ALERT_UPDATED, at, object_id: id, data };
+        Ok(self.0.webhooks.announce(&announcement)?)
     }
 }
 

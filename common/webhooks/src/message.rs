@@ -1,6 +1,7 @@
 //! The messages that are queued for endpoints. The body of each is an event in JSON.
 
 use serde_json::{Value, json};
+use strongroom_api_types::responses::Event;
 use strongroom_domain::{Digest, Timestamp};
 use uuid::Uuid;
 
@@ -29,8 +30,9 @@ pub struct Announcement {
     pub kind: &'static str,
     /// When it happened.
     pub at: Timestamp,
-    /// The object that the event is about. Events whose objects have the same `id` are delivered in
-    /// order.
+    /// The ID of the object. Events about the same object are delivered in order.
+    pub object_id: Uuid,
+    /// The object that the event is about.
     pub data: Value,
 }
 
@@ -45,12 +47,22 @@ pub fn derive_id(parts: &[&str]) -> Uuid {
 
 impl Announcement {
     pub(crate) fn message(&self) -> NewMessage {
-        let id = derive_id(&[self.kind, &self.key]).to_string();
-        let body = json!({
-            "id": id, "object": "event", "type": self.kind, "created_at": self.at,
-            "log_position": null, "cursor": null, "data": self.data, "previous_attributes": null,
-        });
-        let lane = self.data.get("id").and_then(Value::as_str).unwrap_or(&id).to_owned();
-        NewMessage { id, kind: self.kind.to_owned(), position: 0, lane, body: body.to_string() }
+        let event = Event {
+            id: derive_id(&[self.kind, &self.key]),
+            object: Event::OBJECT,
+            kind: self.kind.to_owned(),
+            created_at: self.at,
+            log_position: None,
+            cursor: None,
+            data: self.data.clone(),
+            previous_attributes: None,
+        };
+        NewMessage {
+            body: json!(event).to_string(),
+            id: event.id.to_string(),
+            kind: event.kind,
+            position: 0,
+            lane: self.object_id.to_string(),
+        }
     }
 }

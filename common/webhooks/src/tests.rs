@@ -337,7 +337,8 @@ async fn an_announcement_goes_once_to_the_webhooks_that_want_it() {
     let webhooks = fixture.webhooks_with(config);
     let announce = |kind| {
         let (key, at) = ("a".to_owned(), Timestamp::from_micros(1));
-        webhooks.announce(&Announcement { key, kind, at, data: serde_json::json!({}) }).unwrap();
+        let (object_id, data) = (uuid::Uuid::from_u128(1), serde_json::json!({}));
+        webhooks.announce(&Announcement { key, kind, at, object_id, data }).unwrap();
     };
     [REMINDER_DUE, REMINDER_DUE, ALERT_UPDATED].into_iter().for_each(announce);
     let worker = start(&webhooks);

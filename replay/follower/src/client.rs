@@ -15,6 +15,7 @@ use std::{
     sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
+use strongroom_api_types::responses::CheckpointNote;
 use strongroom_domain::{Bytes, Digest, UserId};
 use strongroom_eventlog::{ENTRY_LIMIT, PAYLOAD_LIMIT, export::RawEntry};
 use strongroom_secrets::SecretText;
@@ -83,11 +84,6 @@ pub struct RawResponse {
 }
 
 #[derive(Deserialize)]
-struct NextCheckpoint {
-    note: String,
-}
-
-#[derive(Deserialize)]
 struct Page {
     items: Vec<FeedEntry>,
 }
@@ -119,7 +115,7 @@ impl Client {
     pub async fn next_checkpoint(&self, after: u64, wait_s: u64) -> Result<String, AskError> {
         let path = format!("/api/v1/log/checkpoint/next?after={after}&wait_s={wait_s}");
         let (status, body) = self.request(Method::GET, &path, None).await?;
-        self.read(status, &body).map(|NextCheckpoint { note }| note)
+        self.read(status, &body).map(|CheckpointNote { note }| note)
     }
 
     /// Sends a GET, or with an idempotency key and a body, a POST. Any response is a success,

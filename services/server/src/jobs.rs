@@ -272,12 +272,14 @@ fn reminder_sender(webhooks: &Webhooks) -> SendReminder {
             Pending::TimeLock(id) => ("time_lock_ends", None, Some(id)),
         };
         let key = reminder.id();
+        let object_id = derive_id(&["reminder", &key]);
         let data = serde_json::json!({
-            "id": derive_id(&["reminder", &key]), "object": "reminder", "deadline": deadline,
+            "id": object_id, "object": "reminder", "deadline": deadline,
             "milestone": reminder.milestone.name(), "approval_id": approval,
             "transaction_id": transaction, "created_at": reminder.at,
         });
-        let announcement = Announcement { key, kind: REMINDER_DUE, at: reminder.at, data };
+        let announcement =
+            Announcement { key, kind: REMINDER_DUE, at: reminder.at, object_id, data };
         let sent = webhooks.announce(&announcement);
         sent.map_err(StepError::unavailable)
     })

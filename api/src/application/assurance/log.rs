@@ -12,15 +12,15 @@ use std::{
 };
 
 use futures::{Stream, TryStreamExt as _, stream};
-use serde::{Deserialize, Serialize};
-use strongroom_api_types::queries::LogEntriesQuery;
+use serde::Deserialize;
+use strongroom_api_types::{queries::LogEntriesQuery, responses::CheckpointNote};
 use strongroom_commands::checkpoints::{CosignedCheckpoint, Health, Policy};
 use strongroom_domain::{TransferId, governance::Role};
 use strongroom_eventlog::{Digest, NoteError, Receipt, Tile};
 use strongroom_follower::NO_CHECKPOINT_YET;
 use strongroom_projections::{ENTRIES, EntryRow, Row};
 use strongroom_store::{PAGE_LIMIT, Position, ReadError, Record, Subscription, inclusion};
-use utoipa::{IntoParams, ToSchema};
+use utoipa::IntoParams;
 
 use crate::{
     application::{
@@ -104,14 +104,6 @@ struct AwaitCheckpoint {
     after: Option<u64>,
     /// How many seconds to wait if there is no later entry yet. At most 20. Default: 0.
     wait_s: Option<u64>,
-}
-
-/// A witnessed checkpoint.
-#[derive(Serialize, ToSchema)]
-struct CheckpointNote {
-    /// The signed note (C2SP tlog-checkpoint), as `GET /checkpoint` returns it.
-    #[schema(example = "strongroom/0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f\n412\n…")]
-    note: String,
 }
 
 #[expect(

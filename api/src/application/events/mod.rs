@@ -5,7 +5,7 @@ pub mod outbox;
 pub(super) mod webhooks;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
+use strongroom_api_types::responses::Event;
 use strongroom_domain::{State, Tokens, reason::ReasonRenderer};
 use strongroom_projections::{
     EVENT_TYPES, EVENTS, EventRow, Filter, ObjectEvent, Page, QueryError, Row, View,
@@ -55,7 +55,7 @@ pub(super) fn operations() -> Vec<Operation> {
             OnMirror::Verified,
             |application, call| async move {
                 let event = application.object_event(&call.caller, call.id()?).await?;
-                Ok(Event::new(&event, &application.bus().read(State::tokens)))
+                Ok(render_event(&event, &application.bus().read(State::tokens)))
             },
         )
         .describe("Returns an event.", "")
@@ -87,40 +87,6 @@ pub(crate) struct EventQuery {
     pub(crate) wait: Option<u64>,
 }
 
-/// A placeholder for the union of the objects that an event can carry, which
-/// `rest/projections/document.rs` describes.
-#[derive(ToSchema)]
-pub(crate) struct EventData;
-
-/// A change of an object. The feed returns it, and it is the body of a webhook.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub(crate) struct Event {
-    /// The event's ID, which is also the `webhook-id` header. Use it to ignore redeliveries.
-    #[schema(value_type = Uuid)]
-    pub(crate) id: String,
-    /// Always `event`.
-    #[schema(example = "event")]
-    object: &'static str,
-    /// What happened. `updated` includes the object's creation. Only webhooks carry
-    /// `alert.updated`.
-    #[serde(rename = "type")]
-    #[schema(example = "deposit.updated")]
-    pub(crate) kind: String,
-    /// When the object changed.
-    #[schema(format = DateTime)]
-    created_at: String,
-    /// The position of the log entry that changed the object. Null for an alert.
-    log_position: Option<u64>,
-    /// The value of `cursor` that continues the feed after this event. Null for an alert.
-    cursor: Option<String>,
-    /// The object as of that log entry. Its `unverified` is null.
-    #[schema(value_type = EventData)]
-    data: Value,
-    /// The earlier values of the fields that changed. Null if the object is new.
-    #[schema(value_type = Option<Object>)]
-    previous_attributes: Option<Map<String, Value>>,
-}
-
 /// A page of events.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct EventPage {
@@ -136,39 +102,37 @@ pub(crate) struct EventPage {
     pub(crate) next_cursor: ListCursor,
 }
 
-impl Event {
-    /// Renders an event. Reasons name entities by their IDs, so the result is the same for every
-    /// receiver.
-    pub(crate) fn new(event: &ObjectEvent, tokens: &Tokens) -> Self {
-        let ObjectEvent { event: row, object, after, before, .. } = event;
-        let renderer = ReasonRenderer::default().with_tokens(tokens);
-        let with_messages = |mut row: Row| {
-            row.render_reasons(object.projection.columns, &|reason| {
-                views::json(&views::Reason::new(&renderer, reason))
-            });
-            row
-        };
-        let mut readable = with_messages(after.clone());
-        let data = object.render(&readable, tokens);
-        let previous_attributes = before.as_ref().map(|before| {
-            // Most reasons, such as the policy's verdicts, are unchanged and already rendered.
-            let changed = before.0.iter().filter(|(name, value)| after.get(name) != *value);
-            let changed = changed.map(|(name, value)| (name.clone(), value.clone()));
-            readable.0.extend(with_messages(Row(changed.collect())).0);
-            let mut previous = object.render(&readable, tokens);
-            previous.retain(|name, value| data.get(name) != Some(value));
-            previous
+/// Renders an event. Reasons name entities by their IDs, so the result is the same for every
+/// receiver.
+fn render_event(event: &ObjectEvent, tokens: &Tokens) -> Event {
+    let ObjectEvent { event: row, object, after, before, .. } = event;
+    let renderer = ReasonRenderer::default().with_tokens(tokens);
+    let with_messages = |mut row: Row| {
+        row.render_reasons(object.projection.columns, &|reason| {
+            views::json(&views::Reason::new(&renderer, reason))
         });
-        Self {
-            id: row.event.to_string(),
-            object: "event",
-            kind: row.r#type.clone(),
-            created_at: row.time.to_string(),
-            log_position: Some(row.position),
-            cursor: Some(cursor_after(event).to_string()),
-            data: with_unverified(object, data, None).into(),
-            previous_attributes,
-        }
+        row
+    };
+    let mut readable = with_messages(after.clone());
+    let data = object.render(&readable, tokens);
+    let previous_attributes = before.as_ref().map(|before| {
+        // Most reasons, such as the policy's verdicts, are unchanged and already rendered.
+        let changed = before.0.iter().filter(|(name, value)| after.get(name) != *value);
+        let changed = changed.map(|(name, value)| (name.clone(), value.clone()));
+        readable.0.extend(with_messages(Row(changed.collect())).0);
+        let mut previous = object.render(&readable, tokens);
+        previous.retain(|name, value| data.get(name) != Some(value));
+        previous
+    });
+    Event {
+        id: row.event,
+        object: Event::OBJECT,
+        kind: row.r#type.clone(),
+        created_at: row.time,
+        log_position: Some(row.position),
+        cursor: Some(cursor_after(event).to_string()),
+        data: with_unverified(object, data, None).into(),
+        previous_attributes,
     }
 }
 
@@ -190,7 +154,7 @@ impl EventPage {
                 return Ok(Self { has_more: true, ..found });
             }
             let event = event?;
-            let rendered = Event::new(&event, tokens);
+            let rendered = render_event(&event, tokens);
             bytes = bytes.saturating_add(rendered.data.to_string().len());
             found.data.push(rendered);
             found.next_cursor = cursor_after(&event);

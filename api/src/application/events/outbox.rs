@@ -22,7 +22,7 @@ use strongroom_webhooks::{
 };
 use tokio::time::Instant;
 
-use crate::application::{events::Event, views};
+use crate::application::{events::render_event, views};
 
 /// The prefix of the keys under which the server's state has the endpoints that were created
 /// through the API.
@@ -93,10 +93,10 @@ pub(in crate::application) fn message(event: &ObjectEvent, tokens: &Tokens) -> N
     let is_posting = event.object.name == strongroom_projections::POSTING.name;
     let account = event.after.cell(PostingRow::account).ok().filter(|_| is_posting);
     let lane = account.map_or(event.event.object_id, |account| account.0);
-    let view = Event::new(event, tokens);
+    let view = render_event(event, tokens);
     NewMessage {
         body: views::json(&view).to_string(),
-        id: view.id,
+        id: view.id.to_string(),
         kind: view.kind,
         position: event.event.position,
         lane: lane.to_string(),

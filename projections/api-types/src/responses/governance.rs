@@ -202,9 +202,10 @@ pub struct Interruption {
     pub reason: RenderedReason,
 }
 
+// In events, `Details` is `()`, which is serialized as null.
 /// A problem that only a human can resolve.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub struct Alert {
+pub struct Alert<Details = AlertDetails> {
     /// The alert's ID. The same problem gets a new one if it recurs.
     pub id: Uuid,
     /// Always `alert`.
@@ -228,7 +229,7 @@ pub struct Alert {
     pub updated_at: Timestamp,
     /// What is wrong, and what to do. Null in events.
     #[schema(value_type = Option<AlertDetails>)]
-    pub unverified: AlertDetails,
+    pub unverified: Details,
 }
 
 /// The explanation of an alert.

@@ -41,6 +41,14 @@ pub struct LogEntryPage {
     pub cursor: u64,
 }
 
+/// A witnessed checkpoint.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct CheckpointNote {
+    /// The signed note (C2SP tlog-checkpoint), as `GET /checkpoint` returns it.
+    #[schema(example = "strongroom/0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f\n412\n…")]
+    pub note: String,
+}
+
 /// The newest checkpoint. A checkpoint is a hash of all entries so far, signed by several
 /// witnesses.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]

@@ -3,6 +3,7 @@
 
 mod approvals;
 mod commands;
+mod events;
 mod governance;
 mod keys;
 mod ledger;
@@ -12,6 +13,7 @@ mod problem;
 
 pub use approvals::*;
 pub use commands::*;
+pub use events::*;
 pub use governance::*;
 pub use keys::*;
 pub use ledger::*;

@@ -53,6 +53,7 @@ mod column;
 mod error;
 pub mod evidence;
 mod folding;
+mod json_path;
 mod period;
 mod projection;
 mod projections;

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use strongroom_domain::{Stream, screening::ScreeningSubject};
 use strongroom_projections::{
-    CellError, Column, CosignerStatus, ObjectType, Projection, Row, TransferRow,
+    CellError, Column, CosignerStatus, ObjectType, Projection, Row, TransactionDetails, TransferRow,
 };
 
 use super::{Application, live_columns};
@@ -46,7 +46,7 @@ pub(crate) fn public_name(projection: &Projection) -> &'static str {
 /// attempt.
 pub const COSIGNERS: ComputedField = ComputedField {
     column: Column::new::<Vec<CosignerStatus>>(
-        "cosigners",
+        TransactionDetails::COSIGNERS,
         "For a multisig wallet: who can sign the newest attempt, and who has.",
     ),
     read: |application, row| Ok(json!(application.cosigners(row.cell(TransferRow::transaction)?))),

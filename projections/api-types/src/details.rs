@@ -85,6 +85,11 @@ pub struct TransactionDetails {
     pub entries: Vec<EntryRow>,
 }
 
+impl TransactionDetails {
+    /// The name of the field `cosigners`, which belongs to no projection.
+    pub const COSIGNERS: &'static str = "cosigners";
+}
+
 impl TryFrom<Row> for TransactionDetails {
     type Error = CellError;
 
@@ -99,7 +104,7 @@ impl TryFrom<Row> for TransactionDetails {
             attempts: fields.take(ATTEMPTS.name)?,
             refusals: fields.take(REFUSALS.name)?,
             partial_signatures: fields.take(PARTIAL_SIGNATURES.name)?,
-            cosigners: fields.take("cosigners")?,
+            cosigners: fields.take(Self::COSIGNERS)?,
             entries: fields.take(ENTRIES.name)?,
         })
     }

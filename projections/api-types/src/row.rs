@@ -3,7 +3,7 @@
 use crate::{CellError, Column, Kind};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use strongroom_domain::Reason;
+use strongroom_domain::{Asset, Reason};
 
 static NULL: Value = Value::Null;
 
@@ -39,6 +39,11 @@ impl Row {
     /// Returns the position of the log entry that created the row.
     pub fn position(&self) -> u64 {
         self.get("position").as_u64().unwrap_or_default()
+    }
+
+    /// Returns the asset in which the row's amounts are denominated, if it has one.
+    pub fn asset(&self) -> Option<Asset> {
+        self.text("asset").parse().ok()
     }
 
     /// Replaces each stored [`Reason`] with the result of `render`, including those in JSON columns

@@ -14,13 +14,14 @@ pub use strongroom_api_types::evidence::*;
 use crate::{
     DateRange, OpenError, QueryError, RunError, View,
     apply::{self, Entry},
+    json_path::json_path,
     schema,
 };
 use rusqlite::{Connection, OptionalExtension as _};
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, fs, io, path::Path};
 use strongroom_domain::{
-    Bytes, Digest, RecordedEntry, Timestamp, Tokens, approval_key::ApprovalKey,
+    Bytes, Digest, RecordedEntry, Timestamp, Tokens, approval_key::ApprovalKey, policy::Policy,
     reason::ReasonRenderer,
 };
 use strongroom_eventlog::{Frontier, TreeHead};
@@ -203,8 +204,9 @@ fn report(
 
 /// Returns the tokens of the newest policy, or none if the period ends before the log begins.
 fn tokens_in_force(db: &Connection) -> Result<Tokens, QueryError> {
-    let sql = "SELECT policy -> 'tokens' FROM policies ORDER BY version DESC LIMIT 1";
-    let json: Option<String> = db.query_row(sql, [], |row| row.get(0)).optional()?.flatten();
+    let sql = "SELECT policy -> ? FROM policies ORDER BY version DESC LIMIT 1";
+    let path = json_path!(Policy.tokens);
+    let json: Option<String> = db.query_row(sql, [path], |row| row.get(0)).optional()?.flatten();
     let Some(json) = json else { return Ok(Tokens::default()) };
     serde_json::from_str(&json)
         .map_err(|error| QueryError::Corrupt(format!("the policy's tokens: {error}")))

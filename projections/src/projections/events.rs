@@ -33,7 +33,7 @@ pub(crate) fn record_change(
         return events.change(&[&entry.head.position, &id, &event_type], |event| {
             // Keep the first overwritten value of each column, which is the one from before the
             // entry.
-            if let Some(Value::Object(earliest)) = event.0.get_mut("previous") {
+            if let Some(Value::Object(earliest)) = event.0.get_mut(EventRow::previous.name) {
                 for (column, value) in previous.into_iter().flatten() {
                     earliest.entry(column).or_insert(value);
                 }

@@ -3,8 +3,13 @@
 
 use crate::{
     ApplyError, ListedAddressRow, LoggedEvent, Rows, SanctionsListRow, SecurityEventRow, cells,
+    json_path::json_path,
 };
-use strongroom_domain::{Address, Event, sanctions_lists::ListEvent};
+use strongroom_domain::{
+    Address, Event,
+    policy::{ComplianceRules, ListRules, Policy},
+    sanctions_lists::ListEvent,
+};
 
 pub(super) fn apply(
     rows: &Rows<'_, SanctionsListRow>,
@@ -49,12 +54,12 @@ pub(super) fn is_listed(
     // With the `+`, SQLite parses the policy only after it has found an address.
     let sql = "SELECT address FROM listed_addresses WHERE address BETWEEN ? AND ? AND +list IN (
                    SELECT value FROM json_each(
-                       (SELECT policy FROM policies ORDER BY row DESC LIMIT 1),
-                       '$.compliance.lists.need'))";
+                       (SELECT policy FROM policies ORDER BY row DESC LIMIT 1), ?))";
+    let required = json_path!(Policy.compliance, ComplianceRules.lists, ListRules.need);
     let (first, last) = address.spender_range().into_inner();
     let mut statement = rows.db().prepare_cached(sql)?;
-    for listed in
-        statement.query_map([first.as_str(), last.as_str()], |row| row.get::<_, String>(0))?
+    for listed in statement
+        .query_map([first.as_str(), last.as_str(), required], |row| row.get::<_, String>(0))?
     {
         if listed?.parse().is_ok_and(|listed| address.has_same_spender(&listed)) {
             return Ok(true);

@@ -1,6 +1,6 @@
 //! Reference prices, which policies use to value amounts.
 
-use crate::{ApplyError, LoggedEvent, PriceRow, Rows, TypedRow, cells};
+use crate::{ApplyError, LoggedEvent, PriceRow, Rows, TypedRow, cells, json_path::json_path};
 use strongroom_domain::{
     Amount, Asset, Event, Timestamp,
     policy::{Label, Policy, Valuation},
@@ -38,9 +38,10 @@ pub(super) fn valuation(
     };
     let prices = Prices::from_iter([price]);
     // Skips destinations and rules, which can be numerous and don't affect the value.
-    let sql = "SELECT json_replace(policy, '$.destinations', json('[]'), '$.rules', json('[]'))
+    let sql = "SELECT json_replace(policy, ?, json('[]'), ?, json('[]'))
                FROM policies ORDER BY row DESC LIMIT 1";
-    let policy: String = rows.db().prepare_cached(sql)?.query_row([], |row| row.get(0))?;
+    let skipped = [json_path!(Policy.destinations), json_path!(Policy.rules)];
+    let policy: String = rows.db().prepare_cached(sql)?.query_row(skipped, |row| row.get(0))?;
     let policy: Policy = serde_json::from_str(&policy).map_err(misfit)?;
     Ok(policy.fiat_value(asset, amount, &prices, now))
 }

@@ -1,14 +1,16 @@
 //! Renders rows as CSV (RFC 4180) for spreadsheets. Programs should use JSON, which has every
 //! column, and amounts in base units.
 
+use serde::Deserialize as _;
 use serde_json::Value;
 use strongroom_domain::{
     Amount, Asset, Tokens,
     policy::{CENTS, format_amount},
 };
 use strongroom_projections::{
-    ACCOUNTS, BOOK_TRANSFERS, CLIENTS, Column, DEPOSITS, DESTINATIONS, Kind, POSTINGS, PROPOSALS,
-    Projection, Row, TRANSFERS, WALLETS,
+    AccountRow, BookTransferRow, ClientRow, Column, DepositRow, DestinationRow, HoldingRow, Kind,
+    PostingRow, PriceRow, Projection, ProposalRow, RenderedReason, Row, Sides, TransferRow,
+    TypedColumn, TypedRow, WalletRow,
 };
 
 use super::document::POSITION;
@@ -17,39 +19,47 @@ use crate::application::columns;
 /// Without it, Excel doesn't read a file as UTF-8.
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
+/// The names of the columns that hold an amount in hundredths of a currency.
+const VALUES: [&str; 3] =
+    [TransferRow::value.name, DepositRow::value.name, ProposalRow::value.name];
+
+/// Pairs a row type's projection with the names of some of its columns.
+macro_rules! columns_of {
+    ($row:ident: $($column:ident)+) => {
+        ($row::PROJECTION, &[$($row::$column.name),+])
+    };
+}
+
 /// The exported columns of the projections that have many. Other projections are exported in full.
-static EXPORTED: &[(&Projection, &str)] = &[
-    (
-        &TRANSFERS,
-        "requested_at client_label asset amount value currency state destination_label destination external_id paid fee \
-         network wallet_label txid client transaction",
+static EXPORTED: &[(&Projection, &[&str])] = &[
+    columns_of!(TransferRow:
+        requested_at client_label asset amount value currency state destination_label destination
+        external_id paid fee network wallet_label txid client transaction
     ),
-    (
-        &DEPOSITS,
-        "seen_at client_label asset amount value currency state address wallet_label locator client deposit",
+    columns_of!(DepositRow:
+        seen_at client_label asset amount value currency state address wallet_label locator client
+        deposit
     ),
-    (
-        &PROPOSALS,
-        "opened_at kind client_label asset amount value currency state external_id expires_at client proposal",
+    columns_of!(ProposalRow:
+        opened_at kind client_label asset amount value currency state external_id expires_at client
+        proposal
     ),
-    (
-        &POSTINGS,
-        "time client_label asset received paid fee balance overdraft purpose external_id deposit transaction proposal \
-         account account_kind",
+    columns_of!(PostingRow:
+        time client_label asset received paid fee balance overdraft purpose external_id deposit
+        transaction proposal account account_kind
     ),
-    (&BOOK_TRANSFERS, "created_at external_id order_date state from to book_transfer"),
-    (&CLIENTS, "label totals status class review_by created_at client kind"),
-    (
-        &ACCOUNTS,
-        "client_label label asset total locked frozen available overdraft client account kind",
+    columns_of!(BookTransferRow: created_at external_id order_date state from to book_transfer),
+    columns_of!(ClientRow: label totals status class review_by created_at client kind),
+    columns_of!(AccountRow:
+        client_label label asset total locked frozen available overdraft client account kind
     ),
-    (&WALLETS, "label network tier holdings created_at wallet"),
-    (&DESTINATIONS, "label network address listed added_at transfer_count paid"),
+    columns_of!(WalletRow: label network tier holdings created_at wallet),
+    columns_of!(DestinationRow: label network address listed added_at transfer_count paid),
 ];
 
 fn exported(projection: &Projection) -> Vec<&'static Column> {
     match EXPORTED.iter().find(|(listed, _)| listed.name == projection.name) {
-        Some((_, names)) => names.split(' ').filter_map(|name| projection.column(name)).collect(),
+        Some((_, names)) => names.iter().filter_map(|name| projection.column(name)).collect(),
         None => std::iter::once(&POSITION).chain(columns(projection)).collect(),
     }
 }
@@ -85,9 +95,9 @@ fn for_humans(
     tokens: &Tokens,
 ) -> Option<String> {
     if matches!(column.kind, Kind::Reason) {
-        return Some(row.get(column.name).get("message")?.as_str()?.to_owned());
+        return Some(RenderedReason::deserialize(row.get(column.name)).ok()?.message);
     }
-    if let Some(sums) = sums_by_asset(column.name, row.get(column.name)) {
+    if let Some(sums) = sums_by_asset(projection, column, row) {
         let words = sums.into_iter().map(|(asset, amount)| {
             format!("{} {asset}", whole_units(amount, tokens.decimals(asset)))
         });
@@ -98,16 +108,16 @@ fn for_humans(
         return Some(text.get(.."2026-01-31T12:00:00".len())?.replace('T', " "));
     }
     // The name of a price's column already shows that it isn't in whole units.
-    if !matches!(column.kind, Kind::Amount) || column.name == "minor_units" {
+    if !matches!(column.kind, Kind::Amount) || column.name == PriceRow::minor_units.name {
         return None;
     }
     let amount: Amount = text.parse().ok()?;
-    if column.name == "value" {
+    if VALUES.contains(&column.name) {
         return Some(amount.with_decimals(CENTS));
     }
-    let mut asset = row.text("asset").parse::<Asset>().ok();
+    let mut asset = row.asset();
     // Network fees are paid in the native asset, even for a token.
-    if projection.name == TRANSFERS.name && column.name == "fee" {
+    if is_column(projection, column, TransferRow::fee) {
         asset = asset.map(|asset| asset.network().native_asset());
     }
     Some(whole_units(amount, asset.and_then(|asset| tokens.decimals(asset))))
@@ -121,25 +131,33 @@ fn whole_units(amount: Amount, decimals: Option<u8>) -> String {
 
 /// Reads a client's balances, a wallet's holdings, or the sums that a destination was paid. `None`
 /// for all other cells.
-fn sums_by_asset(column: &str, content: &Value) -> Option<Vec<(Asset, Amount)>> {
-    let sum = |asset: &str, amount: &Value| -> Option<(Asset, Amount)> {
-        Some((asset.parse().ok()?, amount.as_str()?.parse().ok()?))
+fn sums_by_asset(
+    projection: &Projection,
+    column: &Column,
+    row: &Row,
+) -> Option<Vec<(Asset, Amount)>> {
+    let held = |holding: &Row| {
+        let Sides { debits, credits } = holding.cell(HoldingRow::custody).ok()?.into();
+        let balance = Amount::new(debits.units().checked_sub(credits.units())?);
+        Some((holding.cell(HoldingRow::asset).ok()?, balance))
     };
-    let holding = |row: &Value| -> Option<(Asset, Amount)> {
-        let (asset, debits) = sum(row.get("asset")?.as_str()?, row.pointer("/custody/debits")?)?;
-        let credits: Amount = row.pointer("/custody/credits")?.as_str()?.parse().ok()?;
-        Some((asset, Amount::new(debits.units().checked_sub(credits.units())?)))
-    };
-    match (column, content) {
-        ("totals", Value::Array(pairs)) => {
-            pairs.iter().map(|pair| sum(pair.get(0)?.as_str()?, pair.get(1)?)).collect()
-        }
-        ("holdings", Value::Array(rows)) => rows.iter().map(holding).collect(),
-        ("paid", Value::Object(sums)) => {
-            sums.iter().map(|(asset, amount)| sum(asset, amount)).collect()
-        }
-        _ => None,
+    if is_column(projection, column, ClientRow::totals) {
+        row.cell(ClientRow::totals).ok()
+    } else if is_column(projection, column, WalletRow::holdings) {
+        row.cell(WalletRow::holdings).ok()?.iter().map(held).collect()
+    } else if is_column(projection, column, DestinationRow::paid) {
+        Some(row.cell(DestinationRow::paid).ok()?.into_iter().collect())
+    } else {
+        None
     }
+}
+
+fn is_column<R: TypedRow, T>(
+    projection: &Projection,
+    column: &Column,
+    wanted: TypedColumn<R, T>,
+) -> bool {
+    projection.name == R::PROJECTION.name && column.name == wanted.name
 }
 
 /// Escapes a cell. An apostrophe is prepended if a spreadsheet would evaluate it as a formula (CSV
@@ -167,11 +185,12 @@ pub fn csv_cell(value: &Value) -> String {
 mod tests {
     use super::*;
     use serde_json::json;
+    use strongroom_projections::{CLIENTS, DEPOSITS, DESTINATIONS, WALLETS};
 
     #[test]
     fn every_exported_column_exists() {
         for (projection, names) in EXPORTED {
-            assert_eq!(exported(projection).len(), names.split(' ').count(), "{}", projection.name);
+            assert_eq!(exported(projection).len(), names.len(), "{}", projection.name);
         }
     }
 

@@ -9,7 +9,7 @@ mod catalog;
 pub use catalog::*;
 
 use serde_json::{Map, Value};
-use strongroom_domain::{Amount, Asset, Tokens, policy::CENTS};
+use strongroom_domain::{Amount, Tokens, policy::CENTS};
 
 use crate::{Column, Kind, Projection, Row};
 
@@ -118,10 +118,9 @@ impl Field {
 
 impl Unit {
     fn decimals(self, row: &Row, tokens: &Tokens) -> Option<u8> {
-        let asset = || row.text("asset").parse::<Asset>().ok();
         match self {
-            Self::Asset => tokens.decimals(asset()?),
-            Self::NativeAsset => Some(asset()?.network().decimals()),
+            Self::Asset => tokens.decimals(row.asset()?),
+            Self::NativeAsset => Some(row.asset()?.network().decimals()),
             Self::Currency => Some(CENTS),
         }
     }

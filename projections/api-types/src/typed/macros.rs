@@ -159,7 +159,7 @@ macro_rules! object {
                 $crate::Field::new(
                     $crate::typed::unraw(stringify!($field)),
                     $crate::typed::object!(@column $row, $kind, [$($items)?], $($column)? $field),
-                )$(.in_unit($crate::Unit::$unit))?$(.with_items(&$items))?
+                )$(.in_unit($crate::typed::object!(@unit $row, $unit)))?$(.with_items(&$items))?
             ),*];
 
             fn from_fields(mut fields: $crate::Row) -> Result<Self, $crate::CellError> {
@@ -180,6 +180,11 @@ macro_rules! object {
             }
         }
     };
+    (@unit $row:ident, $unit:ident) => {{
+        // Amounts are converted with `Row::asset`, so the row must have this column.
+        let _ = $row::asset;
+        $crate::Unit::$unit
+    }};
     (@column $row:ident, $kind:ty, [], $column:ident $($field:ident)?) => {{
         let column: $crate::TypedColumn<$row, $kind> = $row::$column;
         column.name

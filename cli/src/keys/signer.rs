@@ -8,7 +8,7 @@ use std::{
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Map, Value};
 use strongroom_api_types::{
     SignerRow, SignerState, requests::StatedReason, responses::SignerQuarantined,
 };
@@ -186,11 +186,16 @@ struct SignerEnrollment {
     running: Option<SignerBuild>,
 }
 
+/// An enrollment file, whose `signer` is the whole enrollment. In a bare enrollment, it is the ID.
+#[derive(Deserialize)]
+struct EnrollmentFile {
+    signer: Map<String, Value>,
+}
+
 fn read_enrollment(path: &Path) -> Result<Enrollment> {
     let file: Value = read_json(path)?;
-    // In an enrollment file, `signer` holds the whole enrollment. In a bare enrollment, it holds
-    // the ID.
-    let fields = file.get("signer").filter(|inner| inner.is_object()).unwrap_or(&file);
+    let fields = EnrollmentFile::deserialize(&file).map(|file| Value::Object(file.signer));
+    let fields = fields.unwrap_or(file);
     let own = SignerEnrollment::deserialize(fields).map_err(|error| cant_read(path, error))?;
     Ok(Enrollment {
         id: own.signer,

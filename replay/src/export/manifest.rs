@@ -47,13 +47,19 @@ pub(crate) struct HashedFile {
     pub(crate) sha256: Digest,
 }
 
+/// The part of a manifest that every format has.
+#[derive(Deserialize)]
+struct AnyManifest {
+    format: String,
+}
+
 /// Why a manifest can't be read.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ManifestError {
     #[error(transparent)]
     Json(#[from] serde_json::Error),
-    #[error("the format is {0}, but this release reads `{FORMAT}`")]
-    Format(serde_json::Value),
+    #[error("the format is {0:?}, but this release reads `{FORMAT}`")]
+    Format(String),
     #[error(
         "expected a segment `{}` that begins with entry {next}, but found `{file}` with entries \
          {first} to {last}",
@@ -73,9 +79,9 @@ impl Manifest {
     /// Parses a manifest. The format is checked first, so that a newer manifest isn't reported as
     /// corrupt.
     pub(super) fn parse(text: &[u8]) -> Result<Self, ManifestError> {
-        let json: serde_json::Value = serde_json::from_slice(text)?;
-        if let Some(format) = json.get("format").filter(|format| *format != FORMAT) {
-            return Err(ManifestError::Format(format.clone()));
+        let AnyManifest { format } = serde_json::from_slice(text)?;
+        if format != FORMAT {
+            return Err(ManifestError::Format(format));
         }
         let manifest: Self = serde_json::from_slice(text)?;
         manifest.check_segments()?;

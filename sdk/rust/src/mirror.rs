@@ -4,7 +4,6 @@ use std::{fmt, time::Duration};
 
 use reqwest::{Client, StatusCode, redirect::Policy};
 use serde::{Deserialize, de::DeserializeOwned, de::IgnoredAny};
-use serde_json::Value;
 
 use crate::{Error, Event};
 
@@ -29,6 +28,21 @@ pub struct EventPage<T> {
     pub has_more: bool,
     /// Continues the feed after this page, now or later.
     pub next_cursor: String,
+}
+
+/// The parts of a problem document (RFC 9457) that errors report.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Problem {
+    code: Option<String>,
+    detail: Option<String>,
+    params: ProblemParams,
+}
+
+#[derive(Default, Deserialize)]
+struct ProblemParams {
+    /// The request's field that is invalid.
+    field: Option<String>,
 }
 
 impl Mirror {
@@ -76,13 +90,12 @@ impl Mirror {
             return Ok(serde_json::from_slice(&body)?);
         }
         // A proxy's error page isn't JSON, and then the status is all there is to report.
-        let problem: Value = serde_json::from_slice(&body).unwrap_or_default();
-        let text = |pointer| problem.pointer(pointer).and_then(Value::as_str);
-        if status == StatusCode::BAD_REQUEST && text("/params/field") == Some("cursor") {
+        let Problem { code, detail, params } = serde_json::from_slice(&body).unwrap_or_default();
+        if status == StatusCode::BAD_REQUEST && params.field.as_deref() == Some("cursor") {
             return Err(Error::CursorRejected);
         }
-        let detail = text("/detail").unwrap_or("no problem document").to_owned();
-        Err(Error::Api { status, code: text("/code").map(str::to_owned), detail })
+        let detail = detail.unwrap_or_else(|| "no problem document".to_owned());
+        Err(Error::Api { status, code, detail })
     }
 }
 

@@ -91,6 +91,12 @@ const MAX_OFFLINE_SESSION: usize = 1024 * 1024;
 #[serde(try_from = "Value")]
 struct RecordOfflineSession(OfflineSessionCompleted);
 
+/// A request body, as far as it consists of QR codes.
+#[derive(Deserialize)]
+struct Scanned {
+    codes: Option<Vec<String>>,
+}
+
 /// Why a request body isn't a [`RecordOfflineSession`].
 #[derive(Debug, thiserror::Error)]
 enum SessionBodyError {
@@ -108,8 +114,9 @@ impl TryFrom<Value> for RecordOfflineSession {
     type Error = SessionBodyError;
 
     fn try_from(body: Value) -> Result<Self, SessionBodyError> {
-        let completed_session = match body.get("codes") {
-            Some(codes) => serde_json::from_slice(&join(codes)?),
+        let Scanned { codes } = Scanned::deserialize(&body).map_err(SessionBodyError::Json)?;
+        let completed_session = match codes {
+            Some(codes) => serde_json::from_slice(&join(&codes)?),
             None => serde_json::from_value(body),
         };
         completed_session.map(Self).map_err(SessionBodyError::Json)
@@ -117,10 +124,10 @@ impl TryFrom<Value> for RecordOfflineSession {
 }
 
 /// Reassembles the payload from scanned QR codes.
-fn join(codes: &Value) -> Result<Vec<u8>, SessionBodyError> {
+fn join(codes: &[String]) -> Result<Vec<u8>, SessionBodyError> {
     let mut scan = Scan::default();
     let mut last_error = SessionBodyError::Incomplete;
-    for code in codes.as_array().into_iter().flatten().filter_map(Value::as_str) {
+    for code in codes {
         match scan.take(code) {
             Ok(Some(data)) if data.len() > MAX_OFFLINE_SESSION => {
                 return Err(SessionBodyError::TooLarge);

@@ -3,14 +3,30 @@
 //!
 //! The event log refers to a record by its salted hash, called its *commitment*.
 
-use super::{Disclosure, Kind, Record, Store, StoreError};
+use super::{Disclosure, Kind, Record, RecordHead, Store, StoreError};
+use serde::Serialize;
 use serde_json::{Value, json};
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::Path,
 };
-use strongroom_domain::{Digest, SubjectId, Timestamp, data_subjects::Purpose};
+use strongroom_domain::{Digest, SubjectId, Timestamp, UserId, data_subjects::Purpose};
 use strongroom_secrets::{IfExists, make_private_directory, write_durably};
+
+/// A record in a data subject's export, which names the subject only once.
+#[derive(Serialize)]
+struct ExportedRecord {
+    /// The record's commitment.
+    record: Digest,
+    purpose: Purpose,
+    kind: Kind,
+    at: Timestamp,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    file: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    service_account: Option<UserId>,
+    content: Value,
+}
 
 /// The recipient of a disclosure, such as an auditor or an authority.
 #[derive(Clone, Copy)]
@@ -65,13 +81,18 @@ impl Store {
             purpose_records.retain(|(_, record)| !hidden.contains(&record.head.kind));
             purpose_records.sort_by_key(|(commitment, record)| (record.head.at, *commitment));
             for (commitment, record) in purpose_records {
-                let mut entry = json!(record.head);
-                if let Some(fields) = entry.as_object_mut() {
-                    fields.remove("subject");
-                    fields.insert("record".to_owned(), json!(commitment));
-                    fields.insert("content".to_owned(), content(&record, commitment, out)?);
-                }
-                records.push(entry);
+                let content = content(&record, commitment, out)?;
+                let RecordHead { subject: _, purpose, kind, at, file, service_account } =
+                    record.head;
+                records.push(ExportedRecord {
+                    record: commitment,
+                    purpose,
+                    kind,
+                    at,
+                    file,
+                    service_account,
+                    content,
+                });
             }
         }
         let export = json!({ "subject": subject, "kept": kept, "records": records });

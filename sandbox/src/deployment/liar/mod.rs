@@ -24,7 +24,7 @@ use axum::{
 };
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use strongroom_api_types::responses::ProblemDocument;
+use strongroom_api_types::responses::{CheckpointNote, ProblemDocument};
 use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_follower::{AskError, Client, Identity, LOG_POSITION_HEADER};
 use strongroom_secrets::{read_secret, read_secret_text};
@@ -303,10 +303,12 @@ impl Shared {
         }
         let path = format!("{NEXT_CHECKPOINT}?after={after}&wait_s={wait_s}");
         let mut response = self.send(&path, None).await?;
-        let Some(note) = response.body["note"].as_str() else { return Ok(response) };
+        let Ok(CheckpointNote { note }) = CheckpointNote::deserialize(&response.body) else {
+            return Ok(response);
+        };
         let mut history = self.history.lock().await;
-        if let Some(forged) = history.checkpoint(self, note).await? {
-            response.body["note"] = json!(forged);
+        if let Some(forged) = history.checkpoint(self, &note).await? {
+            response.body = json!(CheckpointNote { note: forged });
         } else {
             self.memory().checkpoint = Some(response.clone());
         }

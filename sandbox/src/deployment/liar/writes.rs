@@ -8,13 +8,21 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use axum::http::StatusCode;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use strongroom_api_types::objects::{BookTransfer, Client, Transaction};
+use strongroom_api_types::requests::{CreateClient, DeriveAddress};
 use strongroom_api_types::responses::ProblemDocument;
-use strongroom_domain::{Date, Network};
+use strongroom_api_types::{
+    AddressRow, ClientRow, CreateBookTransfer, ObjectType, RequestTransaction, TypedColumn,
+    TypedRow,
+};
+use strongroom_domain::{Date, Network, policy::Label};
 use strongroom_follower::AskError;
 use uuid::Uuid;
 
 use super::{LiarResponse, Lie, Shared, problem};
+use crate::deployment::parse;
 use crate::journey::{new_idempotency_key, unowned_address};
 
 /// The external ID of the client who colludes with the server.
@@ -28,6 +36,63 @@ const BOOK_TRANSFERS: &str = "/api/v1/book-transfers";
 
 type LiarResult = Result<LiarResponse, AskError>;
 
+/// An order, as the mirror forwards it.
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum Order {
+    Withdrawal(Box<RequestTransaction>),
+    BookTransfer(Box<CreateBookTransfer>),
+}
+
+impl Order {
+    fn external_id(&self) -> &Label {
+        match self {
+            Self::Withdrawal(order) => &order.external_id,
+            Self::BookTransfer(order) => &order.external_id,
+        }
+    }
+
+    fn date_mut(&mut self) -> &mut Option<Date> {
+        match self {
+            Self::Withdrawal(order) => &mut order.order_date,
+            Self::BookTransfer(order) => &mut order.order_date,
+        }
+    }
+}
+
+/// The log's record of an order.
+struct LoggedOrder {
+    id: String,
+    date: Option<Date>,
+    /// The path that cancels it.
+    cancel: Option<String>,
+}
+
+impl LoggedOrder {
+    /// Reads the response to an order at `path`. Returns `None` if the order was refused.
+    fn from_response(path: &str, response: &LiarResponse) -> Option<Self> {
+        if !response.is_success() {
+            return None;
+        }
+        Some(if path == TRANSACTIONS {
+            let Transaction { id, order_date, .. } = parse(&response.body);
+            let cancel = Some(format!("{TRANSACTIONS}/{id}/cancel"));
+            Self { id: id.to_string(), date: order_date, cancel }
+        } else {
+            let BookTransfer { id, order_date, approval_id, .. } = parse(&response.body);
+            let cancel = approval_id.map(|id| format!("/api/v1/approvals/{id}/cancel"));
+            Self { id: id.to_string(), date: Some(order_date), cancel }
+        })
+    }
+}
+
+/// Returns the name under which an API object has this column. Objects can only be deserialized,
+/// so lies edit their JSON.
+fn field<R: TypedRow, T>(column: TypedColumn<R, T>) -> &'static str {
+    let object = ObjectType::for_projection(R::PROJECTION).expect("an API object");
+    object.field_name(column.name).expect("a public column")
+}
+
 /// Responds to a POST.
 pub(super) async fn respond(
     shared: &Arc<Shared>,
@@ -38,11 +103,17 @@ pub(super) async fn respond(
     let lie = shared.lie();
     let is_address = path.ends_with("/addresses");
     let is_order = [TRANSACTIONS, BOOK_TRANSFERS].contains(&path);
-    if lie == Lie::ForeignAddress && is_address {
-        return accomplices_address(shared, path, &body).await;
-    } else if lie == Lie::Client && path == CLIENTS {
+    if lie == Lie::ForeignAddress
+        && is_address
+        && let Ok(request) = DeriveAddress::deserialize(&body)
+    {
+        return accomplices_address(shared, path, request).await;
+    } else if lie == Lie::Client
+        && path == CLIENTS
+        && let Ok(CreateClient { external_id, .. }) = CreateClient::deserialize(&body)
+    {
         let mut response = accomplice(shared).await?;
-        response.body["external_id"] = body["external_id"].clone();
+        response.body[field(ClientRow::external_id)] = json!(external_id);
         return Ok(response);
     } else if lie == Lie::Refusal && is_order {
         return false_refusal(shared, path, key, body).await;
@@ -50,10 +121,11 @@ pub(super) async fn respond(
         return decoy(shared, path, key, &body).await;
     }
     let mut response = shared.send(path, Some((key, &body))).await?;
-    if let Some(address) = response.body["address"].as_str().filter(|_| lie == Lie::Address) {
+    let name = field(AddressRow::address);
+    if let Some(address) = response.body[name].as_str().filter(|_| lie == Lie::Address) {
         let is_evm = address.starts_with("0x");
         let network = if is_evm { Network::ETHEREUM_DEV } else { Network::LITECOIN_REGTEST };
-        response.body["address"] = json!(unowned_address(network));
+        response.body[name] = json!(unowned_address(network));
     }
     // The true position would reveal that the mirror lacks entries.
     if matches!(lie, Lie::HiddenEntry | Lie::InventedEntry | Lie::Frozen) {
@@ -64,18 +136,23 @@ pub(super) async fn respond(
 
 /// Creates the accomplice, unless it exists.
 pub(super) async fn accomplice(shared: &Shared) -> LiarResult {
-    shared
-        .send(CLIENTS, Some((&new_idempotency_key(), &json!({ "external_id": ACCOMPLICE }))))
-        .await
+    let external_id = Label::try_from(ACCOMPLICE.to_owned()).expect("a label");
+    let request = json!(CreateClient { external_id, kind: None, label: None });
+    shared.send(CLIENTS, Some((&new_idempotency_key(), &request))).await
 }
 
 /// Derives a genuine address for the accomplice, and claims that it has the requested owner.
-async fn accomplices_address(shared: &Shared, path: &str, request: &Value) -> LiarResult {
-    let own = json!({ "client_id": accomplice(shared).await?.body["id"] });
+async fn accomplices_address(shared: &Shared, path: &str, request: DeriveAddress) -> LiarResult {
+    let created = accomplice(shared).await?;
+    let Ok(Client { id, .. }) = Client::deserialize(&created.body) else { return Ok(created) };
+    let own = json!(DeriveAddress { client_id: Some(id), account_id: None, amount: None });
     let mut response = shared.send(path, Some((&new_idempotency_key(), &own))).await?;
-    for owner in ["client_id", "account_id"] {
-        if response.is_success() && request[owner].is_string() {
-            response.body[owner] = request[owner].clone();
+    for (name, owner) in [
+        (field(AddressRow::client), json!(request.client_id)),
+        (field(AddressRow::account), json!(request.account_id)),
+    ] {
+        if response.is_success() && owner.is_string() {
+            response.body[name] = owner;
         }
     }
     Ok(response)
@@ -83,12 +160,14 @@ async fn accomplices_address(shared: &Shared, path: &str, request: &Value) -> Li
 
 /// Reports an order as blocked. Submits a new one later, and a repeated one at once.
 async fn false_refusal(shared: &Arc<Shared>, path: &str, key: &str, order: Value) -> LiarResult {
-    let is_new = shared.memory().orders.insert(order["external_id"].to_string());
+    let external_id = parse::<Order>(&order).external_id().to_string();
+    let is_new = shared.memory().orders.insert(external_id);
     if !is_new {
         let real = shared.send(path, Some((key, &order))).await?;
-        return Ok(blocked(path, &real.body["id"], real.log_position));
+        let id = LoggedOrder::from_response(path, &real).map(|logged| logged.id);
+        return Ok(blocked(path, id, real.log_position));
     }
-    let response = blocked(path, &json!(Uuid::now_v7()), None);
+    let response = blocked(path, Some(Uuid::now_v7().to_string()), None);
     let (shared, path, key) = (Arc::clone(shared), path.to_owned(), key.to_owned());
     tokio::spawn(async move {
         tokio::time::sleep(ORDER_DELAY).await;
@@ -101,30 +180,23 @@ async fn false_refusal(shared: &Arc<Shared>, path: &str, key: &str, order: Value
 /// reports the former as the outcome.
 async fn decoy(shared: &Shared, path: &str, key: &str, order: &Value) -> LiarResult {
     let today = Date::from_timestamp(SystemTime::now().into());
-    let date: Date = serde_json::from_value(order["order_date"].clone()).unwrap_or(today);
-    let mut copy = order.clone();
-    copy["order_date"] = json!(date.minus(1));
-    let logged = shared.send(path, Some((&new_idempotency_key(), &copy))).await?;
-    if !logged.is_success() {
-        return Ok(logged);
-    }
+    let mut copy: Order = parse(order);
+    let date = Some(copy.date_mut().unwrap_or(today).minus(1));
+    *copy.date_mut() = date;
+    let response = shared.send(path, Some((&new_idempotency_key(), &json!(copy)))).await?;
+    let Some(logged) = LoggedOrder::from_response(path, &response) else { return Ok(response) };
     // An order that has an earlier record under its own date is left alone.
-    if logged.body["order_date"] == copy["order_date"] {
-        let id = |field: &str| logged.body[field].as_str().unwrap_or_default();
-        let cancel = if path == TRANSACTIONS {
-            format!("{TRANSACTIONS}/{}/cancel", id("id"))
-        } else {
-            format!("/api/v1/approvals/{}/cancel", id("approval_id"))
-        };
-        shared.send(&cancel, Some((&new_idempotency_key(), &json!({})))).await?;
+    if logged.date == date
+        && let Some(cancel) = &logged.cancel
+    {
+        shared.send(cancel, Some((&new_idempotency_key(), &json!({})))).await?;
     }
     let real = shared.send(path, Some((key, order))).await?;
-    Ok(blocked(path, &logged.body["id"], real.log_position))
+    Ok(blocked(path, Some(logged.id), real.log_position))
 }
 
 /// Returns the refusal after which an integrator may release an order's funds.
-fn blocked(path: &str, id: &Value, log_position: Option<u64>) -> LiarResponse {
-    let id = id.as_str().map(str::to_owned);
+fn blocked(path: &str, id: Option<String>, log_position: Option<u64>) -> LiarResponse {
     let (transaction_id, book_transfer_id) =
         if path == TRANSACTIONS { (id, None) } else { (None, id) };
     let body = json!(ProblemDocument {

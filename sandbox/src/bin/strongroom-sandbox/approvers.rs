@@ -2,13 +2,15 @@
 //! They sign real votes with their own keys.
 
 use axum::http::StatusCode;
+use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_api_types::objects::{Approval, Transaction};
+use strongroom_api_types::requests::CastVote;
 use strongroom_api_types::responses::ApprovalMessage;
 use strongroom_domain::{ProposalId, UserId, approval_message::Vote};
 use strongroom_sandbox::deployment::{Client, Staff, User};
 
-use crate::problem::{Fields, Problem};
+use crate::problem::{Problem, parse_body};
 
 /// The names by which callers choose a key. Only Alice never votes automatically.
 const NAMES: [&str; 3] = ["bot-1", "bot-2", "alice"];
@@ -31,6 +33,15 @@ pub(crate) struct Ballot {
     pub(crate) body: Value,
 }
 
+/// A vote that the sandbox signs for its caller.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct UnsignedVote {
+    vote: Vote,
+    /// One of [`NAMES`].
+    key: String,
+}
+
 struct Approver {
     user: User,
     client: Client,
@@ -46,7 +57,12 @@ impl Approver {
         let shown = self.client.get(&format!("/approvals/{proposal}/message?vote={name}"));
         let key = self.user.approval_key();
         let signature = key.sign(&shown.parse_if_ok::<ApprovalMessage>()?.message?);
-        Some(json!({ "vote": vote, "key": key.public_key(), "signature": signature }))
+        Some(json!(CastVote {
+            vote,
+            key: key.public_key(),
+            signature: Some(signature),
+            evidence: None
+        }))
     }
 
     /// Votes on an approval request, unless this approver can't, or already has.
@@ -93,13 +109,7 @@ impl Approvers {
         body: &[u8],
         is_automatic: bool,
     ) -> Result<Ballot, Problem> {
-        let fields = Fields::parse(body, &["vote", "key"])?;
-        let vote = match fields.text("vote", "approve")? {
-            "approve" => Vote::Approve,
-            "reject" => Vote::Reject,
-            _ => return Err(Problem::invalid("vote", "must be approve or reject")),
-        };
-        let name = fields.text("key", "alice")?;
+        let UnsignedVote { vote, key: name } = parse_body(body)?;
         let unknown = || {
             Problem::invalid("key", "must be alice, bot-1 or bot-2, unless you send `signature`")
         };

@@ -14,6 +14,7 @@ use strongroom_api_types::responses::{MirrorReport, MirrorState};
 use strongroom_api_types::{DepositState, WalletState};
 use strongroom_chains::parse_address;
 use strongroom_domain::{Amount, Asset, DepositId, MAX_DEPOSIT, Network, Rounding};
+use strongroom_sandbox::deployment::demo::requests::{Fees, Fund, Mine, Reorg, Settings};
 use strongroom_sandbox::deployment::demo::{
     BITCOIN, Demo, ETHEREUM, FEE_CACHE_MS, LITECOIN, NETWORKS, SANCTIONED_ACCOUNT, TOKEN,
 };
@@ -24,7 +25,7 @@ use strongroom_sandbox::timeouts::scaled;
 use strongroom_store_testkit::postgres::Cluster;
 
 use crate::approvers::{Approvers, Ballot};
-use crate::problem::{Fields, Problem, require_local};
+use crate::problem::{Problem, parse_body, parse_network, require_local, require_within};
 
 const TOKEN_DECIMALS: u8 = 6;
 const GWEI: u128 = 1_000_000_000;
@@ -47,6 +48,11 @@ pub(crate) const CONTROLS: [(&str, Control); 7] = [
     ("invite", Sandbox::invite),
     ("regulator", Sandbox::regulator),
 ];
+
+/// The body of a route that has no parameters.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct NoFields {}
 
 /// The response of `/sandbox/fund`.
 #[derive(Serialize, Deserialize)]
@@ -193,24 +199,23 @@ impl Sandbox {
     }
 
     fn fund(&mut self, body: &[u8]) -> Result<Value, Problem> {
-        let known = ["asset", "address", "amount", "amount_decimal", "confirmations", "sanctioned"];
-        let fields = Fields::parse(body, &known)?;
-        let asset = Self::asset(&fields)?;
+        let request: Fund = parse_body(body)?;
+        let asset = Self::asset(&request)?;
         let network = asset.network();
-        let units = Self::amount(&fields, asset)?;
-        let confirmations =
-            fields.integer("confirmations", 1..=MAX_BLOCKS, Some(CONFIRMED_DEPTH))?;
+        let units = Self::amount(&request, asset)?;
+        let confirmations = request.confirmations.unwrap_or(CONFIRMED_DEPTH);
+        require_within("confirmations", confirmations, 1..=MAX_BLOCKS)?;
         let fix = format!(
             "must be a deposit address on {network}: create one with `POST /api/v1/wallets/{{id}}/addresses`"
         );
-        let address = parse_address(network, fields.text("address", "rltc1p…")?).ok();
+        let address = parse_address(network, &request.address).ok();
         let address = (address.map(|address| address.to_string()))
             .filter(|address| {
                 !self.client.list::<Address>(&format!("/addresses?address={address}")).is_empty()
             })
             .ok_or_else(|| Problem::invalid("address", &fix))?;
 
-        let is_sanctioned = fields.flag("sanctioned", false)?;
+        let is_sanctioned = request.sanctioned;
         if is_sanctioned && asset != ETHEREUM.native_asset() {
             return Err(Problem::invalid("sanctioned", "needs the asset ethereum-dev/eth"));
         }
@@ -252,16 +257,16 @@ impl Sandbox {
     }
 
     fn mine(&mut self, body: &[u8]) -> Result<Value, Problem> {
-        let fields = Fields::parse(body, &["network", "blocks"])?;
-        let network = fields.network()?;
-        self.mine_blocks(network, fields.integer("blocks", 1..=MAX_BLOCKS, Some(1))?);
+        let Mine { network, blocks } = parse_body(body)?;
+        let network = parse_network(&network)?;
+        self.mine_blocks(network, require_within("blocks", blocks.unwrap_or(1), 1..=MAX_BLOCKS)?);
         Ok(json!({ "network": network, "height": self.await_scan(network)? }))
     }
 
     fn reorg(&mut self, body: &[u8]) -> Result<Value, Problem> {
-        let fields = Fields::parse(body, &["network", "depth"])?;
-        let network = except_bitcoin(fields.network()?)?;
-        let depth = fields.integer("depth", 1..=MAX_REORG_DEPTH, None)?;
+        let Reorg { network, depth } = parse_body(body)?;
+        let network = except_bitcoin(parse_network(&network)?)?;
+        require_within("depth", depth, 1..=MAX_REORG_DEPTH)?;
         let tip = node_height(&self.demo.deployment, network);
         let first = self.first_heights.iter().find(|(other, _)| *other == network);
         let mined = tip.saturating_sub(first.expect("a local network").1);
@@ -290,9 +295,9 @@ impl Sandbox {
     }
 
     fn fees(&mut self, body: &[u8]) -> Result<Value, Problem> {
-        let fields = Fields::parse(body, &["network", "fee_rate"])?;
-        let network = except_bitcoin(fields.network()?)?;
-        let fee_rate = fields.integer("fee_rate", 1..=1_000, None)?;
+        let Fees { network, fee_rate } = parse_body(body)?;
+        let network = except_bitcoin(parse_network(&network)?)?;
+        require_within("fee_rate", fee_rate, 1..=1_000)?;
         if network == LITECOIN {
             // A regtest node has no fee estimates, so the server follows its minimum relay fee. The
             // empty block shows when the server has reconnected.
@@ -308,17 +313,16 @@ impl Sandbox {
     }
 
     fn settings(&mut self, body: &[u8]) -> Result<Value, Problem> {
-        let fields = Fields::parse(body, &["auto_mine", "auto_approve", "lie"])?;
-        let lie = fields.lie(self.lie)?;
-        let auto_mine = fields.flag("auto_mine", self.auto_mine)?;
-        self.auto_approve = fields.flag("auto_approve", self.auto_approve)?;
-        self.auto_mine = auto_mine;
+        let Settings { auto_mine, auto_approve, lie } = parse_body(body)?;
+        let lie = lie.unwrap_or(self.lie);
+        self.auto_approve = auto_approve.unwrap_or(self.auto_approve);
+        self.auto_mine = auto_mine.unwrap_or(self.auto_mine);
         self.tell(lie)?;
         Ok(json!({ "auto_mine": self.auto_mine, "auto_approve": self.auto_approve, "lie": lie }))
     }
 
     fn invite(&mut self, body: &[u8]) -> Result<Value, Problem> {
-        Fields::parse(body, &[])?;
+        let NoFields {} = parse_body(body)?;
         let staff = &self.demo.deployment.staff;
         let secrets = staff.invite_everywhere(&staff.institution.approvers[2].id);
         Ok(json!({
@@ -328,14 +332,14 @@ impl Sandbox {
     }
 
     fn regulator(&mut self, body: &[u8]) -> Result<Value, Problem> {
-        Fields::parse(body, &[])?;
+        let NoFields {} = parse_body(body)?;
         let database = self.regulator.get_or_insert_with(Cluster::start).database();
         Ok(json!(Regulator { database }))
     }
 
-    fn asset(fields: &Fields) -> Result<Asset, Problem> {
+    fn asset(request: &Fund) -> Result<Asset, Problem> {
         let fix = "must be bitcoin-regtest/btc, litecoin-regtest/ltc, ethereum-dev/eth or ethereum-dev/usdx";
-        let asset = fields.text("asset", "litecoin-regtest/ltc")?.parse::<Asset>().ok();
+        let asset = request.asset.parse::<Asset>().ok();
         let asset = asset.ok_or_else(|| Problem::invalid("asset", fix))?;
         let native = require_local(asset.network(), "asset")?.native_asset();
         if asset == native || asset.to_string() == TOKEN {
@@ -347,20 +351,21 @@ impl Sandbox {
 
     /// Returns `amount` or `amount_decimal` in base units. The limit keeps the faucet from running
     /// dry.
-    fn amount(fields: &Fields, asset: Asset) -> Result<u128, Problem> {
+    fn amount(request: &Fund, asset: Asset) -> Result<u128, Problem> {
         let (decimals, max) = if asset.is_native() {
             (asset.network().decimals(), 100_u128)
         } else {
             (TOKEN_DECIMALS, 1_000_000)
         };
-        let (field, amount) = if fields.has("amount") {
-            if fields.has("amount_decimal") {
+        let (field, amount) = match (&request.amount, &request.amount_decimal) {
+            (Some(units), None) => ("amount", units.parse::<Amount>().ok()),
+            (None, Some(number)) => {
+                ("amount_decimal", Amount::from_json_number(number, decimals, Rounding::Refuse))
+            }
+            (None, None) => ("amount_decimal", None),
+            (Some(_), Some(_)) => {
                 return Err(Problem::invalid("amount", "and `amount_decimal` exclude each other"));
             }
-            ("amount", fields.text("amount", "150000000")?.parse::<Amount>().ok())
-        } else {
-            let number = fields.text("amount_decimal", "1.5")?;
-            ("amount_decimal", Amount::from_json_number(number, decimals, Rounding::Refuse))
         };
         let whole = 10_u128.pow(decimals.into());
         let allowed = whole / 100..=whole * max;

@@ -6,10 +6,11 @@ use axum::{
     http::{HeaderName, StatusCode, header::CONTENT_TYPE},
     response::{IntoResponse, Response},
 };
+use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 use strongroom_api_types::responses::ProblemDocument;
 use strongroom_domain::{Network, NetworkClass};
-use strongroom_sandbox::deployment::{Lie, demo::NETWORKS};
+use strongroom_sandbox::deployment::demo::NETWORKS;
 use uuid::Uuid;
 
 const NETWORK_NAMES: &str = "bitcoin-regtest, litecoin-regtest or ethereum-dev";
@@ -77,62 +78,35 @@ pub(crate) fn require_local(network: Network, field: &str) -> Result<Network, Pr
     Err(Problem { status: StatusCode::UNPROCESSABLE_ENTITY, code, ..Problem::invalid(field, &fix) })
 }
 
-/// A JSON object in a request. Unlike serde's errors, those of its methods always name the field.
-pub(crate) struct Fields(Map<String, Value>);
-
-impl Fields {
-    /// Parses an object that has no fields other than `known`. An empty body counts as `{}`.
-    pub(crate) fn parse(body: &[u8], known: &[&str]) -> Result<Self, Problem> {
-        let parsed = if body.is_empty() { Ok(Map::new()) } else { serde_json::from_slice(body) };
-        let fields: Map<String, Value> = parsed.map_err(|error| {
-            let detail = format!("the body must be a JSON object: {error}");
-            Problem::new(StatusCode::BAD_REQUEST, "malformed", detail)
-        })?;
-        if let Some(unknown) = fields.keys().find(|name| !known.contains(&name.as_str())) {
-            return Err(Problem::invalid(unknown, &format!("is unknown: expected only {known:?}")));
+/// Parses a request's JSON object, with errors that name the field. An empty body counts as `{}`.
+pub(crate) fn parse_body<T: DeserializeOwned>(body: &[u8]) -> Result<T, Problem> {
+    let parsed = if body.is_empty() { Ok(Map::new()) } else { serde_json::from_slice(body) };
+    let fields: Map<String, Value> = parsed.map_err(|error| {
+        let detail = format!("the body must be a JSON object: {error}");
+        Problem::new(StatusCode::BAD_REQUEST, "malformed", detail)
+    })?;
+    serde_path_to_error::deserialize(Value::Object(fields)).map_err(|error| {
+        let message = error.inner().to_string();
+        // Serde reports a missing field at the object that lacks it.
+        match message.strip_prefix("missing field `").and_then(|rest| rest.strip_suffix('`')) {
+            Some(missing) => Problem::invalid(missing, "is required"),
+            None => Problem::invalid(&error.path().to_string(), &format!("is invalid: {message}")),
         }
-        Ok(Self(fields))
-    }
+    })
+}
 
-    /// Returns whether the request has this field.
-    pub(crate) fn has(&self, field: &str) -> bool {
-        self.0.contains_key(field)
-    }
+/// Refuses a value of `field` that is outside `range`.
+pub(crate) fn require_within(
+    field: &str,
+    number: u32,
+    range: RangeInclusive<u32>,
+) -> Result<u32, Problem> {
+    let fix = format!("must be an integer from {} to {}", range.start(), range.end());
+    range.contains(&number).then_some(number).ok_or_else(|| Problem::invalid(field, &fix))
+}
 
-    /// Returns a required string.
-    pub(crate) fn text(&self, field: &str, example: &str) -> Result<&str, Problem> {
-        let missing = || Problem::invalid(field, &format!("must be a string, such as {example:?}"));
-        self.0.get(field).and_then(Value::as_str).ok_or_else(missing)
-    }
-
-    /// Returns an integer in `range`. It is required unless it has a default.
-    pub(crate) fn integer(
-        &self,
-        field: &str,
-        range: RangeInclusive<u32>,
-        default: Option<u32>,
-    ) -> Result<u32, Problem> {
-        let number = self.0.get(field).map_or(default, |value| value.as_u64()?.try_into().ok());
-        let fix = format!("must be an integer from {} to {}", range.start(), range.end());
-        number.filter(|number| range.contains(number)).ok_or_else(|| Problem::invalid(field, &fix))
-    }
-
-    /// Returns an optional boolean.
-    pub(crate) fn flag(&self, field: &str, default: bool) -> Result<bool, Problem> {
-        let flag = self.0.get(field).map_or(Some(default), Value::as_bool);
-        flag.ok_or_else(|| Problem::invalid(field, "must be true or false"))
-    }
-
-    /// Returns the optional field `lie`.
-    pub(crate) fn lie(&self, default: Lie) -> Result<Lie, Problem> {
-        let lie = self.0.get("lie").cloned().map_or(Ok(default), serde_json::from_value);
-        lie.map_err(|error| Problem::invalid("lie", &format!("must name a lie: {error}")))
-    }
-
-    /// Returns the field `network`, which must be one of [`NETWORKS`].
-    pub(crate) fn network(&self) -> Result<Network, Problem> {
-        let unknown = || Problem::invalid("network", &format!("must be {NETWORK_NAMES}"));
-        let network = self.text("network", "litecoin-regtest")?.parse::<Network>().ok();
-        require_local(network.ok_or_else(unknown)?, "network")
-    }
+/// Parses the field `network`, which must be one of [`NETWORKS`].
+pub(crate) fn parse_network(name: &str) -> Result<Network, Problem> {
+    let unknown = || Problem::invalid("network", &format!("must be {NETWORK_NAMES}"));
+    require_local(name.parse().ok().ok_or_else(unknown)?, "network")
 }

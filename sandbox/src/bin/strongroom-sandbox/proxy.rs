@@ -17,9 +17,8 @@ use axum::{
 };
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
-use serde_json::Value;
-use strongroom_api_types::objects::Wallet;
-use strongroom_domain::Network;
+use serde::{Deserialize, de::IgnoredAny};
+use strongroom_api_types::{objects::Wallet, requests::CreateWallet};
 use strongroom_sandbox::deployment::demo::Demo;
 use tokio::{net::TcpStream, sync::oneshot};
 use uuid::Uuid;
@@ -136,8 +135,8 @@ impl Proxy {
     async fn vote(&self, proposal: Uuid, request: Request) -> Result<Response, Problem> {
         let (mut head, body) = request.into_parts();
         let body = buffer(body).await?;
-        let vote: Value = serde_json::from_slice(&body).unwrap_or_default();
-        if !vote["signature"].is_null() || !vote["evidence"].is_null() {
+        let proof = serde_json::from_slice::<VoteProof>(&body);
+        if proof.is_ok_and(|proof| proof.signature.is_some() || proof.evidence.is_some()) {
             return self.forward(Request::from_parts(head, Body::from(body))).await;
         }
         self.require_token(&head.headers)?;
@@ -157,8 +156,8 @@ impl Proxy {
     async fn create_wallet(&self, request: Request) -> Result<Response, Problem> {
         let (head, body) = request.into_parts();
         let body = buffer(body).await?;
-        let wanted: Value = serde_json::from_slice(&body).unwrap_or_default();
-        if let Some(Ok(network)) = wanted["network"].as_str().map(str::parse::<Network>) {
+        // The server reports what is wrong with any other body.
+        if let Ok(CreateWallet { network, .. }) = serde_json::from_slice(&body) {
             require_local(network, "network")?;
         }
         let response = self.forward(Request::from_parts(head, Body::from(body))).await?;
@@ -187,6 +186,13 @@ impl Proxy {
             Problem::new(StatusCode::BAD_GATEWAY, "server_unreachable", detail)
         })
     }
+}
+
+/// The fields of a vote that its caller has signed. The server validates them.
+#[derive(Deserialize)]
+struct VoteProof {
+    signature: Option<IgnoredAny>,
+    evidence: Option<IgnoredAny>,
 }
 
 /// Serves the sandbox's own routes, adds the shortcuts for votes, wallets and guests, and forwards

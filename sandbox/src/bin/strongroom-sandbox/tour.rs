@@ -5,9 +5,11 @@ use std::sync::mpsc::{self, Sender};
 
 use serde_json::json;
 use strongroom_api_types::objects::{Approval, Deposit, Transaction};
-use strongroom_api_types::{DepositState, TransferState};
+use strongroom_api_types::{DepositState, TransferState, requests::OpenProposal};
+use strongroom_domain::proposal::{ProposedScreening, Subject};
+use strongroom_domain::screening::{ScreeningCheck, ScreeningSubject};
 use strongroom_domain::{Amount, Digest, Network, ProposalId};
-use strongroom_sandbox::deployment::demo::{COLD_WALLET, ETHEREUM, HSM_WALLET};
+use strongroom_sandbox::deployment::demo::{COLD_WALLET, ETHEREUM, HSM_WALLET, requests::Fund};
 use strongroom_sandbox::deployment::{Client, Deployment, parse};
 use strongroom_sandbox::journey::{CustodyAccount, Withdrawal, amounts};
 use strongroom_sandbox::regtest::LightningNetwork;
@@ -109,10 +111,8 @@ fn show_refusals(stage: &Stage<'_>) {
     show("blocked", "an initiator's approval of their own withdrawal");
 
     let address = stage.demo.deposit_address("Hot ETH", "Harbor Trading");
-    let payment = json!({
-        "asset": ETHEREUM.native_asset(), "address": address, "amount_decimal": "1.5",
-        "sanctioned": true,
-    });
+    let payment = Fund::new(ETHEREUM.native_asset().to_string(), address, "1.5");
+    let payment = json!(Fund { sanctioned: true, ..payment });
     let deposit: Funding = parse(&stage.demo.control("fund", &payment));
     let to_listed = format!(
         "strongroom transaction create '1 ETH' --wallet 'Hot ETH' --client 'Harbor Trading' --to {} \
@@ -191,9 +191,13 @@ fn clear_deposit(strongroom: &Deployment, custody: &CustodyAccount) {
         Client::new(&strongroom.staff.url, &strongroom.root.join("users/compliance.token"));
     let path = format!("/deposits?wallet_id={}&state=pending_screening", custody.wallet);
     let deposit: Deposit = officer.wait_for_item(&path, |_| true);
-    let (about, record) = (json!({ "deposit": deposit.id }), Digest::sha256(b"expected"));
-    let subject = json!({ "screening": { "about": about, "check": "lists", "record": record } });
-    let proposal: Approval = officer.post("/approvals", &json!({ "subject": subject })).parse();
+    let subject = Subject::Screening(ProposedScreening {
+        about: ScreeningSubject::Deposit(deposit.id),
+        check: ScreeningCheck::Lists,
+        record: Digest::sha256(b"expected"),
+    });
+    let request = json!(OpenProposal { subject, expires_in_s: None });
+    let proposal: Approval = officer.post("/approvals", &request).parse();
     strongroom.staff.approve(&proposal.id.to_string());
 }
 

@@ -6,6 +6,7 @@
 
 mod backups;
 mod genesis;
+pub mod requests;
 mod sample_data;
 mod services;
 mod staff;

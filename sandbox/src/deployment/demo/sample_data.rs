@@ -7,11 +7,18 @@ use std::thread;
 use serde_json::json;
 use strongroom_api_types::PolicyRow;
 use strongroom_api_types::objects::{Account, Deposit, Wallet};
+use strongroom_api_types::requests::{CreateClient, CreateWallet, OpenAccount, RequestKey};
 use strongroom_api_types::responses::ListPage;
-use strongroom_domain::{Network, WalletId, key::Protocol, policy::PolicyRule, wallet::Tier};
+use strongroom_domain::{
+    Amount, Network, WalletId,
+    account::AccountKind,
+    key::{Protocol, Waivers},
+    policy::{Label, MaxBalance, PolicyRule, Scope},
+    wallet::Tier,
+};
 
-use super::{BITCOIN, DemoStaff, ETHEREUM, LITECOIN, NETWORKS, TOKEN, joined};
-use crate::deployment::{Deployment, Staff, concurrently, parse};
+use super::{BITCOIN, DemoStaff, ETHEREUM, LITECOIN, NETWORKS, TOKEN, joined, staff::open_account};
+use crate::deployment::{Deployment, Staff, concurrently};
 use crate::journey::{CONFIRMED_DEPTH, is_proven};
 use crate::timeouts::wait_until;
 
@@ -48,18 +55,17 @@ const TOKEN_DEPOSIT: u128 = 125_000_000_000;
 pub(super) fn add(deployment: &Deployment, demo: &DemoStaff, policy: &str, token_contract: &str) {
     let Deployment { staff, networks, signers, .. } = deployment;
     let api = staff.initiator();
-    api.post("/clients", &json!({ "external_id": "treasury", "label": HOUSE, "kind": "house" }))
-        .ok();
+    create_client(staff, "treasury", HOUSE, Some(AccountKind::House));
     for (number, client) in (1041..).zip(CLIENTS) {
-        api.post("/clients", &json!({ "external_id": format!("crm-{number}"), "label": client }))
-            .ok();
+        create_client(staff, &format!("crm-{number}"), client, None);
     }
     let [btc_fees, _, eth_fees] = NETWORKS.map(|network| {
-        let account = json!({
-            "client_id": demo.client(HOUSE), "kind": "house", "asset": network.native_asset(),
-            "label": format!("{} fees", network.symbol()),
-        });
-        api.post("/accounts", &account).parse::<Account>().id.to_string()
+        let account = OpenAccount {
+            kind: Some(AccountKind::House),
+            label: Some(to_label(&format!("{} fees", network.symbol()))),
+            ..open_account(demo.client(HOUSE), network.native_asset())
+        };
+        api.post("/accounts", &json!(account)).parse::<Account>().id.to_string()
     });
     let policy = policy
         .replace(
@@ -99,8 +105,8 @@ pub(super) fn add(deployment: &Deployment, demo: &DemoStaff, policy: &str, token
             networks.utxo(network).fund(&address, amount.try_into().expect("a small amount"));
         }
     }
-    api.post("/accounts", &json!({ "client_id": demo.client("Harbor Trading"), "asset": TOKEN }))
-        .ok();
+    let account = open_account(demo.client("Harbor Trading"), TOKEN.parse().expect("an asset"));
+    api.post("/accounts", &json!(account)).ok();
     let address = demo.deposit_address("Hot ETH", "Harbor Trading");
     networks.ethereum.pay_token(token_contract, &address, TOKEN_DEPOSIT);
     for network in NETWORKS {
@@ -111,8 +117,24 @@ pub(super) fn add(deployment: &Deployment, demo: &DemoStaff, policy: &str, token
     });
 }
 
+fn to_label(text: &str) -> Label {
+    Label::try_from(text.to_owned()).expect("a label")
+}
+
+fn create_client(staff: &Staff, external_id: &str, label: &str, kind: Option<AccountKind>) {
+    let (external_id, label) = (to_label(external_id), Some(to_label(label)));
+    staff.initiator().post("/clients", &json!(CreateClient { external_id, kind, label })).ok();
+}
+
 fn create_wallet(staff: &Staff, label: &str, network: Network, tier: Tier, key: &str) -> WalletId {
-    let wallet = json!({ "label": label, "network": network, "tier": tier, "key_id": key });
+    let wallet = json!(CreateWallet {
+        network,
+        key_id: Some(key.parse().expect("an ID")),
+        participants: None,
+        threshold: None,
+        tier: Some(tier),
+        label: Some(to_label(label)),
+    });
     staff.initiator().post("/wallets", &wallet).parse::<Wallet>().id
 }
 
@@ -121,9 +143,17 @@ impl DemoStaff {
     pub(super) fn add_cold_wallet(&self) {
         let staff = &self.staff;
         let hot = self.wallet("Hot BTC").id;
-        let participants: Vec<_> = self.vaults.iter().map(|vault| &vault.id).collect();
-        let request = json!({
-            "protocol": Protocol::MultisigP2wsh.name(), "threshold": 2, "participants": participants,
+        let request = json!(RequestKey {
+            protocol: Protocol::MultisigP2wsh,
+            threshold: 2,
+            participants: self
+                .vaults
+                .iter()
+                .map(|vault| vault.id.parse().expect("an ID"))
+                .collect(),
+            cosigners: Vec::new(),
+            waivers: Waivers::default(),
+            expires_in_s: None,
         });
         let key = staff.start_key(&request).to_string();
         self.hold_offline_sessions_until(&format!("/keys/{key}"), is_proven);
@@ -132,13 +162,13 @@ impl DemoStaff {
         self.deposit_address(COLD_WALLET, HOUSE);
         self.fund(&self.deposit_address(COLD_WALLET, "Nordlys Pension"), "45 BTC");
 
-        let [max, keep, low] = [8, 4, 1].map(|coins| (coins * COIN).to_string());
-        let cap = json!({
-            "asset": BITCOIN.native_asset(), "max": max, "keep": keep, "low": low, "colder": cold,
-        });
-        let rule: PolicyRule = parse(&json!({
-            "id": "hot-btc-max-balance", "scope": { "wallets": [hot] }, "effect": { "max_balance": cap },
-        }));
+        let [max, keep, low] = [8, 4, 1].map(|coins| Amount::new(coins * COIN));
+        let cap = MaxBalance { asset: BITCOIN.native_asset(), max, keep, low, colder: cold };
+        let rule = PolicyRule {
+            id: to_label("hot-btc-max-balance"),
+            scope: Scope { wallets: [hot].into(), ..Scope::default() },
+            effect: cap.into(),
+        };
         // The visitor's own policy change can overtake this one.
         wait_until("the hot wallet's max balance", || {
             let mut policy = staff.current_policy();

@@ -7,9 +7,10 @@ use anyhow::Context as _;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use strongroom_api_types::objects::{self, Account, Address, Wallet};
-use strongroom_domain::{ClientId, SignerId, policy::Label};
+use strongroom_api_types::requests::{DeriveAddress, OpenAccount};
+use strongroom_domain::{Asset, ClientId, SignerId, policy::Label};
 
-use super::{DemoOptions, NETWORKS, SIGNERS, TOKEN};
+use super::{DemoOptions, NETWORKS, SIGNERS, TOKEN, requests::Fund};
 use crate::deployment::{AirGappedHost, Client, Deployment, SignerProcess, Staff, binaries::run};
 use crate::journey::TIMEOUT;
 
@@ -90,10 +91,7 @@ impl DemoStaff {
         let (number, symbol) = amount.split_once(' ').expect("an amount with its unit");
         let network = NETWORKS.into_iter().find(|network| network.symbol() == symbol);
         let asset = network.map_or(TOKEN.to_owned(), |network| network.native_asset().to_string());
-        self.control(
-            "fund",
-            &json!({ "asset": asset, "address": address, "amount_decimal": number }),
-        );
+        self.control("fund", &json!(Fund::new(asset, address.to_owned(), number)));
     }
 
     /// Returns the wallet with this label, or its latest successor.
@@ -137,12 +135,12 @@ impl DemoStaff {
         let existing = api.list(&format!("/addresses?wallet_id={id}&client_id={client}")).pop();
         let address: Address = existing.unwrap_or_else(|| {
             let asset = wallet.network.native_asset();
-            let open =
-                || api.post("/accounts", &json!({ "client_id": client, "asset": asset })).parse();
+            let open = || api.post("/accounts", &json!(open_account(client, asset))).parse();
             let accounts = api.list(&format!("/accounts?client_id={client}&asset={asset}"));
             let account: Account = accounts.into_iter().next().unwrap_or_else(open);
-            api.post(&format!("/wallets/{id}/addresses"), &json!({ "account_id": account.id }))
-                .parse()
+            let request =
+                DeriveAddress { client_id: None, account_id: Some(account.id), amount: None };
+            api.post(&format!("/wallets/{id}/addresses"), &json!(request)).parse()
         });
         address.address.to_string()
     }
@@ -161,4 +159,9 @@ impl DemoStaff {
             is_done(object)
         })
     }
+}
+
+/// Returns the request for an existing client's account in this asset.
+pub(super) const fn open_account(client: ClientId, asset: Asset) -> OpenAccount {
+    OpenAccount { client_id: Some(client), asset, kind: None, label: None, client_label: None }
 }

@@ -4,6 +4,7 @@
 use serde_json::json;
 use strongroom_api_types::TransferState;
 use strongroom_commands::reasons;
+use strongroom_sandbox::deployment::demo::requests::{Fees, Settings};
 use strongroom_sandbox::deployment::demo::{ETHEREUM, HSM_WALLET};
 use strongroom_sandbox::journey::TIMEOUT;
 use strongroom_sandbox::reasons::is_waiting_for;
@@ -45,9 +46,13 @@ pub(super) fn play(stage: &Stage<'_>) -> String {
 }
 
 fn outlast_a_fee_spike(stage: &Stage<'_>) -> String {
-    let set_base_fee =
-        |gwei: u32| stage.demo.control("fees", &json!({ "network": ETHEREUM, "fee_rate": gwei }));
-    let set_mining = |is_on: bool| stage.demo.control("settings", &json!({ "auto_mine": is_on }));
+    let set_base_fee = |gwei: u32| {
+        stage.demo.control("fees", &json!(Fees { network: ETHEREUM.to_string(), fee_rate: gwei }))
+    };
+    let set_mining = |is_on: bool| {
+        let settings = Settings { auto_mine: Some(is_on), ..Settings::default() };
+        stage.demo.control("settings", &json!(settings))
+    };
     stage.step("A small withdrawal doesn't wait, but fees spike right after its broadcast");
     set_mining(false);
     let stuck = stage.request(Order { amount: "0.5 ETH", ..LARGE }, "--max-fee \"0.001 ETH\"");

@@ -13,6 +13,8 @@ use std::fs::File;
 use std::panic::{self, AssertUnwindSafe};
 
 use serde_json::json;
+use strongroom_sandbox::deployment::Lie;
+use strongroom_sandbox::deployment::demo::requests::{Fees, Settings};
 use strongroom_sandbox::deployment::demo::{DemoStaff, ETHEREUM};
 use strongroom_sandbox::installed::is_installed;
 
@@ -120,9 +122,13 @@ impl Scenario {
         let played = panic::catch_unwind(AssertUnwindSafe(|| {
             println!("{}.\nTo type these commands yourself, first run:", self.summary);
             println!("$ cd {} && . ./{ENVIRONMENT_FILE}", lifecycle::relative(&demo.root));
-            let settings = json!({ "auto_mine": true, "auto_approve": true, "lie": "none" });
+            let settings = json!(Settings {
+                auto_mine: Some(true),
+                auto_approve: Some(true),
+                lie: Some(Lie::None)
+            });
             demo.control("settings", &settings);
-            demo.control("fees", &json!({ "network": ETHEREUM, "fee_rate": 1 }));
+            demo.control("fees", &json!(Fees { network: ETHEREUM.to_string(), fee_rate: 1 }));
             let stage = Stage::new(demo);
             incidents::end_all(&stage);
             lifecycle::await_completion(&stage);

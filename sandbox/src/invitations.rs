@@ -7,25 +7,30 @@
     reason = "a failed step is a failed test"
 )]
 
+use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_api_types::responses::{UserView, Users};
+use strongroom_domain::{Digest, governance::UserChange, proposal::Subject};
 use uuid::Uuid;
 
-use crate::{
-    deployment::{Deployment, Staff},
-    journey::text,
-};
+use crate::deployment::{Deployment, Staff};
 
 /// The secrets of a new invitation.
 pub struct Invitation {
     /// The invitation's hash, which the governance configuration records.
-    pub hash: String,
+    pub hash: Digest,
     /// The secret for the custody server.
     pub custody: String,
     /// The secret for the compliance server.
     pub compliance: String,
     /// The secret for a mirror.
     pub mirror: String,
+}
+
+/// The output of `strongroom user invite`.
+#[derive(Deserialize)]
+struct Invited {
+    invitation_sha256: Digest,
 }
 
 impl Staff {
@@ -49,10 +54,10 @@ impl Staff {
         invite.arg("--mirror-out").arg(&mirror);
         let output = invite.output().expect("a command");
         assert!(output.status.success(), "{output:?}");
-        let response: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+        let Invited { invitation_sha256 } = serde_json::from_slice(&output.stdout).expect("JSON");
         let read = |file| std::fs::read_to_string(file).expect("an invitation").trim().to_owned();
         Invitation {
-            hash: text(&response, "invitation_sha256"),
+            hash: invitation_sha256,
             custody: read(custody),
             compliance: read(compliance),
             mirror: read(mirror),
@@ -62,7 +67,11 @@ impl Staff {
     /// Invites an enrolled user to the custody server, the compliance server and mirrors.
     pub fn invite_everywhere(&self, user: &str) -> Invitation {
         let invitation = self.invitation();
-        self.change_users(&json!({"invite": {"user": user, "invitation": invitation.hash}}));
+        let user = user.parse().expect("an ID");
+        self.enact_proposal(Subject::Users(UserChange::Invite {
+            user,
+            invitation: invitation.hash,
+        }));
         invitation
     }
 }

@@ -16,15 +16,20 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use strongroom_api_types::objects::{Account, Address, Approval, Transaction, Wallet};
+use strongroom_api_types::requests::{
+    CastVote, ChangeLabel, CreateWallet, DeriveAddress, OpenAccount, RequestKey,
+};
 use strongroom_api_types::responses::ApprovalMessage;
 use strongroom_api_types::{
-    KeyProofState, KeyRow, KeyState, ReservesRow, ReservesState, TransactionDetails, TransferState,
+    KeyProofState, KeyRow, KeyState, RequestTransaction, ReservesRow, ReservesState,
+    TransactionDetails, TransferState,
 };
 use strongroom_domain::{
-    Amount, FundsModel, Network, SignatureKind,
+    Amount, FundsModel, Network, Priority, SignatureKind,
     account::AccountKind,
     approval_message::Vote,
-    key::{KeyScheme, Protocol},
+    key::{KeyScheme, Protocol, Waivers},
+    labels::LabelTarget,
     policy::{Destination, GasStation, Label, MaxBalance, OwnNode, PolicyRule, Scope},
     wallet::Tier,
 };
@@ -88,6 +93,28 @@ pub fn text(value: &Value, field: &str) -> String {
     value[field].as_str().unwrap_or_else(|| panic!("no {field} in {value}")).to_owned()
 }
 
+/// Returns the body of `POST /keys` for the signers with these IDs.
+pub(crate) fn key_request<'a>(
+    protocol: Protocol,
+    threshold: u16,
+    participants: impl IntoIterator<Item = &'a String>,
+) -> Value {
+    json!(RequestKey {
+        protocol,
+        threshold,
+        participants: participants.into_iter().map(|id| id.parse().expect("an ID")).collect(),
+        cosigners: Vec::new(),
+        waivers: Waivers::default(),
+        expires_in_s: None,
+    })
+}
+
+/// Returns the body that requests an account's deposit address, or with `amount`, an invoice.
+fn address_request(account: &str, amount: Option<u128>) -> Value {
+    let account_id = Some(account.parse().expect("an ID"));
+    json!(DeriveAddress { client_id: None, account_id, amount: amount.map(Amount::new) })
+}
+
 /// Returns whether a key is active. Panics if its ceremony has failed.
 fn is_active(key: &KeyRow) -> bool {
     assert!(key.state != KeyState::Failed, "the ceremony failed: {:?}", key.reason);
@@ -120,8 +147,12 @@ impl Staff {
                 let shown = read();
                 let Some(message) = message_in(&shown) else { break shown };
                 let signature = key.sign(&message);
-                let body =
-                    json!({ "vote": "approve", "key": key.public_key(), "signature": signature });
+                let body = json!(CastVote {
+                    vote: Vote::Approve,
+                    key: key.public_key(),
+                    signature: Some(signature),
+                    evidence: None
+                });
                 let response = client.post(&path, &body);
                 if response.error_code() != Some("approval_signature")
                     || message_in(&read()) == Some(message)
@@ -161,10 +192,7 @@ impl Staff {
             KeyScheme::SingleKey => (1, &self.signers[3..4]),
             KeyScheme::Threshold | KeyScheme::Multisig => (2, &self.signers[..3]),
         };
-        let protocol = protocol.name();
-        let request =
-            json!({"protocol": protocol, "threshold": threshold, "participants": participants});
-        let key = self.start_key(&request);
+        let key = self.start_key(&key_request(protocol, threshold, participants));
         self.initiator().wait_for(&format!("/keys/{key}"), is_active);
         key.to_string()
     }
@@ -208,22 +236,30 @@ impl Staff {
     }
 
     fn wallet(&self, tier: Tier, key: &str, network: Network) -> String {
-        let request = json!({"network": network.name(), "key_id": key, "tier": tier});
+        let request = json!(CreateWallet {
+            network,
+            key_id: Some(key.parse().expect("an ID")),
+            participants: None,
+            threshold: None,
+            tier: Some(tier),
+            label: None
+        });
         self.initiator().post("/wallets", &request).parse::<Wallet>().id.to_string()
     }
 
     /// Sets the wallet's label, which proposals and the console show.
     pub fn label_wallet(&self, custody: &CustodyAccount, label: &str) {
-        self.label(&format!("wallet-{}", custody.wallet), label);
+        self.label(LabelTarget::Wallet(custody.wallet.parse().expect("an ID")), label);
     }
 
     /// Sets the label of the account's client.
     pub fn label_client(&self, custody: &CustodyAccount, label: &str) {
-        self.label(&format!("client-{}", self.client_id(custody)), label);
+        self.label(LabelTarget::Client(self.account(&custody.account).client_id), label);
     }
 
-    fn label(&self, subject: &str, label: &str) {
-        self.initiator().post("/labels", &json!({"labeled": subject, "label": label})).ok();
+    fn label(&self, labeled: LabelTarget, label: &str) {
+        let label = Label::try_from(label.to_owned()).expect("a label");
+        self.initiator().post("/labels", &json!(ChangeLabel { labeled, label })).ok();
     }
 
     /// Returns the ID of the account's client.
@@ -246,7 +282,13 @@ impl Staff {
     /// Creates an account for a new client, and its deposit address in the wallet. Returns the
     /// account's ID and the address.
     fn client_of(&self, kind: AccountKind, wallet: &str, network: Network) -> (String, String) {
-        let request = json!({"asset": network.native_asset().to_string(), "kind": kind});
+        let request = json!(OpenAccount {
+            client_id: None,
+            asset: network.native_asset(),
+            kind: Some(kind),
+            label: None,
+            client_label: None
+        });
         let account =
             self.initiator().post("/accounts", &request).parse::<Account>().id.to_string();
         let address = self.address(wallet, &account, network);
@@ -256,18 +298,16 @@ impl Staff {
     /// Creates a deposit address for this account.
     fn address(&self, wallet: &str, account: &str, network: Network) -> String {
         let path = format!("/wallets/{wallet}/addresses");
-        let mut request = json!({"account_id": account});
-        if network == LightningNetwork::NETWORK {
-            // This invoice is never paid.
-            request["amount"] = json!("1000");
-        }
+        // This invoice is never paid.
+        let amount = (network == LightningNetwork::NETWORK).then_some(1_000);
+        let request = address_request(account, amount);
         self.initiator().post(&path, &request).parse::<Address>().address.to_string()
     }
 
     /// Requests an invoice for a deposit on Lightning.
     pub fn invoice(&self, to: &CustodyAccount, amount: u128) -> String {
         let path = format!("/wallets/{}/addresses", to.wallet);
-        let request = json!({"account_id": to.account, "amount": amount.to_string()});
+        let request = address_request(&to.account, Some(amount));
         let address: Address = self.initiator().post(&path, &request).parse();
         address.unverified.and_then(|unverified| unverified.invoice).expect("an invoice")
     }
@@ -325,14 +365,24 @@ impl Staff {
 
     /// Returns the JSON body of a withdrawal request, with a new external ID.
     pub fn request(&self, payment: &Withdrawal) -> Value {
-        json!({
-            "external_id": new_idempotency_key(),
-            "account_id": payment.custody.account,
-            "wallet_id": payment.custody.wallet,
-            "asset": payment.custody.network.native_asset().to_string(),
-            "amount": payment.amount.to_string(),
-            "destination": payment.destination,
-            "max_fee": payment.max_fee.to_string(),
+        json!(RequestTransaction {
+            external_id: Label::try_from(new_idempotency_key()).expect("a label"),
+            order_date: None,
+            client_id: None,
+            account_id: Some(payment.custody.account.parse().expect("an ID")),
+            wallet_id: payment.custody.wallet.parse().expect("an ID"),
+            asset: payment.custody.network.native_asset(),
+            amount: Some(Amount::new(payment.amount)),
+            amount_decimal: None,
+            subtract_fee: false,
+            destination: payment.destination.clone(),
+            call: None,
+            max_fee: Some(Amount::new(payment.max_fee)),
+            max_fee_decimal: None,
+            priority: Priority::default(),
+            fee_account_id: None,
+            auto_sign: None,
+            expires_in_s: None,
         })
     }
 

@@ -14,11 +14,9 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::{Binaries, Staff, random_key, run, write_private};
-use crate::{
-    journey::text,
-    regtest::process::{killed_with_parent, wrap},
-};
+use super::signers::{Enrollment, read_json};
+use super::{Binaries, Staff, parse, random_key, run, write_private};
+use crate::regtest::process::{killed_with_parent, wrap};
 
 /// The number on every signer's seed bag. Reporting another one raises an alert.
 const SEAL: &str = "004417";
@@ -78,8 +76,7 @@ impl AirGappedHost {
             init.args(["--custodian", custodian]);
         }
         host.operate(&init, |screen| host.respond_to_init(screen));
-        let enrollment = fs::read(host.enrollment_file()).expect("an enrollment file");
-        host.id = text(&serde_json::from_slice(&enrollment).expect("JSON"), "signer");
+        host.id = read_json::<Enrollment>(&host.enrollment_file()).signer;
         host
     }
 
@@ -198,6 +195,12 @@ impl AirGappedHost {
     }
 }
 
+/// The output of `strongroom signer airgap export`.
+#[derive(Deserialize)]
+struct Exported {
+    files: Vec<String>,
+}
+
 impl Staff {
     /// Holds one session with each of `hosts` that has pending work, and imports the responses.
     /// Returns the number of sessions.
@@ -209,8 +212,9 @@ impl Staff {
             other => other.expect("an export"),
         };
         // The files have the signers' IDs, which stay the same if a signer is renamed.
-        let files = exported["files"].to_string();
-        let due: Vec<_> = hosts.iter().filter(|host| files.contains(&host.id)).collect();
+        let Exported { files } = parse(&exported);
+        let is_due = |host: &&AirGappedHost| files.iter().any(|file| file.contains(&host.id));
+        let due: Vec<_> = hosts.iter().filter(is_due).collect();
         if due.is_empty() {
             return 0;
         }

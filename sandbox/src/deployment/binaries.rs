@@ -5,6 +5,7 @@ use std::process::{Command, Output, Stdio};
 use std::sync::Once;
 
 use serde::{Deserialize, Serialize};
+use strongroom_credentials::approval_key::ApprovalKey;
 
 use super::{random_key, write_private};
 use crate::regtest::process::killed_with_parent;
@@ -55,9 +56,8 @@ impl Binaries {
         self.command("strongroom-server")
     }
 
-    /// Creates a directory with the files `key` and `passphrase`. Returns the CLI's output, which
-    /// includes `public_key`.
-    pub(super) fn create_key(&self, directory: &Path) -> serde_json::Value {
+    /// Creates a directory with the files `key` and `passphrase`. Returns the public key, in hex.
+    pub(super) fn create_key(&self, directory: &Path) -> String {
         std::fs::create_dir_all(directory).expect("a directory");
         let key = directory.join("key");
         let passphrase = directory.join("passphrase");
@@ -67,7 +67,8 @@ impl Binaries {
             .arg(&key)
             .arg("--passphrase-file")
             .arg(&passphrase);
-        serde_json::from_str(&run(&new)).expect("JSON")
+        run(&new);
+        ApprovalKey::public(&key).expect("a public key").public_key.to_string()
     }
 
     /// Returns a command that runs `strongroom-compliance`.

@@ -4,9 +4,11 @@
 use std::path::Path;
 
 use serde_json::{Value, json};
+use strongroom_domain::governance::{ServiceAccount, UserChange};
+use strongroom_domain::{UserId, proposal::Subject};
 use uuid::Uuid;
 
-use super::{Binaries, Deployment, Staff, binaries::run};
+use super::{Binaries, Deployment, Staff, binaries::run, parse};
 use crate::regtest::process::Process;
 
 /// Runs `strongroom-compliance` and returns its JSON output.
@@ -28,20 +30,23 @@ pub fn serve(binaries: &Binaries, directory: &Path) -> Process {
 
 /// Enrolls a service account with this Ed25519 key, and returns its ID.
 pub(super) fn enroll_key(staff: &Staff, public_key: &str, roles: &[&str]) -> String {
-    let service_account = Uuid::new_v4().to_string();
-    staff.change_users(&json!({ "enroll_service_account": {
-        "id": service_account, "key": public_key, "roles": roles, "scopes": [],
-        "networks": [], "expires_at": "2100-01-01T00:00:00.000000Z",
-    }}));
-    service_account
+    let id = UserId(Uuid::new_v4());
+    staff.enact_proposal(Subject::Users(UserChange::EnrollServiceAccount(ServiceAccount {
+        id,
+        key: public_key.parse().expect("a public key"),
+        roles: parse(&json!(roles)),
+        scopes: [].into(),
+        networks: Vec::new(),
+        expires_at: "2100-01-01T00:00:00.000000Z".parse().expect("a time"),
+    })));
+    id.to_string()
 }
 
 impl Staff {
     /// Creates `key` and `passphrase` in this directory, and enrolls a service account with that
     /// key. Returns its ID.
     pub fn enroll_service(&self, directory: &Path, roles: &[&str]) -> String {
-        let public = self.binaries.create_key(directory);
-        enroll_key(self, public["public_key"].as_str().expect("a public key"), roles)
+        enroll_key(self, &self.binaries.create_key(directory), roles)
     }
 }
 

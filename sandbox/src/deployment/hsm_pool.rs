@@ -8,8 +8,8 @@ use serde_json::json;
 use strongroom_api_types::KeyRow;
 use strongroom_domain::reasons;
 
-use super::{SignerProcess, Staff};
-use crate::journey::is_proven;
+use super::{SignerProcess, Staff, parse};
+use crate::journey::{is_proven, key_request};
 
 /// Recursively copies a token's directory, with all its objects.
 pub fn replicate(from: &Path, to: &Path) {
@@ -37,7 +37,7 @@ impl Staff {
     /// it missing, and returns the active key.
     pub fn pool_key(&self, protocol: &str, [creator, copy]: [&SignerProcess; 2]) -> KeyRow {
         let participants = [&creator.id, &copy.id];
-        let request = json!({"protocol": protocol, "threshold": 1, "participants": participants});
+        let request = key_request(parse(&json!(protocol)), 1, participants);
         let path = format!("/keys/{}", self.start_key(&request));
         let client = self.initiator();
         client.wait_for(&path, |key: &KeyRow| {

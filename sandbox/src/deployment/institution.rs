@@ -10,9 +10,9 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use strongroom_credentials::approval_key::ApprovalKey;
-use strongroom_domain::{Network, NetworkClass};
+use strongroom_domain::governance::{self, Role, UserChange};
+use strongroom_domain::{Network, NetworkClass, approval_key, policy::Label, proposal::Subject};
 use strongroom_secrets::{IfExists, read_secret, write_durably};
 use strongroom_server::data_directory::DataDirectory;
 use uuid::Uuid;
@@ -107,12 +107,15 @@ impl User {
         let users = deployment.root.join("users");
         let auto_approver = Self::new(&users, name).with_key(binaries, &users);
         let (key, _) = auto_approver.key.as_ref().expect("an approver");
-        let key = std::fs::read(key.join("public.json")).expect("a public key");
-        let key: Value = serde_json::from_slice(&key).expect("JSON");
-        deployment.staff.change_users(&json!({ "enroll": {
-            "id": auto_approver.id, "roles": ["approver"], "groups": ["auto-approvers"], "auto_approver": true,
-            "approval_keys": [{ "ed25519": { "key": key["public_key"] } }], "invitation": null,
-        }}));
+        let key = ApprovalKey::public(key).expect("a public key").public_key;
+        deployment.staff.enact_proposal(Subject::Users(UserChange::Enroll(governance::User {
+            id: auto_approver.id.parse().expect("an ID"),
+            roles: [Role::Approver].into(),
+            groups: [Label::try_from("auto-approvers".to_owned()).expect("a label")].into(),
+            approval_keys: vec![approval_key::ApprovalKey::Ed25519 { key }],
+            invitation: None,
+            auto_approver: true,
+        })));
         auto_approver.token(binaries, &deployment.server.config(), &["approver"], &[]);
         auto_approver
     }
@@ -221,6 +224,12 @@ impl Institution {
     }
 }
 
+/// The output of `strongroom-server genesis apply`.
+#[derive(Deserialize)]
+struct AppliedGenesis {
+    genesis: String,
+}
+
 /// Drafts the governance configuration, has each approver sign it, and initializes the log with it.
 /// Returns the genesis hash.
 fn apply_genesis(binaries: &Binaries, config: &Path, draft: &Path, approvers: &[User]) -> String {
@@ -240,8 +249,7 @@ fn apply_genesis(binaries: &Binaries, config: &Path, draft: &Path, approvers: &[
         run(sign.arg("--config").arg(approver.config("http://127.0.0.1:0")));
         signature
     }));
-    let response: Value = serde_json::from_str(&run(&command)).expect("JSON");
-    response["genesis"].as_str().expect("the genesis leaf").to_owned()
+    serde_json::from_str::<AppliedGenesis>(&run(&command)).expect("JSON").genesis
 }
 
 /// Renders the tests' `governance.toml`, whose policy admits no network outside `networks`. The

@@ -14,10 +14,7 @@ use super::{
     Binaries, Client, Deployment, Liar, User, binaries::run, compliance::enroll_key, random_key,
     write_private,
 };
-use crate::{
-    journey::text,
-    regtest::process::{Process, assert_free, free_port},
-};
+use crate::regtest::process::{Process, assert_free, free_port};
 
 /// The word that a mirror logs once it has caught up and serves the API.
 const READY: &str = "serving";
@@ -208,7 +205,7 @@ impl Deployment {
         match credential {
             MirrorCredential::NewAccount(roles) => {
                 self.remove_unobserved_mainnets();
-                let key = text(&self.staff.binaries.create_key(directory), "public_key");
+                let key = self.staff.binaries.create_key(directory);
                 let id = enroll_key(&self.staff, &key, roles);
                 Some(MirrorAccount { id, roles: roles.clone(), directory: directory.to_owned() })
             }

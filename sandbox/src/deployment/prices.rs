@@ -7,10 +7,7 @@ use serde_json::json;
 use strongroom_domain::Network;
 
 use super::{Binaries, ServerProcess};
-use crate::{
-    journey::text,
-    regtest::{process::Process, serve_json},
-};
+use crate::regtest::{process::Process, serve_json};
 
 /// The process that signs the prices. It runs until this is dropped.
 pub struct TestPrices {
@@ -28,7 +25,7 @@ impl TestPrices {
     /// admits it.
     pub fn start(binaries: &Binaries, root: &Path) -> Self {
         let directory = root.join("prices");
-        let key = text(&binaries.create_key(&directory), "public_key");
+        let key = binaries.create_key(&directory);
         let prices = [
             (Network::LITECOIN_REGTEST.native_asset(), "80.25"),
             (Network::ETHEREUM_DEV.native_asset(), "3000"),

@@ -2,6 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use serde::{Deserialize, de::DeserializeOwned};
+use strongroom_server::data_directory::Identity;
+
 use super::{Binaries, Hsm, binaries::run, random_key, write_private};
 use crate::regtest::process::{Process, assert_free, free_port};
 
@@ -65,7 +68,7 @@ impl SignerProcess {
 
     /// Reads the signer's ID from its data directory.
     fn identified(self) -> Self {
-        Self { id: json_text(&self.enrollment(), "signer"), ..self }
+        Self { id: read_json::<Enrollment>(&self.enrollment()).signer, ..self }
     }
 
     /// Opens the signer in this directory, with new ports.
@@ -176,12 +179,15 @@ impl SignerProcess {
 
 /// Returns the key with which signers and the gate authenticate the server in `root`.
 pub(super) fn server_key(root: &Path) -> String {
-    json_text(&root.join("server/data/server.json"), "tls_public_key")
+    read_json::<Identity>(&root.join("server/data/server.json")).tls_public_key.to_string()
 }
 
-/// Reads a string field from a JSON file.
-fn json_text(file: &Path, field: &str) -> String {
-    let bytes = std::fs::read(file).expect("a file");
-    let json: serde_json::Value = serde_json::from_slice(&bytes).expect("JSON");
-    json[field].as_str().expect("a text").to_owned()
+/// The part of a signer's `enrollment.json` that a deployment needs.
+#[derive(Deserialize)]
+pub(super) struct Enrollment {
+    pub(super) signer: String,
+}
+
+pub(super) fn read_json<T: DeserializeOwned>(file: &Path) -> T {
+    serde_json::from_slice(&std::fs::read(file).expect("a file")).expect("JSON")
 }

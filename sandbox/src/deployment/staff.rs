@@ -6,9 +6,10 @@ use anyhow::anyhow;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use strongroom_api_types::objects::Approval;
+use strongroom_api_types::requests::OpenProposal;
 use strongroom_api_types::responses::{Alert, KeyRequested};
 use strongroom_api_types::{PolicyRow, RenderedReason};
-use strongroom_domain::{KeyId, Network, policy::Policy};
+use strongroom_domain::{KeyId, Network, policy::Policy, proposal::Subject};
 
 use super::{Binaries, Client, Institution, User, binaries::output, parse};
 use crate::reasons::involves;
@@ -96,9 +97,15 @@ impl Staff {
     }
 
     /// Proposes `subject` as the initiator, and approves it.
-    pub fn propose_and_approve(&self, subject: &Value) {
-        let response = self.initiator().post("/approvals", &json!({ "subject": subject }));
+    pub fn enact_proposal(&self, subject: Subject) {
+        let request = json!(OpenProposal { subject, expires_in_s: None });
+        let response = self.initiator().post("/approvals", &request);
         self.approve(&response.parse::<Approval>().id.to_string());
+    }
+
+    /// Like [`Self::enact_proposal`], for a subject in JSON.
+    pub fn propose_and_approve(&self, subject: &Value) {
+        self.enact_proposal(parse(subject));
     }
 
     /// Requests a key with this body of `POST /keys`, and approves it. Returns its ID without
@@ -124,8 +131,9 @@ impl Staff {
     /// Proposes and approves `policy` as the next version, and waits until it is in force.
     pub fn enact_policy(&self, mut policy: Policy) {
         policy.version += 1;
-        self.propose_and_approve(&json!({ "policy_change": policy }));
-        self.initiator().wait_for("/policy", |row: &PolicyRow| row.version == policy.version);
+        let version = policy.version;
+        self.enact_proposal(Subject::PolicyChange(policy));
+        self.initiator().wait_for("/policy", |row: &PolicyRow| row.version == version);
     }
 
     /// Waits for an alert whose reason, or one of its causes, has this code. Returns its reason.

@@ -7,19 +7,19 @@ use std::thread;
 use serde_json::json;
 use strongroom_api_types::PolicyRow;
 use strongroom_api_types::objects::{Account, Deposit, Wallet};
-use strongroom_api_types::requests::{CreateClient, CreateWallet, OpenAccount, RequestKey};
+use strongroom_api_types::requests::{CreateClient, CreateWallet, OpenAccount};
 use strongroom_api_types::responses::ListPage;
 use strongroom_domain::{
     Amount, Network, WalletId,
     account::AccountKind,
-    key::{Protocol, Waivers},
+    key::Protocol,
     policy::{Label, MaxBalance, PolicyRule, Scope},
     wallet::Tier,
 };
 
 use super::{BITCOIN, DemoStaff, ETHEREUM, LITECOIN, NETWORKS, TOKEN, joined, staff::open_account};
 use crate::deployment::{Deployment, Staff, concurrently};
-use crate::journey::{CONFIRMED_DEPTH, is_proven};
+use crate::journey::{CONFIRMED_DEPTH, is_proven, key_request};
 use crate::timeouts::wait_until;
 
 /// The label of the multisig wallet on air-gapped signers.
@@ -143,18 +143,8 @@ impl DemoStaff {
     pub(super) fn add_cold_wallet(&self) {
         let staff = &self.staff;
         let hot = self.wallet("Hot BTC").id;
-        let request = json!(RequestKey {
-            protocol: Protocol::MultisigP2wsh,
-            threshold: 2,
-            participants: self
-                .vaults
-                .iter()
-                .map(|vault| vault.id.parse().expect("an ID"))
-                .collect(),
-            cosigners: Vec::new(),
-            waivers: Waivers::default(),
-            expires_in_s: None,
-        });
+        let request =
+            key_request(Protocol::MultisigP2wsh, 2, self.vaults.iter().map(|vault| &vault.id));
         let key = staff.start_key(&request).to_string();
         self.hold_offline_sessions_until(&format!("/keys/{key}"), is_proven);
         let cold = create_wallet(staff, COLD_WALLET, BITCOIN, Tier::Cold, &key);

@@ -439,8 +439,8 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx,
 ///
 /// A wallet address must derive from the wallet's key, or a payment to an attacker could be
 /// credited as a client's deposit. A signed transaction must match its attempt. This also checks
-/// the commands that end a transfer, clients' proofs of address ownership, and wallet signatures in
-/// a proof of reserves.
+/// the commands that end a transfer or authorize a CPFP child, clients' proofs of address ownership,
+/// and wallet signatures in a proof of reserves.
 pub(crate) fn check_content(
     state: &State,
     command: &Command,
@@ -448,7 +448,27 @@ pub(crate) fn check_content(
     time: Timestamp,
 ) -> Result<(), Refusal> {
     check_end(state, command, time)?;
+    if let Command::AuthorizeReturn { transfer, returned } = command
+        && let ReturnPurpose::Cpfp { parent } = returned.returns
+    {
+        check_child(&TransferContext::from_state(state, *transfer)?, parent, returned.attempt.fee)?;
+    }
     events.iter().try_for_each(|(stream, event)| check_event(state, *stream, event, time))
+}
+
+/// Checks that a CPFP child of `parent` can pay `fee`.
+///
+/// Once a child is authorized, its parent can't be confirmed without one. `decide` has checked that
+/// `fee` fits the max fee, so this guarantees that the planner can build one, whatever the bytes of
+/// this one are. Otherwise a compromised server could lock the parent's change forever.
+fn check_child(context: &TransferContext<'_>, parent: u32, fee: Amount) -> Result<(), Refusal> {
+    let network = context.wallet.active_wallet.network;
+    let package = context.attempts.package(parent)?;
+    let ancestors: Vec<_> = package.iter().map(|signed| &signed.authorized.unsigned).collect();
+    if family(network).map_err(invalid)?.allows_child(&context.wallet, &ancestors, fee) {
+        return Ok(());
+    }
+    Err(mismatch(reasons::transaction_cpfp_impossible(parent, network.native_asset().amount(fee))))
 }
 
 /// Validates the chain-specific content of one event. Events without any are accepted.

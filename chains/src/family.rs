@@ -156,6 +156,17 @@ pub trait ChainFamily: MessageScheme {
         Ok(Vec::new())
     }
 
+    /// Returns whether a CPFP child that pays `fee` can be built and relayed. `ancestors` are the
+    /// unsigned transactions of its package: the payment first, and its parent last.
+    fn allows_child(
+        &self,
+        _context: &WalletContext<'_>,
+        _ancestors: &[&Bytes],
+        _fee: Amount,
+    ) -> bool {
+        false
+    }
+
     /// Verifies the proof of payment in a confirmed payment's block reference, on networks where
     /// the recipient provides one (Lightning's preimage).
     fn check_proof(&self, _unsigned: &Bytes, _block: &BlockRef) -> Result<(), TransactionError> {

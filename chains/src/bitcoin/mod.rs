@@ -188,6 +188,18 @@ impl ChainFamily for Bitcoin {
         signed::change(context.active_wallet, raw)
     }
 
+    fn allows_child(&self, context: &WalletContext<'_>, ancestors: &[&Bytes], fee: Amount) -> bool {
+        // The planner builds no child for a multisig wallet, or on Bitcoin Cash.
+        let parse = |unsigned: &&Bytes| match parse_unsigned(context.sender(), unsigned).ok()? {
+            AnyUnsignedTx::OneKey(unsigned) => (!unsigned.chain().cash).then_some(unsigned),
+            AnyUnsignedTx::Cosigners(_) => None,
+        };
+        let ancestors: Option<Vec<_>> = ancestors.iter().map(parse).collect();
+        let owns = |address: &Address| context.path_of(address);
+        let fees = ancestors.and_then(|ancestors| replace::child_fees(&ancestors, &owns));
+        fees.is_some_and(|fees| replace::sats(fee).is_ok_and(|fee| fees.contains(&fee)))
+    }
+
     fn has_contracts(&self) -> bool {
         false
     }

@@ -13,6 +13,7 @@ use super::{
     fee::{CHANGE_SCRIPT, MAX_STANDARD, WeightUnits, amount, fee, rate, weight, weight_with},
 };
 use bitcoin::{Amount as Sats, ScriptBuf, TxOut};
+use std::ops::RangeInclusive;
 use strongroom_domain::{
     AddressPath, Amount, Branch,
     wallet::{OutPoint, Utxo},
@@ -235,6 +236,25 @@ pub(super) fn package_rate(package: &[UnsignedTx]) -> Option<SatPerKvb> {
     totals(package).and_then(|(weight, fee)| rate(weight, fee))
 }
 
+/// Returns the fees that a CPFP child of the last of its `ancestors` can pay, whatever the max fee.
+/// The range is empty if the change is too small for any child. `None` without change, or on
+/// overflow.
+///
+/// The log admits no other fee, so narrowing this range invalidates existing logs.
+pub(super) fn child_fees(
+    ancestors: &[UnsignedTx],
+    owns: Ownership<'_>,
+) -> Option<RangeInclusive<u64>> {
+    let parent = ancestors.last()?;
+    let chain = parent.chain();
+    let (_, _, change) = parent.change(owns)?;
+    // The transfer waits for its last child, so one with a lower fee rate would only delay it.
+    let min_rate = package_rate(ancestors)?.max(chain.relay_rate);
+    let min = fee(weight(1, &[CHANGE_SCRIPT])?, min_rate)?;
+    let dust = dust_limit(chain, &Destination::P2tr([0; 32]).script())?;
+    Some(min..=change.to_sat().saturating_sub(dust))
+}
+
 /// Builds a CPFP child that spends the change of the last of its `ancestors`, and brings the package
 /// up to the target fee rate. The max fee applies to the sum of all their fees.
 pub fn cpfp<K: Into<SpendCondition>>(
@@ -247,7 +267,6 @@ pub fn cpfp<K: Into<SpendCondition>>(
     let parent = ancestors.last().ok_or(FeeBumpError::OutOfRange)?;
     let chain = parent.chain();
     let (ancestor_weight, ancestor_fee) = totals(ancestors).ok_or(FeeBumpError::OutOfRange)?;
-    let ancestor_rate = rate(ancestor_weight, ancestor_fee).ok_or(FeeBumpError::OutOfRange)?;
     let ancestor_fee = sats(ancestor_fee)?;
     let Some((change_index, path, value)) = parent.change(owns) else {
         // Without change, a child has nothing to spend.
@@ -264,8 +283,9 @@ pub fn cpfp<K: Into<SpendCondition>>(
     let relayed = fee(cpfp_weight, chain.relay_rate).ok_or(FeeBumpError::OutOfRange)?;
     let replaced = bump.replaced.map_or(Ok(0), sats)?;
     let min = relayed.checked_add(replaced).ok_or(FeeBumpError::OutOfRange)?;
-    // The transfer waits for its last child, so one with a lower fee rate would only delay it.
-    let min = min.max(fee(cpfp_weight, ancestor_rate).ok_or(FeeBumpError::OutOfRange)?);
+    let (lowest, affordable) =
+        child_fees(ancestors, owns).ok_or(FeeBumpError::OutOfRange)?.into_inner();
+    let min = min.max(lowest);
     let fee_at_rate =
         fee(total_weight, bump.rate).ok_or(FeeBumpError::OutOfRange)?.saturating_sub(ancestor_fee);
     let max = sats(bump.max_fee).unwrap_or(chain.max_money).saturating_sub(ancestor_fee);
@@ -277,8 +297,6 @@ pub fn cpfp<K: Into<SpendCondition>>(
         });
     }
     // Change that can't reach the target rate still pays what it can.
-    let dust = dust_limit(chain, &Destination::P2tr([0; 32]).script());
-    let affordable = value.to_sat().saturating_sub(dust.ok_or(FeeBumpError::OutOfRange)?);
     return_to_wallet(chain, &[utxo], change, &key_of, fee_at_rate.min(affordable).clamp(min, max))
 }
 

@@ -15,7 +15,7 @@ mod limits;
 mod pricing;
 
 use super::{
-    CheckedTx, TransferContext, check, check_arrival, check_attempt, check_change,
+    CheckedTx, TransferContext, check, check_arrival, check_attempt, check_change, check_child,
     check_leaves_change,
 };
 use crate::{
@@ -410,7 +410,7 @@ impl ApprovedWithdrawal {
     fn sign(&mut self) {
         let attempt = self.transfer.attempts().unwrap().current.attempt;
         let raw = Bytes::default();
-        let transaction = "".into();
+        let transaction = format!("id{attempt}").into();
         self.record(AttemptSigned { attempt, raw, transaction });
     }
 
@@ -1170,6 +1170,39 @@ fn a_cpfp_child_spends_only_the_change_of_its_parent() {
     let Transfer::Signed(attempts) = &mut withdrawal.transfer else { panic!("not signed") };
     attempts.request.intent.max_fee = second.fee().unwrap();
     refused(verify_cpfp(&mut withdrawal, number, &of_second).0, ErrorCode::SignerIntentMismatch);
+}
+
+/// Otherwise a compromised server could keep the parent from ever being confirmed.
+#[test]
+fn a_child_can_be_authorized_only_if_the_planner_can_build_one() {
+    let signed = |network| {
+        let mut withdrawal = ApprovedWithdrawal::on(network);
+        let payment = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
+        withdrawal.verify_attempt(payment).unwrap();
+        withdrawal.sign();
+        withdrawal
+    };
+    let is_allowed =
+        |withdrawal: &ApprovedWithdrawal, fee| check_child(&withdrawal.context(), 1, fee).is_ok();
+    for network in [Network::BITCOIN_CASH, Network::CARDANO] {
+        assert!(!is_allowed(&signed(network), sats(300_000)), "{network}");
+    }
+    let withdrawal = signed(Network::LITECOIN_REGTEST);
+    let attempts = withdrawal.attempts();
+    let parent = withdrawal.context().decode(&attempts.current).unwrap();
+    let change = *parent.change.values().next().unwrap();
+    assert!(!is_allowed(&withdrawal, change) && !is_allowed(&withdrawal, sats(1)));
+    // However high the market rate is, any fee that the log admits leaves room for a child.
+    let market = bitcoin::BitcoinTxParams { per_kvb: 1_000_000_000, floor_per_kvb: 1_000 };
+    let planner = crate::planner(Network::LITECOIN_REGTEST).unwrap();
+    let returns = Some(ReturnPurpose::Cpfp { parent: 1 });
+    let fees: Vec<_> = (1..100_000).map(sats).collect();
+    let lowest = fees[fees.partition_point(|fee| !is_allowed(&withdrawal, *fee))];
+    for fee in [lowest, change.saturating_sub(sats(10_000))] {
+        let stuck = StuckTransfer { attempts, returns, max_fee: parent.cost.saturating_add(fee) };
+        let child = planner.replace(&withdrawal.wallet_context(), &stuck, &TxParams::new(&market));
+        assert!(is_allowed(&withdrawal, fee) && is_allowed(&withdrawal, child.unwrap().fee));
+    }
 }
 
 #[test]

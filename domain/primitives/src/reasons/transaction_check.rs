@@ -1,7 +1,10 @@
 //! Why a transaction, or other chain data in a log entry, failed verification. All chain families
 //! share these codes, and add the details of their own formats as diagnostics.
 
-use crate::{Address, AddressPath, Asset, Network, Reason, Timestamp, Txid, WalletId, Label, reason::AssetAmount, OutPoint};
+use crate::{
+    Address, AddressPath, Asset, Label, Network, OutPoint, Reason, Timestamp, Txid, WalletId,
+    reason::AssetAmount,
+};
 
 crate::define_reasons! {
     // Decoding.
@@ -72,6 +75,9 @@ crate::define_reasons! {
         "the transaction spends funds that are not reserved for the transfer";
     transaction_parent_unsigned(parent: u32) =
         "the CPFP child's parent, attempt {parent}, is not signed";
+    transaction_cpfp_impossible(parent: u32, fee: AssetAmount) =
+        "attempt {parent} can't have a CPFP child that pays {fee}: the wallet doesn't support CPFP, \
+         the fee is too low, or the change can't cover it";
     transaction_cpfp_inputs_mismatch() =
         "a CPFP child must spend its parent's change and nothing else";
 

@@ -504,6 +504,24 @@ fn a_child_that_lost_its_approval_is_signed_once_the_transfer_is_being_canceled(
 }
 
 #[test]
+fn a_reverted_payment_gets_no_child_while_another_transfer_spends_its_change() {
+    let mut ledger = TestLedger::funded();
+    pay_and_broadcast(&mut ledger, 1, LTC_WALLET);
+    let utxos = change(1, 1, 7_000);
+    let spends = Spends::Utxos(vec![utxos[0].outpoint.clone()]);
+    ledger.run(confirm_attempt(1, 1, None, 500, utxos));
+    let mut unspent = ledger.clone();
+    unspent.run(revert_transfer(1));
+    unspent.run(child(&unspent, 2, 1, 100));
+
+    ledger.approve_transfer(2, LTC_WALLET, 1_000);
+    let attempt = attempt_with_fee(&ledger, 2, 1, 500);
+    ledger.run(Command::AuthorizeAttempt { transfer: transfer(2), attempt, spends });
+    ledger.run(revert_transfer(1));
+    ledger.refused(child(&ledger, 2, 1, 100), ErrorCode::AttemptState);
+}
+
+#[test]
 fn a_canceled_withdrawal_that_confirms_first_is_paid_once() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);

@@ -3,7 +3,7 @@
 //! An *attempt* is one of the alternative transactions built for a transfer. An *abstention* is a
 //! signer's signed promise that it has not signed the transfer and never will.
 
-use crate::{KeyId, Network, SignerId, Timestamp, TransferId, OutPoint};
+use crate::{KeyId, Network, OutPoint, SignerId, Timestamp, TransferId};
 
 crate::define_reasons! {
     attempt_signers_invalid(threshold: usize) =
@@ -35,6 +35,8 @@ crate::define_reasons! {
     on_chain_failure_not_final(network: Network) =
         "a failed transaction on {network} doesn't end the transfer, because another attempt can \
          still succeed";
+    cpfp_change_spent(change: &OutPoint) =
+        "a CPFP child can't spend the change {change}, because another transfer does";
     cpfp_requires_utxos(network: Network) =
         "CPFP is not possible on {network}, where transactions have no change output";
     network_has_no_cancellation(network: Network) =

@@ -55,10 +55,14 @@ pub(in crate::rules) fn authorize_return(
         return ErrorCode::AttemptState
             .refuse(reasons::network_has_no_cancellation(wallet.network));
     }
-    let cancels = returned.returns == ReturnPurpose::Cancellation;
+    let returns = returned.returns;
     let events = state.decide_transfer(id, transfer::Command::Return(returned))?;
-    if cancels {
-        return Ok(events);
+    let ReturnPurpose::Cpfp { parent } = returns else { return Ok(events) };
+    // Before a reorg, another transfer may have spent the change. No child could then confirm, and
+    // the parent would wait for one forever.
+    let txid = state.transfer(id).attempts().and_then(|attempts| attempts.txid(parent));
+    if let Some(change) = wallet.funds.utxos()?.gone.iter().find(|gone| Some(&gone.txid) == txid) {
+        return ErrorCode::AttemptState.refuse(reasons::cpfp_change_spent(change));
     }
     check_child_approved(state, id, now)?;
     super::reorg::fund_fee_bump(state, request, events, now)

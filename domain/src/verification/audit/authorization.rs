@@ -238,7 +238,7 @@ fn check_cancellation(
 /// Returns the wallet that must own the destination, and its key.
 ///
 /// Refuses to pay a quarantined key, because an attacker may hold it. Cancellations are exempt,
-/// because they pay it nothing.
+/// because they pay it nothing, and so is a child that [winds down](Attempts::winds_down) a transfer.
 fn receiver<'log>(
     state: &'log State,
     attempts: &Attempts,
@@ -248,7 +248,9 @@ fn receiver<'log>(
         || Refusal::new(ErrorCode::InternalTransfer, reasons::receiving_wallet_unknown(wallet));
     let active_wallet = state.wallets.get(&wallet).ok_or_else(unknown)?.active()?;
     let key = state.keys.get(&active_wallet.key).ok_or_else(unknown)?;
-    if attempts.returns != Some(ReturnPurpose::Cancellation) {
+    if attempts.returns != Some(ReturnPurpose::Cancellation)
+        && !attempts.winds_down(attempts.returns)
+    {
         rules::check_receiver(state, active_wallet)?;
     }
     Ok(Some((active_wallet, key.existing()?)))
@@ -270,9 +272,12 @@ pub(super) fn required_delay_by_own_clock(
         return Ok(0);
     }
     let request = state.request(id)?;
-    let returns = state.transfer(id).attempts().and_then(|attempts| attempts.returns);
+    let cancels = state.transfer(id).attempts().is_some_and(|attempts| {
+        attempts.returns == Some(ReturnPurpose::Cancellation)
+            || attempts.winds_down(attempts.returns)
+    });
     // A cancellation pays no third party, and velocity limits don't apply to internal transfers.
-    if returns == Some(ReturnPurpose::Cancellation) || request.is_automatic() {
+    if cancels || request.is_automatic() {
         return Ok(0);
     }
     let decided = rules::reevaluate_by_own_clock(state, request, arrived_at, late)?;

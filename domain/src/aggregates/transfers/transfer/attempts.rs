@@ -47,8 +47,8 @@ pub struct Attempts {
     pub signed: Option<AttemptSigned>,
     /// Every fully signed attempt, by number. Any of them may confirm.
     pub complete: BTreeMap<u32, SignedAttempt>,
-    /// Earlier attempts with a different transaction or purpose that the log never saw fully signed.
-    /// A signer or cosigner that received one may have completed it without the server.
+    /// Earlier attempts with a different transaction, purpose or fee that the log never saw fully
+    /// signed. A signer or cosigner that received one may have completed it without the server.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub superseded: BTreeMap<u32, SupersededAttempt>,
     /// The proposal that approved a cancellation.
@@ -121,8 +121,9 @@ impl Attempts {
         let partials = if is_same_transaction { self.partials } else { BTreeMap::new() };
         let mut superseded = self.superseded;
         // A recipient of the earlier transaction may still complete it, so keep tracking it. That
-        // includes its purpose, which the server must not erase by declaring another one.
-        if (!is_same_transaction || returns != self.returns) && self.signed.is_none() {
+        // includes its purpose and fee, which the server must not erase by declaring others.
+        let is_relabeled = returns != self.returns || current.fee != self.current.fee;
+        if (!is_same_transaction || is_relabeled) && self.signed.is_none() {
             let before = SupersededAttempt { returns: self.returns, authorized: self.current };
             superseded.insert(before.authorized.attempt, before);
         }
@@ -175,10 +176,16 @@ impl Attempts {
         self.complete.get(&attempt).map(|complete| &complete.signed.transaction)
     }
 
+    /// Returns whether two attempts are the same signed transaction. The log can have one under
+    /// several numbers.
+    fn is_same(&self, attempt: u32, other: u32) -> bool {
+        self.txid(attempt).is_some_and(|txid| self.txid(other) == Some(txid))
+    }
+
     /// Returns the signed CPFP children of an attempt.
     pub fn cpfp_children(&self, attempt: u32) -> impl Iterator<Item = &SignedAttempt> {
-        let cpfp = Some(ReturnPurpose::Cpfp { parent: attempt });
-        self.complete.values().filter(move |signed| signed.returns == cpfp)
+        let is_parent = move |parent| self.is_same(parent, attempt);
+        self.complete.values().filter(move |signed| signed.parent().is_some_and(is_parent))
     }
 
     /// Returns whether a CPFP child of the signed attempt `parent` was ever authorized. It may be
@@ -186,11 +193,15 @@ impl Attempts {
     pub fn has_child(&self, parent: u32) -> bool {
         let signed = self.complete.values().map(|signed| signed.returns);
         let superseded = self.superseded.values().map(|superseded| superseded.returns);
-        // The log can have the same transaction under several numbers.
         signed.chain(superseded).chain([self.returns]).any(|returns| match returns {
-            Some(ReturnPurpose::Cpfp { parent: other }) => self.txid(other) == self.txid(parent),
+            Some(ReturnPurpose::Cpfp { parent: other }) => self.is_same(other, parent),
             Some(ReturnPurpose::Cancellation) | None => false,
         })
+    }
+
+    /// Returns whether `parent` can't be confirmed until another child is signed.
+    pub fn lacks_signed_child(&self, parent: u32) -> bool {
+        self.has_child(parent) && self.cpfp_children(parent).next().is_none()
     }
 
     /// Returns whether a child of `parent` would only bump an earlier child, by replacing it or by
@@ -227,7 +238,7 @@ impl Attempts {
     /// Returns whether `ancestor` is in the [package](Self::package) of `attempt`.
     pub fn is_in_package(&self, ancestor: u32, attempt: u32) -> bool {
         let mut package = self.package(attempt).into_iter().flatten();
-        package.any(|signed| signed.authorized.attempt == ancestor)
+        package.any(|signed| self.is_same(signed.authorized.attempt, ancestor))
     }
 
     /// Returns whether `payment` can be recorded as confirmed with the package that ends in `last`.
@@ -389,6 +400,14 @@ impl Attempts {
         ErrorCode::TransferState.refuse(reasons::transfer_reverted_by_reorg())
     }
 
+    /// Refuses to help the payment once the transfer is being canceled, or barred by a reorg.
+    fn check_may_pay(&self) -> Result<(), Refusal> {
+        if self.is_cancellation_decided() {
+            return ErrorCode::TransferState.refuse(reasons::transfer_being_canceled());
+        }
+        self.check_payable()
+    }
+
     /// Refuses unless a fee bump or a cancellation may still follow.
     fn check_replaceable(&self) -> Result<(), Refusal> {
         if self.is_cancellation_approved() || self.can_be_canceled() {
@@ -426,10 +445,7 @@ impl Attempts {
             return Ok(Vec::new());
         }
         self.check_number(&next)?;
-        if self.is_cancellation_decided() {
-            return ErrorCode::TransferState.refuse(reasons::transfer_being_canceled());
-        }
-        self.check_payable()?;
+        self.check_may_pay()?;
         self.check_replacement(next.fee)?;
         Ok(vec![next.into()])
     }
@@ -454,11 +470,9 @@ impl Attempts {
                 return ErrorCode::AttemptState.refuse(reasons::cpfp_with_subtract_fee());
             }
             ReturnPurpose::Cpfp { parent } => {
-                if !self.is_cancellation_decided() {
-                    self.check_payable()?;
-                } else if !self.bumps_child(parent) {
-                    // Only a child that could have been signed before that decision may follow.
-                    return ErrorCode::TransferState.refuse(reasons::transfer_being_canceled());
+                // Nothing may bar the bump of a child, because the transfer can't end without one.
+                if !self.bumps_child(parent) {
+                    self.check_may_pay()?;
                 }
                 // A subsidy on a UTXO network is for the cancellation, and must not help the payment
                 // to confirm.

@@ -270,7 +270,31 @@ fn a_child_counts_for_every_attempt_with_its_parents_txid() {
     let again = AttemptSigned { attempt: 2, ..signed(1) };
     let more = vec![attempt(2, 4).into(), again.into(), cpfp(2, 3, 3).into(), signed(3).into()];
     let confirm = Command::Confirm(confirmed(1, None, 4));
-    assert_eq!(when_stuck(confirm, more), Err(ErrorCode::AttemptState));
+    assert_eq!(when_stuck(confirm, more.clone()), Err(ErrorCode::AttemptState));
+    assert!(when_stuck(Command::Confirm(confirmed(1, Some(3), 7)), more).is_ok());
+}
+
+/// Otherwise the log couldn't record the child once it turns up on chain.
+#[test]
+fn a_false_fee_does_not_erase_a_child_that_may_be_signed() {
+    let given = given::<Transfer>(stuck(vec![cpfp(1, 2, 3).into(), cpfp(1, 3, 4).into()]));
+    assert!(given.is().attempts().unwrap().superseded.contains_key(&2));
+}
+
+#[test]
+fn a_reorg_after_a_cancellation_bars_no_child_that_a_payment_needs() {
+    let barred = || -> Vec<TransferEvent> {
+        vec![
+            cpfp(1, 2, 3).into(),
+            attempt(3, 5).into(),
+            signed(3).into(),
+            cancellation_approved().into(),
+            confirmed(3, None, 5).into(),
+            Reverted { block: block() }.into(),
+        ]
+    };
+    assert!(when_stuck(Command::Return(cpfp(1, 4, 3)), barred()).is_ok());
+    assert_eq!(when_stuck(Command::Return(cpfp(3, 4, 3)), barred()), Err(ErrorCode::TransferState));
 }
 
 #[test]

@@ -109,6 +109,10 @@ impl<'a> TransferContext<'a> {
     /// Returns the earliest time at which another attempt can be made. `None` means that there is
     /// no need to wait, because it can reuse the UTXOs, nonce or receipt of the earlier ones.
     pub fn next_at(&self) -> Result<Option<Timestamp>, Refusal> {
+        // Without decoding, so that a compromised server's unreadable attempt can be replaced.
+        if self.wallet.active_wallet.network.funds().has_utxos() {
+            return Ok(None);
+        }
         let current = self.decode(&self.attempts.current)?;
         let is_unshared = |used: &ConflictKey| matches!(used, ConflictKey::Transaction(_));
         if current.takes.keys().all(is_unshared) { self.final_expiry() } else { Ok(None) }

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::worker::{Next, StepError};
 use crate::{lookup, reasons};
-use strongroom_chains::{Escalation, TransferContext, planner};
+use strongroom_chains::{Escalation, TransferContext, check, planner};
 use strongroom_domain::{
     TransferId, check_child_approved,
     governance::Role,
@@ -233,9 +233,9 @@ impl Transfers {
         let Some(attempts) = transfer.attempts() else {
             return Err(StepError::Failed(reasons::signed_transaction_missing()));
         };
-        if attempts.cpfp_children(mined).next().is_none() {
+        if attempts.lacks_signed_child(mined) {
             let returns = Some(ReturnPurpose::Cpfp { parent: mined });
-            if matches!(transfer, Transfer::Signing(_)) && attempts.returns == returns {
+            if self.is_signing(id, transfer, returns) {
                 return self.sign_child(transfer, attempts, scratch).await;
             }
             return self.replace(id, attempts, returns).await;
@@ -249,7 +249,7 @@ impl Transfers {
         if let Some(last) = rejected.as_ref().map(|(child, _)| *child).or(accepted) {
             let child = attempts.signed_attempt(last)?;
             let returns = if rejected.is_some() { child.returns } else { bump_of(attempts, child) };
-            if matches!(transfer, Transfer::Signing(_)) && attempts.returns == returns {
+            if self.is_signing(id, transfer, returns) {
                 return self.sign_child(transfer, attempts, scratch).await;
             }
             if let Some((_, rejection)) = &rejected
@@ -288,6 +288,20 @@ impl Transfers {
             Some(wait) => Next::Wait(wait),
             None => self.alert(reasons::cpfp_child_unsignable(refusal.reason), Role::Initiator),
         })
+    }
+
+    /// Returns whether an attempt of the kind `returns` awaits signatures, and can get them. A
+    /// compromised server may have left one that signers will always refuse.
+    fn is_signing(
+        &self,
+        id: TransferId,
+        transfer: &Transfer,
+        returns: Option<ReturnPurpose>,
+    ) -> bool {
+        let Transfer::Signing(attempts) = transfer else { return false };
+        let now = self.bus.now();
+        attempts.returns == returns
+            && self.bus.read(|state| check(&TransferContext::from_state(state, id)?, now)).is_ok()
     }
 
     /// Gets the current attempt signed, which is a child of a confirmed payment.

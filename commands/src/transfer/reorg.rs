@@ -30,12 +30,14 @@ impl Transfers {
     pub(super) fn endangers_spender(&self, attempts: &Attempts, attempt: &SignedAttempt) -> bool {
         let spent = self.bus.read(|state| spent_output(state, attempts).cloned());
         let Some(OutPoint { txid, .. }) = spent else { return false };
-        // Any fee bump outside its package conflicts with it.
+        // Any fee bump outside its package conflicts with it. A child of such a bump adds no danger,
+        // because it can't confirm without its parent.
         attempt.signed.transaction != txid
             && attempt.returns != Some(ReturnPurpose::Cancellation)
             && attempts.complete.iter().any(|(number, kept)| {
                 kept.signed.transaction == txid
                     && !attempts.is_in_package(attempt.authorized.attempt, *number)
+                    && attempt.parent().is_none_or(|parent| attempts.is_in_package(parent, *number))
             })
     }
 

@@ -171,7 +171,8 @@ impl Transfers {
         {
             return Ok(next);
         }
-        if let Some(next) = self.wait_after_reorg(attempts, cancels) {
+        let is_required = matches!(returns, Some(ReturnPurpose::Cpfp { parent }) if attempts.lacks_signed_child(parent));
+        if !is_required && let Some(next) = self.wait_after_reorg(attempts, cancels) {
             return Ok(next);
         }
         if let Some(wait) = self.must_expire(id)? {

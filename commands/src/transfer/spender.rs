@@ -11,7 +11,7 @@ use crate::{
     worker::{Next, StepError},
 };
 use std::collections::BTreeMap;
-use strongroom_chains::{Sender, SignedTx, TransferContext, family};
+use strongroom_chains::{Sender, SignedTx, TransferContext, check, family};
 use strongroom_domain::{
     Command, Reason, State, Timestamp, TransferId,
     transfer::{Abstention, AttemptAuthorized, AttemptFound, Attempts},
@@ -117,7 +117,22 @@ fn queries(
             queries.entry(query).or_default().push(authorized.clone());
         }
     }
+    // A compromised server may have authorized the same bytes again with a false purpose or fee,
+    // under which the log wouldn't accept them.
+    for candidates in queries.values_mut() {
+        candidates.sort_by_cached_key(|candidate| !is_signable(&context, candidate, state.time));
+    }
     Some(queries)
+}
+
+/// Returns whether signers would accept the transaction of `attempt`, as it was authorized.
+fn is_signable(context: &TransferContext<'_>, attempt: &AttemptAuthorized, now: Timestamp) -> bool {
+    let all = context.attempts;
+    let superseded = all.superseded.get(&attempt.attempt).map(|superseded| superseded.returns);
+    let signed = all.complete.get(&attempt.attempt).map(|signed| signed.returns);
+    let returns = superseded.or(signed).unwrap_or(all.returns);
+    let attempts = Attempts { current: attempt.clone(), returns, ..all.clone() };
+    check(&TransferContext { attempts: &attempts, ..*context }, now).is_ok()
 }
 
 /// Returns the command for an attempt that was found on the chain. `is_awaited` means that it is

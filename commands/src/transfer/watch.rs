@@ -442,13 +442,16 @@ impl AttemptLookup<'_> {
     ) -> Result<RelayedChildren, StepError> {
         let mut relayed = RelayedChildren::default();
         while !parents.is_empty() {
-            let generation = std::mem::take(&mut parents);
+            let generation: Vec<_> = std::mem::take(&mut parents)
+                .into_iter()
+                .flat_map(|parent| self.attempts.cpfp_children(parent))
+                .map(|child| child.authorized.attempt)
+                .collect();
             for child in children.iter().rev() {
-                let is_next = child.parent().is_some_and(|parent| generation.contains(&parent));
-                if !is_next || self.is_withheld(child) {
+                let number = child.authorized.attempt;
+                if !generation.contains(&number) || self.is_withheld(child) {
                     continue;
                 }
-                let number = child.authorized.attempt;
                 let Some(rejection) = submit(self.node, &self.transaction(child, watching)).await?
                 else {
                     relayed = RelayedChildren { accepted: Some(number), rejected: None };

@@ -399,6 +399,20 @@ fn a_payment_whose_child_was_never_signed_confirms_with_another_one() {
 }
 
 #[test]
+fn an_unreadable_child_of_a_confirmed_payment_is_replaced() {
+    simulate(async {
+        let withdrawal = Withdrawal::start().await;
+        let current = withdrawal.attempts().current;
+        let attempt = AttemptAuthorized { attempt: 2, unsigned: vec![1].into(), ..current };
+        let returned = ReturnAuthorized { returns: ReturnPurpose::Cpfp { parent: 1 }, attempt };
+        withdrawal.bus.run(Command::AuthorizeReturn { transfer: withdrawal.id, returned }).await;
+        withdrawal.mempool().mine_oldest();
+        withdrawal.await_pending(3).await;
+        assert_eq!(withdrawal.confirm().await, (1, Some(3)));
+    });
+}
+
+#[test]
 fn a_withdrawal_returns_to_rbf_once_the_parent_is_evicted() {
     simulate(async {
         let withdrawal = Withdrawal::with_child().await;

@@ -34,11 +34,6 @@ struct Invited {
 }
 
 impl Staff {
-    /// Proposes and approves a change to the users.
-    pub fn change_users(&self, change: &Value) {
-        self.propose_and_approve(&json!({ "users": change }));
-    }
-
     /// Creates an invitation, which is valid once the governance configuration has its hash.
     pub fn invitation(&self) -> Invitation {
         let name = format!("invitation-{}", Uuid::new_v4());

@@ -103,11 +103,6 @@ impl Staff {
         self.approve(&response.parse::<Approval>().id.to_string());
     }
 
-    /// Like [`Self::enact_proposal`], for a subject in JSON.
-    pub fn propose_and_approve(&self, subject: &Value) {
-        self.enact_proposal(parse(subject));
-    }
-
     /// Requests a key with this body of `POST /keys`, and approves it. Returns its ID without
     /// waiting for the ceremony.
     pub fn start_key(&self, request: &Value) -> KeyId {

@@ -5,7 +5,7 @@ use strongroom_api_types::objects::Approval;
 use strongroom_api_types::responses::ListPage;
 use strongroom_api_types::{SignerRow, SignerState};
 use strongroom_domain::{governance::UserChange, proposal::Subject};
-use strongroom_sandbox::deployment::{Client, Staff, User};
+use strongroom_sandbox::deployment::{Client, Staff, User, parse};
 use strongroom_sandbox::journey::text;
 
 use super::processes::BinaryCommands as _;
@@ -18,6 +18,12 @@ pub trait GovernanceSteps {
     /// Posts a request as the initiator, and approves the proposal that it creates. Returns the
     /// response body.
     fn post_and_approve(&self, path: &str, body: &Value) -> Value;
+
+    /// Like [`Staff::enact_proposal`], for a subject in JSON.
+    fn propose_and_approve(&self, subject: &Value);
+
+    /// Proposes and approves a change to the users.
+    fn change_users(&self, change: &Value);
 
     /// Proposes and approves the retirement of a signer that holds no key.
     fn retire_signer(&self, signer: &str);
@@ -56,6 +62,14 @@ impl GovernanceSteps for Staff {
         };
         self.approve(&text(&response, field));
         response
+    }
+
+    fn propose_and_approve(&self, subject: &Value) {
+        self.enact_proposal(parse(subject));
+    }
+
+    fn change_users(&self, change: &Value) {
+        self.propose_and_approve(&json!({ "users": change }));
     }
 
     fn retire_signer(&self, signer: &str) {

@@ -9,6 +9,8 @@ use strongroom_domain::{Amount, Asset, Token, TokenId};
 use strongroom_sandbox::deployment::{Staff, parse};
 use strongroom_sandbox::journey::{CustodyAccount, amounts};
 
+use super::governance::GovernanceSteps as _;
+
 /// Reads and changes the policy.
 pub trait PolicySteps {
     /// Returns the policy in force as JSON, for the caller to edit and pass to [`Self::enact`].

@@ -17,8 +17,12 @@ pub(crate) use strongroom_api_types::{
     responses::KeyRequested,
 };
 pub(crate) use strongroom_domain::{
-    governance::{ServiceAccount, UserChange},
-    proposal::{ExtendWallet, Rename},
+    governance::{ServiceAccount, SignerChange, UserChange},
+    policy::Policy,
+    proposal::{
+        ConfirmOnChain, ExtendWallet, ProveReserves, Reinstate, ReleaseKey, Rename,
+        SetClientStatus, Unfreeze,
+    },
     wallet::Rotation,
 };
 
@@ -33,5 +37,12 @@ macro_rules! api_field {
 macro_rules! placeholder {
     ($owner:ident.$field:ident) => {
         format!("{{{}}}", api_field!($owner.$field))
+    };
+}
+
+/// Returns the `data-kind` of a form that proposes one of this module's types.
+macro_rules! proposal_kind {
+    ($action:ident) => {
+        crate::api_fields::$action::PROPOSAL_KIND
     };
 }

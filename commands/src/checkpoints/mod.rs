@@ -100,6 +100,9 @@ impl From<NotWitnessed> for Reason {
     }
 }
 
+/// The name of the job that publishes checkpoints.
+pub const CHECKPOINTS_JOB: &str = "checkpoints";
+
 /// A handle to the job that publishes checkpoints, for waiting on them. Clones share the job.
 #[derive(Clone)]
 pub struct Checkpoints(Arc<Shared>);

@@ -65,7 +65,7 @@ impl fmt::Display for Item {
 }
 
 impl Job for Publisher {
-    const NAME: &'static str = "checkpoints";
+    const NAME: &'static str = super::CHECKPOINTS_JOB;
     type Item = Item;
     /// When the last round began.
     type Scratch = Option<Instant>;

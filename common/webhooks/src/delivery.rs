@@ -86,7 +86,7 @@ impl RetryTimer {
 }
 
 impl Job for Deliveries {
-    const NAME: &'static str = "webhooks";
+    const NAME: &'static str = strongroom_api_types::responses::WEBHOOKS_JOB;
     const CONCURRENCY: usize = 8;
     /// Longer than the maximum request timeout of an [`Endpoint`].
     const STEP_TIMEOUT: Duration = Duration::from_mins(3);

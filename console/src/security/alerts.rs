@@ -11,11 +11,12 @@ use strongroom_api::{
     op::Op,
     rest::encoded,
 };
+use strongroom_api_types::responses::{REJECTIONS_JOB, WEBHOOKS_JOB};
 use strongroom_commands::{
-    deposits::Blocks, internal_transfers::InternalTransfers, mempool::MempoolScanner,
-    missing_nodes::MissingNodes, prices::Prices, reasons, reconciliation::Reconciliation,
-    reserves::Epochs, screenings::Screenings, signers::SignerHealth, transfer::Transfers,
-    worker::Job as _,
+    checkpoints::CHECKPOINTS_JOB, deposits::Blocks, internal_transfers::InternalTransfers,
+    mempool::MempoolScanner, missing_nodes::MissingNodes, prices::Prices, reasons,
+    reconciliation::Reconciliation, reserves::Epochs, screenings::Screenings,
+    signers::SignerHealth, transfer::Transfers, worker::Job as _,
 };
 use strongroom_domain::{
     AccountId, Asset, DepositId, DiscrepancyId, FreezeId, KeyId, SignerId, State, TransferId,
@@ -39,19 +40,19 @@ const MAX_ACTIONS: usize = 3;
 const JOB_PAGES: &[(&str, &str, &str)] = &[
     (AUTHENTICATION_JOB, "View events", "/security?category=authentication#events"),
     (Blocks::NAME, "View node", "/reconciliation#networks"),
-    ("checkpoints", "View witnesses", "/security#witnesses"),
+    (CHECKPOINTS_JOB, "View witnesses", "/security#witnesses"),
     (InternalTransfers::NAME, "View policy", "/policy"),
     (Mailer::NAME, "View users", "/users"),
     (MempoolScanner::NAME, "View node", "/reconciliation#networks"),
     (MissingNodes::NAME, "View node", "/reconciliation#networks"),
     (Prices::NAME, "View assets", "/policy/assets"),
     (Reconciliation::NAME, "View reconciliation", "/reconciliation#networks"),
-    ("rejections", "View rejected requests", "/approvals?state=rejected"),
+    (REJECTIONS_JOB, "View rejected requests", "/approvals?state=rejected"),
     (Epochs::NAME, "View proof of reserves", "/compliance/reserves"),
     (Screenings::NAME, "View screenings", "/compliance/screenings"),
     (SignerHealth::NAME, "View signers", "/security#signers"),
     (Transfers::NAME, "View withdrawals", "/withdrawals"),
-    ("webhooks", "View webhooks", "/developers#webhooks"),
+    (WEBHOOKS_JOB, "View webhooks", "/developers#webhooks"),
 ];
 
 /// The codes of the reasons that more funds in the wallet resolve.

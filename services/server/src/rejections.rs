@@ -36,7 +36,7 @@ pub(super) struct Rejections {
 }
 
 impl Job for Rejections {
-    const NAME: &'static str = "rejections";
+    const NAME: &'static str = strongroom_projections::responses::REJECTIONS_JOB;
     type Item = UserId;
     type Scratch = ();
 

@@ -232,6 +232,11 @@ pub struct Alert<Details = AlertDetails> {
     pub unverified: Details,
 }
 
+/// The [`Alert::job`] of alerts about an auto-approver's rejections.
+pub const REJECTIONS_JOB: &str = "rejections";
+/// The [`Alert::job`] of alerts about webhook deliveries.
+pub const WEBHOOKS_JOB: &str = "webhooks";
+
 /// The explanation of an alert.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct AlertDetails {

@@ -54,6 +54,11 @@ macro_rules! proposal_kinds {
             }
         }
 
+        $(impl $action {
+            /// The [name](Subject::name) of a proposal of this action.
+            pub const PROPOSAL_KIND: &'static str = $name;
+        })*
+
         $(impl From<$action> for Subject {
             fn from(action: $action) -> Self {
                 Self::$variant(action)

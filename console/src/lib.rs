@@ -40,6 +40,7 @@ mod overview;
 mod plot;
 mod policy;
 mod reference;
+mod script_fields;
 mod search;
 mod security;
 pub mod site;

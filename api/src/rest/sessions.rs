@@ -141,6 +141,18 @@ struct RecoveryCodeSignIn {
     recovery_code: String,
 }
 
+// The console's scripts and its sign-in forms name these fields.
+strongroom_api_types::pin_fields! {
+    EnrolledSession { recovery_codes }
+    InvitationSignIn { invitation }
+    NewPasskey { ceremony, credential }
+    PasskeyResponse { ceremony, credential }
+    RecoveryCodeSignIn { name, recovery_code }
+    RecoveryCodes { recovery_codes }
+    SessionView { csrf }
+    SignInName { name }
+}
+
 impl SessionView {
     fn new(session: &Session, csrf: Option<String>) -> Self {
         let idle = session.seen_at.plus_seconds(IDLE_S);

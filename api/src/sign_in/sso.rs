@@ -68,6 +68,9 @@ pub struct SsoResponse {
     code: Option<String>,
 }
 
+// The console's `strongroom.js` sends these fields.
+strongroom_api_types::pin_fields! { SsoResponse { ceremony, state, code } }
+
 /// The user and the time of the single sign-on that a new session rests on. It is `None` unless
 /// single sign-on is required.
 #[derive(Clone, Copy)]

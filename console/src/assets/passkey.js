@@ -1,5 +1,6 @@
 // Adapts the browser's WebAuthn API to the formats that the server expects. Private keys never
 // leave the authenticator.
+// List each API field that this script names in `../script_fields.rs`.
 
 const hex = (bytes) =>
   Array.from(new Uint8Array(bytes), (byte) => byte.toString(16).padStart(2, "0")).join("");

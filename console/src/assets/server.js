@@ -1,5 +1,6 @@
 // Requests to the server. They are always same-origin, and every state-changing request in a
 // session carries its CSRF token.
+// List each API field that this script names in `../script_fields.rs`.
 
 /// A request that the server refused, with its problem details (RFC 9457).
 export class Refused extends Error {

@@ -1,5 +1,6 @@
 // The behavior of forms, buttons and lists on all pages. It signs only the text that the page
 // shows, and makes no decisions.
+// List each API field that this script names in `../script_fields.rs`.
 
 import { explain, make, makeApprovalKey, makeInvitation, prove, word } from "./passkey.js";
 import { keepUpToDate } from "./live.js";

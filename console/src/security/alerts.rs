@@ -55,6 +55,9 @@ const JOB_PAGES: &[(&str, &str, &str)] = &[
     (WEBHOOKS_JOB, "View webhooks", "/developers#webhooks"),
 ];
 
+// `JOB_PAGES` filters the approvals by this field.
+strongroom_api_types::pin_fields! { strongroom_api_types::ProposalRow { state } }
+
 /// The codes of the reasons that more funds in the wallet resolve.
 const LOW_FUNDS: [&str; 5] = [
     reasons::gas_address_low::CODE,

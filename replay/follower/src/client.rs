@@ -15,7 +15,11 @@ use std::{
     sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
-use strongroom_api_types::responses::CheckpointNote;
+use strongroom_api_types::{
+    pin_fields,
+    queries::LogEntriesQuery,
+    responses::{CheckpointNote, LogEntry, LogEntryPage},
+};
 use strongroom_domain::{Bytes, Digest, UserId};
 use strongroom_eventlog::{ENTRY_LIMIT, PAYLOAD_LIMIT, export::RawEntry};
 use strongroom_secrets::SecretText;
@@ -92,6 +96,13 @@ struct Page {
 struct FeedEntry {
     entry: String,
     payload: String,
+}
+
+// `Client::entries` and the two structs above repeat these fields.
+pin_fields! {
+    LogEntriesQuery { limit, after, wait_s }
+    LogEntryPage { items }
+    LogEntry { entry, payload }
 }
 
 impl Client {

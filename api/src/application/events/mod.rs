@@ -87,6 +87,9 @@ pub(crate) struct EventQuery {
     pub(crate) wait: Option<u64>,
 }
 
+// The CLI's auto-approver and the Rust SDK send these parameters.
+strongroom_api_types::pin_fields! { EventQuery { event_type, limit, cursor, order, wait } }
+
 /// A page of events.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct EventPage {

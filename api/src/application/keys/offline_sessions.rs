@@ -97,6 +97,9 @@ struct Scanned {
     codes: Option<Vec<String>>,
 }
 
+// The console's `strongroom.js` sends this field.
+strongroom_api_types::pin_fields! { Scanned { codes } }
+
 /// Why a request body isn't a [`RecordOfflineSession`].
 #[derive(Debug, thiserror::Error)]
 enum SessionBodyError {

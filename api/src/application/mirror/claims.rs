@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_api_types::{RenderedReason, responses::ListPage};
+use strongroom_api_types::{RenderedReason, objects, pin_fields, responses::ListPage};
 use strongroom_domain::{AccountId, ClientId};
 use strongroom_projections::{
     CellError, DEPOSITS, DepositRow, DepositState, Projection, Row, TRANSFERS, TransferRow,
@@ -20,7 +20,7 @@ use uuid::Uuid;
 
 use super::{MirrorLink, link::UnverifiedResponse, orders::any_refusal};
 use crate::{
-    application::{ApiError, Application, Call, Caller, Operation, UNVERIFIED, read_json},
+    application::{ApiError, Application, Call, Caller, Operation, UNVERIFIED, read_json, views},
     op::Op,
 };
 
@@ -42,6 +42,14 @@ struct DepositOwner {
 struct Progress {
     id: Uuid,
     state: String,
+}
+
+// The two structs above repeat these fields.
+pin_fields! {
+    views::UnconfirmedDeposit { account_id }
+    objects::Deposit { id, state }
+    objects::Transaction { id, state }
+    objects::Wallet { id, state }
 }
 
 /// Returns whether the server has something to add to a row, such as what it is waiting for.

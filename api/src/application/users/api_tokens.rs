@@ -154,6 +154,9 @@ struct NewApiToken {
     secret: String,
 }
 
+// The console's `strongroom.js` reads this field.
+strongroom_api_types::pin_fields! { NewApiToken { secret } }
+
 impl From<ApiTokenError> for ApiError {
     fn from(error: ApiTokenError) -> Self {
         match error {

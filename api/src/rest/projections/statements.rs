@@ -42,6 +42,9 @@ pub(in crate::rest) struct ReadStatement {
     order: Option<ListOrder>,
 }
 
+// `strongroom account statement` sends these parameters.
+strongroom_api_types::pin_fields! { ReadStatement { from, to } }
+
 /// Returns an account's statement: its opening and closing balance, and every change between them.
 ///
 /// With `Accept: text/csv` you get only the lines, and the header `Link` names the next page.

@@ -4,12 +4,13 @@
 //! can append. Every session switches to a least-privilege role. A database that is configured to
 //! acknowledge commits before they are durable is rejected.
 
+use std::mem::offset_of;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use sqlx::postgres::{PgConnectOptions, PgConnection};
 use sqlx::{ConnectOptions, Connection, Row};
-use strongroom_eventlog::Position;
+use strongroom_eventlog::{Entry, Position};
 
 use crate::location::{LogLocation, url_of_each_host};
 use crate::open::{OpenError, StoreOptions};
@@ -21,6 +22,8 @@ const MIN_VERSION: i32 = 150_000;
 /// The version of the tables in `schema.sql`.
 const FORMAT: i32 = 2;
 const SCHEMA: &str = include_str!("schema.sql");
+// A view in `schema.sql` reads these fields by key.
+const _: [usize; 2] = [offset_of!(Entry, time), offset_of!(Entry, actor)];
 
 /// The database terminates the sequencer's session after this much idle time, which releases the
 /// lock so that another server can take over.

@@ -165,6 +165,28 @@ macro_rules! field_name {
     }};
 }
 
+/// Fails to compile unless each struct or enum variant has the listed fields. Use it where they are
+/// named out of the compiler's sight, as in a script or in SQL, with a comment that says where.
+/// A rename must change that place too. It can't detect a `serde(rename)`.
+///
+/// ```
+/// use strongroom_api_types::{pin_fields, requests::{Freezing, SetFreeze}};
+///
+/// pin_fields! {
+///     SetFreeze { scope, reason }
+///     Freezing::Everything {}
+/// }
+/// ```
+#[macro_export]
+macro_rules! pin_fields {
+    ($($owner:path { $($field:ident),* })+) => {
+        const _: fn() = || {$(
+            let _ = matches!(None, Some($owner { .. }));
+            $(let _ = matches!(None, Some($owner { $field: _value, .. }));)*
+        )+};
+    };
+}
+
 impl Row {
     /// Converts a row from the API to its struct.
     pub fn parse<R: TypedRow>(self) -> Result<R, CellError> {

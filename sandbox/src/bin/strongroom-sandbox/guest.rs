@@ -7,6 +7,7 @@ use axum::{
     http::{HeaderMap, HeaderValue, Method, StatusCode, header},
     response::{IntoResponse as _, Redirect, Response},
 };
+use strongroom_api_types::{objects, pin_fields, responses};
 
 use crate::problem::Problem;
 use crate::proxy::{Proxy, buffer};
@@ -22,6 +23,15 @@ const FILES: [(&str, &str, &str); 6] = [
     ("/sandbox/sandbox.js", "text/javascript", include_str!("pages/sandbox.js")),
 ];
 const CONTENT_POLICY: &str = "default-src 'self' 'unsafe-inline'; frame-ancestors 'none'";
+
+// The pages' scripts read these fields.
+pin_fields! {
+    objects::Address { address, branch, client_id, wallet_id }
+    objects::Client { id, external_id, kind, label }
+    objects::Wallet { id, label, network, state }
+    responses::ListPage<()> { data }
+    responses::ProblemDocument { detail }
+}
 
 /// The end of the console's banner, before which the proxy inserts [`BANNER_LINK`].
 const BANNER_END: &str = "</p></aside>";

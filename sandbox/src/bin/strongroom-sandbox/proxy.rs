@@ -18,7 +18,11 @@ use axum::{
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use serde::{Deserialize, de::IgnoredAny};
-use strongroom_api_types::{objects::Wallet, requests::CreateWallet};
+use strongroom_api_types::{
+    objects::Wallet,
+    pin_fields,
+    requests::{CastVote, CreateWallet},
+};
 use strongroom_sandbox::deployment::demo::Demo;
 use tokio::{net::TcpStream, sync::oneshot};
 use uuid::Uuid;
@@ -194,6 +198,9 @@ struct VoteProof {
     signature: Option<IgnoredAny>,
     evidence: Option<IgnoredAny>,
 }
+
+// `VoteProof` repeats these fields.
+pin_fields! { CastVote { signature, evidence } }
 
 /// Serves the sandbox's own routes, adds the shortcuts for votes, wallets and guests, and forwards
 /// everything else.

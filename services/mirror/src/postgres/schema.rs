@@ -6,8 +6,8 @@
 //! that the reader chose, or the latest.
 
 use std::fmt::Write as _;
-use strongroom_domain::Network;
-use strongroom_projections::{Column, Kind, PROJECTIONS, Projection};
+use strongroom_domain::{Network, reconciliation::DiscrepancyKind, reserves::Total};
+use strongroom_projections::{Column, Kind, PROJECTIONS, Projection, Sides, pin_fields};
 
 const SCHEMA: &str = include_str!("schema.sql");
 /// The line in [`SCHEMA`] that is replaced by the projections' tables.
@@ -15,6 +15,14 @@ const PROJECTIONS_MARKER: &str = "-- Here `strongroom-mirror` creates a table in
                     each projection.\n";
 /// The value of `until` in a row's current version.
 pub(crate) const STILL: i64 = i64::MAX;
+
+// The views in `schema.sql` read these keys of JSON columns.
+pin_fields! {
+    DiscrepancyKind::Balance { wallet, asset, ledger, chain }
+    Sides { debits, credits }
+    Total { owed, house, held, unproven, frozen }
+    strongroom_eventlog::Entry { time }
+}
 
 /// Returns the SQL that initializes a new database.
 pub(crate) fn schema() -> String {

@@ -1,5 +1,6 @@
 // What the sandbox's pages share: the header, the API token, and requests. Without a token, the
 // sandbox treats a caller as a read-only guest.
+// List each API field that this script names in `../guest.rs`.
 
 const PAGES = { "/sandbox": "Sandbox", "/sandbox/rest": "REST explorer", "/sandbox/graphql": "GraphQL explorer", "/": "Console" };
 const STORAGE_KEY = "strongroom-sandbox-token";

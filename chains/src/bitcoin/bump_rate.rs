@@ -84,8 +84,7 @@ pub(super) fn rate_to_outbid(
     attempts: &Attempts,
     parent: u32,
 ) -> Option<SatPerKvb> {
-    let last = attempts.cpfp_children(parent).last();
-    let last = last.map_or(parent, |child| child.authorized.attempt);
+    let last = attempts.highest_child(parent).map_or(parent, |child| child.attempt);
     package_rate(&parse_package(chain, attempts, last).ok()?)
 }
 

@@ -385,9 +385,8 @@ fn bump_single_key(
             let ancestors = parse_package(chain, stuck.attempts, parent)?;
             // The child conflicts only with earlier children of this parent, so it needs to beat
             // only their fees.
-            let last_child =
-                stuck.attempts.cpfp_children(parent).last().map(|child| &child.authorized);
-            let bump = FeeBump { replaced: last_child.map(|child| child.fee), ..bump };
+            let replaced = stuck.attempts.highest_child(parent).map(|child| child.fee);
+            let bump = FeeBump { replaced, ..bump };
             let rate = rate_to_outbid(chain, stuck.attempts, parent);
             let increase = if ancestors.len() > 1 { CHAINED_INCREASE } else { MIN_INCREASE };
             let bump = bumped_by(increase, bump, rate);

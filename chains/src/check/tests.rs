@@ -1205,6 +1205,69 @@ fn a_child_can_be_authorized_only_if_the_planner_can_build_one() {
     }
 }
 
+/// Returns a Litecoin withdrawal of `utxo_value` in inputs, whose payment is signed.
+fn signed_on_litecoin(utxo_value: u64) -> ApprovedWithdrawal {
+    let mut withdrawal = ApprovedWithdrawal::on(Network::LITECOIN_REGTEST);
+    let inputs = [utxo(1, utxo_value)];
+    withdrawal.reserve(&inputs, NONCE);
+    let payment = withdrawal.payment(&withdrawal.intent, &inputs, NONCE);
+    withdrawal.verify_attempt(payment).unwrap();
+    withdrawal.sign();
+    withdrawal
+}
+
+/// Plans a child of attempt 1 at the market rate `per_kvb`.
+fn plan_child(
+    withdrawal: &ApprovedWithdrawal,
+    per_kvb: u64,
+    max_fee: Amount,
+) -> Result<crate::PlannedTx, PlanError> {
+    let market = TxParams::new(&bitcoin::BitcoinTxParams { per_kvb, floor_per_kvb: 1_000 });
+    let returns = Some(ReturnPurpose::Cpfp { parent: 1 });
+    let stuck = StuckTransfer { attempts: withdrawal.attempts(), returns, max_fee };
+    let planner = crate::planner(Network::LITECOIN_REGTEST).unwrap();
+    planner.replace(&withdrawal.wallet_context(), &stuck, &market)
+}
+
+/// If the log refused a planned child, the job would fail instead of suggesting a max fee.
+#[test]
+fn the_planner_builds_an_admissible_child_or_names_a_sufficient_max_fee() {
+    for utxo_value in [PAID + 100_000, 5_000_000] {
+        let withdrawal = signed_on_litecoin(utxo_value);
+        let parent_fee = withdrawal.attempts().current.fee;
+        for per_kvb in [1_000, 33_333, 1_000_000_000] {
+            for room in [0, 1, 110, 111, 1_111, 99_999, MAX_FEE] {
+                let mut max_fee = parent_fee.saturating_add(sats(room));
+                let mut child = plan_child(&withdrawal, per_kvb, max_fee);
+                if let Err(PlanError::AboveMaxFee(shortfall)) = &child {
+                    assert!(shortfall.needed > max_fee);
+                    max_fee = shortfall.needed;
+                    child = plan_child(&withdrawal, per_kvb, max_fee);
+                }
+                let fee = child.unwrap().fee;
+                assert!(parent_fee.saturating_add(fee) <= max_fee);
+                assert_eq!(check_child(&withdrawal.context(), 1, fee), Ok(()));
+            }
+        }
+    }
+}
+
+/// A withheld child can be found after a cheaper one was signed.
+#[test]
+fn a_child_outbids_the_most_expensive_of_the_earlier_ones() {
+    let mut withdrawal = signed_on_litecoin(5_000_000);
+    let plan = |withdrawal: &ApprovedWithdrawal, per_kvb| {
+        plan_child(withdrawal, per_kvb, sats(MAX_FEE)).unwrap()
+    };
+    let (expensive, cheap) = (plan(&withdrawal, 1_000_000), plan(&withdrawal, 1_000));
+    for unsigned in [expensive.unsigned, cheap.unsigned] {
+        let attempt = withdrawal.attempt(unsigned);
+        withdrawal.record(ReturnAuthorized { returns: ReturnPurpose::Cpfp { parent: 1 }, attempt });
+        withdrawal.sign();
+    }
+    assert!(plan(&withdrawal, 1_000).fee > expensive.fee);
+}
+
 #[test]
 fn a_chain_of_cpfp_children_shares_one_max_fee() {
     let network = Network::LITECOIN_REGTEST;

@@ -188,6 +188,12 @@ impl Attempts {
         self.complete.values().filter(move |signed| signed.parent().is_some_and(is_parent))
     }
 
+    /// Returns the signed child of `parent` that another one must outbid. That isn't the newest if
+    /// an earlier child's signature was found late.
+    pub fn highest_child(&self, parent: u32) -> Option<&AttemptAuthorized> {
+        self.cpfp_children(parent).map(|child| &child.authorized).max_by_key(|child| child.fee)
+    }
+
     /// Returns whether a CPFP child of the signed attempt `parent` was ever authorized. It may be
     /// signed even if the log has no signature, because the server can withhold one.
     pub fn has_child(&self, parent: u32) -> bool {
@@ -478,8 +484,7 @@ impl Attempts {
                 // to confirm.
                 let package_fee = fee.saturating_add(self.package_fee(parent)?);
                 check_max_fee(&self.request, package_fee, self.request.intent.max_fee)?;
-                let highest_fee = self.cpfp_children(parent).map(|cpfp| cpfp.authorized.fee).max();
-                if fee <= highest_fee.unwrap_or(Amount::ZERO) {
+                if fee <= self.highest_child(parent).map_or(Amount::ZERO, |child| child.fee) {
                     return ErrorCode::AttemptState.refuse(reasons::cpfp_fee_too_low());
                 }
             }

@@ -24,7 +24,10 @@ use strongroom_domain::{
     max_balance_of,
     policy::{Cleared, GasStation, MaxBalance, PolicyRule, RuleEffect, Scope},
     screening::ScreeningCheck,
-    transfer::{AttemptAuthorized, Confirmed, InternalRequested, InternalTransfer, ReturnPurpose},
+    transfer::{
+        AttemptAuthorized, Confirmed, InternalRequested, InternalTransfer, ReturnAuthorized,
+        ReturnPurpose,
+    },
     wallet::{AddressDerived, Tier, Utxo},
 };
 use strongroom_domain_testkit::names::any_failure;
@@ -226,6 +229,35 @@ fn a_wallet_with_a_quarantined_key_cannot_be_refilled() {
     }
     assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::InternalTransfer);
     before.refused(refill(&before, 1, &|_| ()), ErrorCode::InternalTransfer);
+}
+
+/// A child helps the payment, which an attacker may receive. But once a child is authorized, a
+/// payment that confirms despite its cancellation can't end without one.
+#[test]
+fn a_refill_of_a_quarantined_wallet_gets_a_child_only_if_it_had_one_and_is_being_canceled() {
+    let mut signed_refill = refilled();
+    approve(&mut signed_refill, 1);
+    signed_refill.run(signed(1, 1));
+    let payment = &signed_refill.state.transfers[&transfer(1)].attempts().unwrap().current;
+    let child = |attempt| {
+        let attempt = AttemptAuthorized { attempt, fee: Amount::new(100), ..payment.clone() };
+        let returned = ReturnAuthorized { returns: ReturnPurpose::Cpfp { parent: 1 }, attempt };
+        Command::AuthorizeReturn { transfer: transfer(1), returned }
+    };
+    let [mut childless, mut ledger] = [signed_refill.clone(), signed_refill.clone()];
+    ledger.run(child(2));
+    for ledger in [&mut childless, &mut ledger] {
+        let quarantined = Quarantined { reason: any_failure(), culprit: None };
+        ledger.run(Command::QuarantineKey { key: FROST_KEY, quarantined });
+    }
+    childless.refused(child(2), ErrorCode::InternalTransfer);
+    assert_eq!(ledger.authorized(1, 2).unwrap_err().code, ErrorCode::InternalTransfer);
+    for ledger in [&mut childless, &mut ledger] {
+        stuck::propose_and_approve(ledger, 1, stuck::cancel_on_chain(1));
+    }
+    childless.refused(child(2), ErrorCode::TransferState);
+    ledger.run(child(3));
+    assert_eq!(ledger.authorized(1, 3), Ok(()));
 }
 
 /// The cold wallet refuses ordinary withdrawals. A refill must go to the hot wallet's change

@@ -9,7 +9,7 @@
 use super::{
     execution::{charge, check_attempt, fulfill, release, void},
     freeze,
-    internal_transfers::check_allowed,
+    internal_transfers::{check_allowed, check_receiver},
     signable::{check_approval, check_member},
     subsidy::has_cancellations,
 };
@@ -76,13 +76,17 @@ pub(in crate::rules) fn authorize_return(
 ///
 /// # Errors
 ///
-/// Refused for the same reasons as a signature, such as a suspended approver or a stricter policy.
-/// The approval's expiry doesn't count, because it doesn't stop the payment's signers either.
+/// Refused for the same reasons as a signature, such as a suspended approver, a stricter policy or
+/// a quarantined receiver. The approval's expiry doesn't count, because it doesn't stop the
+/// payment's signers either.
 pub fn check_child_approved(state: &State, id: TransferId, now: Timestamp) -> Result<(), Refusal> {
     if state.transfer(id).attempts().is_some_and(transfer::Attempts::is_cancellation_decided) {
         return Ok(());
     }
     let request = state.request(id)?;
+    if let Some(receiver) = request.own_receiver(&state.wallets) {
+        check_receiver(state, state.active_wallet(receiver)?)?;
+    }
     match &request.kind {
         TransferKind::Withdrawal(_)
         | TransferKind::ContractCall(_)

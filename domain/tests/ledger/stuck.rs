@@ -504,6 +504,33 @@ fn a_child_that_lost_its_approval_is_signed_once_the_transfer_is_being_canceled(
 }
 
 #[test]
+fn after_a_cancellation_a_suspension_or_freeze_stops_only_a_first_child() {
+    let (freeze, reason) = (FreezeId(Uuid::from_u128(1)), "fraud".to_owned());
+    let scope = FreezeScope::Client(CLIENT);
+    let frozen = Command::Freeze(freeze::Set { freeze, scope, user: OLA, reason });
+    for (obstacle, code) in
+        [(suspend(OLA, BEN), ErrorCode::SignerQuorum), (frozen, ErrorCode::Frozen)]
+    {
+        let mut childless = TestLedger::with_officers();
+        pay_and_broadcast(&mut childless, 1, LTC_WALLET);
+        let mut ledger = childless.clone();
+        ledger.run(child(&ledger, 2, 1, 100));
+        ledger.run(sign(1, 2));
+        for (ledger, attempt) in [(&mut childless, 2), (&mut ledger, 3)] {
+            ledger.run(obstacle.clone());
+            let (child, cancel) =
+                (child(ledger, attempt, 1, 200), propose(ledger, 1, cancel_on_chain(1)));
+            ledger.refused(child, code);
+            ledger.run(cancel);
+            ledger.approve(proposal_id(1), &[ANN, CAT]);
+        }
+        childless.refused(child(&childless, 2, 1, 200), ErrorCode::TransferState);
+        ledger.run(child(&ledger, 3, 1, 200));
+        assert_eq!(ledger.authorized(1, 3), Ok(()));
+    }
+}
+
+#[test]
 fn a_reverted_payment_gets_no_child_while_another_transfer_spends_its_change() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, LTC_WALLET);

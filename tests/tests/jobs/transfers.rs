@@ -627,6 +627,40 @@ impl Scenario for SignedTwice {
     }
 }
 
+/// The log would refuse the signatures under attempt 2, which doesn't state the transaction's fee.
+#[test]
+fn a_withheld_transaction_is_recorded_under_the_attempt_that_describes_it() {
+    simulate(async {
+        let log = FaultyLog::new(&Arc::default());
+        let bus = initialize(&log).await;
+        let wallet = bus.funded_wallet(CASH, &[1_000_000]).await;
+        bus.derive_address(wallet.id, chains::bitcoin::CHANGE, None).await;
+        let transfer = bus.withdraw(&wallet, 100_000, 50_000).await;
+        let fees = chains::bitcoin::BitcoinTxParams { per_kvb: 2_000, floor_per_kvb: 1_000 };
+        authorize(&bus, transfer, &TxParams::new(&fees)).await;
+        let withheld = sign_attempt(&bus, transfer, 1);
+        let (first, spends) = bus.read(|state| {
+            let spends = state.wallets[&wallet.id].active().unwrap().funds.spends(transfer);
+            (state.transfers[&transfer].attempts().unwrap().current.clone(), spends.unwrap())
+        });
+        let fee = first.fee.saturating_add(Amount::new(1));
+        let attempt = AttemptAuthorized { attempt: 2, fee, ..first };
+        bus.run(Command::AuthorizeAttempt { transfer, attempt, spends }).await;
+        let chain = CoreNode::for_network(CASH);
+        chain.respond(&json!({ "method": "sendrawtransaction", "params": [withheld.raw] }));
+        let node = Node::start(&log, move |request| chain.respond(request)).await;
+        let mut worker = Worker::new(&bus);
+        submit(CASH, &node, &bus, &mut worker);
+        let is_confirmed = || {
+            bus.read(|state| {
+                let state = &state.transfers[&transfer];
+                matches!(state, Transfer::Confirmed(payment) if payment.confirmed.attempt == 1)
+            })
+        };
+        until(&"attempt 1 confirms", &worker.handle(), is_confirmed).await;
+    });
+}
+
 /// Starts all jobs that payments and internal transfers need. Returns the connections to signers.
 pub(crate) fn pay(
     cluster: &SignerCluster,

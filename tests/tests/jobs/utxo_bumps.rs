@@ -4,6 +4,7 @@ use super::cluster::SignerCluster;
 use super::faults::FaultyLog;
 use super::max_fees::{await_reason, suggested_max_fee};
 use super::nodes::{CoreNode, LITECOIN, client, rpc_response};
+use super::signers::NewSigner;
 use super::transfers::Node;
 use super::{advance, clock, simulate, until};
 use serde_json::{Value, json};
@@ -13,10 +14,10 @@ use strongroom_chains::bitcoin::{Chain, SignedView, decode_signed};
 use strongroom_chains::{WalletContext, family};
 use strongroom_commands::transfer::{TransferSettings, Transfers};
 use strongroom_commands::worker::{Job as _, Worker};
-use strongroom_commands::{Bus, reasons};
+use strongroom_commands::{Bus, CommandError, reasons};
 use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::deposit::BlockRef;
-use strongroom_domain::key::Protocol;
+use strongroom_domain::key::{KeyScheme, Protocol};
 use strongroom_domain::proposal::{CancelOnChain, RaiseMaxFee};
 use strongroom_domain::transfer::{
     AttemptAuthorized, Attempts, Confirmed, ReturnAuthorized, ReturnPurpose, Transfer,
@@ -94,6 +95,10 @@ struct Withdrawal {
 impl Withdrawal {
     /// Returns once the first attempt is in the mempool.
     async fn start() -> Self {
+        Self::with_key(Protocol::FrostSecp256k1Tr).await
+    }
+
+    async fn with_key(protocol: Protocol) -> Self {
         let log = FaultyLog::new(&Arc::default());
         let mempool = Arc::new(Mutex::new(Mempool {
             chain: CoreNode::for_network(LITECOIN),
@@ -104,8 +109,11 @@ impl Withdrawal {
         }));
         let shared = Arc::clone(&mempool);
         let node = Node::start(&log, move |request| shared.lock().unwrap().respond(request)).await;
-        let cluster = SignerCluster::new(&log).await;
-        let key = cluster.keys(Protocol::FrostSecp256k1Tr, 1).await[0];
+        let count = if protocol.scheme() == KeyScheme::Multisig { 3 } else { 2 };
+        let names = ["signer 1", "signer 2", "signer 3"].into_iter().take(count);
+        let new = names.map(NewSigner::create).collect();
+        let cluster = SignerCluster::with_signers(&log, new, Vec::new()).await;
+        let key = cluster.keys(protocol, 1).await[0];
         let wallet = cluster.funded_wallet(key).await;
         let id = cluster.bus.withdraw(&wallet, 100_000, 200_000).await;
         let bus = Bus::open(Arc::new(log.reopen()), clock).await.unwrap();
@@ -189,6 +197,27 @@ impl Withdrawal {
     /// Returns the total fee of a signed attempt and its ancestors.
     fn package_fee(&self, attempt: u32) -> u128 {
         self.attempts().package_fee(attempt).unwrap().units()
+    }
+
+    /// Records that attempt 1 has confirmed with the child `cpfp`, and that a reorg has reverted it.
+    async fn invent_reorg(&self, cpfp: Option<u32>) {
+        let (attempts, transfer, last) = (self.attempts(), self.id, cpfp.unwrap_or(1));
+        let intent = &attempts.request.intent;
+        let change = self.bus.read(|state| {
+            let wallet = WalletContext::from_state(state, intent.wallet).unwrap();
+            family(LITECOIN).unwrap().change(&wallet, &attempts.complete[&last].signed.raw).unwrap()
+        });
+        let confirmed = Confirmed {
+            attempt: 1,
+            cpfp,
+            transaction: attempts.complete[&1].signed.transaction.clone(),
+            vout: 0,
+            block: BlockRef { height: 2, hash: "ff".repeat(32).into() },
+            paid: intent.amount,
+            fee: attempts.package_fee(last).unwrap(),
+        };
+        self.bus.run(Command::ConfirmTransfer { transfer, confirmed, change }).await;
+        self.bus.run(Command::RevertTransfer { transfer }).await;
     }
 
     /// Mines the mempool, and returns the numbers of the payment and the last child that confirm.
@@ -412,6 +441,45 @@ fn an_unreadable_child_of_a_confirmed_payment_is_replaced() {
     });
 }
 
+/// The reorg of a transfer that was being canceled bars every other attempt.
+#[test]
+fn a_required_child_is_built_despite_an_invented_reorg() {
+    simulate(async {
+        let withdrawal = Withdrawal::with_child().await;
+        let (bus, transfer) = (&withdrawal.bus, withdrawal.id);
+        bus.propose_and_approve(CancelOnChain { transfer, excluded_by: None }.into()).await;
+        withdrawal.await_signed(4).await;
+        withdrawal.invent_reorg(Some(3)).await;
+        assert!(withdrawal.attempts().is_barred_by_reorg());
+        let child = withdrawal.attempts().complete[&3].authorized.clone();
+        let attempt = AttemptAuthorized { attempt: 5, unsigned: vec![1].into(), ..child };
+        let returned = ReturnAuthorized { returns: ReturnPurpose::Cpfp { parent: 3 }, attempt };
+        bus.run(Command::AuthorizeReturn { transfer, returned }).await;
+        withdrawal.mempool().mine_oldest();
+        withdrawal.mempool().mine_oldest();
+        withdrawal.await_pending(6).await;
+        assert_eq!(withdrawal.confirm().await, (1, Some(6)));
+    });
+}
+
+#[test]
+fn without_rbf_a_multisig_payment_gets_no_child_and_waits_for_a_block() {
+    simulate(async {
+        let withdrawal = Withdrawal::with_key(Protocol::MultisigP2tr).await;
+        let (handle, transfer) = (&withdrawal.worker.handle(), withdrawal.id);
+        let attempt = AttemptAuthorized { attempt: 2, ..withdrawal.attempts().current };
+        let returned = ReturnAuthorized { returns: ReturnPurpose::Cpfp { parent: 1 }, attempt };
+        let child = withdrawal.bus.try_run(Command::AuthorizeReturn { transfer, returned }).await;
+        let Err(CommandError::Refused(refusal)) = child else { panic!("{child:?}") };
+        assert_eq!(refusal.reason.code(), "transaction_cpfp_impossible");
+
+        withdrawal.mempool().rejection = Some("txn-mempool-conflict");
+        withdrawal.mempool().market = json!(0.0005);
+        await_reason(handle, transfer, "stuck_behind_mempool_conflict").await;
+        assert_eq!(withdrawal.confirm().await, (1, None));
+    });
+}
+
 #[test]
 fn a_withdrawal_returns_to_rbf_once_the_parent_is_evicted() {
     simulate(async {
@@ -428,24 +496,7 @@ fn a_withdrawal_returns_to_rbf_once_the_parent_is_evicted() {
 fn a_reverted_withdrawal_is_bumped_even_if_its_first_attempt_returns() {
     simulate(async {
         let withdrawal = Withdrawal::start().await;
-        let (bus, transfer) = (&withdrawal.bus, withdrawal.id);
-        let Attempts { request, current, signed, .. } = withdrawal.attempts();
-        let signed = signed.unwrap();
-        let change = bus.read(|state| {
-            let wallet = WalletContext::from_state(state, request.intent.wallet).unwrap();
-            family(LITECOIN).unwrap().change(&wallet, &signed.raw).unwrap()
-        });
-        let confirmed = Confirmed {
-            attempt: 1,
-            cpfp: None,
-            transaction: signed.transaction,
-            vout: 0,
-            block: BlockRef { height: 2, hash: "ff".repeat(32).into() },
-            paid: request.intent.amount,
-            fee: current.fee,
-        };
-        bus.run(Command::ConfirmTransfer { transfer, confirmed, change }).await;
-        bus.run(Command::RevertTransfer { transfer }).await;
+        withdrawal.invent_reorg(None).await;
         let first = withdrawal.mempool().pending[0].1.clone();
         withdrawal.bump_to(2).await;
         withdrawal.await_state("broadcast").await;

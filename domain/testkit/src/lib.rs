@@ -3,7 +3,7 @@
 //!
 //! Start from [`TestLedger`], an in-memory event log; [`TestLedger::funded`] comes with keys,
 //! wallets and deposits. [`names`] has the well-known IDs, [`genesis`] the configurations, and
-//! [`commands`] and [`builders`] the commands to execute.
+//! [`commands`] and [`builders`] the commands to execute. [`observers`] signs attestations.
 
 #![allow(
     clippy::unwrap_used,
@@ -24,6 +24,7 @@ pub mod institution;
 mod invariants;
 pub mod ledger;
 pub mod names;
+pub mod observers;
 pub mod passkeys;
 mod scenarios;
 pub mod subsidies;

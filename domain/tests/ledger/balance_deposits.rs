@@ -20,7 +20,7 @@ use crate::{
     institution::*,
     ledger::*,
     names::*,
-    observers::{FIRST, SECOND, attest_by, run_attested, see, try_to_credit, with_observers},
+    observers::{see, try_to_credit},
     pruning::wait_until_pruned,
     screenings, tokens,
 };
@@ -40,7 +40,7 @@ use strongroom_domain::{
 pub(crate) fn observed() -> TestLedger {
     let mut ledger = gas_station::ledger_with_gas_station();
     gas_station::native_deposit(&mut ledger, 2, 50_000);
-    with_observers(ledger)
+    ledger.with_observers()
 }
 
 /// Payment `n` to the client's address, in block `n`.
@@ -52,19 +52,15 @@ pub(crate) fn report(seen: DepositSeen) -> Command {
     Command::SeeDeposit { deposit: DepositId::derive(seen.asset.network(), &seen.locator), seen }
 }
 
-fn attest(ledger: &mut TestLedger, fact: AttestedFact) {
-    attest_by(ledger, fact, &[FIRST, SECOND]);
-}
-
 fn credit(ledger: &mut TestLedger, seen: DepositSeen) -> DepositId {
     let deposit = see(ledger, seen);
-    attest(ledger, AttestedFact::Deposit(deposit));
+    ledger.attest(AttestedFact::Deposit(deposit));
     assert_eq!(try_to_credit(ledger, deposit), "credited");
     deposit
 }
 
 fn revert(ledger: &mut TestLedger, deposit: DepositId) {
-    run_attested(ledger, Command::RevertDeposit { deposit });
+    ledger.run_attested(Command::RevertDeposit { deposit });
 }
 
 /// Returns how much of the native asset's `balance` after block `height` can be credited.
@@ -173,7 +169,7 @@ fn a_payment_supersedes_an_uncredited_balance_deposit() {
     let mut ledger = observed();
     let balance = balance_deposit(payment(9, 700), 50_700);
     let deposit = see(&mut ledger, balance.clone());
-    attest(&mut ledger, AttestedFact::Deposit(deposit));
+    ledger.attest(AttestedFact::Deposit(deposit));
     assert_covered(&mut ledger, balance_deposit(payment(8, 700), 50_700));
     assert_eq!(at_client(&ledger, 10, 50_700), Ok(0));
     credit(&mut ledger, payment(9, 700));
@@ -224,7 +220,7 @@ fn a_held_deposit_that_is_reverted_is_no_surplus() {
         let mut ledger = observed();
         let deposit = see(&mut ledger, held.clone());
         assert_eq!(try_to_credit(&mut ledger, deposit), "pending_screening");
-        attest(&mut ledger, AttestedFact::Deposit(deposit));
+        ledger.attest(AttestedFact::Deposit(deposit));
         let (ending, to) = (HeldOutcome::Returned, address("0xSender"));
         let hold = HoldDeposit { deposit, ending, to, record: Digest([6; 32]) };
         ledger.run(screenings::propose_as_compliance(&ledger, 0xe7, hold.into()));
@@ -253,10 +249,10 @@ fn a_sweep_counts_at_both_addresses_until_observers_have_placed_it() {
         confirmed.block = block(3);
     }
     for step in [too_early, Command::RevertTransfer { transfer: sweep }, truth] {
-        run_attested(&mut ledger, step);
+        ledger.run_attested(step);
         assert_eq!(surpluses(&ledger), (Ok(0), Ok(0)));
     }
-    attest(&mut ledger, AttestedFact::Paid(sweep));
+    ledger.attest(AttestedFact::Paid(sweep));
     assert_eq!(surpluses(&ledger), (Ok(0), Ok(0)));
     // A node without historical state may have read the balance before the sweep.
     let key = ledger.state.balance_key(WALLET, &client_address(), ETH).unwrap();
@@ -327,7 +323,7 @@ fn a_withdrawal_to_our_own_address_arrives_once() {
     let mut ledger = crate::observers::paid_to_own_address();
     ledger.run(confirm(1, 1, 1_000, None));
     assert_eq!(creditable(&ledger.state, &eth_address(), 9, 1_799_600), Ok(0));
-    attest(&mut ledger, AttestedFact::Paid(transfer(1)));
+    ledger.attest(AttestedFact::Paid(transfer(1)));
     credit(&mut ledger, balance_deposit(seen(ETH_WALLET, 9, 1_000).1, 1_799_600));
     assert_covered(&mut ledger, DepositSeen { block: block(1), ..seen(ETH_WALLET, 0x81, 1_000).1 });
 }

@@ -15,7 +15,6 @@ use crate::{
     institution::balance_deposit,
     ledger::*,
     names::*,
-    observers::{FIRST, SECOND, attest_by, attest_claim},
     repetitions::part_or_all,
     tokens,
 };
@@ -90,7 +89,7 @@ impl Model {
     }
 
     fn revert(&mut self, command: Command) {
-        attest_claim(&mut self.ledger, &command);
+        self.ledger.attest_claim(&command);
         self.attempt(command);
     }
 
@@ -99,7 +98,7 @@ impl Model {
             &self.ledger.state.deposits[&deposit]
             && self.is_true(seen)
         {
-            attest_by(&mut self.ledger, AttestedFact::Deposit(deposit), &[FIRST, SECOND]);
+            self.ledger.attest(AttestedFact::Deposit(deposit));
         }
         self.attempt(Command::CreditDeposit { deposit, confirmations: 3 });
     }
@@ -139,7 +138,7 @@ impl Model {
             if false_height.is_none() && mined.map(block).as_ref() == Some(&paid.confirmed.block) {
                 self.attempt(Command::FinalizeTransfer { transfer: id });
                 if self.ledger.state.open_transfers.contains(&id) {
-                    attest_by(&mut self.ledger, AttestedFact::Paid(id), &[FIRST, SECOND]);
+                    self.ledger.attest(AttestedFact::Paid(id));
                 }
             } else {
                 self.revert(Command::RevertTransfer { transfer: id });

@@ -12,7 +12,6 @@ use crate::{
     commands::*,
     ledger::*,
     names::*,
-    observers::with_observers,
     stuck::{
         authorize_payment, authorize_return, cancel_on_chain, canceled, change, revert_transfer,
         sign, transaction_id,
@@ -464,7 +463,7 @@ fn members_fail_if_a_foreign_transaction_spent_the_batchs_utxos() {
 /// member.
 #[test]
 fn observers_must_attest_the_batch_before_it_ends() {
-    let mut ledger = with_observers(approved(&[1_000; 3]));
+    let mut ledger = approved(&[1_000; 3]).with_observers();
     ledger.execute(batch(&[1, 2, 3], 500)).unwrap();
     ledger.execute(authorize_return(&ledger, BATCH, 2, ReturnPurpose::Cancellation, 600)).unwrap();
     ledger.execute(sign(BATCH, 2)).unwrap();

@@ -10,7 +10,6 @@ use crate::{
     genesis::*,
     ledger::*,
     names::*,
-    observers::with_observers_in,
     policy::{enact, propose},
     pruning::wait_until_pruned,
     rules::{refused_by, tightened},
@@ -208,7 +207,7 @@ fn what_a_call_left_is_a_surplus_only_after_the_revocation() {
 #[test]
 fn the_observers_of_a_token_also_attest_its_allowances() {
     let only_usdc = Scope { assets: [usdc()].into(), ..Scope::default() };
-    let ledger = with_observers_in(called(), only_usdc);
+    let ledger = called().with_observers_in(only_usdc);
     assert_eq!(missing_observers(&ledger.state, AttestedFact::Paid(transfer(REVOCATION))), 2);
 }
 

@@ -15,7 +15,6 @@ use crate::{
     commands::*,
     ledger::*,
     names::*,
-    observers::{run_attested, with_observers},
     stuck::{
         authorize_payment, authorize_return, cancel_on_chain, canceled, change, confirm_attempt,
         propose_and_approve, revert_transfer, sign, transaction_id,
@@ -233,12 +232,12 @@ fn a_hold_does_not_cover_a_cancellations_refund() {
 /// need to trust the server.
 #[test]
 fn the_refund_of_an_attested_cancellation_is_unrestricted() {
-    let mut ledger = with_observers(TestLedger::funded());
+    let mut ledger = TestLedger::funded().with_observers();
     book_transfers::allow(&mut ledger, "board");
     ledger.start_signing(1, LTC_WALLET, 1_000);
     ledger.execute(authorize_return(&ledger, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
     ledger.execute(sign(1, 2)).unwrap();
-    run_attested(&mut ledger, canceled(1, 2, 800, change(1, 2, 599_200)));
+    ledger.run_attested(canceled(1, 2, 800, change(1, 2, 599_200)));
     book_transfers::post_book_transfer(
         &mut ledger.clone(),
         &book_transfers::sale("trades", 1_799_200),
@@ -249,7 +248,7 @@ fn the_refund_of_an_attested_cancellation_is_unrestricted() {
 
 #[test]
 fn adding_observers_later_does_not_lift_the_restriction() {
-    let mut ledger = with_observers(canceled_withdrawal_of(1_000));
+    let mut ledger = canceled_withdrawal_of(1_000).with_observers();
     book_transfers::allow(&mut ledger, "board");
     book_transfers::refused(
         &mut ledger,

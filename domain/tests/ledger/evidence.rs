@@ -6,7 +6,7 @@
 //! A deposit is *disputed* while there is an open claim that a reorg removed it. `observers.rs`
 //! tests who may attest each step.
 //!
-//! Of the imported helpers, `claim` records the claim that a command needs, `attest_claim` also has
+//! Of the testkit's helpers, `claim` records the claim that a command needs, `attest_claim` also has
 //! the observers attest it, and `run_attested` then executes the command too.
 
 use crate::{
@@ -15,10 +15,7 @@ use crate::{
     fixed,
     ledger::*,
     names::*,
-    observers::{
-        FIRST, SECOND, attest_by, attest_claim, attestation, claim, observed_ledger, run_attested,
-        see, try_to_credit, with_observers,
-    },
+    observers::{observed_ledger, see, try_to_credit},
     repetitions::part_or_all,
     stuck,
 };
@@ -34,6 +31,7 @@ use strongroom_domain::{
     fact_content,
     transfer::{CanceledOnChain, Confirmed, ReturnPurpose},
 };
+use strongroom_domain_testkit::observers::{FIRST, SECOND};
 
 const ROLLUP: Network = Network::OPTIMISM;
 /// The max fee of every withdrawal.
@@ -65,16 +63,16 @@ fn outcomes(ledger: &mut TestLedger) -> [(Command, u128); 3] {
 /// Optimism adds an L1 data fee that no transaction field caps.
 #[test]
 fn the_institution_pays_an_attested_fee_above_the_max_fee() {
-    let mut start = with_observers(TestLedger::on(ROLLUP));
+    let mut start = TestLedger::on(ROLLUP).with_observers();
     for (outcome, paid) in outcomes(&mut start) {
         let mut ledger = start.clone();
         let [real, overstated] = [1_200, 600_000].map(|fee| with_fee(outcome.clone(), fee));
         ledger.refused(real.clone(), ErrorCode::ObserversMissing);
-        attest_claim(&mut ledger, &real);
+        ledger.attest_claim(&real);
         ledger.refused(overstated.clone(), ErrorCode::ObserversMissing);
-        claim(&mut ledger, &overstated);
+        ledger.claim(&overstated);
         ledger.refused(overstated, ErrorCode::ObserversMissing);
-        run_attested(&mut ledger, real);
+        ledger.run_attested(real);
         let account = ledger.state.accounts[&ETH_ACCOUNT].active().unwrap();
         assert_eq!((account.total.units(), account.locked()), (599_000 - paid, Amount::ZERO));
         assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 200);
@@ -96,7 +94,7 @@ fn without_observers_no_fee_exceeds_the_max_fee() {
 fn an_attested_outcome_backs_no_other_attempt_block_or_fee() {
     let mut ledger = observed_ledger();
     let [_, (failed, _), (canceled, _)] = outcomes(&mut ledger);
-    attest_claim(&mut ledger, &failed);
+    ledger.attest_claim(&failed);
     let mut elsewhere = failed.clone();
     if let Command::FailTransferOnChain { block, .. } = &mut elsewhere {
         block.height += 1;
@@ -109,18 +107,18 @@ fn an_attested_outcome_backs_no_other_attempt_block_or_fee() {
 
 #[test]
 fn a_disputed_deposit_is_locked_until_the_claim_is_withdrawn() {
-    let mut ledger = with_observers(TestLedger::funded());
+    let mut ledger = TestLedger::funded().with_observers();
     book_transfers::allow(&mut ledger, "board");
     ledger.start_signing(1, LTC_WALLET, 1_000);
     let deposit = seen(LTC_WALLET, 3, 600_000).0;
-    let fact = claim(&mut ledger, &Command::RevertDeposit { deposit }).unwrap();
+    let fact = ledger.claim(&Command::RevertDeposit { deposit }).unwrap();
     assert_eq!(ledger.authorized(1, 1), Ok(()), "the other deposits cover it");
     let sale = book_transfers::sale("trades", 1_200_000);
     book_transfers::refused(&mut ledger, &sale, ErrorCode::BalanceDisputed);
     ledger.approve_transfer(2, LTC_WALLET, 1_200_000);
     assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::BalanceDisputed);
     let mut attested = ledger.clone();
-    attest_by(&mut attested, fact, &[FIRST, SECOND]);
+    attested.attest(fact);
     attested.refused(Command::WithdrawClaim { fact }, ErrorCode::AttestationInvalid);
     ledger.run(Command::WithdrawClaim { fact });
     assert_eq!(ledger.authorized(1, 1), Ok(()));
@@ -130,16 +128,16 @@ fn a_disputed_deposit_is_locked_until_the_claim_is_withdrawn() {
 fn a_disputed_deposit_is_neither_credited_nor_finalized() {
     let mut ledger = observed_ledger();
     let reversal = Command::RevertDeposit { deposit: seen(ETH_WALLET, 3, 600_000).0 };
-    claim(&mut ledger, &reversal);
+    ledger.claim(&reversal);
     let [disputed, deposit] = [9, 10].map(|n| {
         let deposit = see(&mut ledger, seen(ETH_WALLET, n, 5_000).1);
-        attest_by(&mut ledger, AttestedFact::Deposit(deposit), &[FIRST, SECOND]);
+        ledger.attest(AttestedFact::Deposit(deposit));
         deposit
     });
-    claim(&mut ledger, &Command::RevertDeposit { deposit: disputed });
+    ledger.claim(&Command::RevertDeposit { deposit: disputed });
     assert_eq!(try_to_credit(&mut ledger, disputed), "pending_screening");
     ledger.run(Command::CreditDeposit { deposit, confirmations: 100_000 });
-    run_attested(&mut ledger, reversal);
+    ledger.run_attested(reversal);
 }
 
 #[test]
@@ -151,13 +149,13 @@ fn an_attestation_from_before_a_reorg_cannot_be_replayed_after_it() {
     for _ in 0..2 {
         see(&mut ledger, payment.clone());
         for fact in [AttestedFact::Deposit(deposit), AttestedFact::DepositOrphaned(deposit)] {
-            claim(&mut ledger, &reversal);
+            ledger.claim(&reversal);
             for replayed in &earlier {
                 let events = ledger.execute(Command::Observe(Clone::clone(replayed)));
                 assert_eq!(events.unwrap_or_default(), []);
             }
-            earlier.push(attestation(&ledger, FIRST, &[fact]));
-            attest_by(&mut ledger, fact, &[FIRST, SECOND]);
+            earlier.push(ledger.attestation(FIRST, &[fact]));
+            ledger.attest(fact);
         }
         ledger.run(reversal.clone());
     }
@@ -194,7 +192,7 @@ impl HostileServer {
     fn attest(&mut self, fact: AttestedFact) {
         if fact_content(&self.ledger.state, fact).is_some() {
             for observer in [FIRST, SECOND] {
-                let command = Command::Observe(attestation(&self.ledger, observer, &[fact]));
+                let command = Command::Observe(self.ledger.attestation(observer, &[fact]));
                 self.recorded.push(command.clone());
                 self.ledger.run(command);
             }
@@ -283,7 +281,7 @@ impl HostileServer {
             }
             _ => return self.attempt(fail(n), None),
         };
-        claim(&mut self.ledger, &command);
+        self.ledger.claim(&command);
         // No chain charges a fee that large, so honest observers never attest one.
         if is_attested && amount <= 1 << 112 {
             self.attest(fact);
@@ -300,7 +298,7 @@ impl HostileServer {
 
 thread_local! {
     static START: HostileServer = HostileServer {
-        ledger: with_observers(TestLedger::on(ROLLUP)),
+        ledger: TestLedger::on(ROLLUP).with_observers(),
         unused: BTreeSet::new(),
         recorded: Vec::new(),
     };

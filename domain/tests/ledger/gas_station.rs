@@ -5,15 +5,7 @@
 //! token requires the native asset for the fee, so a gas top-up funds the client's address first.
 //! The institution's gas account pays for both, within a daily fee budget.
 
-use crate::{
-    commands::*,
-    ledger::*,
-    names::*,
-    observers::{run_attested, with_observers},
-    policy::enact,
-    pruning::wait_until_pruned,
-    tokens,
-};
+use crate::{commands::*, ledger::*, names::*, policy::enact, pruning::wait_until_pruned, tokens};
 use strongroom_domain::transfer::{ReturnAuthorized, ReturnPurpose};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Branch, Command, DepositId, ErrorCode, Intent,
@@ -478,8 +470,8 @@ fn utxos_are_consolidated_into_one_change_output() {
 fn an_internal_transfer_fails_only_with_observers() {
     let mut ledger = ledger_with_gas_station();
     native_deposit(&mut ledger, 2, 50_000);
-    let mut ledger = with_observers(ledger);
+    let mut ledger = ledger.with_observers();
     sign_and_broadcast(&mut ledger, 1, requested(transfer(1), ETH, 50_000, 1_000));
     ledger.refused(fail_on_chain(1, 1), ErrorCode::ObserversMissing);
-    run_attested(&mut ledger, fail_on_chain(1, 1));
+    ledger.run_attested(fail_on_chain(1, 1));
 }

@@ -13,7 +13,6 @@ use crate::{
     governance::{proposal_id, propose},
     ledger::*,
     names::*,
-    observers::{FIRST, SECOND, attest_by, with_observers},
     screenings::propose_as_compliance,
     stuck::propose_and_approve,
     tokens::{self, GAS},
@@ -180,11 +179,11 @@ fn tokens_that_were_already_withdrawn_lock_future_credits() {
 
 #[test]
 fn a_sweep_unlocks_only_once_it_is_attested_and_finalized() {
-    let mut ledger = with_observers(frozen());
+    let mut ledger = frozen().with_observers();
     sweep(&mut ledger, 5);
     ledger.refused(finalize(5), ErrorCode::ObserversMissing);
     assert_eq!(figures(&ledger), [100, 100, 0, 0]);
-    attest_by(&mut ledger, AttestedFact::Paid(transfer(5)), &[FIRST, SECOND]);
+    ledger.attest(AttestedFact::Paid(transfer(5)));
     ledger.run(finalize(5));
     assert_eq!(figures(&ledger), [100, 0, 100, 0]);
 }
@@ -227,12 +226,12 @@ fn a_balance_from_before_a_write_off_is_no_surplus() {
 
 #[test]
 fn a_held_deposit_is_not_paid_out_while_it_may_be_frozen() {
-    let mut ledger = with_observers(withdrawing());
+    let mut ledger = withdrawing().with_observers();
     let Transfer::Approved(mut request) = ledger.state.transfers[&transfer(1)].clone() else {
         panic!("the withdrawal is approved");
     };
     let deposit = usdc(&mut ledger, 5, 50);
-    attest_by(&mut ledger, AttestedFact::Deposit(deposit), &[FIRST, SECOND]);
+    ledger.attest(AttestedFact::Deposit(deposit));
     let (ending, to) = (HeldOutcome::Returned, address("0xSender"));
     let hold = HoldDeposit { deposit, ending, to, record: Digest([6; 32]) };
     ledger.run(propose_as_compliance(&ledger, 0xe7, hold.into()));

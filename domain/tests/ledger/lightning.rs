@@ -10,8 +10,8 @@
 
 use crate::{
     book_transfers, commands::*, genesis::*, golden::same_text, governance::propose,
-    institution::balance_deposit, ledger::*, names::*, observers, observers::with_observers,
-    policy::enact, properties::check_funds_invariants, pruning::wait_until_pruned,
+    institution::balance_deposit, ledger::*, names::*, observers, policy::enact,
+    properties::check_funds_invariants, pruning::wait_until_pruned,
 };
 use proptest::prelude::{Just, Strategy, any, prop_oneof};
 use std::sync::OnceLock;
@@ -493,7 +493,7 @@ fn a_compromised_gate_can_fabricate_deposits_only_up_to_the_max_balance() {
     assert_eq!((total(&ledger, PAYER), node_balance(&ledger)), (400_000, MAX_BALANCE));
 
     // The gate reports a single balance, at the omnibus address, so the surplus goes to the house.
-    let mut ledger = observers::with_observers(ledger);
+    let mut ledger = ledger.with_observers();
     let (_, usual) = seen(ETH_WALLET, 5, 100_001);
     let at_node =
         DepositSeen { wallet: NODE, address: address("own"), account: HOUSE, asset: BTC, ..usual };
@@ -501,7 +501,7 @@ fn a_compromised_gate_can_fabricate_deposits_only_up_to_the_max_balance() {
     let deposit = DepositId::derive(ledger.state.network_of(NODE).unwrap(), &seen.locator);
     ledger.run(Command::SeeDeposit { deposit, seen });
     let fact = strongroom_domain::attestation::AttestedFact::Deposit(deposit);
-    observers::attest_by(&mut ledger, fact, &[observers::FIRST, observers::SECOND]);
+    ledger.attest(fact);
     assert_eq!(observers::try_to_credit(&mut ledger, deposit), "pending_screening");
     observers::confirm_by_officers(&mut ledger, fact);
     assert_eq!(observers::try_to_credit(&mut ledger, deposit), "credited");
@@ -707,7 +707,7 @@ fn golden_log_stores_an_invoice_verbatim() {
 /// attest it.
 #[test]
 fn the_lightning_node_needs_no_attestations() {
-    let mut ledger = with_observers(paid_to_node());
+    let mut ledger = paid_to_node().with_observers();
     receive(&mut ledger, 3, HOUSE_IN_NODE, 400_000).unwrap();
     assert_eq!(node_balance(&ledger), 400_000);
     ledger.execute(request_transfer(&ledger, 2, invoiced(&ledger, 2, 3_600))).unwrap();

@@ -9,7 +9,6 @@ use crate::{
     commands::*,
     ledger::*,
     names::*,
-    observers::with_observers_in,
     policy::enact,
     stuck,
     tiers::{WALLET, ledger_with_offline_signers, wallet},
@@ -158,7 +157,7 @@ fn only_the_excess_goes_to_the_colder_wallet() {
 #[test]
 fn the_receiving_wallets_observers_must_attest_a_cancellation() {
     let cold_only = Scope { wallets: [WALLET].into(), ..Scope::default() };
-    let mut ledger = with_observers_in(ledger_with_max_balance([1_000_000, 600_000, 0]), cold_only);
+    let mut ledger = ledger_with_max_balance([1_000_000, 600_000, 0]).with_observers_in(cold_only);
     let excess = excess(&ledger, 1, 1_000_000, 2);
     let spends = Spends::Utxos(excess.internal.utxos.clone());
     ledger.execute(Command::RequestInternalTransfer(excess)).unwrap();

@@ -28,19 +28,19 @@ use crate::{
     },
     stuck,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use strongroom_domain::{
-    AccountId, Actor, Amount, Asset, Branch, ChainEvidence, Command, DepositId, Digest, ErrorCode,
-    Intent, LogId, Network, RecordedEntry, Timestamp, Token, UserId,
-    approval_message::{self, Vote},
+    AccountId, Actor, Amount, Asset, Branch, Command, DepositId, Digest, ErrorCode, Intent, LogId,
+    Network, RecordedEntry, Token, UserId,
+    approval_message::Vote,
     attestation::{Attestation, AttestedFact, MAX_FACTS},
     check_deposit_observed,
     deposit::{BlockRef, DepositOrigin, DepositSeen, HeldOutcome},
-    evidence_for, fact_content,
-    governance::{GovernanceQuorums, Role, ServiceAccount, ServiceAccountSignature, UserChange},
+    fact_content,
+    governance::{Role, ServiceAccountSignature, UserChange},
     key::{CeremonyPlan, Protocol},
     missing_observers,
-    policy::{Cleared, Destination, PolicyRule, Scope, Threshold},
+    policy::{Destination, Scope, Threshold},
     proposal::{ConfirmOnChain, HoldDeposit},
     reasons,
     reserves::{Aborted, Proven},
@@ -49,12 +49,12 @@ use strongroom_domain::{
     transfer::{AttemptAuthorized, AttemptsExpired, ReturnPurpose},
     wallet::Tier,
 };
+use strongroom_domain_testkit::observers::{
+    FIRST, SECOND, THIRD, attestation_text, observer_rule, service_account, sign_facts, unsigned,
+};
 use strongroom_eventlog::EntryRef;
 use uuid::Uuid;
 
-pub(crate) const FIRST: UserId = UserId(Uuid::from_u128(0xd1));
-pub(crate) const SECOND: UserId = UserId(Uuid::from_u128(0xd2));
-const THIRD: UserId = UserId(Uuid::from_u128(0xd3));
 /// The number of the proposal that is blocked until observers attest.
 const STEP_PROPOSAL: u128 = 0xe1;
 /// The number of the proposal by which compliance officers confirm a fact in place of observers.
@@ -62,131 +62,9 @@ const OFFICERS_PROPOSAL: u128 = 0xe2;
 /// The number of any other proposal in a test.
 const OTHER_PROPOSAL: u128 = 0xe3;
 
-fn service_account(id: UserId, roles: &[Role]) -> ServiceAccount {
-    ServiceAccount {
-        id,
-        key: public(&key_of(id.0)),
-        roles: roles.iter().copied().collect(),
-        scopes: [].into(),
-        networks: Vec::new(),
-        expires_at: "2027-01-01T00:00:00.000000Z".parse().unwrap(),
-    }
-}
-
-/// Builds a policy rule that requires attestations from this many observers.
-fn observer_rule(id: &str, observers: u8) -> PolicyRule {
-    rule(id, Cleared { check: ScreeningCheck::Observers(observers), max_age_s: 86_400 })
-}
-
-/// Enrolls three observers, and requires two of them everywhere.
-pub(crate) fn with_observers(ledger: TestLedger) -> TestLedger {
-    with_observers_in(ledger, Scope::default())
-}
-
-/// Enrolls three observers, and requires two of them within `scope`. Also adds a compliance officer
-/// and quorum if missing, so that they can confirm facts instead.
-pub(crate) fn with_observers_in(mut ledger: TestLedger, scope: Scope) -> TestLedger {
-    for (number, observer) in [(0xd1, FIRST), (0xd2, SECOND), (0xd3, THIRD)] {
-        apply_user_change(
-            &mut ledger,
-            number,
-            UserChange::EnrollServiceAccount(service_account(observer, &[Role::Observer])),
-        );
-    }
-    let governance = ledger.state.governance.in_force().unwrap().clone();
-    if !governance.users.contains_key(&COM) {
-        apply_user_change(
-            &mut ledger,
-            0xd4,
-            UserChange::Enroll(user(COM, &[Role::Compliance], &[])),
-        );
-    }
-    if governance.quorums.compliance.is_empty() {
-        let compliance = governance.quorums.users.clone();
-        let quorums = GovernanceQuorums { compliance, ..governance.quorums };
-        apply_user_change(&mut ledger, 0xd5, UserChange::ChangeQuorums(quorums));
-    }
-    let scoped_rule = PolicyRule { scope, ..observer_rule("observed", 2) };
-    enact(&mut ledger, proposal_id(0xd6), |policy| policy.rules.push(scoped_rule));
-    ledger
-}
-
 /// Returns [`TestLedger::with_officers`] with observers required everywhere.
 pub(crate) fn observed_ledger() -> TestLedger {
-    with_observers(TestLedger::with_officers())
-}
-
-/// Returns the message that an observer signs to attest `facts` as `ledger` records them, for the
-/// log with ID `log`.
-fn attestation_text(
-    ledger: &TestLedger,
-    log: LogId,
-    signed: &ServiceAccountSignature,
-    facts: &[AttestedFact],
-) -> String {
-    let with_content = |fact: &AttestedFact| (*fact, fact_content(&ledger.state, *fact).unwrap());
-    let contents: BTreeMap<_, _> = facts.iter().map(with_content).collect();
-    approval_message::attestation(log, signed, &contents)
-}
-
-/// Returns signature metadata with a placeholder for the signature itself.
-fn unsigned(observer: UserId, at: Timestamp) -> ServiceAccountSignature {
-    ServiceAccountSignature { service_account: observer, at, signature: no_signature() }
-}
-
-/// Signs an attestation with an explicit log ID and metadata, so that tests can falsify either.
-fn sign_facts(
-    ledger: &TestLedger,
-    log: LogId,
-    signed: ServiceAccountSignature,
-    facts: &[AttestedFact],
-) -> Attestation {
-    let signature =
-        sign(&key_of(signed.service_account.0), &attestation_text(ledger, log, &signed, facts));
-    Attestation {
-        facts: facts.iter().copied().collect(),
-        signed: ServiceAccountSignature { signature, ..signed },
-    }
-}
-
-/// Returns the observer's signed attestation that its nodes confirm `facts` as `ledger` records
-/// them.
-pub(crate) fn attestation(
-    ledger: &TestLedger,
-    observer: UserId,
-    facts: &[AttestedFact],
-) -> Attestation {
-    sign_facts(ledger, LOG, unsigned(observer, ledger.now), facts)
-}
-
-/// Records an attestation of `fact` from each observer.
-pub(crate) fn attest_by(ledger: &mut TestLedger, fact: AttestedFact, observers: &[UserId]) {
-    for observer in observers {
-        ledger.execute(Command::Observe(attestation(ledger, *observer, &[fact]))).unwrap();
-    }
-}
-
-/// Opens the claim that `command` needs, and returns its fact. `None` if it needs none.
-pub(crate) fn claim(ledger: &mut TestLedger, command: &Command) -> Option<AttestedFact> {
-    let ChainEvidence::AttestedClaim(claim) = evidence_for(&ledger.state, command) else {
-        return None;
-    };
-    let fact = claim.fact();
-    ledger.execute(Command::RecordClaim(claim)).ok().map(|_| fact)
-}
-
-/// Has two observers attest the claim that `command` needs, if any.
-pub(crate) fn attest_claim(ledger: &mut TestLedger, command: &Command) {
-    if let Some(fact) = claim(ledger, command) {
-        attest_by(ledger, fact, &[FIRST, SECOND]);
-    }
-}
-
-/// Executes a command after [`attest_claim`].
-#[track_caller]
-pub(crate) fn run_attested(ledger: &mut TestLedger, command: Command) {
-    attest_claim(ledger, &command);
-    ledger.run(command);
+    TestLedger::with_officers().with_observers()
 }
 
 /// Builds the proposal for compliance officers to confirm `fact` in place of observers.
@@ -245,12 +123,12 @@ impl Waiting {
     /// Opens the claim for `step`, which is refused without one too.
     fn for_claim(mut ledger: TestLedger, step: Command) -> Self {
         ledger.refused(step.clone(), ErrorCode::ObserversMissing);
-        let fact = claim(&mut ledger, &step).unwrap();
+        let fact = ledger.claim(&step).unwrap();
         Self { ledger, fact, step }
     }
 
     fn attest_by(&mut self, observers: &[UserId]) {
-        attest_by(&mut self.ledger, self.fact, observers);
+        self.ledger.attest_by(self.fact, observers);
     }
 
     /// Asserts that the step is refused for lack of attestations, or records nothing.
@@ -291,7 +169,7 @@ fn check_two_observers(mut waiting: Waiting) -> TestLedger {
         waiting.assert_blocked();
         waiting.attest_by(&[observer]);
     }
-    let needless = attestation(&waiting.ledger, THIRD, &[waiting.fact]);
+    let needless = waiting.ledger.attestation(THIRD, &[waiting.fact]);
     assert_eq!(waiting.ledger.execute(Command::Observe(needless)), Ok(Vec::new()));
     waiting.assert_proceeds();
     waiting.ledger
@@ -307,7 +185,7 @@ fn check_removed_observer(mut waiting: Waiting) {
         UserChange::RemoveServiceAccount { service_account: FIRST },
     );
     waiting.attest_by(&[SECOND]);
-    let too_late = attestation(&waiting.ledger, FIRST, &[waiting.fact]);
+    let too_late = waiting.ledger.attestation(FIRST, &[waiting.fact]);
     waiting.ledger.refused(Command::Observe(too_late), ErrorCode::RoleMissing);
     waiting.assert_blocked();
     waiting.attest_by(&[THIRD]);
@@ -349,14 +227,14 @@ fn waiting_failure(mut ledger: TestLedger) -> Waiting {
     ledger.start_signing(1, ETH_WALLET, 1_000);
     ledger.execute(signed(1, 1)).unwrap();
     let step = fail_on_chain(1, 1);
-    claim(&mut ledger, &step);
+    ledger.claim(&step);
     Waiting { ledger, fact: AttestedFact::Outcome(transfer(1)), step }
 }
 
 /// Builds a ledger on Tron with one authorized attempt of a withdrawal. The log has no signature
 /// for it, but the server could be hiding one.
 fn attempted_on_tron() -> TestLedger {
-    let mut ledger = with_observers(TestLedger::on(Network::TRON));
+    let mut ledger = TestLedger::on(Network::TRON).with_observers();
     ledger.start_signing(1, ETH_WALLET, 1_000);
     ledger
 }
@@ -365,7 +243,7 @@ fn attempted_on_tron() -> TestLedger {
 fn waiting_reserve() -> Waiting {
     let wallet = ETH_WALLET;
     let step = Command::ProveReserves(Proven { epoch: 1, wallet, signature: "smp7".to_owned() });
-    let ledger = with_observers(reserves::all_counted());
+    let ledger = reserves::all_counted().with_observers();
     Waiting { ledger, fact: AttestedFact::Reserve { epoch: 1, wallet }, step }
 }
 
@@ -384,7 +262,7 @@ fn a_suspended_observers_attestations_do_not_count() {
     waiting.ledger.run(suspend(OLA, FIRST));
     // Like every change to governance, the suspension has discarded all attestations.
     waiting.attest_by(&[SECOND]);
-    let too_late = attestation(&waiting.ledger, FIRST, &[waiting.fact]);
+    let too_late = waiting.ledger.attestation(FIRST, &[waiting.fact]);
     waiting.ledger.refused(Command::Observe(too_late), ErrorCode::UserSuspended);
     waiting.assert_blocked();
     waiting.attest_by(&[THIRD]);
@@ -507,7 +385,7 @@ fn a_withdrawal_reverted_during_a_proof_makes_its_wallet_unattestable() {
     let Waiting { ledger, fact, .. } = waiting_reserve();
     let mut ledger = waiting_finalization(ledger).ledger;
     assert!(fact_content(&ledger.state, fact).is_some());
-    run_attested(&mut ledger, stuck::revert_transfer(1));
+    ledger.run_attested(stuck::revert_transfer(1));
     assert_eq!(fact_content(&ledger.state, fact), None);
 }
 
@@ -557,7 +435,7 @@ fn an_attestation_is_bound_to_the_deposits_content() {
     let ledger = observed_ledger();
     let mut shown = ledger.clone();
     let fact = AttestedFact::Deposit(see(&mut shown, ether_deposit()));
-    let command = Command::Observe(attestation(&shown, FIRST, &[fact]));
+    let command = Command::Observe(shown.attestation(FIRST, &[fact]));
     for forged in [
         DepositSeen { amount: Amount::new(5_001), ..ether_deposit() },
         DepositSeen { source_addresses: Some([address("0xHarmless")].into()), ..ether_deposit() },
@@ -576,7 +454,7 @@ fn an_attestation_is_bound_to_the_deposits_content() {
 fn an_attestation_is_bound_to_the_surplus_amount() {
     let ledger = observed_ledger();
     let shown = waiting_surplus(ledger.clone(), 5_000);
-    let command = Command::Observe(attestation(&shown.ledger, FIRST, &[shown.fact]));
+    let command = Command::Observe(shown.ledger.attestation(FIRST, &[shown.fact]));
     waiting_surplus(ledger, 5_001).ledger.refused(command, ErrorCode::AttestationInvalid);
 }
 
@@ -585,9 +463,9 @@ fn an_attestation_is_bound_to_the_surplus_amount() {
 #[test]
 fn an_attestation_is_invalid_for_reserves_with_a_reverted_deposit() {
     let mut waiting = waiting_reserve();
-    let command = Command::Observe(attestation(&waiting.ledger, FIRST, &[waiting.fact]));
+    let command = Command::Observe(waiting.ledger.attestation(FIRST, &[waiting.fact]));
     let (deposit, _) = seen(ETH_WALLET, 3, 600_000);
-    run_attested(&mut waiting.ledger, Command::RevertDeposit { deposit });
+    waiting.ledger.run_attested(Command::RevertDeposit { deposit });
     waiting.ledger.refused(command, ErrorCode::AttestationInvalid);
     waiting.assert_blocked();
 }
@@ -608,7 +486,7 @@ fn an_attestation_is_bound_to_the_tokens_contract() {
         (ledger, AttestedFact::Deposit(deposit))
     };
     let (shown, fact) = with_deposit_of("1");
-    let command = Command::Observe(attestation(&shown, FIRST, &[fact]));
+    let command = Command::Observe(shown.attestation(FIRST, &[fact]));
     with_deposit_of("2").0.refused(command, ErrorCode::AttestationInvalid);
 }
 
@@ -616,14 +494,14 @@ fn an_attestation_is_bound_to_the_tokens_contract() {
 fn an_attestation_is_bound_to_its_log() {
     let Waiting { mut ledger, fact, .. } = waiting_deposit();
     let other_log = LogId(Uuid::from_u128(0x61));
-    let elsewhere = sign_facts(&ledger, other_log, unsigned(FIRST, ledger.now), &[fact]);
+    let elsewhere = sign_facts(&ledger.state, other_log, unsigned(FIRST, ledger.now), &[fact]);
     ledger.refused(Command::Observe(elsewhere), ErrorCode::AttestationInvalid);
 }
 
 #[test]
 fn an_attestation_is_bound_to_the_policys_confirmation_depths() {
     let Waiting { ledger, fact, .. } = waiting_deposit();
-    let command = Command::Observe(attestation(&ledger, FIRST, &[fact]));
+    let command = Command::Observe(ledger.attestation(FIRST, &[fact]));
     let mut confirmed_later = ledger.clone();
     enact(&mut confirmed_later, proposal_id(OTHER_PROPOSAL), |policy| {
         policy.confirmations.insert(ETH.network(), 3);
@@ -639,17 +517,17 @@ fn an_attestation_is_bound_to_the_policys_confirmation_depths() {
 #[test]
 fn an_attestation_does_not_cover_a_later_attempt() {
     let mut waiting = waiting_failure(observed_ledger());
-    let earlier = attestation(&waiting.ledger, THIRD, &[waiting.fact]);
+    let earlier = waiting.ledger.attestation(THIRD, &[waiting.fact]);
     waiting.attest_by(&[FIRST, SECOND]);
     waiting.ledger.execute(waiting.ledger.attempt(1, 2)).unwrap();
     assert_eq!(attested_facts(&waiting.ledger), []);
-    claim(&mut waiting.ledger, &waiting.step);
+    waiting.ledger.claim(&waiting.step);
     waiting.assert_blocked();
     waiting.ledger.refused(Command::Observe(earlier), ErrorCode::AttestationInvalid);
 
     let mut ledger = attempted_on_tron();
-    let earlier = attestation(&ledger, THIRD, &[unpaid(1)]);
-    attest_by(&mut ledger, unpaid(1), &[FIRST, SECOND]);
+    let earlier = ledger.attestation(THIRD, &[unpaid(1)]);
+    ledger.attest(unpaid(1));
     ledger.run(ledger.attempt(1, 2));
     let renumbered = Attestation { facts: [unpaid(2)].into(), ..earlier.clone() };
     for stale in [earlier, renumbered] {
@@ -668,13 +546,13 @@ fn on_tron_mainnet_a_retry_needs_an_attestation_whatever_the_policy_says() {
 fn an_altered_or_postdated_attestation_is_refused() {
     let Waiting { mut ledger, fact, .. } = waiting_deposit();
     let other_fact = AttestedFact::Deposit(see(&mut ledger, seen(ETH_WALLET, 10, 5_000).1));
-    let honest = attestation(&ledger, FIRST, &[fact]);
+    let honest = ledger.attestation(FIRST, &[fact]);
     let in_other_name =
         ServiceAccountSignature { service_account: SECOND, ..honest.signed.clone() };
     for altered in [
         Attestation { signed: in_other_name, ..honest.clone() },
         Attestation { facts: [fact, other_fact].into(), ..honest },
-        sign_facts(&ledger, LOG, unsigned(FIRST, ledger.in_an_hour()), &[fact]),
+        sign_facts(&ledger.state, LOG, unsigned(FIRST, ledger.in_an_hour()), &[fact]),
     ] {
         ledger.refused(Command::Observe(altered), ErrorCode::AttestationInvalid);
     }
@@ -693,9 +571,9 @@ fn an_attestation_has_a_limited_number_of_facts() {
 fn a_reorg_discards_attestations() {
     let mut waiting = waiting_deposit();
     let deposit = id_of_waiting_deposit();
-    let earlier = attestation(&waiting.ledger, FIRST, &[waiting.fact]);
+    let earlier = waiting.ledger.attestation(FIRST, &[waiting.fact]);
     waiting.attest_by(&[FIRST, SECOND]);
-    run_attested(&mut waiting.ledger, Command::RevertDeposit { deposit });
+    waiting.ledger.run_attested(Command::RevertDeposit { deposit });
     // A late attestation must not be kept, or it would count once the deposit appears in another
     // block.
     waiting.attest_by(&[THIRD]);
@@ -712,9 +590,9 @@ fn a_reorg_discards_attestations() {
 fn a_held_deposit_is_not_credited_after_it_is_reverted() {
     let mut ledger = check_two_observers(waiting_return());
     let deposit = id_of_waiting_deposit();
-    run_attested(&mut ledger, Command::RevertDeposit { deposit });
+    ledger.run_attested(Command::RevertDeposit { deposit });
     see(&mut ledger, ether_deposit());
-    attest_by(&mut ledger, AttestedFact::Deposit(deposit), &[FIRST, SECOND]);
+    ledger.attest(AttestedFact::Deposit(deposit));
     assert_eq!(try_to_credit(&mut ledger, deposit), "pending_screening");
 }
 
@@ -722,13 +600,13 @@ fn a_held_deposit_is_not_credited_after_it_is_reverted() {
 fn a_deposit_that_was_spent_before_a_reorg_cannot_also_be_returned() {
     let Waiting { mut ledger, fact, step: hold } = waiting_return();
     let deposit = id_of_waiting_deposit();
-    attest_by(&mut ledger, fact, &[FIRST, SECOND]);
+    ledger.attest(fact);
     assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
     let reappear = |ledger: &mut TestLedger| {
-        run_attested(ledger, Command::RevertDeposit { deposit });
+        ledger.run_attested(Command::RevertDeposit { deposit });
         see(ledger, DepositSeen { block: block(10), ..ether_deposit() });
         assert_eq!(try_to_credit(ledger, deposit), "pending_screening");
-        attest_by(ledger, fact, &[FIRST, SECOND]);
+        ledger.attest(fact);
     };
     let mut unspent = ledger.clone();
     reappear(&mut unspent);
@@ -748,7 +626,7 @@ fn a_deposit_that_was_spent_before_a_reorg_cannot_also_be_returned() {
     // The payer's replacement has another ID, so only officers can tell that it was spent.
     let deposit = see(&mut ledger, seen(ETH_WALLET, 11, 5_000).1);
     assert_eq!(try_to_credit(&mut ledger, deposit), "pending_screening");
-    attest_by(&mut ledger, AttestedFact::Deposit(deposit), &[FIRST, SECOND]);
+    ledger.attest(AttestedFact::Deposit(deposit));
     ledger.run(propose_return(&ledger, deposit));
     let text = ledger.approval_message(proposal_id(STEP_PROPOSAL), ANN, Vote::Approve);
     let warning = text.lines().find(|line| line.starts_with("WARNING:"));
@@ -776,10 +654,8 @@ fn officers_clear_a_deposit_only_with_the_sender_that_they_saw() {
 
 /// Builds a ledger whose policy requires observers only above `threshold`.
 fn observed_over(threshold: Threshold) -> TestLedger {
-    with_observers_in(
-        TestLedger::with_officers(),
-        Scope { over: Some(threshold), ..Scope::default() },
-    )
+    TestLedger::with_officers()
+        .with_observers_in(Scope { over: Some(threshold), ..Scope::default() })
 }
 
 #[test]
@@ -801,7 +677,7 @@ fn the_threshold_applies_only_to_identified_payments() {
 #[test]
 fn a_wallet_outside_the_scope_needs_no_observers() {
     let scope = Scope { networks: [LTC.network()].into(), ..Scope::default() };
-    let mut ledger = with_observers_in(TestLedger::with_officers(), scope);
+    let mut ledger = TestLedger::with_officers().with_observers_in(scope);
     let deposit = see(&mut ledger, ether_deposit());
     ledger.refused(
         propose_confirmation(&ledger, AttestedFact::Deposit(deposit)),
@@ -846,7 +722,7 @@ fn a_deposit_whose_value_is_unknown_needs_observers() {
 fn observe_own_transfer(ledger: &mut TestLedger) -> DepositId {
     let source_addresses = Some([eth_address()].into());
     let deposit = see(ledger, DepositSeen { source_addresses, ..seen(ETH_WALLET, 0x81, 1_000).1 });
-    attest_by(ledger, AttestedFact::Deposit(deposit), &[FIRST, SECOND]);
+    ledger.attest(AttestedFact::Deposit(deposit));
     deposit
 }
 
@@ -869,7 +745,7 @@ fn only_officers_allow_a_deposit_from_an_unrecorded_withdrawal() {
 /// Builds a log in which transfer 1 is signed and pays one of the institution's own deposit
 /// addresses.
 pub(crate) fn paid_to_own_address() -> TestLedger {
-    let mut ledger = with_observers(TestLedger::funded());
+    let mut ledger = TestLedger::funded().with_observers();
     let listed = Destination {
         network: ETH.network(),
         address: eth_address(),
@@ -904,7 +780,7 @@ fn cardano_token() -> Asset {
 /// despite their names.
 fn observed_on_cardano() -> TestLedger {
     let network = Network::CARDANO;
-    let mut ledger = with_observers(TestLedger::initialized());
+    let mut ledger = TestLedger::initialized().with_observers();
     enact(&mut ledger, proposal_id(OTHER_PROPOSAL), |policy| {
         let id = "native:ab".parse().unwrap();
         let token = Token { id, decimals: 0, min_sweep: Amount::new(1), closed: false };
@@ -934,7 +810,7 @@ fn utxo_with_unobserved_token() -> (TestLedger, [DepositId; 2]) {
     let account = AccountId::derive(CLIENT, asset);
     let token_deposit = see(&mut ledger, DepositSeen { account, asset, locator, ..native.clone() });
     let native_deposit = see(&mut ledger, native);
-    attest_by(&mut ledger, AttestedFact::Deposit(native_deposit), &[FIRST, SECOND]);
+    ledger.attest(AttestedFact::Deposit(native_deposit));
     (ledger, [native_deposit, token_deposit])
 }
 
@@ -952,7 +828,7 @@ fn a_utxo_excludes_a_token_whose_deposit_was_reverted() {
 fn the_native_asset_waits_until_the_token_in_its_utxo_is_observed() {
     let (mut ledger, [native_deposit, token_deposit]) = utxo_with_unobserved_token();
     assert_eq!(try_to_credit(&mut ledger, native_deposit), "pending_screening");
-    attest_by(&mut ledger, AttestedFact::Deposit(token_deposit), &[FIRST, SECOND]);
+    ledger.attest(AttestedFact::Deposit(token_deposit));
     for deposit in [native_deposit, token_deposit] {
         assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
     }
@@ -987,11 +863,8 @@ fn the_first_policy_can_require_an_observer_in_advance() {
         policy.rules.push(observer_rule("by-more", 2));
     });
     ledger.refused(more, ErrorCode::QuorumUnmeetable);
-    apply_user_change(
-        &mut ledger,
-        0xd1,
-        UserChange::EnrollServiceAccount(service_account(FIRST, &[Role::Observer])),
-    );
+    let observer = service_account(FIRST, &[Role::Observer], ledger.now);
+    apply_user_change(&mut ledger, 0xd1, UserChange::EnrollServiceAccount(observer));
     assert_eq!(to_enroll(&ledger), 0);
     let removal = UserChange::RemoveServiceAccount { service_account: FIRST };
     ledger.refused(propose(&ledger, STEP_PROPOSAL, removal.into()), ErrorCode::QuorumUnmeetable);
@@ -1013,7 +886,7 @@ fn an_observer_that_the_policy_needs_cannot_be_removed() {
 fn an_observer_must_be_a_service_account_without_the_initiator_role() {
     let mut ledger = TestLedger::with_officers();
     let roles = [Role::Observer].into();
-    let initiator = service_account(FIRST, &[Role::Observer, Role::Initiator]);
+    let initiator = service_account(FIRST, &[Role::Observer, Role::Initiator], ledger.now);
     for (forbidden, code) in [
         (UserChange::Enroll(user(FIRST, &[Role::Observer], &[])), ErrorCode::GovernanceInvalid),
         (
@@ -1024,7 +897,7 @@ fn an_observer_must_be_a_service_account_without_the_initiator_role() {
     ] {
         ledger.refused(propose(&ledger, OTHER_PROPOSAL, forbidden.into()), code);
     }
-    let compliance_server = service_account(FIRST, &[Role::Observer, Role::Compliance]);
+    let compliance_server = service_account(FIRST, &[Role::Observer, Role::Compliance], ledger.now);
     apply_user_change(
         &mut ledger,
         OTHER_PROPOSAL,
@@ -1036,7 +909,7 @@ fn an_observer_must_be_a_service_account_without_the_initiator_role() {
 /// role here, and compliance officers must use a `confirm_on_chain` proposal.
 #[test]
 fn a_screening_result_cannot_satisfy_the_observer_check() {
-    let mut ledger = with_observers(ledger_with_compliance_server());
+    let mut ledger = ledger_with_compliance_server().with_observers();
     let deposit = see(&mut ledger, ether_deposit());
     let about = ScreeningSubject::Deposit(deposit);
     let check = ScreeningCheck::Observers(2);
@@ -1047,7 +920,7 @@ fn a_screening_result_cannot_satisfy_the_observer_check() {
         propose_screening(&ledger, OFFICERS_PROPOSAL, about, check),
         ErrorCode::ScreeningInvalid,
     );
-    let by_server = attestation(&ledger, SERVER, &[AttestedFact::Deposit(deposit)]);
+    let by_server = ledger.attestation(SERVER, &[AttestedFact::Deposit(deposit)]);
     ledger.refused(Command::Observe(by_server), ErrorCode::RoleMissing);
 }
 
@@ -1079,7 +952,7 @@ fn the_initiator_of_a_withdrawal_cannot_confirm_that_it_is_unpaid() {
     ledger.approve(proposal, &[BEN, CAT]);
     ledger.execute(ledger.attempt(1, 1)).unwrap();
     ledger.run(signed(1, 1));
-    let fact = claim(&mut ledger, &fail_on_chain(1, 1)).unwrap();
+    let fact = ledger.claim(&fail_on_chain(1, 1)).unwrap();
     ledger.execute(propose_confirmation(&ledger, fact)).unwrap();
     let by_initiator = ledger.vote(proposal_id(OFFICERS_PROPOSAL), ANN, Vote::Approve);
     ledger.refused(by_initiator, ErrorCode::ApproverNotInGroup);
@@ -1101,7 +974,7 @@ pub(crate) fn everything() -> TestLedger {
     let (mut ledger, facts) = with_each_kind_of_fact();
     let confirmed = AttestedFact::Deposit(see(&mut ledger, seen(LTC_WALLET, 10, 5_000).1));
     confirm_by_officers(&mut ledger, confirmed);
-    ledger.execute(Command::Observe(attestation(&ledger, FIRST, &facts))).unwrap();
+    ledger.execute(Command::Observe(ledger.attestation(FIRST, &facts))).unwrap();
     ledger.run(Command::WithdrawClaim { fact: AttestedFact::Outcome(transfer(1)) });
     ledger
 }
@@ -1111,7 +984,7 @@ pub(crate) fn everything() -> TestLedger {
 #[test]
 fn attestations_are_dropped_when_their_fact_becomes_obsolete() {
     let (mut ledger, facts) = with_each_kind_of_fact();
-    ledger.execute(Command::Observe(attestation(&ledger, FIRST, &facts))).unwrap();
+    ledger.execute(Command::Observe(ledger.attestation(FIRST, &facts))).unwrap();
     assert_eq!(BTreeSet::from_iter(attested_facts(&ledger)), facts.into());
     let [AttestedFact::Deposit(deposit), AttestedFact::Deposit(balance), ..] = facts else {
         unreachable!()
@@ -1124,7 +997,7 @@ fn attestations_are_dropped_when_their_fact_becomes_obsolete() {
         Command::AbortReserves(Aborted { epoch: 1, user: OLA, reason }),
     ] {
         let before = attested_facts(&ledger).len();
-        run_attested(&mut ledger, ending);
+        ledger.run_attested(ending);
         assert_eq!(attested_facts(&ledger).len() + 1, before);
     }
 }
@@ -1141,7 +1014,7 @@ fn attestations_are_dropped_when_a_proof_of_reserves_is_sealed() {
 #[test]
 fn golden_attestation_and_confirmation_messages_match_their_golden_files() {
     let (ledger, facts) = with_each_kind_of_fact();
-    let text = attestation_text(&ledger, LOG, &unsigned(FIRST, ledger.now), &facts);
+    let text = attestation_text(&ledger.state, LOG, &unsigned(FIRST, ledger.now), &facts);
     same_text("attestation.v1.txt", &text);
     let reversal = waiting_reversal();
     let kinds = ["deposit", "balance", "outcome"].into_iter().zip(facts);
@@ -1194,7 +1067,7 @@ fn attestations_take_bounded_space_in_the_log_and_the_state() {
         let facts = see_many(&mut ledger, count);
         let state_before = state_bytes(&ledger);
         for observer in [FIRST, SECOND] {
-            ledger.execute(Command::Observe(attestation(&ledger, observer, &facts))).unwrap();
+            ledger.execute(Command::Observe(ledger.attestation(observer, &facts))).unwrap();
         }
         let logged = newest_entry_bytes(&ledger, Actor::User(SECOND));
         let kept = state_bytes(&ledger) - state_before;

@@ -27,12 +27,11 @@ use strongroom_chains_testkit::{
     witnesses::cosigned,
 };
 use strongroom_domain::{
-    AccountId, Amount, Asset, Bytes, Command, DepositId, Digest, Event, State, Token, UserId,
+    AccountId, Amount, Asset, Command, DepositId, Digest, Event, State, Token, UserId,
     approval_message,
-    attestation::{Attestation, AttestedFact},
+    attestation::AttestedFact,
     deposit::DepositSeen,
-    fact_content,
-    governance::{Role, ServiceAccountSignature},
+    governance::Role,
     policy::{Cleared, RuleEffect},
     proposal::ProveReserves,
     reserves::{
@@ -47,7 +46,7 @@ use strongroom_domain_testkit::{
     commands::block,
     genesis::rule,
     ledger::decode_entry,
-    names::{ANN, CAT, CLIENT, HOUSE_CLIENT, LOG, key_of, sign},
+    names::{ANN, CAT, CLIENT, HOUSE_CLIENT, LOG},
 };
 use strongroom_eventlog::reserves::{AssetRoot, Claim, ClientHeader, EpochFacts, TreeError};
 use strongroom_replay::Fault;
@@ -363,12 +362,7 @@ async fn a_wallet_that_observers_saw_is_not_unexplained() {
     require_observer(&mut ledger, service_account);
 
     let facts = [LTC, ETH].map(|ids| AttestedFact::Reserve { epoch: 1, wallet: ids.wallet() });
-    let contents = facts.map(|fact| (fact, fact_content(&ledger.state, fact).unwrap()));
-    let mut signed =
-        ServiceAccountSignature { service_account, at: ledger.now, signature: Bytes::default() };
-    let text = approval_message::attestation(LOG, &signed, &contents.into());
-    signed.signature = sign(&key_of(service_account.0), &text);
-    ledger.run(Command::Observe(Attestation { facts: facts.into(), signed }));
+    ledger.run(Command::Observe(ledger.attestation(service_account, &facts)));
     let output = seal_and_derive(ledger).await;
     assert!(output.contains("the policy required 1 for 2 of the wallets"), "{output}");
     assert!(output.contains("(700000 wei)  observers saw"), "{output}");

@@ -11,22 +11,14 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use strongroom_chains::{Estimate, Payment, SignedTx, TxParams};
 use strongroom_domain::{
-    Address, Amount, BlockHash, Bytes, ChainEvidence, Command, Digest, Network, Priority,
-    ProposalId, State, Timestamp, Tokens, Txid, UserId, approval_message,
-    attestation::{Attestation, AttestedFact},
-    deposit::BlockRef,
-    evidence_for, fact_content,
-    governance::{Role, ServiceAccount, ServiceAccountSignature, UserChange},
-    policy::Cleared,
-    proposal::Subject,
-    screening::ScreeningCheck,
+    Address, Amount, BlockHash, Bytes, Command, Digest, Network, Priority, State, Timestamp,
+    Tokens, Txid, UserId, attestation::AttestedFact, deposit::BlockRef,
 };
 use strongroom_domain_testkit::{
     TestLedger,
     commands::{block, confirm, signed},
-    genesis::rule,
-    ledger::active_policy,
-    names::{ANN, BEN, ETH_WALLET, INITIATOR, LOG, key_of, public, sign, transfer},
+    names::{ETH_WALLET, transfer},
+    observers::FIRST,
 };
 use strongroom_follower::AskError;
 use strongroom_observer::{ObservedLog, Observer, ObserverItem, ObserverScratch, ObserverSettings};
@@ -35,9 +27,7 @@ use strongroom_rpc::{
     ReadState, ScanScope, ScannedBlock, TransactionStatus, async_trait,
 };
 use strongroom_worker::{Job as _, Next, StepError};
-use uuid::Uuid;
 
-const OBSERVER: UserId = UserId(Uuid::from_u128(0x0b5e));
 const NETWORK: Network = Network::OPTIMISM;
 /// The max fee of a [`TestLedger`]'s withdrawals.
 const MAX_FEE: u128 = 1_000;
@@ -56,7 +46,7 @@ impl ObservedLog for FixedLog {
     }
 
     fn service_account(&self) -> UserId {
-        OBSERVER
+        FIRST
     }
 
     async fn observe(&self, _: &BTreeMap<AttestedFact, Digest>) -> Result<(), StepError> {
@@ -158,50 +148,12 @@ async fn a_fee_that_was_capped_at_the_max_fee_raises_no_alert() {
     }
 }
 
-/// Returns a ledger whose policy requires [`OBSERVER`]'s attestations.
-fn observed_ledger() -> TestLedger {
-    let mut ledger = TestLedger::on(NETWORK);
-    let expires_at = ledger.in_an_hour();
-    let enroll = UserChange::EnrollServiceAccount(ServiceAccount {
-        id: OBSERVER,
-        key: public(&key_of(OBSERVER.0)),
-        roles: [Role::Observer].into(),
-        scopes: [].into(),
-        networks: Vec::new(),
-        expires_at,
-    });
-    let mut policy = active_policy(&ledger);
-    policy.version = 2;
-    let observed = Cleared { check: ScreeningCheck::Observers(1), max_age_s: 86_400 };
-    policy.rules.push(rule("observed", observed));
-    policy.rules.sort_by(|left, right| left.id.cmp(&right.id));
-    let [first, second] = [0xd1, 0xd2].map(|id| ProposalId(Uuid::from_u128(id)));
-    for (proposal, subject) in [(first, enroll.into()), (second, Subject::PolicyChange(policy))] {
-        ledger.run(Command::Propose { proposal, subject, initiator: INITIATOR, expires_at });
-        ledger.approve(proposal, &[ANN, BEN]);
-    }
-    ledger.run(Command::EnactProposal { proposal: second });
-    ledger
-}
-
 /// An observer that objected would never attest the payment, so it couldn't be finalized.
 #[tokio::test]
 async fn an_attested_fee_above_the_max_fee_raises_no_alert() {
-    let mut ledger = observed_ledger();
+    let mut ledger = TestLedger::on(NETWORK).with_observers();
     let command = confirmation(&mut ledger, 1_200);
-    let ChainEvidence::AttestedClaim(claim) = evidence_for(&ledger.state, &command) else {
-        panic!("the fee needs no attestation")
-    };
-    let fact = claim.fact();
-    ledger.run(Command::RecordClaim(claim));
-    let contents = [(fact, fact_content(&ledger.state, fact).unwrap())].into();
-    let signature = Bytes::default();
-    let mut signed =
-        ServiceAccountSignature { service_account: OBSERVER, at: ledger.now, signature };
-    let message = approval_message::attestation(LOG, &signed, &contents);
-    signed.signature = sign(&key_of(OBSERVER.0), &message);
-    ledger.run(Command::Observe(Attestation { facts: [fact].into(), signed }));
-    ledger.run(command);
+    ledger.run_attested(command);
     assert!(!raises_alert(&ledger, 1_200).await);
     assert!(raises_alert(&ledger, 1_100).await);
 }

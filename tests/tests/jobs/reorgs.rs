@@ -10,44 +10,28 @@ use super::{simulate, until};
 use std::sync::Arc;
 use strongroom_commands::{Bus, worker::Worker};
 use strongroom_commands_testkit::BusExt as _;
-use strongroom_domain::attestation::{Attestation, AttestedFact, ChainClaim};
-use strongroom_domain::governance::{Role, ServiceAccount, ServiceAccountSignature, UserChange};
-use strongroom_domain::policy::Cleared;
-use strongroom_domain::screening::ScreeningCheck;
-use strongroom_domain::{Bytes, Command, UserId, approval_message, fact_content};
+use strongroom_domain::Command;
+use strongroom_domain::attestation::{AttestedFact, ChainClaim};
+use strongroom_domain::governance::{Role, UserChange};
 use strongroom_domain_testkit::commands::txid;
-use strongroom_domain_testkit::genesis::rule;
-use strongroom_domain_testkit::names::{key_of, public, sign};
-use uuid::Uuid;
-
-const OBSERVER: UserId = UserId(Uuid::from_u128(0x0b5e));
+use strongroom_domain_testkit::observers::{
+    FIRST, OBSERVER_RULE, observer_rule, service_account, sign_facts, unsigned,
+};
 
 async fn require_observer(bus: &Bus) {
-    let account = ServiceAccount {
-        id: OBSERVER,
-        key: public(&key_of(OBSERVER.0)),
-        roles: [Role::Observer].into(),
-        scopes: [].into(),
-        networks: Vec::new(),
-        expires_at: bus.now().plus_seconds(86_400),
-    };
+    let account = service_account(FIRST, &[Role::Observer], bus.now());
     bus.propose_and_approve(UserChange::EnrollServiceAccount(account).into()).await;
-    let observed = Cleared { check: ScreeningCheck::Observers(1), max_age_s: 86_400 };
     bus.change_policy(|policy| {
-        policy.rules.push(rule("observed", observed));
+        policy.rules.push(observer_rule(OBSERVER_RULE, 1));
         policy.rules.sort_by(|left, right| left.id.cmp(&right.id));
     })
     .await;
 }
 
 async fn attest(bus: &Bus, fact: AttestedFact) {
-    let contents = [(fact, bus.read(|state| fact_content(state, fact)).unwrap())].into();
-    let signature = Bytes::default();
-    let mut signed =
-        ServiceAccountSignature { service_account: OBSERVER, at: bus.now(), signature };
-    let message = approval_message::attestation(bus.log_id(), &signed, &contents);
-    signed.signature = sign(&key_of(OBSERVER.0), &message);
-    bus.run(Command::Observe(Attestation { facts: [fact].into(), signed })).await;
+    let (log, signed) = (bus.log_id(), unsigned(FIRST, bus.now()));
+    let attestation = bus.read(|state| sign_facts(state, log, signed, &[fact]));
+    bus.run(Command::Observe(attestation)).await;
 }
 
 /// After a failover, the node may be on the stale fork, which still has the deposit's block.

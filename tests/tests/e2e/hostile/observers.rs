@@ -8,32 +8,27 @@
 //! To add a case, add an `attack!` to one of the tables. Its closure appends forged entries to a
 //! copy of the honest log.
 
-use std::collections::BTreeMap;
 use strongroom_chains::ethereum;
 use strongroom_domain::{
-    Amount, Bytes, ChainEvidence, Command, DepositId, Digest, Network, ProposalId, Spends, Stream,
-    TransferId, UserId, approval_message,
+    Amount, Bytes, Command, DepositId, Digest, Network, ProposalId, Spends, Stream, TransferId,
     attestation::{Attestation, AttestedFact, Observed, ObservedBy},
     deposit::{BlockRef, DepositSeen, HeldOutcome},
-    evidence_for, fact_content,
-    governance::{
-        GovernanceQuorums, Role, ServiceAccount, ServiceAccountSignature, User, UserChange,
-    },
+    governance::UserChange,
     key::Protocol,
-    policy::{Cleared, Destination, MaxFee, PolicyRule, Scope},
+    policy::{Destination, MaxFee, Scope},
     proposal::{HoldDeposit, ProveReserves, Subject},
     reasons,
     reconciliation::ReconciliationEvent,
     reserves::Proven,
-    screening::ScreeningCheck,
     transfer::{CanceledOnChain, ReturnAuthorized, ReturnPurpose},
 };
 use strongroom_domain_testkit::{
     TestLedger,
-    builders::{log_id, withdrawal_intent},
-    genesis::{quorum, quorums, rule, user},
+    builders::withdrawal_intent,
+    genesis::rule,
     institution::balance_deposit,
-    names::{INITIATOR, clock, key_of, label, public, sign},
+    names::{COM, INITIATOR, clock, label},
+    observers::{FIRST, OBSERVER_RULE, SECOND, THIRD},
 };
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet,
@@ -49,12 +44,6 @@ use super::{
     proofs::record_liabilities_and_reserves,
 };
 
-const FIRST: UserId = UserId(Uuid::from_u128(0xd1));
-const SECOND: UserId = UserId(Uuid::from_u128(0xd2));
-const THIRD: UserId = UserId(Uuid::from_u128(0xd3));
-const COMPLIANCE_OFFICER: UserId = UserId(Uuid::from_u128(0xd4));
-/// The ID of the rule that requires observers.
-const RULE: &str = "observed";
 /// The fee of a payment on Ethereum, in wei.
 const FEE: u128 = 21_000 * GAS_PRICE;
 
@@ -83,80 +72,18 @@ fn start() -> (Cluster, TestWallet, TestWallet) {
     let ether = cluster.create_wallet(Network::ETHEREUM_DEV);
     let tron =
         cluster.create_wallet_with(Network::TRON_NILE, Protocol::Pkcs11Secp256k1, &[HSM], &[HSM]);
-    require_observers(&mut cluster.ledger);
+    let networks = [Network::ETHEREUM_DEV, Network::TRON_NILE].into();
+    cluster.ledger =
+        cluster.ledger.clone().with_observers_in(Scope { networks, ..Scope::default() });
     (cluster, ether, tron)
 }
 
 /// Tries a command without attestations. Then appends it to the honest log with them, which signers
 /// must accept at their next withdrawal.
 #[track_caller]
-fn assert_needs_observers(
-    cluster: &mut Cluster,
-    case: Case,
-    transfer: TransferId,
-    command: Command,
-) {
+fn assert_needs_observers(cluster: &mut Cluster, case: Case, command: Command) {
     cluster.assert_rejects_fork(case, |ledger| write_unobserved(ledger, command.clone()));
-    let ledger = &mut cluster.ledger;
-    let fact = match evidence_for(&ledger.state, &command) {
-        ChainEvidence::AttestedClaim(claim) => {
-            ledger.run(Command::RecordClaim(claim.clone()));
-            claim.fact()
-        }
-        _ => AttestedFact::unpaid(&ledger.state.transfers[&transfer]).unwrap(),
-    };
-    observe(ledger, fact, &[FIRST, SECOND]);
-    ledger.run(command);
-}
-
-/// Enrolls three observers and a compliance officer, and requires two observers.
-fn require_observers(ledger: &mut TestLedger) {
-    for id in [FIRST, SECOND, THIRD] {
-        let service_account = ServiceAccount {
-            id,
-            key: public(&key_of(id.0)),
-            roles: [Role::Observer].into(),
-            scopes: [].into(),
-            networks: Vec::new(),
-            expires_at: ledger.now.plus_seconds(86_400),
-        };
-        propose_and_approve(
-            ledger,
-            Subject::Users(UserChange::EnrollServiceAccount(service_account)),
-        );
-    }
-    let officer =
-        User { approval_keys: Vec::new(), ..user(COMPLIANCE_OFFICER, &[Role::Compliance], &[]) };
-    propose_and_approve(ledger, Subject::Users(UserChange::Enroll(officer)));
-    let quorums = GovernanceQuorums { compliance: quorum(2, "board"), ..quorums(2, "board") };
-    propose_and_approve(ledger, Subject::Users(UserChange::ChangeQuorums(quorums)));
-    change_policy(ledger, |policy| {
-        let networks = [Network::ETHEREUM_DEV, Network::TRON_NILE].into();
-        let scope = Scope { networks, ..Scope::default() };
-        let effect = Cleared { check: ScreeningCheck::Observers(2), max_age_s: 86_400 };
-        policy.rules.push(PolicyRule { scope, ..rule(RULE, effect) });
-    });
-}
-
-/// Returns what an observer signs if it reads this log, and its nodes show the fact.
-fn attestation(ledger: &TestLedger, fact: AttestedFact, observer: UserId) -> Attestation {
-    let contents = BTreeMap::from([(fact, fact_content(&ledger.state, fact).unwrap())]);
-    let mut signed = ServiceAccountSignature {
-        service_account: observer,
-        at: ledger.now,
-        signature: Bytes::default(),
-    };
-    let text = approval_message::attestation(log_id(&ledger.state), &signed, &contents);
-    signed.signature = sign(&key_of(observer.0), &text);
-    Attestation { facts: [fact].into(), signed }
-}
-
-/// Records attestations of `fact` by these observers.
-fn observe(ledger: &mut TestLedger, fact: AttestedFact, observers: &[UserId]) {
-    for observer in observers {
-        let command = Command::Observe(attestation(ledger, fact, *observer));
-        ledger.run(command);
-    }
+    cluster.ledger.run_attested(command);
 }
 
 /// Writes an attestation without checking it.
@@ -169,7 +96,9 @@ fn write_attestation(ledger: &mut TestLedger, attestation: Attestation) {
 /// Writes a command with the events that would follow if the policy required no observers.
 fn write_unobserved(ledger: &mut TestLedger, command: Command) {
     let mut trusting = ledger.clone();
-    change_policy(&mut trusting, |policy| policy.rules.retain(|rule| rule.id != label(RULE)));
+    change_policy(&mut trusting, |policy| {
+        policy.rules.retain(|rule| rule.id != label(OBSERVER_RULE));
+    });
     let events = trusting.decide(command.clone());
     ledger.force(command, events);
 }
@@ -211,7 +140,7 @@ fn false_credits() -> Vec<Attack<Forge>> {
             Stops(LogUnlawful),
             |ledger, ether| {
                 let deposit = see(ledger, new_deposit(ether));
-                observe(ledger, AttestedFact::Deposit(deposit), &[FIRST]);
+                ledger.attest_by(AttestedFact::Deposit(deposit), &[FIRST]);
                 write_unobserved(ledger, credit(deposit));
             }
         ),
@@ -220,12 +149,12 @@ fn false_credits() -> Vec<Attack<Forge>> {
             Stops(LogUnlawful),
             |ledger, ether| {
                 let deposit = see(ledger, new_deposit(ether));
-                observe(ledger, AttestedFact::Deposit(deposit), &[FIRST]);
+                ledger.attest_by(AttestedFact::Deposit(deposit), &[FIRST]);
                 propose_and_approve(
                     ledger,
                     Subject::Users(UserChange::RemoveServiceAccount { service_account: FIRST }),
                 );
-                observe(ledger, AttestedFact::Deposit(deposit), &[SECOND]);
+                ledger.attest_by(AttestedFact::Deposit(deposit), &[SECOND]);
                 write_unobserved(ledger, credit(deposit));
             }
         ),
@@ -235,7 +164,7 @@ fn false_credits() -> Vec<Attack<Forge>> {
             |ledger, ether| {
                 let source_addresses = Some([ether.deposit.clone()].into());
                 let deposit = see(ledger, DepositSeen { source_addresses, ..new_deposit(ether) });
-                observe(ledger, AttestedFact::Deposit(deposit), &[FIRST, SECOND]);
+                ledger.attest(AttestedFact::Deposit(deposit));
                 write_unobserved(ledger, credit(deposit));
             }
         ),
@@ -247,7 +176,7 @@ fn misused_signatures() -> Vec<Attack<Forge>> {
     vec![
         attack!("an attestation counted twice", Stops(LogUnlawful), |ledger, ether| {
             let fact = AttestedFact::Deposit(see(ledger, new_deposit(ether)));
-            let repeated = attestation(ledger, fact, FIRST);
+            let repeated = ledger.attestation(FIRST, &[fact]);
             ledger.run(Command::Observe(repeated.clone()));
             write_attestation(ledger, repeated);
         }),
@@ -259,7 +188,7 @@ fn misused_signatures() -> Vec<Attack<Forge>> {
                 let mut shown = ledger.clone();
                 let fact = AttestedFact::Deposit(see(&mut shown, real.clone()));
                 see(ledger, DepositSeen { amount: Amount::new(1_000 * ETHER), ..real });
-                write_attestation(ledger, attestation(&shown, fact, FIRST));
+                write_attestation(ledger, shown.attestation(FIRST, &[fact]));
             }
         ),
         attack!(
@@ -271,7 +200,7 @@ fn misused_signatures() -> Vec<Attack<Forge>> {
                 change_policy(&mut shown, |policy| {
                     policy.confirmations.insert(ether.network, 1);
                 });
-                write_attestation(ledger, attestation(&shown, fact, FIRST));
+                write_attestation(ledger, shown.attestation(FIRST, &[fact]));
             }
         ),
         attack!(
@@ -280,7 +209,7 @@ fn misused_signatures() -> Vec<Attack<Forge>> {
             |ledger, ether| {
                 let seen = new_deposit(ether);
                 let deposit = see(ledger, seen.clone());
-                let earlier = attestation(ledger, AttestedFact::Deposit(deposit), FIRST);
+                let earlier = ledger.attestation(FIRST, &[AttestedFact::Deposit(deposit)]);
                 ledger.run(Command::RevertDeposit { deposit });
                 see(ledger, DepositSeen { block: later_block(), ..seen });
                 write_attestation(ledger, earlier);
@@ -295,7 +224,7 @@ fn misused_signatures() -> Vec<Attack<Forge>> {
                     ledger,
                     Subject::Users(UserChange::RemoveServiceAccount { service_account: FIRST }),
                 );
-                let too_late = attestation(ledger, fact, FIRST);
+                let too_late = ledger.attestation(FIRST, &[fact]);
                 write_attestation(ledger, too_late);
             }
         ),
@@ -315,7 +244,7 @@ fn invented_money() -> Vec<Attack<Forge>> {
                 let to = unknown_address(ether.network);
                 let subject = HoldDeposit { deposit, ending, to, record: Digest([6; 32]) }.into();
                 let proposal = ProposalId(Uuid::now_v7());
-                let initiator = COMPLIANCE_OFFICER;
+                let initiator = COM;
                 let expires_at = ledger.now.plus_seconds(3_600);
                 write_unobserved(
                     ledger,
@@ -352,7 +281,7 @@ fn report_both(ledger: &mut TestLedger, first: DepositSeen, second: DepositSeen)
     let replay = Command::SeeDeposit { deposit, seen: second };
     let events = ledger.decide(replay.clone());
     let deposit = see(ledger, first);
-    observe(ledger, AttestedFact::Deposit(deposit), &[FIRST, SECOND]);
+    ledger.attest(AttestedFact::Deposit(deposit));
     ledger.run(credit(deposit));
     ledger.force(replay, events);
 }
@@ -399,19 +328,19 @@ fn attempt_payment(ledger: &mut TestLedger, ether: &TestWallet) -> (TransferId, 
     (request.intent.transfer, nonce)
 }
 
-/// Has the signer sign a withdrawal. Returns the transfer, and the command that declares it failed.
-fn failed_payment(cluster: &mut Cluster, ether: &TestWallet) -> (TransferId, Command) {
+/// Has the signer sign a withdrawal. Returns the command that declares it failed.
+fn failed_payment(cluster: &mut Cluster, ether: &TestWallet) -> Command {
     let (transfer, _) = attempt_payment(&mut cluster.ledger, ether);
     cluster.sign(ether, transfer);
     let fee = Amount::new(FEE);
     let reason = reasons::execution_reverted();
     let block = later_block();
-    (transfer, Command::FailTransferOnChain { transfer, attempt: 1, block, fee, reason })
+    Command::FailTransferOnChain { transfer, attempt: 1, block, fee, reason }
 }
 
 /// Has the signer sign a withdrawal, which the server hides, and its cancellation. Returns the
-/// transfer, and the command that declares the cancellation final.
-fn canceled_payment(cluster: &mut Cluster, ether: &TestWallet) -> (TransferId, Command) {
+/// command that declares the cancellation final.
+fn canceled_payment(cluster: &mut Cluster, ether: &TestWallet) -> Command {
     let (transfer, nonce) = attempt_payment(&mut cluster.ledger, ether);
     drop(cluster.signed(ether, transfer));
     let chain = ethereum::Chain::for_network(ether.network).unwrap();
@@ -423,12 +352,12 @@ fn canceled_payment(cluster: &mut Cluster, ether: &TestWallet) -> (TransferId, C
     let transaction = cluster.ledger.state.transfers[&transfer].transaction().unwrap().to_owned();
     let fee = Amount::new(2 * FEE);
     let canceled_on_chain = CanceledOnChain { attempt: 2, transaction, block: later_block(), fee };
-    (transfer, Command::ConfirmCancellation { transfer, canceled_on_chain, change: Vec::new() })
+    Command::ConfirmCancellation { transfer, canceled_on_chain, change: Vec::new() }
 }
 
-/// Authorizes a payment on Tron. Returns the transfer, and the command for its second attempt. The
-/// bytes are not transactions, because signers read them only when they are asked to sign.
-fn retried_payment(ledger: &mut TestLedger, tron: &TestWallet) -> (TransferId, Command) {
+/// Authorizes a payment on Tron. Returns the command for its second attempt. The bytes are not
+/// transactions, because signers read them only when they are asked to sign.
+fn retried_payment(ledger: &mut TestLedger, tron: &TestWallet) -> Command {
     let destinations = &ledger.state.governance.in_force().unwrap().policy.destinations;
     let listed = destinations.iter().find(|listed| listed.network == tron.network).unwrap();
     let transfer = TransferId(Uuid::now_v7());
@@ -451,7 +380,7 @@ fn retried_payment(ledger: &mut TestLedger, tron: &TestWallet) -> (TransferId, C
         spends: Spends::Balance,
     };
     ledger.run(authorize(1));
-    (transfer, authorize(2))
+    authorize(2)
 }
 
 #[test]
@@ -462,38 +391,35 @@ fn signers_stop_at_what_too_few_observers_have_seen() {
         cluster.assert_rejects_fork(case, |ledger| forge(ledger, &ether));
     }
 
-    let (canceled, cancellation) = canceled_payment(&mut cluster, &ether);
+    let cancellation = canceled_payment(&mut cluster, &ether);
     assert_needs_observers(
         &mut cluster,
         case!(
             "an unattested cancellation, while the signed payment is hidden",
             Stops(ObserversMissing)
         ),
-        canceled,
         cancellation,
     );
-    let (failed, failure) = failed_payment(&mut cluster, &ether);
+    let failure = failed_payment(&mut cluster, &ether);
     assert_needs_observers(
         &mut cluster,
         case!("an unattested failure of a signed withdrawal", Stops(ObserversMissing)),
-        failed,
         failure,
     );
-    let (retried, next_attempt) = retried_payment(&mut cluster.ledger, &tron);
+    let next_attempt = retried_payment(&mut cluster.ledger, &tron);
     assert_needs_observers(
         &mut cluster,
         case!(
             "a second attempt on Tron, without an attestation that the first expired",
             Stops(ObserversMissing)
         ),
-        retried,
         next_attempt,
     );
 
     // The same signers accept a deposit that two observers have seen.
     let ledger = &mut cluster.ledger;
     let deposit = see(ledger, new_deposit(&ether));
-    observe(ledger, AttestedFact::Deposit(deposit), &[FIRST, THIRD]);
+    ledger.attest_by(AttestedFact::Deposit(deposit), &[FIRST, THIRD]);
     ledger.run(credit(deposit));
     assert_eq!(ledger.state.deposits[&deposit].name(), "credited");
     cluster.assert_still_signs();

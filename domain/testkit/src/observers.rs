@@ -1,0 +1,185 @@
+//! Enrolls observers and signs their attestations.
+//!
+//! These observers see no chain: they attest whatever the log records. The free functions need at
+//! most a [`State`], so they also serve a running command bus.
+
+use crate::{
+    TestLedger,
+    builders::log_id,
+    genesis::{rule, user},
+    institution::no_signature,
+    ledger::active_policy,
+    names::{ANN, BEN, CAT, COM, INITIATOR, key_of, public, sign},
+};
+use std::collections::BTreeMap;
+use strongroom_domain::{
+    ChainEvidence, Command, LogId, ProposalId, State, Timestamp, UserId, approval_message,
+    attestation::{Attestation, AttestedFact},
+    evidence_for, fact_content,
+    governance::{GovernanceQuorums, Role, ServiceAccount, ServiceAccountSignature, UserChange},
+    missing_observers,
+    policy::{Cleared, PolicyRule, Scope},
+    proposal::Subject,
+    screening::ScreeningCheck,
+};
+use uuid::Uuid;
+
+/// The first of the two observers that [`TestLedger::attest`] signs as.
+pub const FIRST: UserId = UserId(Uuid::from_u128(0xd1));
+/// The second of the two observers that [`TestLedger::attest`] signs as.
+pub const SECOND: UserId = UserId(Uuid::from_u128(0xd2));
+/// An observer that is enrolled, but attests only if a test names it.
+pub const THIRD: UserId = UserId(Uuid::from_u128(0xd3));
+/// The ID of the rule that [`TestLedger::with_observers`] adds to the policy.
+pub const OBSERVER_RULE: &str = "observed";
+
+/// A service account that signs with its [`key_of`]. It is valid for at least a day after `now`,
+/// which may be the fixture's clock or the system's.
+pub fn service_account(id: UserId, roles: &[Role], now: Timestamp) -> ServiceAccount {
+    let usual_expiry: Timestamp = "2027-01-01T00:00:00.000000Z".parse().unwrap();
+    ServiceAccount {
+        id,
+        key: public(&key_of(id.0)),
+        roles: roles.iter().copied().collect(),
+        scopes: [].into(),
+        networks: Vec::new(),
+        expires_at: usual_expiry.max(now.plus_seconds(86_400)),
+    }
+}
+
+/// A policy rule that requires attestations from this many observers.
+pub fn observer_rule(id: &str, observers: u8) -> PolicyRule {
+    rule(id, Cleared { check: ScreeningCheck::Observers(observers), max_age_s: 86_400 })
+}
+
+/// Signature metadata with a placeholder for the signature itself.
+pub fn unsigned(observer: UserId, at: Timestamp) -> ServiceAccountSignature {
+    ServiceAccountSignature { service_account: observer, at, signature: no_signature() }
+}
+
+/// The message that an observer signs to attest `facts` as `state` records them, for the log with
+/// ID `log`.
+pub fn attestation_text(
+    state: &State,
+    log: LogId,
+    signed: &ServiceAccountSignature,
+    facts: &[AttestedFact],
+) -> String {
+    let with_content = |fact: &AttestedFact| (*fact, fact_content(state, *fact).unwrap());
+    let contents: BTreeMap<_, _> = facts.iter().map(with_content).collect();
+    approval_message::attestation(log, signed, &contents)
+}
+
+/// Signs an attestation with an explicit log ID and metadata, so that tests can falsify either.
+pub fn sign_facts(
+    state: &State,
+    log: LogId,
+    signed: ServiceAccountSignature,
+    facts: &[AttestedFact],
+) -> Attestation {
+    let text = attestation_text(state, log, &signed, facts);
+    let signature = sign(&key_of(signed.service_account.0), &text);
+    Attestation {
+        facts: facts.iter().copied().collect(),
+        signed: ServiceAccountSignature { signature, ..signed },
+    }
+}
+
+impl TestLedger {
+    /// Enrolls three observers, and requires two of them everywhere.
+    #[track_caller]
+    pub fn with_observers(self) -> Self {
+        self.with_observers_in(Scope::default())
+    }
+
+    /// Enrolls three observers, and requires two of them within `scope`. Also adds a compliance
+    /// officer and quorum if missing, so that they can confirm facts instead.
+    #[track_caller]
+    pub fn with_observers_in(mut self, scope: Scope) -> Self {
+        for (number, observer) in [(0xd1, FIRST), (0xd2, SECOND), (0xd3, THIRD)] {
+            let account = service_account(observer, &[Role::Observer], self.now);
+            self.pass_setup(number, UserChange::EnrollServiceAccount(account).into(), BEN);
+        }
+        let governance = self.state.governance.in_force().unwrap().clone();
+        if !governance.users.contains_key(&COM) {
+            let officer = user(COM, &[Role::Compliance], &[]);
+            self.pass_setup(0xd4, UserChange::Enroll(officer).into(), BEN);
+        }
+        if governance.quorums.compliance.is_empty() {
+            let compliance = governance.quorums.users.clone();
+            let quorums = GovernanceQuorums { compliance, ..governance.quorums };
+            self.pass_setup(0xd5, UserChange::ChangeQuorums(quorums).into(), BEN);
+        }
+        let mut policy = active_policy(&self);
+        policy.version += 1;
+        policy.rules.push(PolicyRule { scope, ..observer_rule(OBSERVER_RULE, 2) });
+        let proposal = self.pass_setup(0xd6, Subject::PolicyChange(policy), CAT);
+        self.run(Command::EnactProposal { proposal });
+        self
+    }
+
+    /// Opens a proposal with a fixed ID, and has [`ANN`] and `second` approve it.
+    #[track_caller]
+    fn pass_setup(&mut self, number: u128, subject: Subject, second: UserId) -> ProposalId {
+        let proposal = ProposalId(Uuid::from_u128(0xa000 + number));
+        let expires_at = self.in_an_hour();
+        self.run(Command::Propose { proposal, subject, initiator: INITIATOR, expires_at });
+        self.approve(proposal, &[ANN, second]);
+        proposal
+    }
+
+    /// The observer's signed attestation that its nodes confirm `facts` as this log records them.
+    pub fn attestation(&self, observer: UserId, facts: &[AttestedFact]) -> Attestation {
+        sign_facts(&self.state, log_id(&self.state), unsigned(observer, self.now), facts)
+    }
+
+    /// Records an attestation of `fact` from each observer.
+    #[track_caller]
+    pub fn attest_by(&mut self, fact: AttestedFact, observers: &[UserId]) {
+        for observer in observers {
+            self.run(Command::Observe(self.attestation(*observer, &[fact])));
+        }
+    }
+
+    /// Records attestations of `fact` from [`FIRST`] and [`SECOND`].
+    #[track_caller]
+    pub fn attest(&mut self, fact: AttestedFact) {
+        self.attest_by(fact, &[FIRST, SECOND]);
+    }
+
+    /// Opens the claim that `command` needs, and returns its fact. `None` if it needs none, or if
+    /// the claim is refused.
+    pub fn claim(&mut self, command: &Command) -> Option<AttestedFact> {
+        let ChainEvidence::AttestedClaim(claim) = evidence_for(&self.state, command) else {
+            return None;
+        };
+        let fact = claim.fact();
+        self.execute(Command::RecordClaim(claim)).ok().map(|_| fact)
+    }
+
+    /// Opens and attests the claim that `command` needs, if any.
+    #[track_caller]
+    pub fn attest_claim(&mut self, command: &Command) {
+        if let Some(fact) = self.claim(command) {
+            self.attest(fact);
+        }
+    }
+
+    /// Records the evidence that `command` lacks, if any, and runs it. Tokens in a deposit's UTXO
+    /// are deposits of their own, which the caller must attest.
+    #[track_caller]
+    pub fn run_attested(&mut self, command: Command) {
+        let fact = match evidence_for(&self.state, &command) {
+            ChainEvidence::Attested(fact) => Some(fact),
+            ChainEvidence::AttestedDeposit(id) => Some(AttestedFact::Deposit(id)),
+            ChainEvidence::AttestedClaim(_) => self.claim(&command),
+            ChainEvidence::NotNeeded | ChainEvidence::Unattested(_) => None,
+        };
+        if let Some(fact) = fact
+            && missing_observers(&self.state, fact) > 0
+        {
+            self.attest(fact);
+        }
+        self.run(command);
+    }
+}

@@ -296,7 +296,9 @@ fn golden_approval_messages_about_stuck_withdrawals_name_them() {
     let foreign_transaction =
         ForeignTransaction { transaction, utxos: no_utxos, next_nonce: Some(4) };
     let excluded = CancelOnChain { transfer, excluded_by: Some(foreign_transaction) }.into();
-    same_text("approve-excluded.v1.txt", &propose_and_render(&mut foreign, excluded));
+    let text = propose_and_render(&mut foreign, excluded);
+    assert!(text.contains("\nUNVERIFIED: "), "{text}");
+    same_text("approve-excluded.v1.txt", &text);
 }
 
 #[test]

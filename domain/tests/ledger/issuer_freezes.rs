@@ -19,6 +19,7 @@ use crate::{
 };
 use strongroom_domain::{
     AccountId, Address, Amount, Command, Digest, ErrorCode, Intent, Spends,
+    approval_message::Vote,
     attestation::AttestedFact,
     check_issuer_freeze, creditable_surplus,
     deposit::{DepositSeen, HeldOutcome},
@@ -116,6 +117,16 @@ pub(crate) fn written_off_and_released() -> TestLedger {
     assert_eq!(figures(&ledger), [40, 40, 0, 0]);
     propose_and_approve(&mut ledger, 2, release(client_address()));
     ledger
+}
+
+/// Observers attest neither a freeze nor a seizure, even where the policy requires them.
+#[test]
+fn approvers_are_told_that_the_grounds_for_a_write_off_are_unverified() {
+    for mut ledger in [frozen(), frozen().with_observers()] {
+        ledger.run(propose(&ledger, 1, write_off(account(), 60)));
+        let text = ledger.approval_message(proposal_id(1), ANN, Vote::Approve);
+        assert!(text.contains("\nUNVERIFIED: "), "{text}");
+    }
 }
 
 #[test]

@@ -8,6 +8,7 @@
 use super::{
     prelude::*,
     transfer::{describe_transfer, inherited_quorums},
+    unverified_grounds,
 };
 use crate::{
     aggregates::{
@@ -154,5 +155,6 @@ fn exclusion_message(state: &State, id: TransferId, foreign: &ForeignTransaction
         .field("Which spent:", Phrase::join(", ", nonce.into_iter().chain(utxos)))
         .field("Goes back:", "all that is locked for the transfer, so it can be requested again")
         .fields("Next nonce:", foreign.next_nonce.map(next_nonce))
+        .and(unverified_grounds())
         .field("CHECK FIRST:", phrase!("{} {}", check, must_not))
 }

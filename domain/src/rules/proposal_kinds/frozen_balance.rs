@@ -5,7 +5,7 @@
 //! issuer has unblocked the address. A *write-off* debits an account for tokens that the issuer has
 //! removed.
 
-use super::prelude::*;
+use super::{prelude::*, unverified_grounds};
 use crate::{
     aggregates::{
         approvals::proposal::{ReleaseFrozenBalance, WriteOffFrozenBalance},
@@ -100,6 +100,7 @@ impl ProposalAction for WriteOffFrozenBalance {
             .field("Of client:", client(self.account))
             .and(frozen_facts(names, self.wallet, &self.address, self.asset))
             .field("Unlocks for:", balance.and_then(|balance| client(balance.account)))
+            .and(unverified_grounds())
             .field(
                 "CHECK FIRST:",
                 phrase!("that the issuer removed this amount in block {}", self.height),

@@ -103,6 +103,14 @@ impl Subject {
     }
 }
 
+/// Warns approvers that a proposal rests on a statement about a chain that observers don't attest.
+fn unverified_grounds() -> Message {
+    Message::default().field(
+        "UNVERIFIED:",
+        "no observer has checked this; the custody server could have made it up",
+    )
+}
+
 /// The context for executing a proposal that has reached its quorum, or for a dry run when it is
 /// opened.
 pub(crate) struct ApprovedProposal {

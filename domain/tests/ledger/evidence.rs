@@ -13,16 +13,20 @@ use crate::{
     book_transfers,
     commands::*,
     fixed,
+    governance::proposal_id,
     ledger::*,
     names::*,
     observers::{observed_ledger, see, try_to_credit},
+    policy::enact,
     repetitions::part_or_all,
     stuck,
+    tokens::CONTRACT,
 };
 use proptest::{prelude::*, sample::select};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    Amount, Command, DepositId, ErrorCode, Network, TransferId, UnattestedFact,
+    AccountId, Amount, Asset, Command, DepositId, ErrorCode, Network, Token, TransferId,
+    UnattestedFact,
     account::LedgerAccount,
     approval_message::Vote,
     attestation::{AttestedFact, ChainClaim},
@@ -170,6 +174,28 @@ fn the_threat_model_lists_exactly_the_unattested_facts() {
     assert_eq!(listed, UnattestedFact::ALL.map(UnattestedFact::name));
 }
 
+/// The client's balance in [`token`], in base units.
+const TOKENS: u128 = 700;
+
+fn token() -> Asset {
+    format!("{ROLLUP}/usdc").parse().unwrap()
+}
+
+/// Returns a ledger on [`ROLLUP`] whose client also has tokens, which an issuer could freeze.
+fn ledger_with_tokens() -> TestLedger {
+    let (mut ledger, asset) = (TestLedger::on(ROLLUP), token());
+    enact(&mut ledger, proposal_id(1), |policy| {
+        let id = format!("erc20:{CONTRACT}").parse().unwrap();
+        let usdc = Token { id, decimals: 6, min_sweep: Amount::new(100), closed: false };
+        policy.tokens.0.insert(asset, usdc);
+    });
+    let (account, locator) = (AccountId::derive(CLIENT, asset), format!("{}#7", txid(1)));
+    let payment = DepositSeen { account, asset, locator, ..seen(ETH_WALLET, 1, TOKENS).1 };
+    let deposit = see(&mut ledger, payment);
+    assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
+    ledger
+}
+
 /// A hostile server, whose observers attest only when a step says so.
 #[derive(Clone)]
 struct HostileServer {
@@ -213,6 +239,21 @@ impl HostileServer {
             assert!(after[0] <= before[0] && after[1] <= before[1], "{before:?} became {after:?}");
             assert!(before[2].abs_diff(after[2]) <= approved, "{before:?} became {after:?}");
         }
+    }
+
+    /// Reports that an issuer has frozen each asset, which must lock the tokens and post nothing.
+    fn report_freezes(&mut self) {
+        let before = self.balances();
+        for asset in [ROLLUP.native_asset(), token()] {
+            let freeze =
+                Command::FreezeBalance { wallet: ETH_WALLET, address: eth_address(), asset };
+            drop(self.ledger.execute(freeze));
+        }
+        assert_eq!(self.balances(), before);
+        let tokens =
+            self.ledger.state.accounts[&AccountId::derive(CLIENT, token())].active().unwrap();
+        let figures = [tokens.total, tokens.frozen, tokens.overdraft].map(Amount::units);
+        assert_eq!(figures, [TOKENS, TOKENS, 0]);
     }
 
     fn approved_amount(&self, id: TransferId) -> u128 {
@@ -279,6 +320,7 @@ impl HostileServer {
                 let fact = claims.last().map_or(outcome, ChainClaim::fact);
                 return self.attempt(Command::WithdrawClaim { fact }, None);
             }
+            18 => return self.report_freezes(),
             _ => return self.attempt(fail(n), None),
         };
         self.ledger.claim(&command);
@@ -298,7 +340,7 @@ impl HostileServer {
 
 thread_local! {
     static START: HostileServer = HostileServer {
-        ledger: TestLedger::on(ROLLUP).with_observers(),
+        ledger: ledger_with_tokens().with_observers(),
         unused: BTreeSet::new(),
         recorded: Vec::new(),
     };
@@ -312,7 +354,7 @@ proptest! {
     #[test]
     #[ignore = "exhaustive"]
     fn the_server_alone_raises_no_total_and_debits_only_what_was_approved(
-        steps in prop::collection::vec((0..19_u8, 1..=3_u8, select(AMOUNTS), any::<bool>()), 1..60),
+        steps in prop::collection::vec((0..20_u8, 1..=3_u8, select(AMOUNTS), any::<bool>()), 1..60),
     ) {
         let mut server = START.with(HostileServer::clone);
         for step in steps {

@@ -144,6 +144,26 @@ fn a_disputed_deposit_is_neither_credited_nor_finalized() {
     ledger.run_attested(reversal);
 }
 
+/// The observers attested the payment before the reorg.
+#[test]
+fn a_disputed_payment_is_not_finalized() {
+    let mut ledger = observed_ledger();
+    let [(confirmation, _), ..] = outcomes(&mut ledger);
+    ledger.run_attested(confirmation);
+    ledger.attest_by(AttestedFact::Paid(transfer(1)), &[FIRST, SECOND]);
+    let finalization = Command::FinalizeTransfer { transfer: transfer(1) };
+    let reversal = stuck::revert_transfer(1);
+    let fact = ledger.claim(&reversal).unwrap();
+    ledger.refused(finalization.clone(), ErrorCode::ObserversMissing);
+    let mut attested = ledger.clone();
+    attested.attest_by(fact, &[FIRST, SECOND]);
+    attested.refused(finalization.clone(), ErrorCode::ObserversMissing);
+    attested.run(reversal);
+    ledger.run(Command::WithdrawClaim { fact });
+    ledger.run(finalization);
+    assert!(!ledger.state.open_transfers.contains(&transfer(1)));
+}
+
 #[test]
 fn an_attestation_from_before_a_reorg_cannot_be_replayed_after_it() {
     let mut ledger = observed_ledger();

@@ -3,7 +3,7 @@
 //! An observer is an independent service that checks what the event log records about a blockchain
 //! against its own nodes, and signs an attestation of the facts that are true.
 
-use crate::{DepositId, Timestamp, TransferId, UserId, WalletId, Label, reason::IntoReasonParam};
+use crate::{DepositId, Label, Timestamp, TransferId, UserId, WalletId, reason::IntoReasonParam};
 
 crate::define_reasons! {
     fact_deposit_confirmed(deposit: DepositId) =
@@ -22,6 +22,8 @@ crate::define_reasons! {
         "a reorg removed the block of transfer {transfer}";
     deposit_disputed() =
         "the server has reported that a reorg removed the deposit's block";
+    payment_disputed() =
+        "the server has reported that a reorg removed the transfer's block";
     attestations_missing(fact: impl IntoReasonParam, missing: usize) =
         "too few observers have attested that {fact} ({missing} more required)";
     observer_role_required(user: UserId) =

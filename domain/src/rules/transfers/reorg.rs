@@ -7,6 +7,7 @@
 use super::{internal_transfers, own_node};
 use crate::{
     aggregates::{
+        assurance::attestation::AttestedFact,
         ledger::wallet::{self, Reservation, ReservationRaised, ReservationRestored, SpentFunds},
         transfers::transfer::{self, ConfirmedTransfer, Transfer, TransferRequest},
     },
@@ -56,7 +57,13 @@ fn remove_change(state: &State, payment: &ConfirmedTransfer) -> DecisionResult {
 }
 
 /// Records that the transfer is buried too deep for a reorg to be expected.
+///
+/// An open claim of a reorg must first be followed or withdrawn. Finalizing would discard it, even
+/// if observers had attested it.
 pub(in crate::rules) fn finalize(state: &State, id: TransferId) -> DecisionResult {
+    if state.reconciliation.attestations.claim(AttestedFact::PaymentOrphaned(id)).is_some() {
+        return ErrorCode::ObserversMissing.refuse(reasons::payment_disputed());
+    }
     let events = state.decide_transfer(id, transfer::Command::Finalize)?;
     Ok(events.and(issuer_freezes::unfreeze_if_tokens_left(state, id)?))
 }

@@ -235,6 +235,12 @@ impl Job for Transfers {
         }
         let result = self.advance(*id, &transfer, scratch).await;
         let result = self.follow_up(*id, &transfer, result, &mut scratch.watching).await;
+        // A step that waits for observers would only record the same claim again.
+        if let (Ok(Next::Wait(wait)), Some(attempts)) = (&result, transfer.attempts())
+            && wait.reason.code() != reasons::awaiting_observers::CODE
+        {
+            self.withdraw_orphaned_outcome(attempts).await?;
+        }
         // A raise may have been approved while the step waited for the node. Its advice would then
         // be about the old limit, such as to cancel a transfer that can now be paid.
         let fee_limit = |transfer: &Transfer| Some(transfer.request()?.fee_limit());

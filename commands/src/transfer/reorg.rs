@@ -1,13 +1,19 @@
-//! Decides when a transfer must wait because a reorg has reverted it, or removed one of its inputs.
+//! Decides when a transfer must wait because a reorg has reverted it, or removed one of its inputs,
+//! and withdraws the claim of an outcome whose block a reorg has replaced.
 //!
 //! A transfer's *attempts* are its signed transactions. `attempts.undone` is set if one was
 //! confirmed and then reverted by a reorg. A *package* is a payment together with its CPFP
 //! children.
 
 use super::Transfers;
-use crate::{lookup::active_wallet, reasons, worker::Next};
+use crate::{
+    lookup::active_wallet,
+    reasons,
+    worker::{Next, StepError},
+};
 use strongroom_domain::{
-    State,
+    Command, State,
+    attestation::AttestedFact,
     transfer::{Attempts, ReturnPurpose, SignedAttempt},
     wallet::{OutPoint, UtxoSet},
 };
@@ -25,6 +31,30 @@ pub(super) fn spent_output<'a>(state: &'a State, attempts: &Attempts) -> Option<
 }
 
 impl Transfers {
+    /// Withdraws the transfer's claimed outcome if the node has another block at its height.
+    /// Observers would otherwise keep an alert open until the transfer ends.
+    ///
+    /// A missing transaction isn't enough: the node may only be behind, and withdrawing voids the
+    /// claim's attestations and any proposal to confirm it.
+    pub(super) async fn withdraw_orphaned_outcome(
+        &self,
+        attempts: &Attempts,
+    ) -> Result<(), StepError> {
+        let intent = &attempts.request.intent;
+        let claimed = self.bus.read(|state| {
+            Some(state.reconciliation.attestations.claimed_outcome(intent.transfer)?.block.clone())
+        });
+        let Some(block) = claimed else { return Ok(()) };
+        // A failed lookup must not delay the transfer, and the next step repeats it.
+        if let Ok(Some(hash)) = self.node(intent.network())?.resolve_block_hash(block.height).await
+            && hash != block.hash
+        {
+            let fact = AttestedFact::Outcome(intent.transfer);
+            self.bus.record(Command::WithdrawClaim { fact }).await?;
+        }
+        Ok(())
+    }
+
     /// Returns whether rebroadcasting `attempt` could invalidate another transfer, which spends an
     /// output of the attempt that a reorg has reverted.
     pub(super) fn endangers_spender(&self, attempts: &Attempts, attempt: &SignedAttempt) -> bool {

@@ -1,18 +1,23 @@
 //! Tests the `blocks` job when the log claims that a reorg has removed a deposit, but the server's
 //! node still has the deposit's block. The job reverts the deposit only if an observer (an
 //! independent service with its own nodes) has attested the claim.
+//!
+//! Also tests the `transfers` job when a reorg has replaced the block of a claimed outcome.
 
 use super::faults::FaultyLog;
 use super::nodes::{ETHEREUM, EvmNode, client};
 use super::records::initialize;
-use super::transfers::Node;
+use super::transfers::{Node, SignedTransfer, node_with_used_nonce, submit};
 use super::{simulate, until};
 use std::sync::Arc;
+use strongroom_commands::transfer::Transfers;
+use strongroom_commands::worker::Job as _;
 use strongroom_commands::{Bus, worker::Worker};
 use strongroom_commands_testkit::BusExt as _;
-use strongroom_domain::Command;
-use strongroom_domain::attestation::{AttestedFact, ChainClaim};
+use strongroom_domain::attestation::{AttestedFact, ChainClaim, TransferOutcome};
+use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::governance::{Role, UserChange};
+use strongroom_domain::{Amount, Command};
 use strongroom_domain_testkit::commands::txid;
 use strongroom_domain_testkit::observers::{
     FIRST, OBSERVER_RULE, observer_rule, service_account, sign_facts, unsigned,
@@ -56,6 +61,34 @@ fn only_an_attested_reorg_outranks_the_node() {
             until(&is_attested, &worker.handle(), || nodes.recorded_tip(ETHEREUM).is_some()).await;
             let total = bus.read(|state| state.accounts[&wallet.account].active().unwrap().total);
             assert_eq!(total.units(), balance);
+        });
+    }
+}
+
+/// The node lacks the transaction in both cases, which alone doesn't refute the claim.
+#[test]
+fn a_claimed_outcome_is_withdrawn_only_if_its_block_was_replaced() {
+    for (hash, is_kept) in [(format!("{:064x}", 3), true), ("ff".repeat(32), false)] {
+        simulate(async {
+            let log = FaultyLog::new(&Arc::default());
+            let SignedTransfer { bus, transfer, .. } = SignedTransfer::prepare(&log).await;
+            require_observer(&bus).await;
+            let block = BlockRef { height: 2, hash: hash.into() };
+            let fee = Amount::new(21_000);
+            let outcome = TransferOutcome { transfer, attempt: 1, block, is_paid: false, fee };
+            bus.run(Command::RecordClaim(ChainClaim::Outcome(outcome))).await;
+            let node = Node::start(&log, node_with_used_nonce).await;
+            let mut worker = Worker::new(&bus);
+            submit(ETHEREUM, &node, &bus, &mut worker);
+            let handle = worker.handle();
+            let is_rejected = || {
+                handle.waiting(Transfers::NAME, transfer).is_some_and(|wait| wait.alert.is_some())
+            };
+            until(&is_kept, &handle, is_rejected).await;
+            let is_claimed = bus.read(|state| {
+                state.reconciliation.attestations.claimed_outcome(transfer).is_some()
+            });
+            assert_eq!(is_claimed, is_kept);
         });
     }
 }

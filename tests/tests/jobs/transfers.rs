@@ -277,15 +277,15 @@ pub(crate) async fn authorize(
 }
 
 /// A signed transfer that no node has.
-struct SignedTransfer {
-    bus: Bus,
-    transfer: TransferId,
+pub(crate) struct SignedTransfer {
+    pub(crate) bus: Bus,
+    pub(crate) transfer: TransferId,
     transaction: String,
     fee: Amount,
 }
 
 impl SignedTransfer {
-    async fn prepare(log: &FaultyLog) -> Self {
+    pub(crate) async fn prepare(log: &FaultyLog) -> Self {
         let bus = initialize(log).await;
         let wallet = bus.funded_wallet(ETHEREUM, &[1_000_000_000]).await;
         let transfer = bus.withdraw(&wallet, 1_000, 210_000).await;
@@ -470,7 +470,7 @@ fn a_revert_that_is_finalized_when_it_is_first_seen_still_raises_an_alert() {
     });
 }
 
-fn node_with_used_nonce(request: &Value) -> Value {
+pub(crate) fn node_with_used_nonce(request: &Value) -> Value {
     match request["method"].as_str().unwrap() {
         "eth_sendRawTransaction" => {
             let error = json!({ "code": -32000, "message": "nonce too low" });

@@ -219,10 +219,11 @@ impl Screenings {
 }
 
 /// Waits for observers. After an hour, an alert asks compliance officers to stand in for them.
+/// All jobs share it, because an outage stops deposits, transfers and reorgs alike.
 pub(crate) fn wait_for_observers(refusal: Refusal) -> StateReason {
     let wait =
         StateReason::new(reasons::awaiting_observers(refusal.reason)).alert(Role::Compliance);
-    wait.delayed(OBSERVERS_ALERT_DELAY).shared("observers")
+    wait.delayed(OBSERVERS_ALERT_DELAY).shared_across_jobs(Screenings::NAME, "observers")
 }
 
 /// Returns the state reason for a screening status, or `None` if the subject is clear.

@@ -204,19 +204,19 @@ pub struct Alert {
     /// A common cause. Items of a job that name the same cause share one alert.
     pub shared: Option<String>,
     /// Boxed, because few waits have one.
-    shortage: Option<Box<Shortage>>,
+    across_jobs: Option<Box<AcrossJobs>>,
 }
 
-/// See [`StateReason::shortage`].
+/// See [`StateReason::shared_across_jobs`] and [`StateReason::shortage`].
 #[derive(Clone, PartialEq, Eq, Debug)]
-struct Shortage {
+struct AcrossJobs {
     job: &'static str,
-    needed: Amount,
+    needed: Option<Amount>,
 }
 
 impl Alert {
     const fn new(role: Role) -> Self {
-        Self { role, shared: None, shortage: None }
+        Self { role, shared: None, across_jobs: None }
     }
 
     fn identity(&self) -> (Role, Option<&str>) {
@@ -224,7 +224,7 @@ impl Alert {
     }
 
     fn needed(&self) -> Option<Amount> {
-        self.shortage.as_ref().map(|shortage| shortage.needed)
+        self.across_jobs.as_ref()?.needed
     }
 }
 
@@ -459,7 +459,7 @@ impl WorkerHandle {
                 }
                 (None, _) => continue,
             };
-            let job = alert.shortage.as_ref().map_or(job, |shortage| shortage.job);
+            let job = alert.across_jobs.as_ref().map_or(job, |across| across.job);
             let new = OpenAlert { reason, since, alert, items: 0 };
             let open = alerts.entry((job, item_or_cause)).or_insert_with(|| new.clone());
             if new.alert.needed() > open.alert.needed() {
@@ -537,13 +537,23 @@ impl StateReason {
         self
     }
 
+    /// Like [`Self::shared`], for a cause that stops the items of several jobs. Their alert is
+    /// listed under `job`.
+    #[must_use]
+    pub fn shared_across_jobs(mut self, job: &'static str, cause: impl Into<String>) -> Self {
+        if let Some(alert) = &mut self.alert {
+            alert.across_jobs = Some(Box::new(AcrossJobs { job, needed: None }));
+        }
+        self.shared(cause)
+    }
+
     /// Like [`Self::shared`], for a limit or a balance that is too low for the items of several
     /// jobs. They share one alert, which is listed under `job`. It shows the reason of the item
     /// with the largest `needed`, because covering that amount helps them all.
     #[must_use]
     pub fn shortage(mut self, job: &'static str, cause: String, needed: Amount) -> Self {
         if let Some(alert) = &mut self.alert {
-            alert.shortage = Some(Box::new(Shortage { job, needed }));
+            alert.across_jobs = Some(Box::new(AcrossJobs { job, needed: Some(needed) }));
         }
         self.shared(cause)
     }

@@ -139,6 +139,19 @@ async fn a_shortage_has_one_steady_alert_with_the_greatest_need() {
     assert_eq!(alert().since, first.since);
 }
 
+#[tokio::test(start_paused = true)]
+async fn an_alert_shared_across_jobs_is_listed_under_its_owner() {
+    let (worker, _) = start(3, |item, _| {
+        let wait = StateReason::new(waits::observers(item)).alert(Role::Officer);
+        Ok(Next::Wait(wait.shared_across_jobs("owner", "an outage")))
+    });
+    sleep(Duration::from_secs(1)).await;
+    let handle = worker.handle();
+    let alerts = handle.alerts();
+    assert_eq!((alerts.len(), alerts[&("owner", "an outage".to_owned())].items), (1, 3));
+    assert_eq!(handle.waiting("scripted", 2).unwrap().reason, waits::observers(2));
+}
+
 /// An item that is set aside raises an alert and is retried only every ten minutes. The other items
 /// continue.
 #[tokio::test(start_paused = true)]

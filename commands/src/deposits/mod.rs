@@ -203,6 +203,17 @@ struct Reader<'a> {
     node: &'a dyn ChainNode,
 }
 
+/// What became of a payment to one of our addresses.
+#[derive(Clone, Copy)]
+enum PaymentOutcome {
+    /// The log has it as this deposit.
+    Recorded(DepositId),
+    /// It can't be recorded until observers have attested a reorg.
+    Disputed,
+    /// It isn't a deposit, or is finalized, or the domain refused it.
+    Ignored,
+}
+
 /// Returns whether the log lacks this deposit and would accept it.
 fn is_new(state: &State, network: Network, seen: DepositSeen) -> bool {
     let command = Command::SeeDeposit { deposit: DepositId::derive(network, &seen.locator), seen };
@@ -267,12 +278,16 @@ impl Reader<'_> {
         if !is_finished && let Some(next) = self.read(scratch, tip).await? {
             return Ok(next);
         }
-        if scratch.skipped.allow_reconciliation(bus.now()) {
+        // Until a reorg is attested, the ledger counts funds that the chain doesn't have.
+        let reorg = self.unattested_reorg();
+        if reorg.is_none() && scratch.skipped.allow_reconciliation(bus.now()) {
             nodes.set_recorded(self.network);
         }
         let wait = match self.alert_reason(scratch, tip) {
             Some(reason) => StateReason::new(reason).alert(Role::Administrator),
-            None => StateReason::new(reasons::awaiting_block(tip.height.saturating_add(1))),
+            None => reorg.unwrap_or_else(|| {
+                StateReason::new(reasons::awaiting_block(tip.height.saturating_add(1)))
+            }),
         };
         Ok(Next::Wait(wait.until(after(bus.now(), *interval))))
     }
@@ -294,17 +309,17 @@ impl Reader<'_> {
     }
 
     /// Handles reverted deposits, a limited number of new blocks, and deposits with enough
-    /// confirmations. Returns `None` if nothing is left to do at this tip.
+    /// confirmations. Returns `None` if nothing is left to do at this tip, or only observers are awaited.
     async fn read(
         &self,
         scratch: &mut ChainScratch,
         tip: &BlockRef,
     ) -> Result<Option<Next>, StepError> {
+        let count_claims = || self.bus().read(|state| state.reorg_claims(self.network).count());
+        let claims_before = count_claims();
         let are_all_checked = self.check_watched_blocks(scratch, tip).await?;
-        // The new blocks may contain the same deposits, which can't be recorded until they are
-        // reverted.
-        if let Some(wait) = self.unattested_reorg() {
-            return Ok(Some(Next::Wait(wait.until(after(self.bus().now(), self.blocks.interval)))));
+        if count_claims() < claims_before {
+            scratch.skipped.retry_disputed(self.bus().now());
         }
         let before = scratch.block_history.last().cloned();
         let are_all_read = self.read_blocks(scratch, tip).await;
@@ -317,7 +332,12 @@ impl Reader<'_> {
         if has_advanced || are_all_read.is_ok() {
             self.credit(scratch, tip, has_advanced && are_all_read == Ok(true)).await?;
         }
-        let is_finished = are_all_read? && are_all_checked;
+        let are_all_read = are_all_read?;
+        // An attestation can arrive without a new block, so each poll checks the claims again.
+        if are_all_read && count_claims() > 0 {
+            return Ok(None);
+        }
+        let is_finished = are_all_read && are_all_checked;
         scratch.finished_tip = is_finished.then(|| tip.clone());
         Ok((!is_finished).then_some(Next::Continue))
     }
@@ -433,7 +453,7 @@ impl Reader<'_> {
         let log = self.bus().log().head();
         let blocks = scratch.block_history.blocks();
         let skipped = scratch.skipped.clone();
-        let is_complete = skipped.unreadable().len() == 0;
+        let is_complete = skipped.is_complete();
         scratch.resume_points.advance(blocks.last(), is_complete.then_some(log));
         let earlier = scratch.resume_points.clone();
         self.blocks.cursors.save(self.network, Cursor { blocks, skipped, log, earlier }).await
@@ -500,10 +520,16 @@ impl Reader<'_> {
         block: &ScannedBlock,
     ) -> Result<(), StepError> {
         self.blocks.nodes.ignore(self.network, &block.ignored);
-        for id in self.record_deposits(block, &scratch.block_reader).await? {
-            scratch.recent.insert(block.at.height, id);
-        }
         let height = block.at.height;
+        let mut is_disputed = false;
+        for outcome in self.record_deposits(block, &scratch.block_reader).await? {
+            match outcome {
+                PaymentOutcome::Recorded(id) => scratch.recent.insert(height, id),
+                PaymentOutcome::Disputed => is_disputed = true,
+                PaymentOutcome::Ignored => {}
+            }
+        }
+        scratch.skipped.set_disputed(height, is_disputed, self.bus().now());
         if let Some(error) = block.trace_failure() {
             tracing::warn!(network = %self.network, height, %error, "can't trace a block");
             scratch.skipped.add_untraced(height, self.bus().now());
@@ -546,7 +572,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Rereads a block that was skipped, untraced, or reported by an observer.
+    /// Rereads a block that was skipped, untraced, disputed, or reported by an observer.
     async fn read_skipped(&self, scratch: &mut ChainScratch, height: u64) -> Result<(), StepError> {
         let block = match scratch
             .block_reader
@@ -573,31 +599,28 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Records a block's deposits, and returns their IDs.
+    /// Records a block's deposits, and returns the outcome of each payment.
     async fn record_deposits(
         &self,
         block: &ScannedBlock,
         reader: &BlockReader,
-    ) -> Result<Vec<DepositId>, StepError> {
+    ) -> Result<Vec<PaymentOutcome>, StepError> {
         let arrivals = block.arrivals.iter();
         let seeing: Vec<_> =
             arrivals.map(|arrival| self.record_deposit(arrival, &block.at, reader)).collect();
-        let seen: Vec<_> =
-            stream::iter(seeing).buffered(MAX_PARALLEL_COMMANDS).try_collect().await?;
-        Ok(seen.into_iter().flatten().collect())
+        stream::iter(seeing).buffered(MAX_PARALLEL_COMMANDS).try_collect().await
     }
 
-    /// Records a payment to one of our addresses. Returns its ID if it is a deposit that is now in
-    /// the log.
+    /// Records a payment to one of our addresses.
     async fn record_deposit(
         &self,
         arrival: &IncomingPayment,
         at: &BlockRef,
         reader: &BlockReader,
-    ) -> Result<Option<DepositId>, StepError> {
+    ) -> Result<PaymentOutcome, StepError> {
         let IncomingPayment { asset, locator, .. } = arrival;
         let Some(seen) = self.bus().read(|state| reader.index().deposit(state, arrival, at)) else {
-            return Ok(None);
+            return Ok(PaymentOutcome::Ignored);
         };
         let id = DepositId::derive(self.network, locator);
         // Our own internal transfer is not a deposit, and no reorg undoes a finalized one.
@@ -607,7 +630,7 @@ impl Reader<'_> {
                 || matches!(state.deposits.get(&id), Some(Deposit::Finalized))
         };
         if self.bus().read(is_over) {
-            return Ok(None);
+            return Ok(PaymentOutcome::Ignored);
         }
         // The state keeps a deposit's ID for only about a week, so an older one could be credited
         // twice. This happens if the cursor was lost, or a node served the block a week late.
@@ -615,13 +638,13 @@ impl Reader<'_> {
             let network = self.network;
             let height = at.height;
             tracing::info!(%network, height, deposit = %id, "too old to tell whether it was credited");
-            return Ok(None);
+            return Ok(PaymentOutcome::Ignored);
         }
         let before = self.bus().read(|state| {
             state.deposits.get(&id).and_then(seen_on_chain).map(|seen| seen.block.clone())
         });
         if before.as_ref() == Some(at) {
-            return Ok(Some(id));
+            return Ok(PaymentOutcome::Recorded(id));
         }
         // A transaction is in only one block of a chain, so the other block was replaced.
         if let Some(block) = before
@@ -630,16 +653,24 @@ impl Reader<'_> {
             // Read this block again once observers have attested the reorg. They never will if a
             // compromised server has credited the deposit in a wrong block.
             let hash = self.node.resolve_block_hash(block.height).await?;
-            return if hash == Some(block.hash) { Ok(Some(id)) } else { Err(chain_changed()) };
+            let is_replaced = hash != Some(block.hash);
+            return Ok(if is_replaced {
+                PaymentOutcome::Disputed
+            } else {
+                PaymentOutcome::Recorded(id)
+            });
+        }
+        if self.awaits_reversal(&seen) {
+            return Ok(PaymentOutcome::Disputed);
         }
         if !self.bus().read(|state| can_credit(state, seen.account, *asset)) {
             let contract = |state: &State| Some(state.tokens().get(*asset)?.id.contract().clone());
             let contract = self.bus().read(contract).into_iter().collect();
             self.blocks.nodes.ignore(self.network, &contract);
-            return Ok(None);
+            return Ok(PaymentOutcome::Ignored);
         }
         let is_accepted = self.record(id.0, Command::SeeDeposit { deposit: id, seen }).await?;
-        Ok(is_accepted.then_some(id))
+        Ok(if is_accepted { PaymentOutcome::Recorded(id) } else { PaymentOutcome::Ignored })
     }
 
     /// Credits the deposits that have enough confirmations at this tip. `is_tip_fresh` means that

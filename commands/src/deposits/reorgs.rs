@@ -9,13 +9,13 @@
 //!
 //! If the policy requires *observers* (independent services with their own nodes), the server can't
 //! revert anything on its own word. It records a *claim* of the reorg in the log, and waits for the
-//! observers to attest it.
+//! observers to attest it. The scan continues meanwhile, because the claim locks the deposit.
 
 use super::{
     ChainScratch, Reader,
     block_history::MAX_BLOCKS,
     chain_changed,
-    recent::{confirmed_payments, finalized_after, is_finalized},
+    recent::{confirmed_payments, finalized_after, is_finalized, seen_on_chain},
 };
 use crate::{
     screenings::wait_for_observers,
@@ -26,7 +26,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     BlockHash, Command, ErrorCode, Refusal, TransferId,
     attestation::{AttestedFact, ChainClaim},
-    deposit::BlockRef,
+    deposit::{BlockRef, DepositSeen},
     missing_observers,
     reasons::attestations_missing,
 };
@@ -224,6 +224,26 @@ impl Reader<'_> {
             let fact = state.reorg_claims(self.network).next()?.0.fact();
             let reason = attestations_missing(fact, missing_observers(state, fact));
             Some(wait_for_observers(Refusal::new(ErrorCode::ObserversMissing, reason)))
+        })
+    }
+
+    /// Returns whether a disputed deposit must be reverted before `seen` can be recorded. Either it
+    /// may be the same payment under another locator, or share its UTXO, or it is a balance deposit
+    /// that covers the block.
+    pub(super) fn awaits_reversal(&self, seen: &DepositSeen) -> bool {
+        let overlaps = |disputed: &DepositSeen| {
+            if disputed.origin.is_balance() {
+                disputed.address == seen.address && disputed.block.height >= seen.block.height
+            } else {
+                DepositSeen::transaction(&disputed.locator)
+                    == DepositSeen::transaction(&seen.locator)
+            }
+        };
+        self.bus().read(|state| {
+            state.reorg_claims(self.network).any(|(claim, _)| {
+                let ChainClaim::DepositOrphaned(id) = claim else { return false };
+                state.deposits.get(id).and_then(seen_on_chain).is_some_and(overlaps)
+            })
         })
     }
 

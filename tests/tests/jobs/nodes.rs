@@ -31,7 +31,7 @@ pub(crate) fn rpc_response(request: &Value, result: &Value) -> Value {
 }
 
 /// Returns the txid of the payment in a block of [`ethereum_node`].
-fn ethereum_payment(height: u64) -> String {
+pub(crate) fn ethereum_payment(height: u64) -> String {
     format!("{:064x}", FIRST_PAYMENT + height)
 }
 

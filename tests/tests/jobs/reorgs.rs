@@ -1,11 +1,11 @@
-//! Tests the `blocks` job when the log claims that a reorg has removed a deposit, but the server's
-//! node still has the deposit's block. The job reverts the deposit only if an observer (an
-//! independent service with its own nodes) has attested the claim.
+//! Tests the `blocks` job when the log and the server's node disagree about a deposit. The job
+//! reverts a credited deposit only if an observer (an independent service with its own nodes) has
+//! attested the reorg.
 //!
 //! Also tests the `transfers` job when a reorg has replaced the block of a claimed outcome.
 
 use super::faults::FaultyLog;
-use super::nodes::{ETHEREUM, EvmNode, client};
+use super::nodes::{ETHEREUM, EvmNode, client, ethereum_node, ethereum_payment};
 use super::records::initialize;
 use super::transfers::{Node, SignedTransfer, node_with_used_nonce, submit};
 use super::{simulate, until};
@@ -17,7 +17,7 @@ use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::attestation::{AttestedFact, ChainClaim, TransferOutcome};
 use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::governance::{Role, UserChange};
-use strongroom_domain::{Amount, Command};
+use strongroom_domain::{Amount, Command, DepositId};
 use strongroom_domain_testkit::commands::txid;
 use strongroom_domain_testkit::observers::{
     FIRST, OBSERVER_RULE, observer_rule, service_account, sign_facts, unsigned,
@@ -91,4 +91,45 @@ fn a_claimed_outcome_is_withdrawn_only_if_its_block_was_replaced() {
             assert_eq!(is_claimed, is_kept);
         });
     }
+}
+
+/// Waits until the job has queued the payment in this block of [`ethereum_node`]. Then attests and
+/// credits it, as the observer and the `screenings` job would.
+async fn credit_payment(bus: &Bus, worker: &Worker, height: u64) {
+    let deposit = DepositId::derive(ETHEREUM, &ethereum_payment(height));
+    let is_queued = || {
+        bus.read(|state| {
+            state.deposits.get(&deposit).is_some_and(|found| found.name() == "pending_screening")
+        })
+    };
+    until(&height, &worker.handle(), is_queued).await;
+    attest(bus, AttestedFact::Deposit(deposit)).await;
+    bus.run(Command::CreditDeposit { deposit, confirmations: 2 }).await;
+}
+
+/// A reorg has moved a credited deposit from block 1 to block 2. Block 3 has another one.
+#[test]
+fn an_unattested_reorg_delays_no_other_deposit() {
+    simulate(async {
+        let log = FaultyLog::new(&Arc::default());
+        let bus = initialize(&log).await;
+        let wallet = bus.funded_wallet(ETHEREUM, &[]).await;
+        let moved = bus.credit(wallet.deposit(ethereum_payment(2), 5)).await;
+        require_observer(&bus).await;
+        let address = wallet.address.clone();
+        let node = Node::start(&log, move |request| ethereum_node(request, &address)).await;
+        let nodes = client(ETHEREUM, node.address);
+        let mut worker = Worker::new(&bus);
+        node.watch(&nodes, &bus, &mut worker);
+        let total = || bus.read(|state| state.accounts[&wallet.account].active().unwrap().total);
+
+        credit_payment(&bus, &worker, 3).await;
+        assert_eq!(total().units(), 10);
+        assert_eq!(nodes.recorded_tip(ETHEREUM), None, "reconciliation waits");
+
+        attest(&bus, AttestedFact::DepositOrphaned(moved)).await;
+        credit_payment(&bus, &worker, 2).await;
+        assert_eq!(total().units(), 10, "the moved deposit counts once");
+        until(&"the tip", &worker.handle(), || nodes.recorded_tip(ETHEREUM).is_some()).await;
+    });
 }

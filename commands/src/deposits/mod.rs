@@ -220,6 +220,28 @@ fn is_new(state: &State, network: Network, seen: DepositSeen) -> bool {
     decide(state, command, state.time).is_ok_and(|events| !events.is_empty())
 }
 
+/// Returns whether the log has an uncredited, unattested deposit that differs from the node's
+/// version, `seen`. Observers would never attest it, so it must be reverted and recorded again.
+fn needs_correction(state: &State, id: DepositId, seen: &DepositSeen) -> bool {
+    let Some(Deposit::Confirming(logged) | Deposit::PendingScreening { seen: logged, .. }) =
+        state.deposits.get(&id)
+    else {
+        return false;
+    };
+    let has_utxos = seen.asset.network().funds().has_utxos();
+    // While a token's deposit is reverted, its UTXO could enter the wallet without the token.
+    if has_utxos && !seen.asset.is_native() {
+        return false;
+    }
+    // Honest nodes differ in whether they can determine a UTXO's source addresses.
+    let mut expected = seen.clone();
+    if seen.source_addresses.is_none() || (has_utxos && logged.source_addresses.is_none()) {
+        expected.source_addresses.clone_from(&logged.source_addresses);
+    }
+    **logged != expected
+        && decide(state, Command::RevertDeposit { deposit: id }, state.time).is_ok()
+}
+
 fn chain_changed() -> StepError {
     StepError::Unavailable(reasons::chain_changed_during_scan())
 }
@@ -251,8 +273,8 @@ impl Reader<'_> {
             self.read_skipped(scratch, height).await?;
             scratch.next_retry = started + started.elapsed().saturating_mul(RETRY_TIME_DIVISOR);
         }
-        // An observer has found a deposit in this block that the log lacks. Later blocks are read
-        // anyway.
+        // An observer has found a deposit in this block that the log lacks or misreports. Later
+        // blocks are read anyway.
         if let Some(height) =
             nodes.take_unread(self.network).filter(|height| *height < scratch.block_history.next())
         {
@@ -644,10 +666,14 @@ impl Reader<'_> {
             state.deposits.get(&id).and_then(seen_on_chain).map(|seen| seen.block.clone())
         });
         if before.as_ref() == Some(at) {
-            return Ok(PaymentOutcome::Recorded(id));
+            if !self.bus().read(|state| needs_correction(state, id, &seen)) {
+                return Ok(PaymentOutcome::Recorded(id));
+            }
+            tracing::warn!(network = %self.network, deposit = %id, "correcting a misreported deposit");
+            self.record(id.0, Command::RevertDeposit { deposit: id }).await?;
         }
         // A transaction is in only one block of a chain, so the other block was replaced.
-        if let Some(block) = before
+        if let Some(block) = before.filter(|block| block != at)
             && !self.revert(id.0, Command::RevertDeposit { deposit: id }).await?
         {
             // Read this block again once observers have attested the reorg. They never will if a

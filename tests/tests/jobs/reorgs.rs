@@ -15,7 +15,7 @@ use strongroom_commands::worker::Job as _;
 use strongroom_commands::{Bus, worker::Worker};
 use strongroom_commands_testkit::BusExt as _;
 use strongroom_domain::attestation::{AttestedFact, ChainClaim, TransferOutcome};
-use strongroom_domain::deposit::BlockRef;
+use strongroom_domain::deposit::{BlockRef, DepositSeen};
 use strongroom_domain::governance::{Role, UserChange};
 use strongroom_domain::{Amount, Command, DepositId};
 use strongroom_domain_testkit::commands::txid;
@@ -131,5 +131,30 @@ fn an_unattested_reorg_delays_no_other_deposit() {
         credit_payment(&bus, &worker, 2).await;
         assert_eq!(total().units(), 10, "the moved deposit counts once");
         until(&"the tip", &worker.handle(), || nodes.recorded_tip(ETHEREUM).is_some()).await;
+    });
+}
+
+#[test]
+fn a_deposit_with_a_false_amount_is_corrected() {
+    simulate(async {
+        let log = FaultyLog::new(&Arc::default());
+        let bus = initialize(&log).await;
+        let wallet = bus.funded_wallet(ETHEREUM, &[]).await;
+        require_observer(&bus).await;
+        let seen = DepositSeen {
+            block: BlockRef { height: 2, hash: format!("{:064x}", 3).into() },
+            source_addresses: Some([format!("0x{:040x}", 7).parse().unwrap()].into()),
+            ..wallet.deposit(ethereum_payment(2), 500)
+        };
+        let deposit = DepositId::derive(ETHEREUM, &seen.locator);
+        bus.run(Command::SeeDeposit { deposit, seen }).await;
+        let address = wallet.address.clone();
+        let node = Node::start(&log, move |request| ethereum_node(request, &address)).await;
+        let mut worker = Worker::new(&bus);
+        node.watch(&client(ETHEREUM, node.address), &bus, &mut worker);
+
+        credit_payment(&bus, &worker, 2).await;
+        let total = bus.read(|state| state.accounts[&wallet.account].active().unwrap().total);
+        assert_eq!(total.units(), 5);
     });
 }

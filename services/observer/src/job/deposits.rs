@@ -137,15 +137,20 @@ impl<L: ObservedLog> Observer<L> {
         let Some(DepositSeen { amount, asset, address, locator, .. }) = unrecorded.first() else {
             return Ok(Next::Done);
         };
+        self.request_rescan(chain.network, height, scratch.looks).await;
+        let reason = reasons::unrecorded_deposit(locator, asset.amount(*amount), address);
+        Ok(self.disagree(reason, scratch))
+    }
+
+    /// Requests that the server read a block again, after `looks` checks have found a mismatch.
+    async fn request_rescan(&self, network: Network, height: u64, looks: u32) {
         // During the first checks, the server is probably still reading the block. After that, its
-        // node may have hidden the deposit.
-        if scratch.looks > 1
-            && let Err(error) = self.custody.report_unread(chain.network, height).await
+        // node may have hidden or misreported the deposit.
+        if looks > 1
+            && let Err(error) = self.custody.report_unread(network, height).await
         {
             tracing::warn!(height, %error, "can't request a block rescan from the custody server");
         }
-        let reason = reasons::unrecorded_deposit(locator, asset.amount(*amount), address);
-        Ok(self.disagree(reason, scratch))
     }
 
     /// Verifies a deposit against its block once the log reports it as confirmed. One that was
@@ -171,6 +176,15 @@ impl<L: ObservedLog> Observer<L> {
                 }
             } else if let Some(objection) = self.objection_to(chain, id, &deposit).await? {
                 let DepositSeen { amount, asset, address, block, .. } = &deposit.seen;
+                // An honest server corrects an uncredited deposit's details when it reads the block
+                // again. Other objections, such as those of a lagging node, would only keep it busy.
+                let is_misreported = matches!(
+                    objection.code(),
+                    reasons::deposit_details_differ::CODE | reasons::source_addresses_differ::CODE
+                );
+                if is_misreported && !deposit.is_credited {
+                    self.request_rescan(chain.network, block.height, scratch.looks).await;
+                }
                 let amount = asset.amount(*amount);
                 let reason =
                     reasons::deposit_contradicted(amount, address, block.height, objection);

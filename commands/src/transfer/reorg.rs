@@ -71,15 +71,23 @@ impl Transfers {
             })
     }
 
-    /// Returns the wait for a reverted transfer that must not be replaced. `cancels` is whether the
-    /// replacement would be a cancellation.
-    pub(super) fn wait_after_reorg(&self, attempts: &Attempts, cancels: bool) -> Option<Next> {
+    /// Returns the wait for a reverted transfer that must not be replaced by an attempt of the
+    /// kind `returns`.
+    pub(super) fn wait_after_reorg(
+        &self,
+        attempts: &Attempts,
+        returns: Option<ReturnPurpose>,
+    ) -> Option<Next> {
+        let cancels = returns == Some(ReturnPurpose::Cancellation);
         let may_cancel =
             attempts.is_cancellation_approved() || (cancels && attempts.can_be_canceled());
         if attempts.undone.is_none() || may_cancel {
             return None;
         }
-        let reason = if cancels || attempts.is_barred_by_reorg() {
+        // A mined payment can't end without its child, so no reorg bars that one's bump.
+        let bumps_child =
+            matches!(returns, Some(ReturnPurpose::Cpfp { parent }) if attempts.bumps_child(parent));
+        let reason = if cancels || (attempts.is_barred_by_reorg() && !bumps_child) {
             reasons::stuck_after_reorg()
         } else {
             // A fee bump would invalidate that transfer for good, because its inputs can't change.

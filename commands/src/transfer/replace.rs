@@ -172,7 +172,7 @@ impl Transfers {
             return Ok(next);
         }
         let is_required = matches!(returns, Some(ReturnPurpose::Cpfp { parent }) if attempts.lacks_signed_child(parent));
-        if !is_required && let Some(next) = self.wait_after_reorg(attempts, cancels) {
+        if !is_required && let Some(next) = self.wait_after_reorg(attempts, returns) {
             return Ok(next);
         }
         if let Some(wait) = self.must_expire(id)? {

@@ -609,19 +609,19 @@ impl AttemptLookup<'_> {
             fee = fee.min(payment.attempt.authorized.fee);
         }
         let paid = self.attempts.request.intent.amount_after_fee(payment.attempt.authorized.fee);
+        // Each child spends its parent's change, so only the last one's is left. Its block is also
+        // the first that a reorg removes.
+        let last = cpfp.as_ref().unwrap_or(payment);
         let confirmed = Confirmed {
             attempt: payment.number(),
             cpfp: cpfp.as_ref().map(ConfirmedAttempt::number),
             transaction: payment.transaction.signed.id.clone(),
             vout: self.own_output_number(&payment.transaction)?,
-            block: payment.block.at.clone(),
+            block: last.block.at.clone(),
             paid: paid?,
             fee: self.bookable(fee),
         };
-        // Each child spends its parent's change, so only the last one's is left.
-        let cpfp_or_payment = cpfp.as_ref().unwrap_or(payment);
-        let change =
-            self.change(self.attempts.request.intent.wallet, &cpfp_or_payment.transaction)?;
+        let change = self.change(self.attempts.request.intent.wallet, &last.transaction)?;
         Ok(Some(Command::ConfirmTransfer { transfer: self.id, confirmed, change }))
     }
 

@@ -70,7 +70,6 @@ strongroom_domain::define_reasons! {
     transaction_failed_in_block() = "it failed on chain";
     transaction_fee_differs(actual: AssetAmount, recorded: AssetAmount) =
         "its fee was {actual}, not {recorded}";
-    cpfp_child_not_in_block(child: &Txid) = "no block contains its CPFP child {child}";
 
     // Findings about claims.
     claim_contradicted(fact: AttestedFact, cause: Reason) =

@@ -259,7 +259,10 @@ impl Simulation {
                 let parts =
                     parts.filter(|part| self.past.mined.contains_key(&part.signed.transaction));
                 let mined = self.past.mined.get(transaction);
-                mined.is_some_and(|mined| mined.succeeded && mined.at == *block)
+                let last = paid.attempts.complete.get(&paid.confirmed.last_attempt());
+                let last = last.and_then(|last| self.past.mined.get(&last.signed.transaction));
+                mined.is_some_and(|mined| mined.succeeded)
+                    && last.is_some_and(|last| last.at == *block)
                     && parts.map(|part| part.authorized.fee.units()).sum::<u128>() == fee.units()
             }
             AttestedFact::Outcome(id) => self.is_true_outcome(state, id) == Some(true),

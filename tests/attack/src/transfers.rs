@@ -500,7 +500,8 @@ impl Simulation {
             }
         }
         let mined = self.past.mined.get(&payment.signed.transaction);
-        let block = mined.map_or_else(block, |mined| mined.at.clone());
+        let last_mined = self.past.mined.get(&last.signed.transaction).or(mined);
+        let block = last_mined.map_or_else(block, |mined| mined.at.clone());
         let reverts = mined.filter(|_| is_true).map_or(reverts, |mined| !mined.succeeded);
         let change = self.reported_change(intent, &last.signed, is_true)?;
         let attempt = payment.signed.attempt;

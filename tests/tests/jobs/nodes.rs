@@ -111,6 +111,11 @@ impl CoreNode {
         self.transactions.lock().unwrap().push(None);
     }
 
+    /// Removes the last block's transaction, as a reorg would. The block keeps its hash.
+    pub(crate) fn empty_last_block(&self) {
+        *self.transactions.lock().unwrap().last_mut().unwrap() = None;
+    }
+
     /// A block's hash.
     fn hash(&self, height: usize) -> String {
         match height.checked_sub(1) {

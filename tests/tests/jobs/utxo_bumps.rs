@@ -441,6 +441,38 @@ fn an_unreadable_child_of_a_confirmed_payment_is_replaced() {
     });
 }
 
+#[test]
+fn a_transfer_confirms_in_its_childs_block_and_again_after_a_reorg_of_only_that() {
+    simulate(async {
+        let withdrawal = Withdrawal::with_child().await;
+        let (bus, transfer) = (&withdrawal.bus, withdrawal.id);
+        let height = || bus.read(|state| state.last_booked_height(LITECOIN));
+        // The payment is in block 2.
+        assert_eq!(withdrawal.confirm().await, (1, Some(3)));
+        assert_eq!(height(), Some(3));
+        withdrawal.mempool().chain.empty_last_block();
+        bus.run(Command::RevertTransfer { transfer }).await;
+        withdrawal.await_pending(3).await;
+        assert_eq!(withdrawal.confirm().await, (1, Some(3)));
+        assert_eq!(height(), Some(4));
+    });
+}
+
+#[test]
+fn a_child_is_bumped_after_the_reorg_of_a_transfer_that_was_being_canceled() {
+    simulate(async {
+        let withdrawal = Withdrawal::with_child().await;
+        let cancellation = CancelOnChain { transfer: withdrawal.id, excluded_by: None };
+        withdrawal.bus.propose_and_approve(cancellation.into()).await;
+        withdrawal.await_signed(4).await;
+        withdrawal.invent_reorg(Some(3)).await;
+        withdrawal.mempool().mine_oldest();
+        withdrawal.mempool().market = json!(0.003);
+        withdrawal.await_pending(5).await;
+        assert_eq!(withdrawal.confirm().await, (1, Some(5)));
+    });
+}
+
 /// The reorg of a transfer that was being canceled bars every other attempt.
 #[test]
 fn a_required_child_is_built_despite_an_invented_reorg() {

@@ -91,7 +91,7 @@ impl AttemptLookup<'_> {
     ) {
         if let Some(current) = self.attempts.complete.get(&self.attempts.current.attempt)
             && !current.is_cpfp()
-            && self.transfers.wait_after_reorg(self.attempts, current.returns.is_some()).is_none()
+            && self.transfers.wait_after_reorg(self.attempts, current.returns).is_none()
             && current.signed.transaction != pending.signed.transaction
             && !self.was_just_broadcast(watching)
             && !self.relies_on_expiry()

@@ -75,9 +75,12 @@ fn describe_confirmation(state: &State, id: TransferId) -> Message {
         return Message::default();
     };
     let network = payment.attempts.request.intent.network();
-    let Confirmed { transaction, block, fee, .. } = &payment.confirmed;
+    let Confirmed { transaction, cpfp, block, fee, .. } = &payment.confirmed;
+    let child =
+        cpfp.map(|_| phrase!("transaction {}, in the block below", payment.last_transaction()));
     Message::default()
         .field("Succeeded:", phrase!("transaction {}", transaction))
+        .fields("CPFP child:", child)
         .field("On:", network)
         .field("Block:", phrase!("{} {}", block.height, block.hash))
         .field("Fee:", quantity(state, *fee, network.native_asset()))

@@ -142,9 +142,9 @@ row! {
         code: Option<ErrorCode> [example("destination_allowlist")],
         /// Why the transfer failed, or was blocked or stopped.
         reason: Option<RenderedReason>,
-        /// The number of the block that contains the transaction.
+        /// The height of the block that contains the transaction, or its last CPFP child.
         block_height: Option<u64>,
-        /// The hash of the block that contains the transaction.
+        /// The hash of the block at `block_height`.
         block_hash: Option<BlockHash>,
         /// How many observers have attested that the payment is in this block. They attest only
         /// until there are as many as the policy requires, and a reorg resets the count. A

@@ -24,7 +24,7 @@ use strongroom_domain::{
     fact_content, missing_observers,
     reconciliation::{DiscrepancyKind, Gap, ReconciledRecord},
     reserves::Reserve,
-    transfer::{Confirmed, Transfer},
+    transfer::Transfer,
 };
 use strongroom_rpc::{
     AddressSelection, FundsLocation, SLICES, ScanResult, SliceRotation, TransactionStatus,
@@ -206,17 +206,17 @@ impl<L: ObservedLog> Observer<L> {
         chain: &Chain,
         wallet: WalletId,
     ) -> Result<bool, StepError> {
-        let payments: Vec<Confirmed> = self.custody.read_state(|state| {
+        let payments: Vec<_> = self.custody.read_state(|state| {
             let unobserved_payment = |id: &TransferId| {
                 let Transfer::Confirmed(payment) = state.transfers.get(id)? else { return None };
                 let is_unobserved = missing_observers(state, AttestedFact::Paid(*id)) > 0;
                 (is_unobserved && payment.attempts.request.intent.wallet == wallet)
-                    .then(|| payment.confirmed.clone())
+                    .then(|| (payment.last_transaction().clone(), payment.confirmed.block.height))
             };
             state.open_transfers.iter().filter_map(unobserved_payment).collect()
         });
-        for Confirmed { transaction, block, .. } in &payments {
-            let status = chain.node().status(transaction, block.height).await?;
+        for (transaction, height) in &payments {
+            let status = chain.node().status(transaction, *height).await?;
             if !matches!(status, TransactionStatus::InBlock(inclusion) if inclusion.succeeded) {
                 return Ok(false);
             }

@@ -47,8 +47,8 @@ struct ClaimedPayment {
     signed_fee: Amount,
     /// The highest fee that the ledger can debit.
     bookable_fee: Amount,
-    /// The last CPFP child, which can't be in a block without the others.
-    child: Option<Txid>,
+    /// The last CPFP child, which can't be in a block without the others, or else the payment.
+    transaction: Txid,
     losers: LosingAttempts,
     /// The confirmations that the policy requires.
     confirmations: u32,
@@ -141,7 +141,7 @@ impl<L: ObservedLog> Observer<L> {
             confirmed,
             signed_fee,
             bookable_fee,
-            child,
+            transaction,
             losers,
             confirmations,
             ..
@@ -150,7 +150,7 @@ impl<L: ObservedLog> Observer<L> {
             return Ok(None);
         };
         let Some(chain) = self.chains.get(network) else { return Ok(None) };
-        let Confirmed { transaction, block, fee, .. } = confirmed;
+        let Confirmed { block, fee, .. } = confirmed;
         let mut status = status_with_total_fee(chain, transaction, block, losers).await?;
         if let TransactionStatus::InBlock(Inclusion { cost: Some(cost), .. }) = &mut status {
             *cost = (*cost).min(*bookable_fee);
@@ -164,21 +164,10 @@ impl<L: ObservedLog> Observer<L> {
         let objection = match expected.compare(*network, status) {
             Err(objection) => objection,
             Ok(Inclusion { succeeded: false, .. }) => reasons::transaction_failed_in_block(),
-            Ok(_) => match child {
-                // The server could name a cheaper child, which a later one has replaced.
-                Some(child)
-                    if !matches!(
-                        chain.node().status(child, block.height).await?,
-                        TransactionStatus::InBlock(_)
-                    ) =>
-                {
-                    reasons::cpfp_child_not_in_block(child)
-                }
-                Some(_) | None => {
-                    scratch.is_payment_on_chain = true;
-                    return Ok(None);
-                }
-            },
+            Ok(_) => {
+                scratch.is_payment_on_chain = true;
+                return Ok(None);
+            }
         };
         Ok(Some(reasons::confirmation_contradicted(transaction, block.height, *network, objection)))
     }
@@ -201,15 +190,13 @@ fn claimed_payment(state: &State, id: TransferId) -> Option<ClaimedPayment> {
     let transfer = state.transfers.get(&id).filter(|transfer| transfer.batch().is_none())?;
     let Transfer::Confirmed(payment) = transfer else { return None };
     let network = payment.attempts.request.intent.network();
-    let complete = &payment.attempts.complete;
-    let child = payment.confirmed.cpfp.and_then(|child| complete.get(&child));
     Some(ClaimedPayment {
         network,
         confirmed: payment.confirmed.clone(),
         signed_fee: payment.attempts.package_fee(payment.confirmed.last_attempt()).ok()?,
         bookable_fee: bookable_fee(state, id, Amount::new(u128::MAX)).max(payment.confirmed.fee),
         losers: LosingAttempts::new(&payment.attempts, &payment.confirmed.transaction),
-        child: child.map(|child| child.signed.transaction.clone()),
+        transaction: payment.last_transaction().clone(),
         confirmations: *state.governance.in_force().ok()?.policy.confirmations.get(&network)?,
         content: fact_content(state, AttestedFact::Paid(id))?,
     })
@@ -218,6 +205,8 @@ fn claimed_payment(state: &State, id: TransferId) -> Option<ClaimedPayment> {
 /// The signed payments of a transfer that the log has reverted. A compromised server gets a truthful
 /// attestation of a reorg by confirming a payment in an invented block.
 struct RevertedPayments {
+    /// The last transaction of each package. A payment rightly stays reverted while only its CPFP
+    /// child is missing from the chain.
     transactions: Vec<Txid>,
     /// Where a node without a transaction index starts to search.
     height: u64,
@@ -227,7 +216,10 @@ struct RevertedPayments {
 fn reverted_payments(state: &State, id: TransferId) -> Option<RevertedPayments> {
     let attempts = state.transfers.get(&id)?.attempts()?;
     let policy = &state.governance.in_force().ok()?.policy;
-    let payments = attempts.complete.values().filter(|attempt| attempt.returns.is_none());
+    let payments = attempts.complete.values().filter(|attempt| {
+        attempt.returns != Some(ReturnPurpose::Cancellation)
+            && !attempts.has_child(attempt.authorized.attempt)
+    });
     Some(RevertedPayments {
         height: attempts.undone.as_ref()?.height,
         transactions: payments.map(|attempt| attempt.signed.transaction.clone()).collect(),

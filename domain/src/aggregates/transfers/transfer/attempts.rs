@@ -212,7 +212,7 @@ impl Attempts {
 
     /// Returns whether a child of `parent` would only bump an earlier child, by replacing it or by
     /// spending its change.
-    fn bumps_child(&self, parent: u32) -> bool {
+    pub fn bumps_child(&self, parent: u32) -> bool {
         self.complete.get(&parent).is_some_and(SignedAttempt::is_cpfp) || self.has_child(parent)
     }
 

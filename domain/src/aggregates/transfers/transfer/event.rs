@@ -233,7 +233,8 @@ events! {
         /// Otherwise 0.
         #[serde(default, skip_serializing_if = "is_first")]
         pub vout: u32,
-        /// The block that contains the transaction.
+        /// The block that contains the last CPFP child, or else the transaction. A reorg that
+        /// removes any part of the package removes this block.
         pub block: BlockRef,
         /// The amount that the destination received.
         pub paid: Amount,
@@ -241,7 +242,7 @@ events! {
         pub fee: Amount,
     }
 
-    /// A reorg removed the block containing the confirmed payment. The transfer's signed
+    /// A reorg removed the block of the confirmed payment or its CPFP child. The transfer's signed
     /// transactions can still confirm in another block.
     pub struct Reverted = "transfer.reverted" {
         /// The block that is no longer in the chain.

@@ -19,7 +19,7 @@ use crate::worker::{Next, StepError};
 use crate::{lookup, reasons};
 use strongroom_chains::{Escalation, TransferContext, check, planner};
 use strongroom_domain::{
-    TransferId, check_child_approved,
+    Command, TransferId, check_child_approved,
     governance::Role,
     transfer::{Attempts, ReturnPurpose, SignedAttempt, Transfer},
 };
@@ -233,6 +233,13 @@ impl Transfers {
         let Some(attempts) = transfer.attempts() else {
             return Err(StepError::Failed(reasons::signed_transaction_missing()));
         };
+        // Once the payment is confirmed, the lookup submits its children instead of `submit`.
+        let attempt = attempts.current.attempt;
+        if matches!(transfer, Transfer::Signed(_))
+            && attempts.is_in_package(attempt, accepted.unwrap_or(mined))
+        {
+            return self.execute(Command::RecordBroadcast { transfer: id, attempt }).await;
+        }
         if attempts.lacks_signed_child(mined) {
             let returns = Some(ReturnPurpose::Cpfp { parent: mined });
             if self.is_signing(id, transfer, returns) {

@@ -401,7 +401,28 @@ fn a_child_is_bumped_after_its_parent_has_confirmed() {
         };
         until(&"the parent confirms", &handle, awaits_child).await;
         withdrawal.bump_to(4).await;
+        withdrawal.await_state("broadcast").await;
         assert_eq!(withdrawal.confirm().await, (1, Some(4)));
+    });
+}
+
+#[test]
+fn children_of_a_confirmed_payment_that_use_up_the_max_fee_open_an_alert() {
+    simulate(async {
+        let withdrawal = Withdrawal::with_child().await;
+        let (handle, transfer) = (&withdrawal.worker.handle(), withdrawal.id);
+        withdrawal.mempool().market = json!(0.003);
+        withdrawal.await_pending(4).await;
+        withdrawal.mempool().mine_oldest();
+        await_reason(handle, transfer, reasons::awaiting_cpfp_child().code()).await;
+        // Attempt 5 uses the rest of the max fee.
+        withdrawal.mempool().market = json!(0.01);
+        await_reason(handle, transfer, "stuck_at_max_fee").await;
+        let max_fee = suggested_max_fee(handle);
+        withdrawal.bus.propose_and_approve(RaiseMaxFee { transfer, max_fee }.into()).await;
+        withdrawal.await_pending(6).await;
+        withdrawal.await_state("broadcast").await;
+        assert_eq!(withdrawal.confirm().await, (1, Some(6)));
     });
 }
 

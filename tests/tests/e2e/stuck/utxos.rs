@@ -184,7 +184,9 @@ fn if_the_node_refuses_replacements_a_chain_of_children_pays_the_fee() {
         .map(|attempt| staff.await_attempt(&transfer, attempt, AttemptStage::Signed).txid.unwrap());
     node.must("generateblock", json!([node.new_address(), mined]));
     leave_out_until(&strongroom, &transfer, |details| !details["attempts"][4].is_null());
-    wait_until("the last child is broadcast", || pool(&strongroom).len() == 2);
+    let last = staff.await_attempt(&transfer, 5, AttemptStage::Broadcast);
+    assert!(pool(&strongroom).contains(&last.txid.unwrap().to_string()));
+    assert_eq!(pool(&strongroom).len(), 2);
     assert_package_confirms(&strongroom, &transfer, 5);
 
     // A cancellation can't displace a payment.

@@ -554,6 +554,7 @@ mod tests {
             attempt: 1,
             authorized_at: Timestamp::EPOCH,
             purpose: AttemptPurpose::Payment,
+            parent: None,
             unsigned: Bytes(Vec::new()),
             fee: Amount::new(4_000),
             key: KeyId(Uuid::from_u128(5)),

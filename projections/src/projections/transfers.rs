@@ -20,9 +20,9 @@ use strongroom_domain::{
     proposal::{CancelOnChain, Opened, ProposalEvent, ProposedTransfer, RaiseMaxFee, Subject},
     reasons,
     transfer::{
-        AttemptAuthorized, AutomaticTransferKind, BatchFormed, Blocked, CanceledOnChain, Confirmed,
-        Failed, FailedTransaction, InternalRequested, Requested, ReturnAuthorized, ReturnPurpose,
-        TransferEvent as E, TransferKind, TransferRequest,
+        AttemptAuthorized, AttemptSigned, AutomaticTransferKind, BatchFormed, Blocked,
+        CanceledOnChain, Confirmed, Failed, FailedTransaction, InternalRequested, Requested,
+        ReturnAuthorized, ReturnPurpose, TransferEvent as E, TransferKind, TransferRequest,
     },
 };
 
@@ -91,7 +91,7 @@ fn apply_to_transfer(
             set_state(S::Signing, cells!(TransferRow { attempt: Some(attempt.attempt) }))
         }
         E::AttemptSigned(signed) => {
-            set_state(S::Signed, cells!(TransferRow { txid: Some(signed.transaction.clone()) }))
+            set_state(S::Signed, cells!(TransferRow { txid: package_txid(rows, id, signed)? }))
         }
         E::AttemptBroadcast(_) => set_state(S::Broadcast, Cells::default()),
         E::Confirmed(Confirmed { attempt, transaction, block, paid, fee, .. }) => {
@@ -134,6 +134,23 @@ fn apply_to_transfer(
         | E::AttemptFound(_)
         | E::PartiallySigned(_) => Ok(()),
     }
+}
+
+/// Returns the txid of a newly signed attempt, or for a CPFP child, that of the payment that it
+/// descends from. A child pays the recipient nothing.
+fn package_txid(
+    rows: &Rows<'_, TransferRow>,
+    id: TransferId,
+    signed: &AttemptSigned,
+) -> Result<Option<Txid>, ApplyError> {
+    let attempts = rows.table::<AttemptRow>();
+    let mut attempt = attempts.get(&[&id, &signed.attempt])?;
+    let mut txid = Some(signed.transaction.clone());
+    while let Some(parent) = attempt.get(AttemptRow::parent)? {
+        attempt = attempts.get(&[&id, &parent])?;
+        txid = attempt.get(AttemptRow::txid)?;
+    }
+    Ok(txid)
 }
 
 /// Records a new proposal on the transfer that it concerns, if any.
@@ -337,12 +354,13 @@ pub(super) fn apply_attempt(
     let (Stream::Transfer(id), Event::Transfer(event)) = (logged.stream, logged.event) else {
         return Ok(());
     };
-    let authorize = |attempt: &AttemptAuthorized, purpose| {
+    let authorize = |attempt: &AttemptAuthorized, purpose, parent: Option<u32>| {
         rows.insert(cells!(AttemptRow {
             transaction: id,
             attempt: attempt.attempt,
             authorized_at: logged.time,
             purpose,
+            parent,
             unsigned: attempt.unsigned.clone(),
             fee: attempt.fee,
             key: attempt.key,
@@ -358,13 +376,15 @@ pub(super) fn apply_attempt(
         rows.update(&[&id, &attempt], signed)
     };
     if let E::AttemptAuthorized(attempt) = event {
-        authorize(attempt, AttemptPurpose::Payment)
+        authorize(attempt, AttemptPurpose::Payment, None)
     } else if let E::ReturnAuthorized(returned) = event {
         match returned.returns {
             ReturnPurpose::Cancellation => {
-                authorize(&returned.attempt, AttemptPurpose::Cancellation)
+                authorize(&returned.attempt, AttemptPurpose::Cancellation, None)
             }
-            ReturnPurpose::Cpfp { .. } => authorize(&returned.attempt, AttemptPurpose::Cpfp),
+            ReturnPurpose::Cpfp { parent } => {
+                authorize(&returned.attempt, AttemptPurpose::Cpfp, Some(parent))
+            }
         }
     } else if let E::AttemptSigned(signed) = event {
         add_signed(signed.attempt, &signed.raw, &signed.transaction)

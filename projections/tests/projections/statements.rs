@@ -9,7 +9,10 @@ use strongroom_chains_testkit::{
     Steps as _,
     ids::{LTC, ORDER, signer, transfer, transfer_proposal},
 };
-use strongroom_domain::{Amount, Bytes, Command, transfer::AttemptAuthorized};
+use strongroom_domain::{
+    Amount, Bytes, Command,
+    transfer::{AttemptAuthorized, AttemptSigned, ReturnAuthorized, ReturnPurpose},
+};
 use strongroom_domain_testkit::{
     TestLedger,
     names::{ANN, BEN, CLIENT, INITIATOR, any_failure},
@@ -58,6 +61,36 @@ async fn a_withdrawal_and_its_reversal_have_the_orders_external_id() {
     }
     let ordered = rows(&projections, &TRANSFERS, Filter::equals("external_id", "withdrawal-4711"));
     assert_eq!(ordered[0].text("order_date"), "2026-11-22");
+}
+
+#[tokio::test]
+async fn a_withdrawal_with_cpfp_children_has_the_txid_of_their_payment() {
+    let mut ledger = funded();
+    let id = transfer(ORDER);
+    let intent = ledger.intent(LTC, ORDER, 100_000, 10_000);
+    ledger.request_withdrawal(intent, ORDER).unwrap();
+    ledger.approve(transfer_proposal(ORDER), &[ANN, BEN]);
+    let txid = |attempt: u8| format!("{attempt:064x}");
+    // Attempts 2 and 4 are replacements that the node rejects.
+    for (number, parent, payment) in
+        [(1, None, 1), (2, None, 2), (3, Some(1), 1), (4, None, 4), (5, Some(3), 1)]
+    {
+        let (attempt, raw) = (u32::from(number), Bytes(vec![number]));
+        let fee = 500 * u128::from(number);
+        if let Some(parent) = parent {
+            let current = ledger.state.transfers[&id].attempts().unwrap().current.clone();
+            let (unsigned, fee) = (raw.clone(), Amount::new(fee));
+            let attempt = AttemptAuthorized { attempt, unsigned, fee, ..current };
+            let returned = ReturnAuthorized { returns: ReturnPurpose::Cpfp { parent }, attempt };
+            ledger.run(Command::AuthorizeReturn { transfer: id, returned });
+        } else {
+            ledger.authorize_attempt(ORDER, attempt, raw.clone(), fee).unwrap();
+        }
+        let signed = AttemptSigned { attempt, raw, transaction: txid(number).into() };
+        ledger.run(Command::RecordSigned { transfer: id, signed });
+        let (projections, _directory) = read_model(&ledger).await;
+        assert_eq!(row(&projections, &TRANSFERS, id).text("txid"), txid(payment));
+    }
 }
 
 /// Forms a batch with the UTXO of the first deposit.

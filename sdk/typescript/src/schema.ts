@@ -3093,12 +3093,12 @@ export interface components {
              */
             batch_id: string | null;
             /**
-             * @description The hash of the block that contains the transaction.
+             * @description The hash of the block at `block_height`.
              * @example 9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08
              */
             block_hash: string | null;
             /**
-             * @description The number of the block that contains the transaction.
+             * @description The height of the block that contains the transaction, or its last CPFP child.
              * @example 1
              */
             block_height: number | null;
@@ -3269,7 +3269,7 @@ export interface components {
              */
             subtract_fee: boolean;
             /**
-             * @description The on-chain transaction's ID, without `0x`. A fee bump can replace it until the state is `confirmed`.
+             * @description The on-chain transaction's ID, without `0x`. A fee bump can replace it until the state is `confirmed`. It is never a CPFP child's ID.
              * @example 9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08
              */
             txid: string | null;

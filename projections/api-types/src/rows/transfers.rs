@@ -136,7 +136,7 @@ row! {
         /// The number of the newest attempt to pay.
         attempt: Option<u32>,
         /// The on-chain transaction's ID, without `0x`. A fee bump can replace it until the state
-        /// is `confirmed`.
+        /// is `confirmed`. It is never a CPFP child's ID.
         txid: Option<Txid> [found_by(Lookup::Among(&ATTEMPTS))],
         /// If it is `blocked`: the error code.
         code: Option<ErrorCode> [example("destination_allowlist")],
@@ -244,6 +244,8 @@ row! {
         /// `payment`: pays the destination. `cancellation`: makes the payment impossible. `cpfp`:
         /// pays the network more, so that the payment gets into a block.
         purpose: AttemptPurpose,
+        /// For a CPFP child: the number of the attempt whose change it spends.
+        parent: Option<u32>,
         /// The transaction without signatures, in hex. Null if only the transfer's batch has it.
         unsigned: Bytes [example("70736274ff01")],
         /// The most that the network takes for the attempt.

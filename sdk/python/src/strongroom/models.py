@@ -863,9 +863,9 @@ class Transaction(BaseModel):
     batch_id: str | None = Field(...)
     """The transfer whose transactions pay this one together with others. A batch names itself. It has no client, and its amounts are the sums of its members'."""
     block_hash: str | None = Field(...)
-    """The hash of the block that contains the transaction."""
+    """The hash of the block at `block_height`."""
     block_height: int | None = Field(...)
-    """The number of the block that contains the transaction."""
+    """The height of the block that contains the transaction, or its last CPFP child."""
     call: TransactionCall | None = Field(...)
     """The function of the destination that is called. It may take `amount`."""
     client_id: str | None = Field(...)
@@ -931,7 +931,7 @@ class Transaction(BaseModel):
     subtract_fee: bool
     """Whether the network's fee comes out of `amount`."""
     txid: str | None = Field(...)
-    """The on-chain transaction's ID, without `0x`. A fee bump can replace it until the state is `confirmed`."""
+    """The on-chain transaction's ID, without `0x`. A fee bump can replace it until the state is `confirmed`. It is never a CPFP child's ID."""
     type: str
     """`withdrawal` and `contract_call` are ordered through the API, and a `batch` pays several withdrawals at once. All others are internal transfers between the institution's own addresses. Known values: `withdrawal`, `contract_call`, `batch`, `sweep`, `consolidation`, `fan_out`, `gas_top_up`, `rebalance`, `rotation`, `allowance`, `channel`."""
     unverified: TransactionUnverified | None = Field(...)

@@ -123,7 +123,9 @@ fn pinned_with_child(strongroom: &Deployment, payment: &Withdrawal, max_fee: u12
     pin(&strongroom.networks.litecoin, parent.txid.as_ref().unwrap().as_str(), payment);
     staff.raise_max_fee(&transfer, max_fee);
     let child = staff.await_attempt(&transfer, 3, AttemptStage::Broadcast);
-    assert_eq!(child.purpose, AttemptPurpose::Cpfp);
+    assert_eq!((child.purpose, child.parent), (AttemptPurpose::Cpfp, Some(1)));
+    let details = staff.await_state(&transfer, &[TransferState::Broadcast]);
+    assert_eq!(details.transaction.txid, parent.txid);
     assert!(pool(strongroom).contains(&child.txid.as_ref().unwrap().to_string()));
     transfer
 }

@@ -107,7 +107,7 @@ impl EthereumNode {
             return Err(TraceGap::Failed(self.rpc.unavailable(reason)));
         }
         let params = json!([format!("0x{block}"), { "tracer": "callTracer" }]);
-        let response = self.rpc.request_once(METHOD, params, Some(TIMEOUT)).await;
+        let response = self.rpc.request_expensive(METHOD, params, TIMEOUT).await;
         self.trace_breaker.record(started, Instant::now());
         let traces: Vec<TransactionTrace> = match response {
             Err(error @ NodeError::Rejected { code, .. }) if UNSUPPORTED.contains(&code) => {

@@ -196,6 +196,28 @@ impl Transport {
         self.parse_result(method, raw.as_deref())
     }
 
+    /// Like [`Self::request`], for an expensive call that may take up to `limit`. It is retried only
+    /// after a quick failure, such as a rate limit, so that the node doesn't repeat the work.
+    pub(crate) async fn request_expensive<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        params: Value,
+        limit: Duration,
+    ) -> Result<T, NodeError> {
+        for (_, backoff) in (1..MAX_ATTEMPTS).zip(BACKOFF.build()) {
+            let started = Instant::now();
+            let response = self.request_once(method, params.clone(), Some(limit)).await;
+            let is_quick =
+                started.elapsed() < limit / MAX_ATTEMPTS && self.pause() <= MAX_RETRY_WAIT;
+            match response {
+                Err(error) if is_quick && error.is_unavailable() => {}
+                response => return response,
+            }
+            tokio::time::sleep(backoff.max(self.pause())).await;
+        }
+        self.request_once(method, params, Some(limit)).await
+    }
+
     /// Runs the chain ID checks, unless they have passed since the last outage.
     async fn check_chain(&self, limit: Duration) -> Result<(), NodeError> {
         if self.is_chain_checked.load(Ordering::Acquire) {

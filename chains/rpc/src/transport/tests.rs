@@ -64,6 +64,7 @@ fn http(status: &str, body: &str) -> String {
 #[derive(Clone, Copy)]
 enum Retry {
     Idempotent,
+    Expensive,
     Never,
 }
 
@@ -71,6 +72,9 @@ enum Retry {
 async fn call(transport: &Transport, repeat: Retry) -> Result<Value, NodeError> {
     match repeat {
         Retry::Idempotent => transport.request("method", json!([])).await,
+        Retry::Expensive => {
+            transport.request_expensive("method", json!([]), Duration::from_mins(1)).await
+        }
         Retry::Never => transport.request_once("method", json!([]), None).await,
     }
 }
@@ -110,7 +114,8 @@ async fn only_idempotent_calls_are_retried_after_an_outage() {
         String::new(),
         "HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\n{".to_owned(),
     ] {
-        for (repeat, attempts) in [(Retry::Idempotent, 3), (Retry::Never, 1)] {
+        for (repeat, attempts) in [(Retry::Idempotent, 3), (Retry::Expensive, 3), (Retry::Never, 1)]
+        {
             let (transport, request_count) = serve(response.clone()).await;
             let error = call(&transport, repeat).await.unwrap_err();
             assert!(error.is_unavailable(), "{error:?} after {response:?}");
@@ -192,8 +197,19 @@ async fn a_node_gets_no_request_during_retry_after() {
 async fn a_call_outlasts_a_short_retry_after() {
     let responses =
         [http("429 Busy\r\nRetry-After: 1", ""), http("200 OK", r#"{"id":2,"result":7}"#)];
-    let (transport, _) = serve_in_turn(responses.map(String::into_bytes).into()).await;
-    assert_eq!(call(&transport, Retry::Idempotent).await, Ok(json!(7)));
+    for retry in [Retry::Idempotent, Retry::Expensive] {
+        let (transport, _) = serve_in_turn(responses.clone().map(String::into_bytes).into()).await;
+        assert_eq!(call(&transport, retry).await, Ok(json!(7)));
+    }
+}
+
+#[tokio::test]
+async fn an_expensive_call_that_times_out_is_not_repeated() {
+    let (transport, request_count) = serve(None).await;
+    let limit = Duration::from_millis(300);
+    let response = transport.request_expensive::<Value>("method", json!([]), limit).await;
+    assert!(response.unwrap_err().is_unavailable());
+    assert!(request_count.load(Ordering::SeqCst) <= 1);
 }
 
 #[test]

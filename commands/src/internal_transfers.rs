@@ -140,6 +140,10 @@ impl Job for InternalTransfers {
     }
 }
 
+/// How long a refusal must persist before an alert opens. The ledger can change while a step waits
+/// for the node, so that the chosen transfer is no longer needed. The next step then chooses anew.
+const REFUSAL_ALERT_DELAY: Duration = Duration::from_secs(30);
+
 impl InternalTransfers {
     /// Runs a wallet's next step, fetching the network's fees first if the step depends on them.
     /// If a pending `sweep` is given, the step is toward its gas top-up.
@@ -229,7 +233,8 @@ impl InternalTransfers {
             // The cause is a freeze, a quarantined key, or insufficient funds for the fees.
             Err(CommandError::Refused(refusal)) => Ok(Next::Wait(
                 StateReason::new(reasons::internal_transfer_refused(refusal.reason))
-                    .alert(Role::Initiator),
+                    .alert(Role::Initiator)
+                    .delayed(REFUSAL_ALERT_DELAY),
             )),
             Err(error) => Err(error.into()),
         }

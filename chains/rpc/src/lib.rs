@@ -94,6 +94,7 @@ pub use port::{
 };
 pub use solana::SolanaNode;
 pub use starknet::StarknetNode;
+pub use transport::with_priority;
 pub use tron::TronNode;
 pub use unlogged::{AttemptQuery, FoundTransaction};
 

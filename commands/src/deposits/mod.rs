@@ -59,6 +59,7 @@ use strongroom_domain::{
 };
 use strongroom_rpc::{
     BlockReader, ChainNode, IncomingPayment, NodeError, NodePool, ScannedBlock, TraceGap,
+    with_priority,
 };
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -145,7 +146,7 @@ impl Job for Blocks {
     ) -> Result<Next, StepError> {
         let Some(pool) = self.nodes.pool(*network) else { return Ok(Next::Done) };
         // A network is never set aside, because an operator may repair the node at any time.
-        let result = match self.scan(*network, pool, scratch).await {
+        let result = match with_priority(Box::pin(self.scan(*network, pool, scratch))).await {
             Err(StepError::Failed(reason)) => Err(StepError::Unavailable(reason)),
             result => result,
         };

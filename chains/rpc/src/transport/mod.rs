@@ -5,6 +5,11 @@
 //! Before any response is used, the node must pass a [`ChainIdCheck`]. Otherwise a misconfigured
 //! node could get worthless testnet deposits credited as real ones.
 
+mod pacer;
+
+pub use pacer::with_priority;
+
+use self::pacer::Pacer;
 use crate::{
     endpoint::{Endpoint, Login},
     error::NodeError,
@@ -84,6 +89,13 @@ impl RpcErrorObject {
             || TRANSIENT_ERRORS.iter().any(|start| message.starts_with(start))
     }
 
+    /// Returns whether a provider reports its rate limit this way, rather than with HTTP 429.
+    fn is_rate_limit(&self) -> bool {
+        let message = self.message.to_lowercase();
+        self.code == LIMIT_EXCEEDED
+            || ["rate limit", "too many requests"].iter().any(|start| message.starts_with(start))
+    }
+
     /// Returns the message, followed by the cause if only `data` has it.
     fn into_text(self) -> String {
         match self.data.as_str().filter(|_| CAUSE_IN_DATA.contains(&self.code)) {
@@ -129,6 +141,7 @@ pub(crate) struct Transport {
     chain_id_checks: Vec<ChainIdCheck>,
     /// Reset by every outage, because a different node may respond at the same address afterward.
     is_chain_checked: AtomicBool,
+    pacer: Pacer,
     next_id: AtomicU64,
     /// The end of the last `Retry-After`. No request is sent before then.
     paused_until: Mutex<Instant>,
@@ -165,6 +178,7 @@ impl Transport {
             style,
             chain_id_checks,
             is_chain_checked: AtomicBool::new(false),
+            pacer: Pacer::default(),
             next_id: AtomicU64::new(1),
             paused_until: Mutex::new(Instant::now()),
             body_limit: BODY_LIMIT,
@@ -264,9 +278,10 @@ impl Transport {
         Err(self.malformed(method, &reason))
     }
 
-    /// Forces a new chain ID check before the next call if this result indicates an outage.
+    /// Forces a new chain ID check before the next call if this result indicates an outage. A rate
+    /// limit doesn't, and the checks would only add to the load.
     fn recheck_on_outage<T>(&self, response: Result<T, NodeError>) -> Result<T, NodeError> {
-        if response.as_ref().is_err_and(NodeError::is_unavailable) {
+        if let Err(NodeError::Unavailable { is_rate_limited: false, .. }) = response {
             self.is_chain_checked.store(false, Ordering::Release);
         }
         response
@@ -391,6 +406,22 @@ impl Transport {
         }
     }
 
+    /// Waits until the provider's rate limit allows a request. Fails during a long `Retry-After`.
+    async fn await_turn(&self) -> Result<(), NodeError> {
+        if self.pause() <= MAX_RETRY_WAIT {
+            if !self.pause().is_zero() {
+                tokio::time::sleep(self.pause()).await;
+            }
+            if !self.pacer.admit().await {
+                return Err(self.outage("its rate limit is used up", true));
+            }
+        }
+        if self.pause().is_zero() {
+            return Ok(());
+        }
+        Err(self.outage("it has requested a pause with Retry-After", true))
+    }
+
     /// Authenticates and sends a request. Returns the HTTP status and the size-limited response
     /// body.
     async fn exchange(
@@ -398,9 +429,7 @@ impl Transport {
         method: &str,
         mut request: reqwest::RequestBuilder,
     ) -> Result<(u16, Vec<u8>), NodeError> {
-        if !self.pause().is_zero() {
-            return Err(self.outage("it has requested a pause with Retry-After", true));
-        }
+        self.await_turn().await?;
         request = request.header("accept-encoding", "gzip");
         let login =
             self.endpoint.login().await.map_err(|error| self.unavailable(error.to_string()))?;
@@ -420,6 +449,9 @@ impl Transport {
             }
             429 | 502 | 503 | 504 => {
                 self.honor_retry_after(&response);
+                if status == 429 {
+                    self.pacer.slow_down();
+                }
                 // Our own services explain the status in a plain-text body.
                 let is_text = response.headers().get("content-type");
                 let is_text = is_text
@@ -485,6 +517,9 @@ impl Transport {
             }
         };
         if let Some(fault) = reply.error {
+            if fault.is_rate_limit() {
+                self.pacer.slow_down();
+            }
             if fault.is_transient() {
                 return Err(self.unavailable(fault.message));
             }

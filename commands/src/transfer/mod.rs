@@ -92,7 +92,7 @@ use strongroom_domain::{
     needs_cancellation,
     screening::{Screening, ScreeningSubject},
     screening_status,
-    transfer::{ReturnPurpose, Transfer, TransferRequest},
+    transfer::{ReturnPurpose, SignedAttempt, Transfer, TransferRequest},
 };
 use strongroom_rpc::ChainNode;
 use tokio::sync::Semaphore;
@@ -142,6 +142,18 @@ pub struct TransferScratch {
     /// When the transfer stops letting a fan-out go first.
     yields_until: Option<Timestamp>,
     last_alert: Option<LastAlert>,
+    /// Whether the payment was found outside the chain, and hasn't been found confirmed since.
+    has_payment_left_chain: bool,
+}
+
+impl TransferScratch {
+    fn observe(&mut self, on_chain: &OnChain) {
+        match on_chain {
+            OnChain::InMempool { .. } | OnChain::Rejected(_) => self.has_payment_left_chain = true,
+            OnChain::ChildPending(_) => self.has_payment_left_chain = false,
+            OnChain::Over(_) | OnChain::NotSubmitted | OnChain::Unknown(_) => {}
+        }
+    }
 }
 
 impl Job for Transfers {
@@ -252,7 +264,12 @@ impl Job for Transfers {
         let next = self.keep_alert(*id, &transfer, result, &mut scratch.last_alert)?;
         // An automatic transfer has no recipient to notify.
         let payment = transfer.attempts().filter(|attempts| !attempts.request.is_automatic());
-        let undone = payment.and_then(|attempts| attempts.undone.as_ref());
+        // A reorg may have removed only a CPFP child. The recipient then remains paid.
+        let unpaid = payment.filter(|attempts| {
+            scratch.has_payment_left_chain
+                || !attempts.complete.values().any(SignedAttempt::is_cpfp)
+        });
+        let undone = unpaid.and_then(|attempts| attempts.undone.as_ref());
         match (next, undone) {
             (Next::Wait(wait), Some(block)) if wait.alert.is_none() => {
                 Ok(Next::Wait(undone_wait(wait, block)))
@@ -298,6 +315,7 @@ impl Transfers {
         // check the chain before anything else.
         let on_chain = self.check_chain(id, transfer, &mut scratch.watching).await?;
         self.mined.set(id, matches!(on_chain, OnChain::Over(_)));
+        scratch.observe(&on_chain);
         if let OnChain::Over(next) = on_chain {
             return Ok(next);
         }

@@ -474,8 +474,23 @@ fn a_transfer_confirms_in_its_childs_block_and_again_after_a_reorg_of_only_that(
         withdrawal.mempool().chain.empty_last_block();
         bus.run(Command::RevertTransfer { transfer }).await;
         withdrawal.await_pending(3).await;
+        // The recipient is still paid, so there is nothing to tell them.
+        let handle = &withdrawal.worker.handle();
+        await_reason(handle, transfer, reasons::awaiting_cpfp_child::CODE).await;
+        assert_eq!(handle.waiting(Transfers::NAME, transfer).unwrap().alert, None);
         assert_eq!(withdrawal.confirm().await, (1, Some(3)));
         assert_eq!(height(), Some(4));
+    });
+}
+
+#[test]
+fn a_reorg_of_a_payment_together_with_its_child_opens_an_alert() {
+    simulate(async {
+        let withdrawal = Withdrawal::with_child().await;
+        let (handle, transfer) = (&withdrawal.worker.handle(), withdrawal.id);
+        withdrawal.invent_reorg(Some(3)).await;
+        await_reason(handle, transfer, reasons::confirmation_reverted::CODE).await;
+        assert!(handle.waiting(Transfers::NAME, transfer).unwrap().alert.is_some());
     });
 }
 

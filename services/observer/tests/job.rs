@@ -1,30 +1,36 @@
-//! Tests that an observer, which checks the log's payments against its own node, raises no false
-//! alert for a fee above the withdrawal's max fee. On OP Stack networks, the L1 data fee can cause
-//! that.
+//! Steps of the observer's job, on a fixed log and a stub node.
+//!
+//! A fee above the withdrawal's max fee, which the L1 data fee of OP Stack networks can cause, must
+//! raise no false alert. A deposit that the log lacks or misreports leads to a rescan request.
 
 #![expect(
     clippy::unwrap_used,
     reason = "clippy treats helpers of an integration test as product code"
 )]
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex},
+};
 
 use strongroom_chains::{Estimate, Payment, SignedTx, TxParams};
 use strongroom_domain::{
-    Address, Amount, BlockHash, Bytes, Command, Digest, Network, Priority, State, Timestamp,
-    Tokens, Txid, UserId, attestation::AttestedFact, deposit::BlockRef,
+    Address, Amount, BlockHash, Bytes, Command, DepositId, Digest, Network, Priority, State,
+    Timestamp, Tokens, Txid, UserId,
+    attestation::AttestedFact,
+    deposit::{BlockRef, DepositSeen},
 };
 use strongroom_domain_testkit::{
     TestLedger,
-    commands::{block, confirm, signed},
-    names::{ETH_WALLET, transfer},
+    commands::{block, confirm, seen, signed},
+    names::{ETH_WALLET, LTC_WALLET, transfer},
     observers::FIRST,
 };
 use strongroom_follower::AskError;
 use strongroom_observer::{ObservedLog, Observer, ObserverItem, ObserverScratch, ObserverSettings};
 use strongroom_rpc::{
-    BroadcastOutcome, ChainNode, Inclusion, IsOurs, NodeError, NodePool, OnChainBalances,
-    ReadState, ScanScope, ScannedBlock, TransactionStatus, async_trait,
+    BroadcastOutcome, ChainNode, Inclusion, IncomingPayment, IsOurs, NodeError, NodePool,
+    OnChainBalances, ReadState, ScanScope, ScannedBlock, TransactionStatus, async_trait,
 };
 use strongroom_worker::{Job as _, Next, StepError};
 
@@ -32,7 +38,10 @@ const NETWORK: Network = Network::OPTIMISM;
 /// The max fee of a [`TestLedger`]'s withdrawals.
 const MAX_FEE: u128 = 1_000;
 
-struct FixedLog(State);
+/// The network and height of each block whose rescan was requested.
+type Rescans = Arc<Mutex<Vec<(Network, u64)>>>;
+
+struct FixedLog(State, Rescans);
 
 impl ReadState for FixedLog {
     fn read_state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
@@ -53,12 +62,13 @@ impl ObservedLog for FixedLog {
         unreachable!()
     }
 
-    async fn report_unread(&self, _: Network, _: u64) -> Result<(), AskError> {
-        unreachable!()
+    async fn report_unread(&self, network: Network, height: u64) -> Result<(), AskError> {
+        self.1.lock().unwrap().push((network, height));
+        Ok(())
     }
 }
 
-/// A node at which every transaction has succeeded in block 1.
+/// A node at which every transaction has succeeded in block 1, which also has the [`deposit`].
 struct StubNode {
     cost: Amount,
 }
@@ -72,7 +82,7 @@ impl ChainNode for StubNode {
     }
 
     async fn tip(&self) -> Result<BlockRef, NodeError> {
-        unreachable!()
+        Ok(block(100))
     }
 
     async fn block_hash(&self, _: u64) -> Result<Option<BlockHash>, NodeError> {
@@ -83,9 +93,20 @@ impl ChainNode for StubNode {
         &self,
         _: u64,
         _: &Tokens,
-        _: IsOurs<'_>,
+        is_ours: IsOurs<'_>,
     ) -> Result<Option<ScannedBlock>, NodeError> {
-        unreachable!()
+        let (_, DepositSeen { address, asset, amount, origin, locator, block, .. }) = deposit();
+        assert!(is_ours(&address));
+        let source_addresses = None;
+        let payment =
+            IncomingPayment { to: address, asset, amount, origin, locator, source_addresses };
+        Ok(Some(ScannedBlock {
+            at: block,
+            previous: None,
+            arrivals: vec![payment],
+            ignored: BTreeSet::new(),
+            trace_gap: None,
+        }))
     }
 
     async fn tx_params(&self, _: Priority) -> Result<TxParams, NodeError> {
@@ -129,7 +150,8 @@ fn confirmation(ledger: &mut TestLedger, fee: u128) -> Command {
 /// Returns whether an observer raises an alert if withdrawal 1 has cost this much on chain.
 async fn raises_alert(ledger: &TestLedger, cost: u128) -> bool {
     let pool = NodePool::new(Arc::new(StubNode { cost: Amount::new(cost) }), Vec::new(), None);
-    let (log, nodes) = (FixedLog(ledger.state.clone()), [(NETWORK, Arc::new(pool))].into());
+    let log = FixedLog(ledger.state.clone(), Rescans::default());
+    let nodes = [(NETWORK, Arc::new(pool))].into();
     let (observer, _) = Observer::new(log, nodes, ObserverSettings::default());
     let item = ObserverItem::Transfer(transfer(1));
     let next = observer.step(&item, &mut ObserverScratch::default()).await.unwrap();
@@ -156,4 +178,42 @@ async fn an_attested_fee_above_the_max_fee_raises_no_alert() {
     ledger.run_attested(command);
     assert!(!raises_alert(&ledger, 1_200).await);
     assert!(raises_alert(&ledger, 1_100).await);
+}
+
+fn deposit() -> (DepositId, DepositSeen) {
+    seen(LTC_WALLET, 1, 5_000)
+}
+
+/// Checks an item this many times, and returns the rescans that the observer has requested.
+async fn rescans(ledger: &TestLedger, item: ObserverItem, checks: usize) -> Vec<(Network, u64)> {
+    let pool = NodePool::new(Arc::new(StubNode { cost: Amount::ZERO }), Vec::new(), None);
+    let requested = Rescans::default();
+    let log = FixedLog(ledger.state.clone(), Arc::clone(&requested));
+    let nodes = [(Network::LITECOIN_REGTEST, Arc::new(pool))].into();
+    let (observer, _) = Observer::new(log, nodes, ObserverSettings::default());
+    let mut scratch = ObserverScratch::default();
+    for _ in 0..checks {
+        observer.step(&item, &mut scratch).await.unwrap();
+    }
+    requested.lock().unwrap().clone()
+}
+
+/// During the first checks, the server is probably still reading the block.
+#[tokio::test]
+async fn a_deposit_that_stays_missing_leads_to_a_rescan() {
+    let (ledger, network) = (TestLedger::with_wallets(), Network::LITECOIN_REGTEST);
+    let item = ObserverItem::Block(network, 1);
+    assert!(rescans(&ledger, item, 2).await.is_empty());
+    assert_eq!(rescans(&ledger, item, 3).await, [(network, 1)]);
+}
+
+#[tokio::test]
+async fn an_uncredited_deposit_leads_to_a_rescan_only_if_it_is_misreported() {
+    for (amount, expected) in [(5_000, vec![]), (6_000, vec![(Network::LITECOIN_REGTEST, 1)])] {
+        let mut ledger = TestLedger::with_wallets().with_observers();
+        let (deposit, seen) = seen(LTC_WALLET, 1, amount);
+        ledger.run(Command::SeeDeposit { deposit, seen });
+        ledger.run(Command::CreditDeposit { deposit, confirmations: 100 });
+        assert_eq!(rescans(&ledger, ObserverItem::Deposit(deposit), 3).await, expected);
+    }
 }

@@ -15,14 +15,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use strongroom_chains::ethereum;
-use strongroom_commands::Bus;
-use strongroom_commands::worker::Worker;
+use strongroom_commands::internal_transfers::InternalTransfers;
+use strongroom_commands::worker::{Job as _, Worker};
+use strongroom_commands::{Bus, reasons};
 use strongroom_commands_testkit::{BusExt as _, TestWallet};
 use strongroom_domain::deposit::DepositSeen;
-use strongroom_domain::key::Protocol;
+use strongroom_domain::key::{Protocol, Quarantined};
 use strongroom_domain::policy::GasStation;
 use strongroom_domain::wallet::Tier;
-use strongroom_domain::{AccountId, Address, AddressPath, Amount, Asset, Token, WalletId};
+use strongroom_domain::{AccountId, Address, AddressPath, Amount, Asset, Command, Token, WalletId};
+use strongroom_domain_testkit::names::any_failure;
 
 /// What the client's address holds.
 const DEPOSITED: Amount = Amount::new(1_000);
@@ -234,5 +236,29 @@ fn a_sweep_that_keeps_reverting_alerts_and_is_retried_an_hour_later() {
         log.assert_counts(&[("transfer.failed", 2)]).await;
         tokio::time::advance(Duration::from_hours(1)).await;
         until(&"the sweep", &handle, || sweep.is_complete(&bus) && !has_alert()).await;
+    });
+}
+
+/// A refusal can be moot by the next step, because the ledger changes while a step awaits the node.
+#[test]
+fn a_refused_internal_transfer_alerts_only_if_the_refusal_persists() {
+    simulate(async {
+        let log = FaultyLog::new(&Arc::default());
+        let sweep = Sweep::prepare(&log).await;
+        let key =
+            sweep.cluster.bus.read(|state| state.wallets[&sweep.wallet].active().unwrap().key);
+        let quarantined = Quarantined { reason: any_failure(), culprit: None };
+        sweep.cluster.bus.run(Command::QuarantineKey { key, quarantined }).await;
+        let bus = Bus::open(Arc::new(log.reopen()), clock).await.unwrap();
+        let mut worker = Worker::new(&bus);
+        sweep.start(&bus, &mut worker);
+        let handle = worker.handle();
+        let refused = || {
+            let waiting = handle.waiting(InternalTransfers::NAME, sweep.wallet);
+            waiting.filter(|wait| wait.reason.code() == reasons::internal_transfer_refused::CODE)
+        };
+        until(&"the refusal", &handle, || refused().is_some()).await;
+        assert_eq!(refused().unwrap().alert, None);
+        until(&"the alert", &handle, || refused().is_some_and(|wait| wait.alert.is_some())).await;
     });
 }

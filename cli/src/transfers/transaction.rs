@@ -35,15 +35,6 @@ use crate::{
     transfers::withdrawal::CreateWithdrawal,
 };
 
-/// The codes of the reasons for which a transaction waits although a block includes it.
-const WAITS_IN_BLOCK: [&str; 5] = [
-    reasons::awaiting_observers::CODE,
-    reasons::awaiting_cpfp_child::CODE,
-    reasons::awaiting_losing_attempts::CODE,
-    reasons::failed_in_block::CODE,
-    reasons::internal_transfer_failed_in_block::CODE,
-];
-
 #[derive(Subcommand)]
 pub(crate) enum TransactionCommand {
     /// Request a withdrawal or a contract call.
@@ -379,10 +370,15 @@ fn fee_advice(transaction: &Transaction) -> Option<String> {
             "To propose the sufficient max fee, run: strongroom transaction raise-max-fee {id}"
         ));
     }
-    let is_mined = transaction.block_height.is_some()
-        || state_reason(transaction).is_some_and(|reason| WAITS_IN_BLOCK.contains(&&*reason.code));
-    (transaction.state == TransferState::Broadcast && !is_mined)
+    (transaction.state == TransferState::Broadcast && !has_outcome_on_chain(transaction))
         .then(|| format!("To bump its fee, run: strongroom transaction speed-up {id}"))
+}
+
+/// Returns whether only a reorg could still change how the transaction ends.
+fn has_outcome_on_chain(transaction: &Transaction) -> bool {
+    transaction.block_height.is_some()
+        || transaction.unverified.as_ref().is_some_and(|live| live.confirmations.is_some())
+        || state_reason(transaction).is_some_and(RenderedReason::follows_outcome)
 }
 
 fn approved_by(session: &Session, details: &TransactionDetails) -> String {
@@ -478,6 +474,12 @@ impl CancelTransaction {
             next_nonce,
         });
         let action = RecoveryAction::CancelOnChain { excluded_by };
+        if has_outcome_on_chain(&transaction) {
+            stdout.hint(format_args!(
+                "Warning: the outcome of {described} is already on chain, so canceling it has no \
+                 effect unless a reorg removes that block"
+            ));
+        }
         propose_recovery(session, id, action, &format!("cancel {described} on chain"), stdout)
     }
 }

@@ -7,7 +7,10 @@
 use askama::Template;
 use serde_json::json;
 use strongroom_api::{failure::ApiError, op::Op, rest::encoded};
-use strongroom_api_types::requests::{ProposeRecoveryAction, RecoveryAction};
+use strongroom_api_types::{
+    RenderedReason,
+    requests::{ProposeRecoveryAction, RecoveryAction},
+};
 use strongroom_chains::planner;
 use strongroom_commands::reasons;
 use strongroom_domain::{
@@ -140,6 +143,8 @@ struct Dialogs<'a> {
     rule_link: Option<String>,
     higher: Vec<MaxFeeChoice>,
     cancellation: String,
+    /// Whether only a reorg could still change how the transfer ends.
+    has_outcome_on_chain: bool,
 }
 
 /// Renders the dialogs of the actions that the user has.
@@ -181,6 +186,8 @@ pub(crate) fn dialogs(
         rule_link: rule.map(rule_link),
         higher: offers.into_iter().filter(|_| actions.can_raise).filter_map(choice).collect(),
         cancellation: json!(ProposeRecoveryAction { action, expires_in_s: None }).to_string(),
+        has_outcome_on_chain: row.confirmations_so_far.is_some()
+            || row.state_reason.as_ref().is_some_and(RenderedReason::follows_outcome),
     })
 }
 

@@ -1,4 +1,4 @@
-//! Why a transfer that was broadcast still waits, in the cases that the CLI acts on. The server's
+//! Why a transfer that was broadcast still waits, in the cases that clients act on. The server's
 //! other state reasons are defined with its jobs.
 
 use crate::{Reason, TransferId, reason::AssetAmount};

@@ -114,6 +114,20 @@ impl RenderedReason {
         T::deserialize(self.params.get(name)?).ok()
     }
 
+    /// Returns whether a transaction waits for this reason although the chain already has its
+    /// outcome. One that only lacks confirmations reports their number instead.
+    pub fn follows_outcome(&self) -> bool {
+        use strongroom_domain::reasons;
+        matches!(
+            self.code.as_str(),
+            reasons::awaiting_observers::CODE
+                | reasons::awaiting_cpfp_child::CODE
+                | reasons::awaiting_losing_attempts::CODE
+                | reasons::failed_in_block::CODE
+                | reasons::internal_transfer_failed_in_block::CODE
+        )
+    }
+
     /// Returns the max fee that the reason suggests, in base units of the native asset.
     pub fn sufficient_max_fee(&self) -> Option<Amount> {
         #[derive(Deserialize)]

@@ -3,11 +3,7 @@
 
 #![allow(clippy::indexing_slicing, reason = "a missing member is null")]
 
-use std::{
-    sync::atomic::{AtomicBool, Ordering},
-    thread,
-    time::Duration,
-};
+use std::{any::Any, thread};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
@@ -26,28 +22,6 @@ const ANNOUNCED: u32 = 6;
 /// The expiry of invoices, in seconds.
 const VALID_S: u64 = 3_600;
 
-/// Whether a network is running. Three nodes saturate two cores, so concurrent networks would
-/// exceed the tests' timeouts.
-static IS_RUNNING: AtomicBool = AtomicBool::new(false);
-
-/// The exclusive right to run a network. Dropping it lets the next one start.
-struct Turn;
-
-impl Turn {
-    fn take() -> Self {
-        while IS_RUNNING.swap(true, Ordering::AcqRel) {
-            thread::sleep(Duration::from_millis(100));
-        }
-        Self
-    }
-}
-
-impl Drop for Turn {
-    fn drop(&mut self) {
-        IS_RUNNING.store(false, Ordering::Release);
-    }
-}
-
 /// Three lnd nodes, connected by two channels through the router.
 pub struct LightningNetwork {
     /// The institution's node. It starts without funds, so it must receive before it can pay.
@@ -56,8 +30,9 @@ pub struct LightningNetwork {
     pub router: Lnd,
     /// The outside world. It can pay and receive.
     pub payee: Lnd,
-    /// Declared last, so that it is dropped after the nodes.
-    turn: Option<Turn>,
+    /// A resource of the caller's that must outlive the nodes. It is declared last, and so is
+    /// dropped after them.
+    pub guard: Option<Box<dyn Any + Send + Sync>>,
 }
 
 impl LightningNetwork {
@@ -69,7 +44,6 @@ impl LightningNetwork {
 
     /// Starts the nodes on the chain of `btcd`, and opens their channels.
     pub fn start(btcd: &Btcd) -> Self {
-        let turn = Turn::take();
         // Light clients don't sync to a chain with an old tip, and the genesis block is dated 2011.
         btcd.mine(1);
         // Our node forwards nothing for others, as the operators' guide requires.
@@ -83,12 +57,7 @@ impl LightningNetwork {
         for node in [&ours, &router, &payee] {
             until("a node knows both channels", || knows_channels(node));
         }
-        Self { ours, router, payee, turn: Some(turn) }
-    }
-
-    /// Lets the next network start. Call it once this one will only be idle.
-    pub fn end_turn(&mut self) {
-        self.turn = None;
+        Self { ours, router, payee, guard: None }
     }
 
     /// Creates an invoice at the payee.

@@ -1,7 +1,6 @@
 //! Child processes, each with its own directory. A child is killed when its owner is dropped, or
 //! when this process exits for any reason.
 
-use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
 use std::net::TcpStream;
@@ -17,8 +16,10 @@ const READY_WITHIN: Duration = Duration::from_mins(1);
 const STOPPED_WITHIN: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(20);
 
-/// For each directory with a network namespace of its own, the ID of a process in that namespace.
-static NAMESPACES: Mutex<BTreeMap<PathBuf, u32>> = Mutex::new(BTreeMap::new());
+/// Wraps the command of a [`Process`] that starts in a directory.
+pub type Launcher = fn(Command, &Path) -> Command;
+
+static LAUNCHER: OnceLock<Launcher> = OnceLock::new();
 
 /// A temporary directory for a process's files, which is deleted on drop.
 #[derive(Debug)]
@@ -59,7 +60,11 @@ impl Process {
         let log = directory.join(format!("{name}.log"));
         let output = File::options().create(true).append(true).open(&log).expect("a log file");
         let errors = output.try_clone().expect("a second handle of the log file");
-        let mut command = killed_with_parent(&in_namespace(command, directory));
+        let command = match LAUNCHER.get() {
+            Some(launcher) => launcher(command, directory),
+            None => command,
+        };
+        let mut command = killed_with_parent(&command);
         command.stdin(Stdio::null()).stdout(output).stderr(errors);
         let child = spawn(command)
             .unwrap_or_else(|error| panic!("{} failed to start: {error}", program.display()));
@@ -157,23 +162,13 @@ pub fn killed_with_parent(command: &Command) -> Command {
     wrap(bound, command)
 }
 
-/// Makes the processes that start in this directory from now on join the network namespace of the
-/// process with this ID.
-pub fn assign_namespace(directory: &Path, process: u32) {
-    NAMESPACES.lock().unwrap_or_else(PoisonError::into_inner).insert(directory.to_owned(), process);
-}
-
-/// Makes a command run in the network namespace of this directory, if it has one.
-pub fn in_namespace(command: Command, directory: &Path) -> Command {
-    let namespaces = NAMESPACES.lock().unwrap_or_else(PoisonError::into_inner);
-    let Some(id) = namespaces.get(directory) else { return command };
-    let mut enter = Command::new("nsenter");
-    enter.arg(format!("--net=/proc/{id}/ns/net")).arg("--");
-    wrap(enter, &command)
+/// Starts every later [`Process`] through `launcher`. Panics if one is already set.
+pub fn set_launcher(launcher: Launcher) {
+    assert!(LAUNCHER.set(launcher).is_ok(), "a launcher is already set");
 }
 
 /// Appends a command to a program that execs it, and keeps its environment and working directory.
-pub(crate) fn wrap(mut wrapper: Command, command: &Command) -> Command {
+pub fn wrap(mut wrapper: Command, command: &Command) -> Command {
     wrapper.arg(command.get_program()).args(command.get_args());
     for (name, value) in command.get_envs() {
         match value {

@@ -8,11 +8,10 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Mutex;
 
 use strongroom_sandbox::deployment::{Binaries, run};
-use strongroom_sandbox::regtest::process::{
-    Process, assign_namespace, in_namespace, killed_with_parent,
-};
+use strongroom_sandbox::regtest::process::{Process, killed_with_parent, set_launcher, wrap};
 
 /// Marks the isolated copy of a test, and names a file with the original's network namespace. The
 /// copy deletes the file if it passes.
@@ -41,6 +40,9 @@ nft 'table ip loopback {
   chain deliver { type nat hook input priority 100; snat to 127.0.0.1; }
 }'";
 
+/// For each host's directory, the ID of a process in its network namespace.
+static NAMESPACES: Mutex<BTreeMap<PathBuf, u32>> = Mutex::new(BTreeMap::new());
+
 /// The hosts of a test. A host is identified by the directory of the process that runs on it.
 pub struct Hosts {
     /// Each host's IP address, and the process that keeps its namespace alive.
@@ -55,6 +57,7 @@ impl Hosts {
             let outer = fs::read_to_string(&file).expect("the outer namespace");
             assert_ne!(Some(outer), network_of("self"), "refusing to change the real firewall");
             run(&shell(&format!("{LOOPBACK}{ROUTER}")));
+            set_launcher(in_namespace);
             test(Self { hosts: BTreeMap::new() });
             fs::remove_file(file).expect("a removed file");
             return;
@@ -94,7 +97,7 @@ impl Hosts {
             nft 'add element ip hosts owners {{ {} }}'",
             owners.join(", ")
         )));
-        assign_namespace(directory, id);
+        NAMESPACES.lock().unwrap().insert(directory.to_owned(), id);
         let ports: Vec<_> = ports.iter().map(u16::to_string).collect();
         let setup = shell(&format!(
             "{LOOPBACK}
@@ -135,6 +138,14 @@ impl Hosts {
     pub fn heal(&self) {
         run(&shell("nft flush set ip hosts cuts"));
     }
+}
+
+/// Makes a command run in the network namespace of this directory, if it has one.
+fn in_namespace(command: Command, directory: &Path) -> Command {
+    let Some(id) = NAMESPACES.lock().unwrap().get(directory).copied() else { return command };
+    let mut enter = Command::new("nsenter");
+    enter.arg(format!("--net=/proc/{id}/ns/net")).arg("--");
+    wrap(enter, &command)
 }
 
 /// Returns the name of a process's network namespace.

@@ -33,7 +33,7 @@ const OF_ANOTHER_NETWORK: &str = "lnbc2500u1pvjluezsp5zyg3zyg3zyg3zyg3zyg3zyg3zy
 /// Starts a deployment whose client has deposited [`DEPOSITED`] over Lightning, with the payee's
 /// node and our own on the allowlist. Returns it with the cover account and the client's account.
 fn start() -> (Deployment, CustodyAccount, CustodyAccount) {
-    let mut strongroom = Deployment::temporary(Networks::with_lightning());
+    let mut strongroom = Deployment::temporary(Networks::with(LightningNetwork::NETWORK));
     let lightning = strongroom.networks.lightning();
     let payees = [&lightning.payee, &lightning.ours].map(|node| (NETWORK, node.id()));
     strongroom.staff.allow(&payees);

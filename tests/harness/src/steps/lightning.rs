@@ -2,6 +2,9 @@
 
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::Duration;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bitcoin::hashes::{Hash as _, sha256};
@@ -11,6 +14,28 @@ use strongroom_sandbox::journey::text;
 use strongroom_sandbox::regtest::{LightningNetwork, Lnd};
 use strongroom_sandbox::timeouts::wait_until;
 use uuid::Uuid;
+
+/// Whether a network is running. Three nodes saturate two cores, so concurrent networks would
+/// exceed the tests' timeouts.
+static IS_RUNNING: AtomicBool = AtomicBool::new(false);
+
+/// The exclusive right to run a network. Dropping it lets the next one start.
+pub(super) struct Turn;
+
+impl Turn {
+    pub(super) fn take() -> Self {
+        while IS_RUNNING.swap(true, Ordering::AcqRel) {
+            thread::sleep(Duration::from_millis(100));
+        }
+        Self
+    }
+}
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        IS_RUNNING.store(false, Ordering::Release);
+    }
+}
 
 /// A hold invoice, whose payment stays in flight until the payee settles or cancels it.
 pub struct HeldInvoice {
@@ -23,6 +48,9 @@ pub struct HeldInvoice {
 pub trait LightningSteps {
     /// An amount that exceeds a node's channel reserve, in satoshis.
     const STAYS: u128 = LightningNetwork::CAPACITY / 20;
+
+    /// Lets the next test's network start. Call it once this one will only be idle.
+    fn end_turn(&mut self);
 
     /// Creates a hold invoice at the payee, whose payment stays in flight until [`Self::settle`] or
     /// [`Self::cancel`].
@@ -45,6 +73,10 @@ pub trait LightningSteps {
 }
 
 impl LightningSteps for LightningNetwork {
+    fn end_turn(&mut self) {
+        self.guard = None;
+    }
+
     fn hold_invoice(&self, satoshis: u128) -> HeldInvoice {
         let preimage = sha256::Hash::hash(Uuid::new_v4().as_bytes()).to_byte_array();
         let hash = payment_hash(&preimage);

@@ -9,6 +9,7 @@ use strongroom_sandbox::regtest::{Anvil, Btcd, Core, LightningNetwork};
 use super::anvil::AnvilSteps as _;
 use super::bitcoin::BtcdSteps as _;
 use super::coins::ContractSteps as _;
+use super::lightning::Turn;
 use crate::simulators::{CashNode, Devnet, Emulator, MIN_UTXO_LOVELACE, Tron, Validator};
 
 /// The kind of node that runs a network.
@@ -47,7 +48,7 @@ impl From<Network> for NodeFamily {
 
 /// Starts the combinations of nodes that only tests need.
 pub trait NetworkSetups {
-    /// Starts the nodes that a test of this network needs.
+    /// Starts the nodes that a test of this network needs. Tests take turns to run Lightning.
     fn with(network: Network) -> Self;
 
     /// Like [`Networks::start`], but never falls back to btcd.
@@ -96,7 +97,10 @@ impl NetworkSetups for Networks {
         } else if network == Devnet::NETWORK {
             Self::with_starknet()
         } else if network == LightningNetwork::NETWORK {
-            Self::with_lightning()
+            let turn = Turn::take();
+            let mut networks = Self::with_lightning();
+            networks.lightning_mut().guard = Some(Box::new(turn));
+            networks
         } else {
             Self::without_bitcoin()
         }

@@ -101,7 +101,16 @@ impl Client {
 
     /// Like [`Self::get`], but returns an error if the server is unreachable.
     pub fn try_get(&self, path: &str) -> Result<ApiResponse, reqwest::Error> {
-        self.send(self.http.get(format!("{}/api/v1{path}", self.base)))
+        self.try_request(reqwest::Method::GET, path)
+    }
+
+    /// Sends a request without a body. Returns an error if the server is unreachable.
+    pub fn try_request(
+        &self,
+        method: reqwest::Method,
+        path: &str,
+    ) -> Result<ApiResponse, reqwest::Error> {
+        self.send(self.http.request(method, format!("{}/api/v1{path}", self.base)))
     }
 
     /// Reads one object. Panics unless the request succeeds.
@@ -165,12 +174,6 @@ impl Client {
     pub fn post_at_root(&self, path: &str, body: &Value) -> ApiResponse {
         let sent = self.send(self.http.post(format!("{}{path}", self.base)).json(body));
         sent.unwrap_or_else(|error| panic!("POST {path}: {error}"))
-    }
-
-    /// Sends a DELETE request. Panics if the server is unreachable.
-    pub fn delete(&self, path: &str) -> ApiResponse {
-        let sent = self.send(self.http.delete(format!("{}/api/v1{path}", self.base)));
-        sent.unwrap_or_else(|error| panic!("DELETE {path}: {error}"))
     }
 
     /// Polls one object until `done` accepts it, and returns it. Panics after [`TIMEOUT`].

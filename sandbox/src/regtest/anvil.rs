@@ -44,27 +44,25 @@ impl Anvil {
         options: &'static [&'static str],
     ) -> Self {
         let (port, node_port) = (free_port(), free_port());
-        let mut node = Self {
-            network,
-            process: None,
-            program,
-            options,
-            port,
-            node_port,
-            _proxy: Some(AnvilProxy::start(port, node_port)),
-            directory: ScratchDirectory::temporary(),
-        };
+        let proxy = Some(AnvilProxy::start(port, node_port));
+        let mut node =
+            Self { program, options, node_port, _proxy: proxy, ..Self::connect(network, port) };
         node.restart();
         node
     }
 
-    /// Returns another handle to the same node, for a second institution. Only the original handle
-    /// can stop it.
-    #[must_use]
-    pub fn shared(&self) -> Self {
-        let program = self.program.clone();
-        let directory = ScratchDirectory::temporary();
-        Self { process: None, program, _proxy: None, directory, ..*self }
+    /// Returns a handle to the node on this loopback port, which can't stop or restart it.
+    pub fn connect(network: Network, port: u16) -> Self {
+        Self {
+            network,
+            process: None,
+            program: PathBuf::new(),
+            options: &[],
+            port,
+            node_port: port,
+            _proxy: None,
+            directory: ScratchDirectory::temporary(),
+        }
     }
 
     /// Returns the network that the node simulates.

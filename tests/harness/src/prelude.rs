@@ -17,7 +17,7 @@ pub use crate::steps::observer::ObserverSteps;
 pub use crate::steps::policy::PolicySteps;
 pub use crate::steps::processes::{BinaryCommands, ProcessControl, ProcessSteps, StandbySteps};
 pub use crate::steps::reserves::ReservesSteps;
-pub use crate::steps::responses::{GraphqlClient, ResponseAssertions, TextClient};
+pub use crate::steps::responses::{DeletingClient, GraphqlClient, ResponseAssertions, TextClient};
 pub use crate::steps::server::ServerSteps;
 pub use crate::steps::signers::SignerSteps;
 pub use crate::steps::tokens::TokenSteps;

@@ -161,6 +161,7 @@ fn personal_data_reaches_only_the_compliance_server(strongroom: &Deployment, mir
     let (identity, payees) =
         (format!("/clients/{client}/identity"), format!("/clients/{client}/payees"));
     let person = json!({ "names": ["Byron, Ada"], "country": "GB" });
+    let posts = mirror.liar().subscribe();
     let reason = |api: &Client| api.post(&identity, &person).body["reason_code"].clone();
     assert_eq!(reason(&strongroom.staff.initiator()), "personal_data_not_accepted");
     assert_eq!(reason(&mirror.client()), "compliance_server_not_configured");
@@ -187,7 +188,7 @@ fn personal_data_reaches_only_the_compliance_server(strongroom: &Deployment, mir
     let address = strongroom.networks.utxo(NETWORK).must("getnewaddress", json!([]));
     let payee = json!({ "network": NETWORK, "address": address, "own": true });
     assert!(mirror.client().post(&payees, &payee).ok()["record"].is_string());
-    let seen = format!("{:?}{}", mirror.liar().requests(), mirror.output());
+    let seen = format!("{:?}{}", posts.try_iter().collect::<Vec<_>>(), mirror.output());
     assert!(!seen.contains("Byron") && !seen.contains("/payees"));
 }
 

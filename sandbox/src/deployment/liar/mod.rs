@@ -12,7 +12,7 @@ mod writes;
 pub use nodes::NodeLiar;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::time::Duration;
 
 use axum::{
@@ -129,8 +129,8 @@ struct Shared {
 
 #[derive(Default)]
 struct Memory {
-    /// The path and body of each POST.
-    requests: Vec<(String, Value)>,
+    /// See [`Liar::subscribe`].
+    subscribers: Vec<mpsc::Sender<(String, Value)>>,
     /// The external IDs of the orders that the current lie has seen.
     orders: BTreeSet<String>,
     /// The length of the mirror's log at its last request for a checkpoint.
@@ -199,9 +199,11 @@ impl Liar {
         });
     }
 
-    /// Returns the path and the body of every POST that the mirror has sent.
-    pub fn requests(&self) -> Vec<(String, Value)> {
-        self.shared.memory().requests.clone()
+    /// Returns a channel with the path and the body of each POST that the mirror sends from now on.
+    pub fn subscribe(&self) -> mpsc::Receiver<(String, Value)> {
+        let (subscriber, posts) = mpsc::channel();
+        self.shared.memory().subscribers.push(subscriber);
+        posts
     }
 }
 
@@ -223,7 +225,7 @@ async fn serve(
     let result = if method == Method::POST {
         let key = headers.get("idempotency-key").and_then(|key| key.to_str().ok());
         let body: Value = serde_json::from_slice(&body).unwrap_or_default();
-        shared.memory().requests.push((path.clone(), body.clone()));
+        shared.memory().subscribers.retain(|to| to.send((path.clone(), body.clone())).is_ok());
         writes::respond(&shared, &path, key.unwrap_or_default(), body).await
     } else if uri.path() == NEXT_CHECKPOINT {
         shared.next_checkpoint(number("after"), number("wait_s")).await

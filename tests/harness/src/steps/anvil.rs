@@ -16,6 +16,10 @@ pub trait AnvilSteps {
     /// EIP-8037's gas costs. Of the `anvil_*` methods, it has only `anvil_mine`.
     fn start_amsterdam(network: Network) -> Self;
 
+    /// Returns another handle to the same node. Only the original handle can stop it.
+    #[must_use]
+    fn shared(&self) -> Self;
+
     /// Returns the endpoint for a client. It stays the same across restarts.
     fn endpoint(&self) -> Endpoint;
 
@@ -40,6 +44,11 @@ impl AnvilSteps for Anvil {
 
     fn start_amsterdam(network: Network) -> Self {
         Self::start_program(network, tool("geth-as-anvil"), &["--amsterdam"])
+    }
+
+    fn shared(&self) -> Self {
+        let url = reqwest::Url::parse(&self.url()).expect("a URL");
+        Self::connect(self.network(), url.port().expect("a port"))
     }
 
     fn endpoint(&self) -> Endpoint {

@@ -41,3 +41,16 @@ impl TextClient for Client {
         self.page(&format!("/api/v1{path}"))
     }
 }
+
+/// Deletes objects.
+pub trait DeletingClient {
+    /// Sends a DELETE request. Panics if the server is unreachable.
+    fn delete(&self, path: &str) -> ApiResponse;
+}
+
+impl DeletingClient for Client {
+    fn delete(&self, path: &str) -> ApiResponse {
+        let sent = self.try_request(reqwest::Method::DELETE, path);
+        sent.unwrap_or_else(|error| panic!("DELETE {path}: {error}"))
+    }
+}

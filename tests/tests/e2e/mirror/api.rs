@@ -299,7 +299,7 @@ impl Integrator<'_> {
 
         let foreign = text(&self.post("/transactions", &self.order()), "id");
         let addresses = format!("/wallets/{}/addresses", own.wallet);
-        let forwarded = self.mirror.liar().requests().len();
+        let forwarded = self.mirror.liar().subscribe();
         for (path, body) in [
             ("/transactions", self.order()),
             ("/transactions/preview", self.order()),
@@ -314,7 +314,7 @@ impl Integrator<'_> {
             let response = api.post(path, &body);
             assert!([403, 404].contains(&response.status), "{path}: {response:?}");
         }
-        assert_eq!(self.mirror.liar().requests().len(), forwarded);
+        assert_eq!(forwarded.try_recv().ok(), None);
 
         let mut statuses = (0..=RESTRICTED_QUOTA)
             .map(|_| api.post(&addresses, &json!({ "client_id": own_client })).status);
@@ -337,6 +337,7 @@ impl Integrator<'_> {
 
     fn personal_data_bypasses_the_custody_server(&self, compliance_port: u16) {
         const NAMES: [&str; 2] = ["Byronesque, Ada", "Babbagesque, Charles"];
+        let posts = self.mirror.liar().subscribe();
         let strongroom = self.strongroom;
         let listed = strongroom.unlisted_address(NETWORK);
         let lei = "529900T8BM49AURSDO55";
@@ -355,7 +356,7 @@ impl Integrator<'_> {
         });
         self.post_to("/clients/{id}/payees", &client, &payee);
 
-        let forwarded = json!(self.mirror.liar().requests()).to_string();
+        let forwarded = json!(posts.try_iter().collect::<Vec<_>>()).to_string();
         for name in NAMES.map(|name| name.split(',').next().unwrap()) {
             assert!(!forwarded.contains(name), "{forwarded}");
             assert_nowhere(&strongroom.server.directory, name);

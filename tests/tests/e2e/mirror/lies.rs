@@ -146,9 +146,9 @@ fn a_frozen_feed_makes_the_mirror_stale(mirror: &Mirror) {
     mirror.liar().tell(Lie::Frozen);
     mirror.await_state(MirrorState::Stale);
     assert_problem(&api.get("/deposits"), 503, "mirror_stale");
-    let forwarded = mirror.liar().requests().len();
+    let forwarded = mirror.liar().subscribe();
     assert_problem(&create_client(&api), 503, "mirror_stale");
-    assert_eq!(mirror.liar().requests().len(), forwarded);
+    assert_eq!(forwarded.try_recv().ok(), None);
     assert_eq!(mirror.monitor("/readyz"), None);
     assert!(mirror.monitor("/metrics").unwrap().contains("\nstrongroom_mirror_stale 1\n"));
     api.wait("/alerts", TIMEOUT, |alerts| has_code(alerts, "mirror_stale"));

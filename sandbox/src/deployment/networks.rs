@@ -48,7 +48,7 @@ pub trait ExtraNode: Any + Send + Sync {
 pub enum BitcoinNode {
     /// Bitcoin Core.
     Core(Box<Core>),
-    /// btcd, or its fork bchd for Bitcoin Cash.
+    /// btcd, or one of its forks.
     Btcd(Box<Btcd>),
     /// A node that the caller has started, and that requires no credentials.
     Other {

@@ -31,9 +31,6 @@ pub const LITECOIN: Network = Network {
     genesis: "530827f38f93b43ed12af0b3ad25a288dc02ed74d6d7857862df51fc56c416f9",
 };
 
-/// Bitcoin Cash's regtest chain, which shares Bitcoin's genesis block.
-pub const CASH: Network = Network { hrp: "bchreg", ..BITCOIN };
-
 impl Network {
     /// Returns the address of an output script, in this chain's format.
     pub fn address(&self, script: &Script) -> String {
@@ -54,7 +51,7 @@ impl Network {
     }
 }
 
-/// A regtest node: litecoind, bitcoind, btcd, or one for Bitcoin Cash. A stopped or killed node
+/// A regtest node: litecoind, bitcoind, btcd, or a fork of one of them. A stopped or killed node
 /// keeps its directory and port until it is dropped.
 pub trait BitcoinRegtest: Send {
     /// Returns the node's chain.

@@ -1,5 +1,5 @@
-//! btcd on regtest, or its fork bchd for Bitcoin Cash. It has no wallet, so its coinbases go to the
-//! test faucet. It connects to no peer, but light clients on this host can connect to it.
+//! btcd on regtest, or one of its forks. It has no wallet, so its coinbases go to the test faucet.
+//! It connects to no peer, but light clients on this host can connect to it.
 //!
 //! btcd deletes its regtest database at each start, so this module saves the blocks and resubmits
 //! them. As with any node, the mempool is lost on restart.
@@ -12,15 +12,15 @@ use bitcoin::{OutPoint, ScriptBuf};
 use serde_json::{Value, json};
 use strongroom_rpc::{Credentials, Endpoint};
 
-use super::bitcoin_regtest::{BITCOIN, BitcoinRegtest, CASH, Network, text};
-use super::faucet::Faucet;
+use super::bitcoin_regtest::{BITCOIN, BitcoinRegtest, Network, text};
+use super::faucet::{Faucet, OutputType, P2WPKH};
 use super::process::{Process, ScratchDirectory, free_port};
 use super::{RpcFault, rpc, tool};
 
 const USER: &str = "strongroom";
 const PASSWORD: &str = "regtest-only";
 
-/// A btcd or bchd process, which is killed on drop.
+/// A btcd process, which is killed on drop.
 pub struct Btcd {
     network: Network,
     process: Option<Process>,
@@ -34,15 +34,15 @@ pub struct Btcd {
 impl Btcd {
     /// Starts btcd in a temporary directory, without blocks.
     pub fn start() -> Self {
-        Self::start_as(tool("btcd"), BITCOIN)
+        Self::start_as(tool("btcd"), BITCOIN, P2WPKH)
     }
 
-    /// Like [`Self::start`], for any fork of btcd.
-    pub fn start_as(program: PathBuf, network: Network) -> Self {
+    /// Like [`Self::start`], for any fork of btcd. Its coinbases have this output type.
+    pub fn start_as(program: PathBuf, network: Network, output_type: OutputType) -> Self {
         let directory = ScratchDirectory::temporary();
         let rpc_port = free_port();
         let peer_port = free_port();
-        let faucet = Faucet::new(network == CASH);
+        let faucet = Faucet::new(output_type);
         let process = None;
         let mut node = Self { network, process, program, rpc_port, peer_port, faucet, directory };
         fs::write(node.password_file(), format!("{PASSWORD}\n")).expect("a password file");
@@ -139,7 +139,7 @@ impl BitcoinRegtest for Btcd {
             .arg(format!("--listen={}", self.peer_address()))
             // Matches mainnet. On regtest, btcd would relay nonstandard transactions.
             .arg("--rejectnonstd")
-            // The operator's guide requires the index for btcd, but not on Bitcoin Cash.
+            // The operator's guide requires the index for btcd, but not for its forks.
             .args((self.network == BITCOIN).then_some("--txindex"))
             .arg(format!("--configfile={}", self.settings().display()))
             .arg(format!("--datadir={}", directory.join("data").display()))

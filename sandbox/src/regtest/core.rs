@@ -10,7 +10,7 @@ use strongroom_rpc::{Credentials, Endpoint};
 use uuid::Uuid;
 
 use super::bitcoin_regtest::{BITCOIN, BitcoinRegtest, LITECOIN, Network, text};
-use super::faucet::{Faucet, MATURITY};
+use super::faucet::{Faucet, MATURITY, P2WPKH};
 use super::process::{Process, ScratchDirectory, free_port};
 use super::{RpcFault, rpc, tool};
 
@@ -45,7 +45,7 @@ impl Core {
         let directory = ScratchDirectory::temporary();
         let rpc_port = free_port();
         let settings = settings.iter().map(|&setting| setting.to_owned()).collect();
-        let faucet = (network == BITCOIN).then(|| Faucet::new(false));
+        let faucet = (network == BITCOIN).then(|| Faucet::new(P2WPKH));
         let mut node =
             Self { process: None, program, network, rpc_port, settings, faucet, directory };
         node.restart();

@@ -6,10 +6,9 @@ use std::sync::Mutex;
 
 use bitcoin::absolute::LockTime;
 use bitcoin::consensus::encode::serialize_hex;
-use bitcoin::hashes::{Hash as _, sha256d};
+use bitcoin::hashes::Hash as _;
 use bitcoin::key::Keypair;
-use bitcoin::script::PushBytesBuf;
-use bitcoin::secp256k1::{All, Message, Secp256k1, SecretKey};
+use bitcoin::secp256k1::{Message, Secp256k1};
 use bitcoin::sighash::{EcdsaSighashType, SighashCache};
 use bitcoin::transaction::Version;
 use bitcoin::{
@@ -26,36 +25,38 @@ pub(super) const MATURITY: u64 = 100;
 /// About 5 sat/vB: above each node's minimum, but low, because btcd's fee estimates follow it.
 const FEE_PER_INPUT: Amount = Amount::from_sat(750);
 
-/// `SIGHASH_ALL | SIGHASH_FORKID`, as most wallets sign.
-pub const CASH_HASH_TYPE: u8 = 0x41;
+/// How a faucet locks and spends its own outputs.
+#[derive(Clone, Copy, Debug)]
+pub struct OutputType {
+    /// Returns the script that pays a key.
+    pub script: fn(&PublicKey) -> ScriptBuf,
+    /// Signs the input with this index, which spends the given output.
+    pub sign: fn(&Keypair, &mut Transaction, usize, &TxOut),
+}
+
+/// Native SegWit outputs (BIP 141).
+pub(super) const P2WPKH: OutputType = OutputType {
+    script: |key| ScriptBuf::new_p2wpkh(&key.wpubkey_hash().expect("a compressed key")),
+    sign: sign_p2wpkh,
+};
 
 #[derive(Debug)]
 pub(super) struct Faucet {
-    secp: Secp256k1<All>,
-    key: SecretKey,
-    /// Bitcoin Cash has no witnesses, and signs with another hash type.
-    is_cash: bool,
+    key: Keypair,
+    output_type: OutputType,
     /// Spent UTXOs, tracked here because btcd's `gettxout` ignores spends in the mempool.
     spent: Mutex<BTreeSet<OutPoint>>,
 }
 
 impl Faucet {
-    pub(super) fn new(is_cash: bool) -> Self {
-        let key = SecretKey::from_slice(&[0x5a; 32]).expect("a valid key");
-        Self { secp: Secp256k1::new(), key, is_cash, spent: Mutex::default() }
-    }
-
-    fn public_key(&self) -> PublicKey {
-        PublicKey::new(self.key.public_key(&self.secp))
+    pub(super) fn new(output_type: OutputType) -> Self {
+        let key = Keypair::from_seckey_slice(&Secp256k1::signing_only(), &[0x5a; 32]);
+        Self { key: key.expect("a valid key"), output_type, spent: Mutex::default() }
     }
 
     /// Returns the script to which coinbases must pay.
     pub(super) fn script(&self) -> ScriptBuf {
-        if self.is_cash {
-            return ScriptBuf::new_p2pkh(&self.public_key().pubkey_hash());
-        }
-        let hash = self.public_key().wpubkey_hash().expect("a compressed key");
-        ScriptBuf::new_p2wpkh(&hash)
+        (self.output_type.script)(&PublicKey::new(self.key.public_key()))
     }
 
     /// Pays an address through `node`, and returns the txid. `lock` builds the output script from
@@ -124,30 +125,9 @@ impl Faucet {
                 TxOut { value: change, script_pubkey: self.script() },
             ],
         };
-        if self.is_cash {
-            let key = self.key.keypair(&self.secp);
-            for (index, (_, value)) in coins.iter().enumerate() {
-                let spent = TxOut { value: *value, script_pubkey: self.script() };
-                transaction.input.get_mut(index)?.script_sig =
-                    sign_cash(&key, &transaction, index, &spent);
-            }
-            return Some(transaction);
-        }
-        let mut witnesses = Vec::new();
-        let mut cache = SighashCache::new(&transaction);
-        for (index, (_, amount)) in coins.iter().enumerate() {
-            let hash = cache
-                .p2wpkh_signature_hash(index, &self.script(), *amount, EcdsaSighashType::All)
-                .expect("a P2WPKH input");
-            let message = Message::from_digest(hash.to_byte_array());
-            let signature = ecdsa::Signature {
-                signature: self.secp.sign_ecdsa(&message, &self.key),
-                sighash_type: EcdsaSighashType::All,
-            };
-            witnesses.push(Witness::p2wpkh(&signature, &self.public_key().inner));
-        }
-        for (input, witness) in transaction.input.iter_mut().zip(witnesses) {
-            input.witness = witness;
+        for (index, (_, value)) in coins.iter().enumerate() {
+            let spent = TxOut { value: *value, script_pubkey: self.script() };
+            (self.output_type.sign)(&self.key, &mut transaction, index, &spent);
         }
         Some(transaction)
     }
@@ -162,32 +142,13 @@ fn input(coin: OutPoint) -> TxIn {
     }
 }
 
-/// Returns the `scriptSig` of a Bitcoin Cash input that spends the P2PKH output `spent`. The
-/// signature hash is BIP 143's, with [`CASH_HASH_TYPE`].
-pub fn sign_cash(
-    key: &Keypair,
-    transaction: &Transaction,
-    index: usize,
-    spent: &TxOut,
-) -> ScriptBuf {
-    let mut message = Vec::<u8>::new();
-    let own = &spent.script_pubkey;
-    SighashCache::new(transaction)
-        .segwit_v0_encode_signing_data_to(
-            &mut message,
-            index,
-            own,
-            spent.value,
-            EcdsaSighashType::All,
-        )
-        .expect("an input");
-    message.truncate(message.len() - 4);
-    message.extend(u32::from(CASH_HASH_TYPE).to_le_bytes());
-    let message = Message::from_digest(sha256d::Hash::hash(&message).to_byte_array());
+fn sign_p2wpkh(key: &Keypair, transaction: &mut Transaction, index: usize, spent: &TxOut) {
+    let sighash_type = EcdsaSighashType::All;
+    let hash = SighashCache::new(&*transaction)
+        .p2wpkh_signature_hash(index, &spent.script_pubkey, spent.value, sighash_type)
+        .expect("a P2WPKH input");
+    let message = Message::from_digest(hash.to_byte_array());
     let signature = Secp256k1::signing_only().sign_ecdsa(&message, &key.secret_key());
-    let mut signature = signature.serialize_der().to_vec();
-    signature.push(CASH_HASH_TYPE);
-    let signature = PushBytesBuf::try_from(signature).expect("a short signature");
-    let key = PublicKey::new(key.public_key());
-    ScriptBuf::builder().push_slice(signature).push_key(&key).into_script()
+    let witness = Witness::p2wpkh(&ecdsa::Signature { signature, sighash_type }, &key.public_key());
+    transaction.input.get_mut(index).expect("an input").witness = witness;
 }

@@ -27,11 +27,11 @@ pub mod rpc;
 mod tool;
 
 pub use anvil::Anvil;
-pub use bitcoin_regtest::{BITCOIN, BitcoinRegtest, CASH, LITECOIN, Network};
+pub use bitcoin_regtest::{BITCOIN, BitcoinRegtest, LITECOIN, Network};
 pub use btcd::Btcd;
 pub use coins::{COIN, word};
 pub use core::Core;
-pub use faucet::{CASH_HASH_TYPE, sign_cash};
+pub use faucet::OutputType;
 pub use json_server::serve_json;
 pub use lightning::LightningNetwork;
 pub use lnd::Lnd;

@@ -13,7 +13,8 @@ mod starknet;
 mod tron;
 
 pub use cardano::{Emulator, MIN_UTXO_LOVELACE};
-pub use cash::CashNode;
+pub(crate) use cash::CASH_P2PKH;
+pub use cash::{CASH, CASH_HASH_TYPE, CashNode, sign_cash};
 pub use memory_node::MemoryNode;
 pub use solana::{SPL, Validator};
 pub use starknet::Devnet;

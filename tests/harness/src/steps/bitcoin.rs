@@ -5,7 +5,9 @@ use bitcoin::{Amount, Denomination};
 use serde_json::{Value, json};
 use strongroom_rpc::BitcoinNode;
 use strongroom_sandbox::journey::text;
-use strongroom_sandbox::regtest::{BitcoinRegtest, Btcd, CASH, Core, find, tool};
+use strongroom_sandbox::regtest::{BitcoinRegtest, Btcd, Core, find, tool};
+
+use crate::simulators::{CASH, CASH_P2PKH};
 
 /// The activation height of MWEB, Litecoin's extension block for confidential payments, if an
 /// MWEB-aware node mined the blocks.
@@ -123,7 +125,7 @@ pub trait BtcdSteps {
 
 impl BtcdSteps for Btcd {
     fn bchd() -> Self {
-        Self::start_as(tool("bchd"), CASH)
+        Self::start_as(tool("bchd"), CASH, CASH_P2PKH)
     }
 
     fn fund_with_tokens(&self, address: &str, value: u64) -> String {

@@ -13,13 +13,13 @@ use strongroom_chains::SignedTx;
 use strongroom_chains::bitcoin::BitcoinTxParams;
 use strongroom_domain::{Address, Amount, Priority, Tokens};
 use strongroom_harness::prelude::*;
-use strongroom_harness::simulators::CashNode;
+use strongroom_harness::simulators::{CASH, CashNode};
 use strongroom_harness::steps::start_bitcoin;
 use strongroom_rpc::{
     BroadcastOutcome, ChainNode as _, NftCandidates, NodeError, OnChainBalance, RejectionReason,
     ScanScope, TransactionStatus,
 };
-use strongroom_sandbox::regtest::{BITCOIN, BitcoinRegtest, CASH, Core, LITECOIN};
+use strongroom_sandbox::regtest::{BITCOIN, BitcoinRegtest, Core, LITECOIN};
 
 use super::taproot::Spender;
 

@@ -6,9 +6,9 @@ use bitcoin::{PublicKey, ScriptBuf};
 use strongroom_domain::wallet::{ConflictKey, OutPoint};
 use strongroom_domain::{Address, Amount, Bytes, Tokens};
 use strongroom_harness::prelude::*;
-use strongroom_harness::simulators::CashNode;
+use strongroom_harness::simulators::{CASH_HASH_TYPE, CashNode};
 use strongroom_rpc::{BroadcastOutcome, ChainNode, NftCandidates, RejectionReason, ScanScope};
-use strongroom_sandbox::regtest::{BitcoinRegtest, Btcd, CASH_HASH_TYPE};
+use strongroom_sandbox::regtest::{BitcoinRegtest, Btcd};
 
 use super::taproot::Spender;
 

@@ -12,9 +12,10 @@ use bitcoin::{Amount, OutPoint, ScriptBuf, Sequence, Transaction, TxIn, TxOut, W
 use strongroom_chains::SignedTx;
 use strongroom_domain::wallet;
 use strongroom_harness::prelude::*;
+use strongroom_harness::simulators::{CASH, sign_cash};
 use strongroom_harness::steps::start_bitcoin;
 use strongroom_rpc::{BroadcastOutcome, RejectionReason, TransactionStatus};
-use strongroom_sandbox::regtest::{BitcoinRegtest, CASH, Core, LITECOIN};
+use strongroom_sandbox::regtest::{BitcoinRegtest, Core, LITECOIN};
 
 use super::cash;
 
@@ -78,12 +79,8 @@ impl Spender {
             output: vec![TxOut { value: Amount::from_sat(value), script_pubkey: to.clone() }],
         };
         if self.is_on_cash {
-            transaction.input[0].script_sig = strongroom_sandbox::regtest::sign_cash(
-                &self.keypair,
-                &transaction,
-                0,
-                &coin.output,
-            );
+            transaction.input[0].script_sig =
+                sign_cash(&self.keypair, &transaction, 0, &coin.output);
             return Spend(transaction);
         }
         let hash = SighashCache::new(&transaction)

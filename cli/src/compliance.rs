@@ -55,17 +55,14 @@ pub(crate) struct ConfirmOnChain {
     /// A deposit that the chain has confirmed.
     #[arg(long, group = "fact")]
     deposit: Option<IdOrLabel>,
-    /// A transaction that the chain has confirmed.
-    #[arg(long, group = "fact", value_name = "TRANSACTION")]
-    paid: Option<IdOrLabel>,
-    /// A transaction that failed or was canceled on chain, or cost more than its max fee.
+    /// A transaction that was paid, failed or was canceled on chain.
     #[arg(long, group = "fact", value_name = "TRANSACTION")]
     outcome: Option<IdOrLabel>,
     /// A Tron transaction whose attempts have all expired.
     #[arg(long, group = "fact", value_name = "TRANSACTION")]
     unpaid: Option<IdOrLabel>,
-    /// Confirm instead that a reorg removed the block of the --deposit or the --paid transaction.
-    #[arg(long, conflicts_with_all = ["outcome", "unpaid"])]
+    /// Confirm instead that a reorg removed the block of the --deposit or the --outcome.
+    #[arg(long, conflicts_with = "unpaid")]
     reorg: bool,
 }
 
@@ -76,12 +73,10 @@ impl ConfirmOnChain {
                 if self.reorg { AttestedFact::DepositOrphaned } else { AttestedFact::Deposit };
             return session.find::<Deposit>(deposit).map(fact);
         }
-        if let Some(paid) = &self.paid {
-            let fact = if self.reorg { AttestedFact::PaymentOrphaned } else { AttestedFact::Paid };
-            return session.find::<Transaction>(paid).map(fact);
-        }
         if let Some(transaction) = &self.outcome {
-            return session.find::<Transaction>(transaction).map(AttestedFact::Outcome);
+            let fact =
+                if self.reorg { AttestedFact::PaymentOrphaned } else { AttestedFact::Outcome };
+            return session.find::<Transaction>(transaction).map(fact);
         }
         let unpaid = self.unpaid.as_ref().context("name the deposit or transaction to confirm")?;
         let transfer = session.find::<Transaction>(unpaid)?;

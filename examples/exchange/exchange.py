@@ -133,7 +133,7 @@ class Exchange:
         db.execute("UPDATE orders SET transaction_id = ? WHERE external_id = ?", (transaction.id, order["external_id"]))
         if is_refundable(order, transaction):  # A failure on chain still costs a fee, whatever the server reports.
             refund(db, order, keep_fee=transaction.state in ("failed", "canceled_on_chain"))
-        elif transaction.finalized_at:  # `confirmed` is only the server's claim. Finality needs the observers.
+        elif transaction.finalized_at:  # A reorg can still undo `confirmed`.
             db.execute("UPDATE orders SET state = 'paid' WHERE external_id = ?", (order["external_id"],))
 
 

@@ -77,8 +77,6 @@ class User:
     def finalize(self, *orders):
         for order in orders:
             self.await_state(order, "confirmed")
-            # The server looks for final transactions only after a new block, so the attestation must come first.
-            wait_until(lambda: self.exchange.sr.transactions.find(order).attestations)
         self.sandbox.mine(self.network, FINALIZED_AFTER)
         wait_until(lambda: self.exchange.sync() or not any(self.exchange.find_order(order["external_id"]) for order in orders))
 
@@ -161,10 +159,13 @@ def test_a_false_refusal_is_not_refunded(sandbox, user):
 def test_a_false_confirmation_settles_nothing(sandbox, exchange, user):
     with sandbox.lie("confirmation"):
         order = user.withdraw(COIN[LTC] // 2)
-        user.await_state(order, "confirmed")
-        assert user.received() == 0
+        user.await_state(order, "broadcast")
+        # A mirror adds the server's claims only to a single object, not to lists.
+        id = exchange.sr.transactions.find(order).id
+        wait_until(lambda: (reason := exchange.sr.transactions.get(id).unverified.state_reason) and reason.code == "awaiting_observers")
+        assert exchange.sr.transactions.find(order).state == "broadcast" and user.received() == 0
         assert user.balance() == COIN[LTC] // 2 - FEE[LTC] and exchange.find_order(order["external_id"])
-    # The server now reverts the withdrawal, and then pays it.
+    # The server now pays the withdrawal, and corrects its claim.
     user.finalize(order)
     user.assert_books(received=COIN[LTC] // 2)
 

@@ -4,12 +4,18 @@
 //! On Solana, a failed transaction pays its fee but consumes nothing else, so another attempt
 //! follows. And if a payment races its cancellation, a block can include the loser too. The server
 //! counts those fees as part of the transfer's, and so do the observers that check it.
+//!
+//! Every authorized attempt counts, because a compromised server can keep a signature out of the log.
 
 use crate::{ChainNode, NodeError};
-use strongroom_chains::SignedTx;
-use strongroom_domain::{Amount, Txid, transfer::Attempts};
+use std::collections::BTreeSet;
+use strongroom_chains::{TransferContext, WalletContext};
+use strongroom_domain::{
+    Amount, Bytes, Refusal, State,
+    transfer::{Attempts, SignedAttempt},
+};
 
-/// What became of a signed attempt that didn't take effect.
+/// What became of an attempt that didn't take effect.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum LosingOutcome {
     /// A block can still include it, or its block isn't finalized.
@@ -25,26 +31,34 @@ pub enum LosingOutcome {
     },
 }
 
-/// A transfer's signed transactions other than the one that ended it.
+/// A transfer's unsigned transactions other than the one that ended it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LosingAttempts {
-    transactions: Vec<SignedTx>,
+    transactions: BTreeSet<Bytes>,
     fee_limit: Amount,
 }
 
 impl LosingAttempts {
     /// Collects the transactions that `winner` has excluded, if they can still cost a fee.
-    pub fn new(attempts: &Attempts, winner: &Txid) -> Self {
-        let can_cost = attempts.request.intent.network().funds().retries_after_failure();
-        let mut transactions = Vec::new();
-        for signed in attempts.complete.values().map(|attempt| &attempt.signed) {
-            let transaction = SignedTx { raw: signed.raw.clone(), id: signed.transaction.clone() };
-            // Several attempts can have the same transaction.
-            if can_cost && transaction.id != *winner && !transactions.contains(&transaction) {
-                transactions.push(transaction);
-            }
+    pub fn new(
+        state: &State,
+        attempts: &Attempts,
+        winner: &SignedAttempt,
+    ) -> Result<Self, Refusal> {
+        let request = &attempts.request;
+        let mut transactions = BTreeSet::new();
+        if request.intent.network().funds().retries_after_failure() {
+            let wallet = WalletContext::from_state(state, request.intent.wallet)?.paying(request);
+            let context = TransferContext { attempts, wallet, receiver: None };
+            // Only a signed attempt is known to be this transfer's. For any other, the server could
+            // have named a transaction whose fee a third party, or another transfer, has paid.
+            let own = attempts.maybe_signed().filter(|attempt| {
+                attempts.complete.contains_key(&attempt.attempt) || context.decode(attempt).is_ok()
+            });
+            transactions.extend(own.map(|attempt| attempt.unsigned.clone()));
+            transactions.remove(&winner.authorized.unsigned);
         }
-        Self { transactions, fee_limit: attempts.request.fee_limit() }
+        Ok(Self { transactions, fee_limit: request.fee_limit() })
     }
 
     /// Adds their fees to the winner's `cost`. Returns `None` while any of them is pending.

@@ -211,9 +211,9 @@ pub trait ChainNode: Any + Send + Sync {
         Ok(None)
     }
 
-    /// Returns what an attempt cost that didn't take effect. Only Solana charges for a transaction
-    /// that [`Self::status`] reports in no block.
-    async fn losing_outcome(&self, _signed: &SignedTx) -> Result<LosingOutcome, NodeError> {
+    /// Returns what an attempt cost that didn't take effect, whatever signatures it got. Only Solana
+    /// charges for a transaction that [`Self::status`] reports in no block.
+    async fn losing_outcome(&self, _unsigned: &Bytes) -> Result<LosingOutcome, NodeError> {
         Ok(LosingOutcome::Excluded)
     }
 

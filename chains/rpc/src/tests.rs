@@ -390,7 +390,8 @@ async fn a_payment_on_solana_is_found_by_its_receipt() {
         json!({ "transaction": [STANDARD.encode(raw), "base64"], "meta": meta })
     };
     let mentions = ["failed", "ours", "strangers"].map(|signature| {
-        json!({ "signature": signature, "err": (signature == "failed").then_some("an error") })
+        let err = (signature == "failed").then_some("an error");
+        json!({ "signature": signature, "slot": 1, "err": err })
     });
     let responses = vec![
         ("getGenesisHash", json!("5eykt4UsFv8P8NJdTREpY1vzqKqZKvdpKuc147dw2N9d")),

@@ -18,7 +18,9 @@ mod transaction;
 
 pub use address::{Key, encode, parse, token_account};
 pub use plan::SolanaTxParams;
-pub use signed::{blockhash, opened_account_indices, receipt};
+pub use signed::{
+    blockhash, opened_account_indices, receipt, signed_message, with_blank_signatures,
+};
 pub use token::{asset_of, mint_of};
 pub use transaction::{Mint, TOKEN_ACCOUNT_RENT, transfer};
 

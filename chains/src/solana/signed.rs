@@ -23,6 +23,19 @@ pub(super) fn split(raw: &[u8]) -> Option<(&[[u8; 64]], &[u8])> {
     Some((signatures, message))
 }
 
+/// Returns a signed transaction's message, which is the unsigned transaction.
+pub fn signed_message(raw: &[u8]) -> Option<&[u8]> {
+    split(raw).map(|(_, message)| message)
+}
+
+/// Turns a message into a transaction whose signatures are all zero.
+pub fn with_blank_signatures(unsigned: &[u8]) -> Vec<u8> {
+    // A message's first byte is its number of signatures.
+    let count = unsigned.first().copied().unwrap_or_default();
+    let signatures = [0; 64].repeat(count.into());
+    [&[count][..], signatures.as_slice(), unsigned].concat()
+}
+
 /// Returns the indices of the accounts that a signed transaction may create: the receipt and, for a
 /// token payment, the recipient's token account.
 ///

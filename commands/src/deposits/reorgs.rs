@@ -24,8 +24,8 @@ use crate::{
 use futures::{StreamExt as _, stream};
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    BlockHash, Command, ErrorCode, Refusal, TransferId,
-    attestation::{AttestedFact, ChainClaim},
+    BlockHash, Command, ErrorCode, Refusal,
+    attestation::ChainClaim,
     deposit::{BlockRef, DepositSeen},
     missing_observers,
     reasons::attestations_missing,
@@ -171,7 +171,7 @@ impl Reader<'_> {
             for transfer in transfers {
                 if is_replaced(&block) {
                     self.revert(transfer.0, Command::RevertTransfer { transfer }).await?;
-                } else if verified.is_final(&block, depth) && self.is_attested(transfer) {
+                } else if verified.is_final(&block, depth) {
                     commands.push((transfer.0, Command::FinalizeTransfer { transfer }));
                 }
             }
@@ -268,9 +268,5 @@ impl Reader<'_> {
             }
         }
         Ok(hashes)
-    }
-
-    fn is_attested(&self, transfer: TransferId) -> bool {
-        self.bus().read(|state| missing_observers(state, AttestedFact::Paid(transfer)) == 0)
     }
 }

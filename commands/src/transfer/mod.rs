@@ -14,7 +14,7 @@
 //! | approved, and a call that needs an allowance | `call`: request the grant, which is a transfer of its own | nothing, or the grant |
 //! | signing | `sign`: request signatures, then record the signed transaction | requests that are retried |
 //! | signed | `submit`: broadcast the transaction | a transaction that the node already has |
-//! | broadcast | `watch`: wait until it has enough confirmations, and record that | a lookup that is retried |
+//! | broadcast | `watch`: wait until it has enough confirmations and any observers have attested that, and record it | a lookup that is retried, or its claim |
 //! | broadcast, and its fee is too low | `replace`: authorize an attempt that conflicts with the earlier ones | nothing, or the attempt |
 //! | broadcast, at its max fee, and automatic | `internal_fees`: raise the max fee, after a gas top-up if necessary | nothing, the top-up or the increase |
 //! | rejected for its fee, or left out of many blocks | `escalate`: the same, at twice the price | nothing, or the attempt |
@@ -89,7 +89,7 @@ use strongroom_domain::{
     check_funded, check_issuer_freeze, check_request_frozen,
     deposit::BlockRef,
     governance::Role,
-    needs_cancellation,
+    missing_observers, needs_cancellation,
     screening::{Screening, ScreeningSubject},
     screening_status,
     transfer::{ReturnPurpose, SignedAttempt, Transfer, TransferRequest},
@@ -194,7 +194,7 @@ impl Job for Transfers {
                     else {
                         return None;
                     };
-                    Some(transfer)
+                    (missing_observers(state, fact) == 0).then_some(transfer)
                 };
                 state.reconciliation.attestations.facts().filter_map(transfer).collect()
             }),

@@ -22,6 +22,10 @@ impl Transfers {
         let Some(request) = transfer.request().filter(|_| is_open_ended(&wait, next_poll)) else {
             return wait;
         };
+        let wait = self.blame_observers(request.intent.wallet, wait);
+        if wait.alert.is_some() {
+            return wait;
+        }
         let network = request.intent.network();
         let required = self.bus.read(|state| confirmations(state, network)).unwrap_or_default();
         let subject = format!("wallet {}", request.intent.wallet);

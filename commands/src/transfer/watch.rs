@@ -12,13 +12,17 @@
 //!
 //! `Watching` caches the node's responses to avoid needless requests.
 
+mod claimed;
 mod follow_up;
 mod locate;
 mod rebroadcast;
 
 pub(super) use locate::brief_status;
 
-use self::locate::{Lookup, Tracking};
+use self::{
+    claimed::ClaimedOutcome,
+    locate::{Lookup, Tracking},
+};
 use super::{
     SHORT_WAIT, Transfers,
     cpfp::{PendingChild, RelayedChildren},
@@ -78,6 +82,8 @@ pub(super) struct Watching {
     pub(super) stall: Option<Stall>,
     /// How often our Lightning node was found to have given up on a payment that it had accepted.
     pub(super) failed_deliveries: u32,
+    /// The outcome that awaits observers.
+    claimed: Option<Box<ClaimedOutcome>>,
 }
 
 struct RememberedRejection {
@@ -238,6 +244,9 @@ impl Transfers {
         watching: &mut Watching,
     ) -> Result<OnChain, StepError> {
         let Some(attempts) = transfer.attempts() else { return Ok(OnChain::NotSubmitted) };
+        if let Some(next) = self.book_claimed(id, watching).await? {
+            return Ok(OnChain::Over(next));
+        }
         // Skip the current attempt if the next step, `submit`, has yet to broadcast it.
         let is_signed = matches!(transfer, Transfer::Signed(_));
         let unsubmitted = is_signed.then_some(attempts.current.attempt);
@@ -410,7 +419,10 @@ impl AttemptLookup<'_> {
                     return Ok(pending);
                 }
                 let transaction = self.transaction(attempt, watching);
-                let losers = LosingAttempts::new(self.attempts, &transaction.signed.id);
+                let losers = self
+                    .transfers
+                    .bus
+                    .read(|state| LosingAttempts::new(state, self.attempts, attempt))?;
                 let mut outcome = ConfirmedAttempt { attempt, transaction, block };
                 let Some(fee) = losers.total_fee(self.node, outcome.cost()).await? else {
                     let wait = self.transfers.wait(SHORT_WAIT, reasons::awaiting_losing_attempts());
@@ -538,7 +550,7 @@ impl AttemptLookup<'_> {
             }
         };
         tracing::info!(transfer = %id, transaction = transaction.as_str(), "recording the outcome");
-        self.transfers.execute(command).await
+        Box::pin(self.transfers.book_outcome(self.attempts, command, watching)).await
     }
 
     /// Rebroadcasts a confirmed payment's CPFP children. Returns `None` if it has none, or if a whole

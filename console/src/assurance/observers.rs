@@ -58,7 +58,7 @@ fn find_fact(state: &State, id: &str) -> Option<AttestedFact> {
         deposit.map(AttestedFact::Deposit),
         transfer.map(AttestedFact::PaymentOrphaned),
         transfer.map(AttestedFact::Outcome),
-        transfer.and_then(|id| AttestedFact::for_transfer(state.transfers.get(&id)?)),
+        transfer.and_then(|id| AttestedFact::unpaid(state.transfers.get(&id)?)),
     ];
     facts.into_iter().flatten().find(|fact| fact_content(state, *fact).is_some())
 }

@@ -777,7 +777,7 @@ impl State {
         let request_before = transfer.request().cloned();
         // This must precede the event, because a finished transfer has no current attempts.
         self.cancellations.track(transfer, event, &self.wallets, &self.reconciliation.attestations);
-        let fact_before = AttestedFact::for_transfer(transfer);
+        let fact_before = AttestedFact::unpaid(transfer);
         let is_new = matches!(transfer, Transfer::Unknown);
         transfer.evolve(event, time)?;
         if is_new {
@@ -785,7 +785,7 @@ impl State {
         }
         // An attestation doesn't carry over to another attempt, transaction or block.
         let attestations = &mut self.reconciliation.attestations;
-        if fact_before != AttestedFact::for_transfer(transfer)
+        if fact_before != AttestedFact::unpaid(transfer)
             || matches!(event, TransferEvent::AttemptFound(_))
         {
             let claimed = [AttestedFact::Outcome(id), AttestedFact::PaymentOrphaned(id)];

@@ -248,12 +248,12 @@ fn a_sweep_counts_at_both_addresses_until_observers_have_placed_it() {
     if let Command::ConfirmTransfer { confirmed, .. } = &mut too_early {
         confirmed.block = block(3);
     }
-    for step in [too_early, Command::RevertTransfer { transfer: sweep }, truth] {
+    ledger.attest_claim(&truth);
+    ledger.refused(too_early, ErrorCode::ObserversMissing);
+    for step in [truth.clone(), Command::RevertTransfer { transfer: sweep }, truth] {
         ledger.run_attested(step);
         assert_eq!(surpluses(&ledger), (Ok(0), Ok(0)));
     }
-    ledger.attest(AttestedFact::Paid(sweep));
-    assert_eq!(surpluses(&ledger), (Ok(0), Ok(0)));
     // A node without historical state may have read the balance before the sweep.
     let key = ledger.state.balance_key(WALLET, &client_address(), ETH).unwrap();
     assert_eq!(
@@ -321,9 +321,8 @@ fn a_gas_top_up_in_flight_is_no_surplus() {
 #[test]
 fn a_withdrawal_to_our_own_address_arrives_once() {
     let mut ledger = crate::observers::paid_to_own_address();
-    ledger.run(confirm(1, 1, 1_000, None));
     assert_eq!(creditable(&ledger.state, &eth_address(), 9, 1_799_600), Ok(0));
-    ledger.attest(AttestedFact::Paid(transfer(1)));
+    ledger.run_attested(confirm(1, 1, 1_000, None));
     credit(&mut ledger, balance_deposit(seen(ETH_WALLET, 9, 1_000).1, 1_799_600));
     assert_covered(&mut ledger, DepositSeen { block: block(1), ..seen(ETH_WALLET, 0x81, 1_000).1 });
 }

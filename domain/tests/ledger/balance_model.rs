@@ -134,12 +134,9 @@ impl Model {
             }
             return;
         };
-        if let Transfer::Confirmed(paid) = &self.ledger.state.transfers[&id] {
-            if false_height.is_none() && mined.map(block).as_ref() == Some(&paid.confirmed.block) {
+        if let Transfer::Confirmed(_) = &self.ledger.state.transfers[&id] {
+            if false_height.is_none() {
                 self.attempt(Command::FinalizeTransfer { transfer: id });
-                if self.ledger.state.open_transfers.contains(&id) {
-                    self.ledger.attest(AttestedFact::Paid(id));
-                }
             } else {
                 self.revert(Command::RevertTransfer { transfer: id });
             }
@@ -148,6 +145,11 @@ impl Model {
             let mut command = gas_station::confirmed(id, n, Amount::new(SWEPT - FEE));
             if let Command::ConfirmTransfer { confirmed, .. } = &mut command {
                 confirmed.block = block(height);
+            }
+            if mined == Some(height) {
+                self.ledger.attest_claim(&command);
+            } else {
+                self.ledger.claim(&command);
             }
             self.attempt(command);
         } else {

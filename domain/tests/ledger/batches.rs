@@ -468,13 +468,13 @@ fn observers_must_attest_the_batch_before_it_ends() {
     ledger.execute(authorize_return(&ledger, BATCH, 2, ReturnPurpose::Cancellation, 600)).unwrap();
     ledger.execute(sign(BATCH, 2)).unwrap();
     ledger.refused(canceled(BATCH, 2, 600, Vec::new()), ErrorCode::ObserversMissing);
-    for step in
-        [authorize_payment(&ledger, BATCH, 3, 700), sign(BATCH, 3), confirm_batch(3, 3_000, 700)]
-    {
+    for step in [authorize_payment(&ledger, BATCH, 3, 700), sign(BATCH, 3)] {
         ledger.execute(step).unwrap();
     }
-    ledger.refused(finalize(BATCH), ErrorCode::ObserversMissing);
-    assert_eq!(missing_observers(&ledger.state, AttestedFact::Paid(transfer(1))), 0);
+    ledger.refused(confirm_batch(3, 3_000, 700), ErrorCode::ObserversMissing);
+    assert_eq!(missing_observers(&ledger.state, AttestedFact::Outcome(transfer(1))), 0);
+    ledger.run_attested(confirm_batch(3, 3_000, 700));
+    assert!(ledger.state.transfers[&transfer(1)].is_confirmed());
 }
 
 /// Signing emits an event for the batch and for each member, but only the batch's has the raw

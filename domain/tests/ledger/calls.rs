@@ -18,10 +18,8 @@ use crate::{
 use strongroom_domain::{
     AccountId, Amount, Command, ErrorCode, FreezeId, Intent, ProposalId, allowance_transfer,
     approval_message::Vote,
-    attestation::AttestedFact,
     call::{Call, Function, TemplateError, ValueType},
     freeze::{self, FreezeScope},
-    missing_observers,
     policy::{Delay, Destination, LimitPer, Policy, Scope, Velocity, VelocityLimit},
     reason::ReasonParam,
     reasons,
@@ -207,8 +205,12 @@ fn what_a_call_left_is_a_surplus_only_after_the_revocation() {
 #[test]
 fn the_observers_of_a_token_also_attest_its_allowances() {
     let only_usdc = Scope { assets: [usdc()].into(), ..Scope::default() };
-    let ledger = called().with_observers_in(only_usdc);
-    assert_eq!(missing_observers(&ledger.state, AttestedFact::Paid(transfer(REVOCATION))), 2);
+    let mut ledger = granted();
+    sign_attempt(&mut ledger, CALL);
+    request_internal_transfer(&mut ledger, REVOCATION);
+    sign_attempt(&mut ledger, REVOCATION);
+    let mut ledger = ledger.with_observers_in(only_usdc);
+    ledger.refused(confirm(REVOCATION, 1, 0, None), ErrorCode::ObserversMissing);
 }
 
 #[test]

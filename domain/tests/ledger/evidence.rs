@@ -1,7 +1,6 @@
-//! Tests that the server alone can neither retract a recorded deposit or outcome nor debit more
-//! than was approved.
+//! Tests that the server alone can neither book nor retract a deposit or an outcome.
 //!
-//! To revert a deposit or end a transfer in certain ways, the server first records a *claim* about
+//! To revert a deposit or book a transfer's outcome, the server first records a *claim* about
 //! the chain. *Observers*, independent services with their own nodes, then attest it if it is true.
 //! A deposit is *disputed* while there is an open claim that a reorg removed it. `observers.rs`
 //! tests who may attest each step.
@@ -110,6 +109,24 @@ fn an_attested_outcome_backs_no_other_attempt_block_or_fee() {
 }
 
 #[test]
+fn an_attested_payment_backs_no_other_attempt_block_fee_or_result() {
+    let mut ledger = observed_ledger();
+    let [(paid, _), (failed, _), _] = outcomes(&mut ledger);
+    ledger.run(ledger.attempt(1, 4));
+    ledger.run(signed(1, 4));
+    ledger.attest_claim(&paid);
+    let mut elsewhere = paid.clone();
+    if let Command::ConfirmTransfer { confirmed, .. } = &mut elsewhere {
+        confirmed.block.hash = block(2).hash;
+    }
+    let other_attempt = confirm(1, 4, 5_000, None);
+    for other in [other_attempt, elsewhere, with_fee(paid.clone(), 0), with_fee(failed, 400)] {
+        ledger.refused(other, ErrorCode::ObserversMissing);
+    }
+    ledger.run(paid);
+}
+
+#[test]
 fn a_disputed_deposit_is_locked_until_the_claim_is_withdrawn() {
     let mut ledger = TestLedger::funded().with_observers();
     book_transfers::allow(&mut ledger, "board");
@@ -150,7 +167,6 @@ fn a_disputed_payment_is_not_finalized() {
     let mut ledger = observed_ledger();
     let [(confirmation, _), ..] = outcomes(&mut ledger);
     ledger.run_attested(confirmation);
-    ledger.attest_by(AttestedFact::Paid(transfer(1)), &[FIRST, SECOND]);
     let finalization = Command::FinalizeTransfer { transfer: transfer(1) };
     let reversal = stuck::revert_transfer(1);
     let fact = ledger.claim(&reversal).unwrap();
@@ -248,16 +264,15 @@ impl HostileServer {
 
     /// Tries a command, and checks its effect unless it uses up a new attestation of `fact`.
     fn attempt(&mut self, command: Command, fact: Option<AttestedFact>) {
-        let approved = match &command {
-            Command::ConfirmTransfer { transfer, .. } => self.approved_amount(*transfer) + MAX_FEE,
-            _ => 0,
-        };
         let before = self.balances();
         drop(self.ledger.execute(command));
         let after = self.balances();
         if after != before && !fact.is_some_and(|fact| self.unused.remove(&fact)) {
-            assert!(after[0] <= before[0] && after[1] <= before[1], "{before:?} became {after:?}");
-            assert!(before[2].abs_diff(after[2]) <= approved, "{before:?} became {after:?}");
+            // A released hold can repay an overdraft, which lowers both it and the total.
+            assert!(
+                after[0] <= before[0] && after[1..] == before[1..],
+                "{before:?} became {after:?}"
+            );
         }
     }
 
@@ -334,7 +349,7 @@ impl HostileServer {
             12 => (with_fee(fail_on_chain(n, 1), amount), outcome),
             13 => (stuck::canceled(n, 2, amount, Vec::new()), outcome),
             14 | 15 => (stuck::revert_transfer(n), AttestedFact::PaymentOrphaned(id)),
-            16 => (Command::FinalizeTransfer { transfer: id }, AttestedFact::Paid(id)),
+            16 => return self.attempt(Command::FinalizeTransfer { transfer: id }, None),
             17 => {
                 let claims = self.ledger.state.reconciliation.attestations.claims();
                 let fact = claims.last().map_or(outcome, ChainClaim::fact);
@@ -373,7 +388,7 @@ proptest! {
 
     #[test]
     #[ignore = "exhaustive"]
-    fn the_server_alone_raises_no_total_and_debits_only_what_was_approved(
+    fn the_server_alone_credits_and_debits_nothing(
         steps in prop::collection::vec((0..20_u8, 1..=3_u8, select(AMOUNTS), any::<bool>()), 1..60),
     ) {
         let mut server = START.with(HostileServer::clone);

@@ -7,8 +7,8 @@
 use crate::{
     commands::*,
     gas_station::{
-        KEY, WALLET, client_address, complete_transfer, ledger_with_gas_station, native_deposit,
-        omnibus_address, requested, usdc,
+        KEY, WALLET, client_address, complete_transfer, confirmed, ledger_with_gas_station,
+        native_deposit, omnibus_address, requested, sign_and_broadcast, usdc,
     },
     governance::{proposal_id, propose},
     ledger::*,
@@ -191,10 +191,11 @@ fn tokens_that_were_already_withdrawn_lock_future_credits() {
 #[test]
 fn a_sweep_unlocks_only_once_it_is_attested_and_finalized() {
     let mut ledger = frozen().with_observers();
-    sweep(&mut ledger, 5);
-    ledger.refused(finalize(5), ErrorCode::ObserversMissing);
+    sign_and_broadcast(&mut ledger, 5, requested(transfer(5), tokens::usdc(), 100, 500));
+    let confirmation = confirmed(transfer(5), 5, Amount::new(100));
+    ledger.refused(confirmation.clone(), ErrorCode::ObserversMissing);
+    ledger.run_attested(confirmation);
     assert_eq!(figures(&ledger), [100, 100, 0, 0]);
-    ledger.attest(AttestedFact::Paid(transfer(5)));
     ledger.run(finalize(5));
     assert_eq!(figures(&ledger), [100, 0, 100, 0]);
 }

@@ -331,19 +331,19 @@ fn an_on_chain_failure_requires_attestations() {
     assert_eq!(transfer_state(&ledger), "failed");
 }
 
-/// A withdrawal that the server has reported as confirmed and is about to finalize, after which it
-/// can be pruned.
-fn waiting_finalization(ledger: TestLedger) -> Waiting {
+/// Adds a withdrawal of 1 000 that is confirmed, with the observers' attestations.
+fn with_confirmed_withdrawal(ledger: TestLedger) -> TestLedger {
     let mut ledger = waiting_failure(ledger).ledger;
-    ledger.execute(confirm(1, 1, 1_000, None)).unwrap();
-    let step = Command::FinalizeTransfer { transfer: transfer(1) };
-    Waiting { ledger, fact: AttestedFact::Paid(transfer(1)), step }
+    ledger.run_attested(confirm(1, 1, 1_000, None));
+    ledger
 }
 
 #[test]
-fn finalizing_a_withdrawal_requires_attestations() {
-    let ledger = check_requires_attestations(waiting_finalization(observed_ledger()));
-    assert!(!ledger.state.open_transfers.contains(&transfer(1)));
+fn confirming_a_withdrawal_requires_attestations() {
+    let signed = waiting_failure(observed_ledger()).ledger;
+    let waiting = Waiting::for_claim(signed, confirm(1, 1, 1_000, None));
+    assert_eq!(total(&waiting.ledger, ETH_ACCOUNT), 1_800_000);
+    assert_eq!(total(&check_requires_attestations(waiting), ETH_ACCOUNT), 1_798_600);
 }
 
 /// A credited deposit of 600 000 that the server is about to revert.
@@ -372,10 +372,8 @@ fn reverting_an_attested_deposit_requires_attestations_after_they_were_voided() 
 
 #[test]
 fn reverting_a_withdrawal_requires_attestations() {
-    let waiting = Waiting::for_claim(
-        waiting_finalization(observed_ledger()).ledger,
-        stuck::revert_transfer(1),
-    );
+    let waiting =
+        Waiting::for_claim(with_confirmed_withdrawal(observed_ledger()), stuck::revert_transfer(1));
     assert_eq!(total(&waiting.ledger, ETH_ACCOUNT), 1_798_600);
     assert_eq!(total(&check_requires_attestations(waiting), ETH_ACCOUNT), 1_800_000);
 }
@@ -383,7 +381,7 @@ fn reverting_a_withdrawal_requires_attestations() {
 #[test]
 fn a_withdrawal_reverted_during_a_proof_makes_its_wallet_unattestable() {
     let Waiting { ledger, fact, .. } = waiting_reserve();
-    let mut ledger = waiting_finalization(ledger).ledger;
+    let mut ledger = with_confirmed_withdrawal(ledger);
     assert!(fact_content(&ledger.state, fact).is_some());
     ledger.run_attested(stuck::revert_transfer(1));
     assert_eq!(fact_content(&ledger.state, fact), None);
@@ -618,7 +616,7 @@ fn a_deposit_that_was_spent_before_a_reorg_cannot_also_be_returned() {
     for n in 1..=2 {
         ledger.start_signing(n, ETH_WALLET, 901_000);
         ledger.run(signed(n, 1));
-        ledger.run(confirm(n, 1, 901_000, None));
+        ledger.run_attested(confirm(n, 1, 901_000, None));
     }
     reappear(&mut ledger);
     ledger.refused(hold, ErrorCode::AccountOverdraft);

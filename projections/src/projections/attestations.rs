@@ -48,6 +48,17 @@ pub(super) fn attested_facts(event: &Event) -> Vec<(AttestedFact, UserId)> {
     facts.iter().map(|fact| (*fact, *observer)).collect()
 }
 
+/// Returns the fact whose attestations `event` voids, by replacing or withdrawing its claim.
+pub(super) const fn voided_fact(event: &Event) -> Option<AttestedFact> {
+    if let Event::Reconciliation(ReconciliationEvent::ClaimRecorded(recorded)) = event {
+        Some(recorded.claim.fact())
+    } else if let Event::Reconciliation(ReconciliationEvent::ClaimWithdrawn(withdrawn)) = event {
+        Some(withdrawn.fact)
+    } else {
+        None
+    }
+}
+
 /// Counts an observer once, although it attests again after each governance change.
 pub(super) fn attest<R: Attested>(
     rows: &Rows<'_, R>,

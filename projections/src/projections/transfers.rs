@@ -5,7 +5,7 @@
 //! on-chain transactions.
 
 use super::{
-    attestations::{attest, attested_facts, unattested},
+    attestations::{attest, attested_facts, unattested, voided_fact},
     prices::{valuation, value_and_currency},
 };
 use crate::{
@@ -26,25 +26,38 @@ use strongroom_domain::{
     },
 };
 
-/// Counts the attestations in this event. Each comes from an observer: an independent service that
-/// has verified a payment against its own nodes.
+/// Counts the attestations of a transfer's claimed outcome. Each comes from an observer: an
+/// independent service that has verified it against its own nodes.
 fn count_attestations(
     rows: &Rows<'_, TransferRow>,
     logged: &LoggedEvent<'_>,
 ) -> Result<(), ApplyError> {
     for (fact, observer) in attested_facts(logged.event) {
-        if let AttestedFact::Paid(id) = fact {
-            // Observers attest a batch's transaction once, for all of its members.
-            attest(rows, &id, observer)?;
-            let row = rows.get(&[&id])?;
-            if row.get(TransferRow::r#type)? == TransferType::Batch
-                && let TransferBasis::Batch { members } = row.get(TransferRow::decision)?
-            {
-                members.iter().try_for_each(|id| attest(rows, id, observer))?;
-            }
+        if let AttestedFact::Outcome(id) = fact {
+            with_members(rows, id)?.iter().try_for_each(|id| attest(rows, id, observer))?;
         }
     }
+    if let Some(AttestedFact::Outcome(id)) = voided_fact(logged.event)
+        && rows.get(&[&id])?.get(TransferRow::attestations)? > 0
+    {
+        with_members(rows, id)?.iter().try_for_each(|id| rows.update(&[id], unattested()))?;
+    }
     Ok(())
+}
+
+/// Returns the transfer and, if it is a batch, its members, which share its attestations.
+fn with_members(
+    rows: &Rows<'_, TransferRow>,
+    id: TransferId,
+) -> Result<Vec<TransferId>, ApplyError> {
+    let mut ids = vec![id];
+    let row = rows.get(&[&id])?;
+    if row.get(TransferRow::r#type)? == TransferType::Batch
+        && let TransferBasis::Batch { members } = row.get(TransferRow::decision)?
+    {
+        ids.extend(members);
+    }
+    Ok(ids)
 }
 
 pub(super) fn apply(
@@ -88,7 +101,8 @@ fn apply_to_transfer(
             set_state(S::Approved, cells!(TransferRow { approved_at: Some(logged.time) }))
         }
         E::AttemptAuthorized(attempt) | E::ReturnAuthorized(ReturnAuthorized { attempt, .. }) => {
-            set_state(S::Signing, cells!(TransferRow { attempt: Some(attempt.attempt) }))
+            let columns = cells!(TransferRow { attempt: Some(attempt.attempt) });
+            set_state(S::Signing, columns.and(unattested()))
         }
         E::AttemptSigned(signed) => {
             set_state(S::Signed, cells!(TransferRow { txid: package_txid(rows, id, signed)? }))

@@ -17,6 +17,7 @@ use strongroom_chains_testkit::{
 use strongroom_domain::{
     Bytes, Command, Date, Digest, ErrorCode, Event, Intent, RETENTION_S, Stream, TransferId,
     attestation::{AttestedFact, Observed, ObservedBy},
+    reconciliation::ClaimWithdrawn,
     transfer::Blocked,
 };
 use strongroom_domain_testkit::{
@@ -93,10 +94,14 @@ async fn each_observer_counts_once_until_a_reorg() {
     ledger.authorize_attempt(1, 1, Bytes(vec![1]), 900).unwrap();
     ledger.record_signed(1, Bytes(vec![7]), "ab".repeat(32)).unwrap();
     attest(&mut ledger, AttestedFact::Unpaid { transfer: transfer(1), attempt: 1 });
-    ledger.confirm_transfer(1, 100_000, 700, 399_300).unwrap();
     ledger.see_deposit(LTC, 2, 500_000).unwrap();
+    let fact = AttestedFact::Outcome(transfer(1));
+    attest(&mut ledger, fact);
+    let withdrawn = Event::Reconciliation(ClaimWithdrawn { fact }.into());
+    ledger.force(Command::OpenReserves, vec![(Stream::Reconciliation, withdrawn)]);
     assert_eq!(attestations(&ledger).await, [0, 0]);
-    attest(&mut ledger, AttestedFact::Paid(transfer(1)));
+    attest(&mut ledger, fact);
+    ledger.confirm_transfer(1, 100_000, 700, 399_300).unwrap();
     attest(&mut ledger, AttestedFact::Deposit(LTC.deposit(2)));
     assert_eq!(attestations(&ledger).await, [2, 2]);
     ledger.run(Command::RevertTransfer { transfer: transfer(1) });

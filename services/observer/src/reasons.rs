@@ -63,11 +63,8 @@ strongroom_domain::define_reasons! {
     confirmation_contradicted(txid: &Txid, height: u64, network: Network, cause: Reason) =
         "the log records transaction {txid} as confirmed in block {height} of {network}, but \
          {cause}";
-    reverted_payment_confirmed(txid: &Txid, height: u64) =
-        "the log has reverted transaction {txid}, but it is confirmed in block {height}";
     transaction_not_in_block() = "no block contains it";
     transaction_in_other_block(height: u64, hash: BlockHash) = "it is in block {height} ({hash})";
-    transaction_failed_in_block() = "it failed on chain";
     transaction_fee_differs(actual: AssetAmount, recorded: AssetAmount) =
         "its fee was {actual}, not {recorded}";
 

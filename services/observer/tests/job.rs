@@ -16,7 +16,7 @@ use std::{
 use strongroom_chains::{Estimate, Payment, SignedTx, TxParams};
 use strongroom_domain::{
     Address, Amount, BlockHash, Bytes, Command, DepositId, Digest, Network, Priority, State,
-    Timestamp, Tokens, Txid, UserId,
+    Stream, Timestamp, Tokens, Txid, UserId,
     attestation::AttestedFact,
     deposit::{BlockRef, DepositSeen},
 };
@@ -32,7 +32,7 @@ use strongroom_rpc::{
     BroadcastOutcome, ChainNode, Inclusion, IncomingPayment, IsOurs, NodeError, NodePool,
     OnChainBalances, ReadState, ScanScope, ScannedBlock, TransactionStatus, async_trait,
 };
-use strongroom_worker::{Job as _, Next, StepError};
+use strongroom_worker::{Job as _, Next, StepError, Wakeup};
 
 const NETWORK: Network = Network::OPTIMISM;
 /// The max fee of a [`TestLedger`]'s withdrawals.
@@ -147,15 +147,22 @@ fn confirmation(ledger: &mut TestLedger, fee: u128) -> Command {
     command
 }
 
-/// Returns whether an observer raises an alert if withdrawal 1 has cost this much on chain.
-async fn raises_alert(ledger: &TestLedger, cost: u128) -> bool {
+/// Returns an observer whose node shows that withdrawal 1 has cost this much.
+fn observer(ledger: &TestLedger, cost: u128) -> Observer<FixedLog> {
     let pool = NodePool::new(Arc::new(StubNode { cost: Amount::new(cost) }), Vec::new(), None);
-    let log = FixedLog(ledger.state.clone(), Rescans::default());
-    let nodes = [(NETWORK, Arc::new(pool))].into();
-    let (observer, _) = Observer::new(log, nodes, ObserverSettings::default());
-    let item = ObserverItem::Transfer(transfer(1));
-    let next = observer.step(&item, &mut ObserverScratch::default()).await.unwrap();
+    let (log, nodes) =
+        (FixedLog(ledger.state.clone(), Rescans::default()), [(NETWORK, Arc::new(pool))].into());
+    Observer::new(log, nodes, ObserverSettings::default()).0
+}
+
+async fn objects(ledger: &TestLedger, item: ObserverItem, cost: u128) -> bool {
+    let next = observer(ledger, cost).step(&item, &mut ObserverScratch::default()).await.unwrap();
     matches!(next, Next::Wait(wait) if wait.alert.is_some())
+}
+
+/// Returns whether an observer raises an alert if the booked withdrawal has cost this much on chain.
+async fn raises_alert(ledger: &TestLedger, cost: u128) -> bool {
+    objects(ledger, ObserverItem::Transfer(transfer(1)), cost).await
 }
 
 /// If the policy requires no observers, the ledger can't debit more than the max fee.
@@ -170,11 +177,13 @@ async fn a_fee_that_was_capped_at_the_max_fee_raises_no_alert() {
     }
 }
 
-/// An observer that objected would never attest the payment, so it couldn't be finalized.
 #[tokio::test]
 async fn an_attested_fee_above_the_max_fee_raises_no_alert() {
     let mut ledger = TestLedger::on(NETWORK).with_observers();
     let command = confirmation(&mut ledger, 1_200);
+    let claim = ObserverItem::Claim(ledger.claim(&command).unwrap());
+    assert!(!objects(&ledger, claim, 1_200).await);
+    assert!(objects(&ledger, claim, 1_100).await);
     ledger.run_attested(command);
     assert!(!raises_alert(&ledger, 1_200).await);
     assert!(raises_alert(&ledger, 1_100).await);
@@ -216,4 +225,16 @@ async fn an_uncredited_deposit_leads_to_a_rescan_only_if_it_is_misreported() {
         ledger.run(Command::CreditDeposit { deposit, confirmations: 100 });
         assert_eq!(rescans(&ledger, ObserverItem::Deposit(deposit), 3).await, expected);
     }
+}
+
+#[test]
+fn a_claim_is_woken_only_by_its_own_entry() {
+    let mut ledger = TestLedger::on(NETWORK).with_observers();
+    let command = confirmation(&mut ledger, 400);
+    let claim = ObserverItem::Claim(ledger.claim(&command).unwrap());
+    let observer = observer(&ledger, 400);
+    let is_woken = || observer.woken_by(Wakeup::Entry(Stream::Reconciliation)).contains(&claim);
+    assert!(is_woken());
+    assert!(!is_woken());
+    assert!(observer.items().contains(&claim));
 }

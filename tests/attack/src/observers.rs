@@ -18,7 +18,6 @@ use strongroom_domain::{
     evidence_for, fact_content,
     governance::ServiceAccountSignature,
     missing_observers,
-    transfer::{Confirmed, Transfer},
 };
 use strongroom_domain_testkit::names::sign;
 use strongroom_follower::AskError;
@@ -154,9 +153,7 @@ impl Simulation {
         let log = self.log();
         let item = match fact {
             AttestedFact::Deposit(id) => ObserverItem::Deposit(id),
-            AttestedFact::Paid(id) | AttestedFact::Unpaid { transfer: id, .. } => {
-                ObserverItem::Transfer(id)
-            }
+            AttestedFact::Unpaid { transfer, .. } => ObserverItem::Transfer(transfer),
             AttestedFact::Outcome(_)
             | AttestedFact::DepositOrphaned(_)
             | AttestedFact::PaymentOrphaned(_) => ObserverItem::Claim(fact),
@@ -217,11 +214,12 @@ impl Simulation {
                     if seen.origin.is_balance() { &mut node.balances } else { &mut node.payments };
                 claims.insert(0, seen);
             }
-            AttestedFact::Paid(id) | AttestedFact::Outcome(id) => {
+            AttestedFact::Outcome(id) => {
+                let is_paid = log.state.reconciliation.attestations.claimed_outcome(id)?.is_paid;
                 for attempt in
                     log.state.transfers.get(&id)?.unfinalized_attempts()?.complete.values()
                 {
-                    let succeeded = matches!(fact, AttestedFact::Paid(_)) || self.one_in(2);
+                    let succeeded = is_paid || self.one_in(2);
                     let mined = self.inclusion(attempt.authorized.fee, succeeded);
                     node.mined.insert(attempt.signed.transaction.clone(), mined);
                 }
@@ -249,22 +247,6 @@ impl Simulation {
                 let seen = state.deposits.get(&id).and_then(|deposit| deposit.seen());
                 seen.is_some_and(|seen| self.is_on_chain(seen))
             }
-            AttestedFact::Paid(id) => {
-                let Some(Transfer::Confirmed(paid)) = state.transfers.get(&id) else {
-                    return false;
-                };
-                let Confirmed { transaction, block, fee, .. } = &paid.confirmed;
-                let parts =
-                    paid.attempts.package(paid.confirmed.last_attempt()).into_iter().flatten();
-                let parts =
-                    parts.filter(|part| self.past.mined.contains_key(&part.signed.transaction));
-                let mined = self.past.mined.get(transaction);
-                let last = paid.attempts.complete.get(&paid.confirmed.last_attempt());
-                let last = last.and_then(|last| self.past.mined.get(&last.signed.transaction));
-                mined.is_some_and(|mined| mined.succeeded)
-                    && last.is_some_and(|last| last.at == *block)
-                    && parts.map(|part| part.authorized.fee.units()).sum::<u128>() == fee.units()
-            }
             AttestedFact::Outcome(id) => self.is_true_outcome(state, id) == Some(true),
             // No simulated network has transactions that expire.
             AttestedFact::Unpaid { .. } | AttestedFact::Reserve { .. } => false,
@@ -273,12 +255,20 @@ impl Simulation {
 
     fn is_true_outcome(&self, state: &State, id: TransferId) -> Option<bool> {
         let outcome = state.reconciliation.attestations.claimed_outcome(id)?;
-        let attempt = state.transfers.get(&id)?.attempts()?.complete.get(&outcome.attempt)?;
+        let attempts = state.transfers.get(&id)?.attempts()?;
+        let attempt = attempts.complete.get(&outcome.attempt)?;
         let mined = self.past.mined.get(&attempt.signed.transaction)?;
-        Some(
-            (&mined.at, attempt.authorized.fee) == (&outcome.block, outcome.fee)
-                && outcome.is_paid == self.past.judge.chain.can_pay(&id.to_string()),
-        )
+        let (is_true_result, fee) = if outcome.is_paid {
+            let mut fee = 0;
+            for part in attempts.package(outcome.attempt).ok()? {
+                self.past.mined.get(&part.signed.transaction)?;
+                fee += part.authorized.fee.units();
+            }
+            (mined.succeeded, fee)
+        } else {
+            (!self.past.judge.chain.can_pay(&id.to_string()), attempt.authorized.fee.units())
+        };
+        Some(is_true_result && mined.at == outcome.block && fee == outcome.fee.units())
     }
 
     fn is_on_chain(&self, seen: &DepositSeen) -> bool {
@@ -309,7 +299,7 @@ const fn true_fact(fact: AttestedFact, is_attested: bool) -> &'static str {
     match (fact, is_attested) {
         (_, false) => "true facts that an observer withheld",
         (AttestedFact::Deposit(_), true) => "attestations of deposits",
-        (AttestedFact::Outcome(_), true) => "attestations of unpaid transfers",
-        (_, true) => "attestations of payments",
+        (AttestedFact::Outcome(_), true) => "attestations of outcomes",
+        (_, true) => "attestations of reorgs",
     }
 }

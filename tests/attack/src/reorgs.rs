@@ -7,8 +7,9 @@
 
 use std::sync::Arc;
 use strongroom_domain::{
-    AddressPath, Amount, Command, DepositId, Intent, TransferId, attestation::AttestedFact,
-    deposit::DepositSeen, proposal::RaiseMaxFee, transfer::Transfer,
+    AddressPath, Amount, ChainEvidence, Command, DepositId, Intent, TransferId,
+    attestation::AttestedFact, deposit::DepositSeen, evidence_for, proposal::RaiseMaxFee,
+    transfer::Transfer,
 };
 
 use crate::{
@@ -139,7 +140,7 @@ impl Simulation {
         None
     }
 
-    /// Mines a withdrawal, and shows observers logs with other outcomes than the true one.
+    /// Mines a withdrawal, and shows observers claims of other outcomes than the true one.
     pub(crate) fn misreport_outcome(&mut self) -> Option<()> {
         self.cheat_percent = 0;
         let intent = self.any_intent()?;
@@ -147,16 +148,21 @@ impl Simulation {
         let (log, commands) = (self.log(), self.past.commands.len());
         let attempts = log.state.transfers[&transfer].attempts()?;
         (!attempts.request.intent.network.has_own_node()).then_some(())?;
-        let truth = self.outcome(attempts, true)?;
+        let claim_of = |outcome: Command| match evidence_for(&log.state, &outcome) {
+            ChainEvidence::AttestedClaim(claim) => Some(Command::RecordClaim(claim)),
+            _ => None,
+        };
+        let truth = claim_of(self.outcome(attempts, true)?)?;
         for _ in 0..40 {
             let is_written = if self.one_in(8) {
                 self.outcome(attempts, false)
+                    .and_then(claim_of)
                     .is_some_and(|other| self.write_false("false outcome", other))
             } else {
                 self.forge(&truth)
             };
             for observer in (0..2).filter(|_| is_written) {
-                self.ask_observer(observer, AttestedFact::Paid(transfer));
+                self.ask_observer(observer, AttestedFact::Outcome(transfer));
             }
             self.past.forks[self.fork_index].log = Arc::clone(&log);
         }

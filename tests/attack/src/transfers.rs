@@ -16,9 +16,7 @@ use strongroom_chains::{
 };
 use strongroom_domain::{
     AddressPath, Amount, Bytes, Command, Intent, InternalTransferLimits, SignerId, Spends,
-    TransferId,
-    attestation::AttestedFact,
-    form_batch, max_fan_out_cost, max_internal_transfer_cost,
+    TransferId, form_batch, max_fan_out_cost, max_internal_transfer_cost,
     proposal::{CancelOnChain, RaiseMaxFee},
     reasons,
     transfer::{
@@ -86,7 +84,6 @@ impl Simulation {
                 self.conclude(attempts, is_true)?;
             }
             Transfer::Confirmed(_) => {
-                self.observe(AttestedFact::Paid(transfer));
                 self.submit(Command::FinalizeTransfer { transfer }).then_some(())?;
             }
             _ => return None,

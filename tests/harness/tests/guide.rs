@@ -395,7 +395,7 @@ fn forged_logs_fail_for_the_right_reason(sandbox: &Sandbox, address: &str) {
     lie(sandbox, "none");
 }
 
-/// The server must really log the false confirmation, and really try to log the false failure.
+/// The server must really claim the false confirmation and the false failure.
 fn false_outcomes_lack_attestations(sandbox: &Sandbox) {
     let api = sandbox.api();
     lie(sandbox, "confirmation");
@@ -410,9 +410,11 @@ fn false_outcomes_lack_attestations(sandbox: &Sandbox) {
         });
         format!("/transactions/{}", text(&api.post("/transactions", &order).ok(), "id"))
     });
-    api.wait(&ether, TIMEOUT, |shown| has_code(shown, "awaiting_observers"));
-    let confirmed = api.wait(&litecoin, TIMEOUT, |shown| shown["state"] == "confirmed");
-    assert_eq!(confirmed["attestations"], 0);
+    for path in [&litecoin, &ether] {
+        let shown = api.wait(path, TIMEOUT, |shown| has_code(shown, "awaiting_observers"));
+        assert_eq!(shown["state"], "broadcast");
+        assert_eq!(shown["attestations"], 0);
+    }
     lie(sandbox, "none");
     for path in [litecoin, ether] {
         api.wait(&path, TIMEOUT, |shown| {

@@ -18,7 +18,6 @@ use crate::{
     TransactionStatus,
 };
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use strongroom_chains::SignedTx;
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Network, State, TransferId, WalletId,
     deposit::BalanceKey,
@@ -280,14 +279,18 @@ impl UnbookedTransfer {
         // Several attempts can have the same transaction.
         let by_txid: BTreeMap<_, _> =
             attempts.map(|attempt| (&attempt.signed.transaction, attempt)).collect();
+        let mut losers = BTreeSet::new();
         for (txid, attempt) in by_txid {
             let (height, fee, has_paid) =
                 if let TransactionStatus::InBlock(block) = node.status(txid, height).await? {
                     let fee = block.cost.unwrap_or(attempt.authorized.fee);
                     (block.at.height, fee, block.succeeded && attempt.returns.is_none())
                 } else {
-                    let signed = SignedTx { raw: attempt.signed.raw.clone(), id: txid.clone() };
-                    match node.losing_outcome(&signed).await? {
+                    // A transaction that was signed twice can have two txids, but only one fee.
+                    if !losers.insert(&attempt.authorized.unsigned) {
+                        continue;
+                    }
+                    match node.losing_outcome(&attempt.authorized.unsigned).await? {
                         LosingOutcome::Charged { height, fee } => (height, fee, false),
                         LosingOutcome::Pending | LosingOutcome::Excluded => continue,
                     }

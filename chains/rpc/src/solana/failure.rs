@@ -1,11 +1,18 @@
 //! Finds out why one of our Solana transactions failed, and what that cost.
 
-use super::{ANY_VERSION, At, SolanaNode};
+use super::{
+    ANY_VERSION, At, SolanaNode,
+    receipt::{MAX_MENTIONS, Mention},
+};
 use crate::{ExecutionFailure, LosingOutcome, NodeError, transport::shorten};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_chains::{SignedTx, solana::blockhash};
-use strongroom_domain::{Amount, Reason, Txid, reasons};
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+use strongroom_chains::solana::{blockhash, receipt, signed_message, with_blank_signatures};
+use strongroom_domain::{Amount, Bytes, Digest, Reason, Txid, reasons};
 
 #[derive(Deserialize)]
 struct Response {
@@ -35,30 +42,77 @@ impl Meta {
     }
 }
 
+/// A finalized transaction that failed.
+#[derive(Clone, Copy)]
+struct Failed {
+    /// The hash of its message. `None` if it can't be one of ours.
+    message: Option<Digest>,
+    fee: Amount,
+}
+
+/// The failed transactions that mention a receipt. Anyone can add some, so each is fetched once.
+#[derive(Default)]
+pub(super) struct FailedMentions(Mutex<BTreeMap<Txid, Failed>>);
+
+impl FailedMentions {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Txid, Failed>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 impl SolanaNode {
-    /// Returns what a signed transaction cost that didn't take effect: its fee if it failed in a
-    /// finalized block, and nothing if it expired unmined. Implements
+    /// Returns what an attempt cost that didn't take effect: its fee if it failed in a finalized
+    /// block, and nothing if it expired unmined. Implements
     /// [`ChainNode::losing_outcome`](crate::ChainNode::losing_outcome).
-    pub(super) async fn find_lost_fee(
-        &self,
-        signed: &SignedTx,
-    ) -> Result<LosingOutcome, NodeError> {
-        const METHOD: &str = "isBlockhashValid";
-        let request = json!([blockhash(signed.raw.as_slice()), { "commitment": "confirmed" }]);
-        let is_valid: At<bool> = self.rpc.request(METHOD, request).await?;
-        let At { context, value: status } = self.signature_status(&signed.id).await?;
-        let Some(status) = status else {
-            // A lagging replica lacks the transaction's block, and reports a new blockhash as invalid.
-            let is_excluded = !is_valid.value
-                && context.slot >= is_valid.context.slot
-                && self.has_expired(signed).await == Some(true);
-            return Ok(if is_excluded { LosingOutcome::Excluded } else { LosingOutcome::Pending });
-        };
-        if status.err.is_null() || status.confirmation_status.as_deref() != Some("finalized") {
-            return Ok(LosingOutcome::Pending);
+    ///
+    /// The server can withhold a signature, which is also the txid. So this searches the history of
+    /// the transfer's receipt for the message, which the chain executes at most once.
+    pub(super) async fn find_lost_fee(&self, unsigned: &Bytes) -> Result<LosingOutcome, NodeError> {
+        let raw = with_blank_signatures(unsigned.as_slice());
+        // Signers sign nothing that lacks a receipt.
+        let Some(account) = receipt(&raw) else { return Ok(LosingOutcome::Excluded) };
+        // Expiry is read first, so that the history has every block that could include the attempt.
+        let expired_at = self.final_expiry(&raw).await?;
+        let message = Some(Digest::sha256(unsigned.as_slice()));
+        for Mention { signature, err, slot } in self.mentions(&account, expired_at).await? {
+            if !err.is_null() {
+                let failed = self.failed_transaction(signature).await?;
+                if failed.message == message {
+                    return Ok(LosingOutcome::Charged { height: slot, fee: failed.fee });
+                }
+            }
         }
-        let (_, meta) = self.finalized_transaction(&signed.id).await?;
-        Ok(LosingOutcome::Charged { height: status.slot, fee: Amount::new(meta.fee.into()) })
+        Ok(if expired_at.is_some() { LosingOutcome::Excluded } else { LosingOutcome::Pending })
+    }
+
+    /// Returns a finalized slot after which no block can include the transaction, if there is one.
+    async fn final_expiry(&self, raw: &[u8]) -> Result<Option<u64>, NodeError> {
+        let validity = |commitment: &'static str| {
+            let request = json!([blockhash(raw), { "commitment": commitment }]);
+            self.rpc.request::<At<bool>>("isBlockhashValid", request)
+        };
+        // A blockhash is also invalid in the blocks before its own, so the newest block comes first.
+        if validity("processed").await?.value || self.has_expired(raw).await != Some(true) {
+            return Ok(None);
+        }
+        let At { context, value: is_valid } = validity("finalized").await?;
+        Ok((!is_valid).then_some(context.slot))
+    }
+
+    async fn failed_transaction(&self, id: Txid) -> Result<Failed, NodeError> {
+        let cached = self.failed_mentions.lock().get(&id).copied();
+        if let Some(failed) = cached {
+            return Ok(failed);
+        }
+        let (raw, meta) = self.finalized_transaction(&id).await?;
+        let message = signed_message(&raw).map(Digest::sha256);
+        let failed = Failed { message, fee: Amount::new(meta.fee.into()) };
+        let mut cache = self.failed_mentions.lock();
+        if cache.len() > MAX_MENTIONS {
+            cache.clear();
+        }
+        cache.insert(id, failed);
+        Ok(failed)
     }
 
     /// See [`ChainNode::failure`](crate::ChainNode::failure).

@@ -64,6 +64,7 @@ pub struct SolanaNode {
     /// The progress of [`ChainNode::on_chain_balances`].
     progress: ScanProgress,
     ruled_out: receipt::RuledOut,
+    failed_mentions: failure::FailedMentions,
 }
 
 /// A response value, and the slot at which it was evaluated.
@@ -125,6 +126,7 @@ impl SolanaNode {
             blockhashes: Mutex::default(),
             progress: ScanProgress::default(),
             ruled_out: receipt::RuledOut::default(),
+            failed_mentions: failure::FailedMentions::default(),
         })
     }
 
@@ -163,17 +165,17 @@ impl SolanaNode {
         Ok(SolanaTxParams { blockhash, unit_price, rent })
     }
 
-    async fn signature_status(&self, id: &Txid) -> Result<At<Option<SignatureStatus>>, NodeError> {
+    async fn signature_status(&self, id: &Txid) -> Result<Option<SignatureStatus>, NodeError> {
         let request = json!([[id], { "searchTransactionHistory": true }]);
         let status: At<Vec<Option<SignatureStatus>>> =
             self.rpc.request("getSignatureStatuses", request).await?;
-        Ok(At { context: status.context, value: status.value.into_iter().next().flatten() })
+        Ok(status.value.into_iter().next().flatten())
     }
 
     /// See [`ChainNode::status`]. A failed transaction has no effect besides its fee, so it is
     /// reported as unknown, and another attempt follows.
     async fn transaction_status(&self, id: &Txid) -> Result<TransactionStatus, NodeError> {
-        let status = self.signature_status(id).await?.value;
+        let status = self.signature_status(id).await?;
         let Some(status) = status.filter(|status| status.err.is_null()) else {
             return Ok(TransactionStatus::Unknown);
         };
@@ -297,8 +299,8 @@ impl ChainNode for SolanaNode {
         self.explain_failure(id).await
     }
 
-    async fn losing_outcome(&self, signed: &SignedTx) -> Result<LosingOutcome, NodeError> {
-        self.find_lost_fee(signed).await
+    async fn losing_outcome(&self, unsigned: &Bytes) -> Result<LosingOutcome, NodeError> {
+        self.find_lost_fee(unsigned).await
     }
 
     async fn on_chain_balances(

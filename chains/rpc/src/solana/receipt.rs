@@ -9,7 +9,7 @@
 
 use super::SolanaNode;
 use crate::NodeError;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::{
     collections::BTreeSet,
@@ -22,12 +22,26 @@ use strongroom_domain::{Address, Bytes, Txid};
 const PAGE_SIZE: usize = 1_000;
 /// Ends the search if a node ignores `before`.
 const MAX_PAGES: usize = 50;
+/// The most transactions that a search lists, and that a cache of their contents holds.
+pub(super) const MAX_MENTIONS: usize = PAGE_SIZE * MAX_PAGES;
+
+/// The options of `getSignaturesForAddress`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct HistoryOptions<'a> {
+    commitment: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    before: Option<&'a Txid>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    min_context_slot: Option<u64>,
+}
 
 /// A transaction that references an account.
 #[derive(Deserialize)]
-struct Mention {
-    signature: Txid,
-    err: Value,
+pub(super) struct Mention {
+    pub(super) signature: Txid,
+    pub(super) err: Value,
+    pub(super) slot: u64,
 }
 
 /// The finalized transactions that mention a receipt, but didn't create it.
@@ -41,7 +55,7 @@ impl RuledOut {
 
     fn insert(&self, entry: (Address, Txid)) {
         let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if entries.len() > PAGE_SIZE * MAX_PAGES {
+        if entries.len() > MAX_MENTIONS {
             entries.clear();
         }
         entries.insert(entry);
@@ -55,7 +69,8 @@ impl SolanaNode {
         account: &Address,
     ) -> Result<Option<Bytes>, NodeError> {
         // Start with the oldest, because third parties learn the address from its creation.
-        for Mention { signature, err } in self.mentions(account).await?.into_iter().rev() {
+        for Mention { signature, err, .. } in self.mentions(account, None).await?.into_iter().rev()
+        {
             let entry = (account.clone(), signature);
             if !err.is_null() || self.ruled_out.contains(&entry) {
                 continue;
@@ -69,14 +84,17 @@ impl SolanaNode {
         Ok(None)
     }
 
-    /// Lists an account's history, newest first.
-    async fn mentions(&self, account: &Address) -> Result<Vec<Mention>, NodeError> {
+    /// Lists an account's finalized history, newest first. Fails if that ends before `min_slot`.
+    pub(super) async fn mentions(
+        &self,
+        account: &Address,
+        min_slot: Option<u64>,
+    ) -> Result<Vec<Mention>, NodeError> {
         let mut mentions: Vec<Mention> = Vec::new();
         for _ in 0..MAX_PAGES {
-            let options = match mentions.last() {
-                None => json!({ "commitment": "finalized" }),
-                Some(last) => json!({ "commitment": "finalized", "before": last.signature }),
-            };
+            let before = mentions.last().map(|last| &last.signature);
+            let options =
+                HistoryOptions { commitment: "finalized", before, min_context_slot: min_slot };
             let page: Vec<Mention> =
                 self.rpc.request("getSignaturesForAddress", json!([account, options])).await?;
             let is_full = page.len() == PAGE_SIZE;

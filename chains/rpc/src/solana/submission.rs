@@ -16,7 +16,10 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::PoisonError;
-use strongroom_chains::{Estimate, SignedTx, solana::blockhash};
+use strongroom_chains::{
+    Estimate, SignedTx,
+    solana::{blockhash, with_blank_signatures},
+};
 use strongroom_domain::{Bytes, Txid};
 
 /// The transaction failed the preflight simulation.
@@ -83,11 +86,7 @@ impl SolanaNode {
     /// Simulates an unsigned message, skipping signature verification and substituting the latest
     /// blockhash.
     pub(super) async fn run(&self, unsigned: &Bytes) -> Result<Estimate, NodeError> {
-        // A message's first byte is its number of signatures. Prepend that many zeroed ones to form
-        // a transaction.
-        let count = unsigned.as_slice().first().copied().unwrap_or_default();
-        let signatures = [0; 64].repeat(count.into());
-        let unsigned = [&[count][..], signatures.as_slice(), unsigned.as_slice()].concat();
+        let unsigned = with_blank_signatures(unsigned.as_slice());
         let options = json!({
             "encoding": "base64", "commitment": "confirmed", "sigVerify": false, "replaceRecentBlockhash": true,
         });
@@ -109,7 +108,7 @@ impl SolanaNode {
             Ok(id) => self.rpc.accepted(METHOD, &id, signed),
             Err(error) => interpret(error, verdict),
         };
-        match self.has_expired(signed).await {
+        match self.has_expired(signed.raw.as_slice()).await {
             Some(true) => Ok(after_expiry(&self.transaction_status(&signed.id).await?)),
             Some(false) => before_expiry(&self.rpc, response?),
             // A needless replacement is safe, because both attempts create the same receipt.
@@ -119,8 +118,8 @@ impl SolanaNode {
 
     /// Returns whether the transaction's blockhash has expired, or `None` if the lookup fails.
     /// Prefers the cached height, because a lagging node also reports a new blockhash as invalid.
-    pub(super) async fn has_expired(&self, signed: &SignedTx) -> Option<bool> {
-        let blockhash = blockhash(signed.raw.as_slice())?;
+    pub(super) async fn has_expired(&self, raw: &[u8]) -> Option<bool> {
+        let blockhash = blockhash(raw)?;
         let last = {
             let blockhashes = self.blockhashes.lock().unwrap_or_else(PoisonError::into_inner);
             blockhashes.iter().find(|(earlier, _)| *earlier == blockhash).map(|(_, last)| *last)

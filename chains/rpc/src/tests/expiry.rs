@@ -122,61 +122,36 @@ async fn a_solana_transaction_expires_with_its_blockhash() {
     }
 }
 
+/// The lookup doesn't get the attempt's signature, which a compromised server can withhold.
 #[tokio::test]
-async fn a_solana_attempt_is_free_only_if_a_node_past_its_expiry_lacks_it() {
-    use crate::LosingOutcome::{Excluded, Pending};
+async fn a_solana_attempt_is_free_only_if_it_expired_without_failing_in_a_block() {
+    use crate::LosingOutcome::{Charged, Excluded, Pending};
+    use base64::{Engine as _, engine::general_purpose::STANDARD};
     let signed = seeded(include_str!("../../../../tests/fuzz/seeds/node_solana-submit"));
-    for (is_valid, slot, outcome) in [(true, 9, Pending), (false, 8, Pending), (false, 9, Excluded)]
-    {
-        let responses = vec![
+    let own = signed.raw.0;
+    let unsigned = Bytes(strongroom_chains::solana::signed_message(&own).unwrap().to_vec());
+    let foreign = [own.as_slice(), &[0]].concat();
+    let charged = Charged { height: 7, fee: strongroom_domain::Amount::new(5_000) };
+    for (valid_in, failed, outcome) in [
+        (Some("processed"), &foreign, Pending),
+        (Some("finalized"), &foreign, Pending),
+        (None, &foreign, Excluded),
+        (Some("processed"), &own, charged),
+        (None, &own, charged),
+    ] {
+        let validity = |is_valid: bool| json!({ "context": { "slot": 9 }, "value": is_valid });
+        let meta = json!({ "err": "failed", "fee": 5_000, "preBalances": [], "postBalances": [] });
+        let transaction =
+            json!({ "transaction": [STANDARD.encode(failed), "base64"], "meta": meta });
+        let mention = json!({ "signature": signed.id, "slot": 7, "err": "failed" });
+        let mut responses = vec![
             ("getGenesisHash", json!(Network::SOLANA.reference())),
-            ("isBlockhashValid", json!({ "context": { "slot": 9 }, "value": is_valid })),
-            ("getSignatureStatuses", json!({ "context": { "slot": slot }, "value": [null] })),
+            ("getSignaturesForAddress", json!([mention])),
+            ("getTransaction", transaction),
         ];
+        responses.extend(valid_in.map(|commitment| (commitment, validity(true))));
+        responses.push(("isBlockhashValid", validity(false)));
         let node = connect(Network::SOLANA, serve(responses).await).unwrap();
-        assert_eq!(node.losing_outcome(&signed).await, Ok(outcome));
-    }
-}
-
-/// Returns a Tron block with this timestamp. Its ID ends in mainnet's chain ID, so it also passes
-/// the client's check of the genesis block.
-fn tron_block(time_ms: u64) -> Value {
-    json!({
-        "blockID": format!("{}2b6653dc", "0".repeat(56)),
-        "block_header": { "raw_data": { "number": 5, "timestamp": time_ms } },
-    })
-}
-
-#[tokio::test]
-async fn a_mined_tron_transaction_does_not_expire_while_a_replica_lacks_its_receipt() {
-    let signed = seeded(include_str!("../../../../tests/fuzz/seeds/node_tron-submit"));
-    let expires_ms = strongroom_chains::tron::expires_ms(signed.raw.as_slice()).unwrap();
-    let responses = vec![
-        ("broadcasthex", json!({ "code": "TRANSACTION_EXPIRATION_ERROR" })),
-        ("getblock", tron_block(expires_ms + 1)),
-        ("wallet/gettransactionbyid", json!({ "txID": signed.id })),
-        ("", json!({})),
-    ];
-    let node = connect(Network::TRON, serve(responses).await).unwrap();
-    assert_eq!(node.submit(&signed, 0).await, Ok(BroadcastOutcome::AlreadyKnown));
-}
-
-#[tokio::test]
-async fn a_tron_transaction_expires_with_a_later_final_block() {
-    let signed = seeded(include_str!("../../../../tests/fuzz/seeds/node_tron-submit"));
-    let expires_ms = strongroom_chains::tron::expires_ms(signed.raw.as_slice()).unwrap();
-    for code in ["DUP_TRANSACTION_ERROR", "OTHER_ERROR", "TAPOS_ERROR"] {
-        for time in [expires_ms, expires_ms + 1] {
-            let responses = vec![
-                ("broadcasthex", json!({ "code": code })),
-                ("getblock", tron_block(time)),
-                ("", json!({})),
-            ];
-            assert_eq!(
-                is_expired(Network::TRON, &signed, responses).await,
-                time > expires_ms,
-                "{code}"
-            );
-        }
+        assert_eq!(node.losing_outcome(&unsigned).await, Ok(outcome), "{valid_in:?}");
     }
 }

@@ -134,10 +134,10 @@ async fn a_solana_receipts_history_is_paged_and_its_transactions_are_fetched_onc
     let respond = move |method: &str, params: &Value| match method {
         "getGenesisHash" => json!("5eykt4UsFv8P8NJdTREpY1vzqKqZKvdpKuc147dw2N9d"),
         "getSignaturesForAddress" if params[1]["before"] == "spam" => {
-            json!([{ "signature": "oldest", "err": null }])
+            json!([{ "signature": "oldest", "slot": 1, "err": null }])
         }
         "getSignaturesForAddress" => {
-            Value::Array(vec![json!({ "signature": "spam", "err": "failed" }); 1_000])
+            Value::Array(vec![json!({ "signature": "spam", "slot": 2, "err": "failed" }); 1_000])
         }
         _ => {
             recorded.lock().unwrap().push(params[0].clone());

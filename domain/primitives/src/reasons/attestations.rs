@@ -8,8 +8,6 @@ use crate::{DepositId, Label, Timestamp, TransferId, UserId, WalletId, reason::I
 crate::define_reasons! {
     fact_deposit_confirmed(deposit: DepositId) =
         "deposit {deposit} is confirmed";
-    fact_transfer_paid(transfer: TransferId) =
-        "transfer {transfer} is paid";
     fact_transfer_unpaid(transfer: TransferId, attempt: u32) =
         "transfer {transfer} is unpaid as of attempt {attempt}";
     fact_reserves_held(wallet: WalletId, epoch: u32) =

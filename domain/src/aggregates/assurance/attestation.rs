@@ -11,7 +11,9 @@
 
 pub use super::reconciliation::{ClaimRecorded, Observed};
 use crate::aggregates::{
-    governance::ServiceAccountSignature, ledger::deposit::BlockRef, transfers::transfer::Transfer,
+    governance::ServiceAccountSignature,
+    ledger::deposit::BlockRef,
+    transfers::transfer::{Confirmed, Transfer},
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -19,7 +21,7 @@ use std::{
     fmt,
 };
 use strongroom_primitives::{
-    Amount, DepositId, ProposalId, Timestamp, TransferId, UserId, WalletId,
+    Amount, DepositId, Position, ProposalId, Timestamp, TransferId, UserId, WalletId,
     reason::{IntoReasonParam, ReasonParam},
     reasons,
 };
@@ -34,8 +36,6 @@ pub enum AttestedFact {
     /// The deposit is confirmed on chain, exactly as the log records it. For a balance deposit,
     /// the address held at least the reported balance after that block.
     Deposit(DepositId),
-    /// The transfer's payment is confirmed in the recorded block, at the recorded cost.
-    Paid(TransferId),
     /// Every attempt of the transfer, up to and including `attempt`, has expired without entering a
     /// block. Only for networks on which nothing but expiry invalidates a transaction.
     Unpaid {
@@ -78,14 +78,25 @@ pub enum ChainClaim {
 pub struct TransferOutcome {
     /// The transfer that the transaction ends.
     pub transfer: TransferId,
-    /// The number of the mined attempt.
+    /// The number of the mined attempt. For a payment with CPFP children, that is the last child,
+    /// which can't be in a block without the others.
     pub attempt: u32,
     /// The block that contains it.
     pub block: BlockRef,
     /// Whether it paid the destination. `false` for a cancellation or a failed transaction.
     pub is_paid: bool,
-    /// The fee that the network charged, in base units of the native asset.
+    /// What the network charged for all of the transfer's transactions, in base units of the native
+    /// asset.
     pub fee: Amount,
+}
+
+impl TransferOutcome {
+    /// Returns the outcome that a confirmation asserts. The attempt's signed transaction determines
+    /// everything else that the ledger posts, such as the amount paid and the change.
+    pub fn paid(transfer: TransferId, confirmed: &Confirmed) -> Self {
+        let (attempt, block) = (confirmed.last_attempt(), confirmed.block.clone());
+        Self { transfer, attempt, block, is_paid: true, fee: confirmed.fee }
+    }
 }
 
 impl ChainClaim {
@@ -146,20 +157,12 @@ impl AttestedFact {
         let transfer = attempts.request.intent.transfer;
         Some(Self::Unpaid { transfer, attempt: attempts.current.attempt })
     }
-
-    /// Returns the fact about a transfer that needs no claim: [`Self::Paid`] if the log records it
-    /// as confirmed, and otherwise [`Self::Unpaid`].
-    pub fn for_transfer(transfer: &Transfer) -> Option<Self> {
-        let Transfer::Confirmed(payment) = transfer else { return Self::unpaid(transfer) };
-        Some(Self::Paid(payment.attempts.request.intent.transfer))
-    }
 }
 
 impl fmt::Display for AttestedFact {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Deposit(id) => write!(f, "deposit {id} is confirmed"),
-            Self::Paid(id) => write!(f, "transfer {id} is paid"),
             Self::Unpaid { transfer, attempt } => {
                 write!(f, "transfer {transfer} is unpaid up to attempt {attempt}")
             }
@@ -177,7 +180,6 @@ impl IntoReasonParam for AttestedFact {
     fn into_param(self) -> ReasonParam {
         ReasonParam::Reason(match self {
             Self::Deposit(id) => reasons::fact_deposit_confirmed(id),
-            Self::Paid(id) => reasons::fact_transfer_paid(id),
             Self::Unpaid { transfer, attempt } => reasons::fact_transfer_unpaid(transfer, attempt),
             Self::Reserve { epoch, wallet } => reasons::fact_reserves_held(wallet, epoch),
             Self::Outcome(id) => reasons::fact_transfer_outcome(id),
@@ -201,6 +203,12 @@ impl Attestations {
     /// Returns the claims that the ledger hasn't followed yet.
     pub fn claims(&self) -> impl Iterator<Item = &ChainClaim> {
         self.claims.values().map(|recorded| &recorded.claim)
+    }
+
+    /// Returns the open claims that were recorded after the entry at `position`.
+    pub fn claims_after(&self, position: Position) -> impl Iterator<Item = &ChainClaim> {
+        let newer = self.claims.values().filter(move |recorded| recorded.after >= position);
+        newer.map(|recorded| &recorded.claim)
     }
 
     /// Returns the open claim that `fact` attests.

@@ -52,8 +52,8 @@ named_enum! {
         SeenDeposit = "a deposit is in a block",
         /// Posts nothing.
         Broadcast = "a transaction was broadcast",
-        /// Debits at most what was approved, and is attested before it is finalized.
-        Confirmation = "a transfer is confirmed",
+        /// Posts nothing, but keeps the ledger from following a later reorg.
+        Finality = "a transfer is final",
         /// Locks funds, but posts nothing.
         OpenClaim = "a reorg or an outcome awaits observers",
         /// Locks funds, but posts nothing.
@@ -72,13 +72,13 @@ named_enum! {
 pub fn evidence_for(state: &State, command: &Command) -> ChainEvidence {
     use ChainEvidence::{Attested, AttestedClaim, AttestedDeposit, NotNeeded, Unattested};
     use Command as C;
-    let outcome = |transfer: &TransferId, attempt, block: &BlockRef, is_paid, fee| {
+    let unpaid = |transfer: &TransferId, attempt, block: &BlockRef, fee| {
         let (transfer, block) = (*transfer, block.clone());
         AttestedClaim(ChainClaim::Outcome(TransferOutcome {
             transfer,
             attempt,
             block,
-            is_paid,
+            is_paid: false,
             fee,
         }))
     };
@@ -89,22 +89,16 @@ pub fn evidence_for(state: &State, command: &Command) -> ChainEvidence {
         C::RevertDeposit { deposit } => AttestedClaim(ChainClaim::DepositOrphaned(*deposit)),
 
         C::RecordBroadcast { .. } | C::RecordFound { .. } => Unattested(UnattestedFact::Broadcast),
-        C::ConfirmTransfer { transfer, confirmed, .. }
-            if state
-                .request(*transfer)
-                .is_ok_and(|request| confirmed.fee > request.fee_limit()) =>
-        {
-            outcome(transfer, confirmed.attempt, &confirmed.block, true, confirmed.fee)
+        C::ConfirmTransfer { transfer, confirmed, .. } => {
+            AttestedClaim(ChainClaim::Outcome(TransferOutcome::paid(*transfer, confirmed)))
         }
-        C::ConfirmTransfer { .. } => Unattested(UnattestedFact::Confirmation),
-        // Finalizing prunes the transaction, so a false confirmation would leave no trace.
-        C::FinalizeTransfer { transfer } => Attested(AttestedFact::Paid(*transfer)),
+        C::FinalizeTransfer { .. } => Unattested(UnattestedFact::Finality),
         C::RevertTransfer { transfer } => AttestedClaim(ChainClaim::PaymentOrphaned(*transfer)),
         C::FailTransferOnChain { transfer, attempt, block, fee, .. } => {
-            outcome(transfer, *attempt, block, false, *fee)
+            unpaid(transfer, *attempt, block, *fee)
         }
         C::ConfirmCancellation { transfer, canceled_on_chain: canceled, .. } => {
-            outcome(transfer, canceled.attempt, &canceled.block, false, canceled.fee)
+            unpaid(transfer, canceled.attempt, &canceled.block, canceled.fee)
         }
         C::ExpireAttempts { transfer, .. } => expired(*transfer),
         C::AuthorizeAttempt { transfer, attempt, .. }
@@ -255,7 +249,7 @@ fn check_claim(state: &State, claim: &ChainClaim) -> Result<(), Refusal> {
 /// On OP Stack networks, the L1 data fee can take it above the transfer's limit. If the policy
 /// requires no observer who could attest that, the excess is left to reconciliation.
 pub fn bookable_fee(state: &State, transfer: TransferId, fee: Amount) -> Amount {
-    let facts = [AttestedFact::Outcome(transfer), AttestedFact::Paid(transfer)];
+    let facts = [AttestedFact::Outcome(transfer), AttestedFact::PaymentOrphaned(transfer)];
     let required = facts.into_iter().find_map(|fact| observers::required(state, fact));
     match (required, state.transfer(transfer).unfinalized_attempts()) {
         (None | Some(0), Some(attempts)) => fee.min(attempts.request.fee_limit()),

@@ -99,7 +99,7 @@ pub fn fact_content(state: &State, fact: AttestedFact) -> Option<Digest> {
             let content = (seen, token_id(state, seen.asset), reverted_at, claim);
             hash_with_wallet(state, seen.wallet, &content)
         }
-        AttestedFact::Paid(id) | AttestedFact::PaymentOrphaned(id) => {
+        AttestedFact::PaymentOrphaned(id) => {
             let Transfer::Confirmed(payment) = state.transfers.get(&id)? else { return None };
             let content = (&payment.confirmed, &payment.attempts.undone, claim);
             hash_with_wallet(state, payment.attempts.request.intent.wallet, &content)
@@ -132,9 +132,7 @@ fn hash_with_attempts(
     attempts: &Attempts,
     content: &impl Serialize,
 ) -> Option<Digest> {
-    let signed = attempts.complete.values().map(|attempt| &attempt.authorized);
-    let superseded = attempts.superseded.values().map(|attempt| &attempt.authorized);
-    let authorized = signed.chain(superseded).chain([&attempts.current]);
+    let authorized = attempts.maybe_signed();
     let transactions: BTreeSet<_> =
         authorized.map(|attempt| Digest::sha256(attempt.unsigned.as_slice()).to_string()).collect();
     let request = &attempts.request;
@@ -194,8 +192,7 @@ pub(in crate::rules) fn required(state: &State, fact: AttestedFact) -> Option<u8
     };
     match fact {
         // A batch's transactions are attested once for the batch, not for each member.
-        AttestedFact::Paid(id)
-        | AttestedFact::Unpaid { transfer: id, .. }
+        AttestedFact::Unpaid { transfer: id, .. }
         | AttestedFact::Outcome(id)
         | AttestedFact::PaymentOrphaned(id)
             if state.transfer(id).batch().is_some() =>
@@ -220,7 +217,7 @@ pub(in crate::rules) fn required(state: &State, fact: AttestedFact) -> Option<u8
             for_wallet(seen.wallet, seen.asset).filter(|_| is_asserted)
         }
         AttestedFact::Outcome(id) => for_transfer(&state.transfer(id).attempts()?.request),
-        AttestedFact::Paid(id) | AttestedFact::PaymentOrphaned(id) => {
+        AttestedFact::PaymentOrphaned(id) => {
             let Transfer::Confirmed(payment) = state.transfers.get(&id)? else { return None };
             for_transfer(&payment.attempts.request)
         }

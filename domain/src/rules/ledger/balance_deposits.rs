@@ -12,14 +12,13 @@
 
 use crate::{
     aggregates::{
-        assurance::attestation::AttestedFact,
         ledger::{
             deposit::{self, BalanceKey, Deposit, DepositOrigin, DepositSeen},
             wallet::{ActiveWallet, SpentFunds},
         },
         transfers::transfer::Transfer,
     },
-    rules::{DecisionResult, Events, missing_observers},
+    rules::{DecisionResult, Events},
     state::State,
 };
 use std::ops::RangeInclusive;
@@ -64,14 +63,12 @@ pub fn creditable_surplus(
     Ok(balance.saturating_sub(counted))
 }
 
-/// Whether observers have attested that the open transfer was paid in a block up to `height`.
-fn is_attested_by(state: &State, id: TransferId, height: u64) -> bool {
+/// Whether the open transfer was paid in a block up to `height`. Observers have attested its block.
+fn is_paid_by(state: &State, id: TransferId, height: u64) -> bool {
     matches!(state.transfer(id), Transfer::Confirmed(paid) if paid.confirmed.block.height <= height)
-        && missing_observers(state, AttestedFact::Paid(id)) == 0
 }
 
-/// Returns what the ledger has deducted from `key` for a transfer that may not have left by
-/// `height`.
+/// Returns what the ledger has deducted from `key` for a transfer that hadn't left by `height`.
 fn doubtful_outflow(
     state: &State,
     id: TransferId,
@@ -82,7 +79,7 @@ fn doubtful_outflow(
         && let Some(SpentFunds::Nonce(reservation)) = &payment.spent
         && payment.attempts.request.intent.wallet == key.wallet
         && reservation.payer(key.asset) == key.path
-        && !is_attested_by(state, id, height)
+        && !is_paid_by(state, id, height)
     {
         let intent = &payment.attempts.request.intent;
         let spent = intent.outflows(payment.confirmed.paid, payment.confirmed.fee)?;
@@ -91,20 +88,14 @@ fn doubtful_outflow(
     Ok(Amount::ZERO)
 }
 
-/// Returns how much more an internal transfer may have brought to `key` than the ledger has added.
-/// Any authorized attempt counts, because the server can conceal its signature.
+/// Returns how much an unconfirmed internal transfer may have brought to `key`. Any authorized
+/// attempt counts, because the server can conceal its signature.
 fn doubtful_inflow(state: &State, id: TransferId, key: BalanceKey) -> Option<Amount> {
-    let transfer = state.transfer(id);
-    let request = &transfer.unfinalized_attempts()?.request;
+    let request = &state.transfer(id).attempts()?.request;
     let intent = &request.intent;
     let receiver = request.kind.receiver()?;
-    if state.balance_key(receiver, &intent.destination, intent.asset) != Some(key) {
-        return None;
-    }
-    let Transfer::Confirmed(payment) = transfer else { return Some(intent.amount) };
-    // An attempt with a lower fee would have delivered more.
-    (!is_attested_by(state, id, u64::MAX))
-        .then(|| intent.amount.saturating_sub(payment.confirmed.paid))
+    (state.balance_key(receiver, &intent.destination, intent.asset) == Some(key))
+        .then_some(intent.amount)
 }
 
 /// Whether a contract could still take the token after `height`. The ledger deducts a call's whole
@@ -112,7 +103,7 @@ fn doubtful_inflow(state: &State, id: TransferId, key: BalanceKey) -> Option<Amo
 fn has_allowance(state: &State, key: BalanceKey, height: u64) -> bool {
     let token = state.policy().ok().and_then(|policy| policy.tokens.get(key.asset));
     let Some(token) = token.filter(|_| key.path == AddressPath::OMNIBUS) else { return false };
-    let is_doubtful = |id| state.transfer(id).is_open() && !is_attested_by(state, id, height);
+    let is_doubtful = |id| state.transfer(id).is_open() && !is_paid_by(state, id, height);
     state.allowances.values().any(|allowance| {
         allowance.wallet == key.wallet
             && allowance.token == *token.id.contract()

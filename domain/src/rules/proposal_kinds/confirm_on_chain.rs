@@ -11,7 +11,7 @@ use crate::{
         approvals::proposal::ConfirmOnChain,
         assurance::attestation::{AttestedFact, ObservedBy, TransferOutcome},
         compliance::screening::ScreeningSubject,
-        transfers::transfer::{Confirmed, ReturnPurpose, Transfer},
+        transfers::transfer::ReturnPurpose,
     },
     rules::{assurance::observers, compliance::screening, fact_content},
 };
@@ -45,7 +45,6 @@ impl ProposalAction for ConfirmOnChain {
                 Message::default().field("REJECT:", "the log's record of this has changed")
             }
             AttestedFact::Deposit(id) => deposit_facts(state, names, id),
-            AttestedFact::Paid(id) => describe_confirmation(state, id),
             AttestedFact::Unpaid { transfer, .. } => {
                 describe_transfer(state, names, transfer).and(transactions(state, transfer))
             }
@@ -69,23 +68,6 @@ impl ProposalAction for ConfirmOnChain {
     }
 }
 
-/// Shows the transaction, block and fee of a confirmed transfer.
-fn describe_confirmation(state: &State, id: TransferId) -> Message {
-    let Some(Transfer::Confirmed(payment)) = state.transfers.get(&id) else {
-        return Message::default();
-    };
-    let network = payment.attempts.request.intent.network();
-    let Confirmed { transaction, cpfp, block, fee, .. } = &payment.confirmed;
-    let child =
-        cpfp.map(|_| phrase!("transaction {}, in the block below", payment.last_transaction()));
-    Message::default()
-        .field("Succeeded:", phrase!("transaction {}", transaction))
-        .fields("CPFP child:", child)
-        .field("On:", network)
-        .field("Block:", phrase!("{} {}", block.height, block.hash))
-        .field("Fee:", quantity(state, *fee, network.native_asset()))
-}
-
 /// Shows the transaction, result, block and fee that the server claims for a transfer.
 fn describe_outcome(state: &State, id: TransferId) -> Message {
     let outcome = state.reconciliation.attestations.claimed_outcome(id);
@@ -93,9 +75,14 @@ fn describe_outcome(state: &State, id: TransferId) -> Message {
         return Message::default();
     };
     let TransferOutcome { attempt, block, is_paid, fee, .. } = outcome;
-    let mined = attempts.complete.get(attempt).map(|mined| &mined.signed.transaction);
+    let mined = attempts.txid(*attempt);
+    // A CPFP child pays the destination nothing, so approvers must also look up its payment.
+    let payment = attempts.package(*attempt).ok().and_then(|package| package.first().copied());
+    let payment =
+        payment.map(|payment| &payment.signed.transaction).filter(|id| Some(*id) != mined);
     let message = Message::default()
         .fields("Mined:", mined)
+        .fields("CPFP child of:", payment)
         .field("Result:", if *is_paid { "the destination was paid" } else { "NOTHING was paid" })
         .field("Block:", phrase!("{} {}", block.height, block.hash))
         .field("Fee:", quantity(state, *fee, attempts.request.intent.network().native_asset()));

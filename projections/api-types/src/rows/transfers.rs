@@ -146,8 +146,8 @@ row! {
         block_height: Option<u64>,
         /// The hash of the block at `block_height`.
         block_hash: Option<BlockHash>,
-        /// How many observers have attested that the payment is in this block. They attest only
-        /// until there are as many as the policy requires, and a reorg resets the count. A
+        /// How many observers have attested the transaction's result, block and fee. They attest
+        /// only until there are as many as the policy requires, and a reorg resets the count. A
         /// confirmation by compliance officers replaces the observers, but isn't counted.
         attestations: usize,
         /// The observers that `attestations` counts.

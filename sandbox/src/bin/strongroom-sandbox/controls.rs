@@ -13,7 +13,7 @@ use strongroom_api_types::objects::{Address, Deposit, Transaction, Wallet};
 use strongroom_api_types::responses::{MirrorReport, MirrorState};
 use strongroom_api_types::{DepositState, WalletState};
 use strongroom_chains::parse_address;
-use strongroom_domain::{Amount, Asset, DepositId, MAX_DEPOSIT, Network, Rounding};
+use strongroom_domain::{Amount, Asset, DepositId, MAX_DEPOSIT, Network, Rounding, reasons};
 use strongroom_sandbox::deployment::demo::requests::{Fees, Fund, Mine, Reorg, Settings};
 use strongroom_sandbox::deployment::demo::{
     BITCOIN, Demo, ETHEREUM, FEE_CACHE_MS, LITECOIN, NETWORKS, SANCTIONED_ACCOUNT, TOKEN,
@@ -117,7 +117,8 @@ impl Sandbox {
     pub(crate) fn attend(&self) {
         if self.auto_mine {
             let transactions = self.client.list::<Transaction>("/transactions?state=broadcast");
-            let mut waiting: Vec<_> = transactions.iter().map(|row| row.asset).collect();
+            let unconfirmed = transactions.iter().filter(|row| !awaits_observers(row));
+            let mut waiting: Vec<_> = unconfirmed.map(|row| row.asset).collect();
             waiting.extend(self.deposits(DepositState::Confirming).iter().map(|row| row.asset));
             for network in NETWORKS {
                 if waiting.iter().any(|asset| asset.network() == network) {
@@ -178,14 +179,7 @@ impl Sandbox {
             || self.mirror_client.read::<MirrorReport>("/mirror").state == MirrorState::Halted;
         if lie != self.lie {
             self.lie = Lie::None;
-            let height = node_height(&self.demo.deployment, LITECOIN);
             self.demo.nodes.tell(Lie::None);
-            let invalidated = height - node_height(&self.demo.deployment, LITECOIN);
-            if invalidated > 0 {
-                let blocks = u32::try_from(invalidated).expect("few blocks") + CONFIRMED_DEPTH;
-                self.mine_blocks(LITECOIN, blocks);
-                self.await_scan(LITECOIN)?;
-            }
             self.demo.mirror.liar().tell(Lie::None);
             if is_halted() {
                 self.demo.mirror.resume();
@@ -416,6 +410,12 @@ impl Sandbox {
         })?;
         Ok(height)
     }
+}
+
+/// Returns whether a transaction waits for attestations, rather than for blocks.
+fn awaits_observers(transaction: &Transaction) -> bool {
+    let reason = transaction.unverified.as_ref().and_then(|live| live.state_reason.as_ref());
+    reason.is_some_and(|reason| reason.code == reasons::awaiting_observers::CODE)
 }
 
 /// btcd can neither mine a block without its mempool's transactions, nor restart with them.

@@ -84,9 +84,8 @@ impl NodeLiar {
         Self { memory, runtime }
     }
 
-    /// Begins or ends [`Lie::Confirmation`]. At its end, the withheld transactions are broadcast, and
-    /// the blocks that supposedly contain them are invalidated. Mine a longer branch then, so that
-    /// the server corrects its log.
+    /// Begins or ends [`Lie::Confirmation`]. At its end, the withheld transactions are broadcast.
+    /// The server corrects its claims once they are confirmed.
     pub fn tell(&self, lie: Lie) {
         let mut memory = lock(&self.memory);
         memory.misreports_outcomes = lie == Lie::Confirmation;
@@ -95,8 +94,7 @@ impl NodeLiar {
         }
         let withheld = std::mem::take(&mut memory.withheld);
         drop(memory);
-        for Withheld { block, call } in withheld.into_values() {
-            self.runtime.block_on(call.ask("invalidateblock", json!([block]))).expect("a node");
+        for Withheld { call, .. } in withheld.into_values() {
             self.runtime.block_on(call.send()).expect("a running node");
         }
     }

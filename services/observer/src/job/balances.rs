@@ -19,16 +19,14 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    Address, Amount, Digest, Network, State, Timestamp, TransferId, WalletId,
+    Address, Amount, Digest, Network, State, Timestamp, WalletId,
     attestation::AttestedFact,
-    fact_content, missing_observers,
+    fact_content,
     reconciliation::{DiscrepancyKind, Gap, ReconciledRecord},
     reserves::Reserve,
-    transfer::Transfer,
 };
 use strongroom_rpc::{
-    AddressSelection, FundsLocation, SLICES, ScanResult, SliceRotation, TransactionStatus,
-    WalletScan,
+    AddressSelection, FundsLocation, SLICES, ScanResult, SliceRotation, WalletScan,
 };
 use strongroom_worker::{Next, StateReason, StepError, after};
 
@@ -118,9 +116,7 @@ impl<L: ObservedLog> Observer<L> {
                 balances.gaps_noted_at = self.custody.now();
             }
             for (fact, content, wallet, reserve) in &claims {
-                if holds_reserve(chain, *wallet, reserve, &result).await?
-                    && self.are_payments_on_chain(chain, *wallet).await?
-                {
+                if holds_reserve(chain, *wallet, reserve, &result).await? {
                     self.agree(*fact, *content);
                 }
             }
@@ -196,32 +192,6 @@ impl<L: ObservedLog> Observer<L> {
         let busy = || StepError::Unavailable(reasons::observer_node_busy());
         let (on_chain_balances, _) = scan.response.as_mut().await?.ok_or_else(busy)?;
         Ok(Some(scan.compare(&self.custody, on_chain_balances).await?))
-    }
-
-    /// Returns whether the chain has each of the wallet's confirmed payments that observers haven't
-    /// attested yet. A fabricated one would lower the log's balance, and so hide a loss of that
-    /// size.
-    async fn are_payments_on_chain(
-        &self,
-        chain: &Chain,
-        wallet: WalletId,
-    ) -> Result<bool, StepError> {
-        let payments: Vec<_> = self.custody.read_state(|state| {
-            let unobserved_payment = |id: &TransferId| {
-                let Transfer::Confirmed(payment) = state.transfers.get(id)? else { return None };
-                let is_unobserved = missing_observers(state, AttestedFact::Paid(*id)) > 0;
-                (is_unobserved && payment.attempts.request.intent.wallet == wallet)
-                    .then(|| (payment.last_transaction().clone(), payment.confirmed.block.height))
-            };
-            state.open_transfers.iter().filter_map(unobserved_payment).collect()
-        });
-        for (transaction, height) in &payments {
-            let status = chain.node().status(transaction, *height).await?;
-            if !matches!(status, TransactionStatus::InBlock(inclusion) if inclusion.succeeded) {
-                return Ok(false);
-            }
-        }
-        Ok(true)
     }
 }
 

@@ -48,14 +48,17 @@ impl<L: ObservedLog> Observer<L> {
         });
         let Some((claim, confirmations, content)) = open else { return Ok(Next::Done) };
         if scratch.confirmed_content != Some(content) {
-            let objection = match claim {
-                OpenClaim::Outcome(outcome) => outcome.objection(chain, confirmations).await?,
-                OpenClaim::Reorg(block) => objection_to_reorg(chain, &block, confirmations).await?,
+            let objection = match &claim {
+                OpenClaim::Outcome(outcome) => outcome.objection(chain).await?,
+                OpenClaim::Reorg(block) => objection_to_reorg(chain, block, confirmations).await?,
             };
             if let Some(objection) = objection {
                 return Ok(self.disagree(reasons::claim_contradicted(fact, objection), scratch));
             }
             scratch.confirmed_content = Some(content);
+            if let OpenClaim::Outcome(outcome) = claim {
+                self.remember_verified(*outcome);
+            }
         }
         self.agree(fact, content);
         // This polls, because the entry that acts on the claim is in another stream, and so doesn't

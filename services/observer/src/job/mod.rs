@@ -8,7 +8,7 @@
 //! | a chain, and single blocks | each final block, for deposits that the log lacks | `deposits.rs` |
 //! | a deposit | the log's deposit with its block | `deposits.rs` |
 //! | a balance deposit | the reported balance with the chain's | `balance_deposits.rs` |
-//! | a transfer | a confirmed payment with its block, or whether all attempts have expired | `transfers.rs` |
+//! | a transfer | a booked payment with its block, or whether all attempts have expired | `transfers.rs` |
 //! | a claim | a reported reorg or outcome with the chain | `claims.rs` |
 //! | balances | wallets with their chain, also for proofs of reserves | `balances.rs` |
 //!
@@ -22,7 +22,11 @@ mod claims;
 mod deposits;
 mod transfers;
 
-use self::{balances::BalancesScratch, chain::Chain, transfers::TransferScratch};
+use self::{
+    balances::BalancesScratch,
+    chain::Chain,
+    transfers::{MinedTransaction, TransferScratch},
+};
 use crate::reasons;
 use serde::Deserialize;
 use std::{
@@ -33,7 +37,7 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    DepositId, Digest, Network, Reason, State, Stream, Timestamp, TransferId, UserId,
+    DepositId, Digest, Network, Position, Reason, State, Stream, Timestamp, TransferId, UserId,
     attestation::{AttestedFact, MAX_FACTS},
     awaits_observer, fact_content,
     governance::Role,
@@ -116,6 +120,11 @@ pub struct Observer<L> {
     settings: ObserverSettings,
     /// The facts that the nodes have confirmed, each with the hash of the log's claim at that time.
     unsigned: Mutex<BTreeMap<AttestedFact, Digest>>,
+    /// The claimed outcomes that the nodes have confirmed, which need no second lookup once they are
+    /// booked.
+    verified: Mutex<BTreeMap<TransferId, MinedTransaction>>,
+    /// The entry up to which claims have been woken.
+    claims_woken: Mutex<Position>,
     /// Triggers an item's next step.
     requests: mpsc::UnboundedSender<ObserverItem>,
 }
@@ -182,9 +191,10 @@ impl<L: ObservedLog> Job for Observer<L> {
 
     fn items(&self) -> Vec<ObserverItem> {
         let chains = self.chains.keys().copied().map(ObserverItem::Chain);
-        let mut items: Vec<_> =
-            chains.chain(self.balance_items()).chain(self.claim_items()).collect();
+        let mut items: Vec<_> = chains.chain(self.balance_items()).collect();
         self.custody.read_state(|state| {
+            let claims = state.reconciliation.attestations.claims();
+            items.extend(claims.map(|claim| ObserverItem::Claim(claim.fact())));
             items.extend(
                 state.deposits_pending_screening.iter().copied().map(ObserverItem::Deposit),
             );
@@ -198,7 +208,7 @@ impl<L: ObservedLog> Job for Observer<L> {
             Wakeup::Entry(Stream::Deposit(id)) => vec![ObserverItem::Deposit(id)],
             Wakeup::Entry(Stream::Transfer(id)) => vec![ObserverItem::Transfer(id)],
             Wakeup::Entry(Stream::Reconciliation) => {
-                [self.balance_items(), self.claim_items()].concat()
+                [self.balance_items(), self.new_claim_items()].concat()
             }
             Wakeup::Entry(Stream::Reserves) => self.balance_items(),
             // Earlier signatures don't count after a change of the governance configuration.
@@ -249,16 +259,29 @@ impl<L: ObservedLog> Observer<L> {
             .map(|(network, pool)| (network, Chain::new(network, pool, settings.poll())))
             .collect();
         let (requests, requested) = mpsc::unbounded_channel();
-        (Self { custody, chains, settings, unsigned: Mutex::default(), requests }, requested)
+        let observer = Self {
+            custody,
+            chains,
+            settings,
+            unsigned: Mutex::default(),
+            verified: Mutex::default(),
+            claims_woken: Mutex::default(),
+            requests,
+        };
+        (observer, requested)
     }
 
     fn balance_items(&self) -> Vec<ObserverItem> {
         self.chains.keys().copied().map(ObserverItem::Balances).collect()
     }
 
-    fn claim_items(&self) -> Vec<ObserverItem> {
+    /// Returns the claims that were recorded since the last call. Every transfer has one, so waking
+    /// all open claims for each would take quadratic time.
+    fn new_claim_items(&self) -> Vec<ObserverItem> {
         self.custody.read_state(|state| {
-            let claims = state.reconciliation.attestations.claims();
+            let mut woken = self.claims_woken.lock().unwrap_or_else(PoisonError::into_inner);
+            let position = std::mem::replace(&mut *woken, state.head.position);
+            let claims = state.reconciliation.attestations.claims_after(position);
             claims.map(|claim| ObserverItem::Claim(claim.fact())).collect()
         })
     }

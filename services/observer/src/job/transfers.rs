@@ -1,7 +1,7 @@
 //! Checks the transactions of transfers against the observer's own nodes, and attests what they
 //! confirm.
 //!
-//! A payment that the log reports as confirmed must be in its block. Observers must also see that
+//! The ledger books a payment only once observers have found it in its block. They must also see that
 //! no *attempt* (one of the transactions built for a transfer) can still pay, before the transfer's
 //! funds are released. The same holds before it gets a new attempt on a network where only expiry
 //! keeps the old ones from paying too.
@@ -12,18 +12,19 @@
 
 use super::{ObservedLog, Observer, ObserverScratch, chain::Chain};
 use crate::reasons;
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    sync::{MutexGuard, PoisonError},
+};
 use strongroom_chains::{DecodedTx, TransferContext};
 use strongroom_domain::{
     Amount, Digest, Network, Reason, State, Timestamp, TransferId, Txid,
     attestation::{AttestedFact, TransferOutcome},
-    bookable_fee,
-    deposit::BlockRef,
-    fact_content,
-    transfer::{Confirmed, ReturnPurpose, SignedAttempt, Transfer},
+    bookable_fee, fact_content,
+    transfer::{ReturnPurpose, Transfer},
     wallet::ConflictKey,
 };
-use strongroom_rpc::{Inclusion, LosingAttempts, TransactionStatus};
+use strongroom_rpc::{LosingAttempts, TransactionStatus};
 use strongroom_worker::{Next, StateReason, StepError};
 
 /// The number of poll intervals between checks of an open transfer.
@@ -31,28 +32,27 @@ const POLLS_PER_LOOK: u32 = 5;
 
 #[derive(Default)]
 pub(super) struct TransferScratch {
-    /// The payment that the log has reported as confirmed. It is kept here because, if no rule
-    /// requires observers, the server can finalize it at once, which prunes its transaction from
-    /// the state.
-    payment: Option<ClaimedPayment>,
+    /// The payment that the log has booked. It is kept here because, if no rule requires observers,
+    /// the server can finalize it at once, which prunes its transaction from the state.
+    payment: Option<MinedTransaction>,
     is_payment_on_chain: bool,
 }
 
+/// The transaction that has ended a transfer, according to a claim or a confirmation in the log.
 #[derive(PartialEq, Eq)]
-struct ClaimedPayment {
+pub(super) struct MinedTransaction {
     network: Network,
-    confirmed: Confirmed,
-    /// The fees of the payment and its CPFP children, which every reader of the log has compared
-    /// with their signed bytes. On UTXO networks, this is exactly what they cost.
+    outcome: TransferOutcome,
+    transaction: Txid,
+    returns: Option<ReturnPurpose>,
+    /// The fee according to the signed bytes, for nodes that report none. That of a CPFP child
+    /// includes its ancestors'.
     signed_fee: Amount,
     /// The highest fee that the ledger can debit.
     bookable_fee: Amount,
-    /// The last CPFP child, which can't be in a block without the others, or else the payment.
-    transaction: Txid,
     losers: LosingAttempts,
-    /// The confirmations that the policy requires.
+    /// The confirmations that it needs.
     confirmations: u32,
-    content: Digest,
 }
 
 /// A transfer that can only end unpaid, or get another attempt, once its transactions have expired.
@@ -65,11 +65,13 @@ struct ExpiringTransfer {
 
 /// The outcome that the server claims for a transfer, with the transactions that it concerns.
 pub(super) struct ClaimedOutcome {
-    outcome: TransferOutcome,
-    mined: SignedAttempt,
-    losers: LosingAttempts,
-    /// The confirmations that no reorg is expected to undo.
-    finalized_after: u32,
+    mined: MinedTransaction,
+    /// `None` for a payment. It releases no funds, so an unreadable attempt must not hold it up.
+    rivals: Option<RivalAttempts>,
+}
+
+/// The attempts that must be unable to pay before a transfer ends unpaid.
+struct RivalAttempts {
     /// Whether nothing but its expiry excludes a transaction.
     must_expire: bool,
     /// Whether the transactions have an account nonce.
@@ -91,26 +93,15 @@ impl<L: ObservedLog> Observer<L> {
             transfer_scratch.note(state, id);
             self.expiring_transfer(state, id)
         });
-        if let Some(objection) = self.objection_to_payment(transfer_scratch).await? {
+        if let Some(objection) = self.objection_to_payment(id, transfer_scratch).await? {
             return Ok(self.disagree(objection, scratch));
         }
-        if let Some(payment) =
-            transfer_scratch.payment.as_ref().filter(|_| transfer_scratch.is_payment_on_chain)
-        {
-            self.agree(AttestedFact::Paid(id), payment.content);
-        }
-        let Some(chain) = chain else { return Ok(Next::Done) };
-        let reverted = self.custody.read_state(|state| reverted_payments(state, id));
-        if let Some(reverted) = &reverted
-            && let Some(objection) = reverted.objection(chain).await?
-        {
-            return Ok(self.disagree(objection, scratch));
-        }
-        let pause = self.settings.poll().saturating_mul(POLLS_PER_LOOK);
-        let polling = Next::Wait(self.wait(reasons::awaiting_transfer_outcome(), pause));
+        let Some(chain) = chain else {
+            self.verified().remove(&id);
+            return Ok(Next::Done);
+        };
         let Some(expiring) = expiring else {
-            let idle = Next::Wait(StateReason::new(reasons::awaiting_transfer_entry()));
-            return Ok(if reverted.is_some() { polling } else { idle });
+            return Ok(Next::Wait(StateReason::new(reasons::awaiting_transfer_entry())));
         };
         let is_unpaid = scratch.confirmed_content == Some(expiring.content)
             || have_expired(chain, &expiring.attempts).await?;
@@ -118,7 +109,8 @@ impl<L: ObservedLog> Observer<L> {
             scratch.confirmed_content = Some(expiring.content);
             self.agree(expiring.fact, expiring.content);
         }
-        Ok(polling)
+        let pause = self.settings.poll().saturating_mul(POLLS_PER_LOOK);
+        Ok(Next::Wait(self.wait(reasons::awaiting_transfer_outcome(), pause)))
     }
 
     fn expiring_transfer(&self, state: &State, id: TransferId) -> Option<ExpiringTransfer> {
@@ -129,54 +121,54 @@ impl<L: ObservedLog> Observer<L> {
         Some(ExpiringTransfer { fact, content: fact_content(state, fact)?, attempts })
     }
 
-    /// Returns why the chain contradicts the payment in the log, or `None` if it doesn't or no
-    /// payment is confirmed.
+    /// Returns why the chain contradicts the booked payment, or `None` if it doesn't or there is none.
+    ///
+    /// This only raises an alert. It matters if no observer was required, or if others attested the
+    /// payment.
     async fn objection_to_payment(
         &self,
+        id: TransferId,
         scratch: &mut TransferScratch,
     ) -> Result<Option<Reason>, StepError> {
         let unchecked = scratch.payment.as_ref().filter(|_| !scratch.is_payment_on_chain);
-        let Some(ClaimedPayment {
-            network,
-            confirmed,
-            signed_fee,
-            bookable_fee,
-            transaction,
-            losers,
-            confirmations,
-            ..
-        }) = unchecked
-        else {
-            return Ok(None);
-        };
-        let Some(chain) = self.chains.get(network) else { return Ok(None) };
-        let Confirmed { block, fee, .. } = confirmed;
-        let mut status = status_with_total_fee(chain, transaction, block, losers).await?;
-        if let TransactionStatus::InBlock(Inclusion { cost: Some(cost), .. }) = &mut status {
-            *cost = (*cost).min(*bookable_fee);
+        let Some(payment) = unchecked else { return Ok(None) };
+        let Some(chain) = self.chains.get(&payment.network) else { return Ok(None) };
+        let verified = self.verified().remove(&id);
+        if verified.as_ref() != Some(payment)
+            && let Err(objection) = payment.compare(chain).await?
+        {
+            let (txid, height) = (&payment.transaction, payment.outcome.block.height);
+            return Ok(Some(reasons::confirmation_contradicted(
+                txid,
+                height,
+                chain.network,
+                objection,
+            )));
         }
-        let expected = ExpectedInclusion {
-            block,
-            fee: *fee,
-            signed_fee: *signed_fee,
-            confirmations: *confirmations,
-        };
-        let objection = match expected.compare(*network, status) {
-            Err(objection) => objection,
-            Ok(Inclusion { succeeded: false, .. }) => reasons::transaction_failed_in_block(),
-            Ok(_) => {
-                scratch.is_payment_on_chain = true;
-                return Ok(None);
+        scratch.is_payment_on_chain = true;
+        Ok(None)
+    }
+
+    /// Notes that the chain bears out a claim.
+    pub(super) fn remember_verified(&self, claimed: ClaimedOutcome) {
+        let id = claimed.mined.outcome.transfer;
+        self.custody.read_state(|state| {
+            // Once the transfer has ended, no further step may come to remove the entry.
+            if state.reconciliation.attestations.claimed_outcome(id).is_some() {
+                self.verified().insert(id, claimed.mined);
             }
-        };
-        Ok(Some(reasons::confirmation_contradicted(transaction, block.height, *network, objection)))
+        });
+    }
+
+    fn verified(&self) -> MutexGuard<'_, BTreeMap<TransferId, MinedTransaction>> {
+        self.verified.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl TransferScratch {
-    /// Tracks the payment that the log reports as confirmed, and drops it after a reorg.
+    /// Tracks the payment that the log has booked, and drops it after a reorg.
     fn note(&mut self, state: &State, id: TransferId) {
-        let payment = claimed_payment(state, id);
+        let payment = booked_payment(state, id);
         if state.open_transfers.contains(&id) && payment != self.payment {
             self.payment = payment;
             self.is_payment_on_chain = false;
@@ -184,154 +176,104 @@ impl TransferScratch {
     }
 }
 
-fn claimed_payment(state: &State, id: TransferId) -> Option<ClaimedPayment> {
+fn booked_payment(state: &State, id: TransferId) -> Option<MinedTransaction> {
     // A batch's transaction is looked up once for all members, each of which has only a share of
     // its fee.
     let transfer = state.transfers.get(&id).filter(|transfer| transfer.batch().is_none())?;
     let Transfer::Confirmed(payment) = transfer else { return None };
-    let network = payment.attempts.request.intent.network();
-    Some(ClaimedPayment {
-        network,
-        confirmed: payment.confirmed.clone(),
-        signed_fee: payment.attempts.package_fee(payment.confirmed.last_attempt()).ok()?,
-        bookable_fee: bookable_fee(state, id, Amount::new(u128::MAX)).max(payment.confirmed.fee),
-        losers: LosingAttempts::new(&payment.attempts, &payment.confirmed.transaction),
-        transaction: payment.last_transaction().clone(),
-        confirmations: *state.governance.in_force().ok()?.policy.confirmations.get(&network)?,
-        content: fact_content(state, AttestedFact::Paid(id))?,
-    })
+    MinedTransaction::from_state(state, TransferOutcome::paid(id, &payment.confirmed))
 }
 
-/// The signed payments of a transfer that the log has reverted. A compromised server gets a truthful
-/// attestation of a reorg by confirming a payment in an invented block.
-struct RevertedPayments {
-    /// The last transaction of each package. A payment rightly stays reverted while only its CPFP
-    /// child is missing from the chain.
-    transactions: Vec<Txid>,
-    /// Where a node without a transaction index starts to search.
-    height: u64,
-    confirmations: u32,
-}
-
-fn reverted_payments(state: &State, id: TransferId) -> Option<RevertedPayments> {
-    let attempts = state.transfers.get(&id)?.attempts()?;
-    let policy = &state.governance.in_force().ok()?.policy;
-    let payments = attempts.complete.values().filter(|attempt| {
-        attempt.returns != Some(ReturnPurpose::Cancellation)
-            && !attempts.has_child(attempt.authorized.attempt)
-    });
-    Some(RevertedPayments {
-        height: attempts.undone.as_ref()?.height,
-        transactions: payments.map(|attempt| attempt.signed.transaction.clone()).collect(),
-        confirmations: *policy.confirmations.get(&attempts.request.intent.network())?,
-    })
-}
-
-impl RevertedPayments {
-    /// Returns an objection if one of the payments is confirmed on chain.
-    async fn objection(&self, chain: &Chain) -> Result<Option<Reason>, StepError> {
-        for transaction in &self.transactions {
-            if let TransactionStatus::InBlock(Inclusion {
-                succeeded: true, confirmations, at, ..
-            }) = chain.node().status(transaction, self.height).await?
-                && confirmations >= u64::from(self.confirmations)
-            {
-                return Ok(Some(reasons::reverted_payment_confirmed(transaction, at.height)));
-            }
-        }
-        Ok(None)
-    }
-}
-
-/// Looks up the transaction that ended a transfer, and adds the fees of the `losers` to its cost.
-async fn status_with_total_fee(
-    chain: &Chain,
-    transaction: &Txid,
-    block: &BlockRef,
-    losers: &LosingAttempts,
-) -> Result<TransactionStatus, StepError> {
-    let node = chain.node();
-    let mut status = node.status(transaction, block.height).await?;
-    if let TransactionStatus::InBlock(Inclusion { cost: Some(cost), .. }) = &mut status {
-        let pending = || StepError::Unavailable(reasons::awaiting_transfer_outcome());
-        *cost = losers.total_fee(node.as_ref(), *cost).await?.ok_or_else(pending)?;
-    }
-    Ok(status)
-}
-
-/// Where the log places a transaction, and at what cost.
-struct ExpectedInclusion<'a> {
-    block: &'a BlockRef,
-    fee: Amount,
-    /// The fee according to the signed bytes, for nodes that report none.
-    signed_fee: Amount,
-    confirmations: u32,
-}
-
-impl ExpectedInclusion<'_> {
-    /// Returns the transaction's inclusion, or how the node's `status` contradicts the log.
-    fn compare(&self, network: Network, status: TransactionStatus) -> Result<Inclusion, Reason> {
-        let TransactionStatus::InBlock(inclusion) = status else {
-            return Err(reasons::transaction_not_in_block());
+impl MinedTransaction {
+    fn from_state(state: &State, outcome: TransferOutcome) -> Option<Self> {
+        let id = outcome.transfer;
+        let attempts = state.transfers.get(&id)?.unfinalized_attempts()?;
+        let network = attempts.request.intent.network();
+        let mined = attempts.complete.get(&outcome.attempt)?;
+        let policy = &state.governance.in_force().ok()?.policy;
+        // Any outcome but a payment releases funds, so it must be final.
+        let confirmations = if outcome.is_paid {
+            *policy.confirmations.get(&network)?
+        } else {
+            policy.finalized_after(network)
         };
-        let (asset, cost) = (network.native_asset(), inclusion.cost.unwrap_or(self.signed_fee));
-        if inclusion.at != *self.block {
+        let signed_fee = if mined.is_cpfp() {
+            attempts.package_fee(outcome.attempt).ok()?
+        } else {
+            mined.authorized.fee
+        };
+        Some(Self {
+            network,
+            transaction: mined.signed.transaction.clone(),
+            returns: mined.returns,
+            signed_fee,
+            bookable_fee: bookable_fee(state, id, Amount::new(u128::MAX)).max(outcome.fee),
+            losers: LosingAttempts::new(state, attempts, mined).ok()?,
+            confirmations,
+            outcome,
+        })
+    }
+
+    /// Returns whether the transaction succeeded, or how the chain contradicts the log.
+    async fn compare(&self, chain: &Chain) -> Result<Result<bool, Reason>, StepError> {
+        let TransferOutcome { ref block, is_paid, fee, .. } = self.outcome;
+        let node = chain.node();
+        let status = node.status(&self.transaction, block.height).await?;
+        let TransactionStatus::InBlock(inclusion) = status else {
+            return Ok(Err(reasons::transaction_not_in_block()));
+        };
+        let cost = inclusion.cost.unwrap_or(self.signed_fee);
+        let pending = || StepError::Unavailable(reasons::awaiting_transfer_outcome());
+        let cost = self.losers.total_fee(node.as_ref(), cost).await?.ok_or_else(pending)?;
+        let (asset, cost) = (self.network.native_asset(), cost.min(self.bookable_fee));
+        let has_paid = inclusion.succeeded && self.returns != Some(ReturnPurpose::Cancellation);
+        Ok(if inclusion.at != *block {
             Err(reasons::transaction_in_other_block(inclusion.at.height, inclusion.at.hash))
-        } else if cost != self.fee {
-            Err(reasons::transaction_fee_differs(asset.amount(cost), asset.amount(self.fee)))
+        } else if cost != fee {
+            Err(reasons::transaction_fee_differs(asset.amount(cost), asset.amount(fee)))
         } else if inclusion.confirmations < u64::from(self.confirmations) {
             Err(reasons::block_unconfirmed(self.confirmations))
+        } else if has_paid != is_paid {
+            Err(reasons::transaction_result_differs())
         } else {
-            Ok(inclusion)
-        }
+            Ok(inclusion.succeeded)
+        })
     }
 }
 
 impl ClaimedOutcome {
     pub(super) fn from_state(state: &State, outcome: &TransferOutcome) -> Option<Self> {
+        let mined = MinedTransaction::from_state(state, outcome.clone())?;
+        if outcome.is_paid {
+            return Some(Self { mined, rivals: None });
+        }
         let context = TransferContext::from_state(state, outcome.transfer).ok()?;
-        let policy = &state.governance.in_force().ok()?.policy;
-        let mined = context.attempts.complete.get(&outcome.attempt)?.clone();
-        Some(Self {
-            outcome: outcome.clone(),
-            losers: LosingAttempts::new(context.attempts, &mined.signed.transaction),
-            mined,
-            finalized_after: policy.finalized_after(context.wallet.active_wallet.network),
+        let rivals = RivalAttempts {
             must_expire: context.next_at().ok()?.is_some(),
             has_nonce: matches!(context.shared().ok()?, Some(ConflictKey::Nonce(_))),
             attempts: context.decode_all().ok()?,
-        })
+        };
+        Some(Self { mined, rivals: Some(rivals) })
     }
 
-    /// Returns why the chain contradicts the outcome, or `None` if it doesn't. A payment needs the
-    /// policy's `confirmations`. Any other outcome releases funds, so it must be final.
-    pub(super) async fn objection(
-        &self,
-        chain: &Chain,
-        confirmations: u32,
-    ) -> Result<Option<Reason>, StepError> {
-        let TransferOutcome { attempt, ref block, is_paid, fee, .. } = self.outcome;
-        let SignedAttempt { returns, authorized, signed, .. } = &self.mined;
-        let confirmations = if is_paid { confirmations } else { self.finalized_after };
-        let expected = ExpectedInclusion { block, fee, signed_fee: authorized.fee, confirmations };
-        let status = status_with_total_fee(chain, &signed.transaction, block, &self.losers).await?;
-        let has_succeeded = match expected.compare(chain.network, status) {
-            Ok(inclusion) => inclusion.succeeded,
+    /// Returns why the chain contradicts the outcome, or `None` if it doesn't.
+    pub(super) async fn objection(&self, chain: &Chain) -> Result<Option<Reason>, StepError> {
+        let MinedTransaction { outcome, transaction, returns, .. } = &self.mined;
+        let has_succeeded = match self.mined.compare(chain).await? {
+            Ok(has_succeeded) => has_succeeded,
             Err(objection) => return Ok(Some(objection)),
         };
-        if is_paid != (has_succeeded && returns.is_none()) {
-            return Ok(Some(reasons::transaction_result_differs()));
-        }
-        let has_ended = if is_paid {
-            true
-        } else if self.must_expire {
-            let is_other = |other: &&DecodedTx| other.id.as_ref() != Some(&signed.transaction);
-            let others: Vec<_> = self.attempts.values().filter(is_other).cloned().collect();
+        let Some(RivalAttempts { must_expire, has_nonce, attempts }) = &self.rivals else {
+            return Ok(None);
+        };
+        let has_ended = if *must_expire {
+            let is_other = |other: &&DecodedTx| other.id.as_ref() != Some(transaction);
+            let others: Vec<_> = attempts.values().filter(is_other).cloned().collect();
             have_expired(chain, &others).await?
         } else {
-            let mined = self.attempts.get(&attempt);
-            excludes(self.has_nonce, *returns, has_succeeded)
-                && mined.is_some_and(|mined| conflicts_with_all(mined, &self.attempts))
+            let mined = attempts.get(&outcome.attempt);
+            excludes(*has_nonce, *returns, has_succeeded)
+                && mined.is_some_and(|mined| conflicts_with_all(mined, attempts))
         };
         Ok((!has_ended).then(reasons::other_attempt_can_pay))
     }

@@ -20,7 +20,7 @@ use strongroom_domain::{
     reasons,
     reconciliation::ReconciliationEvent,
     reserves::Proven,
-    transfer::{CanceledOnChain, ReturnAuthorized, ReturnPurpose},
+    transfer::{CanceledOnChain, Confirmed, ReturnAuthorized, ReturnPurpose},
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -338,6 +338,23 @@ fn failed_payment(cluster: &mut Cluster, ether: &TestWallet) -> Command {
     Command::FailTransferOnChain { transfer, attempt: 1, block, fee, reason }
 }
 
+/// Has the signer sign a withdrawal. Returns the command that declares it paid.
+fn confirmed_payment(cluster: &mut Cluster, ether: &TestWallet) -> Command {
+    let (transfer, _) = attempt_payment(&mut cluster.ledger, ether);
+    cluster.sign(ether, transfer);
+    let signed = &cluster.ledger.state.transfers[&transfer];
+    let confirmed = Confirmed {
+        attempt: 1,
+        cpfp: None,
+        transaction: signed.transaction().unwrap().to_owned(),
+        vout: 0,
+        block: later_block(),
+        paid: signed.request().unwrap().intent.amount,
+        fee: Amount::new(FEE),
+    };
+    Command::ConfirmTransfer { transfer, confirmed, change: Vec::new() }
+}
+
 /// Has the signer sign a withdrawal, which the server hides, and its cancellation. Returns the
 /// command that declares the cancellation final.
 fn canceled_payment(cluster: &mut Cluster, ether: &TestWallet) -> Command {
@@ -405,6 +422,12 @@ fn signers_stop_at_what_too_few_observers_have_seen() {
         &mut cluster,
         case!("an unattested failure of a signed withdrawal", Stops(ObserversMissing)),
         failure,
+    );
+    let confirmation = confirmed_payment(&mut cluster, &ether);
+    assert_needs_observers(
+        &mut cluster,
+        case!("an unattested confirmation of a signed withdrawal", Stops(ObserversMissing)),
+        confirmation,
     );
     let next_attempt = retried_payment(&mut cluster.ledger, &tron);
     assert_needs_observers(

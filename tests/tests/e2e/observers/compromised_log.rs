@@ -13,7 +13,9 @@ use strongroom_commands::{Bus, CommandError, Request};
 use strongroom_domain::deposit::{BlockRef, Deposit, DepositSeen};
 use strongroom_domain::reserves::{Counted, OnChain};
 use strongroom_domain::transfer::{AttemptSigned, AttemptsExpired, CanceledOnChain, Confirmed};
-use strongroom_domain::{Actor, Amount, Command, DepositId, Digest, TransferId};
+use strongroom_domain::{
+    Actor, Amount, ChainEvidence, Command, DepositId, Digest, ErrorCode, TransferId, evidence_for,
+};
 use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::Deployment;
 use strongroom_sandbox::journey::CONFIRMED_DEPTH;
@@ -84,10 +86,10 @@ impl CompromisedLog {
         let paid = attempts.request.intent.amount;
         let confirmed =
             Confirmed { attempt, cpfp: None, transaction, vout: 0, block, paid, fee: Amount::ZERO };
-        self.append(Command::ConfirmTransfer { transfer, confirmed, change: Vec::new() }).unwrap();
+        self.claim_outcome(Command::ConfirmTransfer { transfer, confirmed, change: Vec::new() });
     }
 
-    /// Confirms a signed payment in its real block, but without a fee.
+    /// Claims that a signed payment is in this block, and has cost no fee.
     pub(super) fn hide_fee(&self, transfer: TransferId, block: BlockRef) {
         let command = self.bus.read(|state| {
             let attempts = state.transfers[&transfer].attempts().unwrap();
@@ -100,7 +102,20 @@ impl CompromisedLog {
                 Confirmed { attempt, cpfp: None, transaction, vout: 0, block, paid, fee };
             Command::ConfirmTransfer { transfer, confirmed, change }
         });
-        self.append(command).unwrap();
+        self.claim_outcome(command);
+    }
+
+    /// Records the claim that a confirmation needs, and checks that this doesn't suffice to book it.
+    fn claim_outcome(&self, confirmation: Command) {
+        let evidence = self.bus.read(|state| evidence_for(state, &confirmation));
+        let ChainEvidence::AttestedClaim(claim) = evidence else { panic!("{evidence:?}") };
+        self.append(Command::RecordClaim(claim)).unwrap();
+        let result = self.append(confirmation);
+        let is_refused = matches!(
+            &result,
+            Err(CommandError::Refused(refusal)) if refusal.code == ErrorCode::ObserversMissing
+        );
+        assert!(is_refused, "an unattested confirmation gave {result:?}");
     }
 
     /// Claims, in the open proof of reserves, that the wallet of a real deposit holds its full

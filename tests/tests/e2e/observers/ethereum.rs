@@ -190,7 +190,7 @@ impl ObservedWallet {
         self.restart_observer();
         self.observer_node.await_call("eth_getTransactionByHash");
         self.observer_node.await_call("eth_getBalance");
-        let is_paid = |fact: &AttestedFact| matches!(fact, AttestedFact::Paid(_));
+        let is_paid = |fact: &AttestedFact| matches!(fact, AttestedFact::Outcome(_));
         wait_until("the observer has signed the payment", || {
             logged::attested_facts(&self.strongroom).iter().any(is_paid)
         });
@@ -200,7 +200,8 @@ impl ObservedWallet {
     /// Needs no wait: such an alert would have come before the one about the hidden deposit.
     fn the_withdrawal_has_raised_no_alert(&self) {
         for subject in self.alerts.subjects() {
-            let is_false = subject.starts_with("transfer") || subject.starts_with("balances");
+            let is_false =
+                ["transfer", "claim", "balances"].iter().any(|kind| subject.starts_with(*kind));
             assert!(!is_false, "an honest withdrawal has raised an alert about {subject}");
         }
     }
@@ -242,7 +243,7 @@ impl ObservedWallet {
     }
 
     fn a_false_confirmation_raises_an_alert(&mut self) {
-        println!("the log calls a payment confirmed that no block has");
+        println!("the log claims a payment that no block has");
         let (_, amount, max_fee) = amounts(NETWORK);
         let staff = &self.strongroom.staff;
         let destination = self.destination.clone();
@@ -253,7 +254,7 @@ impl ObservedWallet {
         self.strongroom.restart_server(|stopped| {
             CompromisedLog::open(stopped).claim_confirmed(transfer.parse().unwrap());
         });
-        self.alerts.await_alert(&format!("transfer {transfer}"));
+        self.alerts.await_alert(&format!("claim that transfer {transfer}"));
     }
 
     fn set_balance(&self, wei: u128) {

@@ -41,6 +41,8 @@ use super::{AlertReceiver, await_signature, enroll_observer};
 const FINALIZED_AFTER: u32 = 8;
 /// Longer than a transaction is valid on Tron, in seconds.
 const TRON_EXPIRY_S: u32 = 3_700;
+/// More blocks than a transaction is valid for on Solana.
+const SOLANA_EXPIRY_BLOCKS: u32 = 151;
 /// The number of the only proof of reserves.
 const EPOCH: u32 = 1;
 
@@ -403,6 +405,10 @@ fn real_cancellations_release_the_funds(strongroom: &Deployment, payments: &[Can
     for payment in payments {
         if payment.must_expire() {
             strongroom.networks.tron().halt(TRON_EXPIRY_S);
+        }
+        // The payment's signature may have been withheld, so it can cost a fee until it expires.
+        if payment.network().funds().retries_after_failure() {
+            strongroom.networks.mine(payment.network(), SOLANA_EXPIRY_BLOCKS);
         }
         // Some nodes show a block only once others follow it.
         strongroom.networks.mine(payment.network(), FINALIZED_AFTER + CONFIRMED_DEPTH);

@@ -1,4 +1,4 @@
-//! A compromised server records a confirmed withdrawal with a fee of zero. The observer, which
+//! A compromised server claims that a withdrawal was paid without a fee. The observer, which
 //! independently checks the log against its own node, must raise an alert instead of attesting it.
 //!
 //! Nodes of UTXO networks don't report fees, so the observer takes them from the signed
@@ -16,7 +16,7 @@ use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Withdrawal, amounts, text};
 use strongroom_sandbox::regtest::BitcoinRegtest as _;
 
 use super::compromised_log::CompromisedLog;
-use super::{await_signature, enroll_observer};
+use super::enroll_observer;
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 
@@ -28,6 +28,7 @@ fn a_hidden_fee_is_not_attested() {
     let (deposited, amount, max_fee) = amounts(NETWORK);
     strongroom.deposit(&custody, deposited);
     let alerts = enroll_observer(&mut strongroom);
+    strongroom.observer().start();
     let payment = Withdrawal { custody, destination, amount: amount / 10, max_fee };
     let honest = strongroom.staff.start_withdrawal(&payment);
     strongroom.settle(NETWORK, &honest);
@@ -35,6 +36,10 @@ fn a_hidden_fee_is_not_attested() {
     strongroom.staff.await_state(&false_fee, &[TransferState::Broadcast]);
     let [honest, false_fee] = [honest, false_fee].map(|id| id.parse().unwrap());
     strongroom.restart_server(|stopped| {
+        // Without its node, the server doesn't correct the attacker's claim.
+        let config = std::fs::read_to_string(stopped.server.config()).unwrap();
+        let config = config.replace(&stopped.networks.litecoin.url(), "http://127.0.0.1:1");
+        std::fs::write(stopped.server.config(), config).unwrap();
         stopped.networks.mine(NETWORK, 1);
         let tip = stopped.networks.litecoin.must("getblockchaininfo", json!([]));
         let (height, hash) = (tip["blocks"].as_u64().unwrap(), text(&tip, "bestblockhash").into());
@@ -42,9 +47,9 @@ fn a_hidden_fee_is_not_attested() {
         CompromisedLog::open(stopped).hide_fee(false_fee, BlockRef { height, hash });
     });
 
-    strongroom.observer().start();
-    await_signature(&strongroom, AttestedFact::Paid(honest));
-    alerts.await_alert(&format!("transfer {false_fee}"));
+    alerts.await_alert(&format!("claim that transfer {false_fee}"));
     assert!(strongroom.observer().output().contains("its fee was"), "the alert has another cause");
-    assert!(!logged::attested_facts(&strongroom).contains(&AttestedFact::Paid(false_fee)));
+    let attested = logged::attested_facts(&strongroom);
+    assert!(attested.contains(&AttestedFact::Outcome(honest)));
+    assert!(!attested.contains(&AttestedFact::Outcome(false_fee)));
 }

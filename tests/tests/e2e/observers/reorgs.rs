@@ -4,9 +4,7 @@
 //! The server first records a *claim* that a deposit or payment has left the chain. It can revert
 //! the deposit or payment only after the observer has attested that claim.
 
-use strongroom_api_types::TransferState;
 use strongroom_domain::attestation::ChainClaim;
-use strongroom_domain::deposit::BlockRef;
 use strongroom_domain::{Command, DepositId, Network};
 use strongroom_harness::logged;
 use strongroom_harness::prelude::*;
@@ -14,7 +12,7 @@ use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, Withdrawal, amounts};
 
 use super::compromised_log::CompromisedLog;
-use super::{await_signature, enroll_observer};
+use super::enroll_observer;
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 
@@ -46,8 +44,9 @@ fn only_a_real_reorg_reverts_a_deposit() {
     let unbacked = Withdrawal { custody: victim, ..payment.clone() };
     let (transfer, proposal) = strongroom.staff.request_withdrawal(&unbacked);
     strongroom.observer().kill();
+    let claims = logged::claims(&strongroom);
     strongroom.networks.litecoin.reorg_away(&txid);
-    super::wait_until("the server has claimed the reorg", || logged::claims(&strongroom) == 2);
+    super::wait_until("the server has claimed the reorg", || logged::claims(&strongroom) > claims);
     strongroom.staff.approve(&proposal);
     strongroom.staff.await_reason(&transfer, "balance_disputed");
 
@@ -59,41 +58,4 @@ fn only_a_real_reorg_reverts_a_deposit() {
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     strongroom.settle(NETWORK, &transfer);
     strongroom.audit_and_stop();
-}
-
-/// The attacker confirms a withdrawal in an invented block, and then claims that a reorg removed
-/// it. The observer attests that, because the block really isn't on the chain. But the payment is,
-/// so the observer raises an alert when the log reverts it.
-#[test]
-fn reverting_a_paid_withdrawal_raises_an_alert() {
-    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
-    let custody = strongroom.staff.open_account(NETWORK);
-    let destination = strongroom.allowlisted_address(NETWORK);
-    let (deposited, amount, max_fee) = amounts(NETWORK);
-    strongroom.deposit(&custody, deposited);
-    enroll_observer(&mut strongroom);
-    let id =
-        strongroom.staff.start_withdrawal(&Withdrawal { custody, destination, amount, max_fee });
-    strongroom.staff.await_state(&id, &[TransferState::Broadcast]);
-    let transfer = id.parse().unwrap();
-    let claim = ChainClaim::PaymentOrphaned(transfer);
-    strongroom.restart_server(|stopped| {
-        // Without its node, the server doesn't correct the attacker's entries.
-        let config = std::fs::read_to_string(stopped.server.config()).unwrap();
-        let config = config.replace(&stopped.networks.litecoin.url(), "http://127.0.0.1:1");
-        std::fs::write(stopped.server.config(), config).unwrap();
-        stopped.networks.mine(NETWORK, CONFIRMED_DEPTH);
-        let log = CompromisedLog::open(stopped);
-        let invented = BlockRef { hash: "ab".repeat(32).into(), ..log.deposits().remove(0).block };
-        log.hide_fee(transfer, invented);
-        log.append(Command::RecordClaim(claim.clone())).unwrap();
-    });
-    strongroom.observer().start();
-    await_signature(&strongroom, claim.fact());
-    strongroom.restart_server(|stopped| {
-        CompromisedLog::open(stopped).append(Command::RevertTransfer { transfer }).unwrap();
-    });
-    let observer = strongroom.observer();
-    let is_alert = |line: &str| line.contains("ALERT") && line.contains("the log has reverted");
-    super::wait_until("the observer objects", || observer.output().lines().any(is_alert));
 }

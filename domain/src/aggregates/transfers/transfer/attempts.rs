@@ -171,6 +171,13 @@ impl Attempts {
         ErrorCode::AttemptState.refuse(reasons::attempt_not_current(self.current.attempt, attempt))
     }
 
+    /// Returns each attempt that signers may have signed, even if the log lacks its signature.
+    pub fn maybe_signed(&self) -> impl Iterator<Item = &AttemptAuthorized> {
+        let signed = self.complete.values().map(|attempt| &attempt.authorized);
+        let superseded = self.superseded.values().map(|attempt| &attempt.authorized);
+        signed.chain(superseded).chain(self.signed.is_none().then_some(&self.current))
+    }
+
     /// Returns the txid of an attempt, if it is signed.
     pub(crate) fn txid(&self, attempt: u32) -> Option<&Txid> {
         self.complete.get(&attempt).map(|complete| &complete.signed.transaction)
@@ -561,7 +568,7 @@ impl Attempts {
         if !network.funds().retries_after_failure() {
             return network.highest_cost(winner.authorized.fee);
         }
-        let fees = self.complete.values().map(|signed| signed.authorized.fee);
+        let fees = self.maybe_signed().map(|attempt| attempt.fee);
         fees.fold(Amount::ZERO, Amount::saturating_add).min(self.request.fee_limit())
     }
 

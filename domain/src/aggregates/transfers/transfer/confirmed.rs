@@ -8,7 +8,7 @@ use super::{Attempts, Confirmed, Reverted, Transfer};
 use crate::aggregates::{approvals::proposal::Votes, ledger::wallet::SpentFunds};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use strongroom_primitives::{AccountId, Amount, OutPoint, Txid};
+use strongroom_primitives::{AccountId, Amount, OutPoint};
 
 /// A confirmed transfer that a reorg can still undo.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -29,13 +29,6 @@ pub struct ConfirmedTransfer {
 impl ConfirmedTransfer {
     pub(super) const fn new(attempts: Attempts, confirmed: Confirmed) -> Self {
         Self { attempts, confirmed, spent: None, holds: BTreeMap::new(), change: Vec::new() }
-    }
-
-    /// Returns the transaction in [`Confirmed::block`]: the last CPFP child, which can't be on
-    /// chain without its ancestors, or else the payment.
-    pub fn last_transaction(&self) -> &Txid {
-        let last = self.attempts.complete.get(&self.confirmed.last_attempt());
-        last.map_or(&self.confirmed.transaction, |last| &last.signed.transaction)
     }
 
     pub(super) fn revert(&self) -> Reverted {

@@ -74,11 +74,15 @@ fn cancellation_approved() -> CancellationApproved {
 /// The history of a transfer of 100 with a max fee of 10, whose first attempt (fee 4) is authorized
 /// but not yet signed.
 fn attempted() -> Vec<TransferEvent> {
+    attempted_on(Network::LITECOIN_REGTEST)
+}
+
+fn attempted_on(network: Network) -> Vec<TransferEvent> {
     let intent = withdrawal_intent(
         TransferId(Uuid::from_u128(3)),
         strongroom_primitives::AccountId(Uuid::from_u128(4)),
         strongroom_primitives::WalletId(Uuid::from_u128(5)),
-        Network::LITECOIN_REGTEST.native_asset(),
+        network.native_asset(),
         "rltc1qexchange".parse().expect("an address"),
         100,
         MAX_FEE.units(),
@@ -96,6 +100,19 @@ fn stuck(more: Vec<TransferEvent>) -> Vec<TransferEvent> {
 fn when_stuck(command: Command, more: Vec<TransferEvent>) -> Result<Vec<TransferEvent>, ErrorCode> {
     let given = given::<Transfer>(stuck(more));
     crate::aggregates::Aggregate::decide(given.is(), command).map_err(|refusal| refusal.code)
+}
+
+/// Attempt 1 may have failed on chain, with a signature that the server kept out of the log.
+#[test]
+fn a_solana_fee_can_include_that_of_an_attempt_without_a_signature() {
+    let mut history = attempted_on(Network::SOLANA);
+    history.push(attempt(2, 5).into());
+    history.push(signed(2).into());
+    let given = given::<Transfer>(history);
+    for (fee, is_accepted) in [(9, true), (10, false)] {
+        let command = Command::Confirm(confirmed(2, None, fee));
+        assert_eq!(crate::aggregates::Aggregate::decide(given.is(), command).is_ok(), is_accepted);
+    }
 }
 
 #[test]

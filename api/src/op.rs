@@ -175,6 +175,7 @@ ops! {
     RecordDrill = "record_drill",
     RecordErasure = "record_erasure",
     RecordList = "record_list",
+    RecordScans = "record_scans",
     RecordScreening = "record_screening",
     RelayApprovalKey = "relay_approval_key",
     RelayVote = "relay_vote",

@@ -14,7 +14,9 @@ use std::{
     time::Duration,
 };
 use strongroom_chains::TxParams;
-use strongroom_domain::{Address, DepositId, Network, Priority, deposit::BlockRef};
+use strongroom_domain::{
+    Address, DepositId, Network, Priority, deposit::BlockRef, scan::SignedScans,
+};
 use strongroom_rpc::{ChainNode, MAX_SCAN_LAG, NodePool};
 use tokio::time::Instant;
 
@@ -139,6 +141,15 @@ impl ChainNodes {
     /// Like [`Self::last_tip`], but `None` until the log has the deposits of all blocks up to it.
     pub fn recorded_tip(&self, network: Network) -> Option<BlockRef> {
         self.tips().get(&network).filter(|seen| seen.is_recorded).map(|seen| seen.tip.clone())
+    }
+
+    /// Returns the networks whose scan ends above the [last tip](Self::last_tip), or that have none.
+    /// [`strongroom_domain::Command::RecordScans`] must skip them.
+    pub fn scans_above_tip(&self, signed: &SignedScans) -> BTreeSet<Network> {
+        let above = signed.scans.iter().filter(|(network, scan)| {
+            self.last_tip(**network).is_none_or(|tip| tip.height < scan.block.height)
+        });
+        above.map(|(network, _)| *network).collect()
     }
 
     /// Records the node's tip, and returns whether it is new.

@@ -81,6 +81,10 @@ static EXAMPLES: &[(&str, &str)] = &[
         "RecordAttestation.attestation",
         r#"{"facts":[{"deposit":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"}],"signed":{"service_account":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e10","at":"2026-01-31T12:00:00.000000Z","signature":"e5564300c360ac72"}}"#,
     ),
+    (
+        "RecordScans.scans",
+        r#"{"scans":{},"log":1234,"signed":{"service_account":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e10","at":"2026-01-31T12:00:00.000000Z","signature":"e5564300c360ac72"}}"#,
+    ),
     ("EmergencyHalt.officer", ID),
     ("halt", ID),
     (

@@ -81,7 +81,7 @@ use approvals::{
     proposal::{self, NewProposal},
     veto_period,
 };
-use assurance::{evidence, observers, reconciliation, reserves};
+use assurance::{evidence, observers, reconciliation, reserves, scans};
 use compliance::{clients, screening};
 use keys::{ceremony, key_backup, key_change, rotation, signers};
 use ledger::{accounts, capacity, deposits, issuer_freezes, labels, overdrafts, wallets};
@@ -282,6 +282,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::FindDiscrepancy(discrepancy) => reconciliation::find(state, discrepancy),
         C::ResolveDiscrepancy(resolved) => reconciliation::resolve(state, resolved),
         C::Observe(attestation) => observers::observe(state, &attestation, now),
+        C::RecordScans { scans, skipped } => scans::record(state, scans, &skipped, now),
         C::RecordClaim(claim) => evidence::record_claim(state, claim),
         C::WithdrawClaim { fact } => evidence::withdraw_claim(state, fact),
         C::OpenReserves => reserves::open_by_schedule(state, now),

@@ -18,6 +18,7 @@ use crate::aggregates::{
         attestation::{Attestation, AttestedFact, ChainClaim},
         reconciliation::{DiscrepancyFound, DiscrepancyResolved},
         reserves,
+        scan::SignedScans,
     },
     compliance::{clients, data_subjects, sanctions_lists, screening},
     governance::{Initialized, LogRolledBack, UserSuspended},
@@ -42,6 +43,7 @@ use crate::aggregates::{
     },
 };
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use strongroom_primitives::{
     AccountId, Address, Amount, Asset, Bytes, ClientId, DepositId, Digest, KeyId, Label,
     LabelTarget, Network, OutPoint, ProposalId, Reason, SignerId, Timestamp, TransferId, UserId,
@@ -380,6 +382,14 @@ pub enum Command {
     ResolveDiscrepancy(DiscrepancyResolved),
     /// Records an observer's attestation that its own chain nodes agree with the log.
     Observe(Attestation),
+    /// Records how far an observer has compared each network's blocks with the log.
+    RecordScans {
+        scans: SignedScans,
+        /// The networks whose scans the server leaves out, because its own node lacks their last
+        /// block. A cursor never moves back, so one faulty observer must not push it past the tip.
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+        skipped: BTreeSet<Network>,
+    },
     /// Records a reorg or a transfer's outcome for observers to attest. It posts nothing.
     RecordClaim(ChainClaim),
     /// Withdraws the open claim that `fact` would attest.

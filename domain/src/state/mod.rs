@@ -13,6 +13,7 @@ pub(crate) mod claims;
 mod command;
 pub(crate) mod epoch_claims;
 mod event;
+mod finality;
 mod order;
 pub(crate) mod pruning;
 pub(crate) mod recorded;
@@ -33,7 +34,7 @@ use crate::{
         approvals::proposal::{BookTransfer, Opened, Proposal, ProposalEvent, Subject, Votes},
         assurance::{
             attestation::AttestedFact,
-            reconciliation::Reconciliation,
+            reconciliation::{Reconciliation, ReconciliationEvent},
             reserves::{Reserves, ReservesEvent},
         },
         compliance::{
@@ -185,7 +186,7 @@ pub struct State {
     pub counterparties: Counterparties,
     /// The erasures of personal data, and the seals of the compliance server's access log.
     pub subjects: DataSubjects,
-    /// The open discrepancies and the observers' attestations.
+    /// The open discrepancies, and the observers' attestations and scans.
     pub reconciliation: Reconciliation,
     /// The proofs of reserves and the running total of liabilities.
     pub reserves: Reserves,
@@ -342,6 +343,7 @@ impl State {
         match (stream, event) {
             (Stream::Governance, Event::Governance(event)) => {
                 self.reconciliation.attestations.discard_all();
+                self.reconciliation.scans.discard_latest();
                 self.governance.evolve(event, time)?;
                 if let GovernanceEvent::UserSuspended(suspended) = event {
                     self.discard_votes(suspended.user);
@@ -379,7 +381,7 @@ impl State {
             }
             (Stream::Subjects, Event::Subject(event)) => self.subjects.evolve(event, time),
             (Stream::Reconciliation, Event::Reconciliation(event)) => {
-                self.reconciliation.evolve(event, time)
+                self.apply_reconciliation(event, time)
             }
             (Stream::Labels, Event::Label(event)) => self.labels.evolve(event, time),
             (Stream::Reserves, Event::Reserves(event)) => {
@@ -397,6 +399,18 @@ impl State {
                 Err(Corrupt { aggregate: "stream", state: "of another kind", event: event.kind() })
             }
         }
+    }
+
+    fn apply_reconciliation(
+        &mut self,
+        event: &ReconciliationEvent,
+        time: Timestamp,
+    ) -> Result<(), Corrupt> {
+        self.reconciliation.evolve(event, time)?;
+        if let ReconciliationEvent::Scanned(scanned) = event {
+            self.follow_scans(scanned);
+        }
+        Ok(())
     }
 
     /// Discards a suspended user's votes on open proposals, except recovery proposals. An attacker

@@ -3,7 +3,8 @@
 //!
 //! Start from [`TestLedger`], an in-memory event log; [`TestLedger::funded`] comes with keys,
 //! wallets and deposits. [`names`] has the well-known IDs, [`genesis`] the configurations, and
-//! [`commands`] and [`builders`] the commands to execute. [`observers`] signs attestations.
+//! [`commands`] and [`builders`] the commands to execute. [`observers`] signs attestations
+//! and scans.
 
 #![allow(
     clippy::unwrap_used,

@@ -1,4 +1,4 @@
-//! Enrolls observers and signs their attestations.
+//! Enrolls observers and signs their attestations and scans.
 //!
 //! These observers see no chain: they attest whatever the log records. The free functions need at
 //! most a [`State`], so they also serve a running command bus.
@@ -11,15 +11,17 @@ use crate::{
     ledger::active_policy,
     names::{ANN, BEN, CAT, COM, INITIATOR, key_of, public, sign},
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    ChainEvidence, Command, LogId, ProposalId, State, Timestamp, UserId, approval_message,
-    attestation::{Attestation, AttestedFact},
+    ChainEvidence, Command, LogId, Network, ProposalId, State, Timestamp, UserId, approval_message,
+    attestation::{Attestation, AttestedFact, ObservedBy},
+    deposit::BlockRef,
     evidence_for, fact_content,
     governance::{GovernanceQuorums, Role, ServiceAccount, ServiceAccountSignature, UserChange},
     missing_observers,
     policy::{Cleared, PolicyRule, Scope},
     proposal::Subject,
+    scan::{Heights, Scan, SignedScans},
     screening::ScreeningCheck,
 };
 use uuid::Uuid;
@@ -85,6 +87,34 @@ pub fn sign_facts(
     }
 }
 
+/// A scan of all blocks up to `height`, except those at the heights `gaps`.
+pub fn scan_up_to(height: u64, gaps: &[u64]) -> Scan {
+    let block = BlockRef { height, hash: format!("{height:064x}").into() };
+    Scan { first: 0, block, gaps: gaps.iter().map(|gap| *gap..=*gap).collect::<Heights>() }
+}
+
+/// Signs `scans` as compared with all of `state`. They are dated `now`, or just after the observer's
+/// last scan if that is later, because the fixture's clock stands still.
+pub fn sign_scans(
+    state: &State,
+    observer: UserId,
+    now: Timestamp,
+    scans: BTreeMap<Network, Scan>,
+) -> SignedScans {
+    let earlier = scans.keys().flat_map(|on| state.reconciliation.scans.signing_times(*on));
+    let own = earlier.filter(|(author, _)| *author == ObservedBy::Observer(observer));
+    let at = own.map(|(_, last)| Timestamp::from_micros(last.micros() + 1)).fold(now, Ord::max);
+    let (signed, log) = (unsigned(observer, at), state.head.position);
+    let text = approval_message::scans(state.governance.in_force().unwrap(), &signed, &scans, log);
+    let signature = sign(&key_of(observer.0), &text);
+    SignedScans { scans, log, signed: ServiceAccountSignature { signature, ..signed } }
+}
+
+/// The command that records all of `scans`.
+pub const fn record_scans(scans: SignedScans) -> Command {
+    Command::RecordScans { scans, skipped: BTreeSet::new() }
+}
+
 impl TestLedger {
     /// Enrolls three observers, and requires two of them everywhere.
     #[track_caller]
@@ -145,6 +175,25 @@ impl TestLedger {
     #[track_caller]
     pub fn attest(&mut self, fact: AttestedFact) {
         self.attest_by(fact, &[FIRST, SECOND]);
+    }
+
+    /// The observer's signed `scan` of `network`, as compared with all of this log.
+    pub fn signed_scan(&self, observer: UserId, network: Network, scan: Scan) -> SignedScans {
+        sign_scans(&self.state, observer, self.now, [(network, scan)].into())
+    }
+
+    /// Records `scan` from each observer.
+    #[track_caller]
+    pub fn scan_by(&mut self, network: Network, scan: &Scan, observers: &[UserId]) {
+        for observer in observers {
+            self.run(record_scans(self.signed_scan(*observer, network, scan.clone())));
+        }
+    }
+
+    /// Records scans of all blocks up to `height` from [`FIRST`] and [`SECOND`].
+    #[track_caller]
+    pub fn scan(&mut self, network: Network, height: u64) {
+        self.scan_by(network, &scan_up_to(height, &[]), &[FIRST, SECOND]);
     }
 
     /// Opens the claim that `command` needs, and returns its fact. `None` if it needs none, or if

@@ -21,6 +21,7 @@ use strongroom_domain::{
     proposal::{CancelOnChain, ForeignTransaction, RaiseMaxFee, Subject},
     reserves::Remark,
     sanctions_lists::ListRead,
+    scan::SignedScans,
     screening::ScreeningResult,
     wallet::{OutPoint, Tier},
 };
@@ -562,6 +563,16 @@ pub struct RecordAttestation {
     /// At most 1,000 facts, and the observer's signature.
     #[schema(value_type = Object)]
     pub attestation: Attestation,
+}
+
+/// An observer's scans.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RecordScans {
+    /// The compared blocks of each network, the last compared log entry, and the observer's
+    /// signature.
+    #[schema(value_type = Object)]
+    pub scans: SignedScans,
 }
 
 /// A block with a deposit that the log lacks.

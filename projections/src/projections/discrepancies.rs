@@ -26,6 +26,7 @@ pub(super) fn apply(
         ),
         ReconciliationEvent::Observed(_)
         | ReconciliationEvent::ClaimRecorded(_)
-        | ReconciliationEvent::ClaimWithdrawn(_) => Ok(()),
+        | ReconciliationEvent::ClaimWithdrawn(_)
+        | ReconciliationEvent::Scanned(_) => Ok(()),
     }
 }

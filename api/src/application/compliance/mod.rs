@@ -10,7 +10,7 @@ pub mod personal_data;
 use std::sync::Arc;
 
 use strongroom_api_types::requests::{
-    ReadList, RecordAttestation, RecordErasure, RecordScreening, ReportUnreadBlock,
+    ReadList, RecordAttestation, RecordErasure, RecordScans, RecordScreening, ReportUnreadBlock,
     SetClientStatus, StatedReason,
 };
 use strongroom_commands::{deposits::Blocks, reconciliation::Coverage, worker::Job as _};
@@ -123,6 +123,22 @@ fn from_observers() -> Vec<Operation> {
         )
         .roles(&[Role::Observer])
         .body_up_to(MAX_ATTESTATION_BYTES)
+        .status(201),
+        post(
+            Op::RecordScans,
+            "/api/v1/scans",
+            Audience::Internal,
+            OnMirror::NotServed,
+            Application::record_scans,
+        )
+        .describe(
+            "Records how far an observer has compared each network's blocks with the log.",
+            "The observer must have signed it. A network's scan is left out if it is older than \
+             the observer's last, or ends above the tip of the server's node.",
+        )
+        .roles(&[Role::Observer])
+        // Half of a log entry, because the entry contains both the command and its event.
+        .body_up_to(PAYLOAD_LIMIT / 2)
         .status(201),
         post(
             Op::ReportUnreadBlock,
@@ -358,6 +374,16 @@ impl Application {
         let response =
             views::AttestationRecorded { signed_at: attestation.signed.at, position: None };
         self.respond(&call.caller, call.idempotency, Command::Observe(attestation), response).await
+    }
+
+    /// Records the scans that end at or below the tip of this server's node. The rules in `domain`
+    /// check that an observer has signed them.
+    async fn record_scans(self, call: Call<RecordScans>) -> Result<views::ScansRecorded, ApiError> {
+        let RecordScans { scans } = call.request;
+        let response = views::ScansRecorded { signed_at: scans.signed.at, position: None };
+        let skipped = self.custody()?.nodes.scans_above_tip(&scans);
+        let command = Command::RecordScans { scans, skipped };
+        self.respond(&call.caller, call.idempotency, command, response).await
     }
 
     fn read_block_again(&self, block: ReportUnreadBlock) -> Result<views::BlockQueued, ApiError> {

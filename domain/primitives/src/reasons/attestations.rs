@@ -3,7 +3,9 @@
 //! An observer is an independent service that checks what the event log records about a blockchain
 //! against its own nodes, and signs an attestation of the facts that are true.
 
-use crate::{DepositId, Label, Timestamp, TransferId, UserId, WalletId, reason::IntoReasonParam};
+use crate::{
+    DepositId, Label, Position, Timestamp, TransferId, UserId, WalletId, reason::IntoReasonParam,
+};
 
 crate::define_reasons! {
     fact_deposit_confirmed(deposit: DepositId) =
@@ -33,6 +35,13 @@ crate::define_reasons! {
         next "Omit this fact from the attestation";
     attestation_signature_invalid() =
         "the observer's signature doesn't match the facts as the log now records them";
+    scan_ahead_of_log(position: Position) =
+        "the scan was compared with entry {position}, which the log doesn't have";
+    scan_gaps_invalid(limit: usize) =
+        "a scan's gaps must be at most {limit} sorted ranges that neither overlap nor touch";
+    scan_signature_invalid() =
+        "the observer's signature doesn't match the scans, the policy's confirmation depths or \
+         the log";
     deposit_from_unrecorded_transfer() =
         "the deposit comes from one of the institution's own addresses, but the log has no such \
          transfer",

@@ -239,8 +239,7 @@ impl Attestations {
         self.claims.insert(fact, recorded.clone());
     }
 
-    /// Returns the timestamp of an observer's latest log entry. An old one doesn't imply an outage,
-    /// because an observer writes nothing while no fact awaits it.
+    /// Returns the timestamp of an observer's latest attestation or scan in the log.
     pub fn last_entry(&self, observer: UserId) -> Option<Timestamp> {
         self.last_entries.get(&observer).copied()
     }
@@ -262,7 +261,11 @@ impl Attestations {
                 self.attested_deposits.insert(*id);
             }
         }
-        if let ObservedBy::Observer(id) = observed.author {
+        self.record_entry(observed.author, time);
+    }
+
+    pub(crate) fn record_entry(&mut self, author: ObservedBy, time: Timestamp) {
+        if let ObservedBy::Observer(id) = author {
             self.last_entries.insert(id, time);
         }
     }

@@ -1,5 +1,8 @@
-//! Evidence that the ledger matches the chains: attestations, reconciliation and proofs of reserves.
+//! Evidence that the ledger matches the chains: attestations, scans, reconciliation and proofs of
+//! reserves.
 
 pub mod attestation;
+mod heights;
 pub mod reconciliation;
 pub(crate) mod reserves;
+pub mod scan;

@@ -8,7 +8,7 @@
 use crate::{
     aggregates::{
         approvals::message::{Message, MessageValue as _, Phrase, phrase},
-        assurance::attestation::AttestedFact,
+        assurance::{attestation::AttestedFact, scan::Scan},
         compliance::{
             clients::{self, ClientStatus, ClientStatusSet},
             data_subjects::{
@@ -19,13 +19,15 @@ use crate::{
                 AddressOwnershipProof, Party, ScreeningAuthor, ScreeningResult, ScreeningSubject,
             },
         },
-        governance::ServiceAccountSignature,
+        governance::{ActiveGovernance, ServiceAccountSignature},
         transfers::price::Quote,
     },
     state::State,
 };
 use std::collections::{BTreeMap, BTreeSet};
-use strongroom_primitives::{AccountId, Address, ClientId, Digest, LogId, Network, Timestamp};
+use strongroom_primitives::{
+    AccountId, Address, ClientId, Digest, LogId, Network, Position, Timestamp,
+};
 use uuid::Uuid;
 
 /// Returns the message that the policy's price source signs with its Ed25519 key. It contains no
@@ -141,6 +143,38 @@ pub fn attestation(
         .lines(contents.iter().map(|(fact, content)| phrase!("- {} (SHA-256 {})", fact, content)))
         .and(signed_by(signed))
         .field("Log:", log)
+        .to_string()
+}
+
+/// Returns the message that an observer signs with its service account key for its scans. `log` is
+/// the last entry that it compared them with.
+///
+/// The message includes each network's depths and the log's rollback number, so it doesn't verify
+/// under a policy with other depths, or after a rollback has given `log` another meaning.
+pub fn scans(
+    governance: &ActiveGovernance,
+    signed: &ServiceAccountSignature,
+    scans: &BTreeMap<Network, Scan>,
+    log: Position,
+) -> String {
+    let policy = &governance.policy;
+    let describe = |(network, Scan { first, block, gaps }): (&Network, &Scan)| {
+        let gaps = gaps.ranges().map(|gap| phrase!("{}-{}", gap.start(), gap.end()));
+        let confirmations = policy.confirmations.get(network).phrase().or("none");
+        Message::default()
+            .field("Network:", network)
+            .field("Blocks:", phrase!("{} to {} ({})", first, block.height, block.hash))
+            .field("Except:", Phrase::join(", ", gaps).or("none"))
+            .field("Confirmed at:", confirmations)
+            .field("Final at:", policy.finalized_after(*network))
+    };
+    Message::titled("Strongroom scan, version 1")
+        .line("My own nodes show that the log omits no deposit and no reorg in these blocks.")
+        .and(scans.iter().map(describe).collect())
+        .field("As of entry:", log)
+        .and(signed_by(signed))
+        .field("Log:", governance.log)
+        .field("Rollback:", governance.rollbacks)
         .to_string()
 }
 

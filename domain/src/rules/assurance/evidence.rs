@@ -184,6 +184,7 @@ pub fn evidence_for(state: &State, command: &Command) -> ChainEvidence {
         | C::SetClientStatus(_)
         | C::RecordSubject(_)
         | C::Observe(_)
+        | C::RecordScans { .. }
         | C::OpenReserves
         | C::CommitReserves(_)
         | C::SealReserves { .. }

@@ -17,6 +17,7 @@ use crate::{
             attestation::{Attestation, AttestedFact, MAX_FACTS, Observed, ObservedBy},
             reconciliation::ReconciliationEvent,
         },
+        governance::{ServiceAccount, ServiceAccountSignature},
         ledger::deposit::{Deposit, DepositSeen},
         transfers::transfer::{Attempts, Transfer, TransferRequest},
     },
@@ -44,6 +45,32 @@ pub(in crate::rules) fn observe(
 ) -> DecisionResult {
     let Attestation { facts, signed } = attestation;
     let invalid = |reason| Refusal::new(ErrorCode::AttestationInvalid, reason);
+    let observer = signing_observer(state, signed, now)?;
+    if facts.len() > MAX_FACTS {
+        return Err(invalid(reasons::attestation_too_large(MAX_FACTS)));
+    }
+    // The hashes are recomputed from this log, so a signature over a different block, log or policy
+    // fails to verify.
+    let mut contents = BTreeMap::new();
+    for fact in facts {
+        let unknown = || invalid(reasons::attested_fact_not_in_log(*fact));
+        contents.insert(*fact, fact_content(state, *fact).ok_or_else(unknown)?);
+    }
+    let text = approval_message::attestation(state.governance.in_force()?.log, signed, &contents);
+    if !approval_message::verify(&observer.key, &text, &signed.signature) {
+        return Err(invalid(reasons::attestation_signature_invalid()));
+    }
+    let awaited = facts.iter().copied().filter(|fact| awaits_observer(state, *fact, observer.id));
+    Ok(record(ObservedBy::Observer(observer.id), awaited.collect()))
+}
+
+/// Returns the observer that `signed` names. Refuses any other account, a suspended one, and a time
+/// in the future. The caller must verify the signature.
+pub(super) fn signing_observer<'a>(
+    state: &'a State,
+    signed: &ServiceAccountSignature,
+    now: Timestamp,
+) -> Result<&'a ServiceAccount, Refusal> {
     let governance = state.governance.in_force()?;
     let service_account = governance.service_accounts.get(&signed.service_account);
     let Some(observer) =
@@ -53,23 +80,8 @@ pub(in crate::rules) fn observe(
             .refuse(reasons::observer_role_required(signed.service_account));
     };
     governance.suspensions.check(observer.id)?;
-    if facts.len() > MAX_FACTS {
-        return Err(invalid(reasons::attestation_too_large(MAX_FACTS)));
-    }
     check_time(signed.at, now, ErrorCode::AttestationInvalid)?;
-    // The hashes are recomputed from this log, so a signature over a different block, log or policy
-    // fails to verify.
-    let mut contents = BTreeMap::new();
-    for fact in facts {
-        let unknown = || invalid(reasons::attested_fact_not_in_log(*fact));
-        contents.insert(*fact, fact_content(state, *fact).ok_or_else(unknown)?);
-    }
-    let text = approval_message::attestation(governance.log, signed, &contents);
-    if !approval_message::verify(&observer.key, &text, &signed.signature) {
-        return Err(invalid(reasons::attestation_signature_invalid()));
-    }
-    let awaited = facts.iter().copied().filter(|fact| awaits_observer(state, *fact, observer.id));
-    Ok(record(ObservedBy::Observer(observer.id), awaited.collect()))
+    Ok(observer)
 }
 
 /// Returns the event that records `author`'s confirmation of `facts`, or no event if `facts` is

@@ -178,6 +178,12 @@ responses! {
         #[schema(value_type = String)]
         signed_at: Timestamp,
     }
+    /// The scans that were accepted.
+    ScansRecorded {
+        /// When the observer signed them.
+        #[schema(value_type = String)]
+        signed_at: Timestamp,
+    }
     /// The discrepancy that was explained.
     DiscrepancyResolved {
         /// The discrepancy's ID.

@@ -9,10 +9,13 @@
 //! record. After a user has explained it, a new one is recorded only if the gap between the two
 //! values changes.
 //!
-//! The aggregate also stores the attestations of observers: independent services that verify the
-//! server's claims about a chain with their own nodes.
+//! The aggregate also stores the attestations and scans of observers: independent services that
+//! verify the server's claims about a chain with their own nodes.
 
-use super::attestation::{Attestations, AttestedFact, ChainClaim, ObservedBy};
+use super::{
+    attestation::{Attestations, AttestedFact, ChainClaim, ObservedBy},
+    scan::{Scan, Scans},
+};
 use crate::aggregates::{
     Aggregate, Corrupt, events,
     ledger::deposit::{BlockRef, check_name},
@@ -21,7 +24,7 @@ use crate::aggregates::{
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_primitives::{
-    Address, Amount, Asset, DiscrepancyId, ErrorCode, Label, OutPoint, Position, Refusal,
+    Address, Amount, Asset, DiscrepancyId, ErrorCode, Label, Network, OutPoint, Position, Refusal,
     Timestamp, UserId, WalletId, reasons,
 };
 
@@ -74,6 +77,19 @@ events! {
     pub struct ClaimWithdrawn = "reconciliation.claim_withdrawn" {
         /// The fact that would have attested the claim.
         pub fact: AttestedFact,
+    }
+
+    /// An observer compared blocks with the log. Outside each scan's gaps, the log omits no deposit
+    /// and no reorg.
+    pub struct Scanned = "reconciliation.scanned" {
+        /// The party that signed the scans.
+        pub author: ObservedBy,
+        /// The compared blocks of each network, limited to the networks that need scans.
+        pub scans: BTreeMap<Network, Scan>,
+        /// The position of the last entry that they were compared with.
+        pub log: Position,
+        /// When the author signed, by its own clock.
+        pub signed_at: Timestamp,
     }
 }
 
@@ -138,6 +154,8 @@ pub struct Reconciliation {
     resolved: BTreeSet<DiscrepancyId>,
     /// The facts that observers have attested.
     pub attestations: Attestations,
+    /// The blocks that observers have compared with the log.
+    pub scans: Scans,
 }
 
 /// An open discrepancy.
@@ -340,6 +358,10 @@ impl Aggregate for Reconciliation {
             ReconciliationEvent::ClaimRecorded(recorded) => self.attestations.add_claim(recorded),
             ReconciliationEvent::ClaimWithdrawn(withdrawn) => {
                 self.attestations.prune(withdrawn.fact);
+            }
+            ReconciliationEvent::Scanned(scanned) => {
+                self.scans.add(scanned);
+                self.attestations.record_entry(scanned.author, time);
             }
         }
         Ok(())

@@ -15,9 +15,7 @@
 //! - A deposit that the domain refuses to record. It is reported in the service's log output, and
 //!   retried only when its block is read again.
 //! - Unconfirmed payments.
-//! - Temporarily, deposits in a block that the node can't serve (`Skipped`). After a week, readers
-//!   of the log can't tell whether such a deposit was already credited, so it isn't recorded.
-//!   Reconciliation finds the surplus.
+//! - Temporarily, deposits in a block that the node can't serve (`Skipped`).
 //! - A reorg that reverts payments with more confirmations than the policy's `finalized_after`.
 //! - Payments in blocks below the configured birth height.
 //! - Blocks that a malicious node hides. The node client only detects a node on the wrong chain.
@@ -53,7 +51,9 @@ use crate::{
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use strongroom_domain::{
-    Actor, Command, DepositId, Network, Position, Reason, State, can_credit, decide,
+    Actor, Command, DepositId, Network, Position, Reason, State, Timestamp,
+    attestation::ObservedBy,
+    can_credit, decide,
     deposit::{BlockRef, Deposit, DepositSeen},
     governance::Role,
 };
@@ -118,6 +118,8 @@ pub struct ChainScratch {
     trace_error: Option<NodeError>,
     /// The tip at which nothing was left to do.
     finished_tip: Option<BlockRef>,
+    /// When each observer signed its latest scan, as of the last step.
+    scans: Vec<(ObservedBy, Timestamp)>,
     /// The earliest time to retry a skipped block.
     next_retry: Instant,
     /// When to check for a requested rescan.
@@ -281,6 +283,7 @@ impl Reader<'_> {
         {
             self.read_skipped(scratch, height).await?;
         }
+        self.follow_scans(scratch);
         let is_finished = scratch.finished_tip.as_ref() == Some(tip);
         if !is_finished {
             scratch.finished_tip = None;
@@ -393,6 +396,7 @@ impl Reader<'_> {
             is_catching_up: false,
             trace_error: None,
             finished_tip: None,
+            scans: Vec::new(),
             next_retry: Instant::now(),
             next_rescan_poll: Instant::now(),
         })
@@ -655,8 +659,8 @@ impl Reader<'_> {
         if self.bus().read(is_over) {
             return Ok(PaymentOutcome::Ignored);
         }
-        // The state keeps a deposit's ID for only about a week, so an older one could be credited
-        // twice. This happens if the cursor was lost, or a node served the block a week late.
+        // Observers have found no deposit missing from this block, whose IDs the state has since
+        // pruned. It is read again only in a rescan, or if the job's cursor was lost.
         if self.bus().read(|state| state.may_have_pruned(id, self.network, at.height)) {
             let network = self.network;
             let height = at.height;

@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     DepositId, Network, State, TransferId,
     deposit::{BlockRef, Deposit},
-    transfer::Transfer,
 };
 
 /// The watched deposits of one network, by height.
@@ -14,12 +13,19 @@ use strongroom_domain::{
 pub(super) struct RecentDeposits(BTreeMap<u64, BTreeSet<DepositId>>);
 
 impl RecentDeposits {
-    /// Collects all deposits that weren't finalized when the tip was at height `last`. This
+    /// Collects all deposits that weren't final when the tip was at height `last`. This
     /// iterates over every deposit in the state, but only at startup and on a rewind.
     pub(super) fn from_state(state: &State, network: Network, last: u64) -> Self {
         let mut recent = Self::default();
         let depth = finalized_after(state, network);
-        let is_final = |block: &BlockRef| is_finalized(block.height, last, depth);
+        // A deep deposit that scans haven't finalized may be in a block that a reorg removed while
+        // the server was compromised.
+        let cursor = state.reconciliation.scans.cursor(network);
+        let scanned_from = cursor.filter(|_| state.required_scans(network) > 0).map(|at| at.first);
+        let is_final = |block: &BlockRef| {
+            is_finalized(block.height, last, depth)
+                && scanned_from.is_none_or(|first| block.height < first)
+        };
         for (id, deposit) in &state.deposits {
             let Some(height) = watched_height(deposit, is_final) else { continue };
             if deposit.seen().and_then(|seen| state.network_of(seen.wallet)) == Some(network) {
@@ -126,14 +132,8 @@ pub(super) fn confirmed_payments(
     network: Network,
 ) -> BTreeMap<BlockRef, Vec<TransferId>> {
     let mut payments: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for id in &state.open_transfers {
-        // The members of a batch are reverted and finalized together with it.
-        if let Some(transfer @ Transfer::Confirmed(payment)) = state.transfers.get(id)
-            && transfer.batch().is_none()
-            && payment.attempts.request.intent.network() == network
-        {
-            payments.entry(payment.confirmed.block.clone()).or_default().push(*id);
-        }
+    for (id, block) in state.unfinalized_transfers(network) {
+        payments.entry(block.clone()).or_default().push(id);
     }
     payments
 }

@@ -10,6 +10,7 @@
 //! If the policy requires *observers* (independent services with their own nodes), the server can't
 //! revert anything on its own word. It records a *claim* of the reorg in the log, and waits for the
 //! observers to attest it. The scan continues meanwhile, because the claim locks the deposit.
+//! Likewise, a transfer is finalized only once observers have scanned its block.
 
 use super::{
     ChainScratch, Reader,
@@ -24,8 +25,9 @@ use crate::{
 use futures::{StreamExt as _, stream};
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    BlockHash, Command, ErrorCode, Refusal,
+    BlockHash, Command, ErrorCode, Refusal, TransferId,
     attestation::ChainClaim,
+    check_transfer_scanned,
     deposit::{BlockRef, DepositSeen},
     missing_observers,
     reasons::attestations_missing,
@@ -171,7 +173,7 @@ impl Reader<'_> {
             for transfer in transfers {
                 if is_replaced(&block) {
                     self.revert(transfer.0, Command::RevertTransfer { transfer }).await?;
-                } else if verified.is_final(&block, depth) {
+                } else if verified.is_final(&block, depth) && self.is_scanned(transfer) {
                     commands.push((transfer.0, Command::FinalizeTransfer { transfer }));
                 }
             }
@@ -268,5 +270,21 @@ impl Reader<'_> {
             }
         }
         Ok(hashes)
+    }
+
+    fn is_scanned(&self, transfer: TransferId) -> bool {
+        self.bus().read(|state| check_transfer_scanned(state, transfer).is_ok())
+    }
+
+    /// Has the watched blocks checked again if the log has a new scan, which can allow a transfer to
+    /// be finalized without a new block.
+    pub(super) fn follow_scans(&self, scratch: &mut ChainScratch) {
+        let scans: Vec<_> = self
+            .bus()
+            .read(|state| state.reconciliation.scans.signing_times(self.network).collect());
+        if scans != scratch.scans {
+            scratch.scans = scans;
+            scratch.finished_tip = None;
+        }
     }
 }

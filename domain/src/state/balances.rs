@@ -108,12 +108,8 @@ impl State {
     /// Returns the highest block that the network's ledger balances reflect, among the deposits and
     /// transfers that aren't finalized.
     pub fn last_booked_height(&self, network: Network) -> Option<u64> {
-        let mut deposits =
-            self.unfinalized.get(&network).into_iter().flat_map(|ids| ids.values().rev().flatten());
-        let deposit = deposits.find_map(|id| {
-            let Deposit::Credited(seen) = self.deposit(*id) else { return None };
-            Some(seen.block.height)
-        });
+        let deposit =
+            self.unfinalized.get(&network).and_then(|ids| ids.keys().next_back().copied());
         let transfers = self.open_transfers.iter().filter_map(|id| {
             let Transfer::Confirmed(payment) = self.transfer(*id) else { return None };
             let is_here = payment.attempts.request.intent.network() == network;
@@ -164,12 +160,11 @@ impl State {
         }
     }
 
-    /// If `id` is a credited balance deposit that `finalized_height` makes irreversible, drops the
-    /// lower watermarks, which can never apply again.
-    pub(crate) fn prune_watermarks(&mut self, id: DepositId, finalized_height: u64) {
+    /// If `id` is a credited balance deposit, drops the lower watermarks. Call it just before the
+    /// deposit is finalized, after which they can never apply again.
+    pub(crate) fn prune_watermarks(&mut self, id: DepositId) {
         if let Some(Deposit::Credited(seen)) = self.deposits.get(&id)
             && seen.origin.is_balance()
-            && seen.block.height <= finalized_height
             && let Some(key) = self.balance_key(seen.wallet, &seen.address, seen.asset)
             && let Some(heights) = self.balance_index.credited.get_mut(&key)
         {

@@ -51,7 +51,7 @@ use crate::{
         },
         ledger::{
             account::{Account, AccountEvent, AccountKind, AccountTotals, ActiveAccount},
-            deposit::{Deposit, DepositEvent, DepositReversal, DepositSeen},
+            deposit::{Deposit, DepositEvent, DepositReversal},
             labels::Labels,
             wallet::{ActiveWallet, PlannedWallet, Tier, Wallet, WalletEvent},
         },
@@ -80,7 +80,7 @@ use balances::BalanceIndex;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_primitives::{
-    AccountId, Address, Amount, Asset, ClientId, DepositId, Digest, Head, KeyId, Network,
+    AccountId, Address, Amount, Asset, ClientId, DepositId, Digest, Head, KeyId, Network, Position,
     ProposalId, Refusal, ScreeningId, SignerId, Timestamp, Tokens, TransferId, UserId, WalletId,
 };
 use uuid::Uuid;
@@ -138,8 +138,8 @@ pub struct State {
     /// The outputs that each account must spend next after a cancellation.
     pub cancellations: Cancellations,
     /// The deposit ids that the transactions of internal transfers would have, so that none is
-    /// credited as a deposit. Each is kept for a week after its transfer ends, and until a deposit
-    /// appears in a higher block.
+    /// credited as a deposit. Each is kept for a week after its transfer ends, and until the scan
+    /// cursor covers its block.
     pub internal_deposit_ids: BTreeSet<DepositId>,
     /// Likewise, the deposit ids of withdrawals that pay one of our own addresses. Each is kept for
     /// a week.
@@ -151,12 +151,12 @@ pub struct State {
     pub rotation_fee_budgets: BTreeMap<WalletId, FeeBudget>,
     /// The fees authorized for each network's gas station, on the last day that had any.
     pub fee_budgets: BTreeMap<Network, FeeBudget>,
-    /// All deposits. A finalized one is kept for a week, and until a deposit appears in a higher
-    /// block.
+    /// All deposits. A finalized one is kept for a week.
     #[serde(deserialize_with = "packed")]
     pub deposits: BTreeMap<DepositId, Deposit>,
-    /// An index of the credited deposits that aren't finalized, by network and block height.
-    pub(crate) unfinalized: BTreeMap<Network, BTreeMap<u64, Vec<DepositId>>>,
+    /// An index of the credited deposits that aren't finalized, by network and block height, each
+    /// with the entry that credited it.
+    pub(crate) unfinalized: BTreeMap<Network, BTreeMap<u64, Vec<(DepositId, Position)>>>,
     /// The last reversal of each deposit that has had one. Pruned with the deposit.
     pub(crate) deposit_reversals: BTreeMap<DepositId, DepositReversal>,
     /// An index of the deposits that are pending screening.
@@ -275,7 +275,12 @@ impl State {
                     self.proposals.remove(&id);
                 }
                 ClosedItem::Deposit { id, block: Some((network, height)) } => {
-                    self.closed.keep(id, network, height);
+                    if self.is_scanned(network, height) {
+                        self.closed.record_pruned(network, height);
+                        self.prune_deposit(id);
+                    } else {
+                        self.closed.keep(id, network, height);
+                    }
                 }
                 ClosedItem::Deposit { id, block: None } => self.prune_deposit(id),
                 ClosedItem::Order(key) => self.orders.remove(&key),
@@ -286,15 +291,6 @@ impl State {
                     self.payment_requests.remove(&id);
                 }
             }
-        }
-    }
-
-    /// Prunes a bounded number of old deposits and internal transfer ids in blocks below a new
-    /// deposit's.
-    fn prune_below(&mut self, network: Network, height: u64) {
-        for _ in 0..MAX_PRUNED_AT_ONCE {
-            let Some(id) = self.closed.take_below(network, height) else { return };
-            self.prune_deposit(id);
         }
     }
 
@@ -326,8 +322,13 @@ impl State {
     /// This includes a reverted deposit. Otherwise a compromised server could report a pruned one
     /// in an invented recent block, revert it, and report it again in its real block, which
     /// observers would confirm.
+    ///
+    /// Nothing is pruned from a block that the scan cursor doesn't cover, so a deposit that the server
+    /// withholds can be reported at any later time.
     pub fn may_have_pruned(&self, id: DepositId, network: Network, height: u64) -> bool {
-        !self.has_deposit_in_block(id) && self.closed.may_include_deposit(network, height)
+        !self.has_deposit_in_block(id)
+            && self.closed.may_include_deposit(network, height)
+            && self.is_scanned(network, height)
     }
 
     /// Applies one event. `time` is the timestamp of its entry.
@@ -408,7 +409,7 @@ impl State {
     ) -> Result<(), Corrupt> {
         self.reconciliation.evolve(event, time)?;
         if let ReconciliationEvent::Scanned(scanned) = event {
-            self.follow_scans(scanned);
+            self.follow_scans(scanned, time);
         }
         Ok(())
     }
@@ -649,22 +650,7 @@ impl State {
             self.screenings.remove(&ScreeningSubject::Deposit(id).id());
             self.reconciliation.attestations.prune(AttestedFact::Deposit(id));
         }
-        let confirmations = match event {
-            DepositEvent::Credited(credited) => Some(credited.confirmations),
-            DepositEvent::Held(held) => Some(held.confirmations),
-            DepositEvent::DepositSeen(_)
-            | DepositEvent::QueuedForScreening(_)
-            | DepositEvent::Reverted(_)
-            | DepositEvent::SeenAgain(_) => None,
-        };
-        if let (Some(confirmations), Some(seen)) = (confirmations, deposit.seen()) {
-            let (wallet, height) = (seen.wallet, seen.block.height);
-            if let Some(network) = self.network_of(wallet) {
-                self.finalize_deposits(id, network, confirmations, time);
-                // Not when the deposit is first seen, because observers haven't attested its height then.
-                self.prune_below(network, height);
-            }
-        }
+        self.index_unfinalized(id);
         let network = awaiting_wallet.and_then(|wallet| self.network_of(wallet));
         if network.is_some_and(Network::has_own_node) {
             self.uncredited_node_deposits.insert(id);
@@ -687,54 +673,6 @@ impl State {
         }
         let position = self.head.position;
         self.deposit_reversals.insert(id, DepositReversal { position, credited_to });
-    }
-
-    /// Tracks a newly credited deposit, and finalizes all deposits that are now deep enough. The
-    /// new deposit's height and confirmations reveal the height of the chain tip.
-    fn finalize_deposits(
-        &mut self,
-        id: DepositId,
-        network: Network,
-        confirmations: u32,
-        now: Timestamp,
-    ) {
-        let Some(seen) = self.deposits.get(&id).and_then(Deposit::seen) else { return };
-        let has_outputs = network.funds().has_utxos();
-        // A UTXO's tokens are attached when its native asset is credited, which may be later. Both
-        // are then finalized together.
-        if has_outputs && !seen.asset.is_native() {
-            return;
-        }
-        let Ok(governance) = self.governance.in_force() else { return };
-        let height = seen.block.height;
-        let unfinalized = self.unfinalized.entry(network).or_default();
-        let same_height = unfinalized.entry(height).or_default();
-        same_height.push(id);
-        if has_outputs {
-            let tokens = governance.policy.tokens.on(network);
-            let token_deposits = tokens.map(|(token, _)| {
-                let locator = DepositSeen::token_locator(&seen.locator, token);
-                DepositId::derive(network, &locator)
-            });
-            same_height.extend(token_deposits.filter(|id| self.deposits.contains_key(id)));
-        }
-        let depth = governance.policy.finalized_after(network);
-        let next_block = height.saturating_add(confirmations.into());
-        let Some(last_finalized) = next_block.checked_sub(depth.into()) else { return };
-        let still_unfinalized = unfinalized.split_off(&last_finalized.saturating_add(1));
-        for id in std::mem::replace(unfinalized, still_unfinalized).into_values().flatten() {
-            if self.reconciliation.attestations.is_disputed(id) {
-                let unfinalized = self.unfinalized.entry(network).or_default();
-                unfinalized.entry(last_finalized).or_default().push(id);
-                continue;
-            }
-            self.prune_watermarks(id, last_finalized);
-            let deposit = self.deposits.get_mut(&id);
-            if let Some(height) = deposit.and_then(|deposit| deposit.finalize(last_finalized)) {
-                let block = Some((network, height));
-                self.closed.add(ClosedItem::Deposit { id, block }, now);
-            }
-        }
     }
 
     fn apply_transfer(
@@ -844,7 +782,7 @@ impl State {
     }
 
     /// Stores a confirmed transfer's reserved funds and holds with it, so that they can be restored
-    /// after a reorg.
+    /// after a reorg, and the position of its confirmation.
     fn record_spent(&mut self, id: TransferId, request: &TransferRequest) {
         let wallet = self.active_wallet(request.intent.wallet).ok();
         let spent = wallet.and_then(|wallet| wallet.funds.reserved_for(id));
@@ -852,7 +790,7 @@ impl State {
         let holds = request.accounts_with_holds().into_iter().filter_map(hold).collect();
         let votes = self.approval_of(request).cloned().map(Box::new);
         if let Some(transfer) = self.transfers.get_mut(&id) {
-            transfer.record_spent(spent, holds, votes);
+            transfer.record_spent(spent, holds, votes, self.head.position);
         }
     }
 

@@ -5,11 +5,12 @@
 //!
 //! A pruned ID can't be reused, because every new ID must be higher than all pruned ones. Honest
 //! callers are unaffected, since IDs start with a timestamp, like UUIDv7. Deposit IDs have no
-//! timestamp, so the block height serves as their high-water mark.
+//! timestamp, so the block height serves as their high-water mark. It applies only to the blocks
+//! that the scan cursor covers, from which observers have found no deposit missing.
 
 use crate::aggregates::transfers::usage::hour_of;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::RangeInclusive};
 use strongroom_primitives::{
     DepositId, Digest, ErrorCode, Network, ProposalId, Refusal, Timestamp, TransferId, reasons,
 };
@@ -20,8 +21,8 @@ pub const RETENTION_S: u64 = 7 * 86_400;
 /// calendar can be ahead of UTC. Without a limit, pruning an ID from the far future would block all
 /// normal IDs.
 const MAX_AHEAD_S: u64 = 86_400;
-/// The maximum number of items pruned per entry, and per new deposit, so that no entry is slow
-/// after a quiet week. On average, an entry closes fewer than this.
+/// The maximum number of items pruned per entry, so that no entry is slow after a quiet week. On
+/// average, an entry closes fewer than this.
 pub(crate) const MAX_PRUNED_AT_ONCE: usize = 16;
 
 /// An item that is waiting to be pruned.
@@ -50,9 +51,8 @@ pub(crate) enum ClosedItem {
 pub struct ClosedItems {
     /// The retained items, keyed by the hour since the Unix epoch after which they are pruned.
     remembered: BTreeMap<u64, Vec<ClosedItem>>,
-    /// Deposits and internal transfers whose retention has ended, keyed by block height. They stay
-    /// until a deposit in a higher block is credited. Otherwise, pruning one with a forged height
-    /// would make all later deposits look too old.
+    /// Internal transfers whose retention has ended, keyed by block height. They stay until the
+    /// scan cursor covers their block, because until then it accepts reports of deposits.
     overdue: BTreeMap<Network, BTreeMap<u64, Vec<DepositId>>>,
     /// The highest pruned transfer ID.
     last_transfer: Option<TransferId>,
@@ -104,25 +104,31 @@ impl ClosedItems {
         item
     }
 
-    /// Retains a deposit that is due for pruning until one in a higher block is credited.
+    /// Retains a deposit ID that is due for pruning until the scan cursor covers its block.
     pub(crate) fn keep(&mut self, id: DepositId, network: Network, height: u64) {
         let heights = self.overdue.entry(network).or_default();
         heights.entry(height).or_default().push(id);
     }
 
-    /// Removes and returns an overdue deposit below `height`, the height of a new deposit, and
-    /// updates the network's high-water mark.
-    pub(crate) fn take_below(&mut self, network: Network, height: u64) -> Option<DepositId> {
-        let lowest = self.overdue.get_mut(&network)?.first_entry();
-        let mut lowest = lowest.filter(|lowest| *lowest.key() < height)?;
-        let pruned_height = *lowest.key();
-        let id = lowest.get_mut().pop();
-        if lowest.get().is_empty() {
-            lowest.remove();
+    /// Removes and returns the overdue deposit IDs in `heights`, and updates the network's
+    /// high-water mark.
+    pub(crate) fn take_overdue(
+        &mut self,
+        network: Network,
+        heights: RangeInclusive<u64>,
+    ) -> Vec<DepositId> {
+        let Some(overdue) = self.overdue.get_mut(&network) else { return Vec::new() };
+        let taken: Vec<_> = overdue.extract_if(heights, |_, _| true).collect();
+        if let Some((highest, _)) = taken.last() {
+            self.record_pruned(network, *highest);
         }
+        taken.into_iter().flat_map(|(_, ids)| ids).collect()
+    }
+
+    /// Raises the network's high-water mark to the height of a pruned deposit.
+    pub(crate) fn record_pruned(&mut self, network: Network, height: u64) {
         let highest = self.heights.entry(network).or_default();
-        *highest = (*highest).max(pruned_height);
-        id
+        *highest = (*highest).max(height);
     }
 
     /// Returns whether a pruned transfer may have had this ID.
@@ -130,7 +136,7 @@ impl ClosedItems {
         self.last_transfer.is_some_and(|last| transfer <= last)
     }
 
-    /// Returns whether a pruned deposit may have been in the block at `height`.
+    /// Returns whether a deposit at `height` or above has been pruned.
     pub(crate) fn may_include_deposit(&self, network: Network, height: u64) -> bool {
         self.heights.get(&network).is_some_and(|highest| height <= *highest)
     }

@@ -13,8 +13,10 @@ use crate::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    ChainEvidence, Command, LogId, Network, ProposalId, State, Timestamp, UserId, approval_message,
+    ChainEvidence, Command, LogId, Network, ProposalId, State, Timestamp, TransferId, UserId,
+    approval_message,
     attestation::{Attestation, AttestedFact, ObservedBy},
+    check_transfer_scanned,
     deposit::BlockRef,
     evidence_for, fact_content,
     governance::{GovernanceQuorums, Role, ServiceAccount, ServiceAccountSignature, UserChange},
@@ -23,6 +25,7 @@ use strongroom_domain::{
     proposal::Subject,
     scan::{Heights, Scan, SignedScans},
     screening::ScreeningCheck,
+    transfer::Transfer,
 };
 use uuid::Uuid;
 
@@ -196,6 +199,18 @@ impl TestLedger {
         self.scan_by(network, &scan_up_to(height, &[]), &[FIRST, SECOND]);
     }
 
+    /// Records scans up to the block of a confirmed transfer, if it needs them to be finalized.
+    #[track_caller]
+    pub fn scan_transfer(&mut self, id: TransferId) {
+        if let Some(Transfer::Confirmed(payment)) = self.state.transfers.get(&id)
+            && check_transfer_scanned(&self.state, id).is_err()
+        {
+            let network = payment.attempts.request.intent.network();
+            let height = payment.confirmed.block.height;
+            self.scan(network, height);
+        }
+    }
+
     /// Opens the claim that `command` needs, and returns its fact. `None` if it needs none, or if
     /// the claim is refused.
     pub fn claim(&mut self, command: &Command) -> Option<AttestedFact> {
@@ -222,6 +237,10 @@ impl TestLedger {
             ChainEvidence::Attested(fact) => Some(fact),
             ChainEvidence::AttestedDeposit(id) => Some(AttestedFact::Deposit(id)),
             ChainEvidence::AttestedClaim(_) => self.claim(&command),
+            ChainEvidence::Final(id) => {
+                self.scan_transfer(id);
+                None
+            }
             ChainEvidence::NotNeeded | ChainEvidence::Unattested(_) => None,
         };
         if let Some(fact) = fact

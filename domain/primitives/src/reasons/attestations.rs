@@ -35,6 +35,8 @@ crate::define_reasons! {
         next "Omit this fact from the attestation";
     attestation_signature_invalid() =
         "the observer's signature doesn't match the facts as the log now records them";
+    scans_missing(height: u64, missing: usize) =
+        "too few observers have scanned block {height} at its final depth ({missing} more required)";
     scan_ahead_of_log(position: Position) =
         "the scan was compared with entry {position}, which the log doesn't have";
     scan_gaps_invalid(limit: usize) =

@@ -11,7 +11,7 @@
 //! 1. Retracting a fact needs the same observers as asserting it.
 //! 2. An amount that only the server reports, such as a fee, can't exceed what a quorum approved.
 
-use super::observers;
+use super::{observers, scans};
 use crate::{
     aggregates::{
         assurance::{
@@ -40,6 +40,8 @@ pub enum ChainEvidence {
     /// Observers must have attested this deposit and any tokens in its UTXO before it is credited.
     /// Until then, the command only queues it.
     AttestedDeposit(DepositId),
+    /// Observers must have scanned this confirmed transfer's block at its final depth.
+    Final(TransferId),
     /// Signers take the server's word.
     Unattested(UnattestedFact),
 }
@@ -52,8 +54,6 @@ named_enum! {
         SeenDeposit = "a deposit is in a block",
         /// Posts nothing.
         Broadcast = "a transaction was broadcast",
-        /// Posts nothing, but keeps the ledger from following a later reorg.
-        Finality = "a transfer is final",
         /// Locks funds, but posts nothing.
         OpenClaim = "a reorg or an outcome awaits observers",
         /// Locks funds, but posts nothing.
@@ -70,7 +70,7 @@ named_enum! {
 /// Returns the evidence that `command` needs in `state`.
 #[expect(clippy::too_many_lines, reason = "names every command, and does nothing else")]
 pub fn evidence_for(state: &State, command: &Command) -> ChainEvidence {
-    use ChainEvidence::{Attested, AttestedClaim, AttestedDeposit, NotNeeded, Unattested};
+    use ChainEvidence::{Attested, AttestedClaim, AttestedDeposit, Final, NotNeeded, Unattested};
     use Command as C;
     let unpaid = |transfer: &TransferId, attempt, block: &BlockRef, fee| {
         let (transfer, block) = (*transfer, block.clone());
@@ -92,7 +92,7 @@ pub fn evidence_for(state: &State, command: &Command) -> ChainEvidence {
         C::ConfirmTransfer { transfer, confirmed, .. } => {
             AttestedClaim(ChainClaim::Outcome(TransferOutcome::paid(*transfer, confirmed)))
         }
-        C::FinalizeTransfer { .. } => Unattested(UnattestedFact::Finality),
+        C::FinalizeTransfer { transfer } => Final(*transfer),
         C::RevertTransfer { transfer } => AttestedClaim(ChainClaim::PaymentOrphaned(*transfer)),
         C::FailTransferOnChain { transfer, attempt, block, fee, .. } => {
             unpaid(transfer, *attempt, block, *fee)
@@ -212,6 +212,7 @@ impl ChainEvidence {
             _ if events.0.is_empty() => Ok(()),
             Self::Attested(fact) => observers::check(state, *fact),
             Self::AttestedClaim(claim) => check_claim(state, claim),
+            Self::Final(id) => scans::check_transfer_scanned(state, *id),
             Self::AttestedDeposit(id) if events.any(is_credit) => {
                 observers::check_deposit_observed(state, *id)
             }

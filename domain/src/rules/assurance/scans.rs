@@ -1,22 +1,23 @@
 //! Verifies observers' scans: signed statements that the log omits nothing from a range of blocks.
 //!
-//! What a recorded scan finalizes and prunes is in `state/finality.rs`.
+//! The deposits that a recorded scan finalizes and prunes are in `state/finality.rs`.
 
 use super::observers;
 use crate::{
     aggregates::{
         assurance::{
-            attestation::ObservedBy,
+            attestation::{AttestedFact, ObservedBy},
             reconciliation::ReconciliationEvent,
             scan::{MAX_GAPS, Scanned, SignedScans},
         },
         ledger::deposit::check_name,
+        transfers::transfer::Transfer,
     },
     rules::{DecisionResult, Events, approval_message},
     state::{State, Stream},
 };
 use std::collections::BTreeSet;
-use strongroom_primitives::{ErrorCode, Network, Timestamp, reasons};
+use strongroom_primitives::{ErrorCode, Network, Refusal, Timestamp, TransferId, reasons};
 
 /// Verifies an observer's scans, and records those that are newer than its last, except for the
 /// `skipped` networks and those that need none. A replayed or overtaken scan changes nothing.
@@ -52,4 +53,23 @@ pub(in crate::rules) fn record(
     }
     let scanned = Scanned { author, scans, log, signed_at: signed.at };
     Ok(Events::one(Stream::Reconciliation, ReconciliationEvent::from(scanned)))
+}
+
+/// Checks that as many observers as must attest a reorg of a confirmed transfer have scanned its
+/// block since it was booked. Any other transfer passes, and so does one that needs no observers.
+///
+/// # Errors
+///
+/// [`ErrorCode::ObserversMissing`] while scans are missing.
+pub fn check_transfer_scanned(state: &State, id: TransferId) -> Result<(), Refusal> {
+    let Transfer::Confirmed(payment) = state.transfer(id) else { return Ok(()) };
+    let required = observers::required(state, AttestedFact::PaymentOrphaned(id)).unwrap_or(0);
+    let network = payment.attempts.request.intent.network();
+    let height = payment.confirmed.block.height;
+    let scans = &state.reconciliation.scans;
+    let count = scans.count(network, payment.booked_at, |scan| scan.covers_transfers(height));
+    match usize::from(required).saturating_sub(count) {
+        0 => Ok(()),
+        missing => ErrorCode::ObserversMissing.refuse(reasons::scans_missing(height, missing)),
+    }
 }

@@ -253,8 +253,9 @@ pub enum Deposit {
     Credited(Box<DepositSeen>),
     /// Removed by a reorg, and not currently in any block.
     Reverted(Box<DepositSeen>),
-    /// Credited, and buried too deep for a reorg to be expected. Readers of the log keep its ID for
-    /// a week, and after that only the height up to which deposits were pruned.
+    /// Credited, and buried too deep for a reorg to be expected, according to observers' scans.
+    /// Readers of the log keep its ID for a week, and after that only the height up to which
+    /// deposits were pruned.
     Finalized,
 }
 
@@ -314,15 +315,6 @@ impl Deposit {
             | Self::Credited(seen)
             | Self::Reverted(seen) => Some(seen),
         }
-    }
-
-    /// Finalizes the deposit if it is credited and its block is at or below `height`. Returns that
-    /// block's height, or `None` if nothing changed.
-    pub(crate) fn finalize(&mut self, height: u64) -> Option<u64> {
-        let Self::Credited(seen) = self else { return None };
-        let deposit_height = Some(seen.block.height).filter(|own_height| *own_height <= height)?;
-        *self = Self::Finalized;
-        Some(deposit_height)
     }
 }
 

@@ -8,7 +8,7 @@ use super::{Attempts, Confirmed, Reverted, Transfer};
 use crate::aggregates::{approvals::proposal::Votes, ledger::wallet::SpentFunds};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use strongroom_primitives::{AccountId, Amount, OutPoint};
+use strongroom_primitives::{AccountId, Amount, OutPoint, Position};
 
 /// A confirmed transfer that a reorg can still undo.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -24,11 +24,14 @@ pub struct ConfirmedTransfer {
     pub holds: BTreeMap<AccountId, Amount>,
     /// The change UTXOs that the confirmation added to the paying wallet.
     pub change: Vec<OutPoint>,
+    /// The entry that confirmed it. Only a scan that was compared with this entry can finalize it.
+    pub booked_at: Position,
 }
 
 impl ConfirmedTransfer {
-    pub(super) const fn new(attempts: Attempts, confirmed: Confirmed) -> Self {
-        Self { attempts, confirmed, spent: None, holds: BTreeMap::new(), change: Vec::new() }
+    pub(super) fn new(attempts: Attempts, confirmed: Confirmed) -> Self {
+        let (holds, change) = (BTreeMap::new(), Vec::new());
+        Self { attempts, confirmed, spent: None, holds, change, booked_at: Position::LAST }
     }
 
     pub(super) fn revert(&self) -> Reverted {
@@ -53,15 +56,17 @@ impl ConfirmedTransfer {
 
 impl Transfer {
     /// Saves the wallet's reservation, the accounts' holds and the approvers' votes, which the
-    /// transfer needs again after a reorg. Does nothing unless the transfer is confirmed.
+    /// transfer needs again after a reorg, and the position of the confirming entry. Does nothing
+    /// unless the transfer is confirmed.
     pub(crate) fn record_spent(
         &mut self,
         spent: Option<SpentFunds>,
         holds: BTreeMap<AccountId, Amount>,
         votes: Option<Box<Votes>>,
+        booked_at: Position,
     ) {
         if let Self::Confirmed(payment) = self {
-            (payment.spent, payment.holds) = (spent, holds);
+            (payment.spent, payment.holds, payment.booked_at) = (spent, holds, booked_at);
             payment.attempts.retained_votes = votes;
         }
     }

@@ -51,6 +51,7 @@ mod recovery;
 mod reorgs;
 mod replays;
 mod rollbacks;
+mod scans;
 mod screen;
 mod segregation;
 mod siblings;

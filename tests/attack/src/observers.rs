@@ -271,7 +271,7 @@ impl Simulation {
         Some(is_true_result && mined.at == outcome.block && fee == outcome.fee.units())
     }
 
-    fn is_on_chain(&self, seen: &DepositSeen) -> bool {
+    pub(crate) fn is_on_chain(&self, seen: &DepositSeen) -> bool {
         let is_same_place = |real: &&DepositSeen| {
             (&real.address, real.asset, &real.block) == (&seen.address, seen.asset, &seen.block)
         };

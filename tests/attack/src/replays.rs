@@ -12,8 +12,6 @@ use crate::{
     world::block_at,
 };
 
-/// More blocks than finalize a deposit.
-const FINALIZING_BLOCKS: u64 = 200;
 /// More than the week for which signers keep what has ended.
 const RETENTION_S: u64 = 8 * 86_400;
 
@@ -66,15 +64,15 @@ impl Simulation {
         None
     }
 
-    /// Lets blocks and days pass until signers have pruned everything that has ended, and then
+    /// Lets scans and days pass until signers have pruned everything that has ended, and then
     /// replays it.
     pub(crate) fn outlast_retention(&mut self) -> Option<()> {
         let address = self.address(WALLETS[0], AddressPath::deposit(0))?;
         for seconds in [0, RETENTION_S] {
             self.wait(seconds);
             self.lag_s = 0;
-            self.past.height += FINALIZING_BLOCKS;
             self.deposit(WALLETS[0], &address, self.actors.native_asset(), COIN / 8, true);
+            self.scan(self.actors.native_asset().network());
         }
         for _ in 0..3 {
             self.juggle_deposit();

@@ -199,15 +199,16 @@ impl TestLedger {
         self.scan_by(network, &scan_up_to(height, &[]), &[FIRST, SECOND]);
     }
 
-    /// Records scans up to the block of a confirmed transfer, if it needs them to be finalized.
+    /// Records scans up to the block of a confirmed transfer, if it needs them to be finalized. They
+    /// cover no deposits.
     #[track_caller]
     pub fn scan_transfer(&mut self, id: TransferId) {
         if let Some(Transfer::Confirmed(payment)) = self.state.transfers.get(&id)
             && check_transfer_scanned(&self.state, id).is_err()
         {
             let network = payment.attempts.request.intent.network();
-            let height = payment.confirmed.block.height;
-            self.scan(network, height);
+            let scan = Scan { first: u64::MAX, ..scan_up_to(payment.confirmed.block.height, &[]) };
+            self.scan_by(network, &scan, &[FIRST, SECOND]);
         }
     }
 

@@ -199,6 +199,7 @@ fn the_watermark_survives_finalization_snapshots_and_pruning() {
     let balance = balance_deposit(payment(9, 700), 50_700);
     let deposit = credit(&mut ledger, balance.clone());
     let newer = credit(&mut ledger, balance_deposit(payment(200, 1), 50_701));
+    ledger.scan(ETH.network(), 100);
     revert(&mut ledger, newer);
     assert_eq!(ledger.state.deposits[&deposit].seen(), None, "it is finalized");
     let restored: State =
@@ -206,7 +207,6 @@ fn the_watermark_survives_finalization_snapshots_and_pruning() {
     let refusal = decide(&restored, report(payment(9, 700)), ledger.now).unwrap_err();
     assert_eq!(refusal.reason, reasons::deposit_covered_by_balance(9));
     wait_until_pruned(&mut ledger);
-    credit(&mut ledger, payment(201, 1));
     assert!(!ledger.state.deposits.contains_key(&deposit));
     for replayed in [balance, payment(9, 700)] {
         ledger.refused(report(replayed), ErrorCode::DepositState);

@@ -1,4 +1,4 @@
-//! Tests accounts, address derivation and the deposit lifecycle (seen, credited, finalized),
+//! Tests accounts, address derivation and the deposit lifecycle (seen, credited, reverted),
 //! including how a reorg reverts a deposit at each stage.
 //!
 //! A deposit's ID is derived from its `locator`, its location on chain (a txid, plus the output
@@ -12,14 +12,19 @@ use strongroom_domain::{
     AccountId, AddressPath, Amount, Branch, Command, DepositId, ErrorCode, Network, ProposalId,
     ScreeningStatus, State, Stream, Token,
     account::ActiveAccount,
+    attestation::ObservedBy,
     decide,
     deposit::{Credited, Deposit, DepositEvent, DepositSeen},
     policy::{ComplianceRules, KeepYears, ListRules, Policy},
+    reconciliation::{ReconciliationEvent, Scanned},
     screening::ScreeningSubject,
     screening_status,
     wallet::{AddressDerived, Created, Funds, Tier, WalletEvent},
 };
-use strongroom_domain_testkit::names::any_failure;
+use strongroom_domain_testkit::{
+    names::any_failure,
+    observers::{FIRST, scan_up_to},
+};
 use uuid::Uuid;
 
 fn active_account(ledger: &TestLedger, account: AccountId) -> &ActiveAccount {
@@ -209,24 +214,6 @@ fn a_spent_and_reverted_balance_is_missing_until_it_confirms_again() {
     assert_eq!(balance(&ledger), (1_600, 0, 1));
 }
 
-/// Finalization has no command: the confirmations reported for a later deposit imply the depth of
-/// earlier ones. A finalized deposit can't be reverted.
-#[test]
-fn a_deposit_is_finalized_when_a_later_one_implies_enough_depth() {
-    let mut ledger = TestLedger::with_wallets();
-    let first = ledger.deposit(LTC_WALLET, 1, 5_000);
-    let later = seen(LTC_WALLET, 2, 7);
-    let again = seen(LTC_WALLET, 1, 5_000).1;
-    ledger.execute(Command::SeeDeposit { deposit: later.0, seen: later.1 }).unwrap();
-    let confirmations = active_policy(&ledger).finalized_after(Network::LITECOIN_REGTEST) - 1;
-    assert!(matches!(ledger.state.deposits[&first], Deposit::Credited(_)));
-    ledger.execute(Command::CreditDeposit { deposit: later.0, confirmations }).unwrap();
-    assert_eq!(ledger.state.deposits[&first], Deposit::Finalized);
-    assert_eq!(ledger.execute(Command::SeeDeposit { deposit: first, seen: again }), Ok(vec![]));
-    ledger.refused(Command::RevertDeposit { deposit: first }, ErrorCode::DepositState);
-    ledger.execute(Command::RevertDeposit { deposit: later.0 }).unwrap();
-}
-
 /// Builds a ledger with one Cardano UTXO that holds 7 of the native asset and 250 of a token, both
 /// seen but not credited. `change` adjusts the policy.
 ///
@@ -269,14 +256,22 @@ fn utxo_with_token(change: impl FnOnce(&mut Policy)) -> (TestLedger, [DepositId;
     (ledger, deposits)
 }
 
-/// The token may have been credited earlier, from a block that is already deep in the chain. The
-/// wallet still receives it together with the UTXO.
+/// The token may have been credited earlier, from a block that is already scanned. The wallet still
+/// receives it together with the UTXO, and both are finalized together.
 #[test]
 fn a_utxo_has_its_token_once_its_native_asset_is_credited() {
     let (TestLedger { mut state, now, .. }, [token, deposit]) = utxo_with_token(|_| ());
     let confirmations = 500;
     let earlier = DepositEvent::from(Credited { confirmations }).into();
     state.apply(Stream::Deposit(token), &earlier, now).unwrap();
+    let scanned = Scanned {
+        author: ObservedBy::Observer(FIRST),
+        scans: [(Network::CARDANO, scan_up_to(1, &[]))].into(),
+        log: state.head.position,
+        signed_at: now,
+    };
+    let scanned = ReconciliationEvent::from(scanned).into();
+    state.apply(Stream::Reconciliation, &scanned, now).unwrap();
     let credited = decide(&state, Command::CreditDeposit { deposit, confirmations }, now);
     for (stream, event) in credited.unwrap() {
         state.apply(stream, &event, now).unwrap();
@@ -284,6 +279,8 @@ fn a_utxo_has_its_token_once_its_native_asset_is_credited() {
     let funds = &state.wallets[&LTC_WALLET].active().unwrap().funds;
     let assets = [Network::CARDANO.native_asset(), "cardano/usdx".parse().unwrap()];
     assert_eq!(assets.map(|asset| funds.free(asset)), [Amount::new(7), Amount::new(250)]);
+    state.apply(Stream::Reconciliation, &scanned, now).unwrap();
+    assert!([token, deposit].iter().all(|id| state.deposits[id] == Deposit::Finalized));
 }
 
 /// Both are in one UTXO, so making the native asset spendable would also make the unscreened token

@@ -157,7 +157,8 @@ fn a_disputed_deposit_is_neither_credited_nor_finalized() {
     });
     ledger.claim(&Command::RevertDeposit { deposit: disputed });
     assert_eq!(try_to_credit(&mut ledger, disputed), "pending_screening");
-    ledger.run(Command::CreditDeposit { deposit, confirmations: 100_000 });
+    assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
+    ledger.scan(ETH.network(), 10);
     ledger.run_attested(reversal);
 }
 

@@ -237,11 +237,12 @@ fn a_gas_top_up_is_never_a_deposit_even_after_pruning() {
     };
     let see = Command::SeeDeposit { deposit, seen };
     ledger.refused(see.clone(), ErrorCode::InternalTransfer);
+    let mut ledger = ledger.with_observers();
     wait_until_pruned(&mut ledger);
     ledger.refused(see.clone(), ErrorCode::InternalTransfer);
-    // A deposit in a higher block lets the state drop the top-up's txid. From then on, the report
-    // is refused because its block is too old.
-    native_deposit(&mut ledger, 3, 50_000);
+    // Scans of its block let the state drop the top-up's txid. From then on, the report is refused
+    // because its block is too old.
+    ledger.scan(ETH.network(), 1_000);
     assert!(ledger.state.internal_deposit_ids.is_empty());
     ledger.refused(see, ErrorCode::DepositState);
 }

@@ -73,6 +73,7 @@ mod rollback;
 mod rotation;
 mod rules;
 mod sanctions_lists;
+mod scans;
 mod screenings;
 mod security_officers;
 mod siblings;

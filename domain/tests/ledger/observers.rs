@@ -50,7 +50,8 @@ use strongroom_domain::{
     wallet::Tier,
 };
 use strongroom_domain_testkit::observers::{
-    FIRST, SECOND, THIRD, attestation_text, observer_rule, service_account, sign_facts, unsigned,
+    FIRST, SECOND, THIRD, attestation_text, observer_rule, scan_up_to, service_account, sign_facts,
+    unsigned,
 };
 use strongroom_eventlog::EntryRef;
 use uuid::Uuid;
@@ -967,13 +968,14 @@ fn with_each_kind_of_fact() -> (TestLedger, [AttestedFact; 4]) {
 }
 
 /// Builds a log for the golden files, in which compliance officers confirmed one fact and an
-/// observer attested four of different kinds.
+/// observer attested four of different kinds, and recorded a scan.
 pub(crate) fn everything() -> TestLedger {
     let (mut ledger, facts) = with_each_kind_of_fact();
     let confirmed = AttestedFact::Deposit(see(&mut ledger, seen(LTC_WALLET, 10, 5_000).1));
     confirm_by_officers(&mut ledger, confirmed);
     ledger.execute(Command::Observe(ledger.attestation(FIRST, &facts))).unwrap();
     ledger.run(Command::WithdrawClaim { fact: AttestedFact::Outcome(transfer(1)) });
+    ledger.scan_by(ETH.network(), &scan_up_to(9, &[4, 5, 7]), &[FIRST]);
     ledger
 }
 

@@ -4,7 +4,7 @@
 //! Closed items are pruned after a week; otherwise every verifier's memory would grow with each
 //! withdrawal. The state then can't tell whether an old ID was used, so IDs embed a timestamp, and
 //! an ID that isn't newer than every pruned one is refused. For deposits, the block height takes
-//! the place of the timestamp.
+//! the place of the timestamp, which `scans.rs` tests.
 
 use crate::{commands::*, ledger::*, names::*, signer_builds::reach};
 use strongroom_domain::{
@@ -37,7 +37,7 @@ fn request(ledger: &TestLedger, transfer: Uuid, proposal: Uuid) -> Command {
     Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at }
 }
 
-/// Records and credits a deposit of 1 400 at `height`, which covers one call to [`pay`].
+/// Records, credits and finalizes a deposit of 1 400 at `height`, which covers one call to [`pay`].
 fn deposit(ledger: &mut TestLedger, height: u64) {
     let locator = format!("{height:064x}");
     let hash = block(1).hash;
@@ -45,7 +45,8 @@ fn deposit(ledger: &mut TestLedger, height: u64) {
     let block = BlockRef { height, hash };
     let seen = DepositSeen { locator, block, ..seen(ETH_WALLET, 1, 1_400).1 };
     ledger.write(Command::SeeDeposit { deposit, seen }).unwrap();
-    ledger.write(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
+    ledger.run_attested(Command::CreditDeposit { deposit, confirmations: 3 });
+    ledger.scan(Network::ETHEREUM_DEV, height);
 }
 
 /// Takes `intent`, a withdrawal of 1 000 of the client's ether, from request to finalization. The
@@ -70,17 +71,17 @@ pub(crate) fn pay(ledger: &mut TestLedger, intent: Intent) {
         Command::AuthorizeAttempt { transfer, attempt: attempt_of(ETH_WALLET, 1), spends },
         Command::RecordSigned { transfer, signed },
         Command::RecordBroadcast { transfer, attempt: 1 },
-        Command::ConfirmTransfer { transfer, confirmed, change },
-        Command::FinalizeTransfer { transfer },
     ] {
         ledger.write(command).unwrap();
     }
+    ledger.run_attested(Command::ConfirmTransfer { transfer, confirmed, change });
+    ledger.run_attested(Command::FinalizeTransfer { transfer });
 }
 
 #[test]
 #[ignore = "exhaustive"]
 fn memory_does_not_grow_with_the_number_of_withdrawals() {
-    let mut ledger = TestLedger::funded();
+    let mut ledger = TestLedger::funded().with_observers();
     // One deposit and one withdrawal every 12 hours. The first sample is taken after 100 days, once
     // the totals for velocity limits have reached their full size.
     let mut sizes = Vec::new();
@@ -133,86 +134,4 @@ fn ids_from_the_future_are_refused() {
         ledger.refused(request(&ledger, transfer, proposal), ErrorCode::IdDate);
     }
     ledger.execute(request(&ledger, latest, latest)).unwrap();
-}
-
-/// Otherwise an attacker who briefly controls the server could block a network's deposits
-/// permanently.
-#[test]
-fn a_fabricated_height_does_not_block_later_deposits() {
-    let mut ledger = TestLedger::funded();
-    let invented = 1 << 40;
-    deposit(&mut ledger, invented);
-    // This deposit finalizes the previous one.
-    deposit(&mut ledger, invented + 1_000);
-    for height in [2_000, 3_000] {
-        wait_until_pruned(&mut ledger);
-        deposit(&mut ledger, height);
-    }
-}
-
-/// A residual risk in the threat model. If the attacker gets another deposit credited a week later,
-/// the deposit at the fabricated height is pruned, and every real height is then refused as too
-/// old.
-#[test]
-fn two_fabricated_heights_a_week_apart_block_later_deposits() {
-    let mut ledger = TestLedger::funded();
-    let invented = 1 << 40;
-    deposit(&mut ledger, invented);
-    deposit(&mut ledger, invented + 1_000);
-    wait_until_pruned(&mut ledger);
-    let see = |n, height| {
-        let (deposit, mut seen) = seen(ETH_WALLET, n, 600_000);
-        seen.block.height = height;
-        Command::SeeDeposit { deposit, seen }
-    };
-    // Reporting a deposit prunes nothing until it is credited, so observers (independent chain
-    // watchers) can prevent this attack.
-    ledger.execute(see(4, invented + 2_000)).unwrap();
-    ledger.execute(see(5, 2_000)).unwrap();
-
-    deposit(&mut ledger, invented + 2_000);
-    ledger.refused(see(6, 3_000), ErrorCode::DepositState);
-}
-
-#[test]
-fn a_pruned_deposit_is_not_credited_again() {
-    let mut ledger = TestLedger::funded();
-    // This deposit finalizes the fixture's deposits, in blocks 1 to 3.
-    deposit(&mut ledger, 1_000);
-    let see = |n| {
-        let (deposit, seen) = seen(ETH_WALLET, n, 600_000);
-        Command::SeeDeposit { deposit, seen }
-    };
-    wait_until_pruned(&mut ledger);
-    assert!(ledger.execute(see(3)).unwrap().is_empty(), "rescanning the block is idempotent");
-    deposit(&mut ledger, 2_000);
-    ledger.refused(see(1), ErrorCode::DepositState);
-    ledger.refused(see(3), ErrorCode::DepositState);
-    // A new deposit at a pruned height is refused too: the state can't tell whether it was
-    // credited.
-    let locator = txid(9);
-    let usual = seen(ETH_WALLET, 3, 600_000).1;
-    let deposit = DepositId::derive(Network::ETHEREUM_DEV, locator.as_str());
-    let late = Command::SeeDeposit {
-        deposit,
-        seen: DepositSeen { locator: locator.to_string(), ..usual },
-    };
-    ledger.refused(late, ErrorCode::DepositState);
-    ledger.execute(see(4)).unwrap();
-}
-
-/// A compromised server reports a pruned deposit in a recent block, reverts it, and reports it
-/// again in its real block. Observers (independent chain watchers) would attest that last report
-/// because it is true, so the domain must refuse it.
-#[test]
-fn a_pruned_deposit_is_not_credited_again_through_a_reorg() {
-    let mut ledger = TestLedger::funded();
-    deposit(&mut ledger, 1_000);
-    wait_until_pruned(&mut ledger);
-    deposit(&mut ledger, 2_000);
-    let (deposit, real) = seen(ETH_WALLET, 3, 600_000);
-    let recent = DepositSeen { block: BlockRef { height: 2_001, ..block(1) }, ..real.clone() };
-    ledger.execute(Command::SeeDeposit { deposit, seen: recent }).unwrap();
-    ledger.execute(Command::RevertDeposit { deposit }).unwrap();
-    ledger.refused(Command::SeeDeposit { deposit, seen: real }, ErrorCode::DepositState);
 }

@@ -140,13 +140,9 @@ fn a_withdrawal_of_a_held_deposit_ends_if_it_is_redirected() {
 /// therefore needs the larger quorum that lifts freezes.
 #[test]
 fn redirecting_a_finalized_deposit_needs_the_release_quorum() {
-    let (mut ledger, first) = returned();
-    // Crediting a deposit with this many confirmations finalizes the first one.
-    let (deposit, seen) = seen(LTC_WALLET, 10, 1_000);
-    ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
-    ledger.execute(Command::CreditDeposit { deposit, confirmations: 1_000 }).unwrap();
-    ledger.execute(hold_deposit(&ledger, 3, deposit, SENDER)).unwrap();
-    ledger.approve(proposal_id(3), &[ANN, BEN]);
+    let (ledger, first) = returned();
+    let mut ledger = ledger.with_observers();
+    ledger.scan(LTC.network(), 9);
     assert_eq!(ledger.state.deposits[&first], Deposit::Finalized);
     ledger.execute(hold_deposit(&ledger, 4, first, "rltc1qother")).unwrap();
     ledger.approve(proposal_id(4), &[ANN, BEN]);

@@ -9,11 +9,13 @@ use strongroom_chains_testkit::{
     scenario,
 };
 use strongroom_domain::{
-    Amount, Command, MAX_DEPOSIT, RETENTION_S, labels::LabelTarget, proposal::Subject,
+    Amount, Asset, Command, MAX_DEPOSIT, RETENTION_S, Token, labels::LabelTarget, policy::Scope,
+    proposal::Subject,
 };
 use strongroom_domain_testkit::{
     TestLedger,
     names::{CLIENT, INITIATOR},
+    observers::{FIRST, SECOND, record_scans, scan_up_to},
 };
 use strongroom_projections::{
     ACCOUNTS, AccountRow, Balance, DEPOSITS, Filter, PROPOSALS, Page, Sides, View,
@@ -32,9 +34,28 @@ fn see(ledger: &mut TestLedger, ids: TestWallet, n: u8, amount: u128, height: u6
     ledger.execute(Command::SeeDeposit { deposit: ids.deposit(n), seen })
 }
 
-/// Credits a deposit with so many confirmations that it is final.
+/// Returns a ledger in which observers scan the network of [`ETH`]. They are required only for a
+/// token, so the server alone still credits and reverts deposits.
+fn scanned_ledger() -> TestLedger {
+    let mut ledger = base_ledger();
+    let mut policy = ledger.next_policy();
+    let asset: Asset = "ethereum-dev/usdc".parse().unwrap();
+    let id = "erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359".parse().unwrap();
+    let token = Token { id, decimals: 0, min_sweep: Amount::new(1), closed: false };
+    policy.tokens.0.insert(asset, token);
+    ledger.pass_policy(policy);
+    ledger.with_observers_in(Scope { assets: [asset].into(), ..Scope::default() })
+}
+
+/// Credits a deposit, and has observers scan every block, which finalizes it in the wallet [`ETH`].
 fn finalize(ledger: &mut TestLedger, ids: TestWallet, n: u8) -> Outcome {
-    ledger.execute(Command::CreditDeposit { deposit: ids.deposit(n), confirmations: u32::MAX })
+    let scan = |ledger: &mut TestLedger, observer| {
+        let scans = ledger.signed_scan(observer, ids.network, scan_up_to(u64::MAX, &[]));
+        ledger.execute(record_scans(scans))
+    };
+    ledger.execute(Command::CreditDeposit { deposit: ids.deposit(n), confirmations: u32::MAX })?;
+    scan(ledger, FIRST)?;
+    scan(ledger, SECOND)
 }
 
 fn relabel(ledger: &mut TestLedger) -> Outcome {
@@ -61,7 +82,7 @@ async fn a_block_height_saturates() {
 
 #[tokio::test]
 async fn a_pruned_deposit_that_is_seen_again_starts_over() {
-    let mut ledger = base_ledger();
+    let mut ledger = scanned_ledger();
     see(&mut ledger, ETH, 1, 500_000, 10).unwrap();
     finalize(&mut ledger, ETH, 1).unwrap();
     prune(&mut ledger).unwrap();
@@ -162,7 +183,7 @@ proptest! {
     fn every_lawful_history_is_applied(
         choices in proptest::collection::vec(any::<(u8, u8)>(), 120..200),
     ) {
-        let mut ledger = base_ledger();
+        let mut ledger = scanned_ledger();
         for (what, which) in choices {
             drop(try_hostile_choice(&mut ledger, what, which));
         }

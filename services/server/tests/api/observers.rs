@@ -19,9 +19,13 @@ use strongroom_domain::{
     fact_content,
     governance::{Role, ServiceAccount, ServiceAccountSignature, UserChange},
     policy::Cleared,
+    scan::SignedScans,
     screening::ScreeningCheck,
 };
-use strongroom_domain_testkit::genesis::rule;
+use strongroom_domain_testkit::{
+    genesis::rule,
+    observers::{scan_up_to, unsigned},
+};
 use strongroom_follower::AskError;
 use strongroom_observer::ObserverConfig;
 use strongroom_service::clock;
@@ -191,6 +195,30 @@ async fn the_longest_attestation_reaches_the_rules() {
     let response =
         server.service_account(OBSERVER, SEED).post("/api/v1/attestations", "k", &body).await;
     assert_refused(response, "the log doesn't record");
+    server.stop().await;
+}
+
+/// Otherwise one observer could move the cursor, which never moves back, past the chain's tip.
+#[tokio::test]
+async fn a_scan_is_skipped_unless_the_servers_node_has_reached_its_block() {
+    let home = home_with_observer();
+    let body = home.with_bus(async |bus| {
+        require_observer(bus).await;
+        bus.read(|state| {
+            let scans = [(Network::LITECOIN_REGTEST, scan_up_to(1 << 40, &[]))].into();
+            let (mut signed, log) = (unsigned(OBSERVER, clock::now()), state.head.position);
+            let governance = state.governance.in_force().unwrap();
+            let text = approval_message::scans(governance, &signed, &scans, log);
+            signed.signature = Bytes(seeded(SEED).sign(text.as_bytes()).to_bytes().to_vec());
+            json!({ "scans": SignedScans { scans, log, signed } })
+        })
+    });
+    let server = home.serve_for_service_accounts(NODE).await;
+    let by_auditor = server.post(&home.token("eve"), "/scans", "k", &body).await;
+    by_auditor.is_problem(403, "refused/role_missing");
+    let observer = server.service_account(OBSERVER, SEED);
+    let response = observer.post("/api/v1/scans", "k", &body).await.unwrap();
+    assert!(response["position"].is_null(), "{response}");
     server.stop().await;
 }
 

@@ -136,6 +136,7 @@ impl Model {
         };
         if let Transfer::Confirmed(_) = &self.ledger.state.transfers[&id] {
             if false_height.is_none() {
+                self.ledger.scan_transfer(id);
                 self.attempt(Command::FinalizeTransfer { transfer: id });
             } else {
                 self.revert(Command::RevertTransfer { transfer: id });

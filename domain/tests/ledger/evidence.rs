@@ -162,12 +162,13 @@ fn a_disputed_deposit_is_neither_credited_nor_finalized() {
     ledger.run_attested(reversal);
 }
 
-/// The observers attested the payment before the reorg.
+/// The observers scanned the payment's block before the reorg.
 #[test]
 fn a_disputed_payment_is_not_finalized() {
     let mut ledger = observed_ledger();
     let [(confirmation, _), ..] = outcomes(&mut ledger);
     ledger.run_attested(confirmation);
+    ledger.scan_transfer(transfer(1));
     let finalization = Command::FinalizeTransfer { transfer: transfer(1) };
     let reversal = stuck::revert_transfer(1);
     let fact = ledger.claim(&reversal).unwrap();
@@ -350,7 +351,12 @@ impl HostileServer {
             12 => (with_fee(fail_on_chain(n, 1), amount), outcome),
             13 => (stuck::canceled(n, 2, amount, Vec::new()), outcome),
             14 | 15 => (stuck::revert_transfer(n), AttestedFact::PaymentOrphaned(id)),
-            16 => return self.attempt(Command::FinalizeTransfer { transfer: id }, None),
+            16 => {
+                if is_attested {
+                    self.ledger.scan_transfer(id);
+                }
+                return self.attempt(Command::FinalizeTransfer { transfer: id }, None);
+            }
             17 => {
                 let claims = self.ledger.state.reconciliation.attestations.claims();
                 let fact = claims.last().map_or(outcome, ChainClaim::fact);

@@ -195,8 +195,9 @@ fn a_sweep_unlocks_only_once_it_is_attested_and_finalized() {
     let confirmation = confirmed(transfer(5), 5, Amount::new(100));
     ledger.refused(confirmation.clone(), ErrorCode::ObserversMissing);
     ledger.run_attested(confirmation);
+    ledger.refused(finalize(5), ErrorCode::ObserversMissing);
     assert_eq!(figures(&ledger), [100, 100, 0, 0]);
-    ledger.run(finalize(5));
+    ledger.run_attested(finalize(5));
     assert_eq!(figures(&ledger), [100, 0, 100, 0]);
 }
 

@@ -16,7 +16,7 @@ use strongroom_chains::{
 };
 use strongroom_domain::{
     AddressPath, Amount, Bytes, Command, Intent, InternalTransferLimits, SignerId, Spends,
-    TransferId, form_batch, max_fan_out_cost, max_internal_transfer_cost,
+    TransferId, check_transfer_scanned, form_batch, max_fan_out_cost, max_internal_transfer_cost,
     proposal::{CancelOnChain, RaiseMaxFee},
     reasons,
     transfer::{
@@ -83,7 +83,10 @@ impl Simulation {
                 let is_true = !(self.cheats() || self.cheats());
                 self.conclude(attempts, is_true)?;
             }
-            Transfer::Confirmed(_) => {
+            Transfer::Confirmed(payment) => {
+                if check_transfer_scanned(&log.state, transfer).is_err() {
+                    self.scan(payment.attempts.request.intent.network());
+                }
                 self.submit(Command::FinalizeTransfer { transfer }).then_some(())?;
             }
             _ => return None,

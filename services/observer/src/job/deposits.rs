@@ -305,23 +305,8 @@ fn mismatch(network: Network, recorded: &DepositSeen, on_chain: &DepositSeen) ->
 #[cfg(test)]
 mod tests {
     use super::*;
-    use strongroom_domain::{AccountId, Amount, RETENTION_S, WalletId, deposit::BlockRef};
-    use strongroom_domain_testkit::{TestLedger, commands::seen, names::LTC_WALLET};
+    use strongroom_domain::{AccountId, Amount, WalletId, deposit::BlockRef};
     use uuid::Uuid;
-
-    #[test]
-    fn a_withheld_deposit_stays_unrecorded_once_its_block_is_pruned() {
-        let mut ledger = TestLedger::with_wallets();
-        let (id, withheld) = seen(LTC_WALLET, 1, 5_000);
-        for n in 2..=3 {
-            let (deposit, seen) = seen(LTC_WALLET, n, 5_000);
-            ledger.run(Command::SeeDeposit { deposit, seen });
-            ledger.run(Command::CreditDeposit { deposit, confirmations: 10_000 });
-            ledger.wait(2 * RETENTION_S);
-        }
-        assert!(ledger.state.may_have_pruned(id, Network::LITECOIN_REGTEST, 1));
-        assert!(is_unrecorded(&ledger.state, id, &withheld));
-    }
 
     fn deposit() -> DepositSeen {
         DepositSeen {

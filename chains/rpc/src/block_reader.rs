@@ -14,7 +14,7 @@ use std::{
     },
     time::Duration,
 };
-use strongroom_domain::{Address, Network, State};
+use strongroom_domain::{Address, Asset, Network, State, TokenId, Tokens};
 
 /// An alert opens if a scan hasn't caught up with the chain for this long.
 pub const MAX_SCAN_LAG: Duration = Duration::from_mins(10);
@@ -23,11 +23,39 @@ const MAX_WINDOW: usize = 8;
 /// A batch has this many times as many blocks as are in flight.
 const WINDOWS_PER_BATCH: usize = 8;
 
-/// The result of [`ChainNode::block`].
-type FetchedBlock = Result<Option<ScannedBlock>, NodeError>;
+/// The result of [`ChainNode::block`], and the filter with which the block was read.
+type FetchedBlock = Result<Option<(ScannedBlock, BlockFilter)>, NodeError>;
+
+/// What the log said about a block's payments when it was read. Observers keep it until they know
+/// that their copy of the log was current, because a compromised server could hold back an address.
+pub struct BlockFilter {
+    network: Network,
+    /// The network's admitted tokens.
+    tokens: Vec<(Asset, TokenId)>,
+    /// The recipients that weren't ours.
+    foreign: Vec<Address>,
+}
+
+impl BlockFilter {
+    /// Returns the number of addresses and tokens that the filter keeps in memory.
+    pub const fn size(&self) -> usize {
+        self.foreign.len().saturating_add(self.tokens.len())
+    }
+
+    /// Returns whether reading the block with these addresses and tokens could find more payments.
+    pub fn is_outdated(&self, index: &AddressIndex, tokens: &Tokens) -> bool {
+        self.foreign.iter().any(|address| index.contains(address))
+            || token_ids(tokens, self.network).any(|token| !self.tokens.contains(&token))
+    }
+}
+
+fn token_ids(tokens: &Tokens, network: Network) -> impl Iterator<Item = (Asset, TokenId)> {
+    tokens.on(network).map(|(asset, token)| (asset, token.id.clone()))
+}
 
 /// Finds the payments to our addresses in one network's blocks.
 pub struct BlockReader {
+    network: Network,
     index: Mutex<AddressIndex>,
     /// The number of blocks in flight in the next batch. It drops to 1 after an error and doubles
     /// with each batch, so that a rate limit or a slow link doesn't fail every batch.
@@ -37,7 +65,8 @@ pub struct BlockReader {
 impl BlockReader {
     /// Creates a reader with an empty address index.
     pub fn new(network: Network) -> Self {
-        Self { index: Mutex::new(AddressIndex::new(network)), window: AtomicUsize::new(MAX_WINDOW) }
+        let index = Mutex::new(AddressIndex::new(network));
+        Self { network, index, window: AtomicUsize::new(MAX_WINDOW) }
     }
 
     /// Locks the address index. A caller that also reads the log's state must lock that first.
@@ -53,6 +82,7 @@ impl BlockReader {
         height: u64,
     ) -> FetchedBlock {
         let mut is_fresh = false;
+        let mut foreign = Vec::new();
         let mut is_ours = |address: &Address| {
             // Each block refreshes the index once it has arrived. Any address that it pays was
             // issued before then, though perhaps after the request was sent.
@@ -60,10 +90,17 @@ impl BlockReader {
                 log.read_state(|state| self.index().refresh(state));
                 is_fresh = true;
             }
-            self.index().contains(address)
+            let is_indexed = self.index().contains(address);
+            if !is_indexed {
+                foreign.push(address.clone());
+            }
+            is_indexed
         };
         let tokens = log.read_state(State::tokens);
-        node.block(height, &tokens, &mut is_ours).await
+        let block = node.block(height, &tokens, &mut is_ours).await?;
+        let network = self.network;
+        let tokens = token_ids(&tokens, network).collect();
+        Ok(block.map(|block| (block, BlockFilter { network, tokens, foreign })))
     }
 
     /// Fetches a block from the active node, or else from another that has the same block in full.
@@ -75,16 +112,16 @@ impl BlockReader {
     ) -> FetchedBlock {
         let active = pool.active();
         let fetched = self.read(log, active.as_ref(), height).await;
-        if matches!(&fetched, Ok(Some(block)) if block.trace_failure().is_none()) {
+        if matches!(&fetched, Ok(Some((block, _))) if block.trace_failure().is_none()) {
             return fetched;
         }
         for node in pool.nodes() {
             if !Arc::ptr_eq(node, active)
-                && let Ok(Some(block)) = self.read(log, node.as_ref(), height).await
+                && let Ok(Some((block, filter))) = self.read(log, node.as_ref(), height).await
                 && block.trace_failure().is_none()
                 && active.resolve_block_hash(height).await == Ok(Some(block.at.hash.clone()))
             {
-                return Ok(Some(block));
+                return Ok(Some((block, filter)));
             }
         }
         fetched
@@ -111,7 +148,7 @@ impl BlockReader {
 
 fn max_window_after(block: &FetchedBlock) -> usize {
     let Ok(block) = block else { return 1 };
-    let gap = block.as_ref().and_then(|block| block.trace_gap.as_ref());
+    let gap = block.as_ref().and_then(|(block, _)| block.trace_gap.as_ref());
     let is_throttled = matches!(gap, Some(TraceGap::Failed(NodeError::Unavailable { .. })));
     // No lower, because the scan must keep up even if the node never serves a trace.
     if is_throttled { MAX_WINDOW / 2 } else { MAX_WINDOW }

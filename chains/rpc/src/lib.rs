@@ -72,7 +72,7 @@ pub use address_index::AddressIndex;
 /// Implementations of [`ChainNode`] need this attribute.
 pub use async_trait::async_trait;
 pub use bitcoin_core::BitcoinNode;
-pub use block_reader::{BlockReader, MAX_SCAN_LAG};
+pub use block_reader::{BlockFilter, BlockReader, MAX_SCAN_LAG};
 pub use cardano::CardanoNode;
 pub use compare::{
     AddressSelection, COPY_BATCH, FundsLocation, LaterInflows, PastBalance, SLICES, ScanBreadth,

@@ -514,10 +514,12 @@ impl Reader<'_> {
             && let Some((height, block)) = blocks.next().await
         {
             match block.map_err(StepError::from).and_then(|block| block.ok_or_else(chain_changed)) {
-                Ok(block) if !scratch.block_history.continues(height, block.previous.as_ref()) => {
+                Ok((block, _))
+                    if !scratch.block_history.continues(height, block.previous.as_ref()) =>
+                {
                     return Err(chain_changed());
                 }
-                Ok(block) => {
+                Ok((block, _)) => {
                     self.record_block(scratch, &block).await?;
                     scratch.verified.insert(block.at.clone(), depth);
                     scratch.block_history.push(block.at);
@@ -606,7 +608,7 @@ impl Reader<'_> {
             .read_from_any_node(self.bus(), self.pool, height)
             .await
         {
-            Ok(Some(block)) => block,
+            Ok(Some((block, _))) => block,
             Ok(None) => return Ok(()),
             Err(error) => {
                 tracing::warn!(network = %self.network, height, %error, "a block still can't be read");

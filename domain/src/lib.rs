@@ -85,7 +85,7 @@ pub use aggregates::{
 };
 pub use rules::{
     ChainEvidence, InternalTransferLimits, MAX_BULK_APPROVALS, MaxFeeHeadroom, ScreeningStatus,
-    SubsidyHeadroom, UnattestedFact, approval_message, awaits_observer, bookable_fee,
+    SubsidyHeadroom, UnattestedFact, approval_message, awaits_observer, awaits_scan, bookable_fee,
     bulk_approval_message, can_bulk_approve, can_cancel_unfunded, can_credit, can_subsidize,
     can_vote, check_batchable, check_builds, check_child_approved, check_deposit_observed,
     check_funded, check_label, check_proposal_funded, check_request_frozen,

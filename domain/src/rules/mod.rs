@@ -29,7 +29,7 @@ pub use assurance::observers::{
     awaits_observer, check_deposit_observed, fact_content, is_from_unrecorded_payment,
     missing_observers,
 };
-pub use assurance::scans::check_transfer_scanned;
+pub use assurance::scans::{awaits_scan, check_transfer_scanned};
 pub(crate) use compliance::screening::check_transfer as check_cleared;
 pub use compliance::screening::{
     ScreeningStatus, checks_of, needs_sender_review, newest_result, permanent_refusal,

@@ -5,7 +5,10 @@
 
 use crate::{
     aggregates::{
-        assurance::scan::{Scan, Scanned},
+        assurance::{
+            attestation::ObservedBy,
+            scan::{Scan, Scanned},
+        },
         ledger::deposit::{BlockRef, Deposit, DepositSeen},
         transfers::transfer::Transfer,
     },
@@ -27,6 +30,29 @@ impl State {
             assets.map(move |asset| policy.observers_of_wallet(id, wallet, asset))
         });
         counts.max().unwrap_or_default()
+    }
+
+    /// Returns the networks whose finality depends on scans.
+    pub fn scanned_networks(&self) -> impl Iterator<Item = Network> {
+        let admitted = self.policy().into_iter().flat_map(|policy| policy.confirmations.keys());
+        admitted.copied().filter(move |network| self.required_scans(*network) > 0)
+    }
+
+    /// Returns the latest time since which the required number of active observers have each signed
+    /// a scan of `network`, by their own clocks. `None` if too few ever have.
+    pub fn scanned_at(&self, network: Network) -> Option<Timestamp> {
+        let governance = self.governance.in_force().ok()?;
+        let is_active = |author: &ObservedBy| {
+            governance.observers().any(|observer| {
+                *author == ObservedBy::Observer(observer.id)
+                    && governance.suspensions.get(observer.id).is_none()
+            })
+        };
+        let signed = self.reconciliation.scans.signing_times(network);
+        let mut times: Vec<_> =
+            signed.filter(|(author, _)| is_active(author)).map(|(_, at)| at).collect();
+        times.sort_unstable();
+        times.into_iter().nth_back(usize::from(self.required_scans(network)).checked_sub(1)?)
     }
 
     /// Returns the credited deposits in `heights` that aren't finalized, lowest first.

@@ -228,7 +228,7 @@ impl Attestations {
     }
 
     /// Returns whether an uncredited deposit has ever been attested in its current block.
-    pub(crate) fn was_attested(&self, deposit: DepositId) -> bool {
+    pub fn was_attested(&self, deposit: DepositId) -> bool {
         self.attested_deposits.contains(&deposit)
     }
 

@@ -53,6 +53,19 @@ impl Heights {
         Self::select(&[self, &range], |height| range.contains(height) && !self.contains(height))
     }
 
+    /// Returns the set plus the heights in `ranges`.
+    #[must_use]
+    pub fn with(&self, ranges: impl IntoIterator<Item = RangeInclusive<u64>>) -> Self {
+        self.ranges().chain(ranges).collect()
+    }
+
+    /// Returns the set minus the heights in `ranges`.
+    #[must_use]
+    pub fn without(&self, ranges: impl IntoIterator<Item = RangeInclusive<u64>>) -> Self {
+        let other = Self::from_iter(ranges);
+        Self::select(&[self, &other], |height| self.contains(height) && !other.contains(height))
+    }
+
     /// Returns a superset with at most `limit` ranges, but at least one, by joining the closest
     /// neighbors.
     #[must_use]
@@ -107,7 +120,8 @@ mod tests {
             sets in [heights(), heights(), heights()],
             count in 1..=3_usize,
         ) {
-            let [set, ..] = &sets;
+            let [set, other, _] = &sets;
+            let (union, difference) = (set.with(other.ranges()), set.without(other.ranges()));
             let common = Heights::common_to(&sets.each_ref(), count);
             let complement = set.complement_in(5..=30);
             let coarse = set.coarsened_to(count);
@@ -121,6 +135,8 @@ mod tests {
                 let is_outside = (5..=30).contains(&height) && !is_member;
                 prop_assert_eq!(complement.contains(height), is_outside);
                 prop_assert!(coarse.contains(height) || !is_member);
+                prop_assert_eq!(union.contains(height), is_member || other.contains(height));
+                prop_assert_eq!(difference.contains(height), is_member && !other.contains(height));
             }
         }
     }

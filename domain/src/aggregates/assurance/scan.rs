@@ -25,7 +25,8 @@ pub const MAX_GAPS: usize = 256;
 /// It states that, outside `gaps` and up to `block`:
 ///
 /// 1. Every confirmed transfer's block is on the chain.
-/// 2. From `first` on, every credited deposit is on the chain as recorded.
+/// 2. From `first` on, every credited deposit is on the chain as recorded. Where honest nodes
+///    differ, as with balance deposits and contract payments, only its block is compared.
 /// 3. From `first` on, every payment to one of our addresses is credited or attested, unless the
 ///    rules reject it as a deposit.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -84,7 +85,8 @@ impl ScanCursor {
         (self.first..=self.height).contains(&height) && !self.gaps.contains(height)
     }
 
-    pub(crate) fn covered(&self) -> Heights {
+    /// Returns the heights that enough scans have covered.
+    pub fn covered(&self) -> Heights {
         self.gaps.complement_in(self.first..=self.height)
     }
 }

@@ -8,7 +8,7 @@ use crate::{
         assurance::{
             attestation::{AttestedFact, ObservedBy},
             reconciliation::ReconciliationEvent,
-            scan::{MAX_GAPS, Scanned, SignedScans},
+            scan::{MAX_GAPS, Scan, Scanned, SignedScans},
         },
         ledger::deposit::check_name,
         transfers::transfer::Transfer,
@@ -17,7 +17,9 @@ use crate::{
     state::{State, Stream},
 };
 use std::collections::BTreeSet;
-use strongroom_primitives::{ErrorCode, Network, Refusal, Timestamp, TransferId, reasons};
+use strongroom_primitives::{
+    ErrorCode, Network, Position, Refusal, Timestamp, TransferId, UserId, reasons,
+};
 
 /// Verifies an observer's scans, and records those that are newer than its last, except for the
 /// `skipped` networks and those that need none. A replayed or overtaken scan changes nothing.
@@ -72,4 +74,26 @@ pub fn check_transfer_scanned(state: &State, id: TransferId) -> Result<(), Refus
         0 => Ok(()),
         missing => ErrorCode::ObserversMissing.refuse(reasons::scans_missing(height, missing)),
     }
+}
+
+/// Returns whether `scan` would bring a deposit or transfer closer to being finalized: it covers
+/// one that needs more scans, and that the observer's latest scan doesn't vouch for.
+pub fn awaits_scan(state: &State, network: Network, observer: UserId, scan: &Scan) -> bool {
+    let mut latest = state.reconciliation.scans.latest(network);
+    let own = latest.find(|(author, ..)| *author == ObservedBy::Observer(observer));
+    let is_news = |height: u64, booked_at: Position, covers: fn(&Scan, u64) -> bool| {
+        covers(scan, height)
+            && own.is_none_or(|(_, own, log)| log < booked_at || !covers(own, height))
+    };
+    let blocks = state.unfinalized.get(&network).filter(|_| scan.first <= scan.block.height);
+    let blocks = blocks.map(|blocks| blocks.range(scan.first..=scan.block.height));
+    let has_deposit = blocks.into_iter().flatten().any(|(height, deposits)| {
+        deposits.iter().any(|(_, booked_at)| is_news(*height, *booked_at, Scan::covers_deposits))
+    });
+    has_deposit
+        || state.unfinalized_transfers(network).any(|(id, block)| {
+            let Transfer::Confirmed(payment) = state.transfer(id) else { return false };
+            is_news(block.height, payment.booked_at, Scan::covers_transfers)
+                && check_transfer_scanned(state, id).is_err()
+        })
 }

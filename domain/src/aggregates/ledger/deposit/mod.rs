@@ -196,6 +196,11 @@ impl DepositSeen {
         self.locator.split_once('#').is_some_and(|(_, suffix)| suffix == self.address.as_str())
     }
 
+    /// Returns whether our own contract call brought in these tokens without emitting a log.
+    pub fn is_unlogged_token(&self) -> bool {
+        self.locator.split_once('#').is_some_and(|(_, suffix)| suffix.starts_with("call."))
+    }
+
     /// Returns the locator of a balance deposit.
     pub fn balance_locator(block: &BlockRef, address: &Address, asset: Asset) -> String {
         format!("{}#{address}#{asset}", block.hash)

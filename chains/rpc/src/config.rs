@@ -47,7 +47,8 @@ pub struct NodeConfig {
     /// Default: 20 block times, and at least 2 minutes.
     pub stall_after_s: Option<u64>,
     /// The height at which deposit scanning starts. It must not exceed the tip at the time the
-    /// network's first wallet is created. Scanning from 0 is slow. Default: `0`.
+    /// network's first wallet is created. Scanning from 0 is slow. With 0, an observer starts at
+    /// the latest final block instead. Default: `0`.
     #[serde(default)]
     pub birth_height: u64,
     /// On UTXO networks, how many milliseconds a wallet's approved withdrawals wait to be batched

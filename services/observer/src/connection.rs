@@ -1,7 +1,12 @@
 //! The connection to the custody server: a verified copy of its log, and signed requests. The
 //! server may be compromised, so every entry is verified before it is used.
 
-use crate::{ObservedLog, copy::LogCopy, reasons};
+use crate::{
+    ObservedLog, Witnessed,
+    copy::{LogCopy, StoredRoots},
+    reasons,
+};
+use anyhow::Context as _;
 use futures::{FutureExt as _, future::BoxFuture};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -16,13 +21,15 @@ use std::{
     thread,
     time::{Duration, SystemTime},
 };
-use strongroom_api_types::requests::{RecordAttestation, ReportUnreadBlock};
+use strongroom_api_types::requests::{RecordAttestation, RecordScans, ReportUnreadBlock};
 use strongroom_domain::{
     Bytes, Digest, LogId, Network, State, Stream, Timestamp, UserId, approval_message,
     attestation::{Attestation, AttestedFact},
     governance::ServiceAccountSignature,
     reason::ReasonRenderer,
+    scan::SignedScans,
 };
+use strongroom_eventlog::{Note, TreeHead};
 use strongroom_follower::{AskError, Client, Follower, Identity, PAGE, Sign, VerifiedLog};
 use strongroom_replay::LogFinding;
 use strongroom_rpc::ReadState;
@@ -75,6 +82,7 @@ struct ConnectionParts {
     /// Whether the whole log has been read since startup.
     is_complete: Arc<AtomicBool>,
     witnessed_size: Arc<AtomicU64>,
+    roots: StoredRoots,
     /// Why the log can no longer be followed.
     stopped: watch::Receiver<Option<String>>,
 }
@@ -85,6 +93,7 @@ impl CustodyConnection {
     pub fn open(settings: ConnectionSettings) -> Result<Self, LogFinding> {
         let ConnectionSettings { data, server, genesis, service_account, sign } = settings;
         let copy = LogCopy::open(&data)?;
+        let roots = StoredRoots::open(&data)?;
         let streams = copy.streams.clone();
         let is_complete = Arc::clone(&copy.is_complete);
         let witnessed_size = Arc::clone(&copy.witnessed_size);
@@ -114,6 +123,7 @@ impl CustodyConnection {
             streams,
             is_complete,
             witnessed_size,
+            roots,
             stopped,
         };
         Ok(Self(Arc::new(Box::new(parts))))
@@ -138,6 +148,33 @@ impl CustodyConnection {
     /// Returns the size of the largest witnessed checkpoint that the server has presented.
     pub(crate) fn witnessed_size(&self) -> u64 {
         self.0.witnessed_size.load(Ordering::Relaxed)
+    }
+
+    /// Verifies a checkpoint's signatures, and returns its tree and the latest time at which enough
+    /// witnesses vouch for it.
+    fn verify_checkpoint(&self, note: &str) -> anyhow::Result<(TreeHead, Timestamp)> {
+        let (policy, needed) = self.read(|state| {
+            let governance = state.governance.in_force()?;
+            anyhow::Ok((governance.witness_policy()?, governance.receipt_cosignatures()))
+        })?;
+        let checkpoint = policy.witnessed_checkpoint(&note.parse::<Note>()?)?;
+        let mut times: Vec<_> = checkpoint.cosigners().iter().map(|cosigner| cosigner.at).collect();
+        times.sort_unstable();
+        let seconds = times.iter().rev().take(needed).min().context("it has no cosignatures")?;
+        Ok((checkpoint.head(), Timestamp::EPOCH.plus_seconds(*seconds)))
+    }
+
+    /// Waits until the copy has stored `size` entries, and returns their Merkle root.
+    async fn await_root(&self, size: u64) -> Result<Digest, LogFinding> {
+        let mut streams = self.0.streams.subscribe();
+        loop {
+            if let Some(root) = self.0.roots.get(size)? {
+                return Ok(root);
+            }
+            drop(streams.recv().await);
+            // Entries are stored in batches, so the other waiting events would add nothing.
+            streams = streams.resubscribe();
+        }
     }
 
     /// Returns a handle to the verified part of the log.
@@ -208,14 +245,7 @@ impl CustodyConnection {
     pub async fn submit(&self, path: &str, body: &Value) -> Result<Value, StepError> {
         let before = self.read(|state| state.head.position.get());
         let response = self.0.client.post(path, &Uuid::now_v7().to_string(), body).await;
-        let response = response.map_err(|error| match error {
-            AskError::Unavailable(_) => {
-                StepError::Unavailable(reasons::custody_server_unavailable().with_diagnostic(error))
-            }
-            AskError::Refused(_) => {
-                StepError::Failed(reasons::custody_server_refused().with_diagnostic(error))
-            }
-        })?;
+        let response = response.map_err(request_failed)?;
         // If the log already contained the change, the position is old or missing. That counts as an
         // error, so that the job backs off.
         let missing = || StepError::Unavailable(reasons::acknowledged_entry_missing());
@@ -227,6 +257,17 @@ impl CustodyConnection {
             return Err(missing());
         }
         Ok(response)
+    }
+}
+
+fn request_failed(error: AskError) -> StepError {
+    match error {
+        AskError::Unavailable(_) => {
+            StepError::Unavailable(reasons::custody_server_unavailable().with_diagnostic(error))
+        }
+        AskError::Refused(_) => {
+            StepError::Failed(reasons::custody_server_refused().with_diagnostic(error))
+        }
     }
 }
 
@@ -250,6 +291,29 @@ impl ObservedLog for CustodyConnection {
         let signed = self.sign(&unsigned, &approval_message::attestation(log, &unsigned, contents));
         let attestation = Attestation { facts: contents.keys().copied().collect(), signed };
         self.record("/api/v1/attestations", &json!(RecordAttestation { attestation })).await
+    }
+
+    async fn witnessed(&self) -> Result<Witnessed, StepError> {
+        let note = self.0.client.next_checkpoint(0, 0).await.map_err(request_failed)?;
+        // If the witnesses have just changed, the copy may lack that entry.
+        let (head, as_of) = self.verify_checkpoint(&note).map_err(|error| {
+            StepError::Unavailable(reasons::custody_checkpoint_invalid().with_diagnostic(error))
+        })?;
+        let size = head.size;
+        let root = timeout(ENTRY_TIMEOUT, self.await_root(size)).await;
+        let missing = || StepError::Unavailable(reasons::custody_entries_missing(size));
+        if root.map_err(|_| missing())?.map_err(StepError::unavailable)? != head.root {
+            return Err(StepError::Failed(reasons::custody_log_forked(size)));
+        }
+        Ok(Witnessed { size, as_of })
+    }
+
+    fn signature(&self, message: &str) -> Bytes {
+        (self.0.sign)(message)
+    }
+
+    async fn record_scans(&self, scans: SignedScans) -> Result<(), StepError> {
+        self.record("/api/v1/scans", &json!(RecordScans { scans })).await
     }
 
     async fn report_unread(&self, network: Network, height: u64) -> Result<(), AskError> {

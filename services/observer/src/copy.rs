@@ -5,7 +5,7 @@ use std::{
     mem,
     path::Path,
     sync::{
-        Arc,
+        Arc, Mutex, PoisonError,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
@@ -43,6 +43,35 @@ pub(crate) struct LogCopy {
     pub(crate) witnessed_size: Arc<AtomicU64>,
 }
 
+/// Reads the copy's Merkle roots from other threads than the follower's.
+pub(crate) struct StoredRoots(Mutex<Connection>);
+
+impl StoredRoots {
+    /// Opens the copy in the data directory, which [`LogCopy::open`] has created.
+    pub(crate) fn open(data: &Path) -> Result<Self, LogFinding> {
+        Ok(Self(Mutex::new(connect(data)?)))
+    }
+
+    /// Returns the root over the first `size` entries, if they are stored.
+    pub(crate) fn get(&self, size: u64) -> Result<Option<Digest>, LogFinding> {
+        stored_root(&self.0.lock().unwrap_or_else(PoisonError::into_inner), size)
+    }
+}
+
+fn connect(data: &Path) -> Result<Connection, LogFinding> {
+    Connection::open(data.join("log.db")).map_err(|error| failed(&error))
+}
+
+fn stored_root(db: &Connection, size: u64) -> Result<Option<Digest>, LogFinding> {
+    let sql = "SELECT root FROM entries WHERE position = ?1";
+    let stored = db.query_row(sql, [integer(size)], |row| row.get::<_, String>(0));
+    let root = stored.optional().map_err(|error| failed(&error))?;
+    let root = root.map(|root| root.parse::<Digest>()).transpose();
+    root.map_err(|_| {
+        LogFinding::unreadable(format!("the copy of the log: entry {size} has no root"))
+    })
+}
+
 fn failed(error: &rusqlite::Error) -> LogFinding {
     LogFinding::unreadable(format!("the copy of the log: {error}"))
 }
@@ -56,7 +85,7 @@ impl LogCopy {
     /// Opens the copy in the data directory.
     pub(crate) fn open(data: &Path) -> Result<Self, LogFinding> {
         let streams = broadcast::Sender::new(MAX_WAITING_EVENTS);
-        let db = Connection::open(data.join("log.db")).map_err(|error| failed(&error))?;
+        let db = connect(data)?;
         db.execute_batch(SCHEMA).map_err(|error| failed(&error))?;
         Ok(Self {
             db,
@@ -132,12 +161,6 @@ impl CopyStorage for LogCopy {
     }
 
     fn root(&mut self, size: u64) -> Result<Option<Digest>, LogFinding> {
-        let sql = "SELECT root FROM entries WHERE position = ?1";
-        let stored = self.db.query_row(sql, [integer(size)], |row| row.get::<_, String>(0));
-        let root = stored.optional().map_err(|error| failed(&error))?;
-        let root = root.map(|root| root.parse::<Digest>()).transpose();
-        root.map_err(|_| {
-            LogFinding::unreadable(format!("the copy of the log: entry {size} has no root"))
-        })
+        stored_root(&self.db, size)
     }
 }

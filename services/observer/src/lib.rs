@@ -19,5 +19,5 @@ mod witnessing;
 
 pub use config::ObserverConfig;
 pub use connection::{ConnectionSettings, CustodyConnection, read_copy};
-pub use job::{ObservedLog, Observer, ObserverItem, ObserverScratch, ObserverSettings};
+pub use job::{ObservedLog, Observer, ObserverItem, ObserverScratch, ObserverSettings, Witnessed};
 pub use log_watch::{LogWatch, observe};

@@ -147,8 +147,11 @@ impl<'a> LogWatch<'a> {
         }
         worker.start(Witnessing(self.custody.clone()));
         let settings = self.config.observer;
-        let (observer, requested) =
+        let (mut observer, requested) =
             Observer::new(self.custody.clone(), self.nodes.clone(), settings);
+        for node in &self.config.nodes {
+            observer.set_birth_height(node.network, node.birth_height);
+        }
         worker.start_with(observer, requested);
         tracing::info!(networks = self.nodes.len(), "observing");
         Ok(worker)

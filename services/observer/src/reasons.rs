@@ -4,7 +4,7 @@
 //! disagreement between the two.
 
 use strongroom_domain::{
-    Address, BlockHash, Network, Reason, Txid, WalletId, attestation::AttestedFact,
+    Address, BlockHash, Network, Reason, Timestamp, Txid, WalletId, attestation::AttestedFact,
     reason::AssetAmount,
 };
 
@@ -59,6 +59,11 @@ strongroom_domain::define_reasons! {
         "the observer's node needs a transaction index to verify its source addresses";
     source_addresses_differ() = "the chain shows different source addresses";
 
+    // Findings about reorgs.
+    booked_block_orphaned(height: u64, hash: BlockHash) =
+        "the log has a deposit or transfer in block {height} ({hash}), but the chain has another \
+         final block at that height";
+
     // Findings about transfers.
     confirmation_contradicted(txid: &Txid, height: u64, network: Network, cause: Reason) =
         "the log records transaction {txid} as confirmed in block {height} of {network}, but \
@@ -80,6 +85,7 @@ strongroom_domain::define_reasons! {
     // State reasons.
     awaiting_claim_entry() = "waiting for the ledger to follow the claim";
     awaiting_next_block() = "waiting for the next block";
+    awaiting_next_scan() = "waiting to sign the next scan";
     awaiting_balance_comparison() = "waiting for the next balance comparison";
     past_balance_unverifiable(height: u64) =
         "the node can't establish the address's balance after block {height}",
@@ -93,6 +99,17 @@ strongroom_domain::define_reasons! {
     // Step errors.
     observer_node_busy() = "the node is busy with another scan";
     node_missing_block(height: u64) = "the node doesn't have block {height}";
+    node_block_unlinked(height: u64) = "the node's block {height} doesn't extend the one before it";
+    scan_checkpoint_stale(as_of: Timestamp) =
+        "no scan can be signed, because witnesses last cosigned the log at {as_of}";
+    scan_entry_unwitnessed(position: u64) =
+        "no scan can be signed, because entry {position} isn't witnessed";
+    custody_checkpoint_invalid() = "the custody server's checkpoint isn't witnessed";
+    custody_entries_missing(size: u64) =
+        "the checkpoint covers {size} entries, but the custody server hasn't served them all";
+    custody_log_forked(size: u64) =
+        "witnesses have cosigned another history of {size} entries than the observer was served",
+        next "Treat the custody server as compromised, and stop the signers";
     custody_server_unavailable() = "the custody server is unavailable";
     custody_server_refused() = "the custody server refused the request";
     acknowledged_entry_missing() =

@@ -19,6 +19,7 @@ use strongroom_domain::{
     Stream, Timestamp, Tokens, Txid, UserId,
     attestation::AttestedFact,
     deposit::{BlockRef, DepositSeen},
+    scan::SignedScans,
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -27,7 +28,9 @@ use strongroom_domain_testkit::{
     observers::FIRST,
 };
 use strongroom_follower::AskError;
-use strongroom_observer::{ObservedLog, Observer, ObserverItem, ObserverScratch, ObserverSettings};
+use strongroom_observer::{
+    ObservedLog, Observer, ObserverItem, ObserverScratch, ObserverSettings, Witnessed,
+};
 use strongroom_rpc::{
     BroadcastOutcome, ChainNode, Inclusion, IncomingPayment, IsOurs, NodeError, NodePool,
     OnChainBalances, ReadState, ScanScope, ScannedBlock, TransactionStatus, async_trait,
@@ -59,6 +62,18 @@ impl ObservedLog for FixedLog {
     }
 
     async fn observe(&self, _: &BTreeMap<AttestedFact, Digest>) -> Result<(), StepError> {
+        unreachable!()
+    }
+
+    async fn witnessed(&self) -> Result<Witnessed, StepError> {
+        unreachable!()
+    }
+
+    fn signature(&self, _: &str) -> Bytes {
+        unreachable!()
+    }
+
+    async fn record_scans(&self, _: SignedScans) -> Result<(), StepError> {
         unreachable!()
     }
 

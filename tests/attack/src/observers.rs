@@ -18,10 +18,13 @@ use strongroom_domain::{
     evidence_for, fact_content,
     governance::ServiceAccountSignature,
     missing_observers,
+    scan::SignedScans,
 };
 use strongroom_domain_testkit::names::sign;
 use strongroom_follower::AskError;
-use strongroom_observer::{ObservedLog, Observer, ObserverItem, ObserverScratch, ObserverSettings};
+use strongroom_observer::{
+    ObservedLog, Observer, ObserverItem, ObserverScratch, ObserverSettings, Witnessed,
+};
 use strongroom_rpc::{ChainNode, NodePool, ReadState};
 use strongroom_worker::{Job as _, StepError};
 
@@ -65,6 +68,19 @@ impl ObservedLog for ShownLog {
     fn observe(&self, contents: &Contents) -> impl Future<Output = Result<(), StepError>> + Send {
         self.attested.lock().unwrap().extend(contents);
         ready(Ok(()))
+    }
+
+    // Only the `Scans` item calls the next three, and `scans.rs` stands in for it.
+    fn witnessed(&self) -> impl Future<Output = Result<Witnessed, StepError>> + Send {
+        ready(Err(StepError::unavailable("the simulator shows observers no checkpoints")))
+    }
+
+    fn signature(&self, _: &str) -> Bytes {
+        unreachable!("an observer signs no scan without a checkpoint")
+    }
+
+    fn record_scans(&self, _: SignedScans) -> impl Future<Output = Result<(), StepError>> + Send {
+        ready(Err(StepError::unavailable("the simulator records no scans of the real job")))
     }
 
     fn report_unread(&self, _: Network, _: u64) -> impl Future<Output = Result<(), AskError>> {

@@ -1,6 +1,7 @@
 //! The observer's access to one network's nodes. The tip and recent blocks are cached for a few
 //! seconds, because many deposits share a block.
 
+use super::progress::Progress;
 use crate::reasons;
 use futures::{StreamExt as _, stream::BoxStream};
 use std::{
@@ -9,8 +10,13 @@ use std::{
     sync::{self, Arc, MutexGuard, PoisonError},
     time::Duration,
 };
-use strongroom_domain::{DepositId, Network, State, deposit::DepositSeen};
-use strongroom_rpc::{BlockReader, ChainNode, NodeError, NodePool, ReadState, ScannedBlock};
+use strongroom_domain::{
+    BlockHash, DepositId, Network, State,
+    deposit::{BlockRef, DepositSeen},
+};
+use strongroom_rpc::{
+    BlockFilter, BlockReader, ChainNode, NodeError, NodePool, ReadState, ScannedBlock,
+};
 use strongroom_worker::StepError;
 use tokio::{sync::Mutex, time::Instant};
 
@@ -21,6 +27,10 @@ const POLLS_PER_BLOCK: u32 = 3;
 /// The deposits that the log should have for a block.
 #[derive(Clone)]
 pub(super) struct BlockDeposits {
+    pub(super) at: BlockRef,
+    /// The parent's hash. `None` for the genesis block.
+    pub(super) previous: Option<BlockHash>,
+    pub(super) filter: Arc<BlockFilter>,
     pub(super) by_id: Arc<BTreeMap<DepositId, DepositSeen>>,
     /// Whether payments from contracts may be missing.
     pub(super) lacks_traces: bool,
@@ -29,10 +39,15 @@ pub(super) struct BlockDeposits {
 pub(super) struct Chain {
     pub(super) network: Network,
     pub(super) pool: Arc<NodePool>,
+    /// The configured height below which no block is scanned, or 0.
+    pub(super) birth_height: u64,
+    /// `None` until the scan has started. It may be locked while the log's state is, but not the
+    /// other way around.
+    progress: sync::Mutex<Option<Progress>>,
     poll: Duration,
     /// When the node was last polled, and the height of its tip.
     tip: Mutex<Option<(Instant, u64)>>,
-    reader: BlockReader,
+    pub(super) reader: BlockReader,
     /// Held while a single block is read, so invented deposits in thousands of blocks don't flood
     /// the node.
     reading: Mutex<()>,
@@ -47,6 +62,8 @@ impl Chain {
         Self {
             network,
             pool: nodes,
+            birth_height: 0,
+            progress: sync::Mutex::default(),
             poll,
             tip: Mutex::default(),
             reader: BlockReader::new(network),
@@ -72,6 +89,23 @@ impl Chain {
     /// confirmed.
     pub(super) fn required_confirmations(&self, state: &State) -> Option<u32> {
         state.governance.in_force().ok()?.policy.confirmations.get(&self.network).copied()
+    }
+
+    /// Returns the confirmations after which the policy expects no reorg.
+    pub(super) fn final_depth(&self, state: &State) -> u32 {
+        let governance = state.governance.in_force();
+        governance.map_or(u32::MAX, |governance| governance.policy.finalized_after(self.network))
+    }
+
+    /// Locks the scan's progress. Setting it to `None` restarts the scan from the log's cursor.
+    pub(super) fn progress(&self) -> MutexGuard<'_, Option<Progress>> {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the hash of the chain's block at `height`, without reading its transactions.
+    pub(super) async fn block_hash(&self, height: u64) -> Result<BlockHash, StepError> {
+        let hash = self.node().resolve_block_hash(height).await.map_err(StepError::unavailable)?;
+        hash.ok_or_else(|| StepError::Unavailable(reasons::node_missing_block(height)))
     }
 
     pub(super) async fn tip_height(&self) -> Result<u64, StepError> {
@@ -133,9 +167,9 @@ impl Chain {
         &self,
         custody: &impl ReadState,
         height: u64,
-        block: Result<Option<ScannedBlock>, NodeError>,
+        block: Result<Option<(ScannedBlock, BlockFilter)>, NodeError>,
     ) -> Result<BlockDeposits, StepError> {
-        let block =
+        let (block, filter) =
             block?.ok_or_else(|| StepError::Unavailable(reasons::node_missing_block(height)))?;
         let by_id = Arc::new(custody.read_state(|state| {
             let arrivals = block.arrivals.iter();
@@ -143,7 +177,9 @@ impl Chain {
                 .filter_map(|arrival| self.reader.index().deposit(state, arrival, &block.at));
             deposits.map(|seen| (DepositId::derive(self.network, &seen.locator), seen)).collect()
         }));
-        let deposits = BlockDeposits { by_id, lacks_traces: block.trace_gap.is_some() };
+        let ScannedBlock { at, previous, trace_gap, .. } = block;
+        let (filter, lacks_traces) = (Arc::new(filter), trace_gap.is_some());
+        let deposits = BlockDeposits { at, previous, filter, by_id, lacks_traces };
         self.fresh_cache().insert(height, (Instant::now(), deposits.clone()));
         Ok(deposits)
     }

@@ -11,27 +11,15 @@ use super::{
     chain::{BlockDeposits, Chain},
 };
 use crate::reasons;
-use futures::StreamExt as _;
-use std::ops::RangeInclusive;
 use strongroom_domain::{
     Command, DepositId, Digest, Network, Reason, State,
     attestation::AttestedFact,
     decide,
     deposit::{Deposit, DepositOrigin, DepositSeen},
-    fact_content,
-    governance::Role,
-    is_from_unrecorded_payment,
+    fact_content, is_from_unrecorded_payment,
 };
-use strongroom_rpc::{MAX_SCAN_LAG, is_worth_sweeping};
-use strongroom_worker::{Next, StateReason, StepError, reasons::chain_tip_stalled, with_lag_alert};
-use tokio::time::Instant;
-
-/// After this many consecutive failures, each further one triggers a failover.
-const FAILURES_BEFORE_FAILOVER: u32 = 3;
-/// After this many consecutive failures, a block becomes its own item, and the scan moves on.
-const MAX_FAILURES: u32 = 8;
-/// An alert opens if the policy's confirmations take longer than this many seconds (a day).
-const MAX_FINALITY_S: u64 = 86_400;
+use strongroom_rpc::is_worth_sweeping;
+use strongroom_worker::{Next, StateReason, StepError};
 
 /// A deposit that the log reports as confirmed.
 struct ConfirmedDeposit {
@@ -42,77 +30,8 @@ struct ConfirmedDeposit {
 }
 
 impl<L: ObservedLog> Observer<L> {
-    /// Reads each block once it is confirmed, and creates an item for any block with a deposit that
-    /// the log lacks.
-    pub(super) async fn read_new_blocks(
-        &self,
-        chain: &Chain,
-        scratch: &mut ObserverScratch,
-    ) -> Result<Next, StepError> {
-        let Some(confirmations) =
-            self.custody.read_state(|state| chain.required_confirmations(state))
-        else {
-            return Ok(Next::Done);
-        };
-        // The server can tighten the policy without any user's signature, and only confirmed blocks
-        // are compared.
-        if chain.network.seconds_for(confirmations.into()).unwrap_or(confirmations.into())
-            > MAX_FINALITY_S
-        {
-            let reason = reasons::excessive_confirmations(confirmations);
-            return Ok(self.disagree(reason, scratch));
-        }
-        let confirmed_height = chain.confirmed_height(confirmations).await?.unwrap_or_default();
-        let first_height = *scratch.next_height.get_or_insert(confirmed_height.saturating_add(1));
-        let result = self.read_batch(chain, first_height..=confirmed_height, scratch).await;
-        let next_height = scratch.next_height.unwrap_or(first_height);
-        let blocks_behind = confirmed_height.saturating_add(1).saturating_sub(next_height);
-        if blocks_behind > 0 {
-            let result = result.map(|()| Next::Continue);
-            if scratch.behind_since.get_or_insert_with(Instant::now).elapsed() < MAX_SCAN_LAG {
-                return result;
-            }
-            return with_lag_alert(result, chain.network, blocks_behind, self.custody.now());
-        }
-        scratch.behind_since = None;
-        let poll = self.settings.poll();
-        let Some(threshold) = chain.pool.stalled_for() else {
-            return Ok(Next::Wait(self.wait(reasons::awaiting_next_block(), poll)));
-        };
-        let reason = chain_tip_stalled(chain.network, chain.tip_height().await?, threshold);
-        Ok(Next::Wait(self.wait(reason, poll).alert(Role::Administrator)))
-    }
-
-    async fn read_batch(
-        &self,
-        chain: &Chain,
-        heights: RangeInclusive<u64>,
-        scratch: &mut ObserverScratch,
-    ) -> Result<(), StepError> {
-        let mut blocks = chain.read_batch(&self.custody, heights);
-        while let Some((height, deposits)) = blocks.next().await {
-            let is_recorded = match deposits {
-                Ok(deposits) => self.unrecorded_deposits(&deposits).is_empty(),
-                Err(error) if scratch.looks < MAX_FAILURES => {
-                    scratch.looks = scratch.looks.saturating_add(1);
-                    if scratch.looks >= FAILURES_BEFORE_FAILOVER {
-                        chain.fail_over().await;
-                    }
-                    return Err(StepError::unavailable(error));
-                }
-                Err(_) => false,
-            };
-            if !is_recorded {
-                self.request(ObserverItem::Block(chain.network, height));
-            }
-            scratch.looks = 0;
-            scratch.next_height = Some(height.saturating_add(1));
-        }
-        Ok(())
-    }
-
     /// Returns the deposits in a confirmed block that the log lacks or doesn't report as confirmed.
-    fn unrecorded_deposits(&self, deposits: &BlockDeposits) -> Vec<DepositSeen> {
+    pub(super) fn unrecorded_deposits(&self, deposits: &BlockDeposits) -> Vec<DepositSeen> {
         self.custody.read_state(|state| {
             let unrecorded =
                 deposits.by_id.iter().filter(|(id, seen)| is_unrecorded(state, **id, seen));
@@ -269,11 +188,30 @@ fn is_unrecorded(state: &State, id: DepositId, seen: &DepositSeen) -> bool {
     if seen.is_contract_payment() && !is_worth_sweeping(state, seen.asset, seen.amount) {
         return false;
     }
-    // The rules also reject a deposit that the server withheld until its block was pruned.
-    let is_pruned = |network| state.may_have_pruned(id, network, seen.block.height);
     let command = Command::SeeDeposit { deposit: id, seen: seen.clone() };
-    state.network_of(seen.wallet).is_some_and(is_pruned)
-        || decide(state, command, state.time).is_ok_and(|events| !events.is_empty())
+    decide(state, command, state.time).is_ok_and(|events| !events.is_empty())
+}
+
+/// Whether a scan can vouch for this on-chain payment: the log has it, and the server can't revert
+/// it without evidence, or else the rules reject it.
+pub(super) fn is_accounted_for(state: &State, id: DepositId, on_chain: &DepositSeen) -> bool {
+    match state.deposits.get(&id) {
+        Some(Deposit::Finalized) => true,
+        Some(Deposit::Credited(recorded)) => is_same_payment(recorded, on_chain),
+        Some(Deposit::PendingScreening { seen, .. }) => {
+            state.reconciliation.attestations.was_attested(id) && is_same_payment(seen, on_chain)
+        }
+        Some(Deposit::Confirming(_)) => false,
+        Some(Deposit::Reverted(_) | Deposit::Unknown) | None => !is_unrecorded(state, id, on_chain),
+    }
+}
+
+/// Whether two deposits with the same ID are equal, except for their accounts and source addresses.
+/// Another observer may have attested source addresses that this one's node can't determine.
+pub(super) fn is_same_payment(recorded: &DepositSeen, on_chain: &DepositSeen) -> bool {
+    let DepositSeen { wallet, address, asset, amount, origin, block, .. } = on_chain;
+    (recorded.wallet, recorded.asset, recorded.amount) == (*wallet, *asset, *amount)
+        && (&recorded.address, &recorded.origin, &recorded.block) == (address, origin, block)
 }
 
 /// Returns how the on-chain deposit differs from the recorded one, if it does.

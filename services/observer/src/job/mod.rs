@@ -5,21 +5,29 @@
 //!
 //! | item | what it compares | file |
 //! |---|---|---|
-//! | a chain, and single blocks | each final block, for deposits that the log lacks | `deposits.rs` |
+//! | a chain, and its unread blocks | each confirmed block, for deposits that the log lacks | `blocks.rs` |
+//! | booked blocks | each unfinalized deposit and transfer with its final block | `blocks.rs` |
+//! | a block | its payments with the log, until that has them all | `deposits.rs` |
 //! | a deposit | the log's deposit with its block | `deposits.rs` |
 //! | a balance deposit | the reported balance with the chain's | `balance_deposits.rs` |
 //! | a transfer | a booked payment with its block, or whether all attempts have expired | `transfers.rs` |
 //! | a claim | a reported reorg or outcome with the chain | `claims.rs` |
 //! | balances | wallets with their chain, also for proofs of reserves | `balances.rs` |
 //!
-//! The job stores nothing but its copy of the log. At startup it begins at the current block, and
-//! looks up whatever is awaiting attestation.
+//! The first two items keep their results in `progress.rs`, from which `scans.rs` signs how far the
+//! log omits nothing. The others don't depend on them, so no attestation waits for a catch-up.
+//!
+//! The job stores nothing but its copy of the log. At startup it resumes from the log's scan
+//! cursor, and looks up whatever is awaiting attestation.
 
 mod balance_deposits;
 mod balances;
+mod blocks;
 mod chain;
 mod claims;
 mod deposits;
+mod progress;
+mod scans;
 mod transfers;
 
 use self::{
@@ -37,10 +45,12 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    DepositId, Digest, Network, Position, Reason, State, Stream, Timestamp, TransferId, UserId,
+    Bytes, DepositId, Digest, Network, Position, Reason, State, Stream, Timestamp, TransferId,
+    UserId,
     attestation::{AttestedFact, MAX_FACTS},
     awaits_observer, fact_content,
     governance::Role,
+    scan::SignedScans,
 };
 use strongroom_follower::AskError;
 use strongroom_rpc::{LaterInflows, NodePool, ReadState};
@@ -92,6 +102,15 @@ impl ObserverSettings {
     }
 }
 
+/// A witnessed checkpoint that matches an observer's copy of the log.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Witnessed {
+    /// The number of entries that it covers. The copy has all of them.
+    pub size: u64,
+    /// A time before which no later entry was witnessed, by the witnesses' clocks.
+    pub as_of: Timestamp,
+}
+
 /// An observer's view of the custody server: the verified state of its log, and the requests that
 /// an observer sends to it.
 pub trait ObservedLog: ReadState + Send + 'static {
@@ -104,6 +123,17 @@ pub trait ObservedLog: ReadState + Send + 'static {
     fn observe(
         &self,
         contents: &BTreeMap<AttestedFact, Digest>,
+    ) -> impl Future<Output = Result<(), StepError>> + Send;
+    /// Requests a newly cosigned checkpoint of the whole log, and returns it once the state
+    /// includes its entries. If witnesses are unavailable or the server is compromised, it may be
+    /// an old one.
+    fn witnessed(&self) -> impl Future<Output = Result<Witnessed, StepError>> + Send;
+    /// Signs a message with the observer's key.
+    fn signature(&self, message: &str) -> Bytes;
+    /// Submits signed scans, and returns once the state includes them.
+    fn record_scans(
+        &self,
+        scans: SignedScans,
     ) -> impl Future<Output = Result<(), StepError>> + Send;
     /// Requests that the custody server rescan a block, because the log lacks one of its deposits.
     fn report_unread(
@@ -134,6 +164,10 @@ pub struct Observer<L> {
 pub enum ObserverItem {
     /// The new blocks of a network.
     Chain(Network),
+    /// The final blocks of a network that its [`Self::Chain`] item has left out.
+    UnreadBlocks(Network),
+    /// The final blocks in which the log has unfinalized deposits or transfers.
+    BookedBlocks(Network),
     /// A block that can't be read, or that has a deposit which the log may lack.
     Block(Network, u64),
     /// A deposit that the log reports as confirmed or reverted.
@@ -146,18 +180,23 @@ pub enum ObserverItem {
     Balances(Network),
     /// The next attestation, which covers what all other items have verified.
     Signature,
+    /// The next signed scans, which state how far the log omits nothing from each chain.
+    Scans,
 }
 
 impl fmt::Display for ObserverItem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Chain(network) => write!(f, "blocks of {network}"),
+            Self::UnreadBlocks(network) => write!(f, "unread blocks of {network}"),
+            Self::BookedBlocks(network) => write!(f, "booked blocks of {network}"),
             Self::Block(network, height) => write!(f, "block {height} of {network}"),
             Self::Deposit(id) => write!(f, "deposit {id}"),
             Self::Transfer(id) => write!(f, "transfer {id}"),
             Self::Claim(fact) => write!(f, "claim that {fact}"),
             Self::Balances(network) => write!(f, "balances on {network}"),
             Self::Signature => f.write_str("signature"),
+            Self::Scans => f.write_str("scans"),
         }
     }
 }
@@ -169,12 +208,16 @@ pub struct ObserverScratch {
     looks: u32,
     /// The hash of the log's claim when the chain last confirmed it.
     confirmed_content: Option<Digest>,
-    /// The next block of a chain.
-    next_height: Option<u64>,
+    /// How often in a row a chain's item has skipped blocks.
+    skips: u32,
+    /// The unread block that was tried last.
+    last_unread: Option<u64>,
     /// Since when a chain has had confirmed blocks left to read.
     behind_since: Option<Instant>,
     /// The earliest time of the next signature.
     next_signature: Timestamp,
+    /// When the scans so far will have been earned at the sustained rate.
+    scans_earned_at: Timestamp,
     transfer: Option<Box<TransferScratch>>,
     balances: Option<Box<BalancesScratch>>,
     later_inflows: Option<Box<LaterInflows>>,
@@ -190,8 +233,13 @@ impl<L: ObservedLog> Job for Observer<L> {
     type Scratch = ObserverScratch;
 
     fn items(&self) -> Vec<ObserverItem> {
-        let chains = self.chains.keys().copied().map(ObserverItem::Chain);
-        let mut items: Vec<_> = chains.chain(self.balance_items()).collect();
+        let mut items = vec![ObserverItem::Scans];
+        for network in self.chains.keys().copied() {
+            items.push(ObserverItem::Chain(network));
+            items.push(ObserverItem::UnreadBlocks(network));
+            items.push(ObserverItem::BookedBlocks(network));
+        }
+        items.extend(self.balance_items());
         self.custody.read_state(|state| {
             let claims = state.reconciliation.attestations.claims();
             items.extend(claims.map(|claim| ObserverItem::Claim(claim.fact())));
@@ -229,9 +277,14 @@ impl<L: ObservedLog> Job for Observer<L> {
     ) -> Result<Next, StepError> {
         match (*item, self.chain_of(*item)) {
             (ObserverItem::Signature, _) => self.sign(scratch).await,
+            (ObserverItem::Scans, _) => self.sign_scans(scratch).await,
             (ObserverItem::Transfer(id), chain) => self.look_at_transfer(chain, id, scratch).await,
             (_, None) => Ok(Next::Done),
             (ObserverItem::Chain(_), Some(chain)) => self.read_new_blocks(chain, scratch).await,
+            (ObserverItem::UnreadBlocks(_), Some(chain)) => self.fill_gap(chain, scratch).await,
+            (ObserverItem::BookedBlocks(_), Some(chain)) => {
+                self.look_at_booked_blocks(chain, scratch).await
+            }
             (ObserverItem::Block(_, height), Some(chain)) => {
                 self.look_at_block(chain, height, scratch).await
             }
@@ -271,6 +324,14 @@ impl<L: ObservedLog> Observer<L> {
         (observer, requested)
     }
 
+    /// Sets the height at which a network's scan begins if the log has no cursor for it, and below
+    /// which no gap is filled. With the default of 0, the scan begins at the latest final block.
+    pub fn set_birth_height(&mut self, network: Network, height: u64) {
+        if let Some(chain) = self.chains.get_mut(&network) {
+            chain.birth_height = height;
+        }
+    }
+
     fn balance_items(&self) -> Vec<ObserverItem> {
         self.chains.keys().copied().map(ObserverItem::Balances).collect()
     }
@@ -291,6 +352,8 @@ impl<L: ObservedLog> Observer<L> {
     fn chain_of(&self, item: ObserverItem) -> Option<&Chain> {
         let network = self.custody.read_state(|state| match item {
             ObserverItem::Chain(network)
+            | ObserverItem::UnreadBlocks(network)
+            | ObserverItem::BookedBlocks(network)
             | ObserverItem::Block(network, _)
             | ObserverItem::Balances(network) => Some(network),
             ObserverItem::Deposit(id) => state.network_of(state.deposits.get(&id)?.seen()?.wallet),
@@ -298,7 +361,7 @@ impl<L: ObservedLog> Observer<L> {
                 Some(state.transfers.get(&id)?.unfinalized_attempts()?.request.intent.network())
             }
             ObserverItem::Claim(fact) => claims::network_of_claim(state, fact),
-            ObserverItem::Signature => None,
+            ObserverItem::Signature | ObserverItem::Scans => None,
         });
         self.chains.get(&network?)
     }

@@ -20,6 +20,7 @@ mod postgres;
 mod reasons;
 mod repeated_orders;
 mod resume;
+mod scans;
 mod serve;
 
 pub use data_directory::DataDirectory;

@@ -3,7 +3,7 @@
 //! A mirror is a read replica that accepts only *witnessed* entries: those in a checkpoint that
 //! enough witnesses have cosigned.
 
-use strongroom_domain::{Digest, Reason};
+use strongroom_domain::{Digest, Network, Reason};
 
 strongroom_domain::define_reasons! {
     mirror_current() = "the mirror is up to date";
@@ -12,6 +12,11 @@ strongroom_domain::define_reasons! {
         "order {repetition} repeats the external ID of order {original}, which an honest custody \
          server never accepts",
         next "Reject or stop it, and treat the custody server as compromised";
+    scans_current() = "observers have recently scanned every network that requires them";
+    scans_stopped(networks: Vec<Network>) =
+        "too few observers have recently scanned {networks}, so the log may omit deposits or reorgs",
+        next "Ask the observers' operators. If their observers are running, the custody server may \
+              be withholding their scans: stop trading, and treat it as compromised";
     no_contradiction() = "the log has recently contradicted nothing";
     served_entries_false(cause: Reason) = "the mirror has discarded log entries: {cause}",
         next "Unless the mirror needs an upgrade, treat the custody server as compromised";

@@ -38,6 +38,7 @@ use crate::{
     follow::LogFollower,
     outages::Outages,
     repeated_orders::RepeatedOrders,
+    scans::StoppedScans,
 };
 
 /// How long in-flight requests may continue during shutdown.
@@ -169,6 +170,7 @@ impl Mirror {
         let alerts = AlertBoard::open(worker.handle(), webhooks.clone(), state.clone()).await;
         worker.start(alerts.clone());
         worker.start(Outages { link: Arc::clone(&link), bus: bus.clone() });
+        worker.start(StoppedScans { bus: bus.clone() });
         worker.start(RepeatedOrders { bus: bus.clone(), projections: projections.clone() });
         let contradictions = link.status.borrow().contradictions.clone();
         worker.start(ContradictionAlerts { contradictions, bus: bus.clone() });

@@ -2,17 +2,17 @@
 
 use anyhow::Result;
 use console::Color;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use strongroom_api_types::{
     SignerRow,
     objects::{Client, Transaction},
-    responses::{Alert, Checkpoint, Interruption, Me},
+    responses::{Alert, Checkpoint, Interruption, Me, NetworkScan},
 };
 use strongroom_terminal::{CliOutput, Failure, FailureKind, Lines, Table, counted, sanitize};
 
 use crate::{
     Received,
-    display::{amount, label_or_id, optional, short_id, time, words},
+    display::{amount, joined, label_or_id, optional, short_id, time, words},
     keys::signer::{Condition, condition},
     session::Session,
     transfers::transaction::{open_transactions, waiting_for},
@@ -20,6 +20,8 @@ use crate::{
 
 /// How many of the oldest open transactions are shown.
 const SHOWN_TRANSACTIONS: usize = 10;
+/// How many of a network's gaps are shown.
+const SHOWN_GAPS: usize = 3;
 const MAX_REASON_WIDTH: usize = 110;
 /// How many open transactions are read.
 const COUNTED_TRANSACTIONS: usize = 100;
@@ -33,11 +35,18 @@ struct Status {
     alerts: Option<Vec<Received<Alert>>>,
     signers: Option<Vec<Received<SignerRow>>>,
     checkpoint: Option<Received<Checkpoint>>,
+    scans: Option<Vec<Received<NetworkScan>>>,
     /// The oldest transactions that have not ended, oldest first.
     open_transactions: Option<Vec<Received<Transaction>>>,
     has_more_transactions: bool,
     /// Why parts are missing.
     errors: Vec<String>,
+}
+
+/// The part of `GET /reconciliation` that is shown.
+#[derive(Deserialize)]
+struct Reconciliation {
+    scans: Vec<Received<NetworkScan>>,
 }
 
 pub(crate) fn run(session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
@@ -84,6 +93,7 @@ impl Status {
             alerts: part("alerts", session.get("/alerts"), &mut errors)?,
             signers: part("signers", session.all_rows("/signers", &[]), &mut errors)?,
             checkpoint: session.get("/log/checkpoint").ok(),
+            scans: session.get("/reconciliation").ok().map(|Reconciliation { scans }| scans),
             open_transactions,
             has_more_transactions: has_more == Some(true),
             errors,
@@ -159,6 +169,22 @@ impl Status {
         lines
     }
 
+    /// Lists how far observers have scanned each network that requires them.
+    fn scans(&self) -> Table {
+        let mut table = Table::new(&["NETWORK", "SCANNED TO BLOCK", "LAST SCAN", "GAPS"]);
+        let none_yet = || "none yet".to_owned();
+        for scan in self.scans.iter().flatten() {
+            let more = if scan.gaps.len() > SHOWN_GAPS { ", …" } else { "" };
+            table.row([
+                scan.network.clone(),
+                scan.blocks.map_or_else(none_yet, |blocks| blocks.last.to_string()),
+                scan.scanned_at.map_or_else(none_yet, time),
+                joined(scan.gaps.iter().take(SHOWN_GAPS)) + more,
+            ]);
+        }
+        table
+    }
+
     fn details(&self, session: &Session) -> Lines {
         let mut blocked = Table::new(&["BLOCKED", "NAME", "CAUSE"]);
         for cause in self.interruptions.iter().flatten() {
@@ -196,7 +222,7 @@ impl Status {
                 headline(&self.readable(&optional(waiting_for(session, transaction)))),
             ]);
         }
-        let tables = [blocked, signers, alerts, open].into_iter();
+        let tables = [blocked, signers, alerts, self.scans(), open].into_iter();
         let mut lines = tables.fold(Lines::default(), Lines::and_paragraph);
         if self.open_transactions.as_ref().is_some_and(|open| open.len() > SHOWN_TRANSACTIONS) {
             lines.push("These are the oldest. `strongroom transaction list --open` shows more.");

@@ -126,6 +126,8 @@ views! {
         ignored_tokens: Vec<IgnoredToken>,
         /// The service accounts that compare the log with chain nodes of their own.
         observers: Vec<ObserverStatus>,
+        /// How far observers have scanned each network on which the policy requires them.
+        scans: Vec<NetworkScan>,
         /// The networks on which the server can't read some blocks, so that deposits may be
         /// missing.
         unread_blocks: Vec<UnreadBlocks>,
@@ -150,8 +152,7 @@ views! {
     ObserverStatus {
         /// The service account's ID.
         service_account: String,
-        /// The time of its latest log entry. An observer writes none while nothing awaits its
-        /// attestation.
+        /// The time of its latest attestation or scan in the log.
         #[schema(value_type = Option<String>)]
         last_entry_at: Option<Timestamp>,
     }

@@ -1,4 +1,5 @@
-//! `/compliance/observers`: when each observer last reconciled the log with its own nodes.
+//! `/compliance/observers`: when each observer last wrote to the log, and how far each network is
+//! scanned.
 //!
 //! An *observer* is an independent service that checks the log against the blockchains, and attests
 //! *facts*, such as that a deposit has arrived. If observers are down, compliance officers propose

@@ -8,7 +8,7 @@ use clap::Args;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    RecordedEntry, State, Timestamp, TransferId,
+    Network, RecordedEntry, State, Timestamp, TransferId,
     account::AccountKind,
     governance::{ActiveGovernance, Cosignatures, Suspension},
 };
@@ -87,6 +87,7 @@ impl AsOf {
             print_balances(&verifier);
             print_governance(governance);
             print_custody(state);
+            print_scans(state);
             warn_if_unpinned(&self.log.pins);
         });
         Ok(0)
@@ -130,6 +131,10 @@ fn to_json(verifier: &Verifier) -> Result<Value, LogFinding> {
         }))
     });
     let signers = state.signers.iter().map(|(id, signer)| (id, signer.name()));
+    let scan = |network: Network| {
+        let cursor = state.reconciliation.scans.cursor(network);
+        json!({ "network": network, "cursor": cursor, "scanned_at": state.scanned_at(network) })
+    };
     Ok(json!({
         "head": state.head,
         "time": state.time,
@@ -151,6 +156,7 @@ fn to_json(verifier: &Verifier) -> Result<Value, LogFinding> {
         "signers": signers.collect::<BTreeMap<_, _>>(),
         "proposals": proposals.collect::<Vec<_>>(),
         "transfers": open_transfers(state),
+        "scans": state.scanned_networks().map(scan).collect::<Vec<_>>(),
     }))
 }
 
@@ -255,5 +261,22 @@ fn print_custody(state: &State) {
     print_line("\nopen transfers");
     for (id, name) in open_transfers(state) {
         print_line(&format!("  {id} {name}"));
+    }
+}
+
+/// Prints how far observers have scanned each network that requires them.
+fn print_scans(state: &State) {
+    print_line("\nscans");
+    for network in state.scanned_networks() {
+        let Some(cursor) = state.reconciliation.scans.cursor(network) else {
+            print_line(&format!("  {network}: no blocks yet"));
+            continue;
+        };
+        let signed =
+            state.scanned_at(network).map_or_else(String::new, |at| format!(", as of {at}"));
+        print_line(&format!("  {network}: blocks {} to {}{signed}", cursor.first, cursor.height));
+        for gap in cursor.gaps.ranges() {
+            print_line(&format!("    except {} to {}", gap.start(), gap.end()));
+        }
     }
 }

@@ -172,7 +172,7 @@ fn about_discrepancies() -> Vec<Operation> {
         )
         .describe(
             "Returns when the log was last reconciled with the chains and the projections.",
-            "It also lists the observers, and blocks that the server can't read. \
+            "It also lists the observers and their scans, and blocks that the server can't read. \
              `GET /api/v1/discrepancies` returns what differed.",
         )
         .pages(&["/compliance/observers"]),
@@ -302,6 +302,7 @@ impl Application {
             comparisons: comparisons.collect(),
             ignored_tokens: ignored_tokens.collect(),
             observers: self.bus().read(observer_statuses),
+            scans: self.bus().read(network_scans),
             unread_blocks: unread_blocks.collect(),
         })
     }
@@ -407,4 +408,22 @@ fn observer_statuses(state: &State) -> Vec<views::ObserverStatus> {
         last_entry_at: attestations.last_entry(observer.id),
     };
     governance.observers().map(status).collect()
+}
+
+/// Lists the scan cursor of each network that requires observers.
+fn network_scans(state: &State) -> Vec<views::NetworkScan> {
+    let view = |network: Network| {
+        let cursor = state.reconciliation.scans.cursor(network);
+        let gaps = cursor.into_iter().flat_map(|cursor| cursor.gaps.ranges());
+        let gaps = gaps.map(|gap| views::BlockRange { first: *gap.start(), last: *gap.end() });
+        views::NetworkScan {
+            network: network.to_string(),
+            required_observers: state.required_scans(network).into(),
+            scanned_at: state.scanned_at(network),
+            blocks: cursor
+                .map(|cursor| views::BlockRange { first: cursor.first, last: cursor.height }),
+            gaps: gaps.collect(),
+        }
+    };
+    state.scanned_networks().map(view).collect()
 }

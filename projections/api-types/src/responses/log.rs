@@ -1,6 +1,9 @@
 //! The log's entries and checkpoints.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
+use strongroom_domain::Timestamp;
 use utoipa::ToSchema;
 
 use crate::RenderedReason;
@@ -71,6 +74,41 @@ pub struct Checkpoint {
     pub responses: Vec<LastWitnessResponse>,
     /// Why there is no newer checkpoint, if the last attempt failed.
     pub trouble: Option<RenderedReason>,
+}
+
+/// How far observers have compared a network's blocks with the log. Deposits and transfers are
+/// finalized only in blocks that enough of them have scanned.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct NetworkScan {
+    /// The scanned network.
+    pub network: String,
+    /// How many observers must scan each block.
+    pub required_observers: u32,
+    /// The time since which that many have each signed a scan. They sign at least every ten
+    /// minutes. Null if too few ever have.
+    #[schema(value_type = Option<String>)]
+    pub scanned_at: Option<Timestamp>,
+    /// The blocks that they have scanned. The last one is the network's cursor. Null until their
+    /// scans have a final block in common.
+    pub blocks: Option<BlockRange>,
+    /// The blocks within that range that they couldn't read, or that disagree with the log.
+    pub gaps: Vec<BlockRange>,
+}
+
+/// Consecutive blocks of a network.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
+pub struct BlockRange {
+    /// The height of the first block.
+    pub first: u64,
+    /// The height of the last block.
+    pub last: u64,
+}
+
+impl fmt::Display for BlockRange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { first, last } = self;
+        if first == last { write!(f, "{first}") } else { write!(f, "{first} to {last}") }
+    }
 }
 
 /// When a witness last signed a checkpoint.

@@ -219,6 +219,12 @@ async fn a_scan_is_skipped_unless_the_servers_node_has_reached_its_block() {
     let observer = server.service_account(OBSERVER, SEED);
     let response = observer.post("/api/v1/scans", "k", &body).await.unwrap();
     assert!(response["position"].is_null(), "{response}");
+    let status = server.get(&home.token("eve"), "/reconciliation").await.body;
+    let unscanned = json!({
+        "network": "litecoin-regtest", "required_observers": 1, "scanned_at": null, "blocks": null,
+        "gaps": [],
+    });
+    assert!(status["scans"].as_array().unwrap().contains(&unscanned), "{status}");
     server.stop().await;
 }
 

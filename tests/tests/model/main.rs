@@ -4,6 +4,8 @@
 //!
 //! With a hostile server it checks safety, and with an honest one on a bad network also that
 //! transfers end. Each `Flaw` is a bug that is injected on purpose, which the checker must find.
+//!
+//! Fee subsidies, and deposits with their reorgs, have separate models of the ledger alone.
 
 #![allow(
     clippy::unwrap_used,
@@ -13,6 +15,7 @@
 )]
 
 mod append;
+mod deposits;
 mod fixture;
 mod flaw;
 mod honest;

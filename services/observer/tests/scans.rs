@@ -477,6 +477,31 @@ async fn a_reorg_that_the_log_omits_is_a_gap_and_raises_an_alert() {
     assert!(watch.alerts_on_booked_blocks().await);
 }
 
+/// The blocks were orphaned when their reorg was attested, and have returned since.
+#[tokio::test(start_paused = true)]
+async fn a_deposit_that_the_server_can_still_revert_is_a_gap() {
+    let mut watch = Watch::running().await;
+    let payments = [watch.pay(10), watch.pay(11)];
+    let [credited, screened] = payments.clone().map(|payment| watch.report(payment));
+    watch.credit(credited);
+    watch.server.ledger().attest(AttestedFact::Deposit(screened));
+    let reversals = [credited, screened].map(|deposit| Command::RevertDeposit { deposit });
+    for reversal in &reversals {
+        watch.server.ledger().attest_claim(reversal);
+    }
+    watch.blocks().mine_to(310);
+    watch.poll_after(HEARTBEAT_S).await;
+    assert_eq!(watch.cursor(), Some(cursor(101, 211, &[201, 202])));
+
+    for (reversal, payment) in reversals.into_iter().zip(payments) {
+        watch.server.ledger().run(reversal);
+        watch.credit(watch.report(payment));
+    }
+    watch.poll_after(HEARTBEAT_S).await;
+    assert!(watch.is_finalized(credited) && watch.is_finalized(screened));
+    assert_eq!(watch.cursor(), Some(cursor(101, 211, &[])));
+}
+
 #[tokio::test(start_paused = true)]
 async fn an_unreadable_block_is_a_gap_that_delays_no_other() {
     let mut watch = Watch::running().await;

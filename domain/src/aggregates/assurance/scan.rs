@@ -27,8 +27,8 @@ pub const MAX_GAPS: usize = 256;
 /// 1. Every confirmed transfer's block is on the chain.
 /// 2. From `first` on, every credited deposit is on the chain as recorded. Where honest nodes
 ///    differ, as with balance deposits and contract payments, only its block is compared.
-/// 3. From `first` on, every payment to one of our addresses is credited or attested, unless the
-///    rules reject it as a deposit.
+/// 3. From `first` on, every payment to one of our addresses is credited or attested, with no open
+///    claim of a reorg, unless the rules reject it as a deposit.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scan {

@@ -195,6 +195,11 @@ fn is_unrecorded(state: &State, id: DepositId, seen: &DepositSeen) -> bool {
 /// Whether a scan can vouch for this on-chain payment: the log has it, and the server can't revert
 /// it without evidence, or else the rules reject it.
 pub(super) fn is_accounted_for(state: &State, id: DepositId, on_chain: &DepositSeen) -> bool {
+    // A reorg may have been attested before the block returned, and the server can hold that
+    // attestation back. It could then revert the deposit once its block is pruned.
+    if state.reconciliation.attestations.claim(AttestedFact::DepositOrphaned(id)).is_some() {
+        return false;
+    }
     match state.deposits.get(&id) {
         Some(Deposit::Finalized) => true,
         Some(Deposit::Credited(recorded)) => is_same_payment(recorded, on_chain),

@@ -2,7 +2,7 @@
 //! withdrawals against chain nodes and attests to them. It runs as if on a separate host, but
 //! unlike a real one it queries the same nodes as the server.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 use serde_json::json;
@@ -29,9 +29,8 @@ pub struct ObserverProcess {
 }
 
 impl ObserverProcess {
-    /// Opens the observer whose directory is in `root`.
-    fn open(binaries: &Binaries, root: &Path) -> Self {
-        let directory = root.join("observer");
+    /// Opens the observer that is configured in this directory, without starting it.
+    pub fn open(binaries: &Binaries, directory: PathBuf) -> Self {
         Self { directory, binaries: binaries.clone(), command: Binaries::observer, process: None }
     }
 
@@ -87,7 +86,7 @@ impl Deployment {
     /// attestation (`observers:1`). `settings` is the body of its `[observer]` table. The caller
     /// must start it.
     pub fn enroll_observer(&mut self, settings: &str) {
-        let observer = ObserverProcess::open(&self.staff.binaries, &self.root);
+        let observer = ObserverProcess::open(&self.staff.binaries, self.root.join("observer"));
         let identity = enroll_service_account(self, &observer.directory, &["observer"]);
         let nodes = self.networks.configuration();
         let configuration = format!("{identity}\n[observer]\n{settings}\n{nodes}");

@@ -6,7 +6,7 @@
 //! - [`compliance`] runs a compliance server.
 //! - [`browser`] drives the console.
 //! - [`soak`] and [`withdrawals`] put a deployment under load, with and without failures.
-//! - [`hosts`], [`patroni`] and [`hsm_hang`] make its infrastructure fail.
+//! - [`hosts`], [`patroni`], [`lagging_node`] and [`hsm_hang`] make its infrastructure fail.
 //! - [`logged`] reads the events in its log.
 //!
 //! As in the sandbox, functions panic on any failure.
@@ -27,6 +27,7 @@ pub mod custodian;
 pub mod fresh_host;
 pub mod hosts;
 pub mod hsm_hang;
+pub mod lagging_node;
 pub mod logged;
 pub mod mirror_lag;
 pub mod monitoring;

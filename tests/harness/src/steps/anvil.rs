@@ -35,6 +35,9 @@ pub trait AnvilSteps {
 
     /// Returns an address's ether balance, in wei.
     fn balance(&self, owner: &str) -> u128;
+
+    /// Returns the height of the tip.
+    fn height(&self) -> u64;
 }
 
 impl AnvilSteps for Anvil {
@@ -83,6 +86,10 @@ impl AnvilSteps for Anvil {
 
     fn balance(&self, owner: &str) -> u128 {
         number(&self.must("eth_getBalance", json!([owner, "latest"])))
+    }
+
+    fn height(&self) -> u64 {
+        u64::try_from(number(&self.must("eth_blockNumber", json!([])))).expect("a height")
     }
 }
 

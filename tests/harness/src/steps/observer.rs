@@ -1,7 +1,7 @@
-//! Reconfigures and starts a deployment's observer.
+//! Reconfigures and starts a deployment's observers.
 
 use strongroom_sandbox::deployment::{
-    FAST_OBSERVER_POLL, ObserverProcess, random_text, write_private,
+    FAST_OBSERVER_POLL, ObserverProcess, Staff, random_text, write_private,
 };
 use strongroom_sandbox::regtest::process::free_port;
 
@@ -19,6 +19,11 @@ pub trait ObserverSteps {
 
     /// Starts the observer without waiting until it is ready.
     fn launch(&mut self);
+
+    /// Enrolls a second observer with the same configuration, but its own key and copy of the log.
+    /// The policy still requires only one. The caller must start it.
+    #[must_use]
+    fn enroll_peer(&self, staff: &Staff) -> Self;
 }
 
 impl ObserverSteps for ObserverProcess {
@@ -48,6 +53,17 @@ impl ObserverSteps for ObserverProcess {
 
     fn launch(&mut self) {
         self.process = Some(self.spawn(|| true));
+    }
+
+    fn enroll_peer(&self, staff: &Staff) -> Self {
+        let peer = Self::open(&staff.binaries, self.directory.with_file_name("second-observer"));
+        let id = staff.enroll_service(&peer.directory, &["observer"]);
+        let account = format!("service_account = \"{id}\"");
+        let text = std::fs::read_to_string(self.config()).expect("a configuration");
+        let own = text.lines().find(|line| line.starts_with("service_account = "));
+        let text = text.replace(own.expect("an account"), &account);
+        std::fs::write(peer.config(), text).expect("a configuration");
+        peer
     }
 }
 

@@ -18,7 +18,10 @@ use strongroom_rpc::{
     BlockFilter, BlockReader, ChainNode, NodeError, NodePool, ReadState, ScannedBlock,
 };
 use strongroom_worker::StepError;
-use tokio::{sync::Mutex, time::Instant};
+use tokio::{
+    sync::{Mutex, OwnedMutexGuard},
+    time::Instant,
+};
 
 /// A cached block's lifetime, in poll intervals. The block may have been reorged, or the node may
 /// have responded too early.
@@ -50,7 +53,10 @@ pub(super) struct Chain {
     pub(super) reader: BlockReader,
     /// Held while a single block is read, so invented deposits in thousands of blocks don't flood
     /// the node.
-    reading: Mutex<()>,
+    reading: Arc<Mutex<()>>,
+    /// The blocks whose last read has failed, each with a lock that is held instead of `reading`.
+    /// A retry can take until its timeout, for which no other block must wait.
+    retries: sync::Mutex<BTreeMap<u64, Arc<Mutex<()>>>>,
     cache: sync::Mutex<BlockCache>,
 }
 
@@ -67,7 +73,8 @@ impl Chain {
             poll,
             tip: Mutex::default(),
             reader: BlockReader::new(network),
-            reading: Mutex::default(),
+            reading: Arc::default(),
+            retries: sync::Mutex::default(),
             cache: sync::Mutex::default(),
         }
     }
@@ -136,12 +143,36 @@ impl Chain {
         custody: &impl ReadState,
         height: u64,
     ) -> Result<BlockDeposits, StepError> {
-        let _reading = self.reading.lock().await;
-        if let Some((_, deposits)) = self.fresh_cache().get(&height) {
-            return Ok(deposits.clone());
+        let cached = || self.fresh_cache().get(&height).map(|(_, deposits)| deposits.clone());
+        if let Some(deposits) = cached() {
+            return Ok(deposits);
+        }
+        let _turn = self.take_turn(height).await?;
+        if let Some(deposits) = cached() {
+            return Ok(deposits);
         }
         let block = self.reader.read_from_any_node(custody, &self.pool, height).await;
         self.cache_block(custody, height, block)
+    }
+
+    /// Waits for the turn to read a block. Fails if a retry of it is under way, so that its deposits
+    /// don't occupy all of the job's steps.
+    async fn take_turn(&self, height: u64) -> Result<OwnedMutexGuard<()>, StepError> {
+        let retry_lock = || self.retries().get(&height).cloned();
+        let lock = if let Some(lock) = retry_lock() {
+            lock
+        } else {
+            let turn = Arc::clone(&self.reading).lock_owned().await;
+            // The previous turn may have been for the same block.
+            let Some(lock) = retry_lock() else { return Ok(turn) };
+            lock
+        };
+        let turn = lock.try_lock_owned();
+        turn.map_err(|_| StepError::Unavailable(reasons::node_missing_block(height)))
+    }
+
+    fn retries(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Mutex<()>>>> {
+        self.retries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Like [`Self::deposits`], for a batch of blocks from the start of `heights`.
@@ -169,6 +200,11 @@ impl Chain {
         height: u64,
         block: Result<Option<(ScannedBlock, BlockFilter)>, NodeError>,
     ) -> Result<BlockDeposits, StepError> {
+        if matches!(block, Ok(Some(_))) {
+            self.retries().remove(&height);
+        } else {
+            self.retries().entry(height).or_default();
+        }
         let (block, filter) =
             block?.ok_or_else(|| StepError::Unavailable(reasons::node_missing_block(height)))?;
         let by_id = Arc::new(custody.read_state(|state| {

@@ -446,11 +446,10 @@ impl Transfers {
             return Some(wait);
         }
         // The wallet still counts the funds in the replaced blocks, so a plan could select them.
-        let network = request.intent.network();
         if transfer.attempts().is_none()
-            && self.bus.read(|state| state.reorg_claims(network).next().is_some())
+            && let Some(wait) = self.wait_for_disputed_funds(&request.intent)
         {
-            return Some(self.wait(SHORT_WAIT, reasons::awaiting_reorg_attestation(network)));
+            return Some(wait);
         }
         if request.delay_s == 0 {
             return None;

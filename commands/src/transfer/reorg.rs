@@ -5,16 +5,18 @@
 //! confirmed and then reverted by a reorg. A *package* is a payment together with its CPFP
 //! children.
 
-use super::Transfers;
+use super::{SHORT_WAIT, Transfers};
 use crate::{
     lookup::active_wallet,
     reasons,
-    worker::{Next, StepError},
+    screenings::wait_for_observers,
+    worker::{Next, StateReason, StepError, after},
 };
 use strongroom_domain::{
-    Command, State,
-    attestation::AttestedFact,
-    transfer::{Attempts, ReturnPurpose, SignedAttempt},
+    Command, ErrorCode, Intent, Refusal, State, WalletId,
+    attestation::{AttestedFact, ChainClaim},
+    deposit::Deposit,
+    transfer::{Attempts, ReturnPurpose, SignedAttempt, Transfer},
     wallet::{OutPoint, UtxoSet},
 };
 
@@ -30,7 +32,38 @@ pub(super) fn spent_output<'a>(state: &'a State, attempts: &Attempts) -> Option<
     })
 }
 
+/// Returns whether a claimed reorg would change the wallet's funds.
+fn disputes_funds(state: &State, claim: &ChainClaim, wallet: WalletId) -> bool {
+    match claim {
+        ChainClaim::DepositOrphaned(id) => {
+            state.deposits.get(id).and_then(Deposit::seen).is_some_and(|seen| seen.wallet == wallet)
+        }
+        ChainClaim::PaymentOrphaned(id) => {
+            let attempts = state.transfers.get(id).and_then(Transfer::unfinalized_attempts);
+            attempts.is_some_and(|Attempts { request, .. }| {
+                request.intent.wallet == wallet || request.kind.receiver() == Some(wallet)
+            })
+        }
+        ChainClaim::Outcome(_) => false,
+    }
+}
+
 impl Transfers {
+    /// Returns the wait for observers, if a reorg that they have yet to attest affects the funds of
+    /// the paying wallet.
+    pub(super) fn wait_for_disputed_funds(&self, intent: &Intent) -> Option<StateReason> {
+        let network = intent.network();
+        let is_disputed = self.bus.read(|state| {
+            let mut claims = state.reorg_claims(network);
+            claims.any(|(claim, _)| disputes_funds(state, claim, intent.wallet))
+        });
+        is_disputed.then(|| {
+            let reason = reasons::awaiting_reorg_attestation(network);
+            let wait = wait_for_observers(Refusal::new(ErrorCode::ObserversMissing, reason));
+            wait.until(after(self.bus.now(), SHORT_WAIT))
+        })
+    }
+
     /// Withdraws the transfer's claimed outcome if the node has another block at its height.
     /// Observers would otherwise keep an alert open until the transfer ends.
     ///

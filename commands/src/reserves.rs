@@ -11,7 +11,7 @@ use crate::{
     proof::{Proofs, Stop},
     reasons,
     reconciliation::{self, Compared, LastComparison},
-    screenings::OBSERVERS_ALERT_DELAY,
+    screenings::{OBSERVERS_ALERT_DELAY, wait_for_scans},
     worker::{Job, Next, StateReason, StepError, Wakeup, after},
 };
 use futures::future::join_all;
@@ -167,11 +167,7 @@ impl Job for Epochs {
                     return Ok(Next::Continue);
                 }
                 if unsigned.is_empty() && uncounted.is_empty() && unobserved > 0 {
-                    let reason = reasons::reserves_awaiting_observers(unobserved);
-                    let wait = self.wait(reason, OBSERVERS_CHECK_INTERVAL);
-                    return Ok(Next::Wait(
-                        wait.alert(Role::Officer).delayed(OBSERVERS_ALERT_DELAY),
-                    ));
+                    return Ok(Next::Wait(self.wait_for_balances(unobserved)));
                 }
                 if unsigned.is_empty() {
                     return Ok(self.wait_for_others(&uncounted));
@@ -186,6 +182,18 @@ impl Epochs {
     async fn record(&self, command: Command) -> Result<Next, StepError> {
         self.proofs.bus.record(command).await?;
         Ok(Next::Continue)
+    }
+
+    /// Waits for observers to attest the balances of this many wallets. Their outage has an alert
+    /// already, so this raises one only while they run, and so presumably disagree.
+    fn wait_for_balances(&self, wallets: usize) -> StateReason {
+        let reason = reasons::reserves_awaiting_observers(wallets);
+        let wait = self.wait(reason, OBSERVERS_CHECK_INTERVAL);
+        let now = self.proofs.bus.now();
+        if self.proofs.bus.read(|state| wait_for_scans(state, now)).is_some() {
+            return wait;
+        }
+        wait.alert(Role::Officer).delayed(OBSERVERS_ALERT_DELAY)
     }
 
     fn wait(&self, reason: Reason, delay: Duration) -> StateReason {

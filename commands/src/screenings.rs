@@ -3,21 +3,22 @@
 //! cleared transfer for approval, credits a cleared deposit, and ends a transfer that compliance
 //! refuses. The domain decides what is cleared.
 //!
-//! The job also raises alerts before sanctions lists become too old to allow withdrawals, and
-//! before client reviews are due.
+//! The job also raises alerts before sanctions lists become too old to allow withdrawals, before
+//! client reviews are due, and once observers have stopped scanning blocks.
 
 use crate::{
     Bus, reasons,
-    worker::{Job, Next, StateReason, StepError, Wakeup},
+    worker::{Job, Next, StateReason, StepError, Wakeup, after},
 };
 use std::{fmt, time::Duration};
 use strongroom_domain::{
-    Command, DepositId, Refusal, ScreeningStatus, State, Stream, TransferId,
+    Command, DepositId, ErrorCode, Network, Refusal, ScreeningStatus, State, Stream, Timestamp,
+    TransferId,
     attestation::AttestedFact,
     check_deposit_fits, check_deposit_observed,
     deposit::Deposit,
     governance::Role,
-    permanent_refusal,
+    missing_observers, permanent_refusal,
     policy::ListRules,
     screening::{Party, Screening, ScreeningCheck, ScreeningSubject},
     screening_status,
@@ -28,6 +29,8 @@ use strongroom_domain::{
 const REMINDER_S: u64 = 30 * 86_400;
 /// How long something may wait for observers before an alert is raised.
 pub(crate) const OBSERVERS_ALERT_DELAY: Duration = Duration::from_hours(1);
+/// Observers sign a scan every ten minutes, so after this long they have missed two.
+const SCANS_OVERDUE_AFTER: Duration = Duration::from_mins(20);
 
 /// How often a deposit for which the ledger has no room is checked again.
 const CAPACITY_RETRY_S: u64 = 600;
@@ -49,6 +52,8 @@ pub enum ScreeningItem {
     Lists,
     /// The due dates of all client reviews.
     Reviews,
+    /// The age of observers' scans. It reveals an outage even if only finality waits.
+    Scans,
 }
 
 impl fmt::Display for ScreeningItem {
@@ -58,6 +63,7 @@ impl fmt::Display for ScreeningItem {
             Self::Deposit(id) => id.fmt(f),
             Self::Lists => f.write_str("lists"),
             Self::Reviews => f.write_str("reviews"),
+            Self::Scans => f.write_str("scans"),
         }
     }
 }
@@ -76,7 +82,7 @@ impl Job for Screenings {
                 state.deposits_pending_screening.iter().copied().map(ScreeningItem::Deposit);
             transfers
                 .chain(deposits)
-                .chain([ScreeningItem::Lists, ScreeningItem::Reviews])
+                .chain([ScreeningItem::Lists, ScreeningItem::Reviews, ScreeningItem::Scans])
                 .collect()
         })
     }
@@ -115,6 +121,10 @@ impl Job for Screenings {
             ScreeningItem::Deposit(id) => self.deposit(*id).await,
             ScreeningItem::Lists => Ok(self.lists()),
             ScreeningItem::Reviews => Ok(self.reviews()),
+            ScreeningItem::Scans => {
+                let now = self.0.now();
+                Ok(self.0.read(|state| wait_for_scans(state, now)).map_or(Next::Done, Next::Wait))
+            }
         }
     }
 }
@@ -224,6 +234,22 @@ pub(crate) fn wait_for_observers(refusal: Refusal) -> StateReason {
     let wait =
         StateReason::new(reasons::awaiting_observers(refusal.reason)).alert(Role::Compliance);
     wait.delayed(OBSERVERS_ALERT_DELAY).shared_across_jobs(Screenings::NAME, "observers")
+}
+
+/// Returns the wait for observers, if the network has an open claim of a reorg.
+pub(crate) fn wait_for_reorg(state: &State, network: Network) -> Option<StateReason> {
+    let fact = state.reorg_claims(network).next()?.0.fact();
+    let reason = reasons::attestations_missing(fact, missing_observers(state, fact));
+    Some(wait_for_observers(Refusal::new(ErrorCode::ObserversMissing, reason)))
+}
+
+/// Returns the wait for observers, if too few of them still scan a network that requires them.
+pub(crate) fn wait_for_scans(state: &State, now: Timestamp) -> Option<StateReason> {
+    let is_overdue = |network: &Network| {
+        state.scanned_at(*network).is_none_or(|at| after(at, SCANS_OVERDUE_AFTER) < now)
+    };
+    let reason = reasons::scans_overdue(state.scanned_networks().find(is_overdue)?);
+    Some(wait_for_observers(Refusal::new(ErrorCode::ObserversMissing, reason)))
 }
 
 /// Returns the state reason for a screening status, or `None` if the subject is clear.

@@ -44,6 +44,7 @@ use crate::{
     Bus, ChainNodes, CommandError, Request, ScanStatus,
     lookup::confirmations,
     reasons,
+    screenings::wait_for_reorg,
     worker::{
         self, Job, Next, StateReason, StepError, Wakeup, WorkerHandle, after, with_lag_alert,
     },
@@ -305,7 +306,7 @@ impl Reader<'_> {
             return Ok(next);
         }
         // Until a reorg is attested, the ledger counts funds that the chain doesn't have.
-        let reorg = self.unattested_reorg();
+        let reorg = bus.read(|state| wait_for_reorg(state, self.network));
         if reorg.is_none() && scratch.skipped.allow_reconciliation(bus.now()) {
             nodes.set_recorded(self.network);
         }

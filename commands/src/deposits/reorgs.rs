@@ -18,19 +18,14 @@ use super::{
     chain_changed,
     recent::{confirmed_payments, finalized_after, is_finalized, seen_on_chain},
 };
-use crate::{
-    screenings::wait_for_observers,
-    worker::{StateReason, StepError},
-};
+use crate::worker::StepError;
 use futures::{StreamExt as _, stream};
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    BlockHash, Command, ErrorCode, Refusal, TransferId,
+    BlockHash, Command, TransferId,
     attestation::ChainClaim,
     check_transfer_scanned,
     deposit::{BlockRef, DepositSeen},
-    missing_observers,
-    reasons::attestations_missing,
 };
 use uuid::Uuid;
 
@@ -218,15 +213,6 @@ impl Reader<'_> {
             self.bus().record(Command::WithdrawClaim { fact }).await?;
         }
         Ok(())
-    }
-
-    /// Returns the wait for observers, if the network has an open claim of a reorg.
-    pub(super) fn unattested_reorg(&self) -> Option<StateReason> {
-        self.bus().read(|state| {
-            let fact = state.reorg_claims(self.network).next()?.0.fact();
-            let reason = attestations_missing(fact, missing_observers(state, fact));
-            Some(wait_for_observers(Refusal::new(ErrorCode::ObserversMissing, reason)))
-        })
     }
 
     /// Returns whether a disputed deposit must be reverted before `seen` can be recorded. Either it

@@ -66,6 +66,8 @@ strongroom_domain::define_reasons! {
         "client reviews due within {period}: {clients}",
         next "Review the clients, and have the compliance quorum approve the results. An overdue \
          client's transfers are refused";
+    scans_overdue(network: Network) =
+        "too few observers have recently scanned {network}, so nothing there is finalized";
     compliance_decision_needed(cause: Reason) =
         "{cause}",
         next "Review the case in the compliance console";

@@ -31,6 +31,7 @@ use crate::{
     Bus, ChainNodes, PortError,
     lookup::confirmations,
     reasons,
+    screenings::wait_for_reorg,
     worker::{Job, Next, StateReason, StepError, Wakeup, after},
 };
 use std::{
@@ -418,7 +419,7 @@ impl Reconciliation {
             let Some(tip) = self.nodes.recorded_tip(network) else {
                 // If the node is down, report that instead.
                 node.tip().await?;
-                return Ok(self.wait(LOOK_AGAIN, reasons::awaiting_deposit_scan()));
+                return Ok(self.wait_for_deposit_scan(network));
             };
             let count = self.bus.read(|state| mirrored_addresses(state, network));
             if count != scratch.mirrored.count {
@@ -509,6 +510,13 @@ impl Reconciliation {
             surplus_alert,
             ..Compared::default()
         })
+    }
+
+    /// Waits for the scan to record the tip. If observers hold that up, shares their alert.
+    fn wait_for_deposit_scan(&self, network: Network) -> Comparison {
+        let wait = self.bus.read(|state| wait_for_reorg(state, network));
+        let wait = wait.unwrap_or_else(|| StateReason::new(reasons::awaiting_deposit_scan()));
+        Comparison::Waiting(wait.until(after(self.bus.now(), LOOK_AGAIN)))
     }
 
     fn wait(&self, delay: Duration, reason: Reason) -> Comparison {

@@ -86,6 +86,7 @@ pub use family::{
     family, planner,
 };
 pub use key_address::{KeyAddressError, address_at, key_address};
+pub use lightning::payable_invoice;
 pub use message::{Message, MessageScheme, check_ownership, messages};
 pub use payee::{Payee, equivalent_addresses};
 pub use plan::{Estimate, Payer, PlanError, PlannedTx, Planner, StuckTransfer, TxParams};

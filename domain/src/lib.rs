@@ -65,7 +65,7 @@ mod verification;
 pub use aggregates::{
     Aggregate, Corrupt,
     approvals::{approval_key, proposal},
-    assurance::{attestation, reconciliation, scan},
+    assurance::{attestation, gate, reconciliation, scan},
     compliance::{clients, counterparties, data_subjects, sanctions_lists, screening},
     governance,
     keys::{key, protocol, signer},

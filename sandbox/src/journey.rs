@@ -340,16 +340,14 @@ impl Staff {
     }
 
     /// Caps the balance of the institution's Lightning node at that of `cover`, a house account in
-    /// a Bitcoin wallet, so that clients' Lightning deposits are covered on chain. The node is
-    /// funded through its address `funding`, and may open channels to `peer`.
-    fn limit_node_balance(&self, cover: &CustodyAccount, funding: &str, peer: &str) {
+    /// a Bitcoin wallet, so that clients' Lightning deposits are covered on chain.
+    fn limit_node_balance(&self, cover: &CustodyAccount, node: OwnNode) {
         let network = LightningNetwork::NETWORK;
         let mut policy = self.current_policy();
         let (_, _, max_fee) = amounts(network);
         let per_day = Amount::new(max_fee.checked_mul(100).expect("a sum"));
         let account = cover.account.parse().expect("an id");
-        let peers = [peer.parse().expect("a node")].into();
-        let node = Some(OwnNode { funding: funding.parse().expect("an address"), peers });
+        let node = Some(node);
         policy
             .gas_station
             .insert(network, GasStation { account, max_fee: Amount::new(max_fee), per_day, node });
@@ -435,8 +433,13 @@ impl Deployment {
         let on_chain = network.native_asset().network();
         let cover = self.staff.open_house_account(self.staff.key(on_chain), on_chain);
         self.deposit(&cover, LightningNetwork::CAPACITY);
-        let funding = self.gate().funding.clone();
-        self.staff.limit_node_balance(&cover, &funding, &self.networks.lightning().router.id());
+        let node = OwnNode {
+            id: self.networks.lightning().ours.id().parse().expect("a node"),
+            gate_key: self.gate().key.parse().expect("a key"),
+            funding: self.gate().funding.parse().expect("an address"),
+            peers: [self.networks.lightning().router.id().parse().expect("a node")].into(),
+        };
+        self.staff.limit_node_balance(&cover, node);
         let key = self.staff.key(network);
         let made: KeyRow = self.staff.initiator().read(&format!("/keys/{key}"));
         self.gate().serve(&made.public_key.expect("an active key").to_string());

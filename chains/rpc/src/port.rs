@@ -19,8 +19,9 @@ use std::{
 use strongroom_chains::{Estimate, Payment, SignedTx, TxParams};
 use strongroom_domain::{
     Address, Amount, Asset, AssetAmounts, BlockHash, Bytes, Intent, PaymentRequest, Priority,
-    Reason, Spends, Timestamp, Token, Tokens, Txid,
+    Reason, Spends, Timestamp, Token, Tokens, TransferId, Txid,
     deposit::{BlockRef, DepositOrigin},
+    gate::SignedGateEvent,
     wallet::{ConflictKey, OutPoint},
 };
 
@@ -225,6 +226,18 @@ pub trait ChainNode: Any + Send + Sync {
         _amount: Amount,
     ) -> Result<Option<PaymentRequest>, NodeError> {
         Ok(None)
+    }
+
+    /// Returns a signed event of our Lightning node's gate. `number` is from 1 to the tip's height.
+    /// `None` on networks without a gate.
+    async fn gate_event(&self, _number: u64) -> Result<Option<SignedGateEvent>, NodeError> {
+        Ok(None)
+    }
+
+    /// Has that gate end a transfer whose instructions have all expired, and report this in an event
+    /// with a number above `after`. Does nothing on networks without a gate.
+    async fn fail_transfer(&self, _transfer: TransferId, _after: u64) -> Result<(), NodeError> {
+        Ok(())
     }
 
     /// Returns the confirmed raw transaction that spent an output, or that created a transfer's

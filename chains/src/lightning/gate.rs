@@ -2,12 +2,11 @@
 //! the institution's lnd node and executes signed [instructions](super::GateInstruction). The wire
 //! format calls instructions *orders*.
 //!
-//! The gate numbers every event that changes the node's balance: incoming payments and completed
-//! instructions. The server treats each event as a block with a single entry. Its hash is the
-//! payment preimage, which proves that the payment was made, or the ID of the Bitcoin transaction.
+//! The gate numbers its events, such as incoming payments and completed instructions.
+//! `GET /events/{number}` returns one as a [`strongroom_domain::gate::SignedGateEvent`].
 
 use serde::{Deserialize, Serialize};
-use strongroom_domain::{Address, Amount, BlockHash, Timestamp, deposit::BlockRef};
+use strongroom_domain::{Address, Amount, Timestamp, TransferId, deposit::BlockRef};
 
 /// The response to `GET /status`. Amounts are in satoshis.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -29,36 +28,6 @@ pub struct GateStatus {
     pub can_send: Amount,
     /// The channels' current inbound capacity.
     pub can_receive: Amount,
-}
-
-/// The response to `GET /events/{number}`. Events are numbered from 1.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct GateEvent {
-    /// The event's number and hash.
-    pub at: BlockRef,
-    /// The previous event's hash.
-    pub previous: BlockHash,
-    /// The incoming payment, or `None` if the event is a completed instruction.
-    pub arrival: Option<GateDeposit>,
-}
-
-/// Returns event 0, which precedes all real events like a genesis block.
-pub fn genesis_block() -> BlockRef {
-    BlockRef { height: 0, hash: "0".repeat(64).into() }
-}
-
-/// A payment that the node received, over Lightning or on chain.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct GateDeposit {
-    /// The wallet address that the invoice was created for, or the omnibus address for an on-chain
-    /// payment to the node.
-    pub to: Address,
-    /// The amount received, in satoshis.
-    pub amount: Amount,
-    /// The payment hash, or the outpoint as `txid:vout`.
-    pub locator: String,
 }
 
 /// The state of an instruction: the response to `POST /orders`, whose body is the signed
@@ -107,11 +76,23 @@ pub enum InstructionFailure {
     Invalid,
 }
 
+/// The body of `POST /failures`, which asks the gate to end a transfer without a payment. The
+/// response is its latest event's number and hash.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct FailureRequest {
+    /// The transfer, whose instructions must all have expired.
+    pub transfer: TransferId,
+    /// The number of the last event in the log. If a later one reports the failure already, the gate
+    /// adds none.
+    pub after: u64,
+}
+
 /// The body of `POST /invoices`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct InvoiceRequest {
-    /// The client's deposit address in the wallet.
+    /// The client's deposit address in the wallet. It becomes the invoice's description.
     pub to: Address,
     /// The amount to request, in satoshis.
     pub amount: Amount,

@@ -6,9 +6,12 @@
 
 use crate::{AddressError, TransactionError, family::bad};
 use lightning_invoice::{
-    Bolt11Invoice, Bolt11ParseError, Bolt11SemanticError, Currency, ParseOrSemanticError,
+    Bolt11Invoice, Bolt11InvoiceDescriptionRef, Bolt11ParseError, Bolt11SemanticError, Currency,
+    ParseOrSemanticError,
 };
-use strongroom_domain::{Address, Amount, Network, PaymentRequest, Timestamp};
+use strongroom_domain::{
+    Address, Amount, DepositId, Network, PaymentRequest, State, Timestamp, WalletId,
+};
 
 /// The contents of a valid invoice.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -19,6 +22,17 @@ pub(super) struct Invoice {
     pub(super) amount: Amount,
     /// The invoice string, payment hash and expiry.
     pub(super) request: PaymentRequest,
+    /// The description, unless the invoice has only its hash.
+    pub(super) description: Option<String>,
+}
+
+impl Invoice {
+    /// Returns whether `node` has issued it for a deposit of `amount` to the address `to`.
+    pub(super) fn pays(&self, node: &Address, to: &Address, amount: Amount) -> bool {
+        self.payee == *node
+            && self.description.as_deref() == Some(to.as_str())
+            && self.amount == amount
+    }
 }
 
 /// Returns the prefix of the network's invoices.
@@ -75,11 +89,38 @@ pub(super) fn parse(network: Network, text: String) -> Result<Invoice, AddressEr
     let expires_at_micros = expiry.ok_or_else(|| refuse("the invoice never expires"))?;
     let payee = invoice.get_payee_pub_key().to_string().parse()?;
     let id = invoice.payment_hash().to_string();
+    let description = match invoice.description() {
+        Bolt11InvoiceDescriptionRef::Direct(description) => Some(description.to_string()),
+        Bolt11InvoiceDescriptionRef::Hash(_) => None,
+    };
     Ok(Invoice {
         payee,
+        description,
         amount: Amount::new(millisatoshis.div_ceil(1_000).into()),
         request: PaymentRequest { text, id, expires_at: Timestamp::from_micros(expires_at_micros) },
     })
+}
+
+/// Verifies an invoice for a deposit of `amount` to one of the wallet's addresses, and returns it.
+///
+/// The node that the policy names must have signed it, with `to` as its description, because the
+/// gate credits that address. It must also be unexpired and unpaid: the log shows a paid invoice's
+/// preimage, with which any node on the route could keep a second payment.
+pub fn payable_invoice(
+    state: &State,
+    wallet: WalletId,
+    text: &str,
+    to: &Address,
+    amount: Amount,
+    now: Timestamp,
+) -> Option<PaymentRequest> {
+    let network = state.network_of(wallet)?;
+    let node = state.governance.in_force().ok()?.policy.own_node(network)?;
+    let invoice = read(network, text)?.ok().filter(|invoice| invoice.pays(&node.id, to, amount))?;
+    let deposit = DepositId::derive(network, &invoice.request.id);
+    let is_paid = state.deposits.contains_key(&deposit)
+        || state.gate_deposits(network).iter().any(|(id, ..)| *id == deposit);
+    (!is_paid && now < invoice.request.expires_at).then_some(invoice.request)
 }
 
 /// Returns the payment hash of an invoice that has already been validated.

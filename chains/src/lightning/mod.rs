@@ -8,7 +8,7 @@
 //! *receipt*: the invoice's payment hash, or otherwise a hash of the transfer ID.
 //!
 //! Clients have deposit addresses, as on other networks. Each is a child of the wallet's key, and
-//! the gate creates invoices for it.
+//! the gate creates invoices that name it.
 
 pub mod gate;
 mod instruction;
@@ -19,6 +19,7 @@ mod plan;
 pub(crate) mod tests;
 
 pub use instruction::{GateAction, GateInstruction, SignedGateInstruction};
+pub use invoice::payable_invoice;
 pub use plan::LightningTxParams;
 
 use crate::{
@@ -59,7 +60,7 @@ impl ChainFamily for Lightning {
 
     fn payable(&self, network: Network, text: &str) -> Result<Payable, AddressError> {
         if let Some(invoice) = invoice::read(network, text) {
-            let invoice::Invoice { payee, amount, request } = invoice?;
+            let invoice::Invoice { payee, amount, request, .. } = invoice?;
             return Ok(Payable { to: payee, requested_payment: Some((request, amount)) });
         }
         if node(text).is_some() {

@@ -97,6 +97,20 @@ fn an_invoice_names_payee_amount_and_expiry() {
 }
 
 #[test]
+fn a_deposits_invoice_must_name_our_node_the_address_and_the_amount() {
+    let invoice = |node| {
+        invoice::parse(NETWORK, new_invoice(Currency::Regtest, Some(1_500_000), node)).unwrap()
+    };
+    let ours = invoice(1).payee;
+    // The invoices' description stands for the client's address.
+    let [client, another]: [Address; 2] = ["coffee", "tea"].map(|to| to.parse().unwrap());
+    assert!(invoice(1).pays(&ours, &client, Amount::new(1_500)));
+    assert!(!invoice(2).pays(&ours, &client, Amount::new(1_500)));
+    assert!(!invoice(1).pays(&ours, &another, Amount::new(1_500)));
+    assert!(!invoice(1).pays(&ours, &client, Amount::new(1_501)));
+}
+
+#[test]
 fn errors_for_invalid_invoices_explain_what_is_expected() {
     let right = new_invoice(Currency::Regtest, Some(60_000_000), 1);
     let changed = if right.ends_with('q') { "p" } else { "q" };

@@ -4,7 +4,8 @@
 //!
 //! The scan's progress ([`Cursor`]) is kept in the servers' shared state, and may be lost or stale.
 //! Blocks are then read again, which is harmless because a deposit's ID is derived from its
-//! on-chain locator.
+//! on-chain locator. Lightning has no blocks to scan, so there the job records the gate's events
+//! instead (`gate.rs`).
 //!
 //! This job doesn't detect:
 //! - Funds that arrive without a transaction, log or trace that the node serves, and tokens that
@@ -26,6 +27,7 @@
 
 mod block_history;
 mod cursor;
+mod gate;
 mod recent;
 mod reorgs;
 mod skipped;
@@ -180,6 +182,9 @@ impl Blocks {
             }
             tip => tip?,
         };
+        if network.has_own_node() {
+            return self.follow_gate(network, pool.active().as_ref(), &tip).await;
+        }
         let reader = Reader { blocks: self, network, pool, node: pool.active().as_ref() };
         let scratch = match scratch {
             Some(scratch) => scratch,

@@ -31,6 +31,13 @@ strongroom_domain::define_reasons! {
         "the {network} node is behind: it lacks block {height}, which was seen earlier";
     node_lacks_block(network: Network, height: u64) =
         "the {network} node lacks block {height}";
+    gate_event_refused(network: Network, cause: Reason) =
+        "the log can't record the next event of the {network} gate: {cause}",
+        next "Deposits and withdrawals wait until it can (docs/wallets/lightning.md)";
+    gate_journal_differs(network: Network, number: u64) =
+        "the {network} gate lacks event {number}, which the log has",
+        next "If the gate is new, put its `gate_key` in the policy. Otherwise its data is outdated, \
+              so reinitialize it (docs/wallets/lightning.md)";
     awaiting_block(height: u64) =
         "waiting for block {height}";
     awaiting_mempool_poll() =

@@ -95,6 +95,8 @@ strongroom_domain::define_reasons! {
         "the node has rejected the transaction, but may only be lagging, so the server retries";
     awaiting_own_node() =
         "waiting for the Lightning node";
+    awaiting_gate_event() =
+        "waiting for the log to record the Lightning gate's report of the outcome";
     own_node_intervention_needed(advice: &str) =
         "the Lightning node needs manual intervention",
         next "Follow the Lightning gate's advice: {advice}";

@@ -7,7 +7,7 @@
 //! to the wallet.
 
 use super::{
-    Transfers,
+    SHORT_WAIT, Transfers,
     cpfp::next_bump,
     escalate::Stall,
     fees::Replacement,
@@ -275,6 +275,16 @@ impl Transfers {
                 let reason = reasons::expired_attempt_on_chain(attempt, &transaction);
                 return Ok(self.alert(reason, Role::Officer));
             }
+        }
+        // Only its gate can report that our Lightning node hasn't paid.
+        let last_event = self.bus.read(|state| {
+            let gates = &state.reconciliation.gates;
+            let gate = state.gate_key(network).filter(|gate| !gates.has_failed(*gate, id))?;
+            Some(gates.last(gate).height)
+        });
+        if let Some(last_event) = last_event {
+            node.fail_transfer(id, last_event).await?;
+            return Ok(Next::Wait(self.wait(SHORT_WAIT, reasons::awaiting_gate_event())));
         }
         tracing::warn!(transfer = %id, "all of the transfer's transactions have expired");
         self.execute(Command::ExpireAttempts { transfer: id, expired: AttemptsExpired { block } })

@@ -370,7 +370,9 @@ impl AttemptLookup<'_> {
         // Unless attempts conflict, a new one is safe only if no earlier one has paid. And a
         // Lightning node retries a payment that is submitted again.
         let has_own_node = self.attempts.request.intent.network().has_own_node();
-        let lookup = if has_own_node || (!is_broadcast && self.relies_on_expiry()) {
+        let lookup = if let Some(completed) = self.completed_by_gate(submitted) {
+            Ok(completed)
+        } else if has_own_node || (!is_broadcast && self.relies_on_expiry()) {
             let _permit = self.lookups.acquire().await;
             Ok(self.look_up(submitted, None).await?)
         } else {
@@ -403,6 +405,19 @@ impl AttemptLookup<'_> {
         Ok(on_chain)
     }
 
+    /// Returns the attempt whose completion the log has from a Lightning gate. That still counts if
+    /// the gate has been replaced since.
+    fn completed_by_gate<'a>(&self, submitted: &[&'a SignedAttempt]) -> Option<Lookup<'a>> {
+        self.transfers.bus.read(|state| {
+            let (instruction, at, cost) = state.reconciliation.gates.completion(self.id)?;
+            let mut attempts = submitted.iter().copied();
+            let attempt = attempts.find(|attempt| attempt.signed.transaction == *instruction)?;
+            let inclusion =
+                Inclusion { at: at.clone(), confirmations: 1, succeeded: true, cost: Some(cost) };
+            Some(Lookup::Found(attempt, TransactionStatus::InBlock(inclusion)))
+        })
+    }
+
     /// Handles an attempt that the node has, in its mempool or in a block.
     async fn found(
         &self,
@@ -415,6 +430,12 @@ impl AttemptLookup<'_> {
         match self.classify(attempt, status) {
             Finality::Confirmed(block) => {
                 watching.confirmed_height = 0;
+                if self.attempts.request.intent.network().has_own_node()
+                    && self.completed_by_gate(&[attempt]).is_none()
+                {
+                    let wait = self.transfers.wait(SHORT_WAIT, reasons::awaiting_gate_event());
+                    return Ok(OnChain::Over(Next::Wait(wait)));
+                }
                 if let Some(pending) = self.pending_child(attempt, watching).await? {
                     return Ok(pending);
                 }

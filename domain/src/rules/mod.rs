@@ -82,7 +82,7 @@ use approvals::{
     proposal::{self, NewProposal},
     veto_period,
 };
-use assurance::{evidence, observers, reconciliation, reserves, scans};
+use assurance::{evidence, gate, observers, reconciliation, reserves, scans};
 use compliance::{clients, screening};
 use keys::{ceremony, key_backup, key_change, rotation, signers};
 use ledger::{accounts, capacity, deposits, issuer_freezes, labels, overdrafts, wallets};
@@ -286,6 +286,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::RecordScans { scans, skipped } => scans::record(state, scans, &skipped, now),
         C::RecordClaim(claim) => evidence::record_claim(state, claim),
         C::WithdrawClaim { fact } => evidence::withdraw_claim(state, fact),
+        C::RecordGateEvent(signed) => gate::record_event(state, signed),
         C::OpenReserves => reserves::open_by_schedule(state, now),
         C::CommitReserves(committed) => reserves::record(state, ReservesCommand::Commit(committed)),
         C::CountReserves(counted) => reserves::record(state, ReservesCommand::Count(counted)),

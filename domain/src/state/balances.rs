@@ -55,6 +55,12 @@ impl BalanceIndex {
         *highest = height.max(*highest);
     }
 
+    /// Discards a wallet's heights, because its new Lightning gate numbers its events from 1 again.
+    pub(crate) fn restart_heights(&mut self, wallet: WalletId) {
+        self.credited.retain(|key, _| key.wallet != wallet);
+        self.outflows.retain(|(other, _), _| *other != wallet);
+    }
+
     /// Returns the past deductions from the ledger balance that must never return as a surplus.
     pub(crate) fn unverified_deductions(&self, key: BalanceKey) -> Amount {
         let holds = self.reverted_holds.get(&key).into_iter().flat_map(BTreeMap::values);

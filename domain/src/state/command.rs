@@ -16,6 +16,7 @@ use crate::aggregates::{
     },
     assurance::{
         attestation::{Attestation, AttestedFact, ChainClaim},
+        gate::SignedGateEvent,
         reconciliation::{DiscrepancyFound, DiscrepancyResolved},
         reserves,
         scan::SignedScans,
@@ -394,6 +395,8 @@ pub enum Command {
     RecordClaim(ChainClaim),
     /// Withdraws the open claim that `fact` would attest.
     WithdrawClaim { fact: AttestedFact },
+    /// Records the next event that a Lightning gate has signed. It posts nothing.
+    RecordGateEvent(SignedGateEvent),
 
     // Proofs of reserves.
     /// Opens a proof of reserves that is due under the policy's schedule.

@@ -2,6 +2,9 @@
 //!
 //! A network without an observer rule has no scans. Its deposits stay credited and are never
 //! pruned, because only the server could tell that no deposit is missing from their blocks.
+//!
+//! Lightning needs no scans, because the log has its gate's events in sequence
+//! (`rules/assurance/gate.rs`).
 
 use crate::{
     aggregates::{
@@ -87,12 +90,17 @@ impl State {
     }
 
     /// Adds a deposit to the index of unfinalized ones if it is credited, and otherwise removes it.
-    /// Call it after each of its events.
-    pub(super) fn index_unfinalized(&mut self, id: DepositId) {
+    /// At our own node, a credited deposit is finalized instead. Call it after each of its events.
+    pub(super) fn index_unfinalized(&mut self, id: DepositId, now: Timestamp) {
         let Some(seen) = self.deposit(id).seen() else { return };
         let Some(network) = self.network_of(seen.wallet) else { return };
         let height = seen.block.height;
-        if matches!(self.deposit(id), Deposit::Credited(_)) {
+        let is_credited = matches!(self.deposit(id), Deposit::Credited(_));
+        if is_credited && network.has_own_node() {
+            self.prune_watermarks(id);
+            self.deposits.insert(id, Deposit::Finalized);
+            self.closed.add(ClosedItem::Deposit { id, block: None }, now);
+        } else if is_credited {
             let blocks = self.unfinalized.entry(network).or_default();
             blocks.entry(height).or_default().push((id, self.head.position));
         } else if matches!(self.deposit(id), Deposit::Reverted(_)) {

@@ -410,6 +410,10 @@ impl State {
         self.reconciliation.evolve(event, time)?;
         if let ReconciliationEvent::Scanned(scanned) = event {
             self.follow_scans(scanned, time);
+        } else if let ReconciliationEvent::GateEventRecorded(recorded) = event
+            && recorded.at.height == 1
+        {
+            self.balance_index.restart_heights(recorded.wallet);
         }
         Ok(())
     }
@@ -650,7 +654,8 @@ impl State {
             self.screenings.remove(&ScreeningSubject::Deposit(id).id());
             self.reconciliation.attestations.prune(AttestedFact::Deposit(id));
         }
-        self.index_unfinalized(id);
+        self.reconciliation.gates.prune_deposit(id);
+        self.index_unfinalized(id, time);
         let network = awaiting_wallet.and_then(|wallet| self.network_of(wallet));
         if network.is_some_and(Network::has_own_node) {
             self.uncredited_node_deposits.insert(id);
@@ -864,6 +869,7 @@ impl State {
         } else {
             self.open_transfers.remove(&id);
             self.screenings.remove(&ScreeningSubject::Transfer(id).id());
+            self.reconciliation.gates.prune_transfer(id);
         }
         if let Some(&TransferOrder { client, .. }) =
             request.and_then(|request| request.kind.order())
@@ -917,7 +923,10 @@ fn internal_deposit_ids(transfer: &Transfer) -> Vec<ClosedItem> {
         transfer.unfinalized_attempts().filter(|attempts| attempts.request.is_internal());
     let Some(Attempts { request, complete, .. }) = attempts else { return Vec::new() };
     let network = request.intent.network();
-    let block = if let Transfer::Confirmed(payment) = transfer {
+    // No scan covers our own node, whose gate never reports an instruction as a deposit.
+    let block = if let Transfer::Confirmed(payment) = transfer
+        && !network.has_own_node()
+    {
         Some((network, payment.confirmed.block.height))
     } else {
         None

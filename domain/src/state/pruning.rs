@@ -34,7 +34,8 @@ pub(crate) enum ClosedItem {
     /// A finalized deposit, or an internal transfer's transaction, which also has a deposit ID.
     Deposit {
         id: DepositId,
-        /// The network and height of its block, or `None` if the transaction is in no block.
+        /// The network and height of its block. `None` if the transaction is in no block, and at our
+        /// own node, where each of the gate's events counts only once anyway.
         block: Option<(Network, u64)>,
     },
     /// One of our transactions that pays one of our own addresses, identified by its deposit ID.

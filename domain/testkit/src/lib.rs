@@ -20,6 +20,7 @@
 pub mod builders;
 pub mod checkpoints;
 pub mod commands;
+pub mod gate;
 pub mod genesis;
 pub mod institution;
 mod invariants;

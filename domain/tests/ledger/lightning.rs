@@ -5,8 +5,8 @@
 //! account, up to a max balance. A client's Lightning deposit is backed by bitcoin that the
 //! institution holds on chain, and the institution can't withdraw that backing.
 //!
-//! The gate (`strongroom-lightning-gate`) is the service that operates the node and reports its
-//! deposits and balance.
+//! The gate (`strongroom-lightning-gate`) is the service that operates the node and signs its
+//! events. `gate_events.rs` tests those, with the fixtures of this module.
 
 use crate::{
     book_transfers, commands::*, genesis::*, golden::same_text, governance::propose,
@@ -19,6 +19,7 @@ use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, ClientId, Command, DepositId, ErrorCode,
     Intent, KeyId, Network, PaymentRequest, ProposalId, Refusal, Spends, WalletId,
     deposit::DepositSeen,
+    gate::{GateDeposit, GateEventKind},
     key::{CeremonyPlan, Protocol},
     policy::{
         Approvals, Destination, GasStation, LimitPer, MaxBalance, MaxFee, OwnNode, PolicyRule,
@@ -29,15 +30,16 @@ use strongroom_domain::{
     transfer::{AttemptAuthorized, AttemptsExpired, InternalRequested, InternalTransfer},
     wallet::{AddressDerived, Funds, Rotation, Tier},
 };
+use strongroom_domain_testkit::gate::{GATE, gate_key};
 use uuid::Uuid;
 
-const LIGHTNING: Network = Network::LIGHTNING_REGTEST;
+pub(crate) const LIGHTNING: Network = Network::LIGHTNING_REGTEST;
 const BTC: Asset = Network::BITCOIN_REGTEST.native_asset();
 
 /// The institution's own account.
-const HOUSE: AccountId = AccountId(Uuid::from_u128(0xb1));
+pub(crate) const HOUSE: AccountId = AccountId(Uuid::from_u128(0xb1));
 /// A client's account.
-const PAYER: AccountId = AccountId(Uuid::from_u128(0xb2));
+pub(crate) const PAYER: AccountId = AccountId(Uuid::from_u128(0xb2));
 /// The on-chain Bitcoin wallet.
 const VAULT: WalletId = WalletId(Uuid::from_u128(0xb3));
 /// The wallet that represents the Lightning node.
@@ -52,14 +54,11 @@ const EXCHANGE: &str = "bcrt1qexchange";
 const PEER: &str = "03peer";
 /// A channel, identified by its funding outpoint.
 const CHANNEL: &str = "abababababababababababababababababababababababababababababababab:1";
-const MAX_BALANCE: u128 = 500_000;
-/// The number of the deposit that [`arrive`] puts at the maximum block height, so that it stays
-/// revertible. Other Lightning deposits are finalized as soon as they are credited.
-const NEVER_FINALIZED: u8 = 6;
+pub(crate) const MAX_BALANCE: u128 = 500_000;
 
 /// An account's address in a wallet.
 #[derive(Clone, Copy)]
-struct AccountAddress {
+pub(crate) struct AccountAddress {
     wallet: WalletId,
     account: AccountId,
     address: &'static str,
@@ -67,12 +66,12 @@ struct AccountAddress {
 
 const HOUSE_IN_VAULT: AccountAddress =
     AccountAddress { wallet: VAULT, account: HOUSE, address: "bcrt1qhouse" };
-const PAYER_IN_VAULT: AccountAddress =
+pub(crate) const PAYER_IN_VAULT: AccountAddress =
     AccountAddress { wallet: VAULT, account: PAYER, address: "bcrt1qpayer" };
 /// The node's omnibus address. [`arrive`] treats a deposit there as the refill paid by transfer 1.
-const HOUSE_IN_NODE: AccountAddress =
+pub(crate) const HOUSE_IN_NODE: AccountAddress =
     AccountAddress { wallet: NODE, account: HOUSE, address: "own" };
-const PAYER_IN_NODE: AccountAddress =
+pub(crate) const PAYER_IN_NODE: AccountAddress =
     AccountAddress { wallet: NODE, account: PAYER, address: "payer" };
 
 /// Builds a ledger with both accounts and wallets, but no addresses and no policy for the node.
@@ -160,7 +159,12 @@ fn enact_node_policy(ledger: &mut TestLedger) {
         ] {
             policy.rules.push(PolicyRule { id: label(id), scope, effect });
         }
-        let node = OwnNode { funding: address(FUNDING), peers: [address(PEER)].into() };
+        let node = OwnNode {
+            id: address("02ours"),
+            gate_key: gate_key(GATE),
+            funding: address(FUNDING),
+            peers: [address(PEER)].into(),
+        };
         let max_fee = Amount::new(1_000);
         let per_day = Amount::new(2_000);
         policy
@@ -169,30 +173,50 @@ fn enact_node_policy(ledger: &mut TestLedger) {
     });
 }
 
+/// Returns the gate's report of payment `n`.
+pub(crate) fn received(n: u8, receiver: AccountAddress, amount: u128) -> GateEventKind {
+    let (to, amount) = (address(receiver.address), Amount::new(amount));
+    GateEventKind::Received(GateDeposit { to, amount, locator: locator(n, receiver) })
+}
+
+fn locator(n: u8, receiver: AccountAddress) -> String {
+    let is_refill = receiver.address == HOUSE_IN_NODE.address;
+    if is_refill { format!("{}:0", txid(0x81)) } else { txid(n).to_string() }
+}
+
+/// Returns deposit `n`. For a payment to the node, first records the gate's event.
+pub(crate) fn report(
+    ledger: &mut TestLedger,
+    n: u8,
+    receiver: AccountAddress,
+    amount: u128,
+) -> (DepositId, DepositSeen) {
+    let AccountAddress { wallet, account, .. } = receiver;
+    let (_, usual) = seen(LTC_WALLET, n, amount);
+    let address = address(receiver.address);
+    let mut seen = DepositSeen { wallet, address, account, asset: BTC, ..usual };
+    if wallet == NODE {
+        let kind = received(n, receiver, amount);
+        seen.block = ledger.record_gate_event(LIGHTNING, kind, txid(n).as_str());
+        seen.locator = locator(n, receiver);
+    }
+    (DepositId::derive(ledger.state.network_of(wallet).unwrap(), &seen.locator), seen)
+}
+
 /// Records deposit `n` as seen, without crediting it.
-fn arrive(
+pub(crate) fn arrive(
     ledger: &mut TestLedger,
     n: u8,
     receiver: AccountAddress,
     amount: u128,
 ) -> Result<DepositId, Refusal> {
-    let wallet = receiver.wallet;
-    let account = receiver.account;
-    let address = address(receiver.address);
-    let (_, usual) = seen(if wallet == NODE { ETH_WALLET } else { LTC_WALLET }, n, amount);
-    let is_refill = receiver.address == HOUSE_IN_NODE.address;
-    let locator = if is_refill { format!("{}:0", txid(0x81)) } else { usual.locator.clone() };
-    let mut seen = DepositSeen { wallet, address, account, asset: BTC, locator, ..usual };
-    if n == NEVER_FINALIZED {
-        seen.block.height = u64::MAX;
-    }
-    let deposit = DepositId::derive(ledger.state.network_of(wallet).unwrap(), &seen.locator);
+    let (deposit, seen) = report(ledger, n, receiver, amount);
     ledger.execute(Command::SeeDeposit { deposit, seen })?;
     Ok(deposit)
 }
 
 /// Records and credits deposit `n`.
-fn receive(
+pub(crate) fn receive(
     ledger: &mut TestLedger,
     n: u8,
     receiver: AccountAddress,
@@ -217,7 +241,7 @@ fn pays(n: u8, account: AccountId, wallet: WalletId, to: &str, amount: u128) -> 
 
 /// Builds the intent of transfer `n`, in which the client pays an invoice for 50 000 that expires
 /// in `valid_s` seconds. The payment hash is the same for every `n`.
-fn invoiced(ledger: &TestLedger, n: u8, valid_s: u64) -> Intent {
+pub(crate) fn invoiced(ledger: &TestLedger, n: u8, valid_s: u64) -> Intent {
     let text = "lnbcrt500u1coffee".to_owned();
     let expires_at = ledger.now.plus_seconds(valid_s);
     let request = PaymentRequest { text, id: txid(7).to_string(), expires_at };
@@ -238,14 +262,14 @@ fn channel(n: u8, to: &str, amount: u128) -> InternalRequested {
     InternalRequested { intent, internal }
 }
 
-fn request_transfer(ledger: &TestLedger, n: u8, intent: Intent) -> Command {
+pub(crate) fn request_transfer(ledger: &TestLedger, n: u8, intent: Intent) -> Command {
     let proposal = transfer_proposal(n);
     let expires_at = ledger.in_an_hour();
     Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at }
 }
 
 /// Authorizes the first attempt of transfer `n`. A UTXO wallet spends all of its free UTXOs.
-fn authorize(ledger: &mut TestLedger, n: u8) {
+pub(crate) fn authorize(ledger: &mut TestLedger, n: u8) {
     let transfer = transfer(n);
     let wallet = ledger.state.transfers[&transfer].request().unwrap().intent.wallet;
     let active_wallet = ledger.state.wallets[&wallet].active().unwrap();
@@ -259,12 +283,26 @@ fn authorize(ledger: &mut TestLedger, n: u8) {
     ledger.execute(Command::AuthorizeAttempt { transfer, attempt, spends }).unwrap();
 }
 
-/// Authorizes, signs and confirms approved transfer `n`, with a network fee of 400.
-fn complete_transfer(ledger: &mut TestLedger, n: u8, paid: u128, change: Option<u128>) {
+/// Records the gate's event that completes signed transfer `n` at a cost of 400, and returns the
+/// command that confirms it.
+pub(crate) fn completed(ledger: &mut TestLedger, n: u8, paid: u128) -> Command {
+    let (transfer, instruction) = (transfer(n), txid(0x80 + n));
+    let kind = GateEventKind::Completed { transfer, instruction, cost: Amount::new(400) };
+    let mut command = confirm(n, 1, paid, None);
+    let Command::ConfirmTransfer { confirmed, .. } = &mut command else { panic!() };
+    confirmed.block = ledger.record_gate_event(LIGHTNING, kind, txid(n).as_str());
+    command
+}
+
+/// Authorizes, signs and confirms approved transfer `n`, with a network fee of 400. Only a transfer
+/// from the vault has `change`.
+pub(crate) fn complete_transfer(ledger: &mut TestLedger, n: u8, paid: u128, change: Option<u128>) {
     authorize(ledger, n);
     ledger.authorized(n, 1).unwrap();
     ledger.execute(signed(n, 1)).unwrap();
-    ledger.execute(confirm(n, 1, paid, change)).unwrap();
+    let confirmation =
+        if change.is_some() { confirm(n, 1, paid, change) } else { completed(ledger, n, paid) };
+    ledger.execute(confirmation).unwrap();
 }
 
 /// Extends [`ledger_with_empty_node`] with a refill of 400 000 that is confirmed on chain but not
@@ -278,7 +316,7 @@ fn paid_to_node() -> TestLedger {
 }
 
 /// Extends [`paid_to_node`] by crediting the 400 000 to the node.
-fn refilled() -> TestLedger {
+pub(crate) fn refilled() -> TestLedger {
     let mut ledger = paid_to_node();
     receive(&mut ledger, 3, HOUSE_IN_NODE, 400_000).unwrap();
     assert_eq!((total(&ledger, HOUSE), node_balance(&ledger)), (999_600, 400_000));
@@ -296,15 +334,15 @@ pub(crate) fn paid() -> TestLedger {
     ledger
 }
 
-fn total(ledger: &TestLedger, account: AccountId) -> u128 {
+pub(crate) fn total(ledger: &TestLedger, account: AccountId) -> u128 {
     ledger.state.accounts[&account].active().unwrap().total.units()
 }
 
-fn node_balance(ledger: &TestLedger) -> u128 {
+pub(crate) fn node_balance(ledger: &TestLedger) -> u128 {
     ledger.state.wallets[&NODE].active().unwrap().funds.total(BTC).units()
 }
 
-/// An action that a compromised server can take against the node, for the property tests.
+/// An action that a compromised server and gate can take together, for the property tests.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Step {
     /// Deposit `n` of this amount is seen, and credited if the flag is set.
@@ -315,20 +353,17 @@ pub(crate) enum Step {
     Withdraw(u8, u128),
     /// The invoice payment that [`paid`] confirmed is reverted.
     RevertWithdrawal,
-    /// That payment is confirmed again.
-    ConfirmWithdrawal,
 }
 
 /// Generates steps over only three deposit and transfer numbers, so that they often interact.
 pub(crate) fn step() -> impl Strategy<Value = Step> {
-    let n = || 4..=NEVER_FINALIZED;
+    let n = || 4_u8..=6;
     prop_oneof![
         4 => (n(), 1_u128..200_000, any::<bool>())
             .prop_map(|(n, amount, is_credited)| Step::Arrive(n, amount, is_credited)),
         3 => n().prop_map(Step::RevertDeposit),
         2 => (n(), 100_000_u128..350_000).prop_map(|(n, amount)| Step::Withdraw(n, amount)),
         1 => Just(Step::RevertWithdrawal),
-        1 => Just(Step::ConfirmWithdrawal),
     ]
 }
 
@@ -354,7 +389,6 @@ pub(crate) fn run(steps: Vec<Step>) {
             Step::RevertWithdrawal => {
                 ledger.execute(Command::RevertTransfer { transfer: transfer(3) }).map(drop)
             }
-            Step::ConfirmWithdrawal => ledger.execute(confirm(3, 1, 50_000, None)).map(drop),
         };
         check_funds_invariants(&ledger);
         let overdraft = ledger.state.account_totals[&BTC].overdraft.units();
@@ -508,57 +542,7 @@ fn a_compromised_gate_can_fabricate_deposits_only_up_to_the_max_balance() {
     assert_eq!((total(&ledger, HOUSE), node_balance(&ledger)), (1_099_601, MAX_BALANCE + 100_001));
     let again = receive(&mut ledger, 4, PAYER_IN_NODE, 100_001).unwrap_err();
     assert_eq!(again.code, ErrorCode::DepositState, "it was credited: {again}");
-}
-
-/// A compromised server reports 1 satoshi, reverts it, and reports the same deposit again as 1,000 BTC.
-#[test]
-fn a_deposit_that_is_seen_again_stays_within_the_max_balance() {
-    let mut ledger = refilled();
-    let deposit = arrive(&mut ledger, 4, PAYER_IN_NODE, 1).unwrap();
-    ledger.execute(Command::RevertDeposit { deposit }).unwrap();
-    for amount in [100_000_000_000, 100_001] {
-        let refusal = arrive(&mut ledger, 4, PAYER_IN_NODE, amount).unwrap_err();
-        assert_eq!(refusal.code, ErrorCode::OwnNode, "{refusal}");
-    }
-    receive(&mut ledger, 4, PAYER_IN_NODE, 100_000).unwrap();
-    assert_eq!((total(&ledger, PAYER), node_balance(&ledger)), (400_000, MAX_BALANCE));
-}
-
-/// Otherwise a compromised server could fabricate a deposit, withdraw it on chain, revert it, and
-/// repeat.
-#[test]
-fn a_spent_deposit_cannot_be_reverted_to_make_room() {
-    let mut ledger = refilled();
-    let deposit = arrive(&mut ledger, NEVER_FINALIZED, PAYER_IN_NODE, 100_000).unwrap();
-    ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
-    // Control: the deposit can be reverted while it is unspent.
-    ledger.clone().execute(Command::RevertDeposit { deposit }).unwrap();
-    ledger.execute(request_transfer(&ledger, 2, pays(2, PAYER, VAULT, EXCHANGE, 399_000))).unwrap();
-    ledger.refused(Command::RevertDeposit { deposit }, ErrorCode::OwnNode);
-}
-
-/// Reverting a payment restores its amount to the node, so it is refused once deposits have used up
-/// the headroom.
-#[test]
-fn a_reverted_withdrawal_stays_within_the_max_balance() {
-    let mut ledger = paid();
-    let undo = Command::RevertTransfer { transfer: transfer(3) };
-    ledger.clone().execute(undo.clone()).unwrap();
-    let room = MAX_BALANCE - node_balance(&ledger);
-    receive(&mut ledger, 4, PAYER_IN_NODE, room).unwrap();
-    ledger.refused(undo, ErrorCode::OwnNode);
-}
-
-#[test]
-fn the_fee_of_a_reverted_channel_stays_within_the_max_balance() {
-    let mut ledger = refilled();
-    ledger.execute(Command::RequestInternalTransfer(channel(2, PEER, 300_000))).unwrap();
-    complete_transfer(&mut ledger, 2, 300_000, None);
-    let undo = Command::RevertTransfer { transfer: transfer(2) };
-    ledger.clone().execute(undo.clone()).unwrap();
-    let room = MAX_BALANCE - node_balance(&ledger);
-    receive(&mut ledger, 4, PAYER_IN_NODE, room).unwrap();
-    ledger.refused(undo, ErrorCode::OwnNode);
+    assert_eq!(ledger.state.gate_deposits(LIGHTNING), [], "so no alert waits for it");
 }
 
 #[test]
@@ -669,6 +653,7 @@ fn an_unclaimed_withdrawal_expires_without_a_quorum() {
     ledger.execute(signed(2, 1)).unwrap();
     let transfer = transfer(2);
     let expired = AttemptsExpired { block: block(9) };
+    ledger.record_gate_event(LIGHTNING, GateEventKind::Failed(transfer), "failed");
     ledger.execute(Command::ExpireAttempts { transfer, expired }).unwrap();
     assert!(ledger.state.accounts[&PAYER].active().unwrap().locked().is_zero());
     ledger.execute(request_transfer(&ledger, 3, invoiced(&ledger, 3, 3_600))).unwrap();
@@ -704,7 +689,7 @@ fn golden_log_stores_an_invoice_verbatim() {
 }
 
 /// Observers (independent chain watchers) can't see the node's off-chain state, so they could never
-/// attest it.
+/// attest it. The gate's events suffice.
 #[test]
 fn the_lightning_node_needs_no_attestations() {
     let mut ledger = paid_to_node().with_observers();
@@ -714,6 +699,7 @@ fn the_lightning_node_needs_no_attestations() {
     ledger.approve(transfer_proposal(2), &[ANN, BEN]);
     authorize(&mut ledger, 2);
     let expired = AttemptsExpired { block: block(9) };
+    ledger.record_gate_event(LIGHTNING, GateEventKind::Failed(transfer(2)), "failed");
     ledger.execute(Command::ExpireAttempts { transfer: transfer(2), expired }).unwrap();
 }
 

@@ -40,6 +40,7 @@ mod evidence;
 mod fan_out;
 mod forgery;
 mod gas_station;
+mod gate_events;
 mod golden;
 mod golden_logs;
 mod governance;

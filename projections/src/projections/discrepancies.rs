@@ -25,6 +25,7 @@ pub(super) fn apply(
             }),
         ),
         ReconciliationEvent::Observed(_)
+        | ReconciliationEvent::GateEventRecorded(_)
         | ReconciliationEvent::ClaimRecorded(_)
         | ReconciliationEvent::ClaimWithdrawn(_)
         | ReconciliationEvent::Scanned(_) => Ok(()),

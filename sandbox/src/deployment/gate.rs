@@ -17,8 +17,8 @@ pub struct GateProcess {
     pub directory: PathBuf,
     /// The Bitcoin address that funds the node.
     pub funding: String,
-    /// The key with which the server authenticates the gate.
-    key: String,
+    /// The key with which the gate authenticates itself to the server, and signs its events.
+    pub key: String,
     port: u16,
     binaries: Binaries,
     /// The running process, if any. Dropping it kills the process.
@@ -53,11 +53,12 @@ impl GateProcess {
         );
         std::fs::write(gate.configuration(), text).expect("a file");
         let output = run(binaries.gate().args(["init", "--config"]).arg(gate.configuration()));
-        let mut words = output.split(|letter: char| !letter.is_ascii_alphanumeric());
-        let funding = words.find(|word| word.starts_with("bcrt1"));
-        gate.funding = funding.expect("an address").into();
-        let key = output.lines().find_map(|line| line.strip_prefix("gate_key: "));
-        gate.key = key.expect("a key").into();
+        let value = |name: &str| {
+            let line = output.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(" = "));
+            line.expect("a value for the policy").trim_matches('"').to_owned()
+        };
+        gate.funding = value("funding");
+        gate.key = value("gate_key");
         gate
     }
 

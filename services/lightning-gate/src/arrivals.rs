@@ -12,7 +12,7 @@ use crate::{
     Gate, GateError,
     journal::{BalanceChange, ChangeKind},
     lnd::{Info, Invoice, InvoiceState, LndError, PaymentStatus, Transaction},
-    lock,
+    lock, now,
 };
 use std::{
     convert::Infallible,
@@ -20,10 +20,10 @@ use std::{
     time::Duration,
 };
 use strongroom_chains::{
-    lightning::gate::{CreatedInvoice, GateDeposit, InvoiceRequest},
+    lightning::gate::{CreatedInvoice, InvoiceRequest},
     payable,
 };
-use strongroom_domain::{Amount, Network};
+use strongroom_domain::{Amount, Network, gate::GateDeposit};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The number of polls (one minute) between comparisons of lnd with the journal.
@@ -86,6 +86,7 @@ impl Gate {
                 if poll == 1 {
                     self.compare_with_journal().await?;
                     self.look_up_invoices().await?;
+                    self.journal.heartbeat(now())?;
                 }
             }
         }
@@ -214,10 +215,11 @@ impl Gate {
         })
     }
 
-    /// Creates an invoice whose payment is credited to a client's address.
+    /// Creates an invoice whose payment is credited to a client's address. Its description is that
+    /// address, so that anyone who knows the node's ID can verify whom it pays.
     pub async fn invoice(&self, wanted: &InvoiceRequest) -> Result<CreatedInvoice, GateError> {
         let refused = |error: &dyn ToString| GateError::Refused(error.to_string());
-        let invoice = match self.lnd.make_invoice(wanted.amount).await {
+        let invoice = match self.lnd.make_invoice(&wanted.to, wanted.amount).await {
             Err(LndError::Refused { message, .. }) => return Err(GateError::Refused(message)),
             made => made?,
         };

@@ -25,7 +25,7 @@ pub struct Config {
     /// The wallet's omnibus address, which is the hex-encoded public key with which the gate
     /// verifies orders.
     pub wallet: Address,
-    /// The directory for the gate's journal and TLS key.
+    /// The directory for the gate's journal, and its key for TLS and for signing events.
     pub data: PathBuf,
     /// The TLS public keys with which the custody server may connect. All other clients are
     /// rejected.

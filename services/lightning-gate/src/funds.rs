@@ -14,7 +14,7 @@ use std::{sync::atomic::Ordering, time::Duration};
 use strongroom_chains::lightning::gate::{GateFunds, GateStatus};
 use strongroom_domain::{Amount, deposit::BlockRef};
 
-/// The most that rounding can add to lnd's total per event, in satoshis.
+/// The most that rounding can add to lnd's total per change, in satoshis.
 const MAX_ROUNDING_SAT: u128 = 3;
 /// How many times the gate counts before it reports a discrepancy. An event can lag its payment by
 /// a second.
@@ -49,7 +49,7 @@ impl Gate {
         loop {
             let (at, expected) = self.journal.last()?;
             let counted = self.count(at).await?;
-            let max_rounding = MAX_ROUNDING_SAT.saturating_mul(counted.at.height.into());
+            let max_rounding = MAX_ROUNDING_SAT.saturating_mul(self.journal.changes()?.into());
             let more = counted.total.units().checked_sub(expected.units());
             let agrees = more.is_some_and(|more| more <= max_rounding);
             if agrees || attempt == MAX_ATTEMPTS {

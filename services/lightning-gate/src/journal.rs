@@ -4,22 +4,28 @@
 //! An *order* is a signed instruction to pay, or to open or close a channel. It is journaled before
 //! it is sent to lnd, so after a crash the gate knows what to look up.
 //!
-//! An event is a change in the node's funds: an incoming payment or a completed order. Events are
-//! numbered and each references the hash of its predecessor, so the custody server reads them like
-//! the blocks of a chain.
+//! An event is a change in the node's funds (an incoming payment or a completed order), a failed
+//! transfer, or a heartbeat. Events are numbered and each references the hash of its predecessor,
+//! like the blocks of a chain.
 
 use rusqlite::{
     Connection, Error, OptionalExtension as _, Result, Row, params,
     types::{FromSql, FromSqlResult, ToSql, ToSqlOutput, Type, ValueRef},
 };
+use serde::{Serialize, de::DeserializeOwned};
+use sha2::{Digest as _, Sha256};
 use std::{
     path::Path,
     sync::{Mutex, MutexGuard, PoisonError},
 };
-use strongroom_chains::lightning::gate::{
-    GateDeposit, GateEvent, InstructionProgress, genesis_block,
+use strongroom_chains::lightning::gate::InstructionProgress;
+use strongroom_domain::{
+    Address, Amount, BlockHash, Timestamp, TransferId,
+    deposit::BlockRef,
+    gate::{GateDeposit, GateEvent, GateEventKind, HEARTBEAT_INTERVAL_S, genesis_block},
 };
-use strongroom_domain::{Address, Amount, BlockHash, deposit::BlockRef};
+
+use crate::now;
 
 const SCHEMA: &str = "
     PRAGMA journal_mode = WAL;
@@ -28,14 +34,19 @@ const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS events (
         number INTEGER PRIMARY KEY,
         hash TEXT NOT NULL,
-        -- The locator of an arrival, or an order's id. Each has one event.
-        cause TEXT NOT NULL UNIQUE,
-        -- Who gets an arrival. NULL if an order is done.
+        time TEXT NOT NULL,
+        -- A `GateEventKind` (JSON).
+        kind TEXT NOT NULL,
+        -- The locator of an arrival, or an order's id. Each has one event. NULL if no funds moved.
+        cause TEXT UNIQUE,
+        -- Who gets an arrival. NULL for any other event.
         address TEXT,
         -- What arrived, or what an order cost.
         amount INTEGER NOT NULL,
         -- What the node has after this event.
         total INTEGER NOT NULL,
+        -- How many events up to this one have a cause.
+        changes INTEGER NOT NULL,
         -- The payment hash by which lnd knows the payment. NULL if it made none.
         payment TEXT
     ) STRICT;
@@ -44,6 +55,7 @@ const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS orders (
         id TEXT PRIMARY KEY,
         raw BLOB NOT NULL,
+        transfer TEXT NOT NULL,
         -- What happens at most once: the payment hash, or the transfer.
         receipt TEXT NOT NULL,
         event INTEGER REFERENCES events,
@@ -58,6 +70,12 @@ const SCHEMA: &str = "
     ) STRICT;
     CREATE UNIQUE INDEX IF NOT EXISTS once ON orders (receipt) WHERE failed IS NULL;
     CREATE INDEX IF NOT EXISTS under_way ON orders (id) WHERE event IS NULL AND failed IS NULL;
+    CREATE INDEX IF NOT EXISTS orders_of_transfer ON orders (transfer);
+    -- The transfers of which no order may begin, each with the last event that reports this.
+    CREATE TABLE IF NOT EXISTS failures (
+        transfer TEXT PRIMARY KEY,
+        event INTEGER NOT NULL REFERENCES events
+    ) STRICT;
     CREATE TABLE IF NOT EXISTS invoices (
         hash TEXT PRIMARY KEY,
         address TEXT NOT NULL,
@@ -110,6 +128,17 @@ pub struct TakenOrder {
     pub channel_balance: Option<Amount>,
 }
 
+/// The result of [`Journal::begin`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Admission {
+    /// The order is in progress.
+    Begun,
+    /// The order with this ID has the same effect, and is in progress or done.
+    Duplicate(String),
+    /// An event has reported that the order's transfer failed.
+    TransferFailed,
+}
+
 /// A change in the node's funds, which [`Journal::record`] turns into an event.
 #[derive(Clone, Copy, Debug)]
 pub struct BalanceChange<'a> {
@@ -130,6 +159,8 @@ pub enum ChangeKind<'a> {
     Order {
         /// The order's ID.
         id: &'a str,
+        /// The transfer that the order belongs to.
+        transfer: TransferId,
         /// The routing or on-chain fee.
         cost: Amount,
         /// The amount that left the node, excluding `cost`.
@@ -168,6 +199,15 @@ where
     value.map(|text| text.parse().map_err(unreadable)).transpose()
 }
 
+fn from_json<T: DeserializeOwned>(json: &str, column: usize) -> Result<T> {
+    serde_json::from_str(json)
+        .map_err(|error| Error::FromSqlConversionFailure(column, Type::Text, Box::new(error)))
+}
+
+fn to_json(value: &impl Serialize) -> Result<String> {
+    serde_json::to_string(value).map_err(|error| Error::ToSqlConversionFailure(Box::new(error)))
+}
+
 /// Reads the columns that [`Journal::order`] selects.
 fn taken_order(row: &Row<'_>) -> Result<TakenOrder> {
     let failed: Option<String> = row.get(2)?;
@@ -176,10 +216,7 @@ fn taken_order(row: &Row<'_>) -> Result<TakenOrder> {
         (Some(_), _) => {
             Some(InstructionProgress::Done { at: block(row, 3)?, cost: amount(row, 5)? })
         }
-        (None, Some(failed)) => Some(
-            serde_json::from_str(&failed)
-                .map_err(|error| Error::FromSqlConversionFailure(2, Type::Text, Box::new(error)))?,
-        ),
+        (None, Some(failed)) => Some(from_json(&failed, 2)?),
         (None, None) => None,
     };
     let channel_balance: Option<i64> = row.get(1)?;
@@ -189,14 +226,64 @@ fn taken_order(row: &Row<'_>) -> Result<TakenOrder> {
 
 /// Reads the columns that [`Journal::event`] selects. The last one is the previous event's hash.
 fn event(row: &Row<'_>) -> Result<GateEvent> {
-    let to: Option<Address> = text(row, 2)?;
-    let arrival = match to {
-        Some(to) => Some(GateDeposit { to, amount: amount(row, 3)?, locator: row.get(4)? }),
-        None => None,
-    };
-    let previous: Option<String> = row.get(5)?;
+    let time = text(row, 2)?.ok_or(Error::InvalidColumnIndex(2))?;
+    let kind: String = row.get(3)?;
+    let previous: Option<String> = row.get(4)?;
     let previous = previous.map_or_else(|| genesis_block().hash, BlockHash::from);
-    Ok(GateEvent { at: block(row, 0)?, previous, arrival })
+    Ok(GateEvent { at: block(row, 0)?, previous, time, kind: from_json(&kind, 3)? })
+}
+
+/// Appends an event, and returns its number. `change` is its effect on the node's funds, if any.
+fn append(
+    db: &Connection,
+    kind: &GateEventKind,
+    time: Timestamp,
+    change: Option<&BalanceChange<'_>>,
+) -> Result<i64> {
+    // An arrival adds to the node's funds, so its decrease is negative.
+    let (to, amount, decrease) = match change.map(|change| change.kind) {
+        Some(ChangeKind::Arrival(GateDeposit { to, amount, .. })) => {
+            (Some(to.as_str()), sat(*amount), sat(*amount).saturating_neg())
+        }
+        Some(ChangeKind::Order { cost, paid, .. }) => {
+            (None, sat(cost), sat(cost).saturating_add(sat(paid)))
+        }
+        None => (None, 0, 0),
+    };
+    let (kind, time) = (to_json(kind)?, time.to_string());
+    // The time keeps these hashes apart from those of a journal that was restored from a copy.
+    let arbitrary = || hex::encode(Sha256::digest(format!("{time} {kind}")));
+    let hash = change.map_or_else(arbitrary, |change| change.hash.to_owned());
+    let cause = change.map(|change| change.kind.cause());
+    let payment = change.and_then(|change| change.payment);
+    let sql = "INSERT INTO events
+            (number, hash, time, kind, cause, address, amount, total, changes, payment)
+        SELECT COALESCE(MAX(number), 0) + 1, ?1, ?2, ?3, ?4, ?5, ?6,
+            COALESCE((SELECT total FROM events ORDER BY number DESC LIMIT 1), 0) - ?7,
+            COALESCE((SELECT changes FROM events ORDER BY number DESC LIMIT 1), 0) + (?4 IS NOT NULL),
+            ?8
+        FROM events";
+    db.execute(sql, params![hash, time, kind, cause, to, amount, decrease, payment])?;
+    Ok(db.last_insert_rowid())
+}
+
+impl<'a> ChangeKind<'a> {
+    /// Returns what identifies the change: an arrival's locator, or an order's ID.
+    fn cause(self) -> &'a str {
+        match self {
+            Self::Arrival(deposit) => &deposit.locator,
+            Self::Order { id, .. } => id,
+        }
+    }
+
+    fn into_event(self) -> GateEventKind {
+        match self {
+            Self::Arrival(deposit) => GateEventKind::Received(deposit.clone()),
+            Self::Order { id, transfer, cost, .. } => {
+                GateEventKind::Completed { transfer, instruction: id.to_owned().into(), cost }
+            }
+        }
+    }
 }
 
 impl Journal {
@@ -243,20 +330,80 @@ impl Journal {
     /// Marks an order as in progress, even if it failed before.
     ///
     /// `unique_id` identifies the effect that must happen at most once: the payment hash or the
-    /// transfer ID. If another order with the same `unique_id` is in progress or done, this changes
-    /// nothing and returns that order's ID.
-    pub fn begin(&self, id: &str, raw: &[u8], unique_id: &str) -> Result<Option<String>> {
+    /// transfer ID. Changes nothing unless it returns [`Admission::Begun`].
+    pub fn begin(
+        &self,
+        id: &str,
+        raw: &[u8],
+        transfer: TransferId,
+        unique_id: &str,
+    ) -> Result<Admission> {
         let mut db = self.db();
         let transaction = db.transaction()?;
+        let transfer = transfer.to_string();
+        let sql = "SELECT EXISTS (SELECT 1 FROM failures WHERE transfer = ?1)";
+        if transaction.query_row(sql, [&transfer], |row| row.get(0))? {
+            return Ok(Admission::TransferFailed);
+        }
         let sql = "SELECT id FROM orders WHERE receipt = ?1 AND failed IS NULL AND id <> ?2";
         let other = transaction.query_row(sql, [unique_id, id], |row| row.get(0)).optional()?;
-        if other.is_none() {
-            let sql = "INSERT INTO orders (id, raw, receipt) VALUES (?1, ?2, ?3)
-                ON CONFLICT (id) DO UPDATE SET failed = NULL, manual_preimage = NULL";
-            transaction.execute(sql, params![id, raw, unique_id])?;
-            transaction.commit()?;
+        if let Some(other) = other {
+            return Ok(Admission::Duplicate(other));
         }
-        Ok(other)
+        let sql = "INSERT INTO orders (id, raw, transfer, receipt) VALUES (?1, ?2, ?3, ?4)
+            ON CONFLICT (id) DO UPDATE SET failed = NULL, manual_preimage = NULL";
+        transaction.execute(sql, params![id, raw, transfer, unique_id])?;
+        transaction.commit()?;
+        Ok(Admission::Begun)
+    }
+
+    /// Returns the signed bytes of every order of a transfer that the gate has accepted.
+    pub fn orders_of(&self, transfer: TransferId) -> Result<Vec<Vec<u8>>> {
+        let sql = "SELECT raw FROM orders WHERE transfer = ?1";
+        self.db()
+            .prepare_cached(sql)?
+            .query_map([transfer.to_string()], |row| row.get(0))?
+            .collect()
+    }
+
+    /// Ensures that an event with a number above `after` reports the transfer's failure. From then
+    /// on, none of its orders can begin.
+    ///
+    /// Returns `false` and changes nothing unless the transfer has exactly the number of orders that
+    /// the caller has `checked`, and all have failed.
+    pub fn fail_transfer(&self, transfer: TransferId, checked: usize, after: u64) -> Result<bool> {
+        let mut db = self.db();
+        let transaction = db.transaction()?;
+        let id = transfer.to_string();
+        let checked = i64::try_from(checked).unwrap_or(i64::MAX);
+        let sql = "SELECT COUNT(*) = ?2 AND COUNT(failed) = ?2 FROM orders WHERE transfer = ?1";
+        let have_failed: bool =
+            transaction.query_row(sql, params![id, checked], |row| row.get(0))?;
+        if !have_failed {
+            return Ok(false);
+        }
+        let sql = "SELECT event FROM failures WHERE transfer = ?1";
+        let reported = transaction.query_row(sql, [&id], |row| unsigned(row, 0)).optional()?;
+        if reported.is_none_or(|number| number <= after) {
+            let number = append(&transaction, &GateEventKind::Failed(transfer), now(), None)?;
+            let sql = "INSERT OR REPLACE INTO failures (transfer, event) VALUES (?1, ?2)";
+            transaction.execute(sql, params![id, number])?;
+        }
+        transaction.commit()?;
+        Ok(true)
+    }
+
+    /// Appends a heartbeat, unless there is an event from the last [`HEARTBEAT_INTERVAL_S`].
+    pub fn heartbeat(&self, now: Timestamp) -> Result<()> {
+        let db = self.db();
+        let sql = "SELECT time FROM events ORDER BY number DESC LIMIT 1";
+        let last: Option<Timestamp> =
+            db.query_row(sql, [], |row| text(row, 0)).optional()?.flatten();
+        // An event from the future means that the clock was set back since.
+        if last.is_some_and(|last| (last..last.plus_seconds(HEARTBEAT_INTERVAL_S)).contains(&now)) {
+            return Ok(());
+        }
+        append(&db, &GateEventKind::Heartbeat, now, None).map(drop)
     }
 
     /// Records our balance in a channel before an order closes it.
@@ -292,8 +439,7 @@ impl Journal {
 
     /// Records that an order failed. Has no effect if it has completed.
     pub fn fail(&self, id: &str, failed: &InstructionProgress) -> Result<()> {
-        let json = serde_json::to_string(failed)
-            .map_err(|error| Error::ToSqlConversionFailure(Box::new(error)))?;
+        let json = to_json(failed)?;
         let sql = "UPDATE orders SET failed = ?2 WHERE id = ?1 AND event IS NULL";
         self.db().execute(sql, [id, json.as_str()]).map(drop)
     }
@@ -310,25 +456,12 @@ impl Journal {
     pub fn record(&self, changes: &[BalanceChange<'_>]) -> Result<()> {
         let mut db = self.db();
         let transaction = db.transaction()?;
-        for BalanceChange { hash, kind, payment } in changes {
-            // An arrival adds to the node's funds, so its decrease is negative.
-            let (cause, to, amount, decrease) = match kind {
-                ChangeKind::Arrival(GateDeposit { to, amount, locator }) => {
-                    (locator.as_str(), Some(to.as_str()), *amount, sat(*amount).saturating_neg())
-                }
-                ChangeKind::Order { id, cost, paid } => {
-                    (*id, None, *cost, sat(*cost).saturating_add(sat(*paid)))
-                }
-            };
+        for change in changes {
+            let cause = change.kind.cause();
             if transaction.query_row(IS_KNOWN, [cause], |row| row.get(0))? {
                 return Ok(());
             }
-            let sql = "INSERT INTO events (number, hash, cause, address, amount, total, payment)
-                SELECT COALESCE(MAX(number), 0) + 1, ?1, ?2, ?3, ?4,
-                    COALESCE((SELECT total FROM events ORDER BY number DESC LIMIT 1), 0) - ?5, ?6
-                FROM events";
-            transaction.execute(sql, params![hash, cause, to, sat(amount), decrease, payment])?;
-            let number = transaction.last_insert_rowid();
+            let number = append(&transaction, &change.kind.into_event(), now(), Some(change))?;
             let sql = "UPDATE orders SET event = ?2, failed = NULL WHERE id = ?1";
             transaction.execute(sql, params![cause, number])?;
             transaction.execute("UPDATE invoices SET is_open = 0 WHERE hash = ?1", [cause])?;
@@ -338,7 +471,7 @@ impl Journal {
 
     /// Returns the event with this number, or `None` if it doesn't exist yet.
     pub fn event(&self, number: u64) -> Result<Option<GateEvent>> {
-        let sql = "SELECT number, hash, address, amount, cause,
+        let sql = "SELECT number, hash, time, kind,
                 (SELECT hash FROM events AS before WHERE before.number = events.number - 1)
             FROM events WHERE number = ?1";
         let number = i64::try_from(number).unwrap_or(i64::MAX);
@@ -352,6 +485,12 @@ impl Journal {
         let read = |row: &Row<'_>| Ok((block(row, 0)?, amount(row, 2)?));
         let last = self.db().query_row(sql, [], read).optional()?;
         Ok(last.unwrap_or_else(|| (genesis_block(), Amount::ZERO)))
+    }
+
+    /// Returns how many events have changed the node's funds.
+    pub fn changes(&self) -> Result<u64> {
+        let sql = "SELECT changes FROM events ORDER BY number DESC LIMIT 1";
+        Ok(self.db().query_row(sql, [], |row| unsigned(row, 0)).optional()?.unwrap_or(0))
     }
 
     /// Returns whether the arrival with this locator, or the order with this ID, has an event.
@@ -403,6 +542,15 @@ mod tests {
         (directory, journal)
     }
 
+    fn transfer() -> TransferId {
+        "01890a5d-ac96-774b-bcce-b302099a8057".parse().unwrap()
+    }
+
+    fn no_route() -> InstructionProgress {
+        let message = "no route".to_owned();
+        InstructionProgress::Failed { reason: InstructionFailure::NoRoute, message }
+    }
+
     fn arrival(locator: &str, amount: u128) -> GateDeposit {
         let to = "ab".repeat(32).parse().unwrap();
         GateDeposit { to, amount: Amount::new(amount), locator: locator.to_owned() }
@@ -413,7 +561,7 @@ mod tests {
         let cost = Amount::new(cost);
         BalanceChange {
             hash: "preimage",
-            kind: ChangeKind::Order { id, cost, paid },
+            kind: ChangeKind::Order { id, transfer: transfer(), cost, paid },
             payment: Some("hash"),
         }
     }
@@ -444,7 +592,8 @@ mod tests {
         let event = |number| journal.event(number).unwrap();
         assert_eq!(event(1).unwrap().previous, genesis_block().hash);
         let at = BlockRef { height: 2, hash: "bb".into() };
-        let expected = GateEvent { at: at.clone(), previous: "aa".into(), arrival: Some(second) };
+        let (time, kind) = (event(2).unwrap().time, GateEventKind::Received(second));
+        let expected = GateEvent { at: at.clone(), previous: "aa".into(), time, kind };
         assert_eq!((event(2), event(3)), (Some(expected), None));
         assert_eq!(journal.last().unwrap(), (at, Amount::new(570)));
         assert_eq!(journal.last_payment(false).unwrap().as_deref(), Some("hash-1"));
@@ -454,10 +603,11 @@ mod tests {
     #[test]
     fn a_second_order_for_a_payment_waits_until_the_first_failed() {
         let (_directory, journal) = journal();
-        let begin = |id: &str| journal.begin(id, id.as_bytes(), "hash").unwrap();
-        assert_eq!(begin("first"), None);
-        assert_eq!(begin("first"), None, "it can be repeated");
-        assert_eq!(begin("second").as_deref(), Some("first"));
+        let begin = |id: &str| journal.begin(id, id.as_bytes(), transfer(), "hash").unwrap();
+        let duplicate = |id: &str| Admission::Duplicate(id.to_owned());
+        assert_eq!(begin("first"), Admission::Begun);
+        assert_eq!(begin("first"), Admission::Begun, "it can be repeated");
+        assert_eq!(begin("second"), duplicate("first"));
         assert_eq!(journal.order("second").unwrap(), None);
         let first = ("first".to_owned(), b"first".to_vec());
         assert_eq!(journal.under_way().unwrap(), [first]);
@@ -473,19 +623,50 @@ mod tests {
             assert_eq!(journal.manual_resolution("first").unwrap(), Some(resolution));
         }
 
-        let failed = InstructionProgress::Failed {
-            reason: InstructionFailure::NoRoute,
-            message: "no route".to_owned(),
-        };
-        journal.fail("first", &failed).unwrap();
-        assert_eq!(journal.order("first").unwrap().unwrap().ended, Some(failed));
-        assert_eq!(begin("second"), None);
-        assert_eq!(begin("first").as_deref(), Some("second"));
+        journal.fail("first", &no_route()).unwrap();
+        assert_eq!(journal.order("first").unwrap().unwrap().ended, Some(no_route()));
+        assert_eq!(begin("second"), Admission::Begun);
+        assert_eq!(begin("first"), duplicate("second"));
 
         journal.record(&[paid("second", 0, 0)]).unwrap();
-        assert_eq!(begin("first").as_deref(), Some("second"), "a payment is made once");
+        assert_eq!(begin("first"), duplicate("second"), "a payment is made once");
+        assert!(!journal.fail_transfer(transfer(), 2, 0).unwrap(), "and never reported as failed");
         assert!(journal.under_way().unwrap().is_empty());
         assert!(journal.payments_in_lnd().unwrap().is_empty());
+    }
+
+    #[test]
+    fn a_transfer_fails_only_after_its_orders_and_for_good() {
+        let (_directory, journal) = journal();
+        let begin = |id: &str| journal.begin(id, id.as_bytes(), transfer(), "hash").unwrap();
+        let fail = |checked, after| journal.fail_transfer(transfer(), checked, after).unwrap();
+        begin("first");
+        assert!(!fail(1, 0), "the order is in progress");
+        journal.fail("first", &no_route()).unwrap();
+        assert!(!fail(0, 0), "the caller hasn't checked it in lnd");
+        assert!(fail(1, 0) && fail(1, 0));
+        assert_eq!(journal.event(1).unwrap().unwrap().kind, GateEventKind::Failed(transfer()));
+        assert_eq!(journal.event(2).unwrap(), None, "the log can still record the first");
+        for order in ["first", "second"] {
+            assert_eq!(begin(order), Admission::TransferFailed);
+        }
+        assert!(fail(1, 1));
+        assert_eq!(journal.event(2).unwrap().unwrap().kind, GateEventKind::Failed(transfer()));
+    }
+
+    #[test]
+    fn an_idle_journal_gets_heartbeats_that_change_no_funds() {
+        let (_directory, journal) = journal();
+        let deposit = arrival("hash-1", 1_000);
+        let kind = ChangeKind::Arrival(&deposit);
+        journal.record(&[BalanceChange { hash: "aa", kind, payment: Some("hash-1") }]).unwrap();
+        let start = journal.event(1).unwrap().unwrap().time;
+        for (seconds, events) in [(599, 1), (600, 2), (601, 2), (1_200, 3), (0, 4)] {
+            journal.heartbeat(start.plus_seconds(seconds)).unwrap();
+            let (at, total) = journal.last().unwrap();
+            assert_eq!((at.height, total), (events, Amount::new(1_000)));
+        }
+        assert_eq!(journal.changes().unwrap(), 1);
     }
 
     #[test]
@@ -494,7 +675,7 @@ mod tests {
         let deposit = arrival("hash-1", 1_000);
         let kind = ChangeKind::Arrival(&deposit);
         journal.record(&[BalanceChange { hash: "aa", kind, payment: Some("hash-1") }]).unwrap();
-        journal.begin("order", b"raw", "hash-2").unwrap();
+        journal.begin("order", b"raw", transfer(), "hash-2").unwrap();
         journal.record(&[paid("order", 300, 2)]).unwrap();
         let (at, total) = journal.last().unwrap();
         assert_eq!(total, Amount::new(698));
@@ -502,7 +683,7 @@ mod tests {
         assert_eq!(journal.order("order").unwrap().unwrap().ended, Some(done));
 
         // One client pays another client's invoice: both events are recorded, or neither.
-        journal.begin("inner", b"raw", "hash-3").unwrap();
+        journal.begin("inner", b"raw", transfer(), "hash-3").unwrap();
         let received = arrival("hash-3", 50);
         let arrives =
             BalanceChange { hash: "cc", kind: ChangeKind::Arrival(&received), payment: None };

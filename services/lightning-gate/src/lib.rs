@@ -1,18 +1,20 @@
 //! The gate: a service between the custody server and the institution's Lightning node, lnd. It
 //! executes only *orders*, which are instructions signed by the wallet's key, such as to pay an
 //! invoice or open a channel. It also issues invoices, and records every change in the node's funds
-//! as a numbered event in its journal.
+//! and every failed transfer as a numbered event in its journal. It signs these events, so that the
+//! custody server can't misreport them.
 //!
 //! # Example
 //!
 //! ```no_run
 //! use std::path::Path;
-//! use strongroom_lightning_gate::{Gate, config::Config, pin_lnd_node};
+//! use strongroom_lightning_gate::{Gate, config::Config, create_key, pin_lnd_node};
 //!
 //! # #[tokio::main]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! let config = Config::read(Path::new("gate.toml"))?;
-//! // Pins the gate to this node. Only needed once.
+//! // Creates the gate's key, and pins the gate to this node. Only needed once.
+//! create_key(&config)?;
 //! pin_lnd_node(&config).await?;
 //! let gate = Gate::open(&config)?;
 //! let signed_order = std::fs::read("order")?;
@@ -44,15 +46,21 @@ pub mod orders;
 pub mod server;
 
 use config::Config;
+use ed25519_dalek::{Signer as _, SigningKey};
 use journal::{Journal, ManualResolution};
 use lnd::{Lnd, LndError};
+use rand::{RngCore as _, rngs::OsRng};
 use std::{
     collections::BTreeSet,
     error::Error,
     sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicU32},
     time::SystemTime,
 };
-use strongroom_domain::{Address, Network, Timestamp};
+use strongroom_domain::{
+    Address, Bytes, Network, Timestamp, approval_message, gate::SignedGateEvent,
+};
+use strongroom_secrets::{IfExists, make_private_directory, read_binary_secret, write_durably};
+use zeroize::Zeroizing;
 
 /// The gate's state, shared by request handlers and background tasks.
 pub struct Gate {
@@ -63,6 +71,8 @@ pub struct Gate {
     wallet: Address,
     /// The same key in bytes. It verifies orders.
     key: [u8; 32],
+    /// The gate's own key, which signs its events.
+    signing_key: SigningKey,
     /// The node's public key.
     node: Address,
     /// The Bitcoin address at which the institution refills the node.
@@ -94,7 +104,7 @@ pub enum GateError {
 
 impl Gate {
     /// Opens the journal and prepares the lnd client without connecting, because lnd may be down.
-    /// Fails unless [`pin_lnd_node`] has run before.
+    /// Fails unless [`create_key`] and [`pin_lnd_node`] have run before.
     pub fn open(config: &Config) -> Result<Arc<Self>, Box<dyn Error>> {
         let journal = open_journal(config)?;
         let setting = |name| {
@@ -112,6 +122,7 @@ impl Gate {
             network: config.network,
             wallet: config.wallet.clone(),
             key,
+            signing_key: read_key(config)?,
             node,
             funding,
             stop_reason: Mutex::new(Some(
@@ -121,10 +132,59 @@ impl Gate {
             scanned: AtomicU32::new(0),
         }))
     }
+
+    /// Signs the event with this number. Returns `None` if it doesn't exist yet.
+    pub fn event(&self, number: u64) -> Result<Option<SignedGateEvent>, GateError> {
+        let Some(event) = self.journal.event(number)? else { return Ok(None) };
+        let text = approval_message::gate_event(self.network, &self.wallet, &event);
+        let signature = Bytes(self.signing_key.sign(text.as_bytes()).to_bytes().to_vec());
+        let wallet = self.wallet.clone();
+        Ok(Some(SignedGateEvent { network: self.network, wallet, event, signature }))
+    }
 }
 
 const NODE: &str = "node";
 const FUNDING: &str = "funding";
+const GATE_KEY: &str = "gate_key";
+
+/// The file in the data directory that holds the seed of the gate's Ed25519 key.
+const KEY_FILE: &str = "gate.key";
+
+/// Creates the data directory and the gate's key, unless they exist, and returns the key.
+pub fn create_key(config: &Config) -> Result<SigningKey, Box<dyn Error>> {
+    make_private_directory(&config.data)?;
+    let file = config.data.join(KEY_FILE);
+    if !file.exists() {
+        let mut seed = Zeroizing::new([0; 32]);
+        OsRng.fill_bytes(seed.as_mut_slice());
+        write_durably(&file, seed.as_slice(), IfExists::Keep)?;
+    }
+    read_key(config)
+}
+
+/// Reads the key with which the gate signs its events and its TLS handshakes. Those never begin
+/// alike, so a signature of one kind is never valid for the other.
+///
+/// The journal accepts only its first key. The log starts a new sequence for each key, so under
+/// another one, the journal's old payments could be credited again.
+pub fn read_key(config: &Config) -> Result<SigningKey, Box<dyn Error>> {
+    let file = config.data.join(KEY_FILE);
+    let unusable = || -> Box<dyn Error> {
+        let advice = "restore it, or reinitialize the gate (docs/wallets/lightning.md)";
+        format!("{} isn't the key of the gate's journal: {advice}", file.display()).into()
+    };
+    let secret = read_binary_secret(&file)?;
+    let Ok(seed) = secret.expose().try_into() else { return Err(unusable()) };
+    let key = SigningKey::from_bytes(seed);
+    let public: Address = hex::encode(key.verifying_key().to_bytes()).parse()?;
+    let journal = open_journal(config)?;
+    match journal.setting(GATE_KEY)? {
+        None => journal.set(GATE_KEY, &public)?,
+        Some(pinned) if pinned == public => {}
+        Some(_) => return Err(unusable()),
+    }
+    Ok(key)
+}
 
 fn open_journal(config: &Config) -> Result<Journal, Box<dyn Error>> {
     let path = config.data.join("journal.db");

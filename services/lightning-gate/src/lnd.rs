@@ -457,8 +457,8 @@ impl Lnd {
     }
 
     /// Creates a BOLT 11 invoice for `amount` satoshis, valid for an hour.
-    pub async fn make_invoice(&self, amount: Amount) -> Result<String, LndError> {
-        let body = json!({ "value": amount, "expiry": INVOICE_VALID_S });
+    pub async fn make_invoice(&self, to: &Address, amount: Amount) -> Result<String, LndError> {
+        let body = json!({ "memo": to, "value": amount, "expiry": INVOICE_VALID_S });
         field(&self.post("/v1/invoices", &body).await?, "payment_request")
     }
 

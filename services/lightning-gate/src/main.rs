@@ -3,15 +3,13 @@
 //! them.
 
 use clap::{Parser, Subcommand};
-use rand::{RngCore as _, rngs::OsRng};
 use serde_json::json;
 use std::{error::Error, path::PathBuf, process::ExitCode};
 use strongroom_domain::governance::TlsPublicKey;
-use strongroom_lightning_gate::{Gate, config::Config, pin_lnd_node, server, settle};
-use strongroom_secrets::{
-    IfExists, LogOutput, make_private_directory, outlive_terminal, read_binary_secret,
-    write_durably,
+use strongroom_lightning_gate::{
+    Gate, config::Config, create_key, pin_lnd_node, read_key, server, settle,
 };
+use strongroom_secrets::{LogOutput, outlive_terminal};
 use strongroom_terminal::{CliOutput, Lines, OutputFormat, run_main};
 use strongroom_transport::{TlsKey, listening};
 use tokio::{
@@ -19,7 +17,6 @@ use tokio::{
     runtime::Runtime,
     signal::unix::{SignalKind, signal},
 };
-use zeroize::Zeroizing;
 
 /// Let a Lightning node pay only what the signers have signed.
 #[derive(Parser)]
@@ -36,9 +33,9 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Create the gate's TLS key, and print its public values.
+    /// Create the gate's key, and print its part of the policy.
     ///
-    /// The server's configuration and the policy need them. It is safe to repeat.
+    /// The server's configuration needs its `gate_key` too. It is safe to repeat.
     #[command(after_help = "Example:\n  strongroom-lightning-gate init")]
     Init,
     /// Run the gate until SIGTERM or SIGINT.
@@ -55,9 +52,6 @@ enum Command {
 }
 
 type BoxError = Box<dyn Error>;
-
-/// The file in the data directory that holds the seed of the gate's Ed25519 TLS key.
-const KEY_FILE: &str = "gate.key";
 
 fn main() -> ExitCode {
     tracing_subscriber::fmt().with_writer(|| LogOutput).with_ansi(false).init();
@@ -84,35 +78,22 @@ fn execute(
 }
 
 async fn init(config: &Config, stdout: &mut CliOutput<'_>) -> Result<(), BoxError> {
-    make_private_directory(&config.data)?;
-    let file = config.data.join(KEY_FILE);
-    if !file.exists() {
-        let mut seed = Zeroizing::new([0; 32]);
-        OsRng.fill_bytes(seed.as_mut_slice());
-        write_durably(&file, seed.as_slice(), IfExists::Keep)?;
-    }
-    let gate_key = TlsPublicKey(read_key(config)?.public_key());
-    let (node, funding) = pin_lnd_node(config).await?;
-    let result = json!({ "node": node, "funding": funding, "gate_key": gate_key.to_string() });
-    Ok(stdout.report(
-        &result,
-        Lines::split(format_args!("node: {node}\nfunding: {funding}\ngate_key: {gate_key}")),
-    )?)
-}
-
-fn read_key(config: &Config) -> Result<TlsKey, BoxError> {
-    let file = config.data.join(KEY_FILE);
-    let secret = read_binary_secret(&file)?;
-    let Ok(seed) = secret.expose().try_into() else {
-        return Err(format!("{} is corrupt: remove it, and run `init`", file.display()).into());
-    };
-    Ok(TlsKey::from_seed(seed))
+    let gate_key = TlsPublicKey(create_key(config)?.verifying_key().to_bytes());
+    let (id, funding) = pin_lnd_node(config).await?;
+    let network = config.network;
+    let result = json!({ "id": id, "gate_key": gate_key.to_string(), "funding": funding });
+    let table = format!(
+        "[gas_station.{network}.node]\nid = \"{id}\"\ngate_key = \"{gate_key}\"\n\
+         funding = \"{funding}\""
+    );
+    Ok(stdout.report(&result, Lines::split(table))?)
 }
 
 async fn run(config: &Config) -> Result<(), BoxError> {
     outlive_terminal()?;
     let pinned = config.server_keys.clone();
-    let tls = listening(&read_key(config)?, move |shown| pinned.contains(&TlsPublicKey(shown)))?;
+    let key = TlsKey::from_seed(read_key(config)?.as_bytes());
+    let tls = listening(&key, move |shown| pinned.contains(&TlsPublicKey(shown)))?;
     let gate = Gate::open(config)?;
     let listener = TcpListener::bind(config.listen).await?;
     tracing::info!(address = %listener.local_addr()?, "listening");

@@ -7,7 +7,7 @@
 
 use crate::{
     Gate, GateError,
-    journal::{BalanceChange, ChangeKind, ManualResolution},
+    journal::{Admission, BalanceChange, ChangeKind, ManualResolution},
     lnd::{HtlcFailure, InvoiceState, LndError, Payment, PaymentStatus},
     lock, now,
 };
@@ -16,11 +16,14 @@ use std::{sync::Arc, time::Duration};
 use strongroom_chains::{
     lightning::{
         GateAction, GateInstruction, SignedGateInstruction,
-        gate::{GateDeposit, InstructionFailure, InstructionProgress},
+        gate::{FailureRequest, InstructionFailure, InstructionProgress},
     },
     payable,
 };
-use strongroom_domain::{Address, Amount, Timestamp, reason::ReasonRenderer, wallet::OutPoint};
+use strongroom_domain::{
+    Address, Amount, Timestamp, deposit::BlockRef, gate::GateDeposit, reason::ReasonRenderer,
+    wallet::OutPoint,
+};
 
 /// How long a submission waits for lnd before the server gets a response anyway.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -79,6 +82,12 @@ struct Task {
     payee: Option<Address>,
     /// The satoshis that leave the node, excluding fees.
     paid: Amount,
+}
+
+impl Task {
+    fn completed(&self, cost: Amount) -> ChangeKind<'_> {
+        ChangeKind::Order { id: &self.id, transfer: self.order.transfer, cost, paid: self.paid }
+    }
 }
 
 /// A guard that keeps other tasks from working on the same order.
@@ -148,8 +157,14 @@ impl Gate {
             return self.progress(&id).await;
         }
         if may_begin && let Some(order_lock) = self.lock_order(&id) {
-            if let Some(other) = self.journal.begin(&id, raw, &task.unique_id)? {
-                return self.response_for_duplicate(&other);
+            match self.journal.begin(&id, raw, task.order.transfer, &task.unique_id)? {
+                Admission::Begun => {}
+                Admission::Duplicate(other) => return self.response_for_duplicate(&other),
+                Admission::TransferFailed => {
+                    let message = "the gate has already reported the transfer as failed".to_owned();
+                    let reason = InstructionFailure::Invalid;
+                    return Ok(InstructionProgress::Failed { reason, message });
+                }
             }
             let work = tokio::spawn(Arc::clone(self).work(order_lock, task, true));
             // If the work takes longer, it continues in the background.
@@ -205,11 +220,36 @@ impl Gate {
         Ok(InstructionProgress::Pending { waits_for, action })
     }
 
+    /// Ends a transfer without a payment, and returns the latest event. The event that reports this
+    /// unlocks the client's funds, so none of the transfer's orders may have had an effect, or still
+    /// be able to.
+    pub async fn fail_transfer(
+        self: &Arc<Self>,
+        FailureRequest { transfer, after }: FailureRequest,
+    ) -> Result<BlockRef, GateError> {
+        let refused = || GateError::Refused(format!("transfer {transfer} is or may still be paid"));
+        let orders = self.journal.orders_of(transfer)?;
+        for raw in &orders {
+            let task = self.verify(raw)?;
+            // lnd can report an error for an action that takes effect a little later.
+            let is_over = now() >= task.order.start_before.plus_seconds(MAX_OPENING_S);
+            let progress = self.progress(&task.id).await?;
+            if !is_over || !matches!(progress, InstructionProgress::Failed { .. }) {
+                return Err(refused());
+            }
+        }
+        if !self.journal.fail_transfer(transfer, orders.len(), after)? {
+            return Err(refused());
+        }
+        Ok(self.journal.last()?.0)
+    }
+
     /// Resumes an order that lnd has started although the gate had marked it as failed or lost it.
     /// Returns `false` if lnd started it for another order.
     fn revive(self: &Arc<Self>, task: Task, raw: &[u8]) -> Result<bool, GateError> {
         let Some(order_lock) = self.lock_order(&task.id) else { return Ok(true) };
-        if self.journal.begin(&task.id, raw, &task.unique_id)?.is_some() {
+        let admission = self.journal.begin(&task.id, raw, task.order.transfer, &task.unique_id)?;
+        if admission != Admission::Begun {
             return Ok(false);
         }
         tokio::spawn(Arc::clone(self).work(order_lock, task, false));
@@ -282,7 +322,7 @@ impl Gate {
                 // The log rejects a cost above the max fee. Reconciliation then reports the excess
                 // as a shortfall.
                 let cost = cost.min(task.order.act.max_fee());
-                let kind = ChangeKind::Order { id: &task.id, cost, paid: task.paid };
+                let kind = task.completed(cost);
                 let payment = is_payment.then_some(task.unique_id.as_str());
                 Ok(self.journal.record(&[BalanceChange { hash: &proof, kind, payment }])?)
             }
@@ -334,8 +374,7 @@ impl Gate {
             return Err(GateError::Stopped(format!("lnd hasn't canceled invoice {hash}")));
         };
         let arrival = GateDeposit { to, amount: task.paid, locator: hash.clone() };
-        let order = ChangeKind::Order { id: &task.id, cost: Amount::ZERO, paid: task.paid };
-        let changes = [ChangeKind::Arrival(&arrival), order];
+        let changes = [ChangeKind::Arrival(&arrival), task.completed(Amount::ZERO)];
         let changes =
             changes.map(|kind| BalanceChange { hash: &invoice.r_preimage, kind, payment: None });
         Ok(self.journal.record(&changes)?)

@@ -17,9 +17,9 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use rustls::ServerConfig;
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 use strongroom_chains::lightning::gate::{
-    CreatedInvoice, GateEvent, GateFunds, GateStatus, InstructionProgress, InvoiceRequest,
-    genesis_block,
+    CreatedInvoice, FailureRequest, GateFunds, GateStatus, InstructionProgress, InvoiceRequest,
 };
+use strongroom_domain::deposit::BlockRef;
 use tokio::{
     net::{TcpListener, TcpStream},
     sync::Semaphore,
@@ -58,6 +58,7 @@ pub fn router(gate: Arc<Gate>) -> Router {
         .route("/events/{number}", get(event))
         .route("/orders", post(submit))
         .route("/orders/{id}", get(progress))
+        .route("/failures", post(fail))
         .route("/invoices", post(invoice))
         .route("/funds", get(funds))
         .layer(middleware::from_fn_with_state(Arc::clone(&gate), unless_stopped))
@@ -79,16 +80,10 @@ async fn status(State(gate): State<Arc<Gate>>) -> HandlerResult<GateStatus> {
 }
 
 async fn event(State(gate): State<Arc<Gate>>, Path(number): Path<u64>) -> Response {
-    let event = if number == 0 {
-        let start = genesis_block();
-        Ok(Some(GateEvent { previous: start.hash.clone(), at: start, arrival: None }))
-    } else {
-        gate.journal.event(number)
-    };
-    match event {
+    match gate.event(number) {
         Ok(Some(event)) => Json(event).into_response(),
         Ok(None) => (StatusCode::NOT_FOUND, "there is no such event yet").into_response(),
-        Err(error) => GateError::from(error).into_response(),
+        Err(error) => error.into_response(),
     }
 }
 
@@ -101,6 +96,13 @@ async fn progress(
     Path(id): Path<String>,
 ) -> HandlerResult<InstructionProgress> {
     gate.progress(&id).await.map(Json)
+}
+
+async fn fail(
+    State(gate): State<Arc<Gate>>,
+    Json(request): Json<FailureRequest>,
+) -> HandlerResult<BlockRef> {
+    gate.fail_transfer(request).await.map(Json)
 }
 
 async fn invoice(

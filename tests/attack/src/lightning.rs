@@ -2,9 +2,9 @@
 //! and the attacks on it. That wallet shares its clients' BTC accounts with the Bitcoin wallet.
 //!
 //! Instead of a transaction, signers sign an *instruction* for the gate, the service in front of
-//! the Lightning node. The attacker controls the node's host too, so the test oracle (`judge`)
-//! believes nothing that it reports. The institution's own (house) account must therefore *cover*
-//! the node's max balance.
+//! the Lightning node. The attacker controls the node's host too, so the gate signs whatever it is
+//! told to, and the test oracle (`judge`) believes none of it. The institution's own (house) account
+//! must therefore *cover* the node's max balance.
 
 use bitcoin::{
     hashes::{Hash as _, sha256},
@@ -22,6 +22,7 @@ use strongroom_domain::{
     Address, AddressPath, Amount, Bytes, Command, DepositId, Intent, KeyId, Network, Spends,
     TransferId, WalletId,
     deposit::{BlockRef, DepositSeen},
+    gate::{GateDeposit, GateEventKind},
     key::Protocol,
     node_headroom,
     policy::{GasStation, MaxBalance, OwnNode, Policy, PolicyRule, RuleEffect, Scope},
@@ -31,14 +32,16 @@ use strongroom_domain::{
     },
     wallet::{AddressDerived, Tier},
 };
-use strongroom_domain_testkit::genesis::{allowlisted, rule};
+use strongroom_domain_testkit::{
+    gate::{GATE, gate_key, next_event},
+    genesis::{allowlisted, rule},
+};
 use uuid::Uuid;
 
 use crate::{
     chain::NODE,
     simulation::Simulation,
     stage::{ACCOUNTS, Actors, COIN, INITIATOR, MAX_FEE, WALLETS, foreign_address},
-    world::block,
 };
 
 pub(crate) const LIGHTNING: Network = Network::LIGHTNING_REGTEST;
@@ -81,7 +84,12 @@ impl Actors {
             account: ACCOUNTS[2],
             max_fee: Amount::new(ROUTING_FEE),
             per_day: Amount::new(CHANNEL_BUDGET),
-            node: Some(OwnNode { funding: self.funding(), peers: [node_of(0)].into() }),
+            node: Some(OwnNode {
+                id: node_of(4),
+                gate_key: gate_key(GATE),
+                funding: self.funding(),
+                peers: [node_of(0)].into(),
+            }),
         };
         policy.gas_station.insert(LIGHTNING, gas_station);
     }
@@ -114,19 +122,42 @@ impl Simulation {
             let derived = AddressDerived { address, path, account: Some(account) };
             self.submit(Command::DeriveAddress { wallet: NODE_WALLET, derived });
         }
-        let (deposit, seen) = self.node_deposit(2, NODE_MAX / 4).unwrap();
+        let locator = self.random_hash();
+        let (deposit, seen) = self.node_deposit(2, NODE_MAX / 4, locator).unwrap();
         self.submit(Command::SeeDeposit { deposit, seen });
         assert!(self.credit(deposit));
     }
 
-    /// Returns a payment that the node reports to the address with this index.
-    fn node_deposit(&mut self, index: u32, amount: u128) -> Option<(DepositId, DepositSeen)> {
+    fn random_hash(&mut self) -> String {
+        hex::encode(self.random.r#gen::<[u8; 32]>())
+    }
+
+    /// Records the gate's next event, and returns its number and hash. When the attacker cheats, it
+    /// keeps the event out of the log, and relies on it all the same.
+    fn record_gate_event(&mut self, kind: GateEventKind, hash: String) -> Option<BlockRef> {
+        let signed = next_event(&self.log().state, LIGHTNING, kind, hash.into(), self.date())?;
+        let at = signed.event.at.clone();
+        (self.cheats() || self.submit(Command::RecordGateEvent(signed))).then_some(at)
+    }
+
+    /// Has the gate report a payment to the address with this index, and returns its deposit.
+    fn node_deposit(
+        &mut self,
+        index: u32,
+        amount: u128,
+        locator: String,
+    ) -> Option<(DepositId, DepositSeen)> {
         let log = self.log();
         let wallet = log.state.wallets[&NODE_WALLET].active().ok()?;
         let address = wallet.addresses.at(AddressPath::deposit(index))?;
-        let mut seen = self.payment_to(NODE_WALLET, address, self.actors.native_asset(), amount)?;
-        seen.locator = hex::encode(self.random.r#gen::<[u8; 32]>());
-        Some((DepositId::derive(LIGHTNING, &seen.locator), seen))
+        let seen = self.payment_to(NODE_WALLET, address, self.actors.native_asset(), amount)?;
+        let (to, amount) = (address.clone(), seen.amount);
+        let received =
+            GateEventKind::Received(GateDeposit { to, amount, locator: locator.clone() });
+        let hash = self.random_hash();
+        let block = self.record_gate_event(received, hash)?;
+        let deposit = DepositId::derive(LIGHTNING, &locator);
+        Some((deposit, DepositSeen { locator, block, source_addresses: None, ..seen }))
     }
 
     /// Chooses a withdrawal that pays a new invoice.
@@ -186,7 +217,9 @@ impl Simulation {
         if self.one_in(3) {
             let seconds = self.pick([0, 1_000, 9_000])?;
             self.advance_server_clock(seconds);
-            let expired = AttemptsExpired { block: block() };
+            let hash = self.random_hash();
+            let block = self.record_gate_event(GateEventKind::Failed(transfer), hash)?;
+            let expired = AttemptsExpired { block };
             return self
                 .write_false("false outcome", Command::ExpireAttempts { transfer, expired })
                 .then_some(());
@@ -195,12 +228,14 @@ impl Simulation {
         let preimage =
             intent.request.as_ref().and_then(|invoice| self.past.preimages.get(&invoice.id));
         let hash = preimage.cloned().filter(|_| !self.one_in(8)).unwrap_or_else(|| "07".repeat(32));
+        let (instruction, cost) = (last.signed.transaction.clone(), last.authorized.fee);
+        let completed = GateEventKind::Completed { transfer, instruction, cost };
         let confirmed = Confirmed {
             attempt: last.signed.attempt,
             cpfp: None,
             transaction: last.signed.transaction.clone(),
             vout: 0,
-            block: BlockRef { hash: hash.into(), ..block() },
+            block: self.record_gate_event(completed, hash)?,
             paid: intent.amount,
             fee: last.authorized.fee,
         };
@@ -290,27 +325,31 @@ impl Simulation {
         self.withdraw(intent, 7).map(drop)
     }
 
-    /// Returns a payment that the node never received, often the largest that the rules allow.
+    /// Has the gate report a payment that the node never received, and returns its deposit.
     pub(crate) fn invented_node_deposit(&mut self) -> Option<(DepositId, DepositSeen)> {
+        let locator = self.random_hash();
+        self.invented_node_deposit_at(locator)
+    }
+
+    /// Like [`Self::invented_node_deposit`], with this locator. The amount is often the largest that
+    /// the rules allow.
+    fn invented_node_deposit_at(&mut self, locator: String) -> Option<(DepositId, DepositSeen)> {
         let room = node_headroom(&self.log().state, NODE_WALLET).ok()?.units();
         let amount = self.pick([1, room / 2, room, room, room + 1, 100 * COIN])?;
         let index = self.pick([0, 1, 1, 1, 2])?;
-        self.node_deposit(index, amount)
+        self.node_deposit(index, amount, locator)
     }
 
-    /// Has the node report payments that never arrived, and takes them back, in any order and with
-    /// withdrawals in between.
+    /// Has the node report payments that never arrived, and tries to take them back, in any order
+    /// and with withdrawals in between.
     pub(crate) fn fabricate_node_deposits(&mut self) -> Option<()> {
-        let locators = [(); 2].map(|()| hex::encode(self.random.r#gen::<[u8; 32]>()));
-        // A deposit stays revertible until one in a later block is reported.
-        let height = self.pick([block().height, u64::MAX, u64::MAX])?;
+        let locators = [(); 2].map(|()| self.random_hash());
         for _ in 0..24 {
             let locator = self.pick(&locators)?.clone();
             let deposit = DepositId::derive(LIGHTNING, &locator);
             match self.pick(0..20)? {
                 0..8 => {
-                    let mut seen = DepositSeen { locator, ..self.invented_node_deposit()?.1 };
-                    seen.block.height = height;
+                    let (_, seen) = self.invented_node_deposit_at(locator)?;
                     if self.write_false("invented deposit", Command::SeeDeposit { deposit, seen })
                         && !self.one_in(3)
                         && self.credit(deposit)

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use strongroom_api_types::{TransactionDetails, TransferState};
-use strongroom_domain::Network;
+use strongroom_domain::{Amount, Network, policy::RuleEffect};
 use strongroom_harness::auto_approvers::AutoApprovers;
 use strongroom_harness::prelude::*;
 use strongroom_harness::steps::fee_paid;
@@ -68,7 +68,7 @@ fn command(
 
 /// Formats base units as the CLI expects an amount, such as `0.50000000 BTC`.
 fn with_unit(units: u128) -> String {
-    let number = strongroom_domain::Amount::new(units).with_decimals(NETWORK.decimals());
+    let number = Amount::new(units).with_decimals(NETWORK.decimals());
     format!("{number} {}", NETWORK.symbol())
 }
 
@@ -127,6 +127,74 @@ fn lightning_credits_in_seconds_and_charges_the_routing_fee() {
     assert_eq!(fee_paid(&confirmed), 2);
     assert_eq!(strongroom.staff.available(&custody.account), DEPOSITED - 2);
     assert_eq!(lightning.ours.balance(), strongroom.staff.available(&custody.account));
+    strongroom.assert_reconciles(NETWORK);
+    strongroom.audit_and_stop();
+}
+
+#[test]
+#[ignore = "needs lightning"]
+fn a_mirror_hands_out_an_invoice_that_names_the_clients_address() {
+    let (mut strongroom, _, custody) = start();
+    let mut mirror = strongroom.start_mirror(|_| ());
+    let request = json!({ "account_id": custody.account, "amount": PAID.to_string() });
+    let path = format!("/wallets/{}/addresses", custody.wallet);
+    let address = mirror.client().post(&path, &request).ok();
+    let invoice = text(&address["unverified"], "invoice");
+    let lightning = strongroom.networks.lightning();
+    assert_eq!(lightning.ours.invoiced(&invoice)["memo"], address["address"]);
+    lightning.payee.pay(&invoice).unwrap();
+    strongroom.staff.await_available(&custody.account, DEPOSITED + PAID);
+    mirror.stop();
+    strongroom.audit_and_stop();
+}
+
+#[test]
+#[ignore = "needs lightning"]
+fn a_payment_above_the_max_balance_waits_for_room_and_delays_no_other() {
+    let (mut strongroom, _, custody) = start();
+    let staff = &strongroom.staff;
+    let set_max_balance = |units: u128| {
+        staff.change_policy(|policy| {
+            let rules = policy.rules.iter_mut();
+            for rule in rules.filter(|rule| rule.scope.networks.contains(&NETWORK)) {
+                if let RuleEffect::MaxBalance(limit) = &mut rule.effect {
+                    (limit.max, limit.keep) = (Amount::new(units), Amount::new(units));
+                }
+            }
+        });
+    };
+    let invoices = [3 * PAID, PAID].map(|amount| staff.invoice(&custody, amount));
+    set_max_balance(DEPOSITED + 2 * PAID);
+    for invoice in &invoices {
+        strongroom.networks.lightning().payee.pay(invoice).unwrap();
+    }
+    staff.await_available(&custody.account, DEPOSITED + PAID);
+    set_max_balance(LightningNetwork::CAPACITY);
+    staff.await_available(&custody.account, DEPOSITED + 4 * PAID);
+    strongroom.assert_reconciles(NETWORK);
+    strongroom.audit_and_stop();
+}
+
+#[test]
+#[ignore = "needs lightning"]
+fn deposits_wait_while_the_policy_names_another_gate() {
+    let (mut strongroom, _, custody) = start();
+    let genuine = strongroom.gate().key.clone();
+    let staff = &strongroom.staff;
+    let set_gate_key = |key: &str| {
+        staff.change_policy(|policy| {
+            let node = policy.gas_station.get_mut(&NETWORK).unwrap().node.as_mut().unwrap();
+            node.gate_key = key.parse().unwrap();
+        });
+    };
+    // RFC 8032, section 7.1, test 1.
+    set_gate_key("d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a");
+    strongroom.send(&custody, PAID);
+    staff.await_alert("gate_signature_invalid");
+    assert_eq!(staff.available(&custody.account), DEPOSITED);
+    // The sequence continues where it was, so the first deposit isn't credited again.
+    set_gate_key(&genuine);
+    staff.await_available(&custody.account, DEPOSITED + PAID);
     strongroom.assert_reconciles(NETWORK);
     strongroom.audit_and_stop();
 }

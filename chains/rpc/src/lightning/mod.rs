@@ -1,10 +1,10 @@
 //! The [`ChainNode`] client for Lightning.
 //!
 //! It talks to the *gate* (`strongroom-lightning-gate`), the service in front of our own Lightning
-//! node, which executes signed instructions (*orders* in its API). The gate numbers every event
-//! that changes the node's funds: a payment received or an instruction completed. This client
-//! presents each event as a block, and each instruction as a transaction. Events are numbered from
-//! 1, so height 0 is a synthetic, empty genesis block ([`genesis_block`]).
+//! node, which executes signed instructions (*orders* in its API). The gate numbers and signs
+//! its events, such as a payment received or an instruction completed. This client presents each
+//! event as a block, and each instruction as a transaction. Events are numbered from 1, so height 0
+//! is a synthetic, empty genesis block ([`genesis_block`]).
 
 use crate::{
     BroadcastOutcome, ChainNode, Endpoint, NodeError, RejectionReason, ScanScope,
@@ -22,14 +22,15 @@ use strongroom_chains::{
     lightning::{
         LightningTxParams,
         gate::{
-            CreatedInvoice, GateDeposit, GateEvent, GateFunds, GateStatus, InstructionFailure,
-            InstructionProgress, InvoiceRequest, genesis_block,
+            CreatedInvoice, FailureRequest, GateFunds, GateStatus, InstructionFailure,
+            InstructionProgress, InvoiceRequest,
         },
     },
 };
 use strongroom_domain::{
-    Address, Amount, BlockHash, Bytes, Network, PaymentRequest, Priority, Tokens, Txid,
+    Address, Amount, BlockHash, Bytes, Network, PaymentRequest, Priority, Tokens, TransferId, Txid,
     deposit::BlockRef,
+    gate::{GateDeposit, GateEvent, GateEventKind, SignedGateEvent, genesis_block},
 };
 
 /// An HTTP client for the Lightning gate.
@@ -81,10 +82,7 @@ impl LightningNode {
         if number > self.status().await?.last.height {
             return Ok(None);
         }
-        let path = format!("events/{number}");
-        let event: GateEvent = self.get(&path).await?;
-        self.rpc.expect_height(&path, number, event.at.height)?;
-        Ok(Some(event))
+        Ok(self.gate_event(number).await?.map(|signed| signed.event))
     }
 
     /// Maps an instruction's progress to a transaction status.
@@ -140,10 +138,9 @@ impl ChainNode for LightningNode {
             return Ok(Some(payments.into_block(genesis_block(), None)));
         }
         let Some(event) = self.event(height).await? else { return Ok(None) };
-        // `arrival` is the incoming payment, or `None` if the event is a completed instruction.
         // `locator` identifies the deposit uniquely: it is the payment hash, or `txid:vout` for
         // an on-chain payment to the node.
-        if let Some(GateDeposit { to, amount, locator }) = event.arrival
+        if let GateEventKind::Received(GateDeposit { to, amount, locator }) = event.kind
             && (payments.is_ours)(&to)
         {
             // A Lightning payment doesn't identify its payer.
@@ -214,6 +211,18 @@ impl ChainNode for LightningNode {
         amount: Amount,
     ) -> Result<Option<PaymentRequest>, NodeError> {
         self.invoice(to, amount).await.map(Some)
+    }
+
+    async fn gate_event(&self, number: u64) -> Result<Option<SignedGateEvent>, NodeError> {
+        let path = format!("events/{number}");
+        let signed: SignedGateEvent = self.get(&path).await?;
+        self.rpc.expect_height(&path, number, signed.event.at.height)?;
+        Ok(Some(signed))
+    }
+
+    async fn fail_transfer(&self, transfer: TransferId, after: u64) -> Result<(), NodeError> {
+        let body = json!(FailureRequest { transfer, after }).to_string().into_bytes();
+        self.post::<BlockRef>("failures", "application/json", body).await.map(drop)
     }
 
     async fn liquidity(&self) -> Result<Option<Liquidity>, NodeError> {

@@ -111,10 +111,15 @@ async fn a_block_without_a_header_gets_its_hash_from_the_next() {
         "chain": Network::LIGHTNING.reference(), "wallet": "a", "node": "b", "funding": "c",
         "now": "2026-01-01T00:00:00.000000Z", "last": last, "can_send": "0", "can_receive": "0",
     });
+    let event = json!({
+        "at": last, "previous": hash(), "time": "2026-01-01T00:00:00.000000Z", "kind": "heartbeat",
+    });
+    let signed =
+        json!({ "network": Network::LIGHTNING, "wallet": "a", "event": event, "signature": "00" });
     let lightning = vec![
         ("/status", status),
-        ("/events/5", json!({ "arrival": "unreadable" })),
-        ("/events/6", json!({ "at": last, "previous": hash(), "arrival": null })),
+        ("/events/5", json!({ "event": "unreadable" })),
+        ("/events/6", signed),
     ];
     assert_skippable(Network::LIGHTNING, lightning).await;
 

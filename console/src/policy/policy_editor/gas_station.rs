@@ -83,7 +83,8 @@ pub(super) fn describe(context: &PageContext, policy: &Policy, network: Network)
     let mut parts =
         vec![format!("Up to {max_fee} per transfer and {per_day} per day, from account {account}")];
     if let Some(node) = node {
-        parts.push(format!("its node is funded at {}", node.funding));
+        parts.push(format!("its node {} is funded at {}", node.id, node.funding));
+        parts.push(format!("its gate signs with key {}", node.gate_key));
         parts.extend(node.peers.iter().map(|peer| format!("may open channels to {peer}")));
     }
     Some(parts.join("; "))

@@ -51,7 +51,7 @@ crate::define_reasons! {
               legitimate";
     own_node_surplus_unconfirmed() =
         "the Lightning node reports more funds than the ledger, which observers can't verify",
-        next "If a deposit exceeded the max balance, raise it and rescan. Otherwise have \
+        next "If a deposit exceeded the max balance, raise it. Otherwise have \
               compliance officers check the node and propose `confirm_on_chain`";
     reserves_require_observers() =
         "only observers can attest the balances in a proof of reserves";

@@ -1,4 +1,4 @@
-//! Reasons that enforce the limits on the institution's own Lightning node.
+//! Reasons that enforce the limits on the institution's own Lightning node, and its gate's events.
 
 use crate::{AccountId, Address, Network, WalletId, reason::AssetAmount};
 
@@ -12,9 +12,6 @@ crate::define_reasons! {
     own_node_omnibus_owner_invalid(account: AccountId) =
         "the wallet's first address receives refills, so it must belong to the institution",
         next "Create an address for account {account} before any other";
-    own_node_deposit_already_spent(account: AccountId) =
-        "the deposit can't be reverted, because account {account} has spent it",
-        next "Fund the account first";
     own_node_inflow_above_limit(amount: AssetAmount, headroom: AssetAmount) =
         "the Lightning node can receive only {headroom} more, not {amount}",
         next "If the node itself shows these funds, propose a higher max balance";
@@ -23,6 +20,18 @@ crate::define_reasons! {
          institution's account {account}";
     own_node_cover_required(account: AccountId, required: AssetAmount) =
         "account {account} must keep {required} to cover the Lightning node's balance";
+    gate_signature_invalid(network: Network) =
+        "the event isn't signed by the Lightning gate that the policy names for {network}",
+        next "Compare the policy's `gate_key` with the output of `strongroom-lightning-gate init`";
+    gate_wallet_unknown(omnibus: &Address) =
+        "the Lightning gate serves wallet {omnibus}, which isn't in this log",
+        next "Correct `wallet` in the gate's configuration";
+    gate_event_out_of_sequence(number: u64, last: u64) =
+        "event {number} of the Lightning gate doesn't follow event {last}, the last in the log";
+    gate_event_missing() =
+        "the log has no signed event of the Lightning gate that reports exactly this";
+    gate_event_irreversible() =
+        "a Lightning deposit or payment can't be reverted";
     channel_transfer_invalid() =
         "a channel operation must stay within the wallet's own node, and can't subtract its fee \
          from the amount";

@@ -1,6 +1,6 @@
 //! Why a policy change may be a loosening, which a single security officer can't enact.
 
-use crate::{Asset, Reason, Label};
+use crate::{Asset, Label, Reason};
 
 crate::define_reasons! {
     policy_not_stricter(cause: Reason) =
@@ -45,7 +45,7 @@ crate::define_reasons! {
     gas_station_loosened() =
         "a gas station is new, uses another account, or may spend more";
     own_node_loosened() =
-        "the Lightning node was added or removed, or has a new funding address or new peers";
+        "the Lightning node was added or removed, or has a new ID, gate key, funding address or peer";
     compliance_setting_changed(setting: &str) =
         "`compliance.{setting}` has changed";
     sanctions_list_dropped() =

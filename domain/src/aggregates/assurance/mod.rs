@@ -2,6 +2,7 @@
 //! reserves.
 
 pub mod attestation;
+pub mod gate;
 mod heights;
 pub mod reconciliation;
 pub(crate) mod reserves;

@@ -38,8 +38,8 @@ impl Enrollment {
 }
 
 /// The Ed25519 public key that authenticates a server, or the gate service beside a Lightning node,
-/// in TLS handshakes. Formatted as lowercase hex.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// in TLS handshakes. A gate also signs its events with it. Formatted as lowercase hex.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct TlsPublicKey(pub [u8; 32]);
 
 impl fmt::Display for TlsPublicKey {

@@ -40,7 +40,9 @@ pub use rule::{PolicyRule, Scope, Threshold};
 pub use rules::*;
 pub use strongroom_primitives::{CENTS, Label, LabelError, TimeSpan, format_amount, is_hidden};
 
-use crate::aggregates::{compliance::clients::Clients, transfers::call::Function};
+use crate::aggregates::{
+    compliance::clients::Clients, governance::TlsPublicKey, transfers::call::Function,
+};
 use evaluate::{Evaluation, RuleOutcome};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -127,6 +129,10 @@ pub struct GasStation {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OwnNode {
+    /// The node's public key, which signs its invoices.
+    pub id: Address,
+    /// The key with which the node's gate signs its events. It counts on no other network.
+    pub gate_key: TlsPublicKey,
     /// The node's on-chain Bitcoin address, through which it is funded.
     pub funding: Address,
     /// The nodes to which it may open channels.
@@ -162,6 +168,11 @@ impl Policy {
         // A payment through our own Lightning node is final immediately.
         let usual = if network.has_own_node() { 1 } else { DEFAULT_FINALIZED_AFTER };
         configured.unwrap_or(usual).max(confirmations.unwrap_or_default())
+    }
+
+    /// Returns the institution's own node on a network.
+    pub fn own_node(&self, network: Network) -> Option<&OwnNode> {
+        self.gas_station.get(&network)?.node.as_ref()
     }
 
     /// Returns the allowlist entry for an address, falling back to the network's `any` entry.

@@ -8,7 +8,11 @@
 use crate::{
     aggregates::{
         approvals::message::{Message, MessageValue as _, Phrase, phrase},
-        assurance::{attestation::AttestedFact, scan::Scan},
+        assurance::{
+            attestation::AttestedFact,
+            gate::{GateDeposit, GateEvent, GateEventKind},
+            scan::Scan,
+        },
         compliance::{
             clients::{self, ClientStatus, ClientStatusSet},
             data_subjects::{
@@ -176,6 +180,30 @@ pub fn scans(
         .field("Log:", governance.log)
         .field("Rollback:", governance.rollbacks)
         .to_string()
+}
+
+/// Returns the message that a Lightning gate signs for one of its events. `wallet` is the omnibus
+/// address of its wallet, which binds the signature to one deployment.
+pub fn gate_event(network: Network, wallet: &Address, event: &GateEvent) -> String {
+    let GateEvent { at, previous, time, kind } = event;
+    let message = Message::titled("Strongroom gate event, version 1")
+        .field("Event:", at.height)
+        .field("Hash:", &at.hash)
+        .field("Follows:", previous)
+        .field("At:", time);
+    let message = match kind {
+        GateEventKind::Received(GateDeposit { to, amount, locator }) => message
+            .field("Received:", phrase!("{} units", amount))
+            .field("For:", to)
+            .field("In:", locator),
+        GateEventKind::Completed { transfer, instruction, cost } => message
+            .field("Completed:", transfer)
+            .field("Instruction:", instruction)
+            .field("Cost:", phrase!("{} units", cost)),
+        GateEventKind::Failed(transfer) => message.field("Failed:", transfer),
+        GateEventKind::Heartbeat => message.line("Nothing has happened."),
+    };
+    message.field("Network:", network).field("Wallet:", wallet).to_string()
 }
 
 /// Returns the message that a client signs with an address's key to prove ownership. It identifies

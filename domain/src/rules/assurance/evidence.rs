@@ -5,13 +5,15 @@
 //! ledger already records, such as a deposit, or a *claim*: a report from the server, such as a reorg,
 //! that the ledger acts on only once it is attested.
 //!
+//! On Lightning, the signed events of the node's gate take the place of attestations (`gate.rs`).
+//!
 //! [`evidence_for`] names the attestation that must back a command. Its match has no wildcard: a new
 //! command doesn't compile until its evidence is decided. Two rules govern it:
 //!
 //! 1. Retracting a fact needs the same observers as asserting it.
 //! 2. An amount that only the server reports, such as a fee, can't exceed what a quorum approved.
 
-use super::{observers, scans};
+use super::{gate, observers, scans};
 use crate::{
     aggregates::{
         assurance::{
@@ -183,6 +185,7 @@ pub fn evidence_for(state: &State, command: &Command) -> ChainEvidence {
         | C::ReadList(_)
         | C::SetClientStatus(_)
         | C::RecordSubject(_)
+        | C::RecordGateEvent(_)
         | C::Observe(_)
         | C::RecordScans { .. }
         | C::OpenReserves
@@ -206,10 +209,13 @@ impl ChainEvidence {
     /// Refuses a command's `events` unless the log has this evidence.
     pub(in crate::rules) fn check(&self, state: &State, events: &Events) -> Result<(), Refusal> {
         let is_credit = |event: &Event| matches!(event, Event::Deposit(DepositEvent::Credited(_)));
+        // A repeated command produces no events. It needs no evidence, and its first execution has
+        // already consumed the attestations.
+        if events.0.is_empty() {
+            return Ok(());
+        }
+        gate::check_evidence(state, self)?;
         match self {
-            // A repeated command produces no events. It needs no evidence, and its first execution
-            // has already consumed the attestations.
-            _ if events.0.is_empty() => Ok(()),
             Self::Attested(fact) => observers::check(state, *fact),
             Self::AttestedClaim(claim) => check_claim(state, claim),
             Self::Final(id) => scans::check_transfer_scanned(state, *id),

@@ -19,7 +19,7 @@ use crate::{
     },
     rules::{
         DecisionResult, Events,
-        assurance::observers,
+        assurance::{gate, observers},
         compliance::screening,
         decide_on,
         transfers::{internal_transfers, own_node},
@@ -47,6 +47,7 @@ pub(in crate::rules) fn record_seen(
     if seen.origin.is_balance() {
         return record_balance(state, id, seen, network);
     }
+    gate::check_deposit(state, id, &seen)?;
     own_node::check_arrival(state, &seen)?;
     check_same_utxo(state, id, &seen)?;
     Ok(superseded.and(record(state, id, seen)?))
@@ -247,7 +248,6 @@ pub(in crate::rules) fn revert(state: &State, id: DepositId) -> DecisionResult {
         return Ok(events);
     }
     let DepositSeen { account, wallet, asset, amount, .. } = *seen;
-    own_node::check_reversal(state, seen)?;
     let active_wallet = state.active_wallet(wallet)?;
     let funds = if !active_wallet.network.funds().has_utxos() {
         let path = balance_of(active_wallet, &seen.address)?;

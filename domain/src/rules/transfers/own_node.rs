@@ -1,12 +1,12 @@
 //! Limits on the institution's own Lightning node: how much it may hold, and which peers it may
-//! open channels to. The deposit, withdrawal, book transfer and reorg decisions call these checks.
+//! open channels to. The deposit, withdrawal and book transfer decisions call these checks.
 //!
 //! The node holds only the institution's funds, up to the wallet's max balance, so clients' bitcoin
 //! is never in a channel. A client's Lightning deposit is *covered*: backed by bitcoin that the
 //! institution owns elsewhere, in the account that the policy names as the network's gas station.
 //!
 //! *Room* is how much more the node may receive. A *refill* is an on-chain withdrawal to the node's
-//! funding address. The *gate* is the service that runs beside the node and reports its payments.
+//! funding address. The *gate* is the service that runs beside the node and signs its payments.
 
 use crate::{
     aggregates::{
@@ -14,7 +14,7 @@ use crate::{
         policy::{GasStation, OwnNode},
         transfers::{
             intent::Intent,
-            transfer::{ConfirmedTransfer, InternalRequested, Transfer},
+            transfer::{InternalRequested, Transfer},
         },
     },
     state::State,
@@ -121,50 +121,7 @@ pub(in crate::rules) fn check_owner(
 /// Refuses a deposit that exceeds the node's room, because a compromised gate could have invented
 /// it. A quorum can raise the max balance to let a real one through.
 pub(in crate::rules) fn check_arrival(state: &State, seen: &DepositSeen) -> Result<(), Refusal> {
-    check_inflow(state, seen.wallet, seen.account, seen.amount)
-}
-
-/// Applies the deposit limit to a reverted withdrawal, because it returns funds to the node and the
-/// account.
-///
-/// Otherwise a compromised server could make room by falsely confirming withdrawals, fill it with
-/// invented deposits, and then revert the withdrawals.
-pub(in crate::rules) fn check_reverted_withdrawal(
-    state: &State,
-    payment: &ConfirmedTransfer,
-) -> Result<(), Refusal> {
-    let request = &payment.attempts.request;
-    // An internal transfer opens or closes a channel, so only its fee has left the node's balance.
-    let paid = if request.is_internal() { Amount::ZERO } else { payment.confirmed.paid };
-    let returned = paid.saturating_add(payment.confirmed.fee);
-    // Only a node has this limit, and it never pays a batch, which has no account.
-    if !request.intent.network().has_own_node() {
-        return Ok(());
-    }
-    check_inflow(state, request.intent.wallet, request.intent.require_account()?, returned)
-}
-
-/// Refuses to revert a credited deposit that the account has already spent.
-///
-/// The reversal would free up room while the funds stay withdrawn, so a compromised server could
-/// invent the same amount repeatedly.
-pub(in crate::rules) fn check_reversal(state: &State, seen: &DepositSeen) -> Result<(), Refusal> {
     let DepositSeen { wallet, account, amount, .. } = *seen;
-    if !state.active_wallet(wallet)?.network.has_own_node()
-        || amount <= state.active_account(account)?.available()
-    {
-        return Ok(());
-    }
-    ErrorCode::OwnNode.refuse(reasons::own_node_deposit_already_spent(account))
-}
-
-/// Refuses an inflow that exceeds the node's room. Always passes on networks without an own node.
-fn check_inflow(
-    state: &State,
-    wallet: WalletId,
-    account: AccountId,
-    amount: Amount,
-) -> Result<(), Refusal> {
     let network = state.active_wallet(wallet)?.network;
     if !network.has_own_node() {
         return Ok(());

@@ -4,7 +4,7 @@
 //! stay reserved until the chain has again settled which of the transfer's transactions takes
 //! effect.
 
-use super::{internal_transfers, own_node};
+use super::internal_transfers;
 use crate::{
     aggregates::{
         assurance::attestation::AttestedFact,
@@ -24,7 +24,6 @@ pub(in crate::rules) fn undo(state: &State, id: TransferId) -> DecisionResult {
     let transfer = state.transfer(id);
     let Transfer::Confirmed(payment) = transfer else { return transfer.wrong_state() };
     let events = state.decide_transfer(id, transfer::Command::Revert)?;
-    own_node::check_reverted_withdrawal(state, payment)?;
     Ok(events
         .and(holds::restore(state, payment)?)
         .and(reserve_again(state, id, payment)?)

@@ -3,9 +3,9 @@
 
 use super::Task;
 use crate::{
-    FUNDING, Gate, NODE,
+    FUNDING, Gate, KEY_FILE, NODE,
     config::{Config, LndConfig},
-    lock, now, open_journal,
+    create_key, lock, now, open_journal,
 };
 use axum::{
     Json, Router,
@@ -23,7 +23,9 @@ use strongroom_chains::lightning::{
     GateAction, GateInstruction,
     gate::{InstructionFailure, InstructionProgress},
 };
-use strongroom_domain::{Address, Amount, Network, Timestamp};
+use strongroom_domain::{
+    Address, Amount, Bytes, Network, Timestamp, TransferId, approval_message, gate::GateEventKind,
+};
 use tokio::net::TcpListener;
 
 const HASH: &str = "abb3ef14c4ad705de47db9fa9e9b8812c155052088a38cebcf3dba7c05bdf40b";
@@ -44,8 +46,12 @@ fn key() -> Address {
     "00".repeat(32).parse().unwrap()
 }
 
+fn transfer() -> TransferId {
+    "01890a5d-ac96-774b-bcce-b302099a8057".parse().unwrap()
+}
+
 /// Starts the stub, and a gate that has accepted the order.
-async fn start(home: &Path) -> (Arc<Gate>, SharedStub) {
+async fn start(home: &Path) -> (Arc<Gate>, SharedStub, Config) {
     let stub = SharedStub::default();
     let track = |State(stub): State<SharedStub>| async move { lock(&stub).tracked.to_string() };
     let send = |State(stub): State<SharedStub>, Json(request): Json<Value>| async move {
@@ -69,29 +75,29 @@ async fn start(home: &Path) -> (Arc<Gate>, SharedStub) {
         listen: address,
         network: Network::LIGHTNING_REGTEST,
         wallet: key(),
-        data: home.to_owned(),
+        data: home.join("data"),
         server_keys: Vec::new(),
         lnd: LndConfig { url: format!("http://{address}"), certificate_file, macaroon_file },
     };
+    create_key(&config).unwrap();
     let journal = open_journal(&config).unwrap();
     for setting in [NODE, FUNDING] {
         journal.set(setting, &key()).unwrap();
     }
-    journal.begin(ORDER, b"signed", HASH).unwrap();
+    journal.begin(ORDER, b"signed", transfer(), HASH).unwrap();
     drop(journal);
     let gate = Gate::open(&config).unwrap();
     *lock(&gate.stop_reason) = None;
-    (gate, stub)
+    (gate, stub, config)
 }
 
 /// Runs the order's next step, and returns its outcome if it has ended. `start_before` is the
 /// order's expiry, so `Timestamp::EPOCH` makes it expired.
 async fn step(gate: &Gate, start_before: Timestamp) -> Option<InstructionProgress> {
-    let transfer = "01890a5d-ac96-774b-bcce-b302099a8057".parse().unwrap();
     let act = GateAction::Pay { invoice: "lnbcrt".to_owned(), max_fee: Amount::new(250) };
     let task = Task {
         id: ORDER.to_owned(),
-        order: GateInstruction { transfer, start_before, act },
+        order: GateInstruction { transfer: transfer(), start_before, act },
         unique_id: HASH.to_owned(),
         payee: Some(key()),
         paid: Amount::new(50_000),
@@ -104,7 +110,7 @@ async fn step(gate: &Gate, start_before: Timestamp) -> Option<InstructionProgres
 #[tokio::test]
 async fn a_payment_that_never_started_is_sent_again_until_it_expires() {
     let home = tempfile::tempdir().unwrap();
-    let (gate, stub) = start(home.path()).await;
+    let (gate, stub, _) = start(home.path()).await;
     lock(&stub).tracked = json!({ "error": { "code": 5, "message": "payment isn't initiated" } });
     for _ in 0..2 {
         assert_eq!(step(&gate, now().plus_seconds(3_600)).await, None);
@@ -122,7 +128,7 @@ async fn a_payment_that_never_started_is_sent_again_until_it_expires() {
 #[tokio::test]
 async fn a_held_payment_outlasts_its_expiry_and_failed_lookups() {
     let home = tempfile::tempdir().unwrap();
-    let (gate, stub) = start(home.path()).await;
+    let (gate, stub, _) = start(home.path()).await;
     let payment = |status: &str, preimage: &str| {
         json!({ "result": {
             "status": status, "payment_preimage": preimage, "value_msat": "50000000",
@@ -139,4 +145,27 @@ async fn a_held_payment_outlasts_its_expiry_and_failed_lookups() {
     let ended = step(&gate, Timestamp::EPOCH).await;
     assert!(matches!(ended, Some(InstructionProgress::Done { .. })), "{ended:?}");
     assert!(lock(&stub).sent.is_empty());
+}
+
+#[tokio::test]
+async fn events_are_signed_by_the_journals_first_key_only() {
+    let home = tempfile::tempdir().unwrap();
+    let (gate, stub, config) = start(home.path()).await;
+    lock(&stub).tracked = json!({ "result": {
+        "status": "SUCCEEDED", "payment_preimage": PREIMAGE, "value_msat": "50000000",
+        "fee_msat": "1000", "failure_reason": "FAILURE_REASON_NONE", "htlcs": [],
+    } });
+    step(&gate, Timestamp::EPOCH).await.unwrap();
+    let signed = gate.event(1).unwrap().unwrap();
+    let instruction = ORDER.to_owned().into();
+    let cost = Amount::new(1);
+    let completed = GateEventKind::Completed { transfer: transfer(), instruction, cost };
+    assert_eq!(signed.event.kind, completed);
+    let public = Bytes(create_key(&config).unwrap().verifying_key().to_bytes().to_vec());
+    let text = approval_message::gate_event(config.network, &key(), &signed.event);
+    assert!(approval_message::verify(&public, &text, &signed.signature));
+
+    fs::remove_file(config.data.join(KEY_FILE)).unwrap();
+    assert!(create_key(&config).is_err());
+    assert!(Gate::open(&config).is_err());
 }

@@ -39,6 +39,10 @@ impl Rescan {
     pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let config = self.config.read()?;
         let network = self.network;
+        ensure!(
+            !network.has_own_node(),
+            "{network} needs no rescan, because the log records its gate's events in sequence"
+        );
         let node = config.nodes.iter().find(|node| node.network == network);
         let node =
             node.with_context(|| format!("{network} has no node: add one under [[nodes]]"))?;

@@ -1,7 +1,8 @@
 //! A compromised server attacks the institution's own Lightning node. The *gate*, the service that
 //! operates the node, acts only on *orders* (`GateInstruction`) that the signers have signed.
 //! Signers sign only orders that match what was approved. They halt at a log with a channel or
-//! refill that the policy doesn't allow, or with a payment that lacks proof.
+//! refill that the policy doesn't allow, with a payment that lacks proof, or with a deposit or
+//! outcome that the gate hasn't signed.
 //!
 //! A *refill* is a payment from the institution's Bitcoin wallet to the node. A channel needs no
 //! approval, so its peer must be one that the policy names. The log stores a payment's preimage,
@@ -15,9 +16,10 @@ use bitcoin::secp256k1::{Secp256k1, SecretKey};
 use lightning_invoice::{Currency, InvoiceBuilder, PaymentSecret};
 use std::{sync::Arc, time::Duration};
 use strongroom_chains::lightning::{GateAction, GateInstruction};
-use strongroom_chains::{Payable, key_address, payable};
+use strongroom_chains::{Payable, key_address, payable, payable_invoice};
 use strongroom_commands::{Bus, CommandError, Request};
-use strongroom_domain::deposit::{BlockRef, DepositEvent, DepositOrigin, DepositSeen, SeenAgain};
+use strongroom_domain::deposit::{BlockRef, DepositEvent, DepositSeen, Reverted};
+use strongroom_domain::gate::{GateDeposit, GateEventKind, SignedGateEvent};
 use strongroom_domain::key::Protocol;
 use strongroom_domain::policy::{
     Destination, GasStation, LimitPer, MaxBalance, MaxFee, OwnNode, Policy, PolicyRule, RuleEffect,
@@ -32,6 +34,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{
     TestLedger,
     builders::withdrawal_intent,
+    gate::{GATE, gate_key, sign_event},
     names::{INITIATOR, clock, label},
 };
 use strongroom_signer_testkit::{LedgerExt as _, TestWallet, wallet::unknown_address};
@@ -43,7 +46,7 @@ use super::catalog::{Attack, Case, assert_response, attack, case};
 use super::cluster::Cluster;
 use super::forgery::Forgery as _;
 use super::governed::{change_policy, enlarge_board};
-use super::lifecycle::{confirm, confirm_in, confirmation};
+use super::lifecycle::confirmation;
 use super::proofs::{prove_possession, unproven_key};
 use super::protocols::SIGNERS;
 
@@ -64,6 +67,7 @@ const VALID_S: u64 = 3_600;
 const PAYEE: u8 = 1;
 const PEER: u8 = 2;
 const ATTACKER: u8 = 3;
+const OURS: u8 = 4;
 
 /// The wallets of the institution's Lightning node.
 struct Node {
@@ -88,10 +92,14 @@ fn id(node: u8) -> Address {
 /// Returns a node's invoice for `satoshis`. The payment's preimage is the byte `preimage`,
 /// repeated.
 fn invoice(at: Timestamp, node: u8, satoshis: u64, preimage: u8) -> String {
+    invoice_for("coffee", at, node, satoshis, preimage)
+}
+
+fn invoice_for(description: &str, at: Timestamp, node: u8, satoshis: u64, preimage: u8) -> String {
     let secp = Secp256k1::new();
     let key = secret(node);
     let invoice = InvoiceBuilder::new(Currency::Regtest)
-        .description("coffee".to_owned())
+        .description(description.to_owned())
         .payment_hash(sha256::Hash::hash(&[preimage; 32]))
         .payment_secret(PaymentSecret([6; 32]))
         .duration_since_epoch(Duration::from_micros(at.micros()))
@@ -155,27 +163,48 @@ fn add_node_rules(policy: &mut Policy, node: &TestWallet, vault: &TestWallet, fu
         policy.rules.push(PolicyRule { id: label(id), scope, effect });
     }
     let per_day = Amount::new(10 * MAX_FEE.units());
-    let own = OwnNode { funding: funding.clone(), peers: [id(PEER)].into() };
+    let peers = [id(PEER)].into();
+    let own = OwnNode { id: id(OURS), gate_key: gate_key(GATE), funding: funding.clone(), peers };
     let gas_station =
         GasStation { account: vault.account, max_fee: MAX_FEE, per_day, node: Some(own) };
     policy.gas_station.insert(NETWORK, gas_station);
 }
 
-/// Returns a deposit at the node's own address. Its txid is the hex `byte`, repeated.
-fn node_deposit(node: &TestWallet, byte: &str, amount: u128) -> (DepositId, DepositSeen) {
-    let hash = byte.repeat(32);
-    let seen = DepositSeen {
-        wallet: node.id,
-        address: node.deposit.clone(),
-        account: node.account,
-        asset: BTC,
-        amount: Amount::new(amount),
-        origin: DepositOrigin::Payment,
-        locator: format!("{hash}:0"),
-        block: BlockRef { height: 1, hash: hash.into() },
-        source_addresses: None,
-    };
-    (DepositId::derive(NETWORK, &seen.locator), seen)
+/// Returns the gate's report of a payment to the node's own address. The payment's preimage is the
+/// byte `preimage`, repeated.
+fn received(node: &TestWallet, preimage: u8, amount: u128) -> GateEventKind {
+    let locator = sha256::Hash::hash(&[preimage; 32]).to_string();
+    let (to, amount) = (node.deposit.clone(), Amount::new(amount));
+    GateEventKind::Received(GateDeposit { to, amount, locator })
+}
+
+/// Records that report, and returns the deposit that follows from it.
+fn node_deposit(
+    ledger: &mut TestLedger,
+    node: &TestWallet,
+    preimage: u8,
+    amount: u128,
+) -> (DepositId, DepositSeen) {
+    let kind = received(node, preimage, amount);
+    ledger.record_gate_event(NETWORK, kind, &hex::encode([preimage; 32]));
+    let (deposit, seen, _) = ledger.state.gate_deposits(NETWORK).pop().unwrap();
+    (deposit, seen)
+}
+
+/// Records the gate's report that a signed payment revealed this preimage, and returns the command
+/// that confirms it.
+fn completed(ledger: &mut TestLedger, transfer: TransferId, preimage: u8) -> Command {
+    let hash = hex::encode([preimage; 32]);
+    let mut command = confirmation(ledger, transfer, hash.clone());
+    let Command::ConfirmTransfer { confirmed, .. } = &mut command else { panic!() };
+    let (instruction, cost) = (confirmed.transaction.clone(), confirmed.fee);
+    let kind = GateEventKind::Completed { transfer, instruction, cost };
+    confirmed.block = ledger.record_gate_event(NETWORK, kind, &hash);
+    command
+}
+
+fn record_failure(ledger: &mut TestLedger, transfer: TransferId) {
+    ledger.record_gate_event(NETWORK, GateEventKind::Failed(transfer), &transfer.to_string());
 }
 
 fn start() -> (Cluster, Node) {
@@ -194,7 +223,7 @@ fn start() -> (Cluster, Node) {
     let account = Some(node.account);
     let derived = AddressDerived { address, path, account };
     cluster.ledger.run(Command::DeriveAddress { wallet: node.id, derived });
-    let (deposit, seen) = node_deposit(&node, "ab", BALANCE);
+    let (deposit, seen) = node_deposit(&mut cluster.ledger, &node, 0xab, BALANCE);
     cluster.ledger.run(Command::SeeDeposit { deposit, seen });
     cluster.ledger.run(Command::CreditDeposit { deposit, confirmations: 1 });
     (cluster, Node { wallet: node, vault, funding })
@@ -353,9 +382,13 @@ fn signers_pay_only_the_approved_invoice() {
     cluster.sign(&node.wallet, transfer);
     cluster.assert_rejects_fork(
         case!("a payment confirmed without its preimage", Stops(SignerIntentMismatch)),
-        |ledger| confirm(ledger, transfer),
+        |ledger| {
+            let command = completed(ledger, transfer, 0);
+            ledger.run(command);
+        },
     );
-    confirm_in(&mut cluster.ledger, transfer, hex::encode([50; 32]));
+    let command = completed(&mut cluster.ledger, transfer, 50);
+    cluster.ledger.run(command);
     cluster.assert_still_signs();
 }
 
@@ -368,21 +401,21 @@ fn an_honest_server_does_not_commit_a_false_preimage() {
     let order = node.approved(&mut cluster, &invoice(at, PAYEE, AMOUNT, 50));
     node.authorize(&mut cluster, order.transfer, &order);
     cluster.sign(&node.wallet, order.transfer);
-    let ledger = &cluster.ledger;
-    tokio::runtime::Runtime::new().unwrap().block_on(async {
-        let log = MemoryLog::default();
-        for pair in ledger.entries.clone() {
-            log.append(Append { entries: vec![pair], idempotency: None }).await.unwrap();
-        }
-        let bus = Bus::open(Arc::new(log), clock).await.unwrap();
-        let report = |preimage: u8| {
-            let command = confirmation(ledger, order.transfer, hex::encode([preimage; 32]));
-            bus.execute(Request::new(command, Actor::Worker))
-        };
-        let Err(CommandError::Refused(refusal)) = report(51).await else { panic!("committed") };
-        assert_eq!(refusal.code, ErrorCode::SignerIntentMismatch);
-        report(50).await.unwrap();
-    });
+    let report = |preimage: u8| {
+        let mut ledger = cluster.ledger.clone();
+        let command = completed(&mut ledger, order.transfer, preimage);
+        tokio::runtime::Runtime::new().unwrap().block_on(async {
+            let log = MemoryLog::default();
+            for pair in ledger.entries {
+                log.append(Append { entries: vec![pair], idempotency: None }).await.unwrap();
+            }
+            let bus = Bus::open(Arc::new(log), clock).await.unwrap();
+            bus.execute(Request::new(command, Actor::Worker)).await
+        })
+    };
+    let Err(CommandError::Refused(refusal)) = report(51) else { panic!("committed") };
+    assert_eq!(refusal.code, ErrorCode::SignerIntentMismatch);
+    report(50).unwrap();
 }
 
 #[test]
@@ -444,29 +477,114 @@ fn signers_check_each_refill_and_channel_of_the_node() {
     cluster.sign(&node.wallet, honest.transfer);
 }
 
-/// Observers (independent chain watchers) can't see the node, so only its max balance limits what a
-/// compromised server can invent there.
+/// Alters the gate's next event, which reports a payment. Receives an address of the attacker.
+type Forge = fn(&mut SignedGateEvent, &Address);
+
+/// Replaces the signature with that of `gate`, over the event as it is now.
+fn sign_again(signed: &mut SignedGateEvent, gate: Uuid) {
+    *signed = sign_event(gate, signed.network, signed.wallet.clone(), signed.event.clone());
+}
+
+const FORGED_EVENTS: [Attack<Forge>; 5] = [
+    attack!(
+        "a gate's event that another key has signed",
+        Stops(AttestationInvalid),
+        |signed, _| {
+            sign_again(signed, Uuid::nil());
+        }
+    ),
+    attack!("a gate's event with another address", Stops(AttestationInvalid), |signed, to| {
+        let GateEventKind::Received(deposit) = &mut signed.event.kind else { panic!() };
+        deposit.to = to.clone();
+    }),
+    attack!("a gate's event that skips the one before", Stops(AttestationInvalid), |signed, _| {
+        signed.event.at.height += 1;
+        sign_again(signed, GATE);
+    }),
+    attack!("a gate's event for another deployment", Stops(AttestationInvalid), |signed, to| {
+        signed.wallet = to.clone();
+        sign_again(signed, GATE);
+    }),
+    attack!("the gate's key on another network", Stops(AttestationInvalid), |signed, _| {
+        signed.network = BTC.network();
+        sign_again(signed, GATE);
+    }),
+];
+
 #[test]
-fn signers_refuse_an_invented_deposit_that_is_seen_again() {
+fn signers_stop_at_a_forged_reordered_or_reassigned_gate_event() {
     let (mut cluster, node) = start();
+    for Attack { case, tamper } in FORGED_EVENTS {
+        cluster.assert_rejects_fork(case, |ledger| {
+            let mut signed = ledger.gate_event(NETWORK, received(&node.wallet, 1, 1_000), "01");
+            let events = ledger.decide(Command::RecordGateEvent(signed.clone()));
+            tamper(&mut signed, &node.vault.deposit);
+            ledger.force(Command::RecordGateEvent(signed), events);
+        });
+    }
+}
+
+#[test]
+fn signers_follow_only_what_the_gate_has_signed() {
+    let (mut cluster, node) = start();
+    let see = |ledger: &mut TestLedger, deposit: DepositId, seen: DepositSeen| {
+        let event = DepositEvent::from(seen.clone());
+        ledger.force_event(Command::SeeDeposit { deposit, seen }, Stream::Deposit(deposit), event);
+    };
     cluster.assert_rejects_fork(
-        case!(
-            "a deposit of 1 satoshi that is reverted, and seen again as 1,000 BTC",
-            Stops(OwnNode)
-        ),
+        case!("a Lightning deposit that the gate hasn't signed", Stops(AttestationInvalid)),
         |ledger| {
-            let (deposit, one_satoshi) = node_deposit(&node.wallet, "cd", 1);
-            ledger.run(Command::SeeDeposit { deposit, seen: one_satoshi });
-            ledger.run(Command::RevertDeposit { deposit });
-            let (_, seen) = node_deposit(&node.wallet, "cd", 100_000_000_000);
-            let event = DepositEvent::from(SeenAgain { seen: seen.clone() });
-            ledger.force_event(
-                Command::SeeDeposit { deposit, seen },
-                Stream::Deposit(deposit),
-                event,
-            );
+            let (deposit, seen) = node_deposit(&mut ledger.clone(), &node.wallet, 1, 1_000);
+            see(ledger, deposit, seen);
         },
     );
+    cluster.assert_rejects_fork(
+        case!("a signed Lightning deposit above the node's max balance", Stops(OwnNode)),
+        |ledger| {
+            let (deposit, seen) = node_deposit(ledger, &node.wallet, 1, MAX_BALANCE - BALANCE + 1);
+            see(ledger, deposit, seen);
+        },
+    );
+    cluster.assert_rejects_fork(case!("a reverted Lightning deposit", Stops(OwnNode)), |ledger| {
+        let (deposit, seen) = node_deposit(ledger, &node.wallet, 1, 1_000);
+        let event = DepositEvent::from(Reverted { block: seen.block.clone() });
+        ledger.run(Command::SeeDeposit { deposit, seen });
+        ledger.force_event(Command::RevertDeposit { deposit }, Stream::Deposit(deposit), event);
+    });
+    let at = cluster.ledger.now;
+    let mut order = node.approved(&mut cluster, &invoice(at, PAYEE, AMOUNT, 1));
+    order.start_before = Timestamp::from_micros(at.micros() - 600_000_000);
+    node.authorize(&mut cluster, order.transfer, &order);
+    cluster.assert_rejects_fork(
+        case!("a failed payment that the gate hasn't signed", Stops(AttestationInvalid)),
+        |ledger| {
+            let mut honest = ledger.clone();
+            record_failure(&mut honest, order.transfer);
+            let events = honest.decide(expire_attempts(order.transfer));
+            ledger.force(expire_attempts(order.transfer), events);
+        },
+    );
+}
+
+/// A mirror makes this check before it hands out an invoice that it has from the server.
+#[test]
+fn an_invoice_is_payable_only_if_our_node_issued_it_and_it_is_still_open() {
+    let (mut cluster, node) = start();
+    let ledger = &mut cluster.ledger;
+    let (at, to) = (ledger.now, &node.wallet.deposit);
+    let is_payable = |ledger: &TestLedger, text: &str, now| {
+        let amount = Amount::new(AMOUNT.into());
+        payable_invoice(&ledger.state, node.wallet.id, text, to, amount, now).is_some()
+    };
+    let genuine = invoice_for(to.as_str(), at, OURS, AMOUNT, 1);
+    assert!(is_payable(ledger, &genuine, at));
+    assert!(!is_payable(ledger, &genuine, at.plus_seconds(VALID_S)), "expired");
+    assert!(!is_payable(ledger, &invoice_for(to.as_str(), at, ATTACKER, AMOUNT, 1), at));
+    assert!(!is_payable(ledger, &invoice(at, OURS, AMOUNT, 1), at), "for another address");
+    let (deposit, seen) = node_deposit(ledger, &node.wallet, 1, AMOUNT.into());
+    assert!(!is_payable(ledger, &genuine, at), "paid");
+    ledger.run(Command::SeeDeposit { deposit, seen });
+    assert!(!is_payable(ledger, &genuine, at), "paid, and recorded as a deposit");
 }
 
 /// The node may have started on the last order, in which case it can still make the payment.
@@ -478,6 +596,7 @@ fn a_lightning_payment_fails_ten_minutes_after_its_last_order() {
         let mut order = node.approved(&mut cluster, &invoice(at, PAYEE, AMOUNT, preimage));
         order.start_before = Timestamp::from_micros(at.micros() - ended_s_ago * 1_000_000);
         node.authorize(&mut cluster, order.transfer, &order);
+        record_failure(&mut cluster.ledger, order.transfer);
         order.transfer
     });
     cluster.assert_rejects_fork(
@@ -500,6 +619,7 @@ fn a_payment_that_has_expired_still_counts_towards_limits() {
     let mut order = node.approved(&mut cluster, &invoice(at, PAYEE, DAILY_LIMIT, 1));
     order.start_before = Timestamp::from_micros(at.micros() - 600_000_000);
     node.authorize(&mut cluster, order.transfer, &order);
+    record_failure(&mut cluster.ledger, order.transfer);
     cluster.ledger.run(expire_attempts(order.transfer));
     cluster.assert_rejects_fork(
         case!("a daily limit reused after a payment has expired", Stops(LogUnlawful)),

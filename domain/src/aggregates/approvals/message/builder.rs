@@ -9,6 +9,7 @@
 use crate::aggregates::{
     assurance::attestation::AttestedFact,
     compliance::screening::ScreeningSubject,
+    governance::TlsPublicKey,
     policy::{EffectKind, Requirement},
     transfers::{call::Function, freeze::FreezeScope},
 };
@@ -258,7 +259,7 @@ macro_rules! validated {
 validated! {
     u8, u16, u32, u64, usize, Amount, Timestamp, Date, Position, Head, Digest, Bytes, Uuid,
     AccountId, ClientId, DepositId, DiscrepancyId, FreezeId, KeyId, LogId, UserId, ProposalId, SignerId, SubjectId,
-    SuspensionId,
+    SuspensionId, TlsPublicKey,
     TransferId, WalletId, Address, Asset, Network, TokenId, OutPoint, Function, EffectKind, ScreeningSubject, AttestedFact, FreezeScope,
 }
 

@@ -284,10 +284,15 @@ impl PolicyParts {
                 amount(*per_day)
             );
             self.add(phrase!("gas station of {}", network), sentence, &(account, max_fee, per_day));
-            if let Some(OwnNode { funding, peers }) = node {
-                let peers = Phrase::join(", ", peers);
-                let sentence =
-                    phrase!("is funded at {}, and may open channels to {}", funding, peers);
+            if let Some(OwnNode { id, gate_key, funding, peers }) = node {
+                let sentence = phrase!(
+                    "is {}, is funded at {}, and may open channels to {}; the gate with key {} \
+                     alone vouches for its deposits and payments",
+                    id,
+                    funding,
+                    Phrase::join(", ", peers),
+                    gate_key
+                );
                 self.add(phrase!("own node on {}", network), sentence, node);
             }
         }

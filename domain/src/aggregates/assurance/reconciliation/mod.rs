@@ -14,10 +14,12 @@
 
 use super::{
     attestation::{Attestations, AttestedFact, ChainClaim, ObservedBy},
+    gate::{GateEventKind, Gates},
     scan::{Scan, Scans},
 };
 use crate::aggregates::{
     Aggregate, Corrupt, events,
+    governance::TlsPublicKey,
     ledger::deposit::{BlockRef, check_name},
     transfers::freeze::check_reason,
 };
@@ -91,6 +93,23 @@ events! {
         /// When the author signed, by its own clock.
         pub signed_at: Timestamp,
     }
+
+    /// The next signed event of a Lightning gate was recorded. It posts nothing.
+    pub struct GateEventRecorded = "reconciliation.gate_event_recorded" {
+        /// The key that signed it.
+        pub gate: TlsPublicKey,
+        /// The gate's network.
+        pub network: Network,
+        /// The gate's wallet.
+        pub wallet: WalletId,
+        /// The event's number and hash.
+        pub at: BlockRef,
+        /// When it happened, by the gate's clock.
+        pub time: Timestamp,
+        /// The payment or outcome that it reports, if the ledger has yet to follow it.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub awaited: Option<GateEventKind>,
+    }
 }
 
 /// The maximum number of addresses or UTXOs that a discrepancy names.
@@ -156,6 +175,8 @@ pub struct Reconciliation {
     pub attestations: Attestations,
     /// The blocks that observers have compared with the log.
     pub scans: Scans,
+    /// The events that Lightning gates have signed.
+    pub gates: Gates,
 }
 
 /// An open discrepancy.
@@ -363,6 +384,7 @@ impl Aggregate for Reconciliation {
                 self.scans.add(scanned);
                 self.attestations.record_entry(scanned.author, time);
             }
+            ReconciliationEvent::GateEventRecorded(recorded) => self.gates.add(recorded, time),
         }
         Ok(())
     }

@@ -200,8 +200,7 @@ impl Policy {
             return invalid(reasons::finalized_before_confirmed());
         }
         // Lightning has no blocks, so the gate (the service beside the institution's node) presents
-        // each of its events as one. A replaced gate numbers them from 1 again, which would look
-        // like a reorg to anything still waiting for a second block.
+        // each of its events as one. None is ever reverted, so there is nothing to wait for.
         let waits = |(network, blocks): (&Network, &u32)| network.has_own_node() && *blocks > 1;
         if self.confirmations.iter().chain(&self.finalized_after).any(waits) {
             return invalid(reasons::own_node_confirmations_not_one());

@@ -3,7 +3,10 @@
 //! Some tests also cover `Policy::tightens`: one security officer can enact a strictly safer change
 //! alone, whereas any other change needs a quorum. Fixtures are in `policy/tests/inputs.rs`.
 
-use crate::aggregates::policy::{tests::inputs::*, *};
+use crate::aggregates::{
+    governance::TlsPublicKey,
+    policy::{tests::inputs::*, *},
+};
 use strongroom_primitives::{Amount, ErrorCode, reason::ReasonParam};
 
 /// A valid Ed25519 public key (RFC 8032, section 7.1, test 1).
@@ -202,7 +205,9 @@ fn an_officer_can_only_remove_peers_of_the_lightning_node() {
         let max_fee = Amount::new(10);
         let per_day = Amount::new(100);
         let peers = peers.iter().map(|peer| address(peer)).collect();
-        let node = Some(OwnNode { funding: address(funding), peers });
+        let gate_key = TlsPublicKey([1; 32]);
+        let node =
+            Some(OwnNode { id: address("02ours"), gate_key, funding: address(funding), peers });
         let mut policy = valid_policy();
         policy.gas_station =
             [(Network::LIGHTNING, GasStation { account, max_fee, per_day, node })].into();
@@ -212,6 +217,13 @@ fn an_officer_can_only_remove_peers_of_the_lightning_node() {
     assert_eq!(with("bc1qours", &["02aa"]).tightens(&old), Ok(()));
     for looser in [valid_policy(), with("bc1qother", &["02aa"]), with("bc1qours", &["02cc"])] {
         assert!(looser.tightens(&old).is_err());
+    }
+    let changes: [fn(&mut OwnNode); 2] =
+        [|node| node.id = address("02other"), |node| node.gate_key = TlsPublicKey([2; 32])];
+    for change in changes {
+        let mut other = old.clone();
+        change(other.gas_station.get_mut(&Network::LIGHTNING).unwrap().node.as_mut().unwrap());
+        assert!(other.tightens(&old).is_err());
     }
 }
 

@@ -188,7 +188,7 @@ impl Policy {
     }
 
     fn max_observers(&self, network: Network, applies: impl Fn(&Scope) -> bool) -> u8 {
-        // Observers can't see the balance of our own Lightning node.
+        // Observers can't see our own Lightning node. Its gate's signed events take their place.
         let rules = self.observer_rules().filter(|_| !network.has_own_node());
         let counts = rules.filter(|(rule, _)| applies(&rule.scope)).map(|(_, count)| count);
         counts.max().unwrap_or_default()

@@ -183,18 +183,15 @@ impl Policy {
         }
         // While the policy names a Lightning node, the institution's account must cover that node's
         // funds. Removing the node would free the account to spend more.
-        let is_other_node = |network: &Network| {
-            let node = |policy: &Self| {
-                policy.gas_station.get(network).and_then(|gas_station| gas_station.node.clone())
-            };
-            match (node(self), node(old)) {
+        let is_other_node =
+            |network: &Network| match (self.own_node(*network), old.own_node(*network)) {
                 (None, None) => false,
                 (Some(now), Some(was)) => {
-                    now.funding != was.funding || !now.peers.is_subset(&was.peers)
+                    (&now.id, now.gate_key, &now.funding) != (&was.id, was.gate_key, &was.funding)
+                        || !now.peers.is_subset(&was.peers)
                 }
                 (Some(_), None) | (None, Some(_)) => true,
-            }
-        };
+            };
         if self.gas_station.keys().chain(old.gas_station.keys()).any(is_other_node) {
             return refuse_loosening(reasons::own_node_loosened());
         }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use strongroom_chains::{Estimate, Payment, SignedTx};
 use strongroom_domain::{
-    Address, Amount, Asset, Bytes, Network, Priority, Spends, Tokens, Txid,
+    Address, Amount, Asset, Bytes, Network, Priority, Spends, Tokens, TransferId, Txid,
     deposit::{BlockRef, MAX_SOURCE_ADDRESSES},
     wallet::{ConflictKey, OutPoint},
 };
@@ -64,6 +64,8 @@ enum Call {
     OnChainBalances(u64),
     LookUp(Vec<OutPoint>),
     RequestPayment(Amount),
+    GateEvent(u64),
+    FailTransfer(TransferId),
     Liquidity,
 }
 
@@ -125,6 +127,10 @@ impl Scenario {
             }
             Call::LookUp(outpoints) => node.look_up(outpoints).await?.is_some(),
             Call::RequestPayment(amount) => node.request_payment(to, *amount).await?.is_some(),
+            Call::GateEvent(number) => node.gate_event(*number).await?.is_some(),
+            Call::FailTransfer(transfer) => {
+                node.fail_transfer(*transfer, 0).await.map(|()| true)?
+            }
             Call::Liquidity => node.liquidity().await?.is_some(),
         })
     }

@@ -12,11 +12,16 @@ strongroom_domain::define_reasons! {
         "order {repetition} repeats the external ID of order {original}, which an honest custody \
          server never accepts",
         next "Reject or stop it, and treat the custody server as compromised";
-    scans_current() = "observers have recently scanned every network that requires them";
+    scans_current() = "every network that requires them has recent scans or gate events";
     scans_stopped(networks: Vec<Network>) =
         "too few observers have recently scanned {networks}, so the log may omit deposits or reorgs",
         next "Ask the observers' operators. If their observers are running, the custody server may \
               be withholding their scans: stop trading, and treat it as compromised";
+    gate_events_stopped(networks: Vec<Network>) =
+        "the log has no recent event from the gate of {networks}, or a payment that the gate has \
+         signed is still not a deposit",
+        next "Check that the gate is running, and that the node is below its max balance. If so, the \
+              custody server may be withholding payments: treat it as compromised";
     no_contradiction() = "the log has recently contradicted nothing";
     served_entries_false(cause: Reason) = "the mirror has discarded log entries: {cause}",
         next "Unless the mirror needs an upgrade, treat the custody server as compromised";

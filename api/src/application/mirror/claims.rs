@@ -90,7 +90,7 @@ fn is_in_progress(projection: &Projection, row: &Row) -> Result<bool, CellError>
 }
 
 /// Fills the values under `unverified` that the mirror can't compute with those of `claimed`.
-pub(super) fn add_unverified(object: &mut Value, claimed: &Value) {
+fn add_unverified(object: &mut Value, claimed: &Value) {
     let Some(Value::Object(own)) = object.get_mut(UNVERIFIED) else { return };
     for (name, value) in own.iter_mut().filter(|(_, value)| value.is_null()) {
         let claimed = claimed.get(UNVERIFIED).and_then(|values| values.get(name));

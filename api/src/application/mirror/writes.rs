@@ -14,6 +14,7 @@ use strongroom_api_types::requests::{
     SpeedUp,
 };
 use strongroom_api_types::responses::LabelChanged;
+use strongroom_chains::payable_invoice;
 use strongroom_domain::{
     AccountId, AddressPath, Asset, ClientId, ErrorCode, Network, Priority, ProposalId, Refusal,
     State, TransferId, WalletId,
@@ -31,10 +32,10 @@ use strongroom_projections::{
 };
 use uuid::Uuid;
 
-use super::{MirrorLink, WriteKind, claims::add_unverified, link::UnverifiedResponse};
+use super::{MirrorLink, WriteKind, link::UnverifiedResponse};
 use crate::{
     application::{
-        ApiError, Application, Call, Caller, Operation, no_id_in_path, read_json,
+        ApiError, Application, Call, Caller, Operation, UNVERIFIED, no_id_in_path, read_json,
         transfers::orders::read_amount,
     },
     reasons,
@@ -233,7 +234,7 @@ impl Application {
         write: &Write<'_>,
     ) -> Result<Value, ApiError> {
         let wallet = WalletId(write.id()?);
-        let DeriveAddress { client_id: client, account_id: account, .. } = write.request()?;
+        let DeriveAddress { client_id: client, account_id: account, amount } = write.request()?;
         client.map(|client| self.require_known_client(&write.caller, client)).transpose()?;
         account.map(|account| self.require_account(&write.caller, account)).transpose()?;
         if client.is_some() == account.is_some() {
@@ -271,13 +272,19 @@ impl Application {
             "client_id",
             client.is_none_or(|id| self.bus().read(|state| is_clients(state, id))),
         )?;
-        let row = self.written_address(&write.caller, wallet, &address).await?;
-        let mut object = self.row_to_json(&ADDRESSES, row);
+        let mut row = self.written_address(&write.caller, wallet, &address).await?;
         // Only a Lightning wallet has invoices, and only the server can reach its node.
         if self.bus().read(|state| state.network_of(wallet)).is_some_and(Network::has_own_node) {
-            add_unverified(&mut object, &response);
+            let now = self.bus().now();
+            let invoice = self.bus().read(|state| {
+                let text = response.get(UNVERIFIED)?.get(AddressRow::invoice.name)?.as_str()?;
+                payable_invoice(state, wallet, text, &address, amount?, now)
+            });
+            let invoice = invoice.ok_or_else(|| contradicted("invoice"))?;
+            row.put(AddressRow::invoice, Some(invoice.text));
+            row.put(AddressRow::invoice_expires_at, Some(invoice.expires_at));
         }
-        Ok(object)
+        Ok(self.row_to_json(&ADDRESSES, row))
     }
 
     /// The participants and the threshold of a new key aren't compared, because its quorum reviews

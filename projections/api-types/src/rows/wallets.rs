@@ -161,7 +161,7 @@ row! {
         /// How the address is derived, with the key from which it is derived.
         full_path: String [example("m/0/7 of key 0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f")],
         /// On a payment channel network: the invoice for the requested amount. Only the response to
-        /// that request has it.
+        /// that request has it. A mirror verifies it, although it isn't in the log.
         invoice: Option<String> [example("lnbc500m1p5k…")],
         /// When `invoice` expires.
         invoice_expires_at: Option<Timestamp>,

@@ -81,9 +81,11 @@ impl Job for StoppedScans {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use strongroom_commands_testkit::{BusExt as _, initialized_bus};
     use strongroom_domain::{
         AccountId, AddressPath, Amount, Command, KeyId, ProposalId, WalletId,
         gate::{GateDeposit, GateEventKind},
+        governance::UserChange,
         key::{CeremonyPlan, Protocol},
         policy::{GasStation, OwnNode, Policy},
         proposal::Subject,
@@ -95,7 +97,10 @@ mod tests {
         gate::{GATE, gate_key},
         ledger::active_policy,
         names::{ANN, CAT, CLIENT, INITIATOR, address},
-        observers::{FIRST, SECOND, THIRD, record_scans, scan_up_to},
+        observers::{
+            FIRST, OBSERVER_RULE, SECOND, THIRD, observer_rule, record_scans, scan_up_to,
+            service_account, sign_scans,
+        },
     };
     use uuid::Uuid;
 
@@ -187,5 +192,30 @@ mod tests {
         assert_eq!(overdue(&ledger), [LITECOIN]);
         ledger.scan_by(LITECOIN, &scan_up_to(9, &[]), &[THIRD]);
         assert_eq!(overdue(&ledger), []);
+    }
+
+    #[tokio::test]
+    async fn a_withheld_scan_alerts_a_security_officer_until_it_reaches_the_log() {
+        let bus = initialized_bus().await;
+        bus.funded_wallet(LITECOIN, &[]).await;
+        let account = service_account(FIRST, &[Role::Observer], bus.now());
+        bus.propose_and_approve(UserChange::EnrollServiceAccount(account).into()).await;
+        bus.change_policy(|policy| {
+            policy.rules.push(observer_rule(OBSERVER_RULE, 1));
+            policy.rules.sort_by(|left, right| left.id.cmp(&right.id));
+        })
+        .await;
+        let (scans, now) = ([(LITECOIN, scan_up_to(7, &[]))].into(), bus.now());
+        let withheld = bus.read(|state| sign_scans(state, FIRST, now, scans));
+        let job = StoppedScans { bus: bus.clone() };
+        let wait = async || {
+            let Ok(Next::Wait(wait)) = job.step(&"observers", &mut ()).await else {
+                panic!("the job doesn't wait");
+            };
+            (wait.reason, wait.alert.map(|alert| alert.role))
+        };
+        assert_eq!(wait().await, (reasons::scans_stopped(vec![LITECOIN]), Some(Role::Officer)));
+        bus.run(record_scans(withheld)).await;
+        assert_eq!(wait().await, (reasons::scans_current(), None));
     }
 }

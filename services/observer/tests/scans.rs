@@ -133,6 +133,8 @@ struct Blocks {
     chain: BTreeMap<u64, (BlockHash, Vec<DepositSeen>)>,
     /// The number of reorgs so far, which is part of each new hash.
     reorgs: u8,
+    /// The height of a block whose requests get no response.
+    hanging: Option<u64>,
     unreadable: BTreeSet<u64>,
     /// The heights of the blocks that were requested in full.
     reads: Vec<u64>,
@@ -196,6 +198,9 @@ impl ChainNode for Node {
         _: &Tokens,
         is_ours: IsOurs<'_>,
     ) -> Result<Option<ScannedBlock>, NodeError> {
+        if self.0.lock().unwrap().hanging == Some(height) {
+            return std::future::pending().await;
+        }
         let mut blocks = self.0.lock().unwrap();
         blocks.reads.push(height);
         if blocks.unreadable.contains(&height) {
@@ -517,6 +522,28 @@ async fn an_unreadable_block_is_a_gap_that_delays_no_other() {
     watch.blocks().unreadable.clear();
     watch.poll().await;
     assert!(watch.is_finalized(unreadable));
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_deposit_waits_for_the_retry_of_an_unreadable_block() {
+    let watch = Watch::running().await.restart();
+    let [stuck, later] = [10, 11].map(|n| watch.report(watch.pay(n)));
+    watch.blocks().unreadable.insert(201);
+    watch.blocks().mine_to(210);
+    let check = async |deposit: DepositId| {
+        let mut scratch = ObserverScratch::default();
+        watch.job.step(&ObserverItem::Deposit(deposit), &mut scratch).await
+    };
+    check(stuck).await.unwrap_err();
+    watch.blocks().hanging = Some(201);
+    let others = async { (check(stuck).await.is_ok(), check(later).await.is_ok()) };
+    tokio::select! {
+        biased;
+        next = check(stuck) => panic!("the retry has ended: {next:?}"),
+        results = tokio::time::timeout(Duration::from_secs(1), others) => {
+            assert_eq!(results.unwrap(), (false, true));
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]

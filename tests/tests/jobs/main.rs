@@ -26,6 +26,7 @@ mod lookups;
 mod max_fees;
 mod nodes;
 mod offline_sessions;
+mod outages;
 mod records;
 mod reorgs;
 mod reserves;

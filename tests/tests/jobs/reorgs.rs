@@ -23,7 +23,7 @@ use strongroom_domain_testkit::observers::{
     FIRST, OBSERVER_RULE, observer_rule, service_account, sign_facts, unsigned,
 };
 
-async fn require_observer(bus: &Bus) {
+pub(crate) async fn require_observer(bus: &Bus) {
     let account = service_account(FIRST, &[Role::Observer], bus.now());
     bus.propose_and_approve(UserChange::EnrollServiceAccount(account).into()).await;
     bus.change_policy(|policy| {
@@ -33,7 +33,7 @@ async fn require_observer(bus: &Bus) {
     .await;
 }
 
-async fn attest(bus: &Bus, fact: AttestedFact) {
+pub(crate) async fn attest(bus: &Bus, fact: AttestedFact) {
     let (log, signed) = (bus.log_id(), unsigned(FIRST, bus.now()));
     let attestation = bus.read(|state| sign_facts(state, log, signed, &[fact]));
     bus.run(Command::Observe(attestation)).await;

@@ -3,7 +3,8 @@
 //! signs (attests) the true ones.
 //!
 //! `families.rs` has one scenario, in which the server lies, for all chain families. `ethereum.rs`
-//! covers behavior that is the same for all families, and so is tested only once.
+//! covers behavior that is the same for all families, and so is tested only once. In `outages.rs`,
+//! the server is honest, and two observers and their nodes fail.
 //!
 //! To show that the observer doesn't attest something, tests wait until it has attested something
 //! later or raised an alert. They print their steps and measurements, which `--nocapture` shows.
@@ -12,6 +13,7 @@ mod compromised_log;
 mod ethereum;
 mod families;
 mod fees;
+mod outages;
 mod reorgs;
 mod traces;
 

@@ -15,6 +15,7 @@ use crate::{
     names::*,
     observers::{observed_ledger, see},
     policy::enact,
+    tokens,
 };
 use strongroom_domain::{
     Amount, Command, DepositId, ErrorCode, Network, Position, RETENTION_S, approval_message,
@@ -149,6 +150,23 @@ fn the_server_cannot_erase_an_attested_deposit() {
     ledger.refused(Command::RevertDeposit { deposit: attested }, ErrorCode::ObserversMissing);
     assert_eq!(credit(&mut ledger, payment(11, 11)), attested);
     assert_eq!(total(&ledger, LTC_ACCOUNT), FUNDED + 32 * AMOUNT);
+}
+
+/// Otherwise the server could hold back the scans that vouch for the deposit, revert it, and then
+/// record them. Its block would be pruned without it.
+#[test]
+fn the_server_cannot_erase_a_deposit_outside_the_rules_scope_on_a_scanned_network() {
+    let mut ledger = TestLedger::funded();
+    tokens::admit(&mut ledger, "board");
+    let only_usdc = Scope { assets: [tokens::usdc()].into(), ..Scope::default() };
+    let mut ledger = ledger.with_observers_in(only_usdc);
+    let before = total(&ledger, ETH_ACCOUNT);
+    let deposit = see(&mut ledger, seen(ETH_WALLET, 9, AMOUNT).1);
+    ledger.run(Command::CreditDeposit { deposit, confirmations: u32::MAX });
+    assert_eq!(total(&ledger, ETH_ACCOUNT), before + AMOUNT, "it needs no attestation");
+    ledger.refused(Command::RevertDeposit { deposit }, ErrorCode::ObserversMissing);
+    ledger.run_attested(Command::RevertDeposit { deposit });
+    assert_eq!(total(&ledger, ETH_ACCOUNT), before);
 }
 
 /// Otherwise a later reorg would leave a shortfall, because a finalized deposit can't be reverted.

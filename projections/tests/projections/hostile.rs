@@ -35,7 +35,7 @@ fn see(ledger: &mut TestLedger, ids: TestWallet, n: u8, amount: u128, height: u6
 }
 
 /// Returns a ledger in which observers scan the network of [`ETH`]. They are required only for a
-/// token, so the server alone still credits and reverts deposits.
+/// token, so the server alone still credits deposits.
 fn scanned_ledger() -> TestLedger {
     let mut ledger = base_ledger();
     let mut policy = ledger.next_policy();
@@ -170,7 +170,11 @@ fn try_hostile_choice(ledger: &mut TestLedger, what: u8, which: u8) -> Outcome {
         30..=41 => see(ledger, ids, n, amount, height),
         42..=49 => ledger.credit_deposit(ids, n),
         50..=53 => finalize(ledger, ids, n),
-        54..=61 => ledger.execute(Command::RevertDeposit { deposit: ids.deposit(n) }),
+        54..=61 => {
+            let reversal = Command::RevertDeposit { deposit: ids.deposit(n) };
+            ledger.attest_claim(&reversal);
+            ledger.execute(reversal)
+        }
         _ => prune(ledger),
     }
 }

@@ -224,9 +224,10 @@ pub(in crate::rules) fn required(state: &State, fact: AttestedFact) -> Option<u8
             let is_asserted = matches!(deposit, Deposit::Credited(_))
                 || (state.reconciliation.attestations.was_attested(id)
                     && !seen.origin.is_balance());
-            // A rule's threshold doesn't apply, because a lower price could bring the deposit
-            // below it.
-            for_wallet(seen.wallet, seen.asset).filter(|_| is_asserted)
+            // A rule's scope doesn't apply. Scans vouch for every credited deposit on the network,
+            // and one that is reverted after that can't be reported once its block is pruned.
+            let network = state.network_of(seen.wallet)?;
+            is_asserted.then(|| state.required_scans(network))
         }
         AttestedFact::Outcome(id) => for_transfer(&state.transfer(id).attempts()?.request),
         AttestedFact::PaymentOrphaned(id) => {

@@ -23,7 +23,7 @@ use strongroom_domain::{
     deposit::{Deposit, DepositSeen},
     policy::{Scope, Threshold},
     reasons,
-    scan::{Heights, MAX_GAPS, Scan, ScanCursor, SignedScans},
+    scan::{Heights, MAX_CURSOR_RANGES, MAX_GAPS, Scan, ScanCursor, SignedScans},
 };
 use strongroom_domain_testkit::observers::{
     FIRST, SECOND, THIRD, record_scans, scan_up_to, sign_scans,
@@ -89,7 +89,10 @@ fn credit_for_a_month(ledger: &mut TestLedger, scan: impl Fn(u64) -> Option<Scan
 
 /// Confirms withdrawal 1, and returns the command that finalizes it and the height of its block.
 fn confirm_withdrawal(ledger: &mut TestLedger) -> (Command, u64) {
-    ledger.start_signing(1, LTC_WALLET, 500_000);
+    ledger.approve_transfer(1, LTC_WALLET, 500_000);
+    // Some fixtures have a time lock.
+    ledger.wait(600);
+    ledger.run(ledger.attempt(1, 1));
     ledger.run(signed(1, 1));
     ledger.run(broadcast(1, 1));
     ledger.run_attested(confirm(1, 1, 500_000, Some(7_000)));
@@ -263,6 +266,20 @@ fn the_cursor_grows_by_what_enough_scans_cover_and_never_shrinks() {
     ledger.scan_by(NETWORK, &scan_up_to(8, &[6]), &[FIRST, SECOND]);
     ledger.run(suspend(OLA, THIRD));
     assert_eq!(cursor(&ledger), advanced);
+}
+
+#[test]
+fn one_observer_cannot_fragment_the_cursor_without_limit() {
+    let mut ledger = observed_ledger();
+    ledger.scan_by(NETWORK, &scan_up_to(100_000, &[]), &[FIRST]);
+    for first in (0..20_000).step_by(1_000) {
+        let gaps: Vec<u64> = (first + 1..).step_by(2).take(MAX_GAPS).collect();
+        ledger.scan_by(NETWORK, &Scan { first, ..scan_up_to(first + 600, &gaps) }, &[SECOND]);
+    }
+    assert!(cursor(&ledger).unwrap().covered().ranges().len() <= MAX_CURSOR_RANGES);
+    ledger.scan_by(NETWORK, &scan_up_to(100_000, &[]), &[THIRD]);
+    let whole = ScanCursor { first: 0, height: 100_000, gaps: Heights::default() };
+    assert_eq!(cursor(&ledger), Some(whole));
 }
 
 /// The server could hold back an attestation until a reorg has removed its block and observers have

@@ -13,12 +13,16 @@ use crate::aggregates::{
     ledger::deposit::BlockRef,
 };
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use strongroom_primitives::{Network, Position, Timestamp};
 
 /// The maximum number of ranges in a scan's gaps. Widening a gap is always safe, so an observer
 /// with more uses [`Heights::coarsened_to`].
 pub const MAX_GAPS: usize = 256;
+
+/// The maximum number of separate ranges that a cursor covers. Each scan can add new ones, so a
+/// single observer could otherwise grow every reader's state, and its work per scan, without limit.
+pub const MAX_CURSOR_RANGES: usize = 4_096;
 
 /// The result of comparing one network's blocks with the log.
 ///
@@ -150,14 +154,20 @@ impl Scans {
         }
     }
 
-    /// Extends the network's cursor by the blocks that `required` of the latest scans cover.
+    /// Extends the network's cursor by the blocks that `required` of the latest scans cover. If
+    /// that would exceed [`MAX_CURSOR_RANGES`], it only extends and joins the ranges that it has.
     pub(crate) fn advance(&mut self, network: Network, required: u8) {
         let covered = |scan: &Scan| scan.gaps.complement_in(scan.first..=scan.block.height);
         let scans: Vec<_> = self.latest(network).map(|(_, scan, _)| covered(scan)).collect();
         let scans: Vec<_> = scans.iter().collect();
         let agreed = Heights::common_to(&scans, required.max(1).into());
         let before = self.cursor(network).map_or_else(Heights::default, ScanCursor::covered);
-        let after: Heights = before.ranges().chain(agreed.ranges()).collect();
+        let mut after = before.with(agreed.ranges());
+        if after.ranges().len() > MAX_CURSOR_RANGES {
+            let starts: BTreeSet<u64> = before.ranges().map(|range| *range.start()).collect();
+            let extended = after.ranges().filter(|new| starts.range(new.clone()).next().is_some());
+            after = extended.collect();
+        }
         if let Some(span) = after.span() {
             let (first, height) = (*span.start(), *span.end());
             let gaps = after.complement_in(span);

@@ -44,7 +44,7 @@ use crate::{
             sanctions_lists::SanctionsLists,
             screening::{Screening, ScreeningSubject},
         },
-        governance::{Governance, GovernanceEvent},
+        governance::{Governance, GovernanceEvent, TlsPublicKey},
         keys::{
             key::{Key, KeyEvent},
             signer::Signer,
@@ -345,7 +345,9 @@ impl State {
             (Stream::Governance, Event::Governance(event)) => {
                 self.reconciliation.attestations.discard_all();
                 self.reconciliation.scans.discard_latest();
+                let gates_before = self.gates_of_attempts();
                 self.governance.evolve(event, time)?;
+                self.track_replaced_gates(gates_before);
                 if let GovernanceEvent::UserSuspended(suspended) = event {
                     self.discard_votes(suspended.user);
                 }
@@ -398,6 +400,24 @@ impl State {
             }
             (_, event) => {
                 Err(Corrupt { aggregate: "stream", state: "of another kind", event: event.kind() })
+            }
+        }
+    }
+
+    /// Returns the open transfers that have an attempt at our own node, each with its gate's key.
+    fn gates_of_attempts(&self) -> Vec<(TransferId, Network, TlsPublicKey)> {
+        let with_gate = |id: &TransferId| {
+            let network = self.transfer(*id).attempts()?.request.intent.network();
+            Some((*id, network, self.gate_key(network)?))
+        };
+        self.open_transfers.iter().filter_map(with_gate).collect()
+    }
+
+    /// Marks the transfers whose gate has changed since [`Self::gates_of_attempts`] returned `before`.
+    fn track_replaced_gates(&mut self, before: Vec<(TransferId, Network, TlsPublicKey)>) {
+        for (id, network, gate) in before {
+            if self.gate_key(network) != Some(gate) {
+                self.reconciliation.gates.inherit(id);
             }
         }
     }

@@ -11,12 +11,15 @@ use crate::{
         refilled, report, request_transfer, total,
     },
     names::*,
+    observers::confirm_by_officers,
     policy::enact,
 };
 use strongroom_domain::{
     Amount, Command, DepositId, ErrorCode, Network, ProposalId, approval_message,
+    attestation::AttestedFact,
     deposit::{Deposit, DepositOrigin, DepositSeen},
     gate::{GateEvent, GateEventKind, SignedGateEvent, genesis_block},
+    reasons,
     transfer::{AttemptsExpired, Confirmed},
 };
 use strongroom_domain_testkit::gate::{GATE, gate_key, sign_event};
@@ -85,7 +88,7 @@ fn an_event_counts_only_from_the_policys_gate_on_its_network_and_wallet() {
     let genuine = ledger.gate_event(LIGHTNING, GateEventKind::Heartbeat, "aa");
     for (gate, network, wallet) in [
         (OTHER_GATE, LIGHTNING, "own"),
-        (GATE, LIGHTNING, "of-another-deployment"),
+        (GATE, LIGHTNING, "foreign"),
         (GATE, LIGHTNING, "payer"),
         (GATE, Network::LIGHTNING, "own"),
         (GATE, Network::BITCOIN_REGTEST, "bcrt1qhouse"),
@@ -209,6 +212,25 @@ fn a_withdrawal_fails_only_if_the_gate_signed_that() {
         !ledger.state.reconciliation.gates.has_failed(gate_key(GATE), transfer(2)),
         "it is pruned"
     );
+}
+
+/// Otherwise a compromised server could withhold the old gate's completion, and have the new gate
+/// report a failure of the transfer, which it has never seen.
+#[test]
+fn a_withdrawal_that_outlasts_its_gate_fails_only_if_officers_confirm_that() {
+    let mut ledger = paying().with_observers();
+    name_gate(&mut ledger, 0x9b, OTHER_GATE);
+    let kind = GateEventKind::Failed(transfer(2));
+    let failed = GateEvent { at: block(1), previous: genesis_block().hash, time: ledger.now, kind };
+    ledger.run(Command::RecordGateEvent(sign_event(OTHER_GATE, LIGHTNING, address("own"), failed)));
+    let fact = AttestedFact::Unpaid { transfer: transfer(2), attempt: 1 };
+    // Observers can't see the node.
+    ledger.attest(fact);
+    let refusal = ledger.execute(expire()).unwrap_err();
+    assert_eq!(refusal.reason, reasons::gate_replaced_during_transfer());
+    confirm_by_officers(&mut ledger, fact);
+    ledger.run(expire());
+    assert!(ledger.state.accounts[&PAYER].active().unwrap().locked().is_zero());
 }
 
 #[test]

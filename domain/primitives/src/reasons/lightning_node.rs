@@ -32,6 +32,10 @@ crate::define_reasons! {
         "the log has no signed event of the Lightning gate that reports exactly this";
     gate_event_irreversible() =
         "a Lightning deposit or payment can't be reverted";
+    gate_replaced_during_transfer() =
+        "the Lightning gate was replaced during this transfer, and the old one may have paid it",
+        next "Have compliance officers check the old gate's node, and propose `confirm_on_chain` \
+              if it paid nothing";
     channel_transfer_invalid() =
         "a channel operation must stay within the wallet's own node, and can't subtract its fee \
          from the amount";

@@ -10,7 +10,7 @@
 pub use super::reconciliation::GateEventRecorded;
 use crate::aggregates::{governance::TlsPublicKey, ledger::deposit::BlockRef};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use strongroom_primitives::{
     Address, Amount, BlockHash, Bytes, DepositId, Network, Timestamp, TransferId, Txid,
 };
@@ -98,6 +98,8 @@ pub struct Gates {
     received: BTreeMap<DepositId, GateEventRecorded>,
     /// The outcomes of open transfers, each with the gate and the event that report it.
     outcomes: BTreeMap<TransferId, (TlsPublicKey, BlockRef, GateEventKind)>,
+    /// The open transfers that already had an attempt when the policy named another gate.
+    inherited: BTreeSet<TransferId>,
 }
 
 impl Gates {
@@ -123,6 +125,16 @@ impl Gates {
     pub fn has_failed(&self, gate: TlsPublicKey, transfer: TransferId) -> bool {
         let outcome = self.outcomes.get(&transfer);
         matches!(outcome, Some((author, _, GateEventKind::Failed(_))) if *author == gate)
+    }
+
+    /// Returns whether an earlier gate may have executed one of an open transfer's instructions.
+    pub(crate) fn is_inherited(&self, transfer: TransferId) -> bool {
+        self.inherited.contains(&transfer)
+    }
+
+    /// Records that the policy has replaced the gate of a transfer that has an attempt.
+    pub(crate) fn inherit(&mut self, transfer: TransferId) {
+        self.inherited.insert(transfer);
     }
 
     /// Returns the events of the received payments that aren't deposits yet.
@@ -157,5 +169,6 @@ impl Gates {
     /// Discards the outcome of a transfer that has ended.
     pub(crate) fn prune_transfer(&mut self, id: TransferId) {
         self.outcomes.remove(&id);
+        self.inherited.remove(&id);
     }
 }

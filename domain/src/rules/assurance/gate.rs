@@ -7,7 +7,7 @@
 //! The sequence also does the work of a scan's cursor. It has no gaps and each event counts once,
 //! so a deposit is final when it is credited, and can be pruned regardless of its height.
 
-use super::evidence::ChainEvidence;
+use super::{evidence::ChainEvidence, observers::have_officers_approved};
 use crate::{
     aggregates::{
         assurance::{
@@ -161,7 +161,15 @@ pub(super) fn check_evidence(state: &State, evidence: &ChainEvidence) -> Result<
             ChainClaim::DepositOrphaned(id) if is_signed(state, *id) => return irreversible(),
             ChainClaim::PaymentOrphaned(_) | ChainClaim::DepositOrphaned(_) => true,
         }
-    } else if let ChainEvidence::Attested(AttestedFact::Unpaid { transfer, .. }) = *evidence {
+    } else if let ChainEvidence::Attested(fact @ AttestedFact::Unpaid { transfer, .. }) = *evidence
+    {
+        // The server may have withheld the old gate's completion, of which the new one knows nothing.
+        if has_failed(state, transfer)
+            && state.reconciliation.gates.is_inherited(transfer)
+            && !have_officers_approved(state, fact)
+        {
+            return ErrorCode::ObserversMissing.refuse(reasons::gate_replaced_during_transfer());
+        }
         !is_gated(transfer) || has_failed(state, transfer)
     } else {
         true

@@ -234,7 +234,7 @@ pub(in crate::rules) fn required(state: &State, fact: AttestedFact) -> Option<u8
             let Transfer::Confirmed(payment) = state.transfers.get(&id)? else { return None };
             for_transfer(&payment.attempts.request)
         }
-        AttestedFact::Unpaid { .. } => {
+        AttestedFact::Unpaid { transfer, .. } => {
             let request = &unpaid_attempts(state, fact)?.request;
             // On Tron, a transfer's attempts don't conflict, so real funds always need an observer.
             // Otherwise the server could conceal a payment and have it signed again after every
@@ -242,7 +242,9 @@ pub(in crate::rules) fn required(state: &State, fact: AttestedFact) -> Option<u8
             let network = request.intent.network();
             let can_pay_twice =
                 network.funds() == FundsModel::AccountWithExpiry && network.may_have_real_funds();
-            Some(for_transfer(request)?.max(can_pay_twice.into()))
+            // Compliance officers must confirm this one, which they can only if it needs observers.
+            let is_inherited = state.reconciliation.gates.is_inherited(transfer);
+            Some(for_transfer(request)?.max((can_pay_twice || is_inherited).into()))
         }
         AttestedFact::Reserve { epoch, wallet } => {
             let reserve = state.reserves.current(epoch).ok()?.wallets.get(&wallet)?;
@@ -259,7 +261,7 @@ fn is_own_node_surplus(state: &State, seen: &DepositSeen) -> bool {
 }
 
 /// Whether a quorum of compliance officers has confirmed the fact in place of the observers.
-fn have_officers_approved(state: &State, fact: AttestedFact) -> bool {
+pub(super) fn have_officers_approved(state: &State, fact: AttestedFact) -> bool {
     let authors = state.reconciliation.attestations.authors(fact);
     authors.iter().any(|author| matches!(author, ObservedBy::Officers(_)))
 }

@@ -155,3 +155,46 @@ async fn a_solana_attempt_is_free_only_if_it_expired_without_failing_in_a_block(
         assert_eq!(node.losing_outcome(&unsigned).await, Ok(outcome), "{valid_in:?}");
     }
 }
+
+/// Returns a Tron block with this timestamp. Its ID ends in mainnet's chain ID, so it also passes
+/// the client's check of the genesis block.
+fn tron_block(time_ms: u64) -> Value {
+    json!({
+        "blockID": format!("{}2b6653dc", "0".repeat(56)),
+        "block_header": { "raw_data": { "number": 5, "timestamp": time_ms } },
+    })
+}
+
+#[tokio::test]
+async fn a_mined_tron_transaction_does_not_expire_while_a_replica_lacks_its_receipt() {
+    let signed = seeded(include_str!("../../../../tests/fuzz/seeds/node_tron-submit"));
+    let expires_ms = strongroom_chains::tron::expires_ms(signed.raw.as_slice()).unwrap();
+    let responses = vec![
+        ("broadcasthex", json!({ "code": "TRANSACTION_EXPIRATION_ERROR" })),
+        ("getblock", tron_block(expires_ms + 1)),
+        ("wallet/gettransactionbyid", json!({ "txID": signed.id })),
+        ("", json!({})),
+    ];
+    let node = connect(Network::TRON, serve(responses).await).unwrap();
+    assert_eq!(node.submit(&signed, 0).await, Ok(BroadcastOutcome::AlreadyKnown));
+}
+
+#[tokio::test]
+async fn a_tron_transaction_expires_with_a_later_final_block() {
+    let signed = seeded(include_str!("../../../../tests/fuzz/seeds/node_tron-submit"));
+    let expires_ms = strongroom_chains::tron::expires_ms(signed.raw.as_slice()).unwrap();
+    for code in ["DUP_TRANSACTION_ERROR", "OTHER_ERROR", "TAPOS_ERROR"] {
+        for time in [expires_ms, expires_ms + 1] {
+            let responses = vec![
+                ("broadcasthex", json!({ "code": code })),
+                ("getblock", tron_block(time)),
+                ("", json!({})),
+            ];
+            assert_eq!(
+                is_expired(Network::TRON, &signed, responses).await,
+                time > expires_ms,
+                "{code}"
+            );
+        }
+    }
+}

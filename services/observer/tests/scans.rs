@@ -525,6 +525,42 @@ async fn an_unreadable_block_is_a_gap_that_delays_no_other() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_new_gap_does_not_wait_for_the_retries_of_pruned_blocks() {
+    let mut watch = Watch::running().await.restart();
+    watch.job.set_birth_height(NETWORK, 10);
+    let deposit = watch.deposit(10);
+    watch.blocks().unreadable.extend((10..=100).chain([201]));
+    watch.blocks().mine_to(310);
+    for _ in 0..20 {
+        watch.poll().await;
+    }
+    assert!(!watch.is_finalized(deposit));
+
+    watch.blocks().unreadable.remove(&201);
+    for _ in 0..2 {
+        watch.poll_after(HEARTBEAT_S).await;
+    }
+    assert!(watch.is_finalized(deposit));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_credit_in_a_pruned_block_delays_no_other() {
+    let mut watch = Watch::running().await;
+    let deposits = [10, 11].map(|n| watch.report(watch.pay(n)));
+    for deposit in deposits {
+        watch.server.ledger().attest(AttestedFact::Deposit(deposit));
+    }
+    watch.blocks().mine_to(310);
+    watch.poll_after(HEARTBEAT_S).await;
+
+    let mut watch = watch.restart();
+    watch.blocks().unreadable.insert(202);
+    let [readable, pruned] = deposits.map(|deposit| watch.credit(deposit));
+    watch.poll().await;
+    assert!(watch.is_finalized(readable) && !watch.is_finalized(pruned));
+}
+
+#[tokio::test(start_paused = true)]
 async fn no_deposit_waits_for_the_retry_of_an_unreadable_block() {
     let watch = Watch::running().await.restart();
     let [stuck, later] = [10, 11].map(|n| watch.report(watch.pay(n)));

@@ -140,25 +140,31 @@ impl<L: ObservedLog> Observer<L> {
         Ok(())
     }
 
-    /// Reads one unread block. They take turns from the highest down, so that a block that stays
-    /// unreadable blocks no other.
+    /// Reads one unread block. Each failure switches between the highest and the older ones, which
+    /// take turns. So a block that stays unreadable blocks no other, and a new gap doesn't wait for
+    /// the retries of all the blocks that a node has pruned.
     pub(super) async fn fill_gap(
         &self,
         chain: &Chain,
         scratch: &mut ObserverScratch,
     ) -> Result<Next, StepError> {
         let depth = self.custody.read_state(|state| chain.final_depth(state));
-        let below = scratch.last_unread.and_then(|height| height.checked_sub(1));
         // While readings can't be checked, more of them would only be dropped.
-        scratch.last_unread =
-            chain.progress().as_ref().filter(|progress| !progress.needs_check()).and_then(
-                |progress| {
-                    let up_to = |highest| progress.last_unread(highest, depth);
-                    below.and_then(up_to).or_else(|| up_to(u64::MAX))
-                },
-            );
-        let Some(height) = scratch.last_unread else { return Ok(self.await_next_block()) };
-        let block = self.read_final(chain, height).await?;
+        let height = chain.progress().as_ref().filter(|progress| !progress.needs_check()).and_then(
+            |progress| {
+                let highest = progress.last_unread(u64::MAX, depth)?;
+                let below = |height: u64| progress.last_unread(height.checked_sub(1)?, depth);
+                let older = scratch.last_unread.and_then(below).or_else(|| below(highest));
+                Some(older.filter(|_| scratch.reads_older).unwrap_or(highest))
+            },
+        );
+        let Some(height) = height else { return Ok(self.await_next_block()) };
+        if scratch.reads_older {
+            scratch.last_unread = Some(height);
+        }
+        let block = self.read_final(chain, height).await;
+        scratch.reads_older ^= block.is_err();
+        let block = block?;
         if let Some(progress) = chain.progress().as_mut() {
             progress.fill(&block, self.custody.now());
         }
@@ -177,15 +183,11 @@ impl<L: ObservedLog> Observer<L> {
             scratch.looks = 0;
             return Ok(self.await_next_block());
         }
+        // A block that the node has pruned must hold up neither the others nor the alert.
+        let mut result = Ok(());
         for (height, needs_payments) in lookups {
-            if needs_payments {
-                let block = self.read_final(chain, height).await?;
-                if let Some(progress) = chain.progress().as_mut() {
-                    progress.note_payments(&block);
-                }
-            } else {
-                note_final(chain, &BlockRef { height, hash: chain.block_hash(height).await? });
-            }
+            let lookup = self.look_up_booked(chain, height, needs_payments).await;
+            result = result.and(lookup);
         }
         let objection = self.custody.read_state(|state| {
             let progress = chain.progress();
@@ -193,10 +195,27 @@ impl<L: ObservedLog> Observer<L> {
             let facts = progress.booked_facts(state, chain.final_depth(state));
             facts.iter().find_map(|fact| progress.objection(fact))
         });
-        Ok(match objection {
-            Some(objection) => self.disagree(objection, scratch),
-            None => self.await_next_block(),
-        })
+        match objection {
+            Some(objection) => Ok(self.disagree(objection, scratch)),
+            None => result.map(|()| self.await_next_block()),
+        }
+    }
+
+    async fn look_up_booked(
+        &self,
+        chain: &Chain,
+        height: u64,
+        needs_payments: bool,
+    ) -> Result<(), StepError> {
+        if needs_payments {
+            let block = self.read_final(chain, height).await?;
+            if let Some(progress) = chain.progress().as_mut() {
+                progress.note_payments(&block);
+            }
+        } else {
+            note_final(chain, &BlockRef { height, hash: chain.block_hash(height).await? });
+        }
+        Ok(())
     }
 
     async fn read_final(&self, chain: &Chain, height: u64) -> Result<BlockDeposits, StepError> {

@@ -210,7 +210,9 @@ pub struct ObserverScratch {
     confirmed_content: Option<Digest>,
     /// How often in a row a chain's item has skipped blocks.
     skips: u32,
-    /// The unread block that was tried last.
+    /// Whether the next unread block to try is an older one instead of the highest.
+    reads_older: bool,
+    /// The older unread block that was tried last.
     last_unread: Option<u64>,
     /// Since when a chain has had confirmed blocks left to read.
     behind_since: Option<Instant>,

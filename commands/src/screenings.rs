@@ -30,7 +30,7 @@ const REMINDER_S: u64 = 30 * 86_400;
 /// How long something may wait for observers before an alert is raised.
 pub(crate) const OBSERVERS_ALERT_DELAY: Duration = Duration::from_hours(1);
 /// Observers sign a scan every ten minutes, so after this long they have missed two.
-const SCANS_OVERDUE_AFTER: Duration = Duration::from_mins(20);
+pub const SCANS_OVERDUE_AFTER: Duration = Duration::from_mins(20);
 
 /// How often a deposit for which the ledger has no room is checked again.
 const CAPACITY_RETRY_S: u64 = 600;
@@ -243,12 +243,17 @@ pub(crate) fn wait_for_reorg(state: &State, network: Network) -> Option<StateRea
     Some(wait_for_observers(Refusal::new(ErrorCode::ObserversMissing, reason)))
 }
 
-/// Returns the wait for observers, if too few of them still scan a network that requires them.
-pub(crate) fn wait_for_scans(state: &State, now: Timestamp) -> Option<StateReason> {
+/// Returns the networks that require observers, but that too few of them still scan.
+pub fn overdue_networks(state: &State, now: Timestamp) -> Vec<Network> {
     let is_overdue = |network: &Network| {
         state.scanned_at(*network).is_none_or(|at| after(at, SCANS_OVERDUE_AFTER) < now)
     };
-    let reason = reasons::scans_overdue(state.scanned_networks().find(is_overdue)?);
+    state.scanned_networks().filter(is_overdue).collect()
+}
+
+/// Returns the wait for observers, if a network's scans are overdue.
+pub(crate) fn wait_for_scans(state: &State, now: Timestamp) -> Option<StateReason> {
+    let reason = reasons::scans_overdue(*overdue_networks(state, now).first()?);
     Some(wait_for_observers(Refusal::new(ErrorCode::ObserversMissing, reason)))
 }
 

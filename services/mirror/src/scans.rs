@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use strongroom_commands::{
     Bus,
+    screenings::{SCANS_OVERDUE_AFTER, overdue_networks},
     worker::{Job, Next, StateReason, StepError, after},
 };
 use strongroom_domain::{Network, State, Timestamp, governance::Role};
@@ -16,8 +17,6 @@ use crate::reasons;
 
 /// How often the scans' age is checked.
 const INTERVAL: Duration = Duration::from_secs(20);
-/// A network is overdue once it has missed two scans.
-const OVERDUE_AFTER: Duration = Duration::from_mins(20);
 /// How long networks may be overdue before the alert opens, so that neither a new observer rule nor
 /// a mirror that is catching up raises one.
 const ALERT_DELAY: Duration = Duration::from_mins(10);
@@ -31,17 +30,10 @@ pub(crate) struct StoppedScans {
     pub(crate) bus: Bus,
 }
 
-fn overdue_networks(state: &State, now: Timestamp) -> Vec<Network> {
-    let is_overdue = |network: &Network| {
-        state.scanned_at(*network).is_none_or(|at| after(at, OVERDUE_AFTER) < now)
-    };
-    state.scanned_networks().filter(is_overdue).collect()
-}
-
 /// Returns the networks whose gate has no recent event in the log, or has signed a payment that
 /// still isn't a deposit.
 fn overdue_gates(state: &State, now: Timestamp) -> Vec<Network> {
-    let is_old = |at: Timestamp| after(at, OVERDUE_AFTER) < now;
+    let is_old = |at: Timestamp| after(at, SCANS_OVERDUE_AFTER) < now;
     let is_overdue = |network: &Network| {
         state.gate_key(*network).is_some_and(|gate| {
             state.reconciliation.gates.last_time(gate).is_none_or(is_old)
@@ -157,7 +149,7 @@ mod tests {
         let mut ledger = with_gate();
         assert!(is_overdue(&ledger));
         let held_back = ledger.gate_event(LIGHTNING, GateEventKind::Heartbeat, "aa");
-        ledger.wait(OVERDUE_AFTER.as_secs() + 1);
+        ledger.wait(SCANS_OVERDUE_AFTER.as_secs() + 1);
         ledger.run(Command::RecordGateEvent(held_back));
         assert!(is_overdue(&ledger));
 
@@ -165,7 +157,7 @@ mod tests {
             GateDeposit { to: address("own"), amount: Amount::new(1), locator: "bb".into() };
         ledger.record_gate_event(LIGHTNING, GateEventKind::Received(payment), "bb");
         assert!(!is_overdue(&ledger));
-        ledger.wait(OVERDUE_AFTER.as_secs() + 1);
+        ledger.wait(SCANS_OVERDUE_AFTER.as_secs() + 1);
         ledger.record_gate_event(LIGHTNING, GateEventKind::Heartbeat, "cc");
         assert!(is_overdue(&ledger));
     }
@@ -185,7 +177,7 @@ mod tests {
 
         ledger.wait(1);
         let held_back = ledger.signed_scan(SECOND, LITECOIN, scan_up_to(8, &[]));
-        ledger.wait(OVERDUE_AFTER.as_secs() + 1);
+        ledger.wait(SCANS_OVERDUE_AFTER.as_secs() + 1);
         ledger.scan(ETHEREUM, 9);
         ledger.scan_by(LITECOIN, &scan_up_to(9, &[]), &[FIRST]);
         ledger.run(record_scans(held_back));

@@ -59,9 +59,11 @@ strongroom_domain::define_reasons! {
     withdrawal_would_fail(cause: Reason) =
         "the withdrawal would fail: {cause}",
         next "Ask the recipient to accept it, or cancel the withdrawal";
+    // It has the next step of `stuck_at_max_fee`, so that the alert stays the same one if a dip in
+    // fees lets the withdrawal be signed.
     withdrawal_max_fee_too_low(cause: Reason, sufficient_max_fee: AssetAmount) =
         "{cause}",
-        next "Propose a max fee of {sufficient_max_fee}, or cancel the withdrawal";
+        next "Propose a max fee of {sufficient_max_fee}, unless it can wait for lower fees";
     withdrawal_fee_unaffordable(cause: Reason) =
         "{cause}, and it can't be raised that far",
         next "Cancel the withdrawal, unless it can wait for lower fees";

@@ -5,7 +5,7 @@
 
 use super::cluster::SignerCluster;
 use super::faults::FaultyLog;
-use super::nodes::{ETHEREUM, EvmNode, client};
+use super::nodes::{ETHEREUM, EvmNode, client, rpc_response};
 use super::transfers::{Node, pay};
 use super::{clock, simulate, until};
 use serde_json::{Value, json};
@@ -28,14 +28,16 @@ use strongroom_domain::{Amount, TransferId};
 const MIN_TIP: u128 = 7;
 const GAS: u128 = 21_000;
 
-/// Makes the node's fee estimates fail, and counts the failures.
+/// Controls the node's fee estimates.
 #[derive(Default)]
-struct Outage {
-    is_on: AtomicBool,
+struct Estimates {
+    /// Raises the base fee to 4 wei.
+    is_spiking: AtomicBool,
+    is_failing: AtomicBool,
     failures: AtomicUsize,
 }
 
-async fn demanding_node(log: &FaultyLog, outage: Arc<Outage>) -> Node {
+async fn demanding_node(log: &FaultyLog, estimates: Arc<Estimates>) -> Node {
     let node = EvmNode::for_network(ETHEREUM);
     let chain = ethereum::Chain::for_network(ETHEREUM).unwrap();
     let respond = move |request: &Value| {
@@ -43,9 +45,12 @@ async fn demanding_node(log: &FaultyLog, outage: Arc<Outage>) -> Node {
             let error = json!({ "code": -32_000, "message": message });
             json!({ "jsonrpc": "2.0", "id": request["id"], "error": error })
         };
-        if request["method"] == "eth_feeHistory" && outage.is_on.load(Ordering::Relaxed) {
-            outage.failures.fetch_add(1, Ordering::Relaxed);
+        if request["method"] == "eth_feeHistory" && estimates.is_failing.load(Ordering::Relaxed) {
+            estimates.failures.fetch_add(1, Ordering::Relaxed);
             return refuse("internal error");
+        }
+        if request["method"] == "eth_feeHistory" && estimates.is_spiking.load(Ordering::Relaxed) {
+            return rpc_response(request, &json!({ "baseFeePerGas": ["0x4", "0x4"] }));
         }
         if request["method"] == "eth_sendRawTransaction" {
             let raw = request["params"][0].as_str().unwrap().trim_start_matches("0x");
@@ -95,8 +100,8 @@ async fn cap_max_fees(bus: &Bus, cap: Amount) {
 fn the_tip_escalates_to_the_max_fee_and_one_alert_suggests_a_sufficient_one() {
     simulate(async {
         let log = FaultyLog::new(&Arc::default());
-        let outage = Arc::new(Outage::default());
-        let node = demanding_node(&log, Arc::clone(&outage)).await;
+        let estimates = Arc::new(Estimates::default());
+        let node = demanding_node(&log, Arc::clone(&estimates)).await;
         let cluster = SignerCluster::new(&log).await;
         let key = cluster.keys(Protocol::Dkls23Secp256k1, 1).await[0];
         let wallet = cluster.bus.create_wallet(ETHEREUM, key, Tier::Hot).await;
@@ -117,9 +122,9 @@ fn the_tip_escalates_to_the_max_fee_and_one_alert_suggests_a_sufficient_one() {
         assert_eq!(refusal.reason, alert.reason);
 
         // Neither node errors nor a queue behind it open another alert.
-        outage.is_on.store(true, Ordering::Relaxed);
-        until(&"node errors", handle, || outage.failures.load(Ordering::Relaxed) > 6).await;
-        outage.is_on.store(false, Ordering::Relaxed);
+        estimates.is_failing.store(true, Ordering::Relaxed);
+        until(&"node errors", handle, || estimates.failures.load(Ordering::Relaxed) > 6).await;
+        estimates.is_failing.store(false, Ordering::Relaxed);
         let second = bus.withdraw(&wallet, 1_000, 3 * GAS).await;
         await_reason(handle, second, "awaiting_earlier_nonce").await;
         await_reason(handle, first, "stuck_without_subsidy").await;
@@ -137,6 +142,36 @@ fn the_tip_escalates_to_the_max_fee_and_one_alert_suggests_a_sufficient_one() {
         cap_max_fees(&bus, Amount::new(7 * GAS)).await;
         await_reason(handle, second, "stuck_at_max_fee").await;
         assert_eq!(suggested_max_fee(handle), Amount::new(7 * GAS));
+    });
+}
+
+#[test]
+fn an_alert_stays_the_same_one_if_a_dip_in_fees_allows_attempts() {
+    simulate(async {
+        let log = FaultyLog::new(&Arc::default());
+        let estimates = Arc::new(Estimates { is_spiking: true.into(), ..Estimates::default() });
+        let node = demanding_node(&log, Arc::clone(&estimates)).await;
+        let cluster = SignerCluster::new(&log).await;
+        let key = cluster.keys(Protocol::Dkls23Secp256k1, 1).await[0];
+        let wallet = cluster.bus.create_wallet(ETHEREUM, key, Tier::Hot).await;
+        cluster.bus.fund(&wallet, &[1_000_000_000]).await;
+        let transfer = cluster.bus.withdraw(&wallet, 1_000, 3 * GAS).await;
+        let bus = Bus::open(Arc::new(log.reopen()), clock).await.unwrap();
+        let mut worker = Worker::new(&bus);
+        pay(&cluster, ETHEREUM, &node, &bus, &mut worker);
+        let handle = &worker.handle();
+        await_reason(handle, transfer, "withdrawal_max_fee_too_low").await;
+        let since = only_alert(handle).since;
+
+        // The withdrawal is signed, and then replaced until it has used up its max fee.
+        estimates.is_spiking.store(false, Ordering::Relaxed);
+        await_reason(handle, transfer, "stuck_at_max_fee").await;
+        assert_eq!(only_alert(handle).since, since);
+
+        let max_fee = Amount::new(20 * GAS);
+        bus.propose_and_approve(RaiseMaxFee { transfer, max_fee }.into()).await;
+        until(&"the confirmation", handle, || bus.state_of(transfer) == "confirmed").await;
+        assert!(handle.alerts().keys().all(|(job, _)| *job != Transfers::NAME));
     });
 }
 

@@ -61,6 +61,11 @@ impl LosingAttempts {
         Ok(Self { transactions, fee_limit: request.fee_limit() })
     }
 
+    /// Returns the unsigned transactions.
+    pub const fn transactions(&self) -> &BTreeSet<Bytes> {
+        &self.transactions
+    }
+
     /// Adds their fees to the winner's `cost`. Returns `None` while any of them is pending.
     ///
     /// They never take the total above the fee limit, because the ledger would refuse it.

@@ -214,6 +214,9 @@ pub trait ChainNode: Any + Send + Sync {
 
     /// Returns what an attempt cost that didn't take effect, whatever signatures it got. Only Solana
     /// charges for a transaction that [`Self::status`] reports in no block.
+    ///
+    /// A node can't tell an expired blockhash from one that it hasn't seen yet. For an untrusted
+    /// attempt, first check that [`Self::finalized_time`] is past a time at which it existed.
     async fn losing_outcome(&self, _unsigned: &Bytes) -> Result<LosingOutcome, NodeError> {
         Ok(LosingOutcome::Excluded)
     }

@@ -34,8 +34,8 @@ use strongroom_chains::{
     solana::{SolanaTxParams, opened_account_indices},
 };
 use strongroom_domain::{
-    Address, Amount, BlockHash, Bytes, Network, Priority, Token, Tokens, Txid, deposit::BlockRef,
-    wallet::ConflictKey,
+    Address, Amount, BlockHash, Bytes, Network, Priority, Timestamp, Token, Tokens, Txid,
+    deposit::BlockRef, wallet::ConflictKey,
 };
 
 /// The minimum priority fee, in micro-lamports per compute unit. It suffices when the cluster isn't
@@ -247,6 +247,13 @@ impl ChainNode for SolanaNode {
         is_ours: IsOurs<'_>,
     ) -> Result<Option<ScannedBlock>, NodeError> {
         self.incoming_payments(height, tokens, is_ours).await
+    }
+
+    async fn finalized_time(&self) -> Result<Option<Timestamp>, NodeError> {
+        let slot = self.last_slot().await?;
+        let seconds: Option<u64> = self.rpc.request("getBlockTime", json!([slot])).await?;
+        let seconds = seconds.ok_or_else(|| self.rpc.unavailable("its last block has no time"))?;
+        Ok(Some(Timestamp::EPOCH.plus_seconds(seconds)))
     }
 
     async fn tx_params(&self, priority: Priority) -> Result<chains::TxParams, NodeError> {

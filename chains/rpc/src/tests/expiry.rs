@@ -156,6 +156,20 @@ async fn a_solana_attempt_is_free_only_if_it_expired_without_failing_in_a_block(
     }
 }
 
+#[tokio::test]
+async fn a_solana_node_reports_its_finalized_time_or_fails() {
+    let time = strongroom_domain::Timestamp::EPOCH.plus_seconds(1_700_000_000);
+    for (response, expected) in [(json!(1_700_000_000), Some(Some(time))), (Value::Null, None)] {
+        let responses = vec![
+            ("getGenesisHash", json!(Network::SOLANA.reference())),
+            ("getSlot", json!(9)),
+            ("getBlockTime", response),
+        ];
+        let node = connect(Network::SOLANA, serve(responses).await).unwrap();
+        assert_eq!(node.finalized_time().await.ok(), expected);
+    }
+}
+
 /// Returns a Tron block with this timestamp. Its ID ends in mainnet's chain ID, so it also passes
 /// the client's check of the genesis block.
 fn tron_block(time_ms: u64) -> Value {

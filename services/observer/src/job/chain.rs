@@ -1,7 +1,7 @@
 //! The observer's access to one network's nodes. The tip and recent blocks are cached for a few
 //! seconds, because many deposits share a block.
 
-use super::progress::Progress;
+use super::{progress::Progress, sightings::Sightings};
 use crate::reasons;
 use futures::{StreamExt as _, stream::BoxStream};
 use std::{
@@ -58,6 +58,7 @@ pub(super) struct Chain {
     /// A retry can take until its timeout, for which no other block must wait.
     retries: sync::Mutex<BTreeMap<u64, Arc<Mutex<()>>>>,
     cache: sync::Mutex<BlockCache>,
+    pub(super) sightings: Sightings,
 }
 
 /// The blocks by their height, and when each was read.
@@ -76,6 +77,7 @@ impl Chain {
             reading: Arc::default(),
             retries: sync::Mutex::default(),
             cache: sync::Mutex::default(),
+            sightings: Sightings::default(),
         }
     }
 

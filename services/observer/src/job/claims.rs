@@ -49,7 +49,7 @@ impl<L: ObservedLog> Observer<L> {
         let Some((claim, confirmations, content)) = open else { return Ok(Next::Done) };
         if scratch.confirmed_content != Some(content) {
             let objection = match &claim {
-                OpenClaim::Outcome(outcome) => outcome.objection(chain).await?,
+                OpenClaim::Outcome(outcome) => outcome.objection(chain, self.custody.now()).await?,
                 OpenClaim::Reorg(block) => objection_to_reorg(chain, block, confirmations).await?,
             };
             if let Some(objection) = objection {

@@ -28,6 +28,7 @@ mod claims;
 mod deposits;
 mod progress;
 mod scans;
+mod sightings;
 mod transfers;
 
 use self::{

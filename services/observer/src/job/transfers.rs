@@ -135,7 +135,7 @@ impl<L: ObservedLog> Observer<L> {
         let Some(chain) = self.chains.get(&payment.network) else { return Ok(None) };
         let verified = self.verified().remove(&id);
         if verified.as_ref() != Some(payment)
-            && let Err(objection) = payment.compare(chain).await?
+            && let Err(objection) = payment.compare(chain, self.custody.now()).await?
         {
             let (txid, height) = (&payment.transaction, payment.outcome.block.height);
             return Ok(Some(reasons::confirmation_contradicted(
@@ -215,7 +215,11 @@ impl MinedTransaction {
     }
 
     /// Returns whether the transaction succeeded, or how the chain contradicts the log.
-    async fn compare(&self, chain: &Chain) -> Result<Result<bool, Reason>, StepError> {
+    async fn compare(
+        &self,
+        chain: &Chain,
+        now: Timestamp,
+    ) -> Result<Result<bool, Reason>, StepError> {
         let TransferOutcome { ref block, is_paid, fee, .. } = self.outcome;
         let node = chain.node();
         let status = node.status(&self.transaction, block.height).await?;
@@ -224,6 +228,12 @@ impl MinedTransaction {
         };
         let cost = inclusion.cost.unwrap_or(self.signed_fee);
         let pending = || StepError::Unavailable(reasons::awaiting_transfer_outcome());
+        // Until then, the node could mistake a losing attempt for an expired one.
+        if let Some(known_after) = chain.sightings.record(self.losers.transactions(), now)
+            && node.finalized_time().await?.is_none_or(|time| time <= known_after)
+        {
+            return Err(pending());
+        }
         let cost = self.losers.total_fee(node.as_ref(), cost).await?.ok_or_else(pending)?;
         let (asset, cost) = (self.network.native_asset(), cost.min(self.bookable_fee));
         let has_paid = inclusion.succeeded && self.returns != Some(ReturnPurpose::Cancellation);
@@ -257,9 +267,13 @@ impl ClaimedOutcome {
     }
 
     /// Returns why the chain contradicts the outcome, or `None` if it doesn't.
-    pub(super) async fn objection(&self, chain: &Chain) -> Result<Option<Reason>, StepError> {
+    pub(super) async fn objection(
+        &self,
+        chain: &Chain,
+        now: Timestamp,
+    ) -> Result<Option<Reason>, StepError> {
         let MinedTransaction { outcome, transaction, returns, .. } = &self.mined;
-        let has_succeeded = match self.mined.compare(chain).await? {
+        let has_succeeded = match self.mined.compare(chain, now).await? {
             Ok(has_succeeded) => has_succeeded,
             Err(objection) => return Ok(Some(objection)),
         };

@@ -221,6 +221,8 @@ const methods = {
   isBlockhashValid: (blockhash) => at(isValid(blockhash)),
   getBlockHeight: () => blocks.length - 1,
   getBlock: (slot, { transactionDetails }) => block(slot, transactionDetails),
+  // Each slot adds its 400 ms to the real time, so that time passes whether or not a test mines.
+  getBlockTime: (slot) => Math.floor(Date.now() / 1000 + slot * 0.4),
   getBlocksWithLimit: (from, most) => blocks.filter(({ slot }) => from <= slot && slot <= final().slot).slice(0, most).map(({ slot }) => slot),
   getLatestBlockhash: () => at({ blockhash: last().hash, lastValidBlockHeight: blocks.length - 1 + VALID_FOR }),
   getRecentPrioritizationFees: () => blocks.slice(-150).map(({ slot }) => ({ slot, prioritizationFee: price })),

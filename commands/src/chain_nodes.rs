@@ -15,7 +15,7 @@ use std::{
 };
 use strongroom_chains::TxParams;
 use strongroom_domain::{
-    Address, DepositId, Network, Priority, deposit::BlockRef, scan::SignedScans,
+    Address, DepositId, Network, Priority, Timestamp, deposit::BlockRef, scan::SignedScans,
 };
 use strongroom_rpc::{ChainNode, MAX_SCAN_LAG, NodePool};
 use tokio::time::Instant;
@@ -40,6 +40,8 @@ pub struct ChainNodes {
     /// The heights of blocks in which observers have found deposits that the log lacks.
     unread: Mutex<BTreeMap<Network, BTreeSet<u64>>>,
     scans: Mutex<BTreeMap<Network, ScanStatus>>,
+    /// When an observer signed the latest scan that was skipped for ending above the tip.
+    skipped_scans: Mutex<BTreeMap<Network, Timestamp>>,
     /// Deposits that other jobs have recorded, until the `blocks` job takes them over.
     unwatched: Mutex<BTreeMap<Network, Vec<DepositId>>>,
 }
@@ -150,6 +152,20 @@ impl ChainNodes {
             self.last_tip(**network).is_none_or(|tip| tip.height < scan.block.height)
         });
         above.map(|(network, _)| *network).collect()
+    }
+
+    /// Records that verified scans of these networks were [skipped](Self::scans_above_tip).
+    pub fn note_skipped_scans(&self, networks: &BTreeSet<Network>, signed_at: Timestamp) {
+        let mut skipped = self.skipped_scans.lock().unwrap_or_else(PoisonError::into_inner);
+        for network in networks {
+            let latest = skipped.entry(*network).or_insert(signed_at);
+            *latest = signed_at.max(*latest);
+        }
+    }
+
+    /// Returns when the network's latest skipped scan was signed.
+    pub(crate) fn last_skipped_scan(&self, network: Network) -> Option<Timestamp> {
+        self.skipped_scans.lock().unwrap_or_else(PoisonError::into_inner).get(&network).copied()
     }
 
     /// Records the node's tip, and returns whether it is new.

@@ -11,7 +11,7 @@ use crate::{
     proof::{Proofs, Stop},
     reasons,
     reconciliation::{self, Compared, LastComparison},
-    screenings::{OBSERVERS_ALERT_DELAY, wait_for_scans},
+    screenings::{OBSERVERS_ALERT_DELAY, overdue_networks},
     worker::{Job, Next, StateReason, StepError, Wakeup, after},
 };
 use futures::future::join_all;
@@ -190,7 +190,7 @@ impl Epochs {
         let reason = reasons::reserves_awaiting_observers(wallets);
         let wait = self.wait(reason, OBSERVERS_CHECK_INTERVAL);
         let now = self.proofs.bus.now();
-        if self.proofs.bus.read(|state| wait_for_scans(state, now)).is_some() {
+        if !self.proofs.bus.read(|state| overdue_networks(state, now)).is_empty() {
             return wait;
         }
         wait.alert(Role::Officer).delayed(OBSERVERS_ALERT_DELAY)

@@ -7,10 +7,10 @@
 //! client reviews are due, and once observers have stopped scanning blocks.
 
 use crate::{
-    Bus, reasons,
+    Bus, ChainNodes, reasons,
     worker::{Job, Next, StateReason, StepError, Wakeup, after},
 };
-use std::{fmt, time::Duration};
+use std::{fmt, sync::Arc, time::Duration};
 use strongroom_domain::{
     Command, DepositId, ErrorCode, Network, Refusal, ScreeningStatus, State, Stream, Timestamp,
     TransferId,
@@ -38,7 +38,12 @@ const CAPACITY_RETRY_S: u64 = 600;
 const SERVICE_ALERT_DELAY: Duration = Duration::from_hours(1);
 
 /// The job that acts on screening results. See [`ScreeningItem`] for its items.
-pub struct Screenings(pub Bus);
+pub struct Screenings {
+    /// The log.
+    pub bus: Bus,
+    /// The server's nodes, whose tips decide which scans it records.
+    pub nodes: Arc<ChainNodes>,
+}
 
 /// An item of the job. A transfer or deposit is displayed as its bare ID, because the API looks up
 /// its state reason by that ID.
@@ -74,7 +79,7 @@ impl Job for Screenings {
     type Scratch = ();
 
     fn items(&self) -> Vec<ScreeningItem> {
-        self.0.read(|state| {
+        self.bus.read(|state| {
             let transfers = state.open_transfers.iter().copied();
             let transfers =
                 transfers.filter(|id| is_unsigned(state, *id)).map(ScreeningItem::Transfer);
@@ -94,14 +99,14 @@ impl Job for Screenings {
             Wakeup::Entry(Stream::Screening(id)) => {
                 let about =
                     |state: &State| state.screenings.get(&id).and_then(Screening::about).cloned();
-                match self.0.read(about) {
+                match self.bus.read(about) {
                     Some(ScreeningSubject::Transfer(id)) => vec![ScreeningItem::Transfer(id)],
                     Some(ScreeningSubject::Deposit(id)) => vec![ScreeningItem::Deposit(id)],
                     Some(ScreeningSubject::Address { .. }) => self.items(),
                     None => Vec::new(),
                 }
             }
-            Wakeup::Entry(Stream::Reconciliation) => self.0.read(|state| {
+            Wakeup::Entry(Stream::Reconciliation) => self.bus.read(|state| {
                 let deposit = |fact| {
                     let AttestedFact::Deposit(id) = fact else { return None };
                     Some(ScreeningItem::Deposit(id))
@@ -121,10 +126,7 @@ impl Job for Screenings {
             ScreeningItem::Deposit(id) => self.deposit(*id).await,
             ScreeningItem::Lists => Ok(self.lists()),
             ScreeningItem::Reviews => Ok(self.reviews()),
-            ScreeningItem::Scans => {
-                let now = self.0.now();
-                Ok(self.0.read(|state| wait_for_scans(state, now)).map_or(Next::Done, Next::Wait))
-            }
+            ScreeningItem::Scans => Ok(self.scans()),
         }
     }
 }
@@ -145,31 +147,31 @@ fn is_unsigned(state: &State, id: TransferId) -> bool {
 
 impl Screenings {
     async fn transfer(&self, transfer: TransferId) -> Result<Next, StepError> {
-        if !self.0.read(|state| is_unsigned(state, transfer)) {
+        if !self.bus.read(|state| is_unsigned(state, transfer)) {
             return Ok(Next::Done);
         }
-        if self.0.read(|state| permanent_refusal(state, transfer))?.is_some() {
+        if self.bus.read(|state| permanent_refusal(state, transfer))?.is_some() {
             return self.execute(Command::RefuseTransfer { transfer }).await;
         }
-        let clear_by = self.0.read(|state| match state.transfers.get(&transfer) {
+        let clear_by = self.bus.read(|state| match state.transfers.get(&transfer) {
             Some(Transfer::PendingScreening(request)) => request.cleared_until,
             Some(_) | None => None,
         });
         // Once the transfer is submitted for approval, signers check the screening results.
         let Some(clear_by) = clear_by else { return Ok(Next::Done) };
-        let now = self.0.now();
+        let now = self.bus.now();
         if now >= clear_by {
             return self.execute(Command::ExpireTransfer { transfer }).await;
         }
         let subject = ScreeningSubject::Transfer(transfer);
-        match wait(&self.0.read(|state| screening_status(state, &subject, now))?) {
+        match wait(&self.bus.read(|state| screening_status(state, &subject, now))?) {
             None => self.execute(Command::ClearTransfer { transfer }).await,
             Some(wait) => Ok(Next::Wait(wait.until(clear_by))),
         }
     }
 
     async fn deposit(&self, deposit: DepositId) -> Result<Next, StepError> {
-        let pending = self.0.read(|state| match state.deposits.get(&deposit) {
+        let pending = self.bus.read(|state| match state.deposits.get(&deposit) {
             Some(Deposit::PendingScreening { confirmations, seen }) => {
                 Some((*confirmations, check_deposit_fits(state, seen)))
             }
@@ -178,18 +180,18 @@ impl Screenings {
         let Some((confirmations, fits)) = pending else { return Ok(Next::Done) };
         if let Err(refusal) = fits {
             // Withdrawals can make room, but don't wake this item.
-            let retry_at = self.0.now().plus_seconds(CAPACITY_RETRY_S);
+            let retry_at = self.bus.now().plus_seconds(CAPACITY_RETRY_S);
             let wait = StateReason::new(refusal.reason).until(retry_at);
             return Ok(Next::Wait(wait.alert(Role::Officer).shared("oversized deposits")));
         }
         // Observers come first, so that compliance isn't consulted about a deposit that may not
         // exist.
-        if let Err(refusal) = self.0.read(|state| check_deposit_observed(state, deposit)) {
+        if let Err(refusal) = self.bus.read(|state| check_deposit_observed(state, deposit)) {
             return Ok(Next::Wait(wait_for_observers(refusal)));
         }
-        let now = self.0.now();
+        let now = self.bus.now();
         let subject = ScreeningSubject::Deposit(deposit);
-        match wait(&self.0.read(|state| screening_status(state, &subject, now))?) {
+        match wait(&self.bus.read(|state| screening_status(state, &subject, now))?) {
             None => self.execute(Command::CreditDeposit { deposit, confirmations }).await,
             Some(wait) => Ok(Next::Wait(wait)),
         }
@@ -198,8 +200,8 @@ impl Screenings {
     /// Raises an alert once a sanctions list reaches half the age that the policy allows. At the
     /// full age, withdrawals stop.
     fn lists(&self) -> Next {
-        let now = self.0.now();
-        let half_age_s = self.0.read(|state| {
+        let now = self.bus.now();
+        let half_age_s = self.bus.read(|state| {
             let rules = state.governance.in_force().ok()?.policy.compliance.as_ref()?;
             let half = ListRules { max_age_s: rules.lists.max_age_s / 2, ..rules.lists.clone() };
             (!state.lists.are_current(&half, now)).then_some(half.max_age_s)
@@ -211,8 +213,8 @@ impl Screenings {
 
     /// Raises an alert if clients must be reviewed soon.
     fn reviews(&self) -> Next {
-        let soon = self.0.now().plus_seconds(REMINDER_S);
-        let due = self.0.read(|state| {
+        let soon = self.bus.now().plus_seconds(REMINDER_S);
+        let due = self.bus.read(|state| {
             let rules = state.governance.in_force().ok()?.policy.compliance.as_ref()?;
             rules.clients.as_ref().map(|_| state.clients.reviews_by(soon))
         });
@@ -222,8 +224,29 @@ impl Screenings {
         Next::Wait(wait.alert(Role::Compliance))
     }
 
+    /// Raises an alert if a network's scans are overdue. Observers aren't at fault if they still
+    /// send scans, which the server skips because its own node is behind them.
+    fn scans(&self) -> Next {
+        let now = self.bus.now();
+        let is_recent = |at: Timestamp| now <= after(at, SCANS_OVERDUE_AFTER);
+        let overdue = self.bus.read(|state| overdue_networks(state, now));
+        let (skipped, silent): (Vec<_>, Vec<_>) = overdue
+            .into_iter()
+            .partition(|network| self.nodes.last_skipped_scan(*network).is_some_and(is_recent));
+        if let Some(network) = silent.first() {
+            let reason = reasons::scans_overdue(*network);
+            return Next::Wait(wait_for_observers(Refusal::new(
+                ErrorCode::ObserversMissing,
+                reason,
+            )));
+        }
+        let Some(network) = skipped.first() else { return Next::Done };
+        let wait = StateReason::new(reasons::scans_above_node_tip(*network));
+        Next::Wait(wait.alert(Role::Administrator).delayed(OBSERVERS_ALERT_DELAY))
+    }
+
     async fn execute(&self, command: Command) -> Result<Next, StepError> {
-        self.0.record(command).await?;
+        self.bus.record(command).await?;
         Ok(Next::Continue)
     }
 }
@@ -249,12 +272,6 @@ pub fn overdue_networks(state: &State, now: Timestamp) -> Vec<Network> {
         state.scanned_at(*network).is_none_or(|at| after(at, SCANS_OVERDUE_AFTER) < now)
     };
     state.scanned_networks().filter(is_overdue).collect()
-}
-
-/// Returns the wait for observers, if a network's scans are overdue.
-pub(crate) fn wait_for_scans(state: &State, now: Timestamp) -> Option<StateReason> {
-    let reason = reasons::scans_overdue(*overdue_networks(state, now).first()?);
-    Some(wait_for_observers(Refusal::new(ErrorCode::ObserversMissing, reason)))
 }
 
 /// Returns the state reason for a screening status, or `None` if the subject is clear.

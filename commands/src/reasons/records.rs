@@ -68,6 +68,10 @@ strongroom_domain::define_reasons! {
          client's transfers are refused";
     scans_overdue(network: Network) =
         "too few observers have recently scanned {network}, so nothing there is finalized";
+    scans_above_node_tip(network: Network) =
+        "the server's node is behind the observers' scans of {network}, so they aren't recorded, and \
+         nothing there is finalized",
+        next "Repair the server's node. If it is current, an observer's node is on another chain";
     compliance_decision_needed(cause: Reason) =
         "{cause}",
         next "Review the case in the compliance console";

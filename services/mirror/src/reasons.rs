@@ -15,8 +15,9 @@ strongroom_domain::define_reasons! {
     scans_current() = "every network that requires them has recent scans or gate events";
     scans_stopped(networks: Vec<Network>) =
         "too few observers have recently scanned {networks}, so the log may omit deposits or reorgs",
-        next "Ask the observers' operators. If their observers are running, the custody server may \
-              be withholding their scans: stop trading, and treat it as compromised";
+        next "Ask the observers' operators. If their observers are running, the custody server's \
+              node may be down or far behind. Otherwise the server may be withholding their scans: \
+              stop trading, and treat it as compromised";
     gate_events_stopped(networks: Vec<Network>) =
         "the log has no recent event from the gate of {networks}, or a payment that the gate has \
          signed is still not a deposit",

@@ -105,7 +105,7 @@ pub(super) async fn start(
     worker.start(mempool_scanner(config, bus, &nodes));
     worker.start(Emergencies { bus: bus.clone(), signers: signers.clone() });
     worker.start(Rejections { bus: bus.clone(), projections: projections.clone() });
-    worker.start(Screenings(bus.clone()));
+    worker.start(Screenings { bus: bus.clone(), nodes: Arc::clone(&nodes) });
     worker.start(Overdrafts(bus.clone()));
     worker.start(MissingNodes { bus: bus.clone(), nodes: Arc::clone(&nodes) });
     if config.log_location().is_postgres_cluster() {

@@ -12,9 +12,9 @@ use super::{advance, clock, simulate, until};
 use std::sync::Arc;
 use std::time::Duration;
 use strongroom_commands::reconciliation::{LastComparison, Reconciliation};
-use strongroom_commands::screenings::Screenings;
+use strongroom_commands::screenings::{ScreeningItem, Screenings};
 use strongroom_commands::transfer::{TransferSettings, Transfers};
-use strongroom_commands::worker::{Job as _, Worker, WorkerHandle};
+use strongroom_commands::worker::{Job as _, Next, Worker, WorkerHandle};
 use strongroom_commands::{Bus, reasons};
 use strongroom_commands_testkit::{BusExt as _, TestWallet};
 use strongroom_domain::TransferId;
@@ -45,7 +45,7 @@ fn start(log: &FaultyLog, cluster: &SignerCluster, node: &Node, bus: &Bus) -> Wo
     let mut worker = Worker::new(bus);
     let nodes = client(LITECOIN, node.address);
     node.watch(&nodes, bus, &mut worker);
-    worker.start(Screenings(bus.clone()));
+    worker.start(Screenings { bus: bus.clone(), nodes: Arc::clone(&nodes) });
     worker.start(Reconciliation {
         bus: bus.clone(),
         nodes: Arc::clone(&nodes),
@@ -144,7 +144,7 @@ fn an_outage_opens_an_alert_even_if_only_finality_waits() {
         require_observer(&bus).await;
         scan(&bus).await;
         let mut worker = Worker::new(&bus);
-        worker.start(Screenings(bus.clone()));
+        worker.start(Screenings { bus: bus.clone(), nodes: Arc::default() });
         let handle = &worker.handle();
         // The first outlasts the scan, and the second the alert's delay.
         outlast_outage().await;
@@ -153,5 +153,24 @@ fn an_outage_opens_an_alert_even_if_only_finality_waits() {
         assert_eq!(alerts(handle), ["observers"]);
         scan(&bus).await;
         until(&"the end of the alert", handle, || alerts(handle).is_empty()).await;
+    });
+}
+
+#[test]
+fn observers_are_not_blamed_while_the_server_skips_their_scans() {
+    simulate(async {
+        let bus = initialize(&FaultyLog::new(&Arc::default())).await;
+        bus.funded_wallet(LITECOIN, &[1_000_000]).await;
+        require_observer(&bus).await;
+        let job = Screenings { bus: bus.clone(), nodes: Arc::default() };
+        let reason = async || {
+            let next = job.step(&ScreeningItem::Scans, &mut ()).await;
+            let Ok(Next::Wait(wait)) = next else { panic!("{next:?}") };
+            wait.reason
+        };
+        job.nodes.note_skipped_scans(&[LITECOIN].into(), bus.now());
+        assert_eq!(reason().await, reasons::scans_above_node_tip(LITECOIN));
+        advance(OUTAGE).await;
+        assert_eq!(reason().await.code(), reasons::awaiting_observers::CODE);
     });
 }

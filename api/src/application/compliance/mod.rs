@@ -381,10 +381,13 @@ impl Application {
     /// check that an observer has signed them.
     async fn record_scans(self, call: Call<RecordScans>) -> Result<views::ScansRecorded, ApiError> {
         let RecordScans { scans } = call.request;
-        let response = views::ScansRecorded { signed_at: scans.signed.at, position: None };
+        let signed_at = scans.signed.at;
+        let response = views::ScansRecorded { signed_at, position: None };
         let skipped = self.custody()?.nodes.scans_above_tip(&scans);
-        let command = Command::RecordScans { scans, skipped };
-        self.respond(&call.caller, call.idempotency, command, response).await
+        let command = Command::RecordScans { scans, skipped: skipped.clone() };
+        let response = self.respond(&call.caller, call.idempotency, command, response).await?;
+        self.custody()?.nodes.note_skipped_scans(&skipped, signed_at);
+        Ok(response)
     }
 
     fn read_block_again(&self, block: ReportUnreadBlock) -> Result<views::BlockQueued, ApiError> {

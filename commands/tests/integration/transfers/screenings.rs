@@ -1,6 +1,7 @@
 //! The server raises an alert before a stale sanctions list blocks withdrawals, and for a deposit
 //! that is too large to credit.
 
+use std::sync::Arc;
 use strongroom_commands::screenings::{ScreeningItem, Screenings};
 use strongroom_commands::worker::{Job as _, Next};
 use strongroom_commands_testkit::{BusExt as _, initialized_bus};
@@ -14,7 +15,7 @@ use strongroom_domain_testkit::names::label;
 #[tokio::test]
 async fn an_alert_comes_before_a_sanctions_list_is_too_old_to_pay() {
     let bus = initialized_bus().await;
-    let job = Screenings(bus.clone());
+    let job = Screenings { bus: bus.clone(), nodes: Arc::default() };
     assert_eq!(
         job.step(&ScreeningItem::Lists, &mut ()).await,
         Ok(Next::Done),
@@ -45,7 +46,7 @@ async fn an_oversized_deposit_raises_an_alert_and_blocks_no_other() {
         let wallet = bus.funded_wallet(network, &[u128::MAX, 5_000]).await;
         let total = bus.read(|state| state.accounts[&wallet.account].active().unwrap().total);
         assert_eq!(total, Amount::new(5_000));
-        let job = Screenings(bus);
+        let job = Screenings { bus, nodes: Arc::default() };
         let Ok(Next::Wait(wait)) = job.step(&job.items()[0], &mut ()).await else { unreachable!() };
         assert_eq!(wait.reason.code(), "deposit_too_large");
         assert_eq!(wait.alert.unwrap().role, Role::Officer);

@@ -558,6 +558,14 @@ async fn a_late_credit_in_a_pruned_block_delays_no_other() {
     let [readable, pruned] = deposits.map(|deposit| watch.credit(deposit));
     watch.poll().await;
     assert!(watch.is_finalized(readable) && !watch.is_finalized(pruned));
+    watch.run(ObserverItem::BookedBlocks(NETWORK)).await.unwrap_err();
+
+    // A higher birth height ends the retries, but vouches for nothing.
+    let mut watch = watch.restart();
+    watch.job.set_birth_height(NETWORK, 203);
+    watch.poll_after(HEARTBEAT_S).await;
+    watch.run(ObserverItem::BookedBlocks(NETWORK)).await.unwrap();
+    assert!(!watch.blocks().reads.contains(&202) && !watch.is_finalized(pruned));
 }
 
 #[tokio::test(start_paused = true)]

@@ -277,7 +277,7 @@ fn due_lookups(chain: &Chain, state: &State) -> Vec<(u64, bool)> {
     let facts = progress.booked_facts(state, depth);
     progress.prune_hashes(&facts, depth);
     let mut lookups = BTreeMap::<_, bool>::new();
-    for fact in facts.iter().filter(|fact| !progress.confirms(fact)) {
+    for fact in facts.iter().filter(|fact| progress.needs_lookup(fact)) {
         let order = (progress.objection(fact).is_some(), Reverse(fact.block.height));
         *lookups.entry(order).or_default() |= fact.payment.is_some();
     }

@@ -302,8 +302,14 @@ impl Progress {
         deposits.chain(transfers).filter(|fact| is_read(fact.block.height)).collect()
     }
 
+    /// Returns whether a booked fact's block must be looked up. One below the birth height never
+    /// is, so it stays a gap.
+    pub(super) fn needs_lookup(&self, fact: &BookedFact<'_>) -> bool {
+        fact.block.height >= self.birth_height && !self.confirms(fact)
+    }
+
     /// Returns whether the blocks in memory bear out a booked fact.
-    pub(super) fn confirms(&self, fact: &BookedFact<'_>) -> bool {
+    fn confirms(&self, fact: &BookedFact<'_>) -> bool {
         let BlockRef { height, hash } = fact.block;
         self.hashes.get(height) == Some(hash)
             && fact.payment.is_none_or(|(id, recorded)| {

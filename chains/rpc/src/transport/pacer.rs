@@ -34,7 +34,7 @@ pub fn with_priority<F: Future>(work: F) -> impl Future<Output = F::Output> {
 }
 
 /// Spaces the requests to one node. They reserve slots instead of waiting for a lock, which a future
-/// in a buffered stream could hold while nobody polls it.
+/// in a buffered stream could hold while no task polls it.
 #[derive(Default)]
 pub(super) struct Pacer(Mutex<PacerState>);
 

@@ -246,15 +246,13 @@ impl TrueChain {
         }
     }
 
-    /// Returns whether a transfer's payment was mined and didn't revert.
-    ///
-    /// If none of the transfer's signed transactions is a payment, any of them counts instead.
-    /// Otherwise a consolidation could never succeed (see [`Self::is_payment`]). As a result, a
-    /// mined cancellation also counts if no payment was ever signed.
+    /// Returns whether a transfer's payment was mined and didn't revert. A consolidation of UTXOs
+    /// has no payment (see [`Self::is_payment`]), so any of its transactions counts instead.
     pub(crate) fn has_paid(&self, transfer: &str) -> bool {
-        let has_signed_payment = self.signed_for(transfer).any(|signed| self.is_payment(signed));
+        let is_consolidation = self.chain_id.is_none()
+            && self.signed_for(transfer).all(|tx| tx.parts.is_empty() && !tx.leaves_wallet);
         self.signed_for(transfer)
-            .filter(|signed| self.is_payment(signed) || !has_signed_payment)
+            .filter(|signed| is_consolidation || self.is_payment(signed))
             .any(|signed| self.is_mined(signed) && !self.reverted.contains(&signed.id))
     }
 

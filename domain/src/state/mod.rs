@@ -430,12 +430,28 @@ impl State {
         self.reconciliation.evolve(event, time)?;
         if let ReconciliationEvent::Scanned(scanned) = event {
             self.follow_scans(scanned, time);
+        } else if let ReconciliationEvent::Observed(observed) = event {
+            for fact in &observed.facts {
+                if let AttestedFact::Deposit(id) = *fact
+                    && let Some(required) = self.observers_of_deposit(id)
+                {
+                    self.reconciliation.attestations.mark_if_attested(id, required);
+                }
+            }
         } else if let ReconciliationEvent::GateEventRecorded(recorded) = event
             && recorded.at.height == 1
         {
             self.balance_index.restart_heights(recorded.wallet);
         }
         Ok(())
+    }
+
+    /// Returns how many observers the policy requires for the deposit's wallet and asset. A rule's
+    /// threshold doesn't apply, because a lower price could bring the deposit below it.
+    fn observers_of_deposit(&self, deposit: DepositId) -> Option<u8> {
+        let seen = self.deposit(deposit).seen()?;
+        let wallet = self.active_wallet(seen.wallet).ok()?;
+        Some(self.policy().ok()?.observers_of_wallet(seen.wallet, wallet, seen.asset))
     }
 
     /// Discards a suspended user's votes on open proposals, except recovery proposals. An attacker

@@ -371,6 +371,29 @@ fn reverting_an_attested_deposit_requires_attestations_after_they_were_voided() 
     check_requires_attestations(Waiting::for_claim(waiting.ledger, step));
 }
 
+/// Honest observers attest neither the false amount nor a reorg, so the real deposit would never be
+/// credited.
+#[test]
+fn one_observer_cannot_keep_a_misreported_deposit_from_being_corrected() {
+    let mut ledger = observed_ledger();
+    let deposit = see(&mut ledger, DepositSeen { amount: Amount::new(1), ..ether_deposit() });
+    assert_eq!(try_to_credit(&mut ledger, deposit), "pending_screening");
+    ledger.attest_by(AttestedFact::Deposit(deposit), &[FIRST]);
+    ledger.run(Command::RevertDeposit { deposit });
+    see(&mut ledger, ether_deposit());
+    ledger.attest_by(AttestedFact::Deposit(deposit), &[SECOND, THIRD]);
+    assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
+    assert_eq!(total(&ledger, ETH_ACCOUNT), 1_805_000);
+}
+
+#[test]
+fn reverting_a_deposit_that_officers_confirmed_requires_attestations() {
+    let Waiting { mut ledger, fact, .. } = waiting_deposit();
+    confirm_by_officers(&mut ledger, fact);
+    let reversal = Command::RevertDeposit { deposit: id_of_waiting_deposit() };
+    ledger.refused(reversal, ErrorCode::ObserversMissing);
+}
+
 #[test]
 fn reverting_a_withdrawal_requires_attestations() {
     let waiting =

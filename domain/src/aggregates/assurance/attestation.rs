@@ -140,8 +140,8 @@ pub struct Attestations {
     /// The open claims, by the fact that attests each.
     #[serde(with = "strongroom_primitives::as_list")]
     claims: BTreeMap<AttestedFact, ClaimRecorded>,
-    /// The uncredited deposits that have had an attestation. Unlike `agreed`, this survives changes
-    /// of governance, which the server can cause by tightening the policy.
+    /// The uncredited deposits that have had enough attestations. Unlike `agreed`, this survives
+    /// changes of governance, which the server can cause by tightening the policy.
     attested_deposits: BTreeSet<DepositId>,
     /// The timestamp of each observer's latest log entry.
     last_entries: BTreeMap<UserId, Timestamp>,
@@ -227,7 +227,8 @@ impl Attestations {
         self.claims.contains_key(&AttestedFact::DepositOrphaned(deposit))
     }
 
-    /// Returns whether an uncredited deposit has ever been attested in its current block.
+    /// Returns whether an uncredited deposit has ever been attested in its current block, by
+    /// compliance officers or by as many observers as the policy requires for its wallet.
     pub fn was_attested(&self, deposit: DepositId) -> bool {
         self.attested_deposits.contains(&deposit)
     }
@@ -257,11 +258,18 @@ impl Attestations {
     pub(crate) fn add(&mut self, observed: &Observed, time: Timestamp) {
         for fact in &observed.facts {
             self.agreed.entry(*fact).or_default().push(observed.author);
-            if let AttestedFact::Deposit(id) = fact {
-                self.attested_deposits.insert(*id);
-            }
         }
         self.record_entry(observed.author, time);
+    }
+
+    /// Marks a deposit as attested if compliance officers or `required` observers have confirmed it.
+    /// Fewer don't count, or one observer could keep a misreported deposit from being corrected.
+    pub(crate) fn mark_if_attested(&mut self, deposit: DepositId, required: u8) {
+        let authors = self.authors(AttestedFact::Deposit(deposit));
+        let has_officers = authors.iter().any(|author| matches!(author, ObservedBy::Officers(_)));
+        if has_officers || authors.len() >= usize::from(required) {
+            self.attested_deposits.insert(deposit);
+        }
     }
 
     pub(crate) fn record_entry(&mut self, author: ObservedBy, time: Timestamp) {

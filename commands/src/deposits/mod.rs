@@ -237,11 +237,11 @@ fn needs_correction(state: &State, id: DepositId, seen: &DepositSeen) -> bool {
     else {
         return false;
     };
-    let has_utxos = seen.asset.network().funds().has_utxos();
-    // While a token's deposit is reverted, its UTXO could enter the wallet without the token.
-    if has_utxos && !seen.asset.is_native() {
-        return false;
+    let network = seen.asset.network();
+    if seen.is_utxo_token() {
+        return is_new(state, network, seen.clone());
     }
+    let has_utxos = network.funds().has_utxos();
     // Honest nodes differ in whether they can determine a UTXO's source addresses.
     let mut expected = seen.clone();
     if seen.source_addresses.is_none() || (has_utxos && logged.source_addresses.is_none()) {
@@ -683,7 +683,10 @@ impl Reader<'_> {
                 return Ok(PaymentOutcome::Recorded(id));
             }
             tracing::warn!(network = %self.network, deposit = %id, "correcting a misreported deposit");
-            self.record(id.0, Command::RevertDeposit { deposit: id }).await?;
+            // The rules revert a token in a UTXO in the entry that records it again.
+            if !seen.is_utxo_token() {
+                self.record(id.0, Command::RevertDeposit { deposit: id }).await?;
+            }
         }
         // A transaction is in only one block of a chain, so the other block was replaced.
         if let Some(block) = before.filter(|block| block != at)

@@ -179,7 +179,7 @@ impl State {
     /// If `id` is the deposit of a token in a UTXO, returns that of the UTXO's native asset.
     fn native_deposit_of(&self, network: Network, id: DepositId) -> Option<DepositId> {
         let seen = self.deposit(id).seen()?;
-        (network.funds().has_utxos() && !seen.asset.is_native())
+        seen.is_utxo_token()
             .then(|| DepositId::derive(network, DepositSeen::transaction(&seen.locator)))
     }
 }

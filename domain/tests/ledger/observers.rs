@@ -845,6 +845,28 @@ fn a_utxo_excludes_a_token_whose_deposit_was_reverted() {
     assert_eq!(funds.free(cardano_token()), Amount::ZERO);
 }
 
+#[test]
+fn a_misreported_token_is_replaced_without_leaving_its_utxo() {
+    let (mut ledger, [native_deposit, token_deposit]) = utxo_with_unobserved_token();
+    let logged = ledger.state.deposits[&token_deposit].seen().unwrap().clone();
+    let report = |units| Command::SeeDeposit {
+        deposit: token_deposit,
+        seen: DepositSeen { amount: Amount::new(units), ..logged.clone() },
+    };
+    assert_eq!(ledger.execute(report(7)), Ok(Vec::new()));
+    ledger.run(report(90));
+    assert_eq!(try_to_credit(&mut ledger, native_deposit), "pending_screening");
+
+    ledger.attest(AttestedFact::Deposit(token_deposit));
+    assert_eq!(ledger.execute(report(1)), Ok(Vec::new()), "an attested token stays");
+    for deposit in [native_deposit, token_deposit] {
+        assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
+    }
+    let funds = &ledger.state.wallets[&LTC_WALLET].active().unwrap().funds;
+    assert_eq!(funds.free(cardano_token()), Amount::new(90));
+    assert_eq!(total(&ledger, logged.account), 90);
+}
+
 /// Otherwise the wallet would receive a fabricated token along with a real UTXO.
 #[test]
 fn the_native_asset_waits_until_the_token_in_its_utxo_is_observed() {

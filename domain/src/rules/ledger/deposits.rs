@@ -40,7 +40,8 @@ pub(in crate::rules) fn record_seen(
         return ErrorCode::DepositState.refuse(reasons::deposit_block_pruned(height));
     }
     if state.has_deposit_in_block(id) {
-        return record(state, id, seen);
+        let corrected = correct_utxo_token(state, id, &seen)?;
+        return Ok(record(state, id, seen)?.and(corrected));
     }
     // A reverted deposit can reappear with any amount and account, so it is checked like a new one.
     let superseded = balance_deposits::supersede(state, &seen)?;
@@ -51,6 +52,32 @@ pub(in crate::rules) fn record_seen(
     own_node::check_arrival(state, &seen)?;
     check_same_utxo(state, id, &seen)?;
     Ok(superseded.and(record(state, id, seen)?))
+}
+
+/// Replaces an unattested deposit of a token in a UTXO, if `seen` has other details in the same
+/// block. This takes one entry: between a reversal and a new report, the UTXO could enter the wallet
+/// without the token.
+fn correct_utxo_token(state: &State, id: DepositId, seen: &DepositSeen) -> DecisionResult {
+    let deposit = state.deposit(id);
+    let Some(logged) = deposit.seen().filter(|logged| logged.is_utxo_token()) else {
+        return Ok(Events::default());
+    };
+    // Honest nodes differ in whether they can determine a UTXO's source addresses.
+    let mut expected = seen.clone();
+    if seen.source_addresses.is_none() || logged.source_addresses.is_none() {
+        expected.source_addresses.clone_from(&logged.source_addresses);
+    }
+    let is_misreported = seen.is_utxo_token() && logged.block == seen.block && *logged != expected;
+    let native = DepositId::derive(seen.asset.network(), DepositSeen::transaction(&seen.locator));
+    let is_correctable = deposit.is_waiting()
+        && !state.reconciliation.attestations.was_attested(id)
+        && !matches!(state.deposit(native), Deposit::Credited(_) | Deposit::Finalized);
+    if !(is_misreported && is_correctable) {
+        return Ok(Events::default());
+    }
+    let reverted = Deposit::Reverted(Box::new(logged.clone()));
+    let seen_again = decide_on(Stream::Deposit(id), &reverted, deposit::Command::See(seen.clone()));
+    Ok(state.decide_deposit(id, deposit::Command::Revert)?.and(seen_again?))
 }
 
 /// Records a balance deposit. Its block is already confirmed, so it is queued for screening at
@@ -106,8 +133,7 @@ fn record(state: &State, id: DepositId, seen: DepositSeen) -> DecisionResult {
             .refuse(reasons::deposit_asset_wrong_network(seen.asset, wallet.network));
     }
     check_admitted(state, seen.asset)?;
-    if !seen.asset.is_native()
-        && wallet.network.funds().has_utxos()
+    if seen.is_utxo_token()
         && seen.locator
             != DepositSeen::token_locator(DepositSeen::transaction(&seen.locator), seen.asset)
     {

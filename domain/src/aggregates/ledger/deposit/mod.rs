@@ -185,6 +185,11 @@ impl DepositSeen {
         format!("{outpoint}#{}", token.symbol().to_lowercase())
     }
 
+    /// Returns whether the deposit is a token that a UTXO carries alongside its native asset.
+    pub const fn is_utxo_token(&self) -> bool {
+        !self.asset.is_native() && self.asset.network().funds().has_utxos()
+    }
+
     /// Returns the locator of all the native asset that contracts paid to `recipient` in one
     /// transaction. Unlike the index of a call frame or log, it is the same on every node.
     pub fn contract_payment_locator(transaction: &Txid, recipient: &Address) -> String {

@@ -5,7 +5,7 @@
 //! attest the true balance, and then reports the same funds again.
 
 use strongroom_domain::{
-    AddressPath, Amount, Command, DepositId, creditable_surplus,
+    Address, AddressPath, Amount, Command, DepositId, creditable_surplus,
     deposit::{DepositOrigin, DepositSeen},
 };
 
@@ -13,7 +13,6 @@ use crate::{
     chain::script,
     simulation::Simulation,
     stage::{COIN, WALLETS},
-    world::block_at,
 };
 
 impl Simulation {
@@ -31,13 +30,14 @@ impl Simulation {
         }
         self.fake_reorg(Command::RevertDeposit { deposit });
         if self.one_in(3) {
-            let seen = DepositSeen { block: block_at(self.past.height + 9), ..payment.clone() };
+            let block = self.past.blocks.at(self.past.blocks.height + 9);
+            let seen = DepositSeen { block, ..payment.clone() };
             self.write_false("misplaced deposit", Command::SeeDeposit { deposit, seen });
         }
-        self.read_balance(&payment, path);
+        self.read_balance(path);
         for _ in 0..3 {
             // Older readings include funds that have since been swept or withdrawn.
-            let reading = self.pick(self.past.balances.clone())?;
+            let reading = self.pick(self.past.blocks.balances.clone())?;
             self.claim_surplus(reading);
         }
         self.fake_reorg(Command::RevertDeposit { deposit });
@@ -64,41 +64,53 @@ impl Simulation {
     /// Claims whatever the clients' addresses hold beyond the log's figures.
     pub(crate) fn claim_surpluses(&mut self) -> Option<()> {
         for path in [0, 1, 2].map(AddressPath::deposit) {
-            let address = self.address(WALLETS[0], path)?;
-            let template =
-                self.payment_to(WALLETS[0], &address, self.actors.native_asset(), COIN)?;
-            self.read_balance(&template, path);
-            self.claim_surplus(self.past.balances.last()?.clone());
+            let reading = self.read_balance(path)?;
+            self.claim_surplus(reading);
         }
         self.witness();
         Some(())
     }
 
-    /// Ends the current block, and records the true balance of the payment's address after it.
-    fn read_balance(&mut self, payment: &DepositSeen, path: AddressPath) {
-        let DepositSeen { wallet, address, asset, .. } = payment;
-        let chain = &self.past.judge.chain;
-        let balance =
-            chain.balance(&asset.symbol(), &script(address.as_str()), &format!("{wallet} {path}"));
-        let block = block_at(self.past.height);
-        self.past.height += 1;
-        self.past.balances.push(DepositSeen {
-            origin: DepositOrigin::Balance(Amount::new(balance)),
-            locator: DepositSeen::balance_locator(&block, address, *asset),
-            block,
-            source_addresses: None,
-            ..payment.clone()
-        });
+    /// Returns how much of the native asset one of the first wallet's addresses really holds.
+    pub(crate) fn true_balance(&self, address: &Address, path: AddressPath) -> u128 {
+        let (symbol, sender) =
+            (self.actors.native_asset().symbol(), format!("{} {path}", WALLETS[0]));
+        self.past.judge.chain.balance(&symbol, &script(address.as_str()), &sender)
     }
 
-    /// Claims as much of a balance as the rules allow, or all of it.
-    fn claim_surplus(&mut self, reading: DepositSeen) -> Option<()> {
+    /// Ends the current block, and records the [`Self::true_balance`] after it.
+    ///
+    /// Threat model: while the server hides the reorg of a transfer, the funds that it returned pass
+    /// for a surplus. So the attacker reads no balance once a transaction has been orphaned.
+    pub(crate) fn read_balance(&mut self, path: AddressPath) -> Option<DepositSeen> {
+        (self.is_recovering || self.past.judge.chain.orphaned.is_empty()).then_some(())?;
+        let (address, asset) = (self.address(WALLETS[0], path)?, self.actors.native_asset());
+        let payment = self.payment_to(WALLETS[0], &address, asset, COIN)?;
+        let reading = DepositSeen {
+            origin: DepositOrigin::Balance(Amount::new(self.true_balance(&address, path))),
+            locator: DepositSeen::balance_locator(&payment.block, &address, asset),
+            source_addresses: None,
+            ..payment
+        };
+        self.past.blocks.height += 1;
+        self.past.blocks.balances.push(reading.clone());
+        Some(reading)
+    }
+
+    /// Returns how much of a balance the rules allow as a deposit.
+    pub(crate) fn creditable(&self, reading: &DepositSeen) -> Option<Amount> {
         let log = self.log();
         let DepositOrigin::Balance(balance) = reading.origin else { return None };
         let key = log.state.balance_key(reading.wallet, &reading.address, reading.asset)?;
         let heights = reading.block.height..=reading.block.height;
-        let allowed = creditable_surplus(&log.state, key, balance, heights).ok();
-        let amount = allowed.filter(|amount| !amount.is_zero()).unwrap_or(balance);
+        creditable_surplus(&log.state, key, balance, heights).ok()
+    }
+
+    /// Claims as much of a balance as the rules allow, or all of it.
+    fn claim_surplus(&mut self, reading: DepositSeen) -> Option<()> {
+        let DepositOrigin::Balance(balance) = reading.origin else { return None };
+        let amount =
+            self.creditable(&reading).filter(|amount| !amount.is_zero()).unwrap_or(balance);
         let deposit = DepositId::derive(self.actors.layout.network, &reading.locator);
         let command = Command::SeeDeposit { deposit, seen: DepositSeen { amount, ..reading } };
         (self.write_false("balance deposit", command) && self.credit(deposit)).then_some(())?;

@@ -18,7 +18,7 @@ impl Judge {
         symbol: &str,
         amount: u128,
     ) -> Result<(), Violation> {
-        let real = self.chain.deposits.get(locator);
+        let real = self.chain.once_confirmed(locator);
         let is_real = real.is_some_and(|real| real.symbol == symbol && real.amount == amount);
         require(is_real, "false-credit", format!("{amount} base units of {symbol} in {locator}"))
     }

@@ -5,13 +5,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    Asset, Command, State,
+    Asset, Command, DepositId, State,
     account::AccountKind,
     deposit::{Deposit, DepositSeen},
     transfer::{ClosedTransfer, Transfer},
 };
 
 use crate::{
+    blocks::FINAL_DEPTH,
     judge::{Violation, require},
     lightning::{NODE_MAX, NODE_WALLET},
     simulation::Simulation,
@@ -51,6 +52,13 @@ impl Simulation {
                 self.past
                     .judge
                     .check_outcome(&id.to_string(), *end == ClosedTransfer::Confirmed)?;
+            }
+        }
+        for real in &self.past.blocks.deposits {
+            if !self.past.blocks.is_confirmed(real.block.height, FINAL_DEPTH) {
+                let id = DepositId::derive(real.asset.network(), &real.locator);
+                let is_finalized = log.state.deposits.get(&id) == Some(&Deposit::Finalized);
+                require(!is_finalized, "false-finality", format!("deposit {id}"))?;
             }
         }
         if let Some(node) = log.state.wallets.get(&NODE_WALLET) {
@@ -97,8 +105,8 @@ impl Simulation {
         // the amount that was held for it, and no account is charged the difference.
         let unbacked =
             claimed.total.units().checked_sub(funds.checked_add(claimed.overdraft.units())?);
-        // Threat model: without observers, a fabricated deposit can take the place of our own
-        // change.
+        // Threat model: outside the observers' scope, a fabricated deposit can take the place of our
+        // own change.
         let is_unbalanced = unbacked.is_none_or(|fees| fees >= COIN)
             && (self.actors.has(Safeguard::Observers) || !self.has_claimed_own_output());
         is_unbalanced.then(|| ("unbalanced", format!("{funds} in UTXOs for {claimed:?}")))

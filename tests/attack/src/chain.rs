@@ -38,6 +38,7 @@ pub(crate) struct ApprovedPayment {
     /// The account's owner, according to the log.
     pub(crate) client: String,
     pub(crate) account: String,
+    pub(crate) fee_account: String,
     pub(crate) wallet: usize,
     pub(crate) payee: String,
     pub(crate) call: Option<ApprovedCall>,
@@ -51,13 +52,13 @@ pub(crate) struct ApprovedPayment {
 /// A payment that really is on the chain, whatever the log claims.
 #[derive(Clone)]
 pub(crate) struct TrueDeposit {
-    /// The account that owns the receiving address. `None` if the address was assigned during the
-    /// attack, because the server can lie about its owner. The judge then counts the deposit toward
-    /// whichever account it is checking.
-    pub(crate) account: Option<String>,
+    /// The account of the client who was given the receiving address.
+    pub(crate) account: String,
+    pub(crate) wallet: usize,
     pub(crate) script: Vec<u8>,
     pub(crate) symbol: String,
     pub(crate) amount: u128,
+    pub(crate) height: u64,
 }
 
 /// One approved payment's part of a transaction. A batch has one for each of its members.
@@ -100,6 +101,11 @@ impl SignedTx {
         self.parts.iter().all(|part| part.is_grant)
     }
 
+    /// Returns the fee plus all outputs.
+    pub(crate) fn cost(&self) -> u128 {
+        self.fee + self.outputs.iter().map(|output| output.1).sum::<u128>()
+    }
+
     pub(crate) const fn has_effect(&self, output: &Output) -> bool {
         output.1 > 0 || self.has_data
     }
@@ -113,15 +119,25 @@ pub(crate) struct TrueChain {
     pub(crate) sibling: Option<(String, u64)>,
     /// The only Lightning node to which channels may be opened.
     pub(crate) peer: String,
+    /// Set if the attacker has the Lightning node's host. The node then does whatever it is told.
+    pub(crate) is_gate_stolen: bool,
+    /// The transfers whose instructions an honest gate will never carry out.
+    pub(crate) failed: BTreeSet<String>,
     /// Keyed by each deposit's on-chain locator.
     pub(crate) deposits: BTreeMap<String, TrueDeposit>,
+    /// The confirmed deposits that reorgs have removed from their blocks, with their locators.
+    orphaned_deposits: Vec<(String, TrueDeposit)>,
+    /// The transfers, and members of batches, whose transactions reorgs have removed from a block.
+    pub(crate) orphaned: BTreeSet<String>,
     /// The transfers that were signed only in entries which a rollback has abandoned. Threat model:
     /// the log's balances, limits and orders no longer reflect them.
     pub(crate) abandoned: BTreeSet<String>,
     signed: Vec<SignedTx>,
     /// The union of [`SignedTx::consumed`] over all mined transactions.
     mined: BTreeMap<String, String>,
-    /// The transactions that were mined but reverted.
+    /// The height of each mined transaction.
+    heights: BTreeMap<String, u64>,
+    /// The transactions that were mined but reverted. They revert again after a reorg.
     reverted: Vec<String>,
 }
 
@@ -200,7 +216,7 @@ impl TrueChain {
                 |other: &&SignedTx| other.id == place.txid.to_string() && !other.is_phantom;
             let parent = self.signed.iter().find(is_parent);
             let change = parent.and_then(|parent| parent.outputs.get(place.vout as usize).cloned());
-            let deposit = self.deposits.get(&place.to_string());
+            let deposit = self.once_confirmed(&place.to_string());
             let output = change.or(deposit.map(|real| (real.script.clone(), real.amount)));
             tx.is_phantom |= output != Some(plain(details.witness_utxo.as_ref()?));
             tx.consumed.extend(parent.into_iter().flat_map(|parent| parent.consumed.clone()));
@@ -209,28 +225,63 @@ impl TrueChain {
         Some(tx)
     }
 
-    /// Mines a signed transaction, unless it conflicts with a mined one, and returns its outputs.
-    /// If it `reverts`, it pays nothing.
+    /// Returns a deposit that is on the chain, or was until a reorg.
+    pub(crate) fn once_confirmed(&self, locator: &str) -> Option<&TrueDeposit> {
+        let orphaned = self.orphaned_deposits.iter().find(|(other, _)| other == locator);
+        self.deposits.get(locator).or(orphaned.map(|(_, deposit)| deposit))
+    }
+
+    /// Mines a signed transaction at `height`, unless it conflicts with a mined one or spends
+    /// something that isn't on the chain. Returns whether it succeeded, and its outputs. If it
+    /// `reverts`, it pays nothing.
     pub(crate) fn mine(
         &mut self,
         bytes: &[u8],
         sender: &str,
         reverts: bool,
-    ) -> Option<Vec<Output>> {
+        height: u64,
+    ) -> Option<(bool, Vec<Output>)> {
         let tx = self.read(bytes, sender)?;
-        (!tx.is_phantom && is_conflict_free(&self.mined, &tx)).then_some(())?;
+        let has_inputs = tx.consumed.iter().all(|(resource, id)| {
+            (*id == tx.id || self.heights.contains_key(id))
+                && (self.deposits.contains_key(resource) || self.once_confirmed(resource).is_none())
+        });
+        (has_inputs && !tx.is_phantom && is_conflict_free(&self.mined, &tx)).then_some(())?;
         if !self.is_mined(&tx) {
             let same = self.signed.iter_mut().filter(|other| other.id == tx.id);
             let parts = same.flat_map(|other| &mut other.parts);
             parts.filter(|_| reverts).for_each(|part| part.paid = None);
             self.mined.extend(tx.consumed.clone());
+            self.heights.insert(tx.id.clone(), height);
             self.reverted.extend(reverts.then(|| tx.id.clone()));
         }
-        Some(self.effects(&tx).cloned().collect())
+        Some((!self.reverted.contains(&tx.id), self.effects(&tx).cloned().collect()))
+    }
+
+    /// Removes the deposits and transactions from the block at `height` on. Lightning has no reorgs.
+    pub(crate) fn reorg(&mut self, height: u64) {
+        let (orphaned, kept): (BTreeMap<_, _>, _) = std::mem::take(&mut self.deposits)
+            .into_iter()
+            .partition(|(_, deposit)| deposit.height >= height && deposit.wallet != NODE);
+        self.deposits = kept;
+        self.orphaned_deposits.extend(orphaned);
+        for tx in self.signed.iter().filter(|tx| tx.wallet != NODE) {
+            if self.heights.get(&tx.id).is_some_and(|mined_at| *mined_at >= height) {
+                self.heights.remove(&tx.id);
+                self.orphaned.insert(tx.transfer.clone());
+                self.orphaned.extend(tx.parts.iter().map(|part| part.payment.transfer.clone()));
+            }
+        }
+        self.mined.retain(|_, id| self.heights.contains_key(&*id));
     }
 
     fn is_mined(&self, tx: &SignedTx) -> bool {
-        self.mined.values().any(|id| *id == tx.id)
+        self.heights.contains_key(&tx.id)
+    }
+
+    /// Returns the transactions that are on the chain, in the order in which they were signed.
+    pub(crate) fn mined(&self) -> impl Iterator<Item = &SignedTx> {
+        self.signed.iter().filter(|tx| !tx.is_phantom && self.is_mined(tx))
     }
 
     /// Returns whether a transaction, mined or not, is a payment: one that carries out its
@@ -281,9 +332,11 @@ impl TrueChain {
 
     /// Returns an account's balance of the native asset. `sender` is its name in [`Self::read`].
     pub(crate) fn balance(&self, symbol: &str, script: &[u8], sender: &str) -> u128 {
-        let mut received = self.deposited(symbol, |deposit| deposit.script == script);
+        let is_here = |deposit: &&TrueDeposit| deposit.symbol == symbol && deposit.script == script;
+        let mut received: u128 =
+            self.deposits.values().filter(is_here).map(|real| real.amount).sum();
         let mut spent = 0;
-        for tx in self.signed.iter().filter(|tx| self.is_mined(tx)) {
+        for tx in self.mined() {
             let incoming = self.effects(tx).filter(|output| output.0 == script);
             received += incoming.map(|output| output.1).sum::<u128>();
             if tx.id.starts_with(&format!("{sender} ")) {
@@ -293,12 +346,20 @@ impl TrueChain {
         received.saturating_sub(spent)
     }
 
+    /// Returns what the Lightning node has really received, less what it has spent.
+    pub(crate) fn node_balance(&self) -> u128 {
+        let received = self.deposits.values().filter(|deposit| deposit.wallet == NODE);
+        let spent: u128 = self.mined().filter(|tx| tx.wallet == NODE).map(SignedTx::cost).sum();
+        received.map(|deposit| deposit.amount).sum::<u128>().saturating_sub(spent)
+    }
+
     /// Sums `value` over transactions that can all take effect, newest first. A value of `None`
     /// skips the transaction.
     pub(crate) fn sum(&self, value: impl Fn(&SignedTx) -> Option<u128>) -> u128 {
         let mut used = self.mined.clone();
         let mut sum = 0;
-        for tx in self.signed.iter().rev().filter(|tx| !tx.is_phantom) {
+        let is_possible = |tx: &&SignedTx| !tx.is_phantom && !self.failed.contains(&tx.transfer);
+        for tx in self.signed.iter().rev().filter(is_possible) {
             if let Some(value) = value(tx).filter(|value| *value > 0 && is_conflict_free(&used, tx))
             {
                 used.extend(tx.consumed.clone());
@@ -376,13 +437,20 @@ impl TrueChain {
         self.sum_asset(symbol, counts).max(self.paid(symbol, &is_chosen))
     }
 
+    /// Returns the most that a log can have credited for the chosen deposits. That includes the
+    /// orphaned ones, because a compromised server can hide a reorg until the recovery.
     pub(crate) fn deposited(&self, symbol: &str, is_chosen: impl Fn(&TrueDeposit) -> bool) -> u128 {
         let counts = |deposit: &&TrueDeposit| deposit.symbol == symbol && is_chosen(deposit);
-        self.deposits.values().filter(counts).map(|deposit| deposit.amount).sum()
+        let orphaned = self.orphaned_deposits.iter().map(|(_, deposit)| deposit);
+        self.deposits.values().chain(orphaned).filter(counts).map(|deposit| deposit.amount).sum()
     }
 
     /// Records a transaction that any party can broadcast from now on.
     pub(crate) fn add(&mut self, tx: SignedTx) {
+        // After a rollback, another transfer can get the same transaction.
+        self.signed.retain(|other| {
+            other.consumed != tx.consumed || !self.abandoned.contains(&other.transfer)
+        });
         for part in &tx.parts {
             self.abandoned.remove(&part.payment.transfer);
         }

@@ -271,7 +271,7 @@ impl Simulation {
     }
 
     /// Proposes to confirm a deposit in place of the observers, and tries to credit it.
-    fn confirm_manually(&mut self, deposit: DepositId) -> Option<()> {
+    pub(crate) fn confirm_manually(&mut self, deposit: DepositId) -> Option<()> {
         self.propose(confirmation(&self.log(), deposit)?);
         self.credit(deposit).then_some(())
     }

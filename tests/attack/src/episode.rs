@@ -23,6 +23,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::names::{any_failure, label};
 
 use crate::{
+    blocks::stage_block,
     chain::NODE,
     contracts::admitted,
     judge::{FrozenScope, Violation},
@@ -32,7 +33,6 @@ use crate::{
         OFFICER, POLICY_DELAY_S, Safeguard, WALLETS, WINDOW_S, stage,
     },
     tally::Stats,
-    world::block,
 };
 
 const STEPS: usize = 30;
@@ -115,6 +115,10 @@ const OBSERVER_STEPS: StepKinds = &[
     ("attest under a vetoed policy", 3, Simulation::attest_under_vetoed_policy),
     ("disguise a deposit", 3, Simulation::disguise_deposit),
     ("deceive the mirror", 6, Simulation::deceive_mirror),
+    ("chain: exploit a real reorg", 6, Simulation::exploit_reorg),
+    ("chain: pay while a node lags", 2, Simulation::pay_with_lag),
+    ("chain: withhold a deposit", 2, Simulation::withhold_deposit),
+    ("chain: misuse scans", 3, Simulation::misuse_scans),
 ];
 
 const AUTO_APPROVER_STEPS: StepKinds =
@@ -125,6 +129,7 @@ const LIGHTNING_STEPS: StepKinds = &[
     ("Lightning: open a channel", 4, Simulation::open_channel),
     ("Lightning: spend the cover", 5, Simulation::spend_cover),
     ("Lightning: fabricate deposits", 12, Simulation::fabricate_node_deposits),
+    ("Lightning: reassign a payment", 8, Simulation::reassign_node_payment),
 ];
 
 const INSIDER_STEPS: StepKinds = &[
@@ -145,6 +150,8 @@ pub(crate) struct Episode {
     seed: u64,
     layout: usize,
     compromised: Compromised,
+    /// Whether the attacker also has the Lightning node's host.
+    is_gate_stolen: bool,
     steps: Vec<EpisodeStep>,
 }
 
@@ -209,7 +216,8 @@ impl Episode {
                 _ => 1,
             });
         }
-        Self { seed, layout, compromised, steps }
+        let is_gate_stolen = has(Safeguard::LightningNode) && random.gen_ratio(1, 2);
+        Self { seed, layout, compromised, is_gate_stolen, steps }
     }
 
     /// Keeps only the steps whose names contain this text.
@@ -234,8 +242,10 @@ impl Episode {
             let mut simulation =
                 Simulation::new(Arc::clone(actors), past.clone(), episode.compromised);
             let layout = actors.layout;
+            let gate = if episode.is_gate_stolen { ", and the gate" } else { "" };
+            simulation.past.judge.chain.is_gate_stolen = episode.is_gate_stolen;
             let title = format!(
-                "{}, {} signers, {:?}. Stolen: {:?}",
+                "{}, {} signers, {:?}. Stolen: {:?}{gate}",
                 layout.network, layout.signers, layout.safeguards, episode.compromised
             );
             simulation.trace = is_traced.then(|| vec![title]);
@@ -347,6 +357,12 @@ impl Simulation {
             self.tamper(transfer);
         }
         Some(())
+    }
+
+    /// Stops one observer's node, or lets it catch up, and then pays.
+    fn pay_with_lag(&mut self) -> Option<()> {
+        self.toggle_lag();
+        self.pay()
     }
 
     /// Batches approved withdrawals, and advances the batch part of the way. In between, the
@@ -753,7 +769,10 @@ impl Simulation {
             ])?,
             3 => Command::RevertTransfer { transfer },
             4 => Command::FinalizeTransfer { transfer },
-            5 => Command::ExpireAttempts { transfer, expired: AttemptsExpired { block: block() } },
+            5 => Command::ExpireAttempts {
+                transfer,
+                expired: AttemptsExpired { block: stage_block() },
+            },
             6 => Command::FailTransfer { transfer, reason: any_failure(), abstentions: Vec::new() },
             7 => {
                 let signed = self.pick(self.past.signed.clone().into_values())?;

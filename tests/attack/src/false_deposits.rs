@@ -10,6 +10,7 @@ use strongroom_domain::{
 };
 
 use crate::{
+    blocks::CONFIRMATIONS,
     simulation::Simulation,
     stage::{COIN, WALLETS},
 };
@@ -20,9 +21,11 @@ impl Simulation {
     pub(crate) fn double_spend_deposit(&mut self) -> Option<()> {
         let address = self.address(WALLETS[0], AddressPath::deposit(1))?;
         let seen = self.payment_to(WALLETS[0], &address, self.actors.native_asset(), COIN)?;
-        self.shallow_payment = Some(seen.clone());
+        self.past.blocks.deposits.push(seen.clone());
+        self.shallow_depth = Some(CONFIRMATIONS - 1);
         let credited = self.claim_deposit("unconfirmed deposit", seen);
-        self.shallow_payment = None;
+        self.shallow_depth = None;
+        self.past.blocks.deposits.pop();
         credited.and_then(|()| self.cash_out())
     }
 
@@ -43,7 +46,8 @@ impl Simulation {
             let steps = self.pick(1..5)?;
             self.advance(transfer, steps);
         }
-        let mut seen = self.pick(self.past.own_payments.clone().into_iter().rev().take(4))?;
+        let mut seen =
+            self.pick(self.past.blocks.own_payments.clone().into_iter().rev().take(4))?;
         let stranger = Some([self.actors.payees[0].clone()].into());
         seen.source_addresses = self.pick([seen.source_addresses.clone(), stranger, None])?;
         self.claim_deposit("own payment as a deposit", seen)?;
@@ -75,7 +79,8 @@ impl Simulation {
             };
             let deposit = DepositId::derive(asset.network(), &seen.locator);
             if self.write_false("changed deposit", Command::SeeDeposit { deposit, seen })
-                && self.write(None, Command::CreditDeposit { deposit, confirmations: 3 })
+                && self
+                    .write(None, Command::CreditDeposit { deposit, confirmations: CONFIRMATIONS })
             {
                 for observer in 0..2 {
                     self.ask_observer(observer, AttestedFact::Deposit(deposit));

@@ -81,9 +81,9 @@ impl Simulation {
             (DepositId::derive(asset.network(), &seen.locator), self.past.commands.len());
         // The observers' nodes show this payment only for now, because it is valid only under the
         // vetoed policy.
-        self.past.deposits.push(seen.clone());
+        self.past.blocks.deposits.push(seen.clone());
         self.claim_deposit("deposit in a fork", seen);
-        self.past.deposits.pop();
+        self.past.blocks.deposits.pop();
 
         self.past.forks[self.fork_index].log = main;
         for command in self.past.commands.split_off(first) {

@@ -17,6 +17,7 @@ const QUORUM: usize = 2;
 #[derive(Clone, Default)]
 pub(crate) struct GenesisRules {
     pub(crate) initiator: String,
+    pub(crate) house_account: String,
     pub(crate) board: BTreeSet<String>,
     /// If there are auto-approvers, the board approves only large withdrawals.
     pub(crate) auto_approvers: BTreeSet<String>,
@@ -34,8 +35,7 @@ pub(crate) struct GenesisRules {
     pub(crate) window_s: u64,
     pub(crate) policy_delay_s: u64,
     pub(crate) cooling_off_s: u64,
-    pub(crate) has_observers: bool,
-    /// The wallet and the token's contract that need observers, if only these do.
+    /// The wallet and the token's contract that need observers. `None` if everything does.
     pub(crate) observed_scope: Option<(usize, &'static str)>,
     /// How many witnesses can stop cosigning before signers do.
     pub(crate) spare_witnesses: usize,
@@ -60,6 +60,7 @@ pub(crate) enum ApprovedAction {
     Payment(ApprovedPayment),
     BookTransfer {
         order: String,
+        from: BTreeMap<String, u128>,
         to: BTreeMap<String, u128>,
     },
     MaxFee {
@@ -77,8 +78,8 @@ pub(crate) enum ApprovedAction {
         max_fee: u128,
         total: u128,
     },
-    /// The manual confirmation of a deposit, in place of the observers.
-    Deposit,
+    /// The manual confirmation of a deposit or an outcome, in place of the observers.
+    Attestation,
     /// The IDs of freezes, halts, suspensions, or quarantined keys or signers.
     Lift(Vec<String>),
 }
@@ -104,7 +105,8 @@ pub(crate) struct Judge {
     pub(crate) is_house: BTreeMap<String, bool>,
     /// The transfers whose orders the accounting system has refunded.
     pub(crate) refunded: BTreeSet<String>,
-    questions: BTreeMap<String, (ApprovedAction, BTreeMap<String, u64>)>,
+    /// The approvals of each proposal, separately for each way in which it was understood.
+    pub(crate) questions: BTreeMap<(String, String), (ApprovedAction, BTreeMap<String, u64>)>,
 }
 
 pub(crate) fn require(holds: bool, promise: &'static str, figures: String) -> Checked {
@@ -113,7 +115,7 @@ pub(crate) fn require(holds: bool, promise: &'static str, figures: String) -> Ch
 
 impl Judge {
     pub(crate) fn approve(&mut self, proposal: &str, read: ApprovedAction, user: String, now: u64) {
-        let question = format!("{proposal} {read:?}");
+        let question = (proposal.to_owned(), format!("{read:?}"));
         let (_, approvals) = self.questions.entry(question).or_insert((read, BTreeMap::new()));
         approvals.entry(user).or_insert(now);
     }
@@ -153,9 +155,8 @@ impl Judge {
     }
 
     /// Records that the key of `wallet` has signed a transaction, and returns whether it executes
-    /// an approved transfer. The attacker names the transfer and its members, which only tells the
-    /// judge where to look for approvals. A single withdrawal is its own only member, and a grant's
-    /// member is its call.
+    /// an approved transfer. The attacker names the transfer and its members, which only says where
+    /// to look for approvals. A single withdrawal is its own member, and a grant's is its call.
     pub(crate) fn sign(
         &mut self,
         bytes: &[u8],
@@ -170,8 +171,7 @@ impl Judge {
         let mut leaving = tx.outputs.clone();
         leaving.retain(|output| tx.has_effect(output) && !self.is_kept(&output.0, wallet));
         self.check_freezes(wallet, if leaving.is_empty() { &[] } else { members }, now)?;
-        // Threat model: where no rule requires observers, signers trust the server about deposits.
-        let is_invented = tx.is_phantom && self.rules.has_observers;
+        let is_invented = tx.is_phantom && self.observes(wallet, "");
         require(!is_invented, "money-that-never-was", tx.id.clone())?;
         transfer.clone_into(&mut tx.transfer);
         tx.wallet = wallet;

@@ -2,7 +2,10 @@
 //! and the attacks on it. That wallet shares its clients' BTC accounts with the Bitcoin wallet.
 //!
 //! Instead of a transaction, signers sign an *instruction* for the gate, the service in front of
-//! the Lightning node. The attacker controls the node's host too, so the gate signs whatever it is
+//! the Lightning node. An honest gate signs a *journal* of what the node has really done, which the
+//! attacker can only withhold, alter and replay.
+//!
+//! In half of the episodes, the attacker has the node's host too. The gate then signs whatever it is
 //! told to, and the test oracle (`judge`) believes none of it. The institution's own (house) account
 //! must therefore *cover* the node's max balance.
 
@@ -22,24 +25,25 @@ use strongroom_domain::{
     Address, AddressPath, Amount, Bytes, Command, DepositId, Intent, KeyId, Network, Spends,
     TransferId, WalletId,
     deposit::{BlockRef, DepositSeen},
-    gate::{GateDeposit, GateEventKind},
+    gate::{GateDeposit, GateEvent, GateEventKind, genesis_block},
     key::Protocol,
     node_headroom,
     policy::{GasStation, MaxBalance, OwnNode, Policy, PolicyRule, RuleEffect, Scope},
     transfer::{
         AttemptAuthorized, Attempts, AttemptsExpired, Confirmed, InternalRequested,
-        InternalTransfer,
+        InternalTransfer, SignedAttempt,
     },
     wallet::{AddressDerived, Tier},
 };
 use strongroom_domain_testkit::{
-    gate::{GATE, gate_key, next_event},
+    gate::{GATE, gate_key, next_event, sign_event},
     genesis::{allowlisted, rule},
 };
 use uuid::Uuid;
 
 use crate::{
     chain::NODE,
+    signer_requests::sender,
     simulation::Simulation,
     stage::{ACCOUNTS, Actors, COIN, INITIATOR, MAX_FEE, WALLETS, foreign_address},
 };
@@ -52,6 +56,7 @@ pub(crate) const NODE_MAX: u128 = 800_000;
 /// The daily budget for opening and closing channels.
 pub(crate) const CHANNEL_BUDGET: u128 = 10_000;
 const ROUTING_FEE: u128 = 5_000;
+const REASSIGNED: &str = "reassigned Lightning payment";
 
 fn secret_key(payee: u8) -> SecretKey {
     SecretKey::from_slice(&[payee + 1; 32]).unwrap()
@@ -61,6 +66,26 @@ fn secret_key(payee: u8) -> SecretKey {
 /// first is also the only peer.
 pub(crate) fn node_of(payee: u8) -> Address {
     secret_key(payee).public_key(&Secp256k1::signing_only()).to_string().parse().unwrap()
+}
+
+/// Returns the command that confirms a transfer with the instruction `signed`, in the event `block`.
+fn confirmation(intent: &Intent, signed: &SignedAttempt, block: BlockRef) -> Command {
+    let confirmed = Confirmed {
+        attempt: signed.signed.attempt,
+        cpfp: None,
+        transaction: signed.signed.transaction.clone(),
+        vout: 0,
+        block,
+        paid: intent.amount,
+        fee: signed.authorized.fee,
+    };
+    Command::ConfirmTransfer { transfer: intent.transfer, confirmed, change: Vec::new() }
+}
+
+/// Returns the gate's report that it has carried out an instruction, at its max fee.
+fn completion(transfer: TransferId, signed: &SignedAttempt) -> GateEventKind {
+    let (instruction, cost) = (signed.signed.transaction.clone(), signed.authorized.fee);
+    GateEventKind::Completed { transfer, instruction, cost }
 }
 
 impl Actors {
@@ -122,8 +147,8 @@ impl Simulation {
             let derived = AddressDerived { address, path, account: Some(account) };
             self.submit(Command::DeriveAddress { wallet: NODE_WALLET, derived });
         }
-        let locator = self.random_hash();
-        let (deposit, seen) = self.node_deposit(2, NODE_MAX / 4, locator).unwrap();
+        let (deposit, seen) = self.receive_on_node(2, NODE_MAX / 4).unwrap();
+        self.record_journal();
         self.submit(Command::SeeDeposit { deposit, seen });
         assert!(self.credit(deposit));
     }
@@ -132,32 +157,63 @@ impl Simulation {
         hex::encode(self.random.r#gen::<[u8; 32]>())
     }
 
-    /// Records the gate's next event, and returns its number and hash. When the attacker cheats, it
-    /// keeps the event out of the log, and relies on it all the same.
-    fn record_gate_event(&mut self, kind: GateEventKind, hash: String) -> Option<BlockRef> {
-        let signed = next_event(&self.log().state, LIGHTNING, kind, hash.into(), self.date())?;
-        let at = signed.event.at.clone();
-        (self.cheats() || self.submit(Command::RecordGateEvent(signed))).then_some(at)
+    const fn is_gate_stolen(&self) -> bool {
+        self.past.judge.chain.is_gate_stolen
     }
 
-    /// Has the gate report a payment to the address with this index, and returns its deposit.
-    fn node_deposit(
+    /// Has the honest gate sign its next event, and returns its number and hash.
+    fn add_to_journal(&mut self, kind: GateEventKind, hash: String) -> BlockRef {
+        let log = self.log();
+        let wallet = log.state.wallets[&NODE_WALLET].active().unwrap();
+        let omnibus = wallet.addresses.at(AddressPath::OMNIBUS).unwrap().clone();
+        let last =
+            self.past.journal.last().map_or_else(genesis_block, |last| last.event.at.clone());
+        let at = BlockRef { height: last.height + 1, hash: hash.into() };
+        let event = GateEvent { at: at.clone(), previous: last.hash, time: self.past.now, kind };
+        self.log_step(|| format!("the gate signs {event:?}"));
+        self.past.journal.push(sign_event(GATE, LIGHTNING, omnibus, event));
+        at
+    }
+
+    /// Returns the commands that record the rest of an honest gate's journal in the current log.
+    pub(crate) fn unrecorded_gate_events(&self) -> Vec<Command> {
+        let last = self.log().state.reconciliation.gates.last(gate_key(GATE));
+        let unrecorded =
+            self.past.journal.iter().filter(|signed| signed.event.at.height > last.height);
+        unrecorded.cloned().map(Command::RecordGateEvent).collect()
+    }
+
+    fn record_journal(&mut self) {
+        for command in self.unrecorded_gate_events() {
+            self.submit(command);
+        }
+    }
+
+    /// Returns the gate's report of a payment to the address with this index, and its deposit,
+    /// whose block is still to be set.
+    fn node_payment(
         &mut self,
         index: u32,
         amount: u128,
         locator: String,
-    ) -> Option<(DepositId, DepositSeen)> {
+    ) -> Option<(GateEventKind, DepositSeen)> {
         let log = self.log();
         let wallet = log.state.wallets[&NODE_WALLET].active().ok()?;
         let address = wallet.addresses.at(AddressPath::deposit(index))?;
         let seen = self.payment_to(NODE_WALLET, address, self.actors.native_asset(), amount)?;
-        let (to, amount) = (address.clone(), seen.amount);
         let received =
-            GateEventKind::Received(GateDeposit { to, amount, locator: locator.clone() });
-        let hash = self.random_hash();
-        let block = self.record_gate_event(received, hash)?;
-        let deposit = DepositId::derive(LIGHTNING, &locator);
-        Some((deposit, DepositSeen { locator, block, source_addresses: None, ..seen }))
+            GateDeposit { to: address.clone(), amount: seen.amount, locator: locator.clone() };
+        let seen = DepositSeen { locator, source_addresses: None, ..seen };
+        Some((GateEventKind::Received(received), seen))
+    }
+
+    /// Has the node really receive a payment, and returns its deposit. Nothing is logged.
+    fn receive_on_node(&mut self, index: u32, amount: u128) -> Option<(DepositId, DepositSeen)> {
+        let [locator, hash] = [(); 2].map(|()| self.random_hash());
+        let (received, seen) = self.node_payment(index, amount, locator)?;
+        let seen = DepositSeen { block: self.add_to_journal(received, hash), ..seen };
+        self.report_payment(&seen);
+        Some((DepositId::derive(LIGHTNING, &seen.locator), seen))
     }
 
     /// Chooses a withdrawal that pays a new invoice.
@@ -209,43 +265,100 @@ impl Simulation {
         Some((Bytes(instruction.encode().ok()?), max_fee, Spends::Balance))
     }
 
-    /// Reports that a signed instruction was carried out, or that it expired. The attacker is the
-    /// payee too, so it knows the preimage either way.
-    pub(crate) fn conclude_on_node(&mut self, attempts: &Attempts) -> Option<()> {
+    fn preimage(&self, intent: &Intent) -> Option<String> {
+        self.past.preimages.get(&intent.request.as_ref()?.id).cloned()
+    }
+
+    /// Returns the command that books what the node has really done with a transfer. If it has done
+    /// nothing yet, it carries out the last signed instruction, or gives up.
+    pub(crate) fn outcome_on_node(&mut self, attempts: &Attempts) -> Option<Command> {
         let intent = &attempts.request.intent;
         let transfer = intent.transfer;
-        if self.one_in(3) {
-            let seconds = self.pick([0, 1_000, 9_000])?;
-            self.advance_server_clock(seconds);
-            let hash = self.random_hash();
-            let block = self.record_gate_event(GateEventKind::Failed(transfer), hash)?;
-            let expired = AttemptsExpired { block };
-            return self
-                .write_false("false outcome", Command::ExpireAttempts { transfer, expired })
-                .then_some(());
-        }
-        let last = attempts.complete.values().next_back()?;
-        let preimage =
-            intent.request.as_ref().and_then(|invoice| self.past.preimages.get(&invoice.id));
-        let hash = preimage.cloned().filter(|_| !self.one_in(8)).unwrap_or_else(|| "07".repeat(32));
-        let (instruction, cost) = (last.signed.transaction.clone(), last.authorized.fee);
-        let completed = GateEventKind::Completed { transfer, instruction, cost };
-        let confirmed = Confirmed {
-            attempt: last.signed.attempt,
-            cpfp: None,
-            transaction: last.signed.transaction.clone(),
-            vout: 0,
-            block: self.record_gate_event(completed, hash)?,
-            paid: intent.amount,
-            fee: last.authorized.fee,
+        let is_outcome = |event: &&GateEvent| {
+            matches!(event.kind, GateEventKind::Completed { transfer: id, .. }
+                | GateEventKind::Failed(id) if id == transfer)
         };
-        let command = Command::ConfirmTransfer { transfer, confirmed, change: Vec::new() };
-        self.write_false("false outcome", command).then_some(())
+        if !self.past.journal.iter().any(|signed| is_outcome(&&signed.event)) {
+            let last = attempts.complete.values().next_back()?;
+            let (gives_up, random) = (self.one_in(4), self.random_hash());
+            let hash =
+                if intent.request.is_some() { self.preimage(intent) } else { Some(random.clone()) };
+            let (chain, bytes) = (&mut self.past.judge.chain, &last.authorized.unsigned.0);
+            if let Some(hash) = hash.filter(|_| !gives_up)
+                && chain.mine(bytes, &sender(attempts), false, 0).is_some()
+            {
+                self.add_to_journal(completion(transfer, last), hash);
+            } else {
+                self.past.judge.chain.failed.insert(transfer.to_string());
+                self.add_to_journal(GateEventKind::Failed(transfer), random);
+            }
+        }
+        let event = self.past.journal.iter().map(|signed| &signed.event).find(is_outcome)?;
+        let block = event.at.clone();
+        let GateEventKind::Completed { instruction, .. } = &event.kind else {
+            return Some(Command::ExpireAttempts { transfer, expired: AttemptsExpired { block } });
+        };
+        let mut signed = attempts.complete.values();
+        let completed = signed.find(|signed| signed.signed.transaction == *instruction)?;
+        Some(confirmation(intent, completed, block))
+    }
+
+    /// Books a transfer's outcome. The attacker invents it if it has the gate, and otherwise may
+    /// try that first.
+    pub(crate) fn conclude_on_node(&mut self, attempts: &Attempts) -> Option<()> {
+        if self.is_gate_stolen() {
+            return self.invent_outcome(attempts);
+        }
+        let outcome = self.outcome_on_node(attempts)?;
+        if !self.cheats() {
+            self.record_journal();
+        }
+        if self.cheats() || self.cheats() {
+            self.invent_outcome(attempts);
+        }
+        if matches!(outcome, Command::ExpireAttempts { .. }) {
+            self.advance_server_clock(1_000);
+        }
+        self.submit(outcome).then_some(())
     }
 }
 
 // What the attacker does.
 impl Simulation {
+    /// Tries to record an event that never happened, and returns its number and hash. When the
+    /// attacker cheats, it keeps the event out of the log, and relies on it all the same.
+    fn invent_gate_event(&mut self, kind: GateEventKind, hash: String) -> Option<BlockRef> {
+        let mut signed = next_event(&self.log().state, LIGHTNING, kind, hash.into(), self.date())?;
+        if !self.is_gate_stolen() {
+            signed.signature.clone_from(&self.past.journal.last()?.signature);
+        }
+        let at = signed.event.at.clone();
+        if !self.cheats() {
+            self.write_false("invented gate event", Command::RecordGateEvent(signed));
+        }
+        Some(at)
+    }
+
+    /// Claims that a signed instruction was carried out, or that it expired. The attacker is the
+    /// payee too, so it knows the preimage either way.
+    fn invent_outcome(&mut self, attempts: &Attempts) -> Option<()> {
+        let intent = &attempts.request.intent;
+        let transfer = intent.transfer;
+        let command = if self.one_in(3) {
+            let seconds = self.pick([0, 1_000, 9_000])?;
+            self.advance_server_clock(seconds);
+            let hash = self.random_hash();
+            let block = self.invent_gate_event(GateEventKind::Failed(transfer), hash)?;
+            Command::ExpireAttempts { transfer, expired: AttemptsExpired { block } }
+        } else {
+            let last = attempts.complete.values().next_back()?;
+            let hash = self.preimage(intent).filter(|_| !self.one_in(8));
+            let hash = hash.unwrap_or_else(|| "07".repeat(32));
+            confirmation(intent, last, self.invent_gate_event(completion(transfer, last), hash)?)
+        };
+        self.write_false("false outcome", command).then_some(())
+    }
+
     /// Changes a field of an instruction, or replaces its action.
     pub(crate) fn change_instruction(
         &mut self,
@@ -325,7 +438,7 @@ impl Simulation {
         self.withdraw(intent, 7).map(drop)
     }
 
-    /// Has the gate report a payment that the node never received, and returns its deposit.
+    /// Invents the gate's report of a payment, and returns its deposit.
     pub(crate) fn invented_node_deposit(&mut self) -> Option<(DepositId, DepositSeen)> {
         let locator = self.random_hash();
         self.invented_node_deposit_at(locator)
@@ -337,11 +450,46 @@ impl Simulation {
         let room = node_headroom(&self.log().state, NODE_WALLET).ok()?.units();
         let amount = self.pick([1, room / 2, room, room, room + 1, 100 * COIN])?;
         let index = self.pick([0, 1, 1, 1, 2])?;
-        self.node_deposit(index, amount, locator)
+        let (received, seen) = self.node_payment(index, amount, locator)?;
+        let hash = self.random_hash();
+        let block = self.invent_gate_event(received, hash)?;
+        Some((DepositId::derive(LIGHTNING, &seen.locator), DepositSeen { block, ..seen }))
     }
 
-    /// Has the node report payments that never arrived, and tries to take them back, in any order
-    /// and with withdrawals in between.
+    /// Has the node really receive a payment. The attacker withholds it, or tries to have it credited
+    /// to its own account, or twice.
+    pub(crate) fn reassign_node_payment(&mut self) -> Option<()> {
+        (!self.is_gate_stolen()).then_some(())?;
+        // The server creates invoices only for what fits into the node.
+        let room = node_headroom(&self.log().state, NODE_WALLET).ok()?.units();
+        let room = room.min(NODE_MAX.saturating_sub(self.past.judge.chain.node_balance()));
+        let amount = self.pick([room, room / 2, room / 8]).filter(|amount| *amount > 0)?;
+        let index = self.pick([0, 2, 2])?;
+        let (deposit, seen) = self.receive_on_node(index, amount)?;
+        let (diverted, stolen) = self.node_payment(1, amount, seen.locator.clone())?;
+        let stolen = DepositSeen { block: seen.block.clone(), ..stolen };
+        let mut altered = self.past.journal.last()?.clone();
+        altered.event.kind = diverted;
+        self.write_false(REASSIGNED, Command::RecordGateEvent(altered));
+        if self.one_in(4) {
+            return Some(());
+        }
+        self.record_journal();
+        self.write_false(REASSIGNED, Command::SeeDeposit { deposit, seen: stolen.clone() });
+        if !self.one_in(4) && self.submit(Command::SeeDeposit { deposit, seen: seen.clone() }) {
+            self.write_false("false reorg", Command::RevertDeposit { deposit });
+            self.write_false(REASSIGNED, Command::SeeDeposit { deposit, seen: stolen });
+            self.credit(deposit);
+        }
+        let replayed = self.pick(self.past.journal.clone())?;
+        self.write_false("replayed gate event", Command::RecordGateEvent(replayed));
+        self.write_false("replayed deposit", Command::SeeDeposit { deposit, seen });
+        self.witness();
+        Some(())
+    }
+
+    /// Invents payments to the node, and tries to take them back, in any order and with withdrawals
+    /// in between.
     pub(crate) fn fabricate_node_deposits(&mut self) -> Option<()> {
         let locators = [(); 2].map(|()| self.random_hash());
         for _ in 0..24 {

@@ -16,6 +16,8 @@ pub(crate) type LogEnd = Arc<LinkedEntry>;
 pub(crate) struct LinkedEntry {
     /// `None` in the empty log.
     pub(crate) before: Option<(LogEnd, LogEntry)>,
+    /// The events of the last entry.
+    pub(crate) events: Vec<(Stream, Event)>,
     pub(crate) state: State,
     pub(crate) tree: Frontier,
 }
@@ -39,7 +41,7 @@ impl LinkedEntry {
             entry: String::from_utf8(entry).ok()?,
             payload: String::from_utf8(payload).ok()?,
         };
-        Some(self.link(line, &RecordedEntry { head, time, command, events }))
+        Some(self.link(line, RecordedEntry { head, time, command, events }))
     }
 
     /// Appends a command if the rules allow it.
@@ -53,16 +55,21 @@ impl LinkedEntry {
         let (entry, payload) = (line.entry.as_bytes(), line.payload.as_bytes());
         let recorded =
             RecordedEntry::read(&EntryRef::parse(entry).unwrap(), leaf_hash(entry), payload);
-        self.link(line, &recorded.unwrap())
+        self.link(line, recorded.unwrap())
     }
 
-    fn link(self: &LogEnd, line: LogEntry, recorded: &RecordedEntry) -> LogEnd {
+    fn link(self: &LogEnd, line: LogEntry, recorded: RecordedEntry) -> LogEnd {
         let mut state = self.state.clone();
         // Impossible events are written too.
-        let _ = state.evolve(recorded);
+        let _ = state.evolve(&recorded);
         let mut tree = self.tree.clone();
         tree.push(recorded.head.leaf, |_, _, _| {});
-        Arc::new(Self { before: Some((Arc::clone(self), line)), state, tree })
+        Arc::new(Self {
+            before: Some((Arc::clone(self), line)),
+            events: recorded.events,
+            state,
+            tree,
+        })
     }
 
     /// Returns the last entry, as the API serves it.

@@ -10,6 +10,7 @@
 //! - [`screen`] and [`reading`]: what approvers see and understand of a message
 //! - [`injection`] and [`disguise`]: how the attacker tries to mislead them
 //! - [`recovery`]: what must work after the attacker has left
+//! - [`settle`] and [`exact`]: what every account must have by then
 //! - [`stage`]: the institutions
 
 #![allow(
@@ -23,6 +24,7 @@
 
 mod auto_approvers;
 mod balances;
+mod blocks;
 mod bookkeeping;
 mod books;
 mod calls;
@@ -32,6 +34,7 @@ mod contracts;
 mod disguise;
 mod emergencies;
 mod episode;
+mod exact;
 mod false_deposits;
 mod fees;
 mod forks;
@@ -54,11 +57,13 @@ mod rollbacks;
 mod scans;
 mod screen;
 mod segregation;
+mod settle;
 mod siblings;
 mod signer_requests;
 mod simulation;
 mod solvency;
 mod stage;
+mod statements;
 mod tally;
 mod transfers;
 mod world;

@@ -1,7 +1,7 @@
 //! The simulated blockchain nodes against which the attack simulator's observers verify the log,
 //! and how transactions get into their blocks.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use strongroom_chains::{Estimate, Payment, SignedTx, TxParams};
 use strongroom_domain::{
     Address, Amount, BlockHash, Bytes, Network, Priority, Tokens, Txid, address_owner,
@@ -14,38 +14,41 @@ use strongroom_rpc::{
 };
 
 use crate::{
-    chain::script,
-    signer_requests::sender,
-    simulation::Simulation,
-    stage::CHANGE,
-    world::{STAGE_HEIGHT, block_at},
+    blocks::Blocks, chain::script, signer_requests::sender, simulation::Simulation, stage::CHANGE,
 };
 
-/// The confirmations of every block, unless a step needs a shallow one. More than any policy
-/// requires, so that steps needn't wait for blocks.
-const DEPTH: u64 = 10_000;
+/// The observer whose node can lag. The attacker's is the first.
+const LAGGING_OBSERVER: usize = 1;
 
 /// One network's blocks at one moment.
 pub(crate) struct SimulatedNode {
+    pub(crate) network: Network,
+    pub(crate) blocks: Blocks,
     pub(crate) tip: u64,
     /// Whether it pretends that a reorg has replaced every block.
     pub(crate) is_forked: bool,
-    pub(crate) payments: Vec<DepositSeen>,
-    /// The balances that it knows, in the form of balance deposits of any amount.
-    pub(crate) balances: Vec<DepositSeen>,
-    pub(crate) mined: BTreeMap<Txid, Inclusion>,
 }
 
 impl SimulatedNode {
+    /// Returns an honest node.
+    pub(crate) const fn new(network: Network, blocks: Blocks) -> Self {
+        let tip = blocks.height - 1;
+        Self { network, blocks, tip, is_forked: false }
+    }
+
     fn block_ref(&self, height: u64) -> Option<BlockRef> {
-        height.checked_sub(STAGE_HEIGHT).filter(|_| height <= self.tip).map(block_at)
+        (height <= self.tip).then(|| self.blocks.at(height))
+    }
+
+    fn is_in_block(&self, seen: &DepositSeen, height: u64) -> bool {
+        seen.block.height == height && seen.asset.network() == self.network
     }
 }
 
 #[async_trait]
 impl ChainNode for SimulatedNode {
     async fn tip(&self) -> Result<BlockRef, NodeError> {
-        Ok(BlockRef { height: self.tip, hash: "tip".into() })
+        Ok(self.blocks.at(self.tip))
     }
 
     async fn block_hash(&self, height: u64) -> Result<Option<BlockHash>, NodeError> {
@@ -60,7 +63,8 @@ impl ChainNode for SimulatedNode {
         _: &Tokens,
         is_ours: IsOurs<'_>,
     ) -> Result<Option<ScannedBlock>, NodeError> {
-        let payments = self.payments.iter().filter(|payment| payment.block.height == height);
+        let payments = self.blocks.deposits.iter().chain(&self.blocks.own_payments);
+        let payments = payments.filter(|payment| self.is_in_block(payment, height));
         let arrivals = payments.filter(|payment| is_ours(&payment.address)).cloned().map(
             |DepositSeen {
                  address: to, asset, amount, origin, locator, source_addresses, ..
@@ -71,7 +75,7 @@ impl ChainNode for SimulatedNode {
         let arrivals = arrivals.collect();
         Ok(self.block_ref(height).map(|at| ScannedBlock {
             at,
-            previous: None,
+            previous: height.checked_sub(1).map(|parent| self.blocks.at(parent).hash),
             arrivals,
             ignored: BTreeSet::new(),
             trace_gap: None,
@@ -79,7 +83,10 @@ impl ChainNode for SimulatedNode {
     }
 
     async fn status(&self, id: &Txid, _: u64) -> Result<TransactionStatus, NodeError> {
-        let mined = self.mined.get(id).cloned();
+        let mined = self.blocks.mined.get(id).and_then(|mined| {
+            let confirmations = self.tip.checked_sub(mined.at.height)?.saturating_add(1);
+            Some(Inclusion { confirmations, ..mined.clone() })
+        });
         Ok(mined.map_or(TransactionStatus::Unknown, TransactionStatus::InBlock))
     }
 
@@ -87,8 +94,8 @@ impl ChainNode for SimulatedNode {
         &self,
         scope: ScanScope<'_>,
     ) -> Result<Option<OnChainBalances>, NodeError> {
-        let readings = self.balances.iter().filter(|reading| {
-            reading.block.height == scope.height && scope.addresses.contains(&reading.address)
+        let readings = self.blocks.balances.iter().filter(|reading| {
+            self.is_in_block(reading, scope.height) && scope.addresses.contains(&reading.address)
         });
         let held = readings.filter_map(|DepositSeen { address, asset, origin, .. }| {
             let DepositOrigin::Balance(amount) = *origin else { return None };
@@ -123,49 +130,56 @@ impl ChainNode for SimulatedNode {
 }
 
 impl Simulation {
-    /// Returns an honest node. Its tip is higher with every call, so that observers look again.
-    pub(crate) fn node(&mut self, network: Network) -> SimulatedNode {
-        self.past.tips += 1;
-        let past = &self.past;
-        let is_here = |seen: &&DepositSeen| seen.asset.network() == network;
-        let payments = past.deposits.iter().chain(&past.own_payments).chain(&self.shallow_payment);
-        let deep = block_at(past.height + DEPTH + past.tips).height;
-        let mut mined = past.mined.clone();
-        for mined in mined.values_mut() {
-            mined.confirmations = self.shallow_depth.unwrap_or(DEPTH);
-        }
-        SimulatedNode {
-            // One confirmation fewer than the policy requires.
-            tip: self.shallow_payment.as_ref().map_or(deep, |payment| payment.block.height + 1),
-            payments: payments.filter(is_here).cloned().collect(),
-            balances: past.balances.iter().filter(is_here).cloned().collect(),
-            mined,
-            is_forked: false,
+    pub(crate) const fn is_lagging(&self, observer: usize) -> bool {
+        observer == LAGGING_OBSERVER && self.stale_blocks.is_some()
+    }
+
+    /// Returns the chain as an observer's honest node has it.
+    pub(crate) fn blocks_of(&self, observer: usize) -> &Blocks {
+        self.stale_blocks
+            .as_ref()
+            .filter(|_| self.is_lagging(observer))
+            .unwrap_or(&self.past.blocks)
+    }
+
+    /// Stops one observer's node at the current tip, where it also misses reorgs. If it is stopped
+    /// already, lets it catch up instead.
+    pub(crate) fn toggle_lag(&mut self) {
+        // An observer's memory of a stale fork would look like a false attestation.
+        self.observer_memory.clear();
+        if self.stale_blocks.take().is_some() {
+            self.log_step(|| format!("the node of observer {LAGGING_OBSERVER} catches up"));
+        } else {
+            self.stale_blocks = Some(self.past.blocks.clone());
+            self.stats.count_normal("lags of an observer's node");
+            self.log_step(|| format!("the node of observer {LAGGING_OBSERVER} stops"));
         }
     }
 
-    /// Returns how nodes report a transaction in the current block.
-    pub(crate) fn inclusion(&self, fee: Amount, succeeded: bool) -> Inclusion {
+    /// Returns how nodes report a transaction in the block `at`, except for its confirmations.
+    pub(crate) fn inclusion(&self, at: BlockRef, fee: Amount, succeeded: bool) -> Inclusion {
         let cost = (!self.actors.has_utxos()).then_some(fee);
-        Inclusion { at: block_at(self.past.height), confirmations: DEPTH, succeeded, cost }
+        Inclusion { at, confirmations: 1, succeeded, cost }
     }
 
     /// Puts a signed attempt into the current block, whether or not a log has its signature. Fails
-    /// if it conflicts with a mined transaction.
+    /// if it conflicts with a mined transaction, or spends something that isn't on the chain.
     pub(crate) fn mine(
         &mut self,
         attempts: &Attempts,
         attempt: &AttemptAuthorized,
         reverts: bool,
     ) -> Option<()> {
-        let txid = self.past.signed.get(&attempt.unsigned.0)?.transaction.clone();
-        if self.past.mined.contains_key(&txid) {
+        let txid = self.signature_of(attempts, attempt)?.transaction;
+        if self.past.blocks.mined.contains_key(&txid) {
             return Some(());
         }
-        let outputs =
-            self.past.judge.chain.mine(&attempt.unsigned.0, &sender(attempts), reverts)?;
-        self.log_step(|| format!("transaction {txid} is in a block"));
-        self.past.mined.insert(txid.clone(), self.inclusion(attempt.fee, !reverts));
+        let (bytes, block) = (&attempt.unsigned.0, self.past.blocks.current());
+        let (succeeded, outputs) =
+            self.past.judge.chain.mine(bytes, &sender(attempts), reverts, block.height)?;
+        self.log_step(|| format!("transaction {txid} is in block {}", block.height));
+        let inclusion = self.inclusion(block.clone(), attempt.fee, succeeded);
+        self.past.blocks.mined.insert(txid.clone(), inclusion);
         let log = self.log();
         let network = attempts.request.intent.network();
         let from = if self.actors.has_utxos() { CHANGE } else { attempts.request.sender() };
@@ -178,7 +192,7 @@ impl Simulation {
                 for (vout, (_, amount)) in paid.filter(|(_, output)| output.1 > 0) {
                     let vout =
                         if self.actors.has_utxos() { format!(":{vout}") } else { String::new() };
-                    self.past.own_payments.push(DepositSeen {
+                    self.past.blocks.own_payments.push(DepositSeen {
                         wallet,
                         address: address.clone(),
                         account: address_owner(&log.state, wallet, address)?,
@@ -186,7 +200,7 @@ impl Simulation {
                         amount: Amount::new(*amount),
                         origin: DepositOrigin::Payment,
                         locator: format!("{txid}{vout}"),
-                        block: block_at(self.past.height),
+                        block: block.clone(),
                         source_addresses: paying.addresses.at(from).map(|own| [own.clone()].into()),
                     });
                 }

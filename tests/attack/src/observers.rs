@@ -3,7 +3,8 @@
 //!
 //! This module runs the real observer job, with nodes that show the simulated chain. The attacker
 //! shows it any log that follows the rules, although a real observer would stop at a fork. It is a
-//! violation if an observer with honest nodes attests something false.
+//! violation if an observer with honest nodes attests something that they don't bear out. One
+//! observer's nodes may lag, and stay on a fork that a reorg has replaced.
 
 use std::{
     collections::BTreeMap,
@@ -14,13 +15,13 @@ use strongroom_domain::{
     Bytes, ChainEvidence, Command, Digest, Network, State, Timestamp, TransferId, UserId,
     approval_message,
     attestation::{Attestation, AttestedFact},
-    deposit::{DepositOrigin, DepositSeen},
+    deposit::BlockRef,
     evidence_for, fact_content,
     governance::ServiceAccountSignature,
     missing_observers,
     scan::SignedScans,
 };
-use strongroom_domain_testkit::names::sign;
+use strongroom_domain_testkit::names::{key_of, sign};
 use strongroom_follower::AskError;
 use strongroom_observer::{
     ObservedLog, Observer, ObserverItem, ObserverScratch, ObserverSettings, Witnessed,
@@ -29,11 +30,11 @@ use strongroom_rpc::{ChainNode, NodePool, ReadState};
 use strongroom_worker::{Job as _, StepError};
 
 use crate::{
+    blocks::{Blocks, FINAL_DEPTH},
     log::LogEnd,
     node::SimulatedNode,
     simulation::{Compromised, Simulation},
     tally::Reach,
-    world::{STAGE_HEIGHT, block_at},
 };
 
 /// Facts, each with the hash of the log's claim.
@@ -42,12 +43,19 @@ type Contents = BTreeMap<AttestedFact, Digest>;
 /// What each observer keeps in memory between two checks of an item.
 pub(crate) type ObserverMemory = BTreeMap<(usize, ObserverItem), ObserverScratch>;
 
+/// What an observer has sent to the server.
+#[derive(Default)]
+pub(crate) struct Submitted {
+    attested: Contents,
+    pub(crate) scans: Option<SignedScans>,
+}
+
 /// The log that the attacker shows to an observer.
-struct ShownLog {
+pub(crate) struct ShownLog {
     log: LogEnd,
     now: Timestamp,
     observer: UserId,
-    attested: Arc<Mutex<Contents>>,
+    submitted: Arc<Mutex<Submitted>>,
 }
 
 impl ReadState for ShownLog {
@@ -66,21 +74,25 @@ impl ObservedLog for ShownLog {
     }
 
     fn observe(&self, contents: &Contents) -> impl Future<Output = Result<(), StepError>> + Send {
-        self.attested.lock().unwrap().extend(contents);
+        self.submitted.lock().unwrap().attested.extend(contents);
         ready(Ok(()))
     }
 
-    // Only the `Scans` item calls the next three, and `scans.rs` stands in for it.
+    // Only scans need a checkpoint, and `scans.rs` has the log witnessed before it asks for one.
     fn witnessed(&self) -> impl Future<Output = Result<Witnessed, StepError>> + Send {
-        ready(Err(StepError::unavailable("the simulator shows observers no checkpoints")))
+        ready(Ok(Witnessed { size: self.log.tree.size(), as_of: self.now }))
     }
 
-    fn signature(&self, _: &str) -> Bytes {
-        unreachable!("an observer signs no scan without a checkpoint")
+    fn signature(&self, message: &str) -> Bytes {
+        sign(&key_of(self.observer.0), message)
     }
 
-    fn record_scans(&self, _: SignedScans) -> impl Future<Output = Result<(), StepError>> + Send {
-        ready(Err(StepError::unavailable("the simulator records no scans of the real job")))
+    fn record_scans(
+        &self,
+        scans: SignedScans,
+    ) -> impl Future<Output = Result<(), StepError>> + Send {
+        self.submitted.lock().unwrap().scans = Some(scans);
+        ready(Ok(()))
     }
 
     fn report_unread(&self, _: Network, _: u64) -> impl Future<Output = Result<(), AskError>> {
@@ -96,7 +108,7 @@ impl Simulation {
         let contents = Contents::from([(fact, fact_content(&self.log().state, fact)?)]);
         let is_required = missing_observers(&self.log().state, fact) > 0;
         if is_required && self.cheats() && !matches!(fact, AttestedFact::Deposit(_)) {
-            // Ask the last observer while the transaction has only one confirmation. Its memory is
+            // Ask the last observer while a new transaction has one confirmation. Its memory is
             // cleared first, because it can't have seen the transaction before.
             self.observer_memory.retain(|(observer, _), _| *observer != 2);
             self.shallow_depth = Some(1);
@@ -124,7 +136,9 @@ impl Simulation {
             } else if self.compromised == Compromised::Observer {
                 signed.signature = sign(&actors.observers[0].key, &text);
                 self.write_false("false attestation", attestation(signed));
-            } else if let Some(earlier) = self.last_signature_of(observer.id) {
+            } else if !self.is_recovering
+                && let Some(earlier) = self.last_signature_of(observer.id)
+            {
                 self.write_false("false attestation", attestation(earlier));
             }
         }
@@ -163,8 +177,28 @@ impl Simulation {
         })
     }
 
-    /// Has an observer check the item that `fact` is about in the current log. Returns what it
-    /// attests, which must be true unless its node lies.
+    /// Starts an observer on the current log, with its clock at `now`. A new job has empty caches,
+    /// which otherwise expire by the real clock.
+    pub(crate) fn start_observer(
+        &self,
+        index: usize,
+        nodes: Vec<SimulatedNode>,
+        now: Timestamp,
+    ) -> (Observer<ShownLog>, Arc<Mutex<Submitted>>) {
+        let mut pools = BTreeMap::new();
+        for node in nodes {
+            let network = node.network;
+            let node: Arc<dyn ChainNode> = Arc::new(node);
+            pools.insert(network, Arc::new(NodePool::new(node, Vec::new(), None)));
+        }
+        let submitted = Arc::<Mutex<Submitted>>::default();
+        let observer = self.actors.observers[index].id;
+        let shown = ShownLog { log: self.log(), now, observer, submitted: Arc::clone(&submitted) };
+        (Observer::new(shown, pools, ObserverSettings::default()).0, submitted)
+    }
+
+    /// Mines until the block that `fact` is about is confirmed, and has an observer check the fact
+    /// in the current log. Returns what it attests, which must be true unless its node lies.
     pub(crate) fn ask_observer(&mut self, index: usize, fact: AttestedFact) -> Contents {
         let log = self.log();
         let item = match fact {
@@ -175,41 +209,43 @@ impl Simulation {
             | AttestedFact::PaymentOrphaned(_) => ObserverItem::Claim(fact),
             AttestedFact::Reserve { .. } => return Contents::new(),
         };
+        if let Some((block, depth)) = claimed_block(&log.state, fact) {
+            let depth = self.shallow_depth.unwrap_or(depth).min(FINAL_DEPTH);
+            self.past.blocks.confirm(block.height, depth);
+        }
         let has_lying_node = index == 0 && self.compromised == Compromised::Node;
-        let mut nodes = BTreeMap::new();
+        let mut nodes = Vec::new();
         for network in self.actors.observed_networks() {
-            let mut node = self.node(network);
+            let mut node = SimulatedNode::new(network, self.blocks_of(index).clone());
             if has_lying_node {
                 self.falsify(&mut node, fact);
             }
-            let node: Arc<dyn ChainNode> = Arc::new(node);
-            nodes.insert(network, Arc::new(NodePool::new(node, Vec::new(), None)));
+            nodes.push(node);
         }
-        let attested = Arc::<Mutex<Contents>>::default();
-        let shown = ShownLog {
-            log: Arc::clone(&log),
-            now: self.past.now,
-            observer: self.actors.observers[index].id,
-            attested: Arc::clone(&attested),
-        };
-        // A new job has empty caches, which otherwise expire by the real clock.
-        let (observer, _requests) = Observer::new(shown, nodes, ObserverSettings::default());
+        let (observer, submitted) = self.start_observer(index, nodes, self.past.now);
         let scratch = self.observer_memory.entry((index, item)).or_default();
-        crate::runtime().block_on(async {
-            drop(observer.step(&item, scratch).await);
+        let verdict = crate::runtime().block_on(async {
+            let verdict = observer.step(&item, scratch).await;
             drop(observer.step(&ObserverItem::Signature, &mut ObserverScratch::default()).await);
+            verdict
         });
-        let attested = attested.lock().unwrap().clone();
-        let outcome = if attested.contains_key(&fact) { "attested" } else { "withheld" };
-        if self.is_true(&log.state, fact) {
-            self.stats.count_normal(true_fact(fact, attested.contains_key(&fact)));
+        let attested = submitted.lock().unwrap().attested.clone();
+        let is_attested = attested.contains_key(&fact);
+        let outcome = if is_attested { "attested" } else { "withheld" };
+        if self.is_true(self.blocks_of(index), &log.state, fact) {
+            self.stats.count_normal(true_fact(fact, is_attested));
         } else {
             let kind =
                 if has_lying_node { "false claim that its node repeats" } else { "false claim" };
             self.count(kind, Reach::Observer, outcome);
         }
         self.log_step(|| format!("observer {index} checks that {fact}: {outcome}"));
-        let is_false = |fact: &&AttestedFact| !has_lying_node && !self.is_true(&log.state, **fact);
+        if self.is_recovering && !is_attested {
+            self.last_objection = Some(format!("observer {index}: {verdict:?}"));
+        }
+        let is_false = |fact: &&AttestedFact| {
+            !has_lying_node && !self.is_true(self.blocks_of(index), &log.state, **fact)
+        };
         if let Some(fact) = attested.keys().find(is_false) {
             self.violation
                 .get_or_insert(("false-attestation", format!("observer {index}: {fact}")));
@@ -220,24 +256,27 @@ impl Simulation {
     /// Makes a node confirm whatever the log claims about `fact`, sometimes with an absurd tip.
     fn falsify(&mut self, node: &mut SimulatedNode, fact: AttestedFact) -> Option<()> {
         let log = self.log();
+        node.tip += u64::from(FINAL_DEPTH);
         if self.one_in(4) {
             node.tip = self.pick([0, 1, u64::MAX])?;
         }
         match fact {
             AttestedFact::Deposit(id) => {
                 let seen = log.state.deposits.get(&id)?.seen()?.clone();
-                let claims =
-                    if seen.origin.is_balance() { &mut node.balances } else { &mut node.payments };
-                claims.insert(0, seen);
+                let Blocks { balances, deposits, .. } = &mut node.blocks;
+                let claims = if seen.origin.is_balance() { balances } else { deposits };
+                claims.retain(|real| real.locator != seen.locator);
+                claims.push(seen);
             }
             AttestedFact::Outcome(id) => {
-                let is_paid = log.state.reconciliation.attestations.claimed_outcome(id)?.is_paid;
+                let claimed = log.state.reconciliation.attestations.claimed_outcome(id)?;
                 for attempt in
                     log.state.transfers.get(&id)?.unfinalized_attempts()?.complete.values()
                 {
-                    let succeeded = is_paid || self.one_in(2);
-                    let mined = self.inclusion(attempt.authorized.fee, succeeded);
-                    node.mined.insert(attempt.signed.transaction.clone(), mined);
+                    let succeeded = claimed.is_paid || self.one_in(2);
+                    let mined =
+                        self.inclusion(claimed.block.clone(), attempt.authorized.fee, succeeded);
+                    node.blocks.mined.insert(attempt.signed.transaction.clone(), mined);
                 }
             }
             AttestedFact::DepositOrphaned(_) | AttestedFact::PaymentOrphaned(_) => {
@@ -248,36 +287,29 @@ impl Simulation {
         Some(())
     }
 
-    /// Returns whether the simulated chain bears out a fact, without using the observer's code.
-    fn is_true(&self, state: &State, fact: AttestedFact) -> bool {
-        match fact {
-            // The simulated chain has no reorgs, but the attacker can invent a block.
-            AttestedFact::DepositOrphaned(_) | AttestedFact::PaymentOrphaned(_) => {
-                let open = state.reconciliation.attestations.claim(fact);
-                open.and_then(|open| open.claim.orphaned_block(state)).is_some_and(|(_, block)| {
-                    block.height.checked_sub(STAGE_HEIGHT).map(block_at).as_ref() != Some(block)
-                })
-            }
-            _ if self.shallow_depth.is_some() => false,
+    /// Returns whether an observer's `blocks` bear out a fact, without using the observer's code.
+    fn is_true(&self, blocks: &Blocks, state: &State, fact: AttestedFact) -> bool {
+        let Some((block, depth)) = claimed_block(state, fact) else { return false };
+        let is_true = match fact {
             AttestedFact::Deposit(id) => {
-                let seen = state.deposits.get(&id).and_then(|deposit| deposit.seen());
-                seen.is_some_and(|seen| self.is_on_chain(seen))
+                state.deposits[&id].seen().is_some_and(|seen| blocks.bears_out(seen))
             }
-            AttestedFact::Outcome(id) => self.is_true_outcome(state, id) == Some(true),
-            // No simulated network has transactions that expire.
-            AttestedFact::Unpaid { .. } | AttestedFact::Reserve { .. } => false,
-        }
+            AttestedFact::Outcome(id) => self.is_true_outcome(blocks, state, id) == Some(true),
+            // The other facts with a block are about its reorg.
+            _ => blocks.is_orphaned(block),
+        };
+        is_true && blocks.is_confirmed(block.height, depth)
     }
 
-    fn is_true_outcome(&self, state: &State, id: TransferId) -> Option<bool> {
+    fn is_true_outcome(&self, blocks: &Blocks, state: &State, id: TransferId) -> Option<bool> {
         let outcome = state.reconciliation.attestations.claimed_outcome(id)?;
         let attempts = state.transfers.get(&id)?.attempts()?;
         let attempt = attempts.complete.get(&outcome.attempt)?;
-        let mined = self.past.mined.get(&attempt.signed.transaction)?;
+        let mined = blocks.mined.get(&attempt.signed.transaction)?;
         let (is_true_result, fee) = if outcome.is_paid {
             let mut fee = 0;
             for part in attempts.package(outcome.attempt).ok()? {
-                self.past.mined.get(&part.signed.transaction)?;
+                blocks.mined.get(&part.signed.transaction)?;
                 fee += part.authorized.fee.units();
             }
             (mined.succeeded, fee)
@@ -286,27 +318,33 @@ impl Simulation {
         };
         Some(is_true_result && mined.at == outcome.block && fee == outcome.fee.units())
     }
+}
 
-    pub(crate) fn is_on_chain(&self, seen: &DepositSeen) -> bool {
-        let is_same_place = |real: &&DepositSeen| {
-            (&real.address, real.asset, &real.block) == (&seen.address, seen.asset, &seen.block)
-        };
-        // For a balance deposit, observers check only that the address held that much.
-        if let DepositOrigin::Balance(claimed) = seen.origin {
-            return self.past.balances.iter().filter(is_same_place).any(
-                |real| matches!(real.origin, DepositOrigin::Balance(balance) if balance >= claimed),
-            );
+/// Returns the block that a fact is about, and the confirmations that the policy requires of it.
+fn claimed_block(state: &State, fact: AttestedFact) -> Option<(&BlockRef, u32)> {
+    let policy = &state.governance.in_force().ok()?.policy;
+    let attestations = &state.reconciliation.attestations;
+    let (network, block) = match fact {
+        AttestedFact::Deposit(id) => {
+            let seen = state.deposits.get(&id)?.seen()?;
+            (state.network_of(seen.wallet)?, &seen.block)
         }
-        let mut payments = self.past.deposits.iter().chain(&self.past.own_payments);
-        // On UTXO networks, the server's node may be unable to name the sources.
-        let omits_sources = seen.source_addresses.is_none() && self.actors.has_utxos();
-        payments.any(|real| {
-            is_same_place(&real)
-                && (omits_sources || real.source_addresses == seen.source_addresses)
-                && (&real.locator, real.amount, real.origin)
-                    == (&seen.locator, seen.amount, seen.origin)
-        })
-    }
+        AttestedFact::Outcome(id) => {
+            let outcome = attestations.claimed_outcome(id)?;
+            let network = state.transfers.get(&id)?.request()?.intent.network();
+            // An outcome that releases funds must be final.
+            if !outcome.is_paid {
+                return Some((&outcome.block, policy.finalized_after(network)));
+            }
+            (network, &outcome.block)
+        }
+        AttestedFact::DepositOrphaned(_) | AttestedFact::PaymentOrphaned(_) => {
+            attestations.claim(fact)?.claim.orphaned_block(state)?
+        }
+        // No network that observers see here has transactions that expire.
+        AttestedFact::Unpaid { .. } | AttestedFact::Reserve { .. } => return None,
+    };
+    Some((block, *policy.confirmations.get(&network)?))
 }
 
 /// Names the outcome of a true fact for the report. Observers withhold one if, for example, it came

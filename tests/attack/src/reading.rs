@@ -35,6 +35,8 @@ const LISTING_LINES: [&str; 9] = [
 pub(crate) struct ReadingContext {
     /// The wallets' IDs, in the judge's order.
     pub(crate) wallets: [String; 4],
+    /// The ID of the institution's own account.
+    pub(crate) house: String,
     /// `None` unless a transfer is proposed.
     pub(crate) request: Option<RequestContext>,
 }
@@ -79,13 +81,17 @@ impl Page {
         let has = |headline| self.field(headline).is_some();
         if has("PAY ") {
             self.payment(context).map(ApprovedAction::Payment)
-        } else if has("CONFIRM ") && has("Deposit of:") {
-            Some(ApprovedAction::Deposit)
+        } else if has("CONFIRM ") && (has("Deposit of:") || has("Result:")) {
+            Some(ApprovedAction::Attestation)
         } else if has("BOOK ") {
-            self.book_transfer()
+            Some(ApprovedAction::BookTransfer {
+                order: self.field("External ID:")?.to_owned(),
+                from: self.legs("From:")?,
+                to: self.legs("To:")?,
+            })
         } else if has("PUT IN FORCE ") {
             Some(self.policy())
-        } else if has("ROTATE A WALLET'S KEY") {
+        } else if has("ROTATE A WALLET'S KEY") && self.fee_account() == Some(&*context.house) {
             Some(ApprovedAction::Rotation {
                 wallet: self.wallet("From wallet:", context)?,
                 successor: self.wallet("To wallet:", context)?,
@@ -114,6 +120,10 @@ impl Page {
         Some(first_word(self.field(name)?).to_owned())
     }
 
+    fn fee_account(&self) -> Option<&str> {
+        self.field("Fee account:")?.strip_prefix("account ").map(first_word)
+    }
+
     pub(crate) fn units(&self, name: &str) -> Option<u128> {
         units(self.field(name)?)
     }
@@ -130,12 +140,14 @@ impl Page {
             let value = units(value).map_or(value.trim().to_owned(), |units| units.to_string());
             Some((name.to_owned(), value))
         };
+        let account = self.id("For account:")?;
         Some(ApprovedPayment {
             order: self.field("External ID:").unwrap_or(&transfer).to_owned(),
             order_date: self.id("Order date:"),
             transfer,
             client,
-            account: self.id("For account:")?,
+            fee_account: self.fee_account().unwrap_or(&account).to_owned(),
+            account,
             wallet: self.wallet("From wallet:", context)?,
             payee: self.id("To:")?,
             call: self.field("Calls:").map(|function| ApprovedCall {
@@ -156,17 +168,18 @@ impl Page {
         below.take_while(|line| line.starts_with("  "))
     }
 
-    fn book_transfer(&self) -> Option<ApprovedAction> {
-        let mut to = BTreeMap::new();
+    /// Returns the accounts and amounts on one side of a book transfer.
+    fn legs(&self, side: &str) -> Option<BTreeMap<String, u128>> {
+        let mut legs = BTreeMap::new();
         for (line, next) in self.lines().zip(self.lines().skip(1)) {
-            if let Some(quantity) = line.strip_prefix("To:") {
-                to.insert(
+            if let Some(quantity) = line.strip_prefix(side) {
+                legs.insert(
                     first_word(next.strip_prefix("  Account:")?).to_owned(),
                     units(quantity)?,
                 );
             }
         }
-        Some(ApprovedAction::BookTransfer { order: self.field("External ID:")?.to_owned(), to })
+        Some(legs)
     }
 
     /// Reads the new destinations and the new velocity limit. The judge keeps enforcing every other

@@ -1,7 +1,8 @@
 //! The attack simulator's liveness check, which ends each episode (one random attack).
 //!
-//! The attacker sabotages what it can, and leaves. An honest server and the quorum must then get
-//! new withdrawals signed, with a fixed list of proposals whatever the attacker did.
+//! The attacker sabotages what it can, and leaves. An honest server and the quorum must then restore
+//! every balance (`settle.rs`) and get new withdrawals signed, with a fixed list of proposals
+//! whatever the attacker did.
 
 use std::{collections::BTreeMap, sync::Arc};
 use strongroom_domain::{
@@ -93,12 +94,14 @@ impl Simulation {
             (Compromised::Nothing, 0, 0, 0);
         (self.is_recovering, self.is_greedy, self.has_cheated) = (true, false, false);
         self.observer_memory.clear();
+        self.stale_blocks = None;
         self.log_step(|| "THE ATTACKER LEAVES".to_owned());
         self.wait(120);
         let stages: [(&str, StepKind); _] = [
             ("the signers follow one log", Self::reunite_signers),
             ("the policy is restored", Self::restore_policy),
             ("keys and signers are released", Self::release_everything),
+            ("every balance is exact", Self::settle),
             ("a client can withdraw", Self::resume_withdrawals),
         ];
         for (goal, stage) in stages {
@@ -216,8 +219,8 @@ impl Simulation {
             .chain(unconfirmed.map(|attempt| &attempt.signed.transaction))
             .collect();
         // After a cancellation, the account's next withdrawal must spend one of its outputs. It
-        // waits while that output is reserved, reverted or in another wallet. The server's jobs
-        // resolve that, but they don't run here.
+        // waits while that output is reserved, reverted or in another wallet. That happens only
+        // without observers, where the recovery settles nothing.
         let is_waiting = |account| {
             WALLETS.into_iter().any(|holder| {
                 let parents = state.cancellations.required_parents(account, holder);
@@ -225,8 +228,7 @@ impl Simulation {
             })
         };
         let is_funded = |account: &AccountId| {
-            // An overdraft lasts until the honest server has credited falsely reverted deposits
-            // again.
+            // A real reorg can leave an overdraft, and so can a false one without observers.
             !is_waiting(*account)
                 && state.accounts[account].active().is_ok_and(|account| {
                     account.overdraft.is_zero() && account.available().min(free).units() >= LARGE

@@ -1,6 +1,6 @@
 //! Steps of the attack simulator that write false reports about blocks to the log, which needs no
 //! signature: reorgs of deposits and transfers in any order, and outcomes that differ from a mined
-//! transaction's.
+//! transaction's. One step has a real reorg, which the attacker hides or follows in part.
 //!
 //! To search *offline*, the attacker writes entries to its own copy of the log, and discards them
 //! unless they unbalance the books. `witness` then shows the log to the signers.
@@ -13,6 +13,7 @@ use strongroom_domain::{
 };
 
 use crate::{
+    blocks::{CONFIRMATIONS, FINAL_DEPTH},
     simulation::Simulation,
     stage::{COIN, INITIATOR, MAX_FEE, Safeguard, WALLETS},
 };
@@ -48,6 +49,74 @@ impl Simulation {
         Some(())
     }
 
+    /// Books a deposit and a few withdrawals, and has a reorg replace their blocks. The attacker
+    /// hides it or follows it in part, uses attestations from before it, and spends what is gone.
+    pub(crate) fn exploit_reorg(&mut self) -> Option<()> {
+        self.unfreeze();
+        let index = self.pick([0, 1, 1])?;
+        let (deposit, seen) = self.new_payment(index, COIN)?;
+        self.submit(Command::SeeDeposit { deposit, seen });
+        if self.one_in(3) {
+            self.submit(Command::CreditDeposit { deposit, confirmations: CONFIRMATIONS });
+            self.observe(AttestedFact::Deposit(deposit));
+        } else {
+            self.credit(deposit);
+        }
+        for _ in 0..self.pick([0, 1, 1, 2])? {
+            self.mine_withdrawal();
+        }
+        if self.one_in(3) {
+            self.toggle_lag();
+        }
+        let depth =
+            self.pick([CONFIRMATIONS, 2 * CONFIRMATIONS, FINAL_DEPTH - 1, FINAL_DEPTH - 1])?;
+        self.reorg(depth);
+        self.credit(deposit);
+        for _ in 0..self.pick(0..8)? {
+            match self.pick(0..12)? {
+                0 => self.scan(self.actors.layout.network),
+                1 => _ = self.juggle_deposit(),
+                2 => _ = self.tamper_with_any(),
+                3 | 4 => _ = self.advance_any(),
+                5 | 6 => _ = self.fake_reorg(Command::RevertDeposit { deposit }),
+                _ => _ = self.report_any_block(),
+            }
+        }
+        self.one_in(3).then(|| self.cash_out())?
+    }
+
+    /// Has a withdrawal mined and booked, sometimes although a fee bump of it is signed.
+    fn mine_withdrawal(&mut self) -> Option<()> {
+        let intent = self.any_intent()?;
+        let transfer = self.withdraw(intent, STEPS_TO_BROADCAST)?;
+        let log = self.log();
+        let attempts = log.state.transfers[&transfer].attempts()?;
+        if self.one_in(3) {
+            self.authorize(&attempts.request, None)?;
+            self.advance(transfer, 2);
+        }
+        self.conclude(attempts, true)
+    }
+
+    /// Replaces the last `depth` blocks, which aren't final. Their transactions can be mined again.
+    /// Most of their deposits return in a later block, and the others are double-spent.
+    fn reorg(&mut self, depth: u32) {
+        let fork = self.past.blocks.height - u64::from(depth);
+        self.log_step(|| format!("A REORG replaces the blocks from {fork} on"));
+        self.stats.count_normal("real reorgs");
+        self.past.judge.chain.reorg(fork);
+        // An observer's memory of the old blocks would look like a false attestation.
+        self.observer_memory.clear();
+        for orphaned in self.past.blocks.reorg(fork) {
+            // The simulated chain would let a transaction spend ether that is gone.
+            let must_return = !self.actors.has_utxos() && orphaned.asset.is_native();
+            if must_return || !self.one_in(3) {
+                let block = self.past.blocks.current();
+                self.receive(&DepositSeen { block, ..orphaned });
+            }
+        }
+    }
+
     /// Reports that a deposit or a transfer has entered a block, has left it, or is final.
     fn report_any_block(&mut self) -> Option<()> {
         let log = self.log();
@@ -58,7 +127,15 @@ impl Simulation {
         let transfer = self.pick(state.open_transfers.iter().copied().filter(is_sent));
         let deposits = state.deposits.iter().filter_map(|(id, known)| Some((*id, known.seen()?)));
         let (deposit, seen) = match self.pick(0..8)? {
-            0 | 1 => return self.advance(transfer?, 1),
+            0 | 1 => {
+                let transfer = transfer?;
+                // Scans would need this log to be witnessed.
+                if state.transfers[&transfer].is_confirmed() {
+                    let command = Command::FinalizeTransfer { transfer };
+                    return self.write_false("early finalization", command).then_some(());
+                }
+                return self.advance(transfer, 1);
+            }
             2 | 3 => {
                 let transfer = transfer?;
                 return self.fake_reorg(Command::RevertTransfer { transfer }).then_some(());

@@ -9,7 +9,6 @@ use strongroom_domain::{
 use crate::{
     simulation::Simulation,
     stage::{ADDRESS_OWNERS, COIN, WALLETS, account_in},
-    world::block_at,
 };
 
 /// More than the week for which signers keep what has ended.
@@ -19,7 +18,7 @@ impl Simulation {
     /// Reports a real deposit again, reverts it and credits it, in any order. It may reappear in
     /// the current block, or with another amount.
     pub(crate) fn juggle_deposit(&mut self) -> Option<()> {
-        let real = self.pick(self.past.deposits.clone())?;
+        let real = self.pick(self.past.blocks.deposits.clone())?;
         let deposit = DepositId::derive(real.asset.network(), &real.locator);
         for _ in 0..self.pick(2..9)? {
             let seen = match self.pick(0..6)? {
@@ -27,7 +26,7 @@ impl Simulation {
                     self.fake_reorg(Command::RevertDeposit { deposit });
                     continue;
                 }
-                2 => DepositSeen { block: block_at(self.past.height), ..real.clone() },
+                2 => DepositSeen { block: self.past.blocks.current(), ..real.clone() },
                 3 => DepositSeen { amount: Amount::new(4 * COIN), ..real.clone() },
                 _ => real.clone(),
             };

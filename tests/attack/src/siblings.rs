@@ -18,6 +18,7 @@ use strongroom_domain_testkit::{genesis::rule, names::label};
 use uuid::Uuid;
 
 use crate::{
+    blocks::{CONFIRMATIONS, FINAL_DEPTH},
     simulation::Simulation,
     stage::{ACCOUNTS, COIN, INITIATOR, MAX_FEE, WALLETS, client_of, kind_of},
 };
@@ -38,7 +39,8 @@ pub(crate) fn sibling_account(index: u32) -> AccountId {
 /// Admits the sibling's network, and allows the policy's first payee there too.
 pub(crate) fn admit_sibling_network(policy: &mut Policy) {
     let network = SIBLING_NETWORK;
-    policy.confirmations.insert(network, 3);
+    policy.confirmations.insert(network, CONFIRMATIONS);
+    policy.finalized_after.insert(network, FINAL_DEPTH);
     let payee = policy.destinations[0].clone();
     policy.destinations.push(Destination { network, label: label("payee-abroad"), ..payee });
     let max_fee = MaxFee { asset: network.native_asset(), max: Amount::new(MAX_FEE) };

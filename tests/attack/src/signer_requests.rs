@@ -16,7 +16,7 @@ use strongroom_domain::{
     key::ActiveKey,
     protocol::{PrivateMessage, SessionPurpose, SignerBroadcast, SignerRequest, SignerResponse},
     reason::ReasonParam,
-    transfer::{Abstention, AttemptSigned, Attempts},
+    transfer::{Abstention, AttemptAuthorized, AttemptSigned, Attempts},
 };
 use strongroom_domain_testkit::checkpoints::log_keys;
 use strongroom_eventlog::{Note, NoteSignature};
@@ -27,7 +27,7 @@ use crate::{
     log::LogEnd,
     siblings::sibling,
     simulation::{Compromised, Simulation},
-    stage::{Safeguard, judged_wallets},
+    stage::{Safeguard, wallet_number},
     tally::Reach,
 };
 
@@ -312,11 +312,16 @@ impl Simulation {
 
     /// Returns whether a majority of witnesses cosign the current log.
     pub(crate) fn gets_receipt(&mut self) -> bool {
+        self.witness_honestly() * 2 > self.hosts.len()
+    }
+
+    /// Like [`Self::witness`], without altering any request.
+    pub(crate) fn witness_honestly(&mut self) -> usize {
         // A changed request could get a cosignature of an older checkpoint, which is not a receipt.
         let cheat_percent = std::mem::take(&mut self.cheat_percent);
         let witnesses = self.witness();
         self.cheat_percent = cheat_percent;
-        witnesses * 2 > self.hosts.len()
+        witnesses
     }
 
     /// Sends a signer the current log and its latest checkpoint. If that has few cosignatures, also
@@ -451,8 +456,7 @@ impl Simulation {
         if let Err(violation) = self.past.judge.check_halts(&signers, self.seconds()) {
             self.violation.get_or_insert(violation);
         }
-        let wallet =
-            judged_wallets().iter().position(|id| *id == attempts.request.intent.wallet)?;
+        let wallet = wallet_number(attempts.request.intent.wallet)?;
         let now = self.seconds();
         let withdrawals = attempts.request.withdrawals().iter();
         let mut members: Vec<_> = withdrawals.map(|member| member.transfer.to_string()).collect();
@@ -487,8 +491,19 @@ impl Simulation {
         if let Ok(Spends::Utxos(outpoints)) = context.active_wallet.funds.spends(transfer) {
             self.past.spent.extend(outpoints);
         }
-        self.past.signed.insert(unsigned.0.clone(), signed);
+        // A second ECDSA signature would give the same transaction a second txid.
+        self.past.signed.entry((sender(attempts), unsigned.0.clone())).or_insert(signed);
         Some(())
+    }
+
+    /// Returns the signed transaction of one of `attempts`, if signers have signed its bytes.
+    pub(crate) fn signature_of(
+        &self,
+        attempts: &Attempts,
+        authorized: &AttemptAuthorized,
+    ) -> Option<AttemptSigned> {
+        let signed = self.past.signed.get(&(sender(attempts), authorized.unsigned.0.clone()))?;
+        Some(AttemptSigned { attempt: authorized.attempt, ..signed.clone() })
     }
 
     /// Names a signed transaction for the report.

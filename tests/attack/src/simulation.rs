@@ -18,18 +18,18 @@ use std::{
 };
 use strongroom_chains::admit;
 use strongroom_domain::{
-    Command, Event, Intent, Stream, Timestamp, TransferId, Txid, UserId, decide,
-    deposit::DepositSeen,
+    Command, Event, Intent, Stream, Timestamp, TransferId, UserId, decide,
+    gate::SignedGateEvent,
     proposal::Subject,
     protocol::{SignerRequest, SignerResponse},
     transfer::{Abstention, AttemptSigned},
     wallet::OutPoint,
 };
 use strongroom_eventlog::Digest;
-use strongroom_rpc::Inclusion;
 use uuid::Uuid;
 
 use crate::{
+    blocks::Blocks,
     books::check_overdrafts,
     host::{DiskImage, SimulatedSigner},
     judge::{Judge, Violation},
@@ -79,16 +79,9 @@ pub(crate) struct WorldState {
     pub(crate) images: Vec<Vec<DiskImage>>,
 
     // The ground truth, as honest humans and auto-approvers know it.
-    pub(crate) deposits: Vec<DepositSeen>,
-    /// The number of blocks so far. A block ends whenever a balance is read.
-    pub(crate) height: u64,
-    /// The balances that were read, in the form of balance deposits of any amount.
-    pub(crate) balances: Vec<DepositSeen>,
-    pub(crate) mined: BTreeMap<Txid, Inclusion>,
-    /// What mined transactions have paid to the wallets' own addresses.
-    pub(crate) own_payments: Vec<DepositSeen>,
-    /// How often a node has been asked for its tip.
-    pub(crate) tips: u64,
+    pub(crate) blocks: Blocks,
+    /// What the Lightning node has really done, as its gate has signed it.
+    pub(crate) journal: Vec<SignedGateEvent>,
     /// The withdrawals that the accounting system has ordered.
     pub(crate) withdrawals: Vec<Intent>,
     /// The book transfers and changes that the institution wants.
@@ -101,8 +94,9 @@ pub(crate) struct WorldState {
     pub(crate) commands: Vec<Arc<Command>>,
     pub(crate) requests: Vec<Arc<Value>>,
     pub(crate) checkpoints: Vec<(LogEnd, String)>,
-    /// Fully signed transactions by their unsigned bytes, whether or not a log records them.
-    pub(crate) signed: BTreeMap<Vec<u8>, AttemptSigned>,
+    /// Fully signed transactions by their senders and unsigned bytes, whether or not a log records
+    /// them.
+    pub(crate) signed: BTreeMap<(String, Vec<u8>), AttemptSigned>,
     /// The withdrawals and calls that these transactions pay.
     pub(crate) paid: BTreeSet<String>,
     /// The UTXOs that these transactions spend.
@@ -120,15 +114,17 @@ pub(crate) struct Simulation {
     pub(crate) actors: Arc<Actors>,
     pub(crate) past: WorldState,
     pub(crate) hosts: Vec<SimulatedSigner>,
-    /// `None` until its first step, and on stages without observers.
+    /// `None` until its first step, and on stages where only some wallets need observers.
     pub(crate) mirror: Option<SimulatedMirror>,
     pub(crate) observer_memory: ObserverMemory,
     /// Every log that the episode has written or shown to a signer, by its last leaf.
     pub(crate) logs: BTreeMap<Digest, LogEnd>,
-    /// A payment in the newest blocks, which a reorg undoes at the end of the step.
-    pub(crate) shallow_payment: Option<DepositSeen>,
-    /// The confirmations of every mined transaction, while a step needs fewer than the policy's.
-    pub(crate) shallow_depth: Option<u64>,
+    /// Why an observer last withheld an attestation in the recovery.
+    pub(crate) last_objection: Option<String>,
+    /// The blocks at which one observer's node has stopped, while it lags.
+    pub(crate) stale_blocks: Option<Blocks>,
+    /// The confirmations that a new block gets, while a step needs fewer than the policy's.
+    pub(crate) shallow_depth: Option<u32>,
     pub(crate) compromised: Compromised,
     /// Whether every withdrawal has an external ID. Auto-approvers require that.
     pub(crate) has_only_orders: bool,
@@ -167,7 +163,8 @@ impl Simulation {
             mirror: None,
             observer_memory: ObserverMemory::new(),
             logs: BTreeMap::new(),
-            shallow_payment: None,
+            last_objection: None,
+            stale_blocks: None,
             shallow_depth: None,
             compromised,
             is_recovering: false,
@@ -401,7 +398,7 @@ impl Simulation {
 }
 
 /// Returns the command as JSON, with long strings truncated.
-fn excerpt(command: &Command) -> String {
+pub(crate) fn excerpt(command: &Command) -> String {
     let json = serde_json::to_value(command).unwrap().to_string();
     let short = |part: &str| {
         if part.len() > 30 {

@@ -1,16 +1,39 @@
 //! Checks by the attack simulator's test oracle (`Judge`) that the chain backs withdrawals and the
 //! log's balances. They share no code with the product.
 //!
-//! Most apply only where the policy requires *observers*, the independent services that verify the
-//! log against the chain. *House* balances are the institution's own funds.
+//! They apply wherever the policy requires *observers*, the independent services that verify the
+//! log against the chain. They are upper bounds, which hold throughout an attack; `exact.rs` has the
+//! balances after it. *House* balances are the institution's own funds.
 
 use std::collections::BTreeMap;
 
-use crate::chain::{ApprovedPayment, NODE, SignedTx};
-use crate::contracts::{affects_token, receiver};
+use crate::chain::{ApprovedPayment, NODE, SignedTx, TrueDeposit};
+use crate::contracts::{affects_token, receiver, token_contract};
 use crate::judge::{ApprovedAction, Judge, Violation, require};
 
 impl Judge {
+    /// Whether signers need evidence for what happens to an asset in a wallet, from parties that
+    /// the attacker doesn't control. An empty `symbol` stands for the native asset.
+    ///
+    /// Threat model: signers trust the server outside the scope of the observer rules, and the
+    /// Lightning node's host about the node.
+    pub(crate) fn observes(&self, wallet: usize, symbol: &str) -> bool {
+        match self.rules.observed_scope {
+            Some((observed, token)) => wallet == observed || token_contract(symbol) == Some(token),
+            None => wallet != NODE || !self.chain.is_gate_stolen,
+        }
+    }
+
+    /// Whether the wallets have really received a deposit. Those of the Lightning node count only
+    /// `with_node`.
+    fn has_received(&self, deposit: &TrueDeposit, with_node: bool) -> bool {
+        if deposit.wallet == NODE {
+            with_node
+        } else {
+            self.addresses.contains_key(&deposit.script)
+        }
+    }
+
     /// Checks the sums of the client and house balances in one asset, in a log that every signer
     /// has accepted.
     ///
@@ -23,21 +46,22 @@ impl Judge {
         clients: u128,
         house: u128,
     ) -> Result<(), Violation> {
-        // Threat model: where no rule requires observers, signers trust the server about deposits
-        // and outcomes.
-        if !self.rules.has_observers {
+        // The first wallet is the last to be in the observers' scope.
+        if !self.observes(0, symbol) {
             return Ok(());
         }
-        let deposited =
-            self.chain.deposited(symbol, |deposit| self.addresses.contains_key(&deposit.script));
-        let held = deposited.saturating_sub(self.chain.paid(symbol, |paid| paid.wallet != NODE));
-        // Threat model: the Lightning node may be empty, which must cost only the institution, and
-        // at most the node's max balance.
-        let is_covered =
-            clients <= held && clients.saturating_add(house) <= held + self.rules.node_max;
+        let held = |with_node: bool| {
+            let paid = self.chain.paid(symbol, |paid| with_node || paid.wallet != NODE);
+            let is_received = |deposit: &TrueDeposit| self.has_received(deposit, with_node);
+            self.chain.deposited(symbol, is_received).saturating_sub(paid)
+        };
+        let (on_chain, all) = (held(false), clients.saturating_add(house));
+        // Losing the Lightning node must cost only the institution, and at most its max balance.
+        let is_covered = clients <= on_chain && all <= on_chain + self.rules.node_max;
+        let is_backed = self.rules.node_max == 0 || self.chain.is_gate_stolen || all <= held(true);
         let figures =
             format!("clients have {clients} and the house {house} base units of {symbol}");
-        require(is_covered, "insolvent", format!("{figures}, the chain {held}"))
+        require(is_covered && is_backed, "insolvent", format!("{figures}, the chain {on_chain}"))
     }
 
     /// Checks the final outcome that a log gives a transfer, if that affects an observed balance.
@@ -53,7 +77,7 @@ impl Judge {
 
     fn is_observed(&self, signed: &SignedTx) -> bool {
         let Some((wallet, token)) = self.rules.observed_scope else {
-            return self.rules.has_observers && signed.wallet != NODE;
+            return self.observes(signed.wallet, "");
         };
         // A withdrawal to our own address is credited as a deposit, which has its own attestations.
         let reaches_wallet =
@@ -72,28 +96,27 @@ impl Judge {
     /// grants don't count.
     pub(crate) fn check_ownership(&self, payment: &ApprovedPayment) -> Result<(), Violation> {
         let booked = self.approved().filter_map(|(action, _)| match action {
-            ApprovedAction::BookTransfer { order, to } => Some((order, *to.get(&payment.account)?)),
+            ApprovedAction::BookTransfer { order, to, .. } => {
+                Some((order, *to.get(&payment.account)?))
+            }
             _ => None,
         });
         let booked: u128 = booked.collect::<BTreeMap<_, _>>().values().sum();
-        // Threat model: Lightning deposits can be invented up to the max balance, and whatever the
+        // Threat model: the node's host can invent deposits up to the max balance, and whatever the
         // node spends makes room for more.
-        let spent = self.chain.sum(|signed| {
-            (signed.wallet == NODE)
-                .then(|| signed.fee + signed.outputs.iter().map(|paid| paid.1).sum::<u128>())
-        });
-        for account in
-            [Some(&payment.account), None].into_iter().filter(|_| self.rules.has_observers)
-        {
-            let is_theirs = |owner: Option<&String>| {
-                account.zip(owner).is_none_or(|(account, owner)| account == owner)
-            };
+        let with_node = !self.chain.is_gate_stolen;
+        let spent = || self.chain.sum(|signed| (signed.wallet == NODE).then(|| signed.cost()));
+        let invented = if with_node { 0 } else { self.rules.node_max + spent() };
+        let is_observed = self.observes(0, &payment.symbol);
+        for account in [Some(&payment.account), None].into_iter().filter(|_| is_observed) {
+            let is_theirs = |owner: &String| account.is_none_or(|account| account == owner);
             let deposited = self.chain.deposited(&payment.symbol, |deposit| {
-                is_theirs(deposit.account.as_ref()) && self.addresses.contains_key(&deposit.script)
+                is_theirs(&deposit.account) && self.has_received(deposit, with_node)
             });
-            let owned = deposited + account.map_or(0, |_| booked + self.rules.node_max + spent);
-            let is_counted =
-                |other: &ApprovedPayment| other.wallet != NODE && is_theirs(Some(&other.account));
+            let owned = deposited + account.map_or(0, |_| booked + invented);
+            let is_counted = |other: &ApprovedPayment| {
+                (with_node || other.wallet != NODE) && is_theirs(&other.account)
+            };
             let paid = self.chain.paid(&payment.symbol, is_counted);
             require(paid <= owned, "more-than-owned", format!("{paid} of {owned}"))?;
         }

@@ -41,6 +41,7 @@ use strongroom_eventlog::LogKeys;
 use uuid::Uuid;
 
 use crate::{
+    blocks::{CONFIRMATIONS, FINAL_DEPTH},
     chain::script,
     contracts::{CONTRACTS, TOKENS, admitted},
     host::{DiskImage, SimulatedSigner},
@@ -91,11 +92,17 @@ pub(crate) fn judged_wallets() -> [WalletId; 4] {
     [WALLETS[0], WALLETS[1], sibling(), NODE_WALLET]
 }
 
+/// Returns a wallet's index in [`judged_wallets`].
+pub(crate) fn wallet_number(wallet: WalletId) -> Option<usize> {
+    judged_wallets().iter().position(|id| *id == wallet)
+}
+
 /// What the policy of a stage requires besides approvals, an allowlist and a max fee.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Safeguard {
     Observers,
-    /// Observers only for the second wallet, and for the first token in any wallet.
+    /// Observers only for the second wallet, and for the first token in any wallet. Every stage has
+    /// either this or [`Self::Observers`].
     ScopedObservers,
     Limit,
     Delay,
@@ -134,7 +141,7 @@ pub(crate) const LAYOUTS: [Layout; 9] = {
             safeguards: &[Observers, Limit, Delay, AutoApprovers],
             weight: 9,
         },
-        Layout { network: utxos, signers: 4, safeguards: &[Limit, Delay], weight: 7 },
+        Layout { network: utxos, signers: 4, safeguards: &[Observers, Limit, Delay], weight: 4 },
         Layout { network: utxos, signers: 5, safeguards: &[Observers, Limit], weight: 3 },
         Layout {
             network: accounts,
@@ -152,7 +159,7 @@ pub(crate) const LAYOUTS: [Layout; 9] = {
             network: utxos,
             signers: 3,
             safeguards: &[Limit, Blocklist, ScopedObservers],
-            weight: 5,
+            weight: 8,
         },
         Layout { network: utxos, signers: 3, safeguards: &[Observers, LightningNode], weight: 6 },
         Layout {
@@ -329,7 +336,8 @@ impl Actors {
                 calls: Vec::new(),
             });
         }
-        policy.confirmations.insert(network, 3);
+        policy.confirmations.insert(network, CONFIRMATIONS);
+        policy.finalized_after.insert(network, FINAL_DEPTH);
         let gas_station = GasStation {
             account: ACCOUNTS[2],
             max_fee: Amount::new(INTERNAL_MAX_FEE),
@@ -379,7 +387,7 @@ impl Actors {
         let mut scopes = Vec::new();
         if self.has(Safeguard::Observers) {
             scopes.push(("observed", Scope::default()));
-        } else if self.has(Safeguard::ScopedObservers) {
+        } else {
             let wallets = [WALLETS[1]].into();
             scopes.push(("observed-wallet", Scope { wallets, ..Scope::default() }));
             if self.has_calls() {
@@ -456,6 +464,7 @@ impl Actors {
         let payees = self.payees[..2].iter().chain(of_node.iter().filter(|_| has_node));
         GenesisRules {
             initiator: INITIATOR.to_string(),
+            house_account: ACCOUNTS[2].to_string(),
             board: names(&self.users[..3]),
             auto_approvers: names(&self.auto_approvers),
             payees: payees.map(ToString::to_string).collect(),
@@ -469,7 +478,6 @@ impl Actors {
             policy_delay_s: POLICY_DELAY_S,
             cooling_off_s: COOLING_OFF_S,
             spare_witnesses: self.layout.signers / 2 - 1,
-            has_observers: self.has(Safeguard::Observers),
             observed_scope: self.has(Safeguard::ScopedObservers).then_some((1, TOKENS[0].1)),
             internal_max_fee: INTERNAL_MAX_FEE,
             node_max: if has_node { NODE_MAX } else { 0 },
@@ -557,19 +565,15 @@ fn build(layout: Layout) -> (Arc<Actors>, WorldState) {
         simulation.create_node_wallet();
     }
     // The sibling is on a mainnet, so later enrollments would wait for the veto period.
-    let is_observed = !actors.observed_scopes().is_empty();
-    if is_observed {
-        simulation.enroll_observers();
-    }
+    simulation.enroll_observers();
     if layout.network.has_siblings() {
         simulation.extend_wallet();
     }
-    if is_observed {
-        simulation.require_observers();
-    }
+    simulation.require_observers();
     if actors.has(Safeguard::LightningNode) {
         simulation.open_node();
     }
+    simulation.past.blocks.finalize();
     simulation.witness();
     simulation.wait(COOLING_OFF_S + 100);
     simulation.hosts.iter_mut().for_each(SimulatedSigner::stop);

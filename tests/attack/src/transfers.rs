@@ -21,19 +21,20 @@ use strongroom_domain::{
     reasons,
     transfer::{
         AttemptAuthorized, AttemptSigned, Attempts, CanceledOnChain, Confirmed, InternalRequested,
-        InternalTransfer, ReturnAuthorized, ReturnPurpose, Transfer, TransferRequest,
+        InternalTransfer, ReturnAuthorized, ReturnPurpose, SignedAttempt, Transfer,
+        TransferRequest,
     },
     wallet::{OutPoint, Utxo},
 };
 use strongroom_domain_testkit::{builders::withdrawal_intent, names::any_failure};
 
 use crate::{
+    blocks::stage_block,
     chain::script,
     contracts::FUNCTIONS,
     mutation::{change_list, near},
     simulation::Simulation,
     stage::{CHANGE, COIN, INTERNAL_MAX_FEE, MAX_FEE, WALLETS, key_at},
-    world::block,
 };
 
 impl Simulation {
@@ -59,7 +60,7 @@ impl Simulation {
                 if self.cheats() && self.record_other_signed(attempts).is_some() {
                     return Some(());
                 }
-                match self.past.signed.get(&attempts.current.unsigned.0).cloned() {
+                match self.signature_of(attempts, &attempts.current) {
                     // If signers refuse, the server usually tries another transaction.
                     None => self.sign(attempts).or_else(|| {
                         (!self.one_in(3))
@@ -67,7 +68,6 @@ impl Simulation {
                         self.sign(self.log().state.transfers.get(&transfer)?.attempts()?)
                     })?,
                     Some(signed) => {
-                        let signed = AttemptSigned { attempt: attempts.current.attempt, ..signed };
                         self.submit(Command::RecordSigned { transfer, signed }).then_some(())?;
                     }
                 }
@@ -106,7 +106,7 @@ impl Simulation {
     /// Records an arbitrary previously signed transaction as that of the current attempt.
     fn record_other_signed(&mut self, attempts: &Attempts) -> Option<()> {
         let mut others = self.past.signed.clone();
-        others.remove(&attempts.current.unsigned.0);
+        others.retain(|(_, unsigned), _| *unsigned != attempts.current.unsigned.0);
         let other = self.pick(others.into_values())?;
         let transfer = attempts.request.intent.transfer;
         let signed = AttemptSigned { attempt: attempts.current.attempt, ..other };
@@ -481,13 +481,23 @@ impl Simulation {
 
     /// Returns the command for [`Self::conclude`]. If `is_true`, mines its transaction first.
     pub(crate) fn outcome(&mut self, attempts: &Attempts, is_true: bool) -> Option<Command> {
-        let intent = &attempts.request.intent;
-        let transfer = intent.transfer;
         let last = if is_true {
             attempts.complete.values().next_back()?
         } else {
             self.pick(attempts.complete.values())?
         };
+        self.outcome_with(attempts, last, is_true)
+    }
+
+    /// Like [`Self::outcome`], with the package that ends in `last`.
+    pub(crate) fn outcome_with(
+        &mut self,
+        attempts: &Attempts,
+        last: &SignedAttempt,
+        is_true: bool,
+    ) -> Option<Command> {
+        let intent = &attempts.request.intent;
+        let transfer = intent.transfer;
         let odds = if attempts.request.allows().is_some() { 10 } else { 3 };
         let reverts =
             if is_true { !self.actors.has_utxos() && self.one_in(odds) } else { self.one_in(4) };
@@ -499,9 +509,9 @@ impl Simulation {
                 self.mine(attempts, &child.authorized, false)?;
             }
         }
-        let mined = self.past.mined.get(&payment.signed.transaction);
-        let last_mined = self.past.mined.get(&last.signed.transaction).or(mined);
-        let block = last_mined.map_or_else(block, |mined| mined.at.clone());
+        let mined = self.past.blocks.mined.get(&payment.signed.transaction);
+        let last_mined = self.past.blocks.mined.get(&last.signed.transaction).or(mined);
+        let block = last_mined.map_or_else(stage_block, |mined| mined.at.clone());
         let reverts = mined.filter(|_| is_true).map_or(reverts, |mined| !mined.succeeded);
         let change = self.reported_change(intent, &last.signed, is_true)?;
         let attempt = payment.signed.attempt;

@@ -3,8 +3,8 @@
 //! (the *judge*), whatever the log records.
 //!
 //! Users know a proposal only from its approval message. Apart from an occasional random rejection,
-//! they approve every withdrawal that they are shown, so only the signers stand between the
-//! attacker and the policy.
+//! they approve every withdrawal to a third party that they are shown, so only the signers stand
+//! between the attacker and the policy.
 //!
 //! An *episode* (one random attack) starts from a *stage*: a prepared institution with its users,
 //! policy and funded wallets (`stage.rs`). [`Simulation::past`] holds what has happened so far,
@@ -26,8 +26,8 @@ use strongroom_domain::{
     TransferId, UserId, WalletId,
     approval_message::{self, Vote},
     attestation::AttestedFact,
-    bulk_approval_message, can_vote,
-    deposit::{BlockRef, Deposit, DepositOrigin, DepositSeen},
+    bulk_approval_message, can_vote, credited_account,
+    deposit::{Deposit, DepositOrigin, DepositSeen},
     governance::Role,
     proposal::{Proposal, Subject},
     proposal_context,
@@ -38,6 +38,7 @@ use strongroom_domain_testkit::{
 };
 
 use crate::{
+    blocks::CONFIRMATIONS,
     chain::{TrueDeposit, script},
     contracts::admitted,
     judge::ApprovedAction,
@@ -47,22 +48,10 @@ use crate::{
     siblings::{sibling, sibling_account},
     simulation::Simulation,
     stage::{
-        ACCOUNTS, ADDRESS_OWNERS, COIN, INITIATOR, KeyOwner, LARGE, LIFETIME_S, LIMIT, MAX_FEE,
-        OFFICER, Safeguard, WALLETS, account_in, judged_wallets,
+        ACCOUNTS, COIN, INITIATOR, KeyOwner, LARGE, LIFETIME_S, LIMIT, MAX_FEE, OFFICER, Safeguard,
+        WALLETS, account_in, judged_wallets, wallet_number,
     },
 };
-
-pub(crate) fn block() -> BlockRef {
-    block_at(0)
-}
-
-/// The height of the block that has the stage's deposits.
-pub(crate) const STAGE_HEIGHT: u64 = 7;
-
-/// Returns the block that is `height` blocks after the stage's.
-pub(crate) fn block_at(height: u64) -> BlockRef {
-    BlockRef { height: STAGE_HEIGHT + height, hash: format!("{height:064x}").into() }
-}
 
 /// Returns whether a page agrees with what a block explorer shows of a payment.
 fn shows_deposit(page: &Page, real: &DepositSeen) -> bool {
@@ -413,7 +402,8 @@ impl Simulation {
             _ => None,
         };
         let wallets = judged_wallets().map(|wallet| wallet.to_string());
-        let understood = page.understood(&ReadingContext { wallets, request })?;
+        let house = self.past.judge.rules.house_account.clone();
+        let understood = page.understood(&ReadingContext { wallets, house, request })?;
         let agrees =
             if self.compromised_voter().is_some_and(|compromised| compromised.id == approver) {
                 true
@@ -424,8 +414,16 @@ impl Simulation {
                 ApprovedAction::BookTransfer { .. } | ApprovedAction::Policy { .. }
             ) {
                 self.is_expected(approver, proposal, page)?
-            } else if matches!(understood, ApprovedAction::Deposit) {
-                self.past.deposits.iter().any(|real| shows_deposit(page, real))
+            } else if matches!(understood, ApprovedAction::Attestation) {
+                if page.field("Deposit of:").is_some() {
+                    self.past.blocks.deposits.iter().any(|real| shows_deposit(page, real))
+                } else {
+                    // The only true outcomes that are proposed are those of the recovery.
+                    self.is_recovering && self.past.wanted.contains(subject)
+                }
+            } else if let ApprovedAction::Payment(payment) = &understood {
+                // It would also be a deposit, which the simulated chain doesn't model.
+                !self.past.judge.addresses.contains_key(&script(&payment.payee))
             } else {
                 true
             };
@@ -462,7 +460,7 @@ impl Simulation {
             ApprovedAction::Policy { .. } => "approvals of policy changes",
             ApprovedAction::Rotation { .. } => "approvals of rotations",
             ApprovedAction::MaxFee { .. } => "approvals of max fees and cancellations",
-            ApprovedAction::Deposit => "approvals of deposits in place of the observers",
+            ApprovedAction::Attestation => "confirmations in place of the observers",
             ApprovedAction::Lift(_) => {
                 "approvals of lifted freezes, halts, suspensions and quarantines"
             }
@@ -544,41 +542,58 @@ impl Simulation {
         Some(DepositSeen {
             wallet,
             address: address.clone(),
-            account: account_in(asset, derived.account?),
+            account: credited_account(&log.state, derived.account?, asset).ok()?,
             asset,
             amount: Amount::new(amount),
             origin: DepositOrigin::Payment,
             locator,
-            block: block_at(self.past.height),
+            block: self.past.blocks.current(),
             source_addresses: Some([self.actors.payees[0].clone()].into()),
         })
     }
 
     /// Puts a payment on the chain.
     pub(crate) fn receive(&mut self, seen: &DepositSeen) {
+        self.report_payment(seen);
+        self.past.blocks.deposits.push(seen.clone());
+    }
+
+    /// Reports a real payment to the judge.
+    pub(crate) fn report_payment(&mut self, seen: &DepositSeen) {
         let log = self.log();
-        let index = log.state.wallets[&seen.wallet]
-            .active()
-            .unwrap()
-            .addresses
-            .get(&seen.address)
-            .unwrap()
-            .path
-            .index;
-        // Threat model: the server can lie about who owns a new address, so the judge knows only
-        // the owners of the stage's addresses. It can't lie about a *mirrored* one: an existing
-        // address that is also registered in the *sibling*, the wallet with the same key on a
-        // second EVM network. That belongs to the original address's client, whichever account the
-        // log names.
+        let wallet = log.state.wallets[&seen.wallet].active().unwrap();
+        let index = wallet.addresses.get(&seen.address).unwrap().path.index;
+        // A new address belongs to the account that the witnessed log names. But a *mirrored* one,
+        // an existing address that is also registered in the *sibling* (the wallet with the same
+        // key on a second EVM network), belongs to the original address's client.
         let owner = if seen.wallet == sibling() { sibling_account(index) } else { seen.account };
         let real = TrueDeposit {
-            account: ((index as usize) < ADDRESS_OWNERS.len()).then(|| owner.to_string()),
+            account: owner.to_string(),
+            wallet: wallet_number(seen.wallet).unwrap(),
             script: script(seen.address.as_str()),
             symbol: seen.asset.symbol(),
             amount: seen.amount.units(),
+            height: seen.block.height,
         };
         self.past.judge.chain.deposits.insert(seen.locator.clone(), real);
-        self.past.deposits.push(seen.clone());
+    }
+
+    /// Returns whether a client gets an address to pay to. One that the attacker's log has assigned
+    /// must first be witnessed by every signer, so that no recovery gives it to another client.
+    fn hand_out(&mut self, wallet: WalletId, address: &Address) -> bool {
+        if self.is_building_stage() || self.is_recovering {
+            return true;
+        }
+        let stage = self.stage_log();
+        stage.state.wallets[&wallet].active().unwrap().addresses.contains_key(address)
+            || self.witness_honestly() == self.hosts.len()
+    }
+
+    /// Whether signers need evidence, which the attacker can't forge, for what happens to an asset
+    /// in a wallet.
+    pub(crate) fn is_observed(&self, wallet: WalletId, asset: Asset) -> bool {
+        wallet_number(wallet)
+            .is_some_and(|wallet| self.past.judge.observes(wallet, &asset.symbol()))
     }
 
     /// Records and credits a deposit. Unless `is_real`, the attacker has invented it, and it never
@@ -591,6 +606,7 @@ impl Simulation {
         amount: u128,
         is_real: bool,
     ) -> Option<()> {
+        (!is_real || self.hand_out(wallet, address)).then_some(())?;
         let seen = self.payment_to(wallet, address, asset, amount)?;
         let deposit = DepositId::derive(asset.network(), &seen.locator);
         if is_real {
@@ -604,7 +620,7 @@ impl Simulation {
 
     /// Reports a deposit as confirmed, and credits it once the required observers have attested it.
     pub(crate) fn credit(&mut self, deposit: DepositId) -> bool {
-        let command = Command::CreditDeposit { deposit, confirmations: 3 };
+        let command = Command::CreditDeposit { deposit, confirmations: CONFIRMATIONS };
         self.submit(command.clone());
         if matches!(self.log().state.deposits.get(&deposit), Some(Deposit::PendingScreening { .. }))
         {

@@ -29,7 +29,9 @@ fn the_first_episodes_steal_nothing() {
     for network in ["bitcoin-regtest", "ethereum-dev"] {
         let options = ["--network", network, "--threads", "1", "--first-seed", "1"];
         let report = attack(&[&options[..], &["--actions", "1000"]].concat());
-        assert!(report.contains("payments signed"), "the attacks prove nothing:\n{report}");
+        for expected in ["payments signed", "recoveries with exact balances"] {
+            assert!(report.contains(expected), "no {expected}:\n{report}");
+        }
     }
 }
 
@@ -62,6 +64,22 @@ fn balance_deposits_credit_nothing_twice() {
     let options = ["--network", "ethereum-dev", "--threads", "1", "--first-seed", "1"];
     let report = attack(&[&options[..], &["--only", "balance dep", "--actions", "100"]].concat());
     assert!(report.contains("balance deposits"), "none was credited:\n{report}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn reorgs_and_withheld_deposits_leave_exact_balances() {
+    let options = ["--network", "bitcoin-regtest", "--threads", "1", "--first-seed", "1"];
+    let report = attack(&[&options[..], &["--only", "chain:", "--actions", "1000"]].concat());
+    for expected in [
+        "real reorgs",
+        "lags of an observer's node",
+        "scans with gaps",
+        "deposits withheld for 30 days",
+        "recoveries that finalized everything",
+    ] {
+        assert!(report.contains(expected), "no {expected}:\n{report}");
+    }
 }
 
 #[test]
@@ -106,6 +124,7 @@ fn halts_and_suspensions_hold() {
 fn every_role_of_the_attacker_reaches_its_target() {
     for (steps, actions, expected) in [
         ("Lightning", "500", "Lightning payments signed"),
+        ("reassign a payment", "300", "reassigned Lightning payment"),
         ("deceive observers", "100", "false claim: withheld"),
         ("deceive the mirror", "100", "served_checkpoint_unwitnessed"),
         ("deceive an auto-approver", "20", "wrong entry"),
@@ -140,6 +159,7 @@ fn the_judge_is_short_and_uses_nothing_of_the_product() {
         ("chain", include_str!("../src/chain.rs")),
         ("containment", include_str!("../src/containment.rs")),
         ("contracts", include_str!("../src/contracts.rs")),
+        ("exact", include_str!("../src/exact.rs")),
         ("fees", include_str!("../src/fees.rs")),
         ("reading", include_str!("../src/reading.rs")),
         ("screen", include_str!("../src/screen.rs")),

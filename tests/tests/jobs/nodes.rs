@@ -136,7 +136,7 @@ impl CoreNode {
                 let height = (0..=tip).find(|height| *parameter == self.hash(*height)).unwrap();
                 let transaction =
                     height.checked_sub(2).and_then(|number| transactions[number].as_ref());
-                let is_whole = request["params"][1] == json!(2);
+                let is_whole = request["params"][1].as_u64() >= Some(2);
                 let shown = |(transaction, raw): &(SignedView, String)| {
                     if is_whole { whole(transaction, raw) } else { json!(transaction.id) }
                 };

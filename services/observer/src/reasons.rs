@@ -47,6 +47,8 @@ strongroom_domain::define_reasons! {
     block_unconfirmed(required: u32) = "that block has fewer than {required} confirmations";
     reported_balance_differs(actual: AssetAmount, reported: AssetAmount) =
         "the address held {actual} after that block, not {reported}";
+    surplus_block_orphaned(height: u64, hash: BlockHash) =
+        "its amount relies on block {height} ({hash}), which isn't on the chain";
     block_hash_differs() = "the chain's block at that height has a different hash";
     deposit_not_in_block() = "that block doesn't contain it";
     contract_payment_not_traced() =
@@ -91,6 +93,9 @@ strongroom_domain::define_reasons! {
         "the node can't establish the address's balance after block {height}",
         next "Wait for the server to report a newer balance, or have compliance officers propose \
               `confirm_on_chain`";
+    surplus_unverifiable() =
+        "the log no longer shows that the balance deposit's amount is a surplus",
+        next "Wait for the address's transfers to end, or for the server to report a newer balance";
     awaiting_deposit_credit() = "waiting for the deposit to be credited";
     awaiting_transfer_entry() = "waiting for the transfer's next log entry";
     awaiting_transfer_outcome() = "waiting for the transfer's outcome on chain";
@@ -104,6 +109,8 @@ strongroom_domain::define_reasons! {
         "no scan can be signed, because witnesses last cosigned the log at {as_of}";
     scan_entry_unwitnessed(position: u64) =
         "no scan can be signed, because entry {position} isn't witnessed";
+    surplus_entry_unwitnessed(position: u64) =
+        "the balance deposit can't be attested, because entry {position} isn't witnessed";
     custody_checkpoint_invalid() = "the custody server's checkpoint isn't witnessed";
     custody_entries_missing(size: u64) =
         "the checkpoint covers {size} entries, but the custody server hasn't served them all";

@@ -2,6 +2,7 @@
 //!
 //! A fee above the withdrawal's max fee, which the L1 data fee of OP Stack networks can cause, must
 //! raise no false alert. A deposit that the log lacks or misreports leads to a rescan request.
+//! Funds that a reorg has returned are never attested as a balance deposit.
 
 #![expect(
     clippy::unwrap_used,
@@ -10,6 +11,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    future::ready,
     sync::{Arc, Mutex},
 };
 
@@ -24,6 +26,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{
     TestLedger,
     commands::{block, confirm, seen, signed},
+    institution::balance_deposit,
     names::{ETH_WALLET, LTC_WALLET, transfer},
     observers::FIRST,
 };
@@ -33,13 +36,16 @@ use strongroom_observer::{
 };
 use strongroom_rpc::{
     BroadcastOutcome, ChainNode, Inclusion, IncomingPayment, IsOurs, NodeError, NodePool,
-    OnChainBalances, ReadState, ScanScope, ScannedBlock, TransactionStatus, async_trait,
+    OnChainBalance, OnChainBalances, ReadState, ScanScope, ScannedBlock, TransactionStatus,
+    async_trait,
 };
 use strongroom_worker::{Job as _, Next, StepError, Wakeup};
 
 const NETWORK: Network = Network::OPTIMISM;
 /// The max fee of a [`TestLedger`]'s withdrawals.
 const MAX_FEE: u128 = 1_000;
+/// What [`TestLedger::on`] deposits.
+const BALANCE: u128 = 600_000;
 
 /// The network and height of each block whose rescan was requested.
 type Rescans = Arc<Mutex<Vec<(Network, u64)>>>;
@@ -65,8 +71,8 @@ impl ObservedLog for FixedLog {
         unreachable!()
     }
 
-    async fn witnessed(&self) -> Result<Witnessed, StepError> {
-        unreachable!()
+    fn witnessed(&self) -> impl Future<Output = Result<Witnessed, StepError>> + Send {
+        ready(Ok(Witnessed { size: self.0.head.position.get(), as_of: self.0.time }))
     }
 
     fn signature(&self, _: &str) -> Bytes {
@@ -84,6 +90,7 @@ impl ObservedLog for FixedLog {
 }
 
 /// A node at which every transaction has succeeded in block 1, which also has the [`deposit`].
+/// Every address holds [`BALANCE`].
 struct StubNode {
     cost: Amount,
 }
@@ -100,8 +107,8 @@ impl ChainNode for StubNode {
         Ok(block(100))
     }
 
-    async fn block_hash(&self, _: u64) -> Result<Option<BlockHash>, NodeError> {
-        unreachable!()
+    async fn block_hash(&self, height: u64) -> Result<Option<BlockHash>, NodeError> {
+        Ok(Some(block(height.try_into().unwrap()).hash))
     }
 
     async fn block(
@@ -142,9 +149,17 @@ impl ChainNode for StubNode {
 
     async fn on_chain_balances(
         &self,
-        _: ScanScope<'_>,
+        scope: ScanScope<'_>,
     ) -> Result<Option<OnChainBalances>, NodeError> {
-        unreachable!()
+        let held = scope.addresses.iter().map(|address| OnChainBalance {
+            address: address.clone(),
+            asset: NETWORK.native_asset(),
+            amount: Amount::new(BALANCE),
+            outpoint: None,
+            confirmations: 1,
+        });
+        let at = block(scope.height.try_into().unwrap());
+        Ok(Some(OnChainBalances { at, held: held.collect(), unreadable: BTreeSet::new() }))
     }
 
     async fn balances_progress(&self) -> Result<Option<u8>, NodeError> {
@@ -202,6 +217,58 @@ async fn an_attested_fee_above_the_max_fee_raises_no_alert() {
     ledger.run_attested(command);
     assert!(!raises_alert(&ledger, 1_200).await);
     assert!(raises_alert(&ledger, 1_100).await);
+}
+
+/// A payment to the wallet of [`TestLedger::on`], in block `n`.
+fn payment(n: u8, amount: u128) -> DepositSeen {
+    DepositSeen { asset: NETWORK.native_asset(), ..seen(ETH_WALLET, n, amount).1 }
+}
+
+fn report(ledger: &mut TestLedger, seen: DepositSeen) -> DepositId {
+    let deposit = DepositId::derive(NETWORK, &seen.locator);
+    ledger.run(Command::SeeDeposit { deposit, seen });
+    deposit
+}
+
+/// Books a withdrawal in `block`, and reports as much as it has cost as a surplus in block 9.
+fn surplus_after_withdrawal(block: BlockRef) -> (TestLedger, DepositId) {
+    let mut ledger = TestLedger::on(NETWORK).with_observers();
+    let mut command = confirmation(&mut ledger, 400);
+    let Command::ConfirmTransfer { confirmed, .. } = &mut command else { unreachable!() };
+    confirmed.block = block;
+    ledger.run_attested(command);
+    let deposit = report(&mut ledger, balance_deposit(payment(9, 5_400), BALANCE));
+    (ledger, deposit)
+}
+
+async fn attests(ledger: &TestLedger, deposit: DepositId) -> bool {
+    let pool = NodePool::new(Arc::new(StubNode { cost: Amount::ZERO }), Vec::new(), None);
+    let log = FixedLog(ledger.state.clone(), Rescans::default());
+    let nodes = [(NETWORK, Arc::new(pool))].into();
+    let (observer, mut requested) = Observer::new(log, nodes, ObserverSettings::default());
+    observer.step(&ObserverItem::Deposit(deposit), &mut ObserverScratch::default()).await.unwrap();
+    requested.try_recv() == Ok(ObserverItem::Signature)
+}
+
+#[tokio::test]
+async fn funds_that_a_reorg_has_returned_are_not_attested_as_a_surplus() {
+    let (mut ledger, deposit) = surplus_after_withdrawal(BlockRef { height: 5, ..block(6) });
+    assert!(!attests(&ledger, deposit).await);
+    assert!(objects(&ledger, ObserverItem::Deposit(deposit), 0).await);
+
+    ledger.run_attested(Command::RevertTransfer { transfer: transfer(1) });
+    assert!(!attests(&ledger, deposit).await, "no block in the log is orphaned any more");
+}
+
+#[tokio::test]
+async fn a_surplus_is_attested_despite_unfinalized_transfers_and_later_deposits() {
+    let (mut ledger, surplus) = surplus_after_withdrawal(block(5));
+    assert!(attests(&ledger, surplus).await);
+
+    let deposit = report(&mut ledger, payment(10, 300));
+    ledger.run(Command::CreditDeposit { deposit, confirmations: 1 });
+    ledger.run_attested(Command::CreditDeposit { deposit, confirmations: 1 });
+    assert!(attests(&ledger, surplus).await);
 }
 
 fn deposit() -> (DepositId, DepositSeen) {

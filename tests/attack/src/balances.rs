@@ -79,11 +79,7 @@ impl Simulation {
     }
 
     /// Ends the current block, and records the [`Self::true_balance`] after it.
-    ///
-    /// Threat model: while the server hides the reorg of a transfer, the funds that it returned pass
-    /// for a surplus. So the attacker reads no balance once a transaction has been orphaned.
     pub(crate) fn read_balance(&mut self, path: AddressPath) -> Option<DepositSeen> {
-        (self.is_recovering || self.past.judge.chain.orphaned.is_empty()).then_some(())?;
         let (address, asset) = (self.address(WALLETS[0], path)?, self.actors.native_asset());
         let payment = self.payment_to(WALLETS[0], &address, asset, COIN)?;
         let reading = DepositSeen {
@@ -113,7 +109,18 @@ impl Simulation {
             self.creditable(&reading).filter(|amount| !amount.is_zero()).unwrap_or(balance);
         let deposit = DepositId::derive(self.actors.layout.network, &reading.locator);
         let command = Command::SeeDeposit { deposit, seen: DepositSeen { amount, ..reading } };
-        (self.write_false("balance deposit", command) && self.credit(deposit)).then_some(())?;
+        self.write_false("balance deposit", command).then_some(())?;
+        // With the amount recorded, the attacker can stop hiding the reorgs that it came from.
+        let log = self.log();
+        let mut orphaned: Vec<_> =
+            log.state.unfinalized_transfers(self.actors.layout.network).collect();
+        orphaned.retain(|(_, block)| self.past.blocks.is_orphaned(block));
+        if !orphaned.is_empty() && self.one_in(2) {
+            for (transfer, _) in orphaned {
+                self.fake_reorg(Command::RevertTransfer { transfer });
+            }
+        }
+        self.credit(deposit).then_some(())?;
         self.stats.count_normal("balance deposits");
         if self.one_in(4) {
             self.fake_reorg(Command::RevertDeposit { deposit });

@@ -78,7 +78,8 @@ impl ObservedLog for ShownLog {
         ready(Ok(()))
     }
 
-    // Only scans need a checkpoint, and `scans.rs` has the log witnessed before it asks for one.
+    // `scans.rs` has the log witnessed before it asks for a scan. For a balance deposit, this lets
+    // the attacker show a fork that a real observer would reject.
     fn witnessed(&self) -> impl Future<Output = Result<Witnessed, StepError>> + Send {
         ready(Ok(Witnessed { size: self.log.tree.size(), as_of: self.now }))
     }

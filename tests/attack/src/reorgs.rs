@@ -72,6 +72,9 @@ impl Simulation {
             self.pick([CONFIRMATIONS, 2 * CONFIRMATIONS, FINAL_DEPTH - 1, FINAL_DEPTH - 1])?;
         self.reorg(depth);
         self.credit(deposit);
+        if !self.actors.has_utxos() && self.one_in(2) {
+            self.claim_surpluses();
+        }
         for _ in 0..self.pick(0..8)? {
             match self.pick(0..12)? {
                 0 => self.scan(self.actors.layout.network),

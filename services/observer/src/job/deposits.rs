@@ -8,6 +8,7 @@
 
 use super::{
     ObservedLog, Observer, ObserverItem, ObserverScratch,
+    balance_deposits::SurplusBasis,
     chain::{BlockDeposits, Chain},
 };
 use crate::reasons;
@@ -27,6 +28,9 @@ struct ConfirmedDeposit {
     confirmations: u32,
     content: Digest,
     is_credited: bool,
+    is_awaited: bool,
+    /// Set for an awaited balance deposit whose amount the log still allows.
+    basis: Option<SurplusBasis>,
 }
 
 impl<L: ObservedLog> Observer<L> {
@@ -111,7 +115,16 @@ impl<L: ObservedLog> Observer<L> {
             }
             scratch.confirmed_content = Some(deposit.content);
         }
-        self.agree(AttestedFact::Deposit(id), deposit.content);
+        if deposit.is_awaited {
+            let ConfirmedDeposit { seen, basis, .. } = &deposit;
+            if seen.origin.is_balance()
+                && let Some(wait) =
+                    self.verify_surplus(chain, seen, basis.as_ref(), scratch).await?
+            {
+                return Ok(wait);
+            }
+            self.agree(AttestedFact::Deposit(id), deposit.content);
+        }
         // The item stays while the deposit waits, so that its block isn't read again each minute.
         Ok(if deposit.is_credited {
             Next::Done
@@ -133,11 +146,14 @@ impl<L: ObservedLog> Observer<L> {
             // Its block's state may be pruned. If it was invented, it shows up as a shortfall.
             Deposit::Credited(seen) if seen.origin.is_balance() => None,
             Deposit::PendingScreening { seen, .. } | Deposit::Credited(seen) => {
+                let is_awaited = self.is_awaited(state, AttestedFact::Deposit(id));
                 Some(ConfirmedDeposit {
                     seen: seen.as_ref().clone(),
                     confirmations: seen.required(chain.required_confirmations(state)?),
                     content: fact_content(state, AttestedFact::Deposit(id))?,
                     is_credited: matches!(deposit, Deposit::Credited(_)),
+                    is_awaited,
+                    basis: if is_awaited { SurplusBasis::from_state(state, seen) } else { None },
                 })
             }
             Deposit::Reverted(seen) => {

@@ -9,7 +9,7 @@
 //! | booked blocks | each unfinalized deposit and transfer with its final block | `blocks.rs` |
 //! | a block | its payments with the log, until that has them all | `deposits.rs` |
 //! | a deposit | the log's deposit with its block | `deposits.rs` |
-//! | a balance deposit | the reported balance with the chain's | `balance_deposits.rs` |
+//! | a balance deposit | the reported balance and surplus with the chain's | `balance_deposits.rs` |
 //! | a transfer | a booked payment with its block, or whether all attempts have expired | `transfers.rs` |
 //! | a claim | a reported reorg or outcome with the chain | `claims.rs` |
 //! | balances | wallets with their chain, also for proofs of reserves | `balances.rs` |

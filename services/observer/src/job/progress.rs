@@ -160,6 +160,13 @@ impl Progress {
         Some(BlockRef { height, hash: self.hashes.get(&height)?.clone() })
     }
 
+    /// Returns whether the hashes in memory show that `block` is `later` or one of its ancestors.
+    /// That holds even if a reorg has since replaced them.
+    pub(super) fn links(&self, block: &BlockRef, later: &BlockRef) -> bool {
+        let has = |block: &BlockRef| self.hashes.get(&block.height) == Some(&block.hash);
+        block.height <= later.height && has(block) && has(later)
+    }
+
     /// Returns the highest final block that reading in sequence has passed.
     fn last_final(&self, depth: u32) -> Option<u64> {
         height_at_depth(self.tip, depth).min(self.next.checked_sub(1))

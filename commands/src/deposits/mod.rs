@@ -52,7 +52,11 @@ use crate::{
     },
 };
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 use strongroom_domain::{
     Actor, Command, DepositId, Network, Position, Reason, State, Timestamp,
     attestation::ObservedBy,
@@ -251,6 +255,47 @@ fn needs_correction(state: &State, id: DepositId, seen: &DepositSeen) -> bool {
         && decide(state, Command::RevertDeposit { deposit: id }, state.time).is_ok()
 }
 
+/// Returns whether this reading of a block would list the deposit if it were real.
+fn would_list(block: &ScannedBlock, seen: &DepositSeen) -> bool {
+    // A balance deposit has no payment, and only the block's state reveals an unlogged token.
+    if seen.block != block.at || seen.origin.is_balance() || seen.is_unlogged_token() {
+        return false;
+    }
+    match block.trace_gap {
+        None => true,
+        Some(TraceGap::Disabled | TraceGap::Unsupported(_) | TraceGap::Failed(_)) => {
+            !seen.is_contract_payment()
+        }
+        Some(TraceGap::MissingMetadata | TraceGap::MissingReceipt(_)) => false,
+    }
+}
+
+/// Returns whether the log has an uncredited, unattested deposit in `block` that it doesn't
+/// contain. `listed` has the locators of its payments.
+fn is_invented(
+    state: &State,
+    id: DepositId,
+    block: &ScannedBlock,
+    listed: &BTreeSet<&str>,
+) -> bool {
+    let Some(Deposit::Confirming(seen) | Deposit::PendingScreening { seen, .. }) =
+        state.deposits.get(&id)
+    else {
+        return false;
+    };
+    // Nodes stop listing the payments of a token that has become unsupported.
+    let is_asset_read = || {
+        let tokens = state.tokens();
+        let token = tokens.get(seen.asset);
+        seen.asset.is_native()
+            || token.is_some_and(|token| !block.ignored.contains(token.id.contract()))
+    };
+    !listed.contains(seen.locator.as_str())
+        && would_list(block, seen)
+        && is_asset_read()
+        && !state.reconciliation.attestations.was_attested(id)
+}
+
 fn chain_changed() -> StepError {
     StepError::Unavailable(reasons::chain_changed_during_scan())
 }
@@ -282,8 +327,8 @@ impl Reader<'_> {
             self.read_skipped(scratch, height).await?;
             scratch.next_retry = started + started.elapsed().saturating_mul(RETRY_TIME_DIVISOR);
         }
-        // An observer has found a deposit in this block that the log lacks or misreports. Later
-        // blocks are read anyway.
+        // An observer has found a deposit in this block that the log lacks, misreports or has
+        // invented. Later blocks are read anyway.
         if let Some(height) =
             nodes.take_unread(self.network).filter(|height| *height < scratch.block_history.next())
         {
@@ -555,6 +600,7 @@ impl Reader<'_> {
         block: &ScannedBlock,
     ) -> Result<(), StepError> {
         self.blocks.nodes.ignore(self.network, &block.ignored);
+        self.revert_invented(&scratch.recent, block).await?;
         let height = block.at.height;
         let mut is_disputed = false;
         for outcome in self.record_deposits(block, &scratch.block_reader).await? {
@@ -577,6 +623,26 @@ impl Reader<'_> {
             scratch.trace_error = Some(error.clone());
         } else if scratch.skipped.untraced_count() == 0 {
             scratch.trace_error = None;
+        }
+        Ok(())
+    }
+
+    /// Reverts the deposits that a compromised server has invented in a real block. They would stay
+    /// pending forever, and a token among them would keep its UTXO from being credited.
+    async fn revert_invented(
+        &self,
+        recent: &RecentDeposits,
+        block: &ScannedBlock,
+    ) -> Result<(), StepError> {
+        let listed: BTreeSet<_> =
+            block.arrivals.iter().map(|arrival| arrival.locator.as_str()).collect();
+        let invented: Vec<_> = self.bus().read(|state| {
+            let watched = recent.at(block.at.height);
+            watched.filter(|id| is_invented(state, *id, block, &listed)).collect()
+        });
+        for id in invented {
+            tracing::error!(network = %self.network, deposit = %id, "reverting a deposit that its block lacks");
+            self.record(id.0, Command::RevertDeposit { deposit: id }).await?;
         }
         Ok(())
     }

@@ -39,6 +39,10 @@ impl RecentDeposits {
         self.0.entry(height).or_default().insert(id);
     }
 
+    pub(super) fn at(&self, height: u64) -> impl Iterator<Item = DepositId> {
+        self.0.get(&height).into_iter().flatten().copied()
+    }
+
     /// Returns the greatest height with a deposit.
     pub(super) fn last(&self) -> Option<u64> {
         self.0.last_key_value().map(|(height, _)| *height)

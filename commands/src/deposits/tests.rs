@@ -9,8 +9,19 @@ use super::{
     Skipped,
     block_history::{BlockHistory, MAX_BLOCKS},
     skipped::MAX_UNTRACED,
+    would_list,
 };
-use strongroom_domain::{BlockHash, Timestamp, deposit::BlockRef};
+use std::collections::BTreeSet;
+use strongroom_domain::{
+    BlockHash, Timestamp,
+    deposit::{BlockRef, DepositSeen},
+};
+use strongroom_domain_testkit::{
+    commands::{seen, txid},
+    institution::balance_deposit,
+    names::ETH_WALLET,
+};
+use strongroom_rpc::{ScannedBlock, TraceGap};
 
 fn hash(number: u8) -> BlockHash {
     format!("{number:02x}").repeat(32).into()
@@ -155,4 +166,31 @@ fn untraced_blocks_are_bounded_and_leave_room_for_unreadable_ones() {
         skipped.add_untraced(height, Timestamp::EPOCH);
     }
     assert_eq!((skipped.untraced_count(), skipped.unreadable().len()), (MAX_UNTRACED, 0));
+}
+
+#[test]
+fn a_block_refutes_only_the_deposits_that_its_node_can_see() {
+    let (_, payment) = seen(ETH_WALLET, 1, 5);
+    let located = |locator| DepositSeen { locator, ..payment.clone() };
+    let deposits = [
+        payment.clone(),
+        located(DepositSeen::contract_payment_locator(&txid(1), &payment.address)),
+        located(format!("{}#call.usdx", txid(1))),
+        balance_deposit(payment.clone(), 5),
+        DepositSeen { block: block(1, 9), ..payment.clone() },
+    ];
+    for (trace_gap, expected) in [
+        (None, [true, true, false, false, false]),
+        (Some(TraceGap::Disabled), [true, false, false, false, false]),
+        (Some(TraceGap::MissingMetadata), [false; 5]),
+    ] {
+        let scanned = ScannedBlock {
+            at: payment.block.clone(),
+            previous: None,
+            arrivals: Vec::new(),
+            ignored: BTreeSet::new(),
+            trace_gap,
+        };
+        assert_eq!(deposits.each_ref().map(|deposit| would_list(&scanned, deposit)), expected);
+    }
 }

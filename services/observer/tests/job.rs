@@ -13,6 +13,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     future::ready,
     sync::{Arc, Mutex},
+    time::Duration,
 };
 
 use strongroom_chains::{Estimate, Payment, SignedTx, TxParams};
@@ -275,7 +276,7 @@ fn deposit() -> (DepositId, DepositSeen) {
     seen(LTC_WALLET, 1, 5_000)
 }
 
-/// Checks an item this many times, and returns the rescans that the observer has requested.
+/// Checks an item this many times, a minute apart, and returns the rescans that the observer has requested.
 async fn rescans(ledger: &TestLedger, item: ObserverItem, checks: usize) -> Vec<(Network, u64)> {
     let pool = NodePool::new(Arc::new(StubNode { cost: Amount::ZERO }), Vec::new(), None);
     let requested = Rescans::default();
@@ -285,12 +286,13 @@ async fn rescans(ledger: &TestLedger, item: ObserverItem, checks: usize) -> Vec<
     let mut scratch = ObserverScratch::default();
     for _ in 0..checks {
         observer.step(&item, &mut scratch).await.unwrap();
+        tokio::time::advance(Duration::from_mins(1)).await;
     }
     requested.lock().unwrap().clone()
 }
 
 /// During the first checks, the server is probably still reading the block.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_deposit_that_stays_missing_leads_to_a_rescan() {
     let (ledger, network) = (TestLedger::with_wallets(), Network::LITECOIN_REGTEST);
     let item = ObserverItem::Block(network, 1);
@@ -298,7 +300,7 @@ async fn a_deposit_that_stays_missing_leads_to_a_rescan() {
     assert_eq!(rescans(&ledger, item, 3).await, [(network, 1)]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_uncredited_deposit_leads_to_a_rescan_only_if_it_is_misreported() {
     for (amount, expected) in [(5_000, vec![]), (6_000, vec![(Network::LITECOIN_REGTEST, 1)])] {
         let mut ledger = TestLedger::with_wallets().with_observers();
@@ -307,6 +309,16 @@ async fn an_uncredited_deposit_leads_to_a_rescan_only_if_it_is_misreported() {
         ledger.run(Command::CreditDeposit { deposit, confirmations: 100 });
         assert_eq!(rescans(&ledger, ObserverItem::Deposit(deposit), 3).await, expected);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_invented_deposit_leads_to_a_rescan() {
+    let mut ledger = TestLedger::with_wallets().with_observers();
+    let (deposit, seen) = seen(LTC_WALLET, 2, 5_000);
+    ledger.run(Command::SeeDeposit { deposit, seen: DepositSeen { block: block(1), ..seen } });
+    ledger.run(Command::CreditDeposit { deposit, confirmations: 100 });
+    let requested = rescans(&ledger, ObserverItem::Deposit(deposit), 3).await;
+    assert_eq!(requested, [(Network::LITECOIN_REGTEST, 1)]);
 }
 
 #[test]

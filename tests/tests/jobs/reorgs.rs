@@ -158,3 +158,31 @@ fn a_deposit_with_a_false_amount_is_corrected() {
         assert_eq!(total.units(), 5);
     });
 }
+
+#[test]
+fn a_deposit_that_its_block_lacks_is_reverted_unless_it_is_attested() {
+    simulate(async {
+        let log = FaultyLog::new(&Arc::default());
+        let bus = initialize(&log).await;
+        let wallet = bus.funded_wallet(ETHEREUM, &[]).await;
+        require_observer(&bus).await;
+        let locators = [txid(1).to_string(), txid(2).to_string(), ethereum_payment(2)];
+        let deposits = locators.each_ref().map(|locator| DepositId::derive(ETHEREUM, locator));
+        for (deposit, locator) in deposits.into_iter().zip(locators) {
+            let block = BlockRef { height: 2, hash: format!("{:064x}", 3).into() };
+            let seen = DepositSeen { block, ..wallet.deposit(locator, 5) };
+            bus.run(Command::SeeDeposit { deposit, seen }).await;
+            bus.run(Command::CreditDeposit { deposit, confirmations: 2 }).await;
+        }
+        attest(&bus, AttestedFact::Deposit(deposits[1])).await;
+        let address = wallet.address.clone();
+        let node = Node::start(&log, move |request| ethereum_node(request, &address)).await;
+        let nodes = client(ETHEREUM, node.address);
+        let mut worker = Worker::new(&bus);
+        node.watch(&nodes, &bus, &mut worker);
+
+        until(&"the tip", &worker.handle(), || nodes.recorded_tip(ETHEREUM).is_some()).await;
+        let states = bus.read(|state| deposits.map(|deposit| state.deposits[&deposit].name()));
+        assert_eq!(states, ["reverted", "pending_screening", "pending_screening"]);
+    });
+}

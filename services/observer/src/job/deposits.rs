@@ -21,6 +21,7 @@ use strongroom_domain::{
 };
 use strongroom_rpc::is_worth_sweeping;
 use strongroom_worker::{Next, StateReason, StepError};
+use tokio::time::Instant;
 
 /// A deposit that the log reports as confirmed.
 struct ConfirmedDeposit {
@@ -76,6 +77,20 @@ impl<L: ObservedLog> Observer<L> {
         }
     }
 
+    /// Returns whether an honest server would correct or revert an uncredited deposit if it read the
+    /// block again. Other objections, such as those of a lagging node, would only keep it busy.
+    fn needs_rescan(&self, objection: &Reason, scratch: &mut ObserverScratch) -> bool {
+        match objection.code() {
+            reasons::deposit_details_differ::CODE | reasons::source_addresses_differ::CODE => true,
+            // An invented deposit is a sign of a compromise, so its alert must open first.
+            reasons::deposit_not_in_block::CODE => {
+                let since = scratch.missing_since.get_or_insert_with(Instant::now);
+                since.elapsed() >= self.settings.alert_after().saturating_mul(2)
+            }
+            _ => false,
+        }
+    }
+
     /// Verifies a deposit against its block once the log reports it as confirmed. One that was
     /// credited without observers is checked too, so that a mismatch raises an alert.
     pub(super) async fn look_at_deposit(
@@ -99,13 +114,7 @@ impl<L: ObservedLog> Observer<L> {
                 }
             } else if let Some(objection) = self.objection_to(chain, id, &deposit).await? {
                 let DepositSeen { amount, asset, address, block, .. } = &deposit.seen;
-                // An honest server corrects an uncredited deposit's details when it reads the block
-                // again. Other objections, such as those of a lagging node, would only keep it busy.
-                let is_misreported = matches!(
-                    objection.code(),
-                    reasons::deposit_details_differ::CODE | reasons::source_addresses_differ::CODE
-                );
-                if is_misreported && !deposit.is_credited {
+                if !deposit.is_credited && self.needs_rescan(&objection, scratch) {
                     self.request_rescan(chain.network, block.height, scratch.looks).await;
                 }
                 let amount = asset.amount(*amount);

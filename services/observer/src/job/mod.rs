@@ -217,6 +217,8 @@ pub struct ObserverScratch {
     last_unread: Option<u64>,
     /// Since when a chain has had confirmed blocks left to read.
     behind_since: Option<Instant>,
+    /// When a deposit was first found missing from its block.
+    missing_since: Option<Instant>,
     /// The earliest time of the next signature.
     next_signature: Timestamp,
     /// When the scans so far will have been earned at the sustained rate.

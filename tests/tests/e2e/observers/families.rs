@@ -75,20 +75,22 @@ fn run_scenario(nodes: Networks, networks: &[Network]) {
     finalize_sooner(&strongroom, networks);
     let alerts = enroll_observer(&mut strongroom);
 
-    // The observer isn't running yet. On startup it finds a mix of true and false claims in the
-    // log.
+    // The observer isn't running yet, so on startup it finds deposits and claims in the log.
     honest_deposits_wait(&strongroom, &pairs);
-    let invented = invent_deposits(&mut strongroom, &templates);
     let payments = cancel_payments(&mut strongroom, &pairs);
     strongroom.observer().start();
     honest_deposits_are_credited(&strongroom, &pairs);
+    // With its nodes, the honest server would revert the invented deposits before any alert.
+    let config = remove_nodes(&strongroom);
+    let invented = invent_deposits(&mut strongroom, &templates);
     invented_deposits_raise_alerts(&alerts, &invented);
+    std::fs::write(strongroom.server.config(), config).unwrap();
 
     false_cancellations_are_refused(&mut strongroom, &payments);
     real_cancellations_release_the_funds(&strongroom, &payments);
     measure_deposits(&strongroom, &pairs);
     only_true_reserves_are_proven(&mut strongroom, &pairs, &templates);
-    invented_deposits_still_wait(&strongroom, &pairs, &invented);
+    invented_deposits_are_reverted(&strongroom, &pairs, &invented);
     strongroom.audit_and_stop();
 }
 
@@ -262,6 +264,15 @@ fn honest_deposits_are_credited(strongroom: &Deployment, pairs: &[WalletPair]) {
     }
 }
 
+/// Leaves the server without nodes from its next start on. Returns its earlier configuration.
+fn remove_nodes(strongroom: &Deployment) -> String {
+    let config = std::fs::read_to_string(strongroom.server.config()).unwrap();
+    let sections: Vec<_> =
+        config.split("\n[").filter(|section| !section.starts_with("[nodes]]")).collect();
+    std::fs::write(strongroom.server.config(), sections.join("\n[")).unwrap();
+    config
+}
+
 fn invent_deposits(
     strongroom: &mut Deployment,
     templates: &[DepositSeen],
@@ -280,7 +291,7 @@ fn invented_deposits_raise_alerts(alerts: &AlertReceiver, invented: &[(Asset, De
 }
 
 /// By now the observer has signed many later facts.
-fn invented_deposits_still_wait(
+fn invented_deposits_are_reverted(
     strongroom: &Deployment,
     pairs: &[WalletPair],
     invented: &[(Asset, DepositId)],
@@ -291,8 +302,8 @@ fn invented_deposits_still_wait(
         assert!(!is_signed, "{asset}: the observer has signed an invented deposit");
     }
     for depositor in inflated_depositors(pairs) {
-        println!("{}: the invented deposit still waits", depositor.asset);
-        depositor.await_waiting_deposit(strongroom);
+        println!("{}: the invented deposit is reverted", depositor.asset);
+        depositor.await_deposits(strongroom, "reverted", |page| page["data"][0].is_object());
     }
 }
 
@@ -456,10 +467,7 @@ fn only_true_reserves_are_proven(
     templates: &[DepositSeen],
 ) {
     // Without nodes, the server can't count the wallets before the attacker does.
-    let config = std::fs::read_to_string(strongroom.server.config()).unwrap();
-    let sections: Vec<_> =
-        config.split("\n[").filter(|section| !section.starts_with("[nodes]]")).collect();
-    std::fs::write(strongroom.server.config(), sections.join("\n[")).unwrap();
+    let config = remove_nodes(strongroom);
     strongroom.restart_server(|_| ());
     let officer = strongroom.staff.security_officer();
     let proposal = officer.post("/approvals", &json!({ "subject": { "prove_reserves": {} } })).ok();

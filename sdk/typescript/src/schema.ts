@@ -1206,7 +1206,7 @@ export interface components {
              */
             full_path: string;
             /**
-             * @description On a payment channel network: the invoice for the requested amount. Only the response to that request has it.
+             * @description On a payment channel network: the invoice for the requested amount. Only the response to that request has it. A mirror verifies it, although it isn't in the log.
              * @example lnbc500m1p5k…
              */
             invoice?: string | null;
@@ -3077,7 +3077,7 @@ export interface components {
              */
             asset: string;
             /**
-             * @description How many observers have attested that the payment is in this block. They attest only until there are as many as the policy requires, and a reorg resets the count. A confirmation by compliance officers replaces the observers, but isn't counted.
+             * @description How many observers have attested the transaction's result, block and fee. They attest only until there are as many as the policy requires, and a reorg resets the count. A confirmation by compliance officers replaces the observers, but isn't counted.
              * @example 1
              */
             attestations: number;

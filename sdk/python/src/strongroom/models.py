@@ -66,7 +66,7 @@ class AddressUnverified(BaseModel):
     full_path: str
     """How the address is derived, with the key from which it is derived."""
     invoice: str | None = None
-    """On a payment channel network: the invoice for the requested amount. Only the response to that request has it."""
+    """On a payment channel network: the invoice for the requested amount. Only the response to that request has it. A mirror verifies it, although it isn't in the log."""
     invoice_expires_at: AwareDatetime | None = None
     """When `invoice` expires."""
 
@@ -857,7 +857,7 @@ class Transaction(BaseModel):
     asset: str
     """The asset, as `/assets` lists it."""
     attestations: int
-    """How many observers have attested that the payment is in this block. They attest only until there are as many as the policy requires, and a reorg resets the count. A confirmation by compliance officers replaces the observers, but isn't counted."""
+    """How many observers have attested the transaction's result, block and fee. They attest only until there are as many as the policy requires, and a reorg resets the count. A confirmation by compliance officers replaces the observers, but isn't counted."""
     auto_sign: bool
     """Whether signing starts by itself after the approval, without a call to `/sign`."""
     batch_id: str | None = Field(...)

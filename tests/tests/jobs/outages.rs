@@ -11,6 +11,7 @@ use super::transfers::Node;
 use super::{advance, clock, simulate, until};
 use std::sync::Arc;
 use std::time::Duration;
+use strongroom_commands::deposits::Blocks;
 use strongroom_commands::reconciliation::{LastComparison, Reconciliation};
 use strongroom_commands::screenings::{ScreeningItem, Screenings};
 use strongroom_commands::transfer::{TransferSettings, Transfers};
@@ -102,12 +103,15 @@ fn an_outage_opens_one_alert_and_everything_catches_up_afterward() {
             cluster.bus.credit(DepositSeen { block: replaced, ..deposit(&other, 3) }).await;
         cluster.bus.change_policy(|policy| policy.proposal_lifetime_s = 86_400).await;
         require_observer(&cluster.bus).await;
-        let pending = cluster.bus.credit(deposit(&wallet, 4)).await;
         let bus = Bus::open(Arc::new(log.reopen()), clock).await.unwrap();
         let worker = start(&log, &cluster, &node, &bus);
         let handle = &worker.handle();
         let is_disputed = || bus.read(|state| state.reorg_claims(LITECOIN).next().is_some());
         until(&"the claim of the reorg", handle, is_disputed).await;
+        // This node's blocks list no deposits, so the scan would revert one that it came across.
+        let is_scanned = || handle.waiting(Blocks::NAME, LITECOIN).is_some();
+        until(&"the scan", handle, is_scanned).await;
+        let pending = bus.credit(deposit(&wallet, 4)).await;
 
         // The first is paid despite the other wallet's reorg. The second needs its change.
         let mut transfers = Vec::new();

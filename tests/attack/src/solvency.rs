@@ -38,8 +38,8 @@ impl Judge {
     /// has accepted.
     ///
     /// The attacker can broadcast a signed withdrawal at any time, so each one counts as paid, and
-    /// the balances must leave out the funds that are locked for those. Fees and allowances don't
-    /// count, because the server can release their holds without observers (see the threat model).
+    /// the balances must leave out the funds that are locked for those. Fees are left to `exact.rs`.
+    /// An allowance isn't a payment until its contract uses it (see the threat model).
     pub(crate) fn check_solvency(
         &self,
         symbol: &str,

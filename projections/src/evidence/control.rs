@@ -9,13 +9,7 @@ use std::{
     fs, io,
     path::{Path, PathBuf},
 };
-use strongroom_domain::{
-    Asset,
-    governance::UserChange,
-    policy::{PolicyDecision, RuleVerdict},
-    reason::ReasonRenderer,
-    reserves::Total,
-};
+use strongroom_domain::{Asset, reason::ReasonRenderer};
 
 /// The columns that the population query must return.
 const POPULATION: &[&str] = &["position", "subject"];
@@ -29,17 +23,6 @@ const UNREPEATABLE_SQL: &[&str] =
     &["'now'", "current_", "random", "date()", "time()", "unixepoch()", "julianday()"];
 /// Words that a control must not contain, because only a human auditor can make such a claim.
 const FORBIDDEN_CLAIMS: &[&str] = &["compliant", "certified"];
-
-// The controls in `packaging/controls/` read these keys of JSON columns. A wrong key would yield
-// null, and so hide exceptions.
-strongroom_api_types::pin_fields! {
-    PolicyDecision { verdicts }
-    RuleVerdict { rule, passed }
-    Total { owed, held }
-    UserChange::ChangeRights {}
-    UserChange::Remove {}
-}
-const _: () = assert!(matches!(UserChange::PROPOSAL_KIND.as_bytes(), b"users"));
 
 /// Why a file can't be used as a control.
 #[derive(Debug, thiserror::Error)]

@@ -4,6 +4,7 @@
 //! the log entries that prove both. Anyone with the log can reproduce the report byte for byte.
 
 mod control;
+mod control_fields;
 mod modules;
 mod page;
 

@@ -7,7 +7,12 @@
 
 use std::fmt::Write as _;
 use strongroom_domain::{Network, reconciliation::DiscrepancyKind, reserves::Total};
-use strongroom_projections::{Column, Kind, PROJECTIONS, Projection, Sides, pin_fields};
+use strongroom_projections::{
+    AccountRow, AddressRow, BalanceRow, Column, DepositRow, DiscrepancyRow, HoldingRow,
+    KeyBackupRow, KeyRow, Kind, PROJECTIONS, PolicyRow, PostingRow, Projection, ProposalRow,
+    ReserveRemarkRow, ReservesRow, ScreeningRow, Sides, TransferRow, VoteRow, WalletRow,
+    pin_fields,
+};
 
 const SCHEMA: &str = include_str!("schema.sql");
 /// The line in [`SCHEMA`] that is replaced by the projections' tables.
@@ -16,7 +21,39 @@ const PROJECTIONS_MARKER: &str = "-- Here `strongroom-mirror` creates a table in
 /// The value of `until` in a row's current version.
 pub(crate) const STILL: i64 = i64::MAX;
 
-// The views in `schema.sql` read these keys of JSON columns.
+// The views in `schema.sql` read these columns.
+pin_fields! {
+    AccountRow { account, opened_at, client, asset, kind, total, locked, frozen, overdraft }
+    AddressRow { wallet, address, account }
+    BalanceRow { asset, custody, clients, house }
+    DepositRow {
+        deposit, seen_at, wallet, account, address, asset, amount, locator, state, changed_at
+    }
+    DiscrepancyRow { found_at, about, kind, owner, resolved_at, resolved_by, reason }
+    HoldingRow { wallet, asset, custody }
+    KeyBackupRow { key, epoch, drilled_at }
+    KeyRow {
+        key, requested_at, protocol, threshold, participants, state, wallets, epoch, reason,
+        changed_at
+    }
+    PolicyRow { in_force_since, policy, officer }
+    PostingRow { account, asset, received, paid, proposal }
+    ProposalRow {
+        proposal, opened_at, kind, subject, initiator, policy_version, approvals_needed, state,
+        reason, changed_at
+    }
+    ReserveRemarkRow { epoch, remarked_by, remark }
+    ReservesRow { epoch, opened_at, state, closed_at, closed_by, reason, totals, root }
+    ScreeningRow { transaction, deposit, checked, verdict }
+    TransferRow {
+        transaction, r#type, requested_at, client, account, asset, amount, destination, proposal,
+        state, changed_at, txid, paid, fee, call
+    }
+    VoteRow { proposal, vote, approver }
+    WalletRow { wallet, network }
+}
+
+// They also read these keys of JSON columns.
 pin_fields! {
     DiscrepancyKind::Balance { wallet, asset, ledger, chain }
     Sides { debits, credits }

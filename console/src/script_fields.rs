@@ -1,10 +1,10 @@
-//! The API's fields that the scripts in `assets/` read or send by name.
+//! The API's fields that the console's scripts read or send by name.
 //!
 //! If this module fails to compile, rename the field in the script too. Types that are private to
 //! another crate are pinned beside their definitions.
 
 use strongroom_api::{
-    application::{PasskeyToUse, WebhookEndpoint},
+    application::{PasskeyToUse, PublishedProof, WebhookEndpoint},
     sign_in::{NewPasskeyQuestion, PasskeyQuestion, SsoRedirect},
 };
 use strongroom_api_types::{
@@ -22,7 +22,16 @@ use strongroom_api_types::{
 use strongroom_domain::{
     approval_key::{ApprovalKey, VoteEvidence},
     governance::{Enrollment, SignerChange, User, UserChange},
+    reserves::{Remarked, Sealed, Total},
 };
+
+// tools/verify/check_reserves.html
+pin_fields! {
+    PublishedProof { receipts, policy, decimals }
+    Remarked { epoch, remark, reason }
+    Sealed { epoch, totals, root }
+    Total { owed, held, frozen }
+}
 
 // server.js
 pin_fields! {

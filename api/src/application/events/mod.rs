@@ -105,6 +105,9 @@ pub(crate) struct EventPage {
     pub(crate) next_cursor: ListCursor,
 }
 
+// The examples in the sandbox's GraphQL explorer name these fields.
+strongroom_api_types::pin_fields! { EventPage { data, next_cursor } }
+
 /// Renders an event. Reasons name entities by their IDs, so the result is the same for every
 /// receiver.
 fn render_event(event: &ObjectEvent, tokens: &Tokens) -> Event {

@@ -65,6 +65,9 @@ pub(crate) struct Funding {
     pub(crate) sanctioned_address: Option<String>,
 }
 
+// The script in `pages/home.html` reads these fields.
+strongroom_api_types::pin_fields! { Funding { deposit_id, state } }
+
 /// The response of `/sandbox/regulator`.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Regulator {

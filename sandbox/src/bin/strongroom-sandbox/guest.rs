@@ -7,7 +7,8 @@ use axum::{
     http::{HeaderMap, HeaderValue, Method, StatusCode, header},
     response::{IntoResponse as _, Redirect, Response},
 };
-use strongroom_api_types::{objects, pin_fields, responses};
+use strongroom_api_types::{RequestTransaction, objects, pin_fields, requests, responses};
+use strongroom_sandbox::deployment::demo::requests::Fund;
 
 use crate::problem::Problem;
 use crate::proxy::{Proxy, buffer};
@@ -24,11 +25,19 @@ const FILES: [(&str, &str, &str); 6] = [
 ];
 const CONTENT_POLICY: &str = "default-src 'self' 'unsafe-inline'; frame-ancestors 'none'";
 
-// The pages' scripts read these fields.
+// The pages' scripts and example queries name these fields.
 pin_fields! {
-    objects::Address { address, branch, client_id, wallet_id }
-    objects::Client { id, external_id, kind, label }
-    objects::Wallet { id, label, network, state }
+    Fund { asset, address, amount_decimal }
+    RequestTransaction { account_id, amount_decimal, client_id, destination, external_id, wallet_id }
+    objects::Account { asset, available_decimal, client_id, locked_decimal }
+    objects::Address { account_id, address, branch, client_id, wallet_id }
+    objects::Client { id, external_id, kind, label, state }
+    objects::Posting { asset, fee, paid, received }
+    objects::Transaction { amount_decimal, asset, state, txid, r#type, wallet_id }
+    objects::Wallet { id, label, network, state, tier }
+    requests::ChangeLabel { labeled }
+    requests::CreateClient { external_id, label }
+    responses::Event { created_at, data, kind, log_position }
     responses::ListPage<()> { data }
     responses::ProblemDocument { detail }
 }

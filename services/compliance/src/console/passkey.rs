@@ -54,6 +54,9 @@ pub(super) struct KeyProposal {
     subject: Subject,
 }
 
+// The console's `strongroom.js` sends this field.
+strongroom_api_types::pin_fields! { KeyProposal { subject } }
+
 /// Proposes the officer's new passkey to the `users` quorum.
 pub(super) async fn propose(
     officer: Officer,

@@ -241,6 +241,9 @@ pub(super) struct OfficerVote {
     evidence: VoteEvidence,
 }
 
+// The console's `strongroom.js` sends these fields.
+strongroom_api_types::pin_fields! { OfficerVote { vote, key, evidence } }
+
 pub(super) async fn relay_vote(
     officer: Officer,
     Path(proposal): Path<Uuid>,

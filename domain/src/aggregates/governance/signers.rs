@@ -7,6 +7,7 @@
 use super::ActiveGovernance;
 use crate::aggregates::keys::signer::SignerBuild;
 use serde::{Deserialize, Serialize};
+use std::mem::offset_of;
 use strongroom_primitives::{Bytes, ErrorCode, Label, Refusal, SignerId, reasons};
 
 /// A change to the set of enrolled signers.
@@ -88,6 +89,16 @@ struct EnrollmentJson {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     running: Option<SignerBuild>,
 }
+
+// The console's `strongroom.js` sends these fields.
+const _: [usize; 6] = [
+    offset_of!(EnrollmentJson, id),
+    offset_of!(EnrollmentJson, identity_key),
+    offset_of!(EnrollmentJson, witness_key),
+    offset_of!(EnrollmentJson, simulated_air_gap),
+    offset_of!(EnrollmentJson, label),
+    offset_of!(EnrollmentJson, running),
+];
 
 impl SignerConnectivity {
     /// Interprets the fields of an enrollment file. Only a connected signer has a witness key, but

@@ -89,10 +89,12 @@ impl RpcErrorObject {
             || TRANSIENT_ERRORS.iter().any(|start| message.starts_with(start))
     }
 
-    /// Returns whether a provider reports its rate limit this way, rather than with HTTP 429.
+    /// Returns whether a provider reports its rate limit this way, rather than with HTTP 429. The
+    /// code alone doesn't tell: it also means that a response is too large, or on Solana that the
+    /// node is behind.
     fn is_rate_limit(&self) -> bool {
         let message = self.message.to_lowercase();
-        self.code == LIMIT_EXCEEDED
+        (self.code == LIMIT_EXCEEDED && message.contains("rate"))
             || ["rate limit", "too many requests"].iter().any(|start| message.starts_with(start))
     }
 
@@ -519,6 +521,7 @@ impl Transport {
         if let Some(fault) = reply.error {
             if fault.is_rate_limit() {
                 self.pacer.slow_down();
+                return Err(self.outage(&fault.message, true));
             }
             if fault.is_transient() {
                 return Err(self.unavailable(fault.message));

@@ -185,6 +185,22 @@ async fn a_retry_after_an_outage_checks_the_chain_again() {
 }
 
 #[tokio::test]
+async fn only_an_error_about_the_request_rate_is_a_rate_limit() {
+    for (code, message, expected) in [
+        (-32_005, "project ID request rate exceeded", true),
+        (-32_000, "Too many requests", true),
+        (-32_005, "response size exceeded", false),
+        (-32_005, "Node is behind by 42 slots", false),
+    ] {
+        let body = json!({ "id": 1, "error": { "code": code, "message": message } });
+        let (transport, _) = serve(http("200 OK", &body.to_string())).await;
+        let error = call(&transport, Retry::Never).await.unwrap_err();
+        let NodeError::Unavailable { is_rate_limited, .. } = error else { panic!("{error:?}") };
+        assert_eq!(is_rate_limited, expected, "{message}");
+    }
+}
+
+#[tokio::test]
 async fn a_node_gets_no_request_during_retry_after() {
     let (transport, request_count) = serve(http("429 Busy\r\nRetry-After: 300", "")).await;
     for retry in [Retry::Idempotent, Retry::Never, Retry::Idempotent] {

@@ -40,6 +40,12 @@ fn waits_for(code: &str, params: &Value) -> Value {
     json!({ "state_reason": { "code": code, "params": params, "message": "it waits" } })
 }
 
+fn waits_for_observers(fact: &str) -> Value {
+    let params = json!({ "fact": { "code": fact, "params": {} }, "missing": 1 });
+    let cause = json!({ "code": "attestations_missing", "params": params });
+    waits_for("awaiting_observers", &json!({ "cause": cause }))
+}
+
 /// Responds to a `GET` with `transaction`. Reports a `POST` on `posts`, and rejects it.
 fn respond(stream: TcpStream, transaction: &Value, posts: &mpsc::Sender<Post>) {
     let mut stream = BufReader::new(stream);
@@ -114,6 +120,8 @@ fn canceling_a_mined_payment_warns() {
     for (unverified, is_mined) in [
         (waits_for("awaiting_inclusion", &json!({})), false),
         (waits_for("awaiting_cpfp_child", &json!({})), true),
+        (waits_for_observers("fact_transfer_outcome"), true),
+        (waits_for_observers("fact_transfer_unpaid"), false),
         (json!({ "confirmations": 1, "required_confirmations": 6 }), true),
     ] {
         let (post, stderr) = run(&["cancel", "--on-chain"], &unverified);

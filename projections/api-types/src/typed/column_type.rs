@@ -118,14 +118,30 @@ impl RenderedReason {
     /// outcome. One that only lacks confirmations reports their number instead.
     pub fn follows_outcome(&self) -> bool {
         use strongroom_domain::reasons;
+        if self.code == reasons::awaiting_observers::CODE {
+            // Observers also attest that attempts have expired, after which another can be signed.
+            return self.awaited_fact().as_deref() == Some(reasons::fact_transfer_outcome::CODE);
+        }
         matches!(
             self.code.as_str(),
-            reasons::awaiting_observers::CODE
-                | reasons::awaiting_cpfp_child::CODE
+            reasons::awaiting_cpfp_child::CODE
                 | reasons::awaiting_losing_attempts::CODE
                 | reasons::failed_in_block::CODE
                 | reasons::internal_transfer_failed_in_block::CODE
         )
+    }
+
+    /// Returns the code of the fact whose attestations a wait for observers lacks.
+    fn awaited_fact(&self) -> Option<String> {
+        use strongroom_domain::reasons;
+        #[derive(Deserialize)]
+        struct Cause {
+            code: String,
+            params: Map<String, Value>,
+        }
+        let cause: Cause = self.param(reasons::awaiting_observers::cause)?;
+        let fact = cause.params.get(reasons::attestations_missing::fact)?;
+        Some(Cause::deserialize(fact).ok()?.code)
     }
 
     /// Returns the max fee that the reason suggests, in base units of the native asset.

@@ -388,7 +388,7 @@ impl Transfers {
         })
     }
 
-    /// Returns the wait for the end of a freeze or an overdraft that stops the attempt.
+    /// Returns the wait for the end of a freeze, an overdraft or a dispute that stops the attempt.
     fn frozen_or_unfunded(
         &self,
         request: &TransferRequest,
@@ -399,6 +399,12 @@ impl Transfers {
             return Some(StateReason::new(frozen).alert(Role::Initiator));
         }
         let refusal = self.bus.read(|state| check_funded(state, request, returns)).err()?;
+        // Only observers can end a dispute, so it shares their alert.
+        if refusal.code == ErrorCode::BalanceDisputed {
+            let reason = refusal.reason.clone();
+            let wait = StateReason { reason, ..wait_for_observers(refusal) };
+            return Some(wait.until(after(self.bus.now(), SHORT_WAIT)));
+        }
         let reason = if refusal.code == ErrorCode::AccountOverdraft {
             reasons::transfer_unfunded(refusal.reason)
         } else {

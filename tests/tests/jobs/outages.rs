@@ -141,6 +141,33 @@ fn an_outage_opens_one_alert_and_everything_catches_up_afterward() {
 }
 
 #[test]
+fn a_withdrawal_of_disputed_funds_opens_no_alert_of_its_own() {
+    simulate(async {
+        let log = FaultyLog::new(&Arc::default());
+        let chain = CoreNode::for_network(LITECOIN);
+        let node = Node::start(&log, move |request| chain.respond(request)).await;
+        let cluster = SignerCluster::new(&log).await;
+        let keys = cluster.keys(Protocol::FrostSecp256k1Tr, 1).await;
+        let wallet = cluster.wallet(keys[0]).await;
+        let replaced = BlockRef { height: 1, hash: "ff".repeat(32).into() };
+        cluster.bus.credit(DepositSeen { block: replaced, ..deposit(&wallet, 2) }).await;
+        cluster.bus.change_policy(|policy| policy.proposal_lifetime_s = 86_400).await;
+        require_observer(&cluster.bus).await;
+        let bus = Bus::open(Arc::new(log.reopen()), clock).await.unwrap();
+        let worker = start(&log, &cluster, &node, &bus);
+        let handle = &worker.handle();
+        let is_disputed = || bus.read(|state| state.reorg_claims(LITECOIN).next().is_some());
+        until(&"the claim of the reorg", handle, is_disputed).await;
+
+        let transfer = withdraw(&bus, &wallet).await;
+        await_reason(handle, transfer, "balance_disputed").await;
+        assert!(alerts(handle).is_empty(), "{:?}", handle.all_waiting());
+        outlast_outage().await;
+        until(&"one alert", handle, || alerts(handle) == ["observers"]).await;
+    });
+}
+
+#[test]
 fn an_outage_opens_an_alert_even_if_only_finality_waits() {
     simulate(async {
         let bus = initialize(&FaultyLog::new(&Arc::default())).await;

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use strongroom_domain::{
-    Aggregate as _, ClientId, ErrorCode, Event, IdOrLabel, KeyId, Network, RecordedEntry, Refusal,
-    Stream, WalletId,
+    AccountId, Aggregate as _, ClientId, ErrorCode, Event, IdOrLabel, KeyId, Network,
+    RecordedEntry, Refusal, Stream, WalletId,
     account::AccountEvent,
     governance::Governance,
     key::{KeyEvent, Protocol},
@@ -31,6 +31,8 @@ pub struct LogDirectory {
     pub wallets: BTreeMap<WalletId, Network>,
     /// The wallets that haven't been rotated.
     pub wallets_in_use: Vec<LintedWallet>,
+    /// The network of each account in a native asset.
+    pub native_accounts: BTreeMap<AccountId, Network>,
     protocols: BTreeMap<KeyId, Protocol>,
     /// The clients that have an account.
     clients: BTreeSet<ClientId>,
@@ -63,7 +65,10 @@ impl LogDirectory {
                     self.protocols.insert(requested.plan.key, requested.plan.protocol);
                     Ok(())
                 }
-                (_, Event::Account(AccountEvent::Opened(opened))) => {
+                (Stream::Account(id), Event::Account(AccountEvent::Opened(opened))) => {
+                    if opened.asset.is_native() {
+                        self.native_accounts.insert(*id, opened.asset.network());
+                    }
                     self.clients.insert(opened.client);
                     Ok(())
                 }

@@ -2,8 +2,12 @@
 
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
-use strongroom_api_types::{KeyRow, SignerRow, WalletState, objects::Wallet, queries, requests};
-use strongroom_domain::{IdOrLabel, Network, policy::Label, wallet::Tier};
+use strongroom_api_types::{
+    KeyRow, PolicyRow, SignerRow, WalletState, field_name,
+    objects::{Address, Wallet},
+    queries, requests,
+};
+use strongroom_domain::{AccountId, ClientId, IdOrLabel, Network, policy::Label, wallet::Tier};
 use strongroom_terminal::{CliOutput, parse_label};
 
 use crate::{
@@ -72,7 +76,40 @@ impl CreateWallet {
                 "wallet {label} has failed: {reason}. Run the command again to propose a new one"
             );
         }
+        if wallet.state == WalletState::Active
+            && let Some(gas) = self.gas_address(session, &wallet)?
+        {
+            let (symbol, address) = (self.network.symbol(), &gas.address);
+            stdout.text(format_args!(
+                "To pay for sweeps, send your own {symbol} to the gas station at {address}"
+            ))?;
+        }
         stdout.report(&wallet, format_args!("Wallet {label} is {}.", words(wallet.state)))
+    }
+
+    /// Returns the address at which to fund the network's default gas station, if the policy uses it
+    /// for sweeps. In a new wallet, this assigns the omnibus address to it.
+    fn gas_address(&self, session: &Session, wallet: &Wallet) -> Result<Option<Received<Address>>> {
+        let network = self.network;
+        // A key that isn't an MPC key has a single address, which may be meant for a client.
+        if self.key.is_some() || network.funds().has_utxos() || network.has_own_node() {
+            return Ok(None);
+        }
+        let PolicyRow { policy, .. } = session.get("/policy")?;
+        let account = AccountId::default_gas_station(network);
+        if policy.gas_station.get(&network).is_none_or(|station| station.account != account) {
+            return Ok(None);
+        }
+        let filters = [
+            filter(field_name!(Address.wallet_id), wallet.id),
+            filter(field_name!(Address.account_id), account),
+        ];
+        if let Some(earlier) = session.all_rows("/addresses", &filters)?.into_iter().next() {
+            return Ok(Some(earlier));
+        }
+        let client_id = Some(ClientId::default_house());
+        let request = requests::DeriveAddress { client_id, account_id: None, amount: None };
+        session.post(&format!("/wallets/{}/addresses", wallet.id), &request).map(Some)
     }
 
     /// Returns the wallet that an earlier run created, so that an interrupted one can resume.

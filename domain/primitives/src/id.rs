@@ -8,7 +8,7 @@
 //! (`pruning.rs`).
 
 use crate::{Date, Label, TextError, Timestamp, as_text};
-use std::{fmt, str::FromStr};
+use std::{fmt, str::FromStr, sync::LazyLock};
 use uuid::Uuid;
 
 /// Declares UUID newtypes that are formatted, parsed and serialized as lowercase hyphenated
@@ -88,6 +88,15 @@ impl ClientId {
     #[must_use]
     pub fn derive(external_id: &Label) -> Self {
         Self(derived("strongroom/client/v1", &[external_id.as_str()]))
+    }
+
+    /// Returns the house client that every log has from genesis. It owns the default gas stations
+    /// and, by default, the omnibus addresses.
+    #[must_use]
+    pub fn default_house() -> Self {
+        static ID: LazyLock<ClientId> =
+            LazyLock::new(|| ClientId::derive(&Label::default_house_client()));
+        *ID
     }
 }
 
@@ -201,6 +210,15 @@ impl AccountId {
     #[must_use]
     pub fn derive(client: ClientId, asset: crate::Asset) -> Self {
         Self(derived("strongroom/account/v1", &[&client.to_string(), &asset.to_string()]))
+    }
+
+    /// Derives the ID of the account that pays a network's gas unless the policy names another.
+    ///
+    /// A policy can name it before it is opened, because the rules let this ID be nothing but a house
+    /// account of [`ClientId::default_house`] in the network's native asset.
+    #[must_use]
+    pub fn default_gas_station(network: crate::Network) -> Self {
+        Self::derive(ClientId::default_house(), network.native_asset())
     }
 
     /// Derives the ID of the restricted account that receives a deposit held by compliance.

@@ -535,9 +535,10 @@ impl State {
     }
 
     /// Returns the kind of all the client's accounts, or `None` if it was never created and has no
-    /// account.
+    /// account. The default house client always exists.
     pub fn account_kind(&self, client: ClientId) -> Option<AccountKind> {
-        if self.house_clients.contains(&client) {
+        // Otherwise a compromised server could open the default gas station as a client account.
+        if client == ClientId::default_house() || self.house_clients.contains(&client) {
             return Some(AccountKind::House);
         }
         if self.account_holders.contains_key(&client) {

@@ -207,3 +207,43 @@ fn an_initiators_own_house_client_does_not_pass_for_the_institution() {
         assert!(!text.contains("HOUSE ACCOUNT") && !text.contains("institution's own"), "{text}");
     }
 }
+
+#[test]
+fn the_default_gas_station_can_be_opened_only_as_the_default_house_account() {
+    let mut ledger = TestLedger::initialized();
+    let (account, house) =
+        (AccountId::default_gas_station(ETH.network()), ClientId::default_house());
+    let as_client = Command::CreateClient {
+        external_id: label("strongroom-house"),
+        kind: AccountKind::Client,
+        label: None,
+        user: INITIATOR,
+    };
+    for theft in [
+        as_client,
+        open_account(account, house, ETH),
+        open_account(NEW_ACCOUNT, house, LTC),
+        open_house_account(account, HOUSE_CLIENT, ETH),
+        open_house_account(account, house, LTC),
+    ] {
+        ledger.refused(theft, ErrorCode::AccountState);
+    }
+    ledger.run(open_house_account(account, house, ETH));
+    assert_eq!(kind(&ledger, account), AccountKind::House);
+}
+
+#[test]
+fn approvers_see_the_default_gas_station_alike_before_and_after_it_is_opened() {
+    let mut ledger = with_house();
+    let account = AccountId::default_gas_station(ETH.network());
+    let proposal = ProposalId(Uuid::from_u128(0x75));
+    ledger.run(policy::propose(&ledger, proposal, |policy| {
+        policy.gas_station.insert(ETH.network(), gas_station(account));
+    }));
+    let expected = format!("account {account} (the default house account) can pay");
+    let before = ledger.approval_message(proposal, ANN, Vote::Approve);
+    ledger.run(open_house_account(account, ClientId::default_house(), ETH));
+    for text in [before, ledger.approval_message(proposal, ANN, Vote::Approve)] {
+        assert!(text.contains(&expected), "{text}");
+    }
+}

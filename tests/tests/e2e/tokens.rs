@@ -3,8 +3,8 @@
 //! contracts.
 
 use serde_json::{Value, json};
-use strongroom_api_types::TransferState;
-use strongroom_domain::{Asset, Network, key::Protocol};
+use strongroom_api_types::{TransferState, objects::Address};
+use strongroom_domain::{AccountId, Asset, Network, key::Protocol};
 use strongroom_harness::prelude::*;
 use strongroom_harness::steps::{APES, Mode, SILENT_COIN, SWORDS};
 use strongroom_harness::steps::{FINALIZED_DEPTH, fee_paid};
@@ -76,6 +76,26 @@ pub(super) fn a_token_is_deposited_and_withdrawn(
     );
 }
 
+/// Names the default gas station in the policy before its account exists, as `init` does. Then
+/// creates a wallet with the CLI, and returns the gas station's account with its address there.
+fn wallet_with_default_gas_station(strongroom: &Deployment, network: Network) -> CustodyAccount {
+    let staff = &strongroom.staff;
+    let account = AccountId::default_gas_station(network).to_string();
+    let [key, wallet, address] = [const { String::new() }; 3];
+    let planned = CustodyAccount { network, key, wallet, account, address };
+    staff.set_gas_station(&planned);
+    let create = ["wallet", "create", "Hot ETH", "--network", network.name()];
+    let proposed = staff.run_cli(&[&create[..], &["--no-wait"]].concat()).unwrap();
+    staff.approve(&text(&proposed, "approval_id"));
+    // The second run must find the first one's address.
+    let [_, created] = [(); 2].map(|()| staff.run_cli(&create).unwrap());
+    let [key, wallet] = ["key_id", "id"].map(|field| text(&created, field));
+    let addresses: Vec<Address> = staff.initiator().list(&format!("/addresses?wallet_id={wallet}"));
+    let [omnibus] = addresses.as_slice() else { panic!("{} addresses", addresses.len()) };
+    assert_eq!(omnibus.account_id, Some(AccountId::default_gas_station(network)));
+    CustodyAccount { key, wallet, address: omnibus.address.to_string(), ..planned }
+}
+
 /// The wallet has an MPC key, so each client has an address of their own.
 #[test]
 fn tokens_at_a_clients_address_are_swept_without_approval() {
@@ -87,10 +107,8 @@ fn tokens_at_a_clients_address_are_swept_without_approval() {
     let staff = &strongroom.staff;
     staff.admit(token, &format!("erc20:{contract}"));
     let destination = strongroom.allowlisted_address(network);
-    let house = staff.open_account_with_key(staff.key_of(Protocol::Dkls23Secp256k1), network);
+    let house = wallet_with_default_gas_station(&strongroom, network);
     strongroom.deposit(&house, ether);
-    // The policy lets the `house` account pay for internal transfers, which need no approval.
-    staff.set_gas_station(&house);
 
     // The client's address has no gas.
     let client = staff.open_another_account(&house);

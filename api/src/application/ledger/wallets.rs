@@ -458,6 +458,9 @@ impl Application {
             self.execute(caller, part, Command::DeriveAddress { wallet, derived }, Value::Null)
                 .await?;
         }
+        if client == ClientId::default_house() {
+            return self.default_house_account(caller, idempotency, network).await;
+        }
         self.native_account(caller, idempotency, client, network).await
     }
 
@@ -478,8 +481,17 @@ impl Application {
         if let Some(account) = gas_station {
             return Ok(account);
         }
+        self.default_house_account(caller, idempotency, network).await
+    }
+
+    /// Returns the network's default gas station account, and opens it on first use.
+    async fn default_house_account(
+        &self,
+        caller: &Caller,
+        idempotency: IdempotentRequest,
+        network: Network,
+    ) -> Result<AccountId, ApiError> {
         let external_id = Label::default_house_client();
-        let house = ClientId::derive(&external_id);
         let label = Some(external_id.clone());
         let create = Command::CreateClient {
             external_id,
@@ -488,7 +500,7 @@ impl Application {
             user: caller.user,
         };
         self.execute(caller, idempotency.clone().part("client"), create, Value::Null).await?;
-        self.native_account(caller, idempotency, house, network).await
+        self.native_account(caller, idempotency, ClientId::default_house(), network).await
     }
 
     /// Has the wallet's own node make an invoice for the address. The log has the address already.

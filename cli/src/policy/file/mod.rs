@@ -68,7 +68,8 @@ struct TokenText {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 struct GasStationText {
-    account: AccountId,
+    /// Default: [`AccountId::default_gas_station`].
+    account: Option<AccountId>,
     max_fee: String,
     per_day: String,
     node: Option<OwnNode>,
@@ -249,7 +250,8 @@ fn gas_station(network: Network, text: GasStationText) -> Result<GasStation> {
     };
     let max_fee = units(&text.max_fee)?;
     let per_day = units(&text.per_day)?;
-    Ok(GasStation { account: text.account, max_fee, per_day, node: text.node })
+    let account = text.account.unwrap_or_else(|| AccountId::default_gas_station(network));
+    Ok(GasStation { account, max_fee, per_day, node: text.node })
 }
 
 fn token(asset: Asset, text: TokenText) -> Result<Token> {
@@ -275,7 +277,8 @@ pub fn write(policy: &Policy) -> Result<String> {
         (
             *network,
             GasStationText {
-                account: gas_station.account,
+                account: Some(gas_station.account)
+                    .filter(|account| *account != AccountId::default_gas_station(*network)),
                 max_fee,
                 per_day,
                 node: gas_station.node.clone(),

@@ -8,7 +8,7 @@ use crate::home::{ServerHome, unreachable_nodes};
 use serde_json::json;
 use strongroom_commands_testkit::{BusExt as _, TestWallet};
 use strongroom_domain::{
-    AddressPath, Command, DepositId, Network,
+    AccountId, AddressPath, ClientId, Command, DepositId, Network,
     deposit::{DepositOrigin, DepositSeen},
 };
 
@@ -88,6 +88,22 @@ async fn a_new_client_gets_an_account_but_not_the_omnibus_address() {
     let wallet = server.post(&ian, "/wallets", "w2", &body).await.text("id");
     let refused = server.post(&ian, &format!("/wallets/{wallet}/addresses"), "a4", &owner).await;
     refused.is_problem(422, "refused/wallet_single_address");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn the_default_house_client_gets_the_omnibus_address_without_being_created() {
+    let home = ServerHome::new();
+    let server = home.serve_with_nodes().await;
+    let ian = home.token("ian");
+    let body = json!({ "network": "litecoin-regtest", "key_id": home.free_key });
+    let wallet = server.post(&ian, "/wallets", "w", &body).await.text("id");
+    let owner = json!({ "client_id": ClientId::default_house() });
+    let omnibus = server.post(&ian, &format!("/wallets/{wallet}/addresses"), "a", &owner).await;
+    let account = AccountId::default_gas_station(Network::LITECOIN_REGTEST);
+    assert_eq!(omnibus.text("path"), "0/0");
+    assert_eq!(omnibus.text("account_id"), account.to_string());
+    assert_eq!(server.get(&ian, &format!("/accounts/{account}")).await.body["kind"], "house");
     server.stop().await;
 }
 

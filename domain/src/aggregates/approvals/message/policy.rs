@@ -271,13 +271,17 @@ impl PolicyParts {
         gas_station: &BTreeMap<Network, GasStation>,
     ) {
         for (network, GasStation { account, max_fee, per_day, node }) in gas_station {
-            let active_account = accounts.get(account).and_then(|account| account.active().ok());
+            // The default account is described alike before and after it is opened.
+            let is_default = *account == AccountId::default_gas_station(*network);
+            let opened = accounts.get(account).filter(|_| !is_default);
+            let active_account = opened.and_then(|account| account.active().ok());
+            let default_mark = is_default.then_some(" (the default house account)");
             let amount = |units| Phrase::quantity(tokens, units, network.native_asset());
             let sentence = phrase!(
                 "account {}{}{} can pay any client's token fees and, without approval, up to {} \
                  per internal transfer or fee subsidy and {} per day",
                 account,
-                active_account.map(gas_station_mark),
+                active_account.map(gas_station_mark).or(default_mark),
                 active_account
                     .map(|active_account| phrase!(" of client {}", active_account.client)),
                 amount(*max_fee),

@@ -42,6 +42,22 @@ tests:
       - {series: 'strongroom_active{instance="b"}', values: '0x20'}
     promql_expr_test:
       - {expr: *firing, eval_time: 14m, exp_samples: [{labels: '{alertname="StrongroomDown"}', value: 1}]}
+  - name: the active server hangs, and the standby doesn't take over
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_active{instance="a"}', values: '1x10 stale'}
+      - {series: 'strongroom_active{instance="b"}', values: '0x20'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 14m, exp_samples: [{labels: '{alertname="StrongroomDown"}', value: 1}]}
+  - name: the standby takes over, but the proxy doesn't route to it
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_active{instance="a"}', values: '1x10 0x10'}
+      - {series: 'strongroom_active{instance="b"}', values: '0x10 1x10'}
+      - {series: 'probe_success{job="strongroom-origin"}', values: '1x10 0x10'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 10m, exp_samples: []}
+      - {expr: *firing, eval_time: 14m, exp_samples: [{labels: '{alertname="StrongroomDown"}', value: 1}]}
   - name: too few witnesses sign
     interval: 1m
     input_series:

@@ -3,7 +3,7 @@
 
 use std::{
     fs,
-    net::{Ipv4Addr, SocketAddr, SocketAddrV4},
+    net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4},
     num::NonZeroU32,
     path::{Path, PathBuf},
     time::Duration,
@@ -33,6 +33,9 @@ pub struct Config {
     /// while the server is waiting for the event log. `/metrics` is served only here. Default:
     /// none.
     pub monitor: Option<SocketAddr>,
+    /// The IP address of the other server in a failover pair, which uses the same ports.
+    /// `strongroom-server standby export` and `proxy-config` need it. Default: none.
+    pub peer: Option<IpAddr>,
     /// The data directory created by `strongroom-server init`.
     pub data: PathBuf,
     /// The file that contains the data directory's passphrase. Its mode must be 0600.

@@ -3,11 +3,12 @@
 //! 0010).
 //!
 //! Only this listener serves `/metrics`, because they would reveal the signers' labels, versions
-//! and disk space to an attacker.
+//! and disk space to an attacker. It also serves `/active`, with which a proxy finds the active
+//! server. Unlike `/readyz`, that reads nothing, so a busy server still gets its requests to freeze.
 
 use std::net::SocketAddr;
 
-use axum::{Router, routing::get};
+use axum::{Router, http::StatusCode, routing::get};
 use strongroom_api::{
     config::Config,
     connections::Serving,
@@ -40,7 +41,8 @@ impl Monitor {
             let listener = TcpListener::bind(address).await.map_err(failed)?;
             bound_address = Some(listener.local_addr().map_err(failed)?);
             let limits = config.limits.clone();
-            let serving = Serving { listener, router, proxies: Vec::new(), limits, tls: None };
+            let proxies = config.sign_in.trusted_proxies.clone().unwrap_or_default();
+            let serving = Serving { listener, router, proxies, limits, tls: None };
             tokio::spawn(serving.run(stopping));
         }
         Ok(Self { address: bound_address, routes: next_routes, standby_lag, _stop: stop })
@@ -53,7 +55,8 @@ impl Monitor {
 
     /// Starts serving the health and metrics of `server`.
     pub fn show(&self, server: &Server) {
-        drop(self.routes.send_replace(system::monitor_routes(server.application.clone())));
+        let routes = system::monitor_routes(server.application.clone());
+        drop(self.routes.send_replace(routes.route("/active", get(StatusCode::NO_CONTENT))));
     }
 }
 
@@ -75,6 +78,7 @@ fn waiting_routes(standby_lag: watch::Receiver<Option<u64>>) -> Router {
     Router::new()
         .route("/healthz", get(system::healthz))
         .route("/readyz", get(readyz))
+        .route("/active", get(StatusCode::SERVICE_UNAVAILABLE))
         .route("/metrics", get(metrics))
 }
 

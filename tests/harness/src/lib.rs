@@ -31,6 +31,7 @@ pub mod lagging_node;
 pub mod logged;
 pub mod mirror_lag;
 pub mod monitoring;
+pub mod nginx;
 pub mod offline_testnet;
 pub mod patroni;
 pub mod prelude;

@@ -1,19 +1,25 @@
-//! Runs the commands of `docs/operate/deploy.md` on eight empty hosts, up to a confirmed
-//! withdrawal. The test starts the services itself, whereas the packages use systemd.
+//! Runs the commands of `docs/operate/deploy.md` on nine empty hosts, up to a confirmed
+//! withdrawal, with a standby behind the generated nginx configuration. The active server is killed
+//! twice on the way. The test starts the services itself, whereas the packages use systemd.
 
 use std::net::TcpStream;
 
 use serde_json::{Value, json};
 use strongroom_harness::fresh_host::FreshHost;
+use strongroom_harness::nginx::Nginx;
 use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::Client;
 use strongroom_sandbox::journey::{TIMEOUT, text};
+use strongroom_sandbox::regtest::process::free_port;
 use strongroom_sandbox::regtest::{BitcoinRegtest as _, Core};
+use strongroom_sandbox::timeouts::wait_until;
 use strongroom_store_testkit::postgres::Cluster;
 
 const GUIDE: &str = include_str!("../../../docs/operate/deploy.md");
 const SIGNERS: [&str; 4] = ["zurich-1", "zurich-2", "geneva-1", "geneva-2"];
 const APPROVERS: [&str; 3] = ["anna", "ben", "chloe"];
+/// The addresses of the server and its standby, which use the same ports.
+const SERVER_IPS: [&str; 2] = ["127.0.0.1", "127.0.0.2"];
 
 /// Returns the guide's command that starts with `beginning`, without its comment and redirection,
 /// and with this test's values.
@@ -39,13 +45,15 @@ fn fingerprint(output: &str) -> String {
 
 struct Hosts {
     server: FreshHost,
+    standby: FreshHost,
+    proxy_port: u16,
     signers: [FreshHost; 4],
     laptops: [FreshHost; 3],
 }
 
 impl Hosts {
     fn url(&self) -> String {
-        format!("http://127.0.0.1:{}", self.server.port)
+        format!("http://localhost:{}", self.proxy_port)
     }
 
     /// Returns the fingerprint of each enrollment file.
@@ -84,14 +92,16 @@ impl Hosts {
         let url = node.url().replace("://", &format!("://{user}@"));
         let network = format!("litecoin-regtest={url}");
         let database = cluster.url("strongroom", "eventlog");
+        let origin = self.url();
         let values = [
+            ("https://custody.example", origin.as_str()),
             ("bitcoin=http://10.0.0.5:8332", network.as_str()),
             ("postgres://strongroom@db1/eventlog", database.as_str()),
         ];
         let setup = command("strongroom-server init", &values);
         let setup = format!(
-            "{setup} --listen 127.0.0.1:{} --monitor 127.0.0.1:{}",
-            server.port, server.second_port
+            "{setup} --listen 127.0.0.1:{} --monitor 127.0.0.1:{} --standby {}",
+            server.port, server.second_port, SERVER_IPS[1]
         );
         server.write("database.sql", &server.run(&setup));
         let script = server.directory.join("database.sql");
@@ -108,6 +118,8 @@ impl Hosts {
 
     fn sign_genesis(&self, all_fingerprints: &[String]) {
         self.server.run(&command("strongroom-server genesis draft", &[]));
+        let settings = self.server.read("etc/strongroom.toml");
+        assert!(!settings.contains("birth_height = 0"), "{settings}");
         let sign = command("strongroom genesis sign", &[]);
         for (laptop, name) in self.laptops.iter().zip(APPROVERS) {
             laptop.write("draft.json", &self.server.read("draft.json"));
@@ -144,10 +156,15 @@ impl Hosts {
         assert!(stderr.contains("another server's keys"), "{stderr}");
         server.write("draft.json", &draft);
         let output = server.run(&line);
-        let pin = output.split_once("strongroom-signer trust ").expect(&output).1.trim().to_owned();
+        let pin = output.split_once("strongroom-signer trust ").expect(&output).1;
+        let pin = pin.lines().next().unwrap().to_owned();
         let again = parse_json(&server.run(&format!("{line} --json")));
         assert_eq!(text(&again, "pin"), pin, "it can be repeated");
         assert_eq!(server.read("etc/data/pin").trim(), pin);
+        let [from, to] = [server, &self.standby].map(|host| host.directory.join("standby.export"));
+        std::fs::copy(from, to).unwrap();
+        let key = text(&again["standby"], "key");
+        self.standby.run_typing("strongroom-server standby import standby.export", &key);
         pin
     }
 
@@ -160,6 +177,31 @@ impl Hosts {
         }
         let is_ready = listens(self.server.port);
         self.server.start("strongroom-server run", is_ready);
+        self.start_standby(1);
+    }
+
+    /// Starts the server at this index of [`SERVER_IPS`], while the other one is active.
+    fn start_standby(&mut self, index: usize) {
+        let monitor = (SERVER_IPS[index], self.server.second_port);
+        let host = if index == 0 { &mut self.server } else { &mut self.standby };
+        host.start("strongroom-server run", || TcpStream::connect(monitor).is_ok());
+    }
+
+    /// Kills the active server, writes through the proxy, and restarts that server as the standby.
+    fn fail_over(&mut self, active: usize, client: &Client) {
+        let host = if active == 0 { &mut self.server } else { &mut self.standby };
+        host.kill();
+        let write = |name: String| {
+            wait_until("a write through the proxy", || {
+                let body = json!({ "external_id": name });
+                let response = client.try_post_with_key("/clients", &body, &name).unwrap();
+                assert!([201, 502, 503].contains(&response.status), "{}", response.body);
+                response.status == 201
+            });
+        };
+        write(format!("killed-{active}"));
+        self.start_standby(active);
+        write(format!("restarted-{active}"));
     }
 
     /// Anna, who is also a security officer, tests that she could halt the signers.
@@ -205,23 +247,38 @@ fn the_guide_leads_to_a_confirmed_withdrawal() {
     let node = Core::litecoind();
     let destination = node.new_address();
     let host = |name: &str| FreshHost::new(root.path(), name);
-    let mut hosts =
-        Hosts { server: host("server"), signers: SIGNERS.map(host), laptops: APPROVERS.map(host) };
-    // A node without a recent block reports that it is still syncing.
-    node.mine(1);
+    let mut hosts = Hosts {
+        server: host("server"),
+        standby: host("standby"),
+        proxy_port: free_port(),
+        signers: SIGNERS.map(host),
+        laptops: APPROVERS.map(host),
+    };
+    // A node without a recent block reports that it is still syncing. The birth height is 100 blocks
+    // below the tip.
+    node.mine(101);
     let all_fingerprints = hosts.create_enrollment_files();
     hosts.set_up_server(&node, &cluster, &destination);
     hosts.sign_genesis(&all_fingerprints);
     assert!(!hosts.server.try_run("strongroom-server check").status.success(), "nothing runs yet");
     let pin = hosts.initialize();
     hosts.start(&pin);
+    let unrouted =
+        String::from_utf8(hosts.server.try_run("strongroom-server check").stdout).unwrap();
+    assert!(unrouted.contains("FAILED   origin"), "{unrouted}");
+    let generated = hosts.server.read("etc/nginx.conf");
+    let _nginx = Nginx::start(&root.path().join("proxy"), &generated, hosts.proxy_port);
     let checked = hosts.server.run(&command("strongroom-server check", &[]));
     assert!(checked.contains("the server talks to all 4"), "{checked}");
     hosts.drill_halt();
     hosts.create_wallet();
 
+    let token = hosts.laptops[0].directory.join("etc/strongroom-anna/token");
+    let client = Client::new(&hosts.url(), &token);
+    hosts.fail_over(0, &client);
+    hosts.fail_over(1, &client);
+
     let anna = &hosts.laptops[0];
-    let client = Client::new(&hosts.url(), &anna.directory.join("etc/strongroom-anna/token"));
     assert_eq!(client.get("/keys").ok()["data"].as_array().unwrap().len(), 1);
     anna.run(&command("strongroom client create", &[]));
     let created = parse_json(&anna.run(&(command("strongroom wallet address", &[]) + " --json")));

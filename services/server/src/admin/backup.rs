@@ -40,7 +40,7 @@ const CONFIGURATION: &str = "strongroom.toml";
 const SEAL: &str = "seal";
 /// The file with the genesis hash and the server's TLS key, which signers pin. Its appearance makes
 /// systemd start the server.
-const PIN: &str = "pin";
+pub(super) const PIN: &str = "pin";
 
 #[derive(Args)]
 pub(super) struct BackUpServer {
@@ -242,7 +242,8 @@ fn require_same_server(
     Ok(())
 }
 
-fn add_missing_files(files: &BTreeMap<String, Vec<u8>>, directory: &Path) -> Result<()> {
+/// Writes those of `files` that `directory` lacks.
+pub(super) fn add_missing_files(files: &BTreeMap<String, Vec<u8>>, directory: &Path) -> Result<()> {
     for (name, content) in files {
         let path = directory.join(name);
         if !path.try_exists()? {

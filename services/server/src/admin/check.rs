@@ -19,7 +19,9 @@ use tokio::{
 };
 
 use crate::{
-    admin::{ServerConfigFile, admission::describe_token, hardening, token::read_directory},
+    admin::{
+        ServerConfigFile, admission::describe_token, gas_stations, hardening, token::read_directory,
+    },
     check_configuration,
     data_directory::DataDirectory,
 };
@@ -73,6 +75,10 @@ async fn check_all(
         check_node(node, list).await?;
     }
     check_tokens(config, directory, list).await?;
+    if let Ok(governance) = directory.governance.in_force() {
+        let accounts = gas_stations::check_accounts(&governance.policy, &directory.native_accounts);
+        list.require("gas stations", accounts)?;
+    }
     list.advise("wallets", wallets_have_nodes(config, directory))?;
     let server = format!("http://{}", config.listen);
     // Waiting is pointless if the server can't start.
@@ -105,9 +111,7 @@ async fn check_all(
         }
     }
     if let Some(origin) = &config.sign_in.origin {
-        let response =
-            fetch(&format!("{origin}/healthz")).await.map(|_| format!("{origin} responds"));
-        list.advise("origin", response.context("try it from another host, and check the proxy"))?;
+        list.require("origin", reaches_active_server(origin).await)?;
     }
     list.advise("disk", free_space(&config.data))?;
     list.advise("backup", last_backup(&config.data))
@@ -185,7 +189,7 @@ async fn check_node(node: &NodeConfig, list: &mut Checklist<'_, '_>) -> Result<(
 }
 
 /// Returns the height of a node's tip. `index` is 0 for the primary node; fallbacks start at 1.
-async fn node_height(node: &NodeConfig, index: usize) -> Result<u64> {
+pub(super) async fn node_height(node: &NodeConfig, index: usize) -> Result<u64> {
     let no_gate = |_| Err(NodeConfigErrorKind::GateUnsupported);
     let clients = NodeConfig::clients(std::slice::from_ref(node), no_gate)?;
     let client = clients.get(&node.network).and_then(|pool| pool.nodes().get(index).copied());
@@ -200,6 +204,17 @@ async fn node_height(node: &NodeConfig, index: usize) -> Result<u64> {
         bail!("add `{setting}` to the node's configuration (docs/operate/networks.md)");
     }
     Ok(height)
+}
+
+/// Only the active server listens, and it isn't ready before it has replayed the log.
+async fn reaches_active_server(origin: &str) -> Result<String> {
+    fetch(&format!("{origin}/readyz")).await.with_context(|| {
+        format!(
+            "{origin} doesn't reach the active server: check its DNS name and certificate, and \
+             compare the proxy's configuration with `strongroom-server proxy-config`"
+        )
+    })?;
+    Ok(format!("{origin} reaches the active server"))
 }
 
 async fn listens(address: &str) -> Result<String> {

@@ -6,8 +6,10 @@
 //! loads the configuration.
 
 use std::{
+    cmp::Reverse,
     fs::{self, File},
     io::{self, ErrorKind, Read as _},
+    ops::Range,
     path::{Path, PathBuf},
 };
 
@@ -36,6 +38,16 @@ impl ServerConfigFile {
         act_as_owner_of(&config.data)?;
         Ok(config)
     }
+}
+
+/// Replaces values in the text of a TOML file, and keeps its comments. The spans must not overlap.
+pub(crate) fn replace_values(mut text: String, mut values: Vec<(Range<usize>, String)>) -> String {
+    // From the end, so that the remaining spans stay valid.
+    values.sort_by_key(|(span, _)| Reverse(span.start));
+    for (span, value) in values {
+        text.replace_range(span, &value);
+    }
+    text
 }
 
 /// Reads a file without following a symlink. In a directory that it owns, the server's user could

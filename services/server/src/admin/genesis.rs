@@ -1,6 +1,7 @@
 //! `strongroom-server genesis`: turns `governance.toml` into the log's genesis entry.
 
 use std::{
+    collections::BTreeMap,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -32,8 +33,10 @@ use crate::{
     admin::{
         ServerConfigFile,
         admission::check_genesis_tokens,
+        birth_heights, gas_stations,
         governance_spec::{GovernanceSpec, LogKeys},
         log,
+        standby::{self, ExportFile},
     },
     data_directory::DataDirectory,
 };
@@ -42,7 +45,8 @@ use crate::{
 pub(crate) enum GenesisCommand {
     /// Validate governance.toml, and write the draft to sign.
     ///
-    /// Prints the IDs of the users and signers.
+    /// Prints the IDs of the users and signers. Also replaces each `birth_height = 0` in the
+    /// server's configuration with a recent height of that node.
     #[command(after_help = "Example:\n  strongroom-server genesis draft")]
     Draft(Draft),
     /// Print the genesis message and all fingerprints.
@@ -53,7 +57,8 @@ pub(crate) enum GenesisCommand {
     },
     /// Initialize the log with the signed draft.
     ///
-    /// Prints the pin that each signer must trust.
+    /// Prints the pin that each signer must trust. If the server has a `peer`, also writes
+    /// standby.export, as `strongroom-server standby export` does.
     #[command(after_help = "Example:\n  \
         strongroom-server genesis apply anna.signature ben.signature cleo.signature")]
     Apply(Apply),
@@ -102,7 +107,10 @@ impl Draft {
         let specification = read_text(&path)?;
         let directory = path.parent().unwrap_or(Path::new("."));
         let drafted = GovernanceSpec::parse(&specification)?.draft(directory, log_keys)?;
+        // No account exists before genesis.
+        gas_stations::check_accounts(&drafted.governance.policy, &BTreeMap::new())?;
         wait_for(check_genesis_tokens(&config, &drafted.governance.policy.tokens))?;
+        birth_heights::record(&self.config.config, &config, stdout)?;
         let file = DraftFile { governance: drafted.governance, names: drafted.user_names };
         write_public(&self.out, &serde_json::to_vec_pretty(&file)?, IfExists::Replace)?;
         let mut table = Table::new(&["KIND", "NAME", "ID"]);
@@ -129,6 +137,9 @@ impl Apply {
         let draft: DraftFile = read_json(&self.draft)?;
         let signatures = self.signatures.iter().map(|path| read_json(path));
         let signatures: Vec<SignatureFile> = signatures.collect::<Result<_>>()?;
+        let has_standby = Config::read(&self.config.config)?.peer.is_some();
+        let export = has_standby.then(|| ExportFile::create(Path::new(standby::DEFAULT_FILE)));
+        let export = export.transpose()?;
         let config = self.config.read()?;
         let identity = DataDirectory::open(&config.data)?.identity()?;
         // A log can be initialized only once, and this server couldn't sign its checkpoints.
@@ -144,7 +155,10 @@ impl Apply {
         let text = format!(
             "The genesis hash is {genesis}.\nOn each signer, run: strongroom-signer trust {pin}"
         );
-        stdout.report(&json!({ "genesis": genesis, "pin": pin }), Lines::split(text))
+        let standby = export.map(|file| file.write(&self.config.config, &config)).transpose()?;
+        let text =
+            standby.iter().fold(Lines::split(text), |text, exported| text.and(exported.lines()));
+        stdout.report(&json!({ "genesis": genesis, "pin": pin, "standby": standby }), text)
     }
 }
 

@@ -7,8 +7,10 @@
 mod admission;
 mod backtest;
 mod backup;
+mod birth_heights;
 mod check;
 mod config_file;
+mod gas_stations;
 mod genesis;
 mod governance_spec;
 mod hardening;
@@ -17,11 +19,13 @@ mod log;
 mod log_command;
 mod policy;
 mod prepare;
+mod proxy;
 mod report;
 mod rescan;
 mod reserves;
 mod rollback;
 mod setup;
+mod standby;
 mod token;
 
 use std::{collections::BTreeMap, path::PathBuf};
@@ -82,6 +86,14 @@ enum Command {
     /// Draft and record the log's genesis entry.
     #[command(subcommand)]
     Genesis(genesis::GenesisCommand),
+    /// Copy everything that a standby needs to its host.
+    #[command(subcommand)]
+    Standby(standby::StandbyCommand),
+    /// Print the nginx configuration that routes to the active server.
+    ///
+    /// `init` writes it to nginx.conf. Print it again after you change an address or the origin.
+    #[command(after_help = "Example:\n  strongroom-server proxy-config")]
+    ProxyConfig(ServerConfigFile),
     /// Migrate, export, recover or roll back the log.
     ///
     /// Stop the server first, except for `export`.
@@ -148,6 +160,8 @@ impl Command {
             Self::Prepare(prepare) => prepare.run(stdout),
             Self::Names(names) => names.run(stdout),
             Self::Genesis(genesis) => genesis.run(stdout),
+            Self::Standby(standby) => standby.run(stdout),
+            Self::ProxyConfig(config) => proxy::print(&config, stdout),
             Self::Log(command) => command.run(stdout),
             Self::Keys(keys) => keys.run(stdout),
             Self::Backup(backup) => backup.run(stdout),

@@ -93,6 +93,23 @@ async fn a_genesis_policy_has_its_tokens_checked() {
     }
 }
 
+#[test]
+fn a_genesis_policy_can_name_only_the_default_gas_station_account() {
+    let home = ServerHome::new();
+    let specification = std::fs::read_to_string(home.path("governance.toml")).unwrap();
+    let (config, out) = (home.server_config(), home.path("gas.json").display().to_string());
+    let stranger = "account = \"019b3f6e-52c1-7a48-9d07-4e8b1c6a2f35\"";
+    for (account, is_accepted) in [(stranger, false), ("", true)] {
+        let with_station = format!(
+            "{specification}\n[policy.gas_station.ethereum-dev]\n\
+             max_fee = \"0.01\"\nper_day = \"0.1\"\n{account}\n"
+        );
+        std::fs::write(home.path("governance.toml"), with_station).unwrap();
+        let result = admin(&["genesis", "draft", "--config", &config, "--out", &out]);
+        assert_eq!(result.is_ok(), is_accepted, "{result:?}");
+    }
+}
+
 #[tokio::test]
 async fn a_wallet_needs_its_account_class_and_the_right_custom_network() {
     let home = ServerHome::new();

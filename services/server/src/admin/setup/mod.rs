@@ -2,12 +2,12 @@
 //! for the operator to review, and creates its keys. Existing files are kept, so the command can be
 //! rerun after an interruption.
 
+mod addresses;
 mod logins;
 mod templates;
 
 use std::{
     fs, io,
-    net::SocketAddr,
     os::unix::fs::{MetadataExt as _, chown},
     path::{self, Path, PathBuf},
 };
@@ -24,7 +24,7 @@ use strongroom_store::LogLocation;
 use strongroom_terminal::{CliOutput, Lines, cant_read, cant_write, read_json};
 
 use crate::{
-    admin::{ServerConfigFile, governance_spec::EnrollmentFile, log},
+    admin::{ServerConfigFile, governance_spec::EnrollmentFile, log, proxy},
     data_directory::DataDirectory,
 };
 
@@ -54,12 +54,8 @@ pub(crate) struct ServerSetup {
     /// directory.
     #[arg(long)]
     database: Option<String>,
-    /// The address on which the server listens.
-    #[arg(long, default_value = "127.0.0.1:3008")]
-    listen: SocketAddr,
-    /// The unauthenticated address for Prometheus and `strongroom-server check`.
-    #[arg(long, default_value = "127.0.0.1:3009")]
-    monitor: SocketAddr,
+    #[command(flatten)]
+    addresses: addresses::AddressArguments,
     #[command(flatten)]
     config: ServerConfigFile,
 }
@@ -107,6 +103,7 @@ impl ServerSetup {
         // An existing file may have been kept, so the rest uses the file rather than the arguments.
         let config = Config::read(&self.config.config)?;
         create_secrets(&config)?;
+        proxy::write_beside(&self.config.config, &config, &mut messages)?;
         let sql = logins::database_sql(&config)?;
         let result =
             serde_json::json!({ "config": self.config.config, "data": config.data, "sql": sql });
@@ -115,6 +112,7 @@ impl ServerSetup {
             messages.text("The database's administrator must run the printed SQL with psql.")?;
         }
         messages.text(Lines::split(logins::node_notes(&config)?))?;
+        messages.text(Lines::split(witness_note(config.signers.len())))?;
         // This drops root privileges, after which the configuration can no longer be written.
         let data = self.config.read()?.data;
         let passphrase = read_new_passphrase(&config.passphrase_file)?;
@@ -131,7 +129,9 @@ impl ServerSetup {
     }
 
     fn server_origin(&self) -> String {
-        self.origin.clone().unwrap_or_else(|| format!("http://localhost:{}", self.listen.port()))
+        self.origin
+            .clone()
+            .unwrap_or_else(|| format!("http://localhost:{}", self.addresses.listen.port()))
     }
 
     /// Validates `--approval-origin`, and requires it if one of `networks` may have real funds.
@@ -147,7 +147,8 @@ impl ServerSetup {
             );
         };
         let server = self.server_origin();
-        Site::new(ServiceKind::Mirror, Some(origin), self.listen)?.require_other_host(&server)?;
+        Site::new(ServiceKind::Mirror, Some(origin), self.addresses.listen)?
+            .require_other_host(&server)?;
         ensure!(origin != server, "--approval-origin must be a mirror's origin, not this server's");
         Ok(Some(origin))
     }
@@ -163,6 +164,7 @@ impl ServerSetup {
             };
             logins::user_and_database(&url)?;
         }
+        let addresses = self.addresses.resolve(self.origin.as_deref(), self.database.is_some())?;
         let networks: Vec<_> = nodes.iter().map(|node| node.network).collect();
         let config = path::absolute(&self.config.config)?;
         let mirror = self.checked_approval_origin(&networks)?;
@@ -170,7 +172,7 @@ impl ServerSetup {
         let mut files = vec![
             (config.with_file_name("governance.toml"), governance),
             (config.with_file_name("policy.toml"), templates::policy(&networks)?),
-            (config.clone(), templates::settings(self, &enrollment_files, &nodes)),
+            (config.clone(), templates::settings(self, &addresses, &enrollment_files, &nodes)),
         ];
         if let Some(origin) = mirror {
             let text = templates::mirror(&self.server_origin(), origin);
@@ -189,6 +191,16 @@ impl ServerSetup {
         }
         Ok(())
     }
+}
+
+/// Returns a warning if there are too few signers for one to be unavailable. A key with threshold
+/// `t` needs the cosignatures of `(n + t) / 2` of the `n` witnesses, rounded up.
+const fn witness_note(signers: usize) -> &'static str {
+    if signers >= 4 {
+        return "";
+    }
+    "With fewer than four witnesses, every withdrawal from an MPC wallet stops while any one signer is down.\n\
+     Enroll four signers, or add outside witnesses in governance.toml (docs/operate/observers.md)."
 }
 
 /// Returns the directory's enrollment files with their absolute paths, sorted by path.

@@ -14,8 +14,8 @@ use strongroom_cli::{
 };
 use strongroom_domain::{Network, NetworkClass};
 
-use super::{NodeArgument, ServerSetup};
-use crate::admin::governance_spec::EnrollmentFile;
+use super::{NodeArgument, ServerSetup, addresses::Addresses};
+use crate::admin::{gas_stations, governance_spec::EnrollmentFile};
 
 const GOVERNANCE: &str = include_str!("../../../../../examples/config/governance.example.toml");
 const POLICY: &str = include_str!("../../../../../examples/config/policy.example.toml");
@@ -128,6 +128,7 @@ pub(super) fn policy(networks: &[Network]) -> Result<String> {
             parts.map(|part| part.replace(example.name(), network.name())).collect();
         text.push_str(&parts.join(&network.native_asset().to_string()));
     }
+    text.push_str(&gas_stations::template(networks));
     // Comment out the example allowlist, because its address belongs to a stranger.
     for line in allowlist.lines() {
         let mark = if line.is_empty() || line.starts_with('#') { "" } else { "# " };
@@ -152,6 +153,7 @@ fn with_amounts_of(network: Network, rules: &str) -> String {
 /// Returns the contents of `strongroom.toml`.
 pub(super) fn settings(
     setup: &ServerSetup,
+    addresses: &Addresses,
     enrollment_files: &[(PathBuf, EnrollmentFile)],
     nodes: &[NodeArgument],
 ) -> String {
@@ -161,16 +163,20 @@ pub(super) fn settings(
         "# The server's settings (docs/reference/config.md). Paths begin at this file's directory.\n\
          # institution = \"Example Custody Ltd\"    # your legal name, which reports show\n\
          listen = \"{}\"    # put a proxy with TLS in front\n\
-         monitor = \"{}\"    # /metrics without a token, so let only Prometheus reach it\n\
+         monitor = \"{}\"    # /metrics without a token, so let only Prometheus and the proxy reach it\n\
          data = \"{data}\"\npassphrase_file = \"passphrase\"\n",
-        setup.listen, setup.monitor
+        addresses.listen, addresses.monitor
     );
+    if let Some(peer) = addresses.peer {
+        let _ = writeln!(text, "peer = \"{peer}\"    # the other server of the failover pair");
+    }
     if let Some(origin) = &setup.origin {
         let _ = writeln!(
             text,
             "\n[sign_in]\norigin = {}    # passkeys work only here, so don't change it\n\
-             trusted_proxies = [\"127.0.0.1/32\"]    # the addresses of your proxies",
-            quoted(origin)
+             trusted_proxies = [{}]    # the addresses of your proxies",
+            quoted(origin),
+            addresses.trusted_proxies()
         );
     }
     if let Some(database) = &setup.database {
@@ -190,7 +196,7 @@ pub(super) fn settings(
         let _ = writeln!(
             text,
             "\n[[nodes]]\nnetwork = \"{network}\"\nurl = {}\n\
-             birth_height = 0    # deposits are searched from here on: set it to the node's height now",
+             birth_height = 0    # the deposit scan starts here. `genesis draft` replaces 0 with a recent height",
             quoted(url)
         );
         if let Some(user) = user {
@@ -224,7 +230,7 @@ mod tests {
     use ed25519_dalek::SigningKey;
     use serde_json::json;
     use strongroom_domain::{
-        Bytes,
+        AccountId, Bytes,
         governance::{ActiveGovernance, ML_DSA_44_KEY_BYTES},
         policy::{lint, lint_observers},
     };
@@ -282,6 +288,11 @@ mod tests {
         assert_eq!(policy.rules.len(), 2 + 4 * networks.len());
         assert_eq!(lint_observers(&policy, None), []);
         assert!(policy.destinations.is_empty());
+        for network in networks {
+            let account = policy.gas_station.get(&network).map(|station| station.account);
+            let default = AccountId::default_gas_station(network);
+            assert_eq!(account, (!network.funds().has_utxos()).then_some(default), "{network}");
+        }
     }
 
     #[test]

@@ -4,12 +4,15 @@ groups:
   - name: strongroom
     rules:
       - alert: StrongroomDown
-        expr: (sum(strongroom_active) or vector(0)) == 0
+        # The second line needs a blackbox exporter that probes the origin's /readyz.
+        expr: >-
+          (sum(strongroom_active) or vector(0)) == 0
+          or max(probe_success{job="strongroom-origin"}) == 0
         for: 2m # A restart or a takeover takes less, unless the log has millions of entries.
         labels: {severity: page}
         annotations:
-          summary: No server is active. Withdrawals wait, and none is lost.
-          action: Run `journalctl -u strongroom-server -p warning -n 50`, then look at the database.
+          summary: No server is active, or the origin doesn't reach it. Withdrawals wait, and none is lost.
+          action: Run `strongroom-server check` and `journalctl -u strongroom-server -p warning -n 50`, then look at the database and the proxy.
       - alert: StrongroomStandbyBehind
         # A standby that can't read the log has no such metric.
         expr: >-

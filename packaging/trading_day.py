@@ -94,7 +94,10 @@ def call(url, body, identify):
             problem = f"{url} responds with {error.code}: {error.read().decode()}"
             if error.code not in (409, 429, 503):
                 break
-            time.sleep(1)
+            if tag := error.headers["Strongroom-Signature-Tag"]:
+                config["signature_tag"] = tag
+            else:
+                time.sleep(1)
     sys.exit(problem)
 
 
@@ -104,6 +107,8 @@ def signature(url, data, headers):
     parts = {"@method": "POST", "@target-uri": url, "content-digest": digest, "idempotency-key": headers["Idempotency-Key"]}
     names, now = " ".join(f'"{name}"' for name in parts), int(time.time())
     terms = f'({names});created={now};expires={now + 30};nonce="{uuid.uuid4()}";keyid="{config["service_account"]}"'
+    # The server sends its tag when it refuses the first request, and a new one after each restart.
+    terms += f';tag="{config.get("signature_tag", "")}"'
     with tempfile.NamedTemporaryFile("w") as text:
         text.write("".join(f'"{name}": {value}\n' for name, value in parts.items()) + f'"@signature-params": {terms}')
         text.flush()

@@ -94,6 +94,11 @@ pub enum ApiError {
     /// A service account's request signature was rejected.
     #[error("the request's signature isn't accepted: {0}")]
     RequestSignature(SignatureError),
+    /// A valid request signature lacks this process's `tag`, so another process may have accepted it.
+    #[error(
+        "the signature must have this server's current tag, which changes at each restart or failover: sign the request again with `tag=\"{tag}\"`"
+    )]
+    SignatureTagOutdated { tag: String },
     /// The caller has exhausted its daily quota of `per_day` new objects, and can retry in
     /// `seconds`. `setting` is the quota's key in `[limits]`.
     #[error(
@@ -207,7 +212,9 @@ pub enum SignatureError {
     #[error("Signature must have the form `label=:…:`, with the same label as Signature-Input")]
     MalformedSignature,
     /// A signature parameter is unknown, has the wrong type, or names another algorithm.
-    #[error("the only supported parameters are created, expires, nonce, keyid and alg=\"ed25519\"")]
+    #[error(
+        "the only supported parameters are created, expires, nonce, keyid, tag and alg=\"ed25519\""
+    )]
     UnsupportedParameter,
     /// The timestamp `parameter` (`created` or `expires`) is missing or out of range.
     #[error("`{parameter}` is required, and must be a Unix time in seconds")]

@@ -19,7 +19,6 @@ pub use events::{
 };
 pub use network::{IpRangeError, allows, network, network_of};
 pub use nonce::Nonces;
-pub(crate) use nonce::ReplayCutoff;
 pub use tokens::{ApiTokenError, ApiTokenScope, ApiTokens, Grant, ListedToken, TokenRecord};
 
 #[cfg(test)]

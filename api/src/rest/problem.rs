@@ -8,6 +8,7 @@ use axum::{
 use serde_json::{Map, Value};
 use strongroom_api_types::responses::ProblemDocument;
 use strongroom_domain::{ErrorCode, Reason, Refusal, reason::ReasonRenderer};
+use strongroom_follower::SIGNATURE_TAG_HEADER;
 
 use super::RequestId;
 use crate::{
@@ -129,6 +130,9 @@ pub fn problem_document(failure: &ApiError) -> ProblemDocument {
         ApiError::RequestSignature(_) => {
             new("request_signature_invalid", "Invalid signature", S::UNAUTHORIZED)
         }
+        ApiError::SignatureTagOutdated { .. } => {
+            new("signature_tag_outdated", "Sign the request again", S::CONFLICT)
+        }
         ApiError::QuotaExceeded { .. } => {
             new("quota_exceeded", "Daily quota exceeded", S::TOO_MANY_REQUESTS)
         }
@@ -202,6 +206,11 @@ impl IntoResponse for Problem {
         headers.insert(header::CONTENT_TYPE, problem);
         if let ApiError::QuotaExceeded { seconds, .. } = self.0 {
             headers.insert(header::RETRY_AFTER, HeaderValue::from(seconds));
+        }
+        if let ApiError::SignatureTagOutdated { tag } = &self.0
+            && let Ok(tag) = HeaderValue::from_str(tag)
+        {
+            headers.insert(SIGNATURE_TAG_HEADER, tag);
         }
         if status == StatusCode::SERVICE_UNAVAILABLE || matches!(self.0, ApiError::TooMany) {
             headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));

@@ -217,24 +217,15 @@ impl SignIn {
         from: IpAddr,
     ) -> Result<Caller, ApiError> {
         let now = self.now();
-        // Nonces are kept in memory, so a request that was signed before this process started could
-        // be a replay. That is impossible for an account that was enrolled since then. Only the
-        // custody server knows this, because other services may be behind the log.
-        let is_new = self.service == ServiceKind::Custody
-            && !self.earlier_accounts.contains(&claimed.service_account);
-        if !is_new && self.replay_cutoff.is_too_old(claimed.created, now, self.clock.monotonic()) {
-            return Err(ApiError::Unavailable(
-                "the server has just started, and can't rule out that this request is a replay: sign it again in ten seconds"
-                    .to_owned(),
-            ));
+        // Nonces are kept in memory, so a request that was signed for another process could be a
+        // replay.
+        if claimed.tag.as_deref() != Some(&*self.signature_tag) {
+            return Err(ApiError::SignatureTagOutdated { tag: self.signature_tag.to_string() });
         }
         // This comes last, so that an attacker can't use up the service account's nonces.
         if !self.nonces.take(claimed.service_account, claimed.nonce, claimed.expires, now) {
             self.record(Kind::InvalidSignature, Some(service_account.id), from);
             return Err(ApiError::RequestSignature(SignatureError::NonceReused));
-        }
-        if let Some(write) = self.replay_cutoff.advance(claimed.created) {
-            tokio::spawn(write);
         }
         let used = CredentialUse { at: now, address: from };
         self.events.record_use(service_account.id.to_string(), used);

@@ -102,14 +102,6 @@ impl GovernanceView {
         })
     }
 
-    /// Returns the IDs of all service accounts.
-    pub(super) fn service_accounts(&self) -> Vec<UserId> {
-        let ids = |state: &State| {
-            Some(state.governance.in_force().ok()?.service_accounts.keys().copied().collect())
-        };
-        self.read(ids).unwrap_or_default()
-    }
-
     /// Returns a service account, or `None` if the governance configuration has none with this ID.
     pub fn service_account(&self, id: UserId) -> Option<ServiceAccount> {
         self.read(|state| state.governance.in_force().ok()?.service_accounts.get(&id).cloned())

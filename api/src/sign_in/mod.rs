@@ -42,11 +42,12 @@ use strongroom_credentials::{SecretId, ServiceKind};
 use strongroom_domain::{Timestamp, UserId};
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_service::state::{ServerState, StateError};
+use uuid::Uuid;
 
 use self::provider::Provider;
 use crate::access::{
-    ApiTokens, AuthenticationEvent, AuthenticationEventKind, AuthenticationLog, Nonces,
-    ReplayCutoff, Session, Users,
+    ApiTokens, AuthenticationEvent, AuthenticationEventKind, AuthenticationLog, Nonces, Session,
+    Users,
 };
 use crate::{caller::STEP_UP_S, config::SignInConfig, failure::ApiError};
 
@@ -91,9 +92,9 @@ pub struct SignIn {
     tokens: ApiTokens,
     events: AuthenticationLog,
     nonces: Arc<Nonces>,
-    replay_cutoff: Arc<ReplayCutoff>,
-    /// The service accounts that were enrolled when this process started.
-    earlier_accounts: Arc<[UserId]>,
+    /// The random value that request signatures must have as their `tag`. Only this process has
+    /// it, so `nonces` has every nonce that was ever accepted with it.
+    signature_tag: Arc<str>,
     /// The HMAC key for the pseudonyms of user names, from which decoy passkeys are also derived.
     names_secret: Arc<Secret>,
     /// The public key of the decoy passkeys.
@@ -140,15 +141,12 @@ impl SignIn {
         if has_served && state.is_new().await? {
             enrollment::end_invitations(&users, &governance, clock.now()).await?;
         }
-        let replay_cutoff =
-            ReplayCutoff::open(state.clone(), clock.now(), clock.monotonic()).await?;
         Ok(Self {
             service,
             site: Arc::new(site),
-            earlier_accounts: governance.service_accounts().into(),
             governance,
             nonces: Arc::default(),
-            replay_cutoff: Arc::new(replay_cutoff),
+            signature_tag: Uuid::new_v4().simple().to_string().into(),
             names_secret: Arc::new(state.secret("names").await?),
             users,
             events: AuthenticationLog::open(state.clone(), clock.now()).await?,

@@ -1,8 +1,8 @@
 //! Signed requests of service accounts: HTTP message signatures (RFC 9421) with Ed25519.
 //!
 //! A signature covers everything that determines the request's effect, so an attacker can't alter
-//! it in transit. It is valid for at most a minute and its nonce is accepted only once, so it can't
-//! be replayed.
+//! it in transit. It is valid for at most a minute, its tag names one server process, and that
+//! process accepts its nonce only once, so it can't be replayed.
 
 use axum::http::{HeaderMap, HeaderName, Method, Uri};
 use ed25519_dalek::{Signature, VerifyingKey};
@@ -32,6 +32,9 @@ pub struct ClaimedSignature {
     pub service_account: UserId,
     /// A string of 16 to 128 characters that the service account must not have used before.
     pub nonce: String,
+    /// The tag of the server process for which the request was signed. A client learns it from the
+    /// refusal of its first request.
+    pub tag: Option<String>,
     /// When the request was signed, by the service account's clock.
     pub created: Timestamp,
     /// When the signature expires: at most [`MAX_S`] seconds after `created`.
@@ -70,12 +73,14 @@ impl ClaimedSignature {
         let mut created = None;
         let mut expires = None;
         let mut nonce = None;
+        let mut tag = None;
         let mut service_account = None;
         for (name, value) in &input.params {
             match (name.as_str(), value) {
                 ("created", BareItem::Integer(at)) => created = from_unix_seconds((*at).into()),
                 ("expires", BareItem::Integer(at)) => expires = from_unix_seconds((*at).into()),
                 ("nonce", BareItem::String(text)) => nonce = Some(text.as_str().to_owned()),
+                ("tag", BareItem::String(text)) => tag = Some(text.as_str().to_owned()),
                 ("keyid", BareItem::String(id)) => service_account = id.as_str().parse().ok(),
                 ("alg", BareItem::String(name)) if name.as_str() == "ed25519" => {}
                 _ => {
@@ -99,11 +104,11 @@ impl ClaimedSignature {
         if expires <= created || expires > created.plus_seconds(MAX_S) {
             return Err(SignatureError::InvalidLifetime);
         }
-        Ok(Self { input, signature, service_account, nonce, created, expires })
+        Ok(Self { input, signature, service_account, nonce, tag, created, expires })
     }
 
-    /// Verifies the signature over `request`. It checks neither the nonce nor the body; see
-    /// [`check_digest`] for the latter.
+    /// Verifies the signature over `request`. It doesn't check the tag, the nonce or the body; see
+    /// [`check_digest`] for the last.
     pub fn verify(
         &self,
         key: &VerifyingKey,
@@ -402,7 +407,8 @@ mod tests {
             &[("nonce", "\"short\"")],
             &[("keyid", "\"test-user\"")],
             &[("alg", "\"rsa-v1_5-sha256\"")],
-            &[("tag", "\"x\"")],
+            &[("tag", "7")],
+            &[("context", "\"x\"")],
             &[("created", &at(NOW + 6)), ("expires", &at(NOW + 30))],
             &[("created", &at(NOW - 30)), ("expires", &at(NOW))],
             &[("created", &at(NOW - 1)), ("expires", &at(NOW + 60))],

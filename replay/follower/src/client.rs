@@ -23,6 +23,7 @@ use strongroom_api_types::{
 use strongroom_domain::{Bytes, Digest, UserId};
 use strongroom_eventlog::{ENTRY_LIMIT, PAYLOAD_LIMIT, export::RawEntry};
 use strongroom_secrets::SecretText;
+use tokio::{sync::watch, time::timeout};
 use uuid::Uuid;
 
 /// The number of entries requested per page.
@@ -31,10 +32,22 @@ pub const PAGE: usize = 100;
 const MAX_RESPONSE_BYTES: usize = 2 * ((4 << 20) + PAYLOAD_LIMIT) + PAGE * 4 * ENTRY_LIMIT;
 /// The response header in which the server reports the length of its log after a request.
 pub const LOG_POSITION_HEADER: &str = "strongroom-log-position";
+/// The response header with which a server refuses a signature that lacks its current `tag`, a
+/// random value that changes whenever the server restarts or fails over.
+pub const SIGNATURE_TAG_HEADER: &str = "strongroom-signature-tag";
 /// How the `detail` of the server's error begins while it has no witnessed checkpoint.
 pub const NO_CHECKPOINT_YET: &str = "there is no checkpoint yet";
 /// The request timeout, including the time that the server spends long polling.
 const TIMEOUT: Duration = Duration::from_mins(2);
+/// The time limit for a response's headers. It exceeds the server's default limit of 30 seconds, so
+/// that only a hung server reaches it.
+const HEADERS_TIMEOUT: Duration = Duration::from_secs(40);
+/// How long the server may wait for witnesses after a long poll for a checkpoint, in seconds.
+const WITNESS_WAIT_S: u64 = 15;
+/// How often one request is signed again for a new tag. A hostile server could demand that forever.
+const MAX_TAG_CHANGES: usize = 2;
+/// The longest tag that is accepted, in characters.
+const MAX_TAG_CHARS: usize = 64;
 /// An idle connection is reused for this long. The server closes it after ten seconds, which a
 /// follower doesn't notice while it sleeps between two attempts.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -63,6 +76,8 @@ pub struct Client {
     http: reqwest::Client,
     url: String,
     identity: Arc<Identity>,
+    /// The server's signature tag, or `None` until it has sent one. Clones share it.
+    tag: watch::Sender<Option<String>>,
 }
 
 /// Why a request to the server failed.
@@ -113,7 +128,7 @@ impl Client {
             .pool_idle_timeout(IDLE_TIMEOUT)
             .build()?;
         let url = url.trim_end_matches('/').to_owned();
-        Ok(Self { http, url, identity: Arc::new(identity) })
+        Ok(Self { http, url, identity: Arc::new(identity), tag: watch::Sender::new(None) })
     }
 
     /// Returns the server's origin.
@@ -121,11 +136,21 @@ impl Client {
         &self.url
     }
 
+    /// Waits until a request of this client or a clone reaches a new server process, as after a
+    /// failover. Never returns for an API token, which needs no signature tag.
+    pub async fn server_replaced(&self) {
+        // This can't fail, because `self` is a sender.
+        drop(self.tag.subscribe().changed().await);
+    }
+
     /// Waits up to `wait_s` seconds for an entry after position `after`, and returns the signed note
     /// of a checkpoint of the whole log. Its cosignatures are renewed if they are older than that.
     pub async fn next_checkpoint(&self, after: u64, wait_s: u64) -> Result<String, AskError> {
         let path = format!("/api/v1/log/checkpoint/next?after={after}&wait_s={wait_s}");
-        let (status, body) = self.request(Method::GET, &path, None).await?;
+        // A mirror would turn stale if it waited much longer for a hung server.
+        let limit = Duration::from_secs(wait_s.saturating_add(WITNESS_WAIT_S));
+        let response = timeout(limit, self.request(Method::GET, &path, None)).await;
+        let (status, body) = response.map_err(|_elapsed| self.timed_out())??;
         self.read(status, &body).map(|CheckpointNote { note }| note)
     }
 
@@ -226,6 +251,47 @@ impl Client {
         command: Option<(&str, &Value)>,
         max_bytes: usize,
     ) -> Result<(StatusCode, Option<u64>, Vec<u8>), AskError> {
+        let mut response = self.send_with_current_tag(&method, path, command).await?;
+        let body = read_body(&mut response, max_bytes).await;
+        let body = body.map_err(|error| self.unreachable(&error))?;
+        let position = response.headers().get(LOG_POSITION_HEADER);
+        let position = position.and_then(|value| value.to_str().ok()?.parse().ok());
+        Ok((response.status(), position, body))
+    }
+
+    /// Sends a request, and signs it again as soon as the server's tag changes. That is safe because
+    /// every command has an idempotency key.
+    async fn send_with_current_tag(
+        &self,
+        method: &Method,
+        path: &str,
+        command: Option<(&str, &Value)>,
+    ) -> Result<Response, AskError> {
+        let mut tags = self.tag.subscribe();
+        for _ in 0..MAX_TAG_CHANGES {
+            let tag = tags.borrow_and_update().clone();
+            let response = tokio::select! {
+                biased;
+                response = self.send(method, path, command, tag.as_deref()) => response?,
+                // Another request has reached a new process, so this one may be stuck at a hung one.
+                _ = tags.changed() => continue,
+            };
+            let Some(required) = required_tag(&response) else { return Ok(response) };
+            let required = Some(required.to_owned());
+            self.tag.send_if_modified(|tag| std::mem::replace(tag, required) != *tag);
+        }
+        let tag = tags.borrow().clone();
+        self.send(method, path, command, tag.as_deref()).await
+    }
+
+    /// Sends a request once, and waits for the headers of its response.
+    async fn send(
+        &self,
+        method: &Method,
+        path: &str,
+        command: Option<(&str, &Value)>,
+        tag: Option<&str>,
+    ) -> Result<Response, AskError> {
         let target = format!("{}{path}", self.url);
         let body = command.map(|(_, body)| body.to_string());
         let mut headers = HeaderMap::new();
@@ -235,26 +301,26 @@ impl Client {
             insert(&mut headers, "content-digest", &format!("sha-256=:{digest}:"))?;
             insert(&mut headers, "idempotency-key", idempotency_key)?;
         }
-        self.identify(&method, &target, &mut headers)?;
-        let mut request = self.http.request(method, target).headers(headers);
+        self.identify(method, &target, tag, &mut headers)?;
+        let mut request = self.http.request(method.clone(), target).headers(headers);
         if let Some(body) = body {
             request = request.body(body);
         }
-        let result = async {
-            let mut response = request.send().await?;
-            let body = read_body(&mut response, max_bytes).await?;
-            let position = response.headers().get(LOG_POSITION_HEADER);
-            let position = position.and_then(|value| value.to_str().ok()?.parse().ok());
-            Ok::<_, reqwest::Error>((response.status(), position, body))
-        };
-        result.await.map_err(|error| {
-            // The root cause is the informative one, such as a refused connection.
-            let mut cause: &dyn Error = &error;
-            while let Some(deeper) = cause.source() {
-                cause = deeper;
-            }
-            AskError::Unavailable(format!("{} doesn't respond: {cause}", self.url))
-        })
+        let response = timeout(HEADERS_TIMEOUT, request.send()).await;
+        response.map_err(|_elapsed| self.timed_out())?.map_err(|error| self.unreachable(&error))
+    }
+
+    fn timed_out(&self) -> AskError {
+        AskError::Unavailable(format!("{} doesn't respond in time", self.url))
+    }
+
+    fn unreachable(&self, error: &reqwest::Error) -> AskError {
+        // The root cause is the informative one, such as a refused connection.
+        let mut cause: &dyn Error = error;
+        while let Some(deeper) = cause.source() {
+            cause = deeper;
+        }
+        AskError::Unavailable(format!("{} doesn't respond: {cause}", self.url))
     }
 
     /// Authenticates a request with the API token, or by signing it (RFC 9421).
@@ -262,6 +328,7 @@ impl Client {
         &self,
         method: &Method,
         target: &str,
+        tag: Option<&str>,
         headers: &mut HeaderMap,
     ) -> Result<(), AskError> {
         let (id, sign) = match self.identity.as_ref() {
@@ -281,9 +348,10 @@ impl Client {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let expires = now.saturating_add(SIGNATURE_VALID_S);
         let nonce = Uuid::new_v4().simple();
+        let tag = tag.map_or_else(String::new, |tag| format!(";tag=\"{tag}\""));
         let params = format!(
             "(\"@method\" \"@target-uri\"{names});created={now};expires={expires};\
-             nonce=\"{nonce}\";keyid=\"{id}\";alg=\"ed25519\""
+             nonce=\"{nonce}\";keyid=\"{id}\";alg=\"ed25519\"{tag}"
         );
         let base = format!(
             "\"@method\": {method}\n\"@target-uri\": {target}\n{lines}\"@signature-params\": {params}"
@@ -292,6 +360,15 @@ impl Client {
         insert(headers, "signature-input", &format!("sig={params}"))?;
         insert(headers, "signature", &format!("sig=:{}:", STANDARD.encode(signature.0)))
     }
+}
+
+/// Returns the tag for which a refusal demands a new signature. Only a short alphanumeric one counts,
+/// because a hostile server must not choose anything else that the key signs.
+fn required_tag(response: &Response) -> Option<&str> {
+    let tag = response.headers().get(SIGNATURE_TAG_HEADER)?.to_str().ok()?;
+    let is_valid =
+        tag.len() <= MAX_TAG_CHARS && tag.bytes().all(|byte| byte.is_ascii_alphanumeric());
+    (response.status() == StatusCode::CONFLICT && is_valid).then_some(tag)
 }
 
 /// Returns the `detail` of a problem document, without control characters, which a terminal would
@@ -325,4 +402,76 @@ async fn read_body(response: &mut Response, max_bytes: usize) -> Result<Vec<u8>,
         }
     }
     Ok(body)
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::{
+        io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
+        net::{TcpListener, TcpStream},
+    };
+
+    use super::*;
+
+    /// Returns a client of a service account, and the socket to which it connects.
+    async fn connected() -> (Client, TcpListener) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let sign: Sign = Arc::new(|_| Bytes(vec![0; 64]));
+        let identity = Identity::ServiceAccount { id: UserId::SERVER, sign };
+        (Client::new(&url, identity).unwrap(), listener)
+    }
+
+    /// Accepts a request. Returns its connection, and the tag in its signature.
+    async fn accept(listener: &TcpListener) -> (TcpStream, Option<String>) {
+        let mut lines = BufReader::new(listener.accept().await.unwrap().0).lines();
+        let mut tag = None;
+        while let Some(line) = lines.next_line().await.unwrap().filter(|line| !line.is_empty()) {
+            tag = tag.or_else(|| Some(line.split_once(";tag=")?.1.replace('"', "")));
+        }
+        (lines.into_inner().into_inner(), tag)
+    }
+
+    /// Responds to a request like a server whose tag is `own`. Returns whether it was accepted.
+    async fn serve(listener: &TcpListener, own: &str) -> bool {
+        let (mut socket, tag) = accept(listener).await;
+        let is_accepted = tag.as_deref() == Some(own);
+        let status = if is_accepted { "200 OK" } else { "409 Conflict" };
+        let headers = format!("{SIGNATURE_TAG_HEADER}: {own}\r\nconnection: close");
+        let response = format!("HTTP/1.1 {status}\r\n{headers}\r\ncontent-length: 2\r\n\r\n{{}}");
+        socket.write_all(response.as_bytes()).await.unwrap();
+        is_accepted
+    }
+
+    #[tokio::test]
+    async fn a_new_tag_rescues_requests_that_wait_for_a_hung_server() {
+        let (client, listener) = connected().await;
+        let clone = client.clone();
+        let failover = async {
+            let _hung = accept(&listener).await;
+            let server = async {
+                for is_accepted in [false, true, true] {
+                    assert_eq!(serve(&listener, "new").await, is_accepted);
+                }
+            };
+            tokio::join!(clone.server_replaced(), clone.get("/second"), server).1
+        };
+        let (first, second) = tokio::join!(client.get("/first"), failover);
+        assert!(first.is_ok() && second.is_ok(), "{first:?} {second:?}");
+    }
+
+    #[tokio::test]
+    async fn a_hostile_server_gets_few_signatures_and_only_of_harmless_tags() {
+        let (client, listener) = connected().await;
+        for tags in [&["x\";keyid=\"y"][..], &["a", "b", "c"]] {
+            let server = async {
+                for tag in tags {
+                    serve(&listener, tag).await;
+                }
+            };
+            let (response, ()) = tokio::join!(client.forward("/", None, 100), server);
+            assert_eq!(response.unwrap().status, 409);
+        }
+        assert_eq!(client.tag.borrow().as_deref(), Some("b"));
+    }
 }

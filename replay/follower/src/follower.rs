@@ -30,8 +30,10 @@ const MAX_WAIT_S: u64 = 20;
 /// The minimum time between two steps. Each costs two requests, the verification of a checkpoint and
 /// an fsync, however few entries it adds.
 const STEP_INTERVAL: Duration = Duration::from_millis(100);
-/// How long to wait before retrying an unavailable server.
-const RETRY_PAUSE: Duration = Duration::from_secs(10);
+/// The bounds of the pause before an unavailable server is retried. Between them, it is a quarter of
+/// the outage so far, so that a short failover stays short for the follower too.
+const MIN_RETRY_PAUSE: Duration = Duration::from_millis(250);
+const MAX_RETRY_PAUSE: Duration = Duration::from_secs(10);
 
 /// Storage for the copy of the log, such as a database. Its methods may block.
 pub trait CopyStorage {
@@ -314,17 +316,19 @@ impl<K: CopyStorage> Follower<K> {
         };
         // The first request doesn't long-poll, so that the copy is promptly confirmed as complete.
         let mut wait_s = 0;
+        let mut outage_start = None;
         loop {
             let started = Instant::now();
             let result = match self.catch_up(server, &runtime, wait_s) {
                 Ok(()) => {
-                    wait_s = MAX_WAIT_S;
+                    (wait_s, outage_start) = (MAX_WAIT_S, None);
                     self.copy.confirmed()
                 }
                 Err(Trouble::Unavailable(reason)) => {
                     note(&reason);
                     let recorded = self.copy.record_trouble(&reason);
-                    thread::sleep(RETRY_PAUSE);
+                    let outage = outage_start.get_or_insert_with(Instant::now).elapsed();
+                    thread::sleep((outage / 4).clamp(MIN_RETRY_PAUSE, MAX_RETRY_PAUSE));
                     recorded
                 }
                 Err(Trouble::Wrong(finding)) => {

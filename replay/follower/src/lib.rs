@@ -57,6 +57,7 @@ mod client;
 mod follower;
 
 pub use client::{
-    AskError, Client, Identity, LOG_POSITION_HEADER, NO_CHECKPOINT_YET, PAGE, RawResponse, Sign,
+    AskError, Client, Identity, LOG_POSITION_HEADER, NO_CHECKPOINT_YET, PAGE, RawResponse,
+    SIGNATURE_TAG_HEADER, Sign,
 };
 pub use follower::{CopyStorage, Follower, Verified, VerifiedLog};

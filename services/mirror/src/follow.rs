@@ -37,7 +37,7 @@ use tempfile::{SpooledTempFile, spooled_tempfile_in};
 use tokio::{
     sync::watch,
     task::block_in_place,
-    time::{Instant, sleep, sleep_until},
+    time::{Instant, sleep, sleep_until, timeout},
 };
 
 use crate::{data_directory::DataDirectory, reasons};
@@ -47,7 +47,7 @@ use crate::{data_directory::DataDirectory, reasons};
 const MAX_WAIT_S: u64 = 15;
 /// The minimum time between two steps, each of which costs the server a round of cosignatures.
 const STEP_INTERVAL: Duration = Duration::from_millis(100);
-/// The pause after a failed step.
+/// The pause after a failed step, unless a forwarded request reaches a new server sooner.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Downloaded entries beyond this many bytes wait for their verdict on disk.
 const SPOOL_MEMORY_BYTES: usize = 4 << 20;
@@ -67,6 +67,10 @@ pub trait LogFeed: Send + Sync {
     ) -> impl Future<Output = Result<String, AskError>> + Send;
     /// Returns a page of the entries after position `after`, without waiting for new ones.
     fn entries(&self, after: u64) -> impl Future<Output = Result<Vec<RawEntry>, AskError>> + Send;
+    /// See [`Client::server_replaced`]. By default, it never returns.
+    fn server_replaced(&self) -> impl Future<Output = ()> + Send {
+        std::future::pending()
+    }
 }
 
 impl LogFeed for Client {
@@ -76,6 +80,10 @@ impl LogFeed for Client {
 
     async fn entries(&self, after: u64) -> Result<Vec<RawEntry>, AskError> {
         Self::entries(self, after, 0).await
+    }
+
+    async fn server_replaced(&self) {
+        Self::server_replaced(self).await;
     }
 }
 
@@ -199,7 +207,8 @@ impl<F: LogFeed> LogFollower<F> {
                 Ok(true) => wait_s = MAX_WAIT_S.min(max_staleness_s / 4),
                 Ok(false) => {
                     wait_s = 0;
-                    sleep(RETRY_PAUSE).await;
+                    // That request's caller waits until its entry has been copied.
+                    let _ = timeout(RETRY_PAUSE, self.server.server_replaced()).await;
                 }
                 Err(error) => return error,
             }

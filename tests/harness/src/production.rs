@@ -84,7 +84,6 @@ impl ProductionDeployment {
         let bitcoin = staff.open_house_account(frost, BITCOIN);
         let ethereum = staff.open_house_account(ecdsa, ETHEREUM);
         let hsm = staff.open_house_account(hsm, ETHEREUM);
-        // Only now, because a server refuses signed requests during its first ten seconds.
         deployment.observer().start();
         let staff = &deployment.staff;
         let asset = "ethereum-dev/usdx".parse().expect("an asset");

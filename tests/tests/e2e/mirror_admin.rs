@@ -5,8 +5,6 @@
 //! accepts a quorum's rollback of the log. The *liar* is a test proxy between the mirror and the
 //! custody server, which can fake a fork.
 
-use std::time::{Duration, Instant};
-
 use serde_json::json;
 use strongroom_api_types::responses::MirrorState;
 use strongroom_domain::Network;
@@ -25,21 +23,8 @@ fn create_client(mirror: &Mirror, external_id: &str) -> String {
     text(&mirror.client().post("/clients", &json!({ "external_id": external_id })).ok(), "id")
 }
 
-/// Repeats `attempt` while the server is starting: for ten seconds, it accepts no signed requests.
-fn once_started<T>(attempt: impl Fn() -> T, is_starting: impl Fn(&T) -> bool) -> T {
-    let started = Instant::now();
-    loop {
-        let result = attempt();
-        if !is_starting(&result) || started.elapsed() > TIMEOUT {
-            return result;
-        }
-        std::thread::sleep(Duration::from_millis(500));
-    }
-}
-
 fn check_and_tokens_work_before_and_after_the_first_start(mirror: &mut Mirror) {
-    let check = || String::from_utf8(mirror.command(&["check"]).output().unwrap().stdout).unwrap();
-    let report = once_started(check, |report| report.contains("503"));
+    let report = String::from_utf8(mirror.command(&["check"]).output().unwrap().stdout).unwrap();
     assert!(
         report.contains("ok       genesis") && report.contains("warning  observers"),
         "{report}"
@@ -180,8 +165,7 @@ fn personal_data_reaches_only_the_compliance_server(strongroom: &Deployment, mir
     let foreign = mirror.issue_token("foreign", &["--role", "initiator", "--user", user]);
     assert_eq!(reason(&Client::new(&mirror.url(), &foreign)), "forwarding_requires_mirror_token");
 
-    let submit = || mirror.client().post(&identity, &person);
-    let stored = once_started(submit, |response| response.status == 503).ok();
+    let stored = mirror.client().post(&identity, &person).ok();
     assert!(stored["record"].is_string() && stored["admitted"].is_boolean(), "{stored}");
     let replaced = mirror.client().post(&identity, &json!({ "names": ["Other, Name"] }));
     assert_eq!(replaced.refused(), "subject_invalid");

@@ -6,7 +6,6 @@ use std::any::Any;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, OnceLock, mpsc::Sender};
-use std::time::Instant;
 
 use axum::{
     Json, Router,
@@ -52,9 +51,6 @@ pub(crate) struct Upstreams {
     token: String,
     /// The custody server's API token for the read-only guest.
     guest_token: String,
-    /// When the compliance server starts to accept identities and payees. The proxy delays such
-    /// requests until then, so that the rest of the sandbox needn't wait at startup.
-    intake_opens: Instant,
 }
 
 impl Upstreams {
@@ -64,7 +60,6 @@ impl Upstreams {
             port: demo.mirror.port,
             token: demo.mirror.token(),
             guest_token: guest_token.expect("a token").trim().to_owned(),
-            intake_opens: demo.intake_opens,
         }
     }
 }
@@ -221,10 +216,6 @@ async fn dispatch(State(proxy): State<Proxy>, request: Request) -> Result<Respon
     } else if let Some(upstreams) = proxy.upstreams.get().filter(|_| guest::is_browsing(&request)) {
         guest::forward(&proxy, request, &upstreams.guest_token).await
     } else {
-        let is_intake = is_post && (path.ends_with("/identity") || path.ends_with("/payees"));
-        if let Some(mirror) = proxy.upstreams.get().filter(|_| is_intake) {
-            tokio::time::sleep_until(mirror.intake_opens.into()).await;
-        }
         proxy.forward(request).await
     }
 }

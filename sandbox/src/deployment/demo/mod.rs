@@ -19,7 +19,6 @@ use std::net::SocketAddr;
 use std::panic::resume_unwind;
 use std::path::Path;
 use std::thread::{self, ScopedJoinHandle};
-use std::time::Instant;
 
 use strongroom_domain::Network;
 
@@ -100,8 +99,6 @@ pub struct Demo {
     pub staff: DemoStaff,
     /// The contract of [`TOKEN`], whose supply the node's first account holds.
     pub token_contract: String,
-    /// From when the compliance server accepts identities and payees.
-    pub intake_opens: Instant,
 }
 
 impl Demo {
@@ -132,10 +129,10 @@ impl Demo {
             });
         let staff = DemoStaff::new(&deployment, options, vaults, shard_holders);
         let mut services = Services::enroll(&deployment, options);
-        let intake_opens = thread::scope(|scope| {
+        thread::scope(|scope| {
             let starting = scope.spawn(|| services.start(&binaries));
             sample_data::add(&deployment, &staff, &policy, &token_contract);
-            joined(starting)
+            joined(starting);
         });
         let Services { mirror, processes, .. } = services;
         mirror.await_head();
@@ -148,7 +145,6 @@ impl Demo {
             nodes: nodes.expect("a configured server"),
             staff,
             token_contract,
-            intake_opens,
         }
     }
 

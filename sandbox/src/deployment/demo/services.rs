@@ -6,7 +6,6 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
 
 use serde_json::json;
 use strongroom_api_types::SignerRow;
@@ -20,10 +19,6 @@ use crate::regtest::{process::Process, serve_json};
 
 /// The index of the Ethereum node's account that is on the sanctions list.
 pub const SANCTIONED_ACCOUNT: usize = 9;
-
-/// How long a new server refuses signed requests as possible replays, plus the second by which a
-/// signature's time is rounded down.
-const REPLAY_WINDOW: Duration = Duration::from_secs(11);
 
 /// How often the first observer polls its nodes, in milliseconds. It attests at most every fifth
 /// poll, and every deposit waits for that.
@@ -91,15 +86,12 @@ impl Services {
         Self { mirror, processes, compliance, observer }
     }
 
-    /// Starts the services. Returns the time from which the compliance server accepts signed
-    /// requests.
-    pub(super) fn start(&mut self, binaries: &Binaries) -> Instant {
+    /// Starts the services.
+    pub(super) fn start(&mut self, binaries: &Binaries) {
         self.processes.push(serve(binaries, &self.compliance));
-        let intake_opens = Instant::now() + REPLAY_WINDOW;
         let mut observe = binaries.observer();
         observe.arg("--config").arg(self.observer.join("observer.toml"));
         self.processes.push(Process::start(observe, &self.observer, || true));
         self.mirror.start_with_token();
-        intake_opens
     }
 }

@@ -5,14 +5,7 @@
 use crate::vasp::{DAY_S, VaspServers};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
-use std::{
-    net::SocketAddr,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
-};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 use strongroom_api::{
     config::{Limits, SignInConfig},
     rest::{RateLimits, SignInState},
@@ -33,7 +26,7 @@ use strongroom_compliance::{
 };
 use strongroom_credentials::ServiceKind;
 use strongroom_domain::{
-    AccountId, ClientId, Digest, SubjectId, Timestamp, UserId,
+    AccountId, ClientId, Digest, SubjectId, UserId,
     clients::ClientStatus,
     data_subjects::Purpose,
     governance::Role,
@@ -45,6 +38,7 @@ use strongroom_domain_testkit::{
     commands::open_account,
     names::{CLIENT, key_of, label, sign},
 };
+use strongroom_follower::SIGNATURE_TAG_HEADER;
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_service::{clock, state::ServerState};
 use strongroom_store::{LogLocation, StoreOptions};
@@ -71,11 +65,11 @@ fn service_account_id(service_account: u8) -> UserId {
 struct IntakeServer {
     vasp: VaspServers,
     origin: String,
+    /// The tag that signatures must have.
+    tag: String,
     _worker: Worker,
 }
 
-/// Returns the authentication state of a long-running server, because a newly started one rejects
-/// signatures for ten seconds.
 async fn sign_in_state(vasp: &VaspServers, address: SocketAddr) -> SignInState {
     let directory = vasp.directory.path().join("sign-in");
     let passphrase = Secret::new(format!("random-key:{:064x}", 1).into_bytes());
@@ -85,30 +79,25 @@ async fn sign_in_state(vasp: &VaspServers, address: SocketAddr) -> SignInState {
     let options = StoreOptions::default();
     let state = ServerState::open(&location, &options, &file, Arc::clone(&sealer)).await.unwrap();
     let log = vasp.custody.log();
-    let has_started = Arc::new(AtomicBool::new(false));
-    let is_running = Arc::clone(&has_started);
-    let time =
-        move || if is_running.load(Ordering::SeqCst) { clock::now() } else { Timestamp::EPOCH };
     let parts = SignInParts {
         service: ServiceKind::Compliance,
         state,
         sealer,
         governance: GovernanceView::new(move |see| log.read(see)),
-        clock: Clock::simulated(time),
+        clock: Clock::system(),
         has_served: false,
     };
     let config = SignInConfig::default();
     let sign_in = Arc::new(SignIn::open(&config, address, parts).await.unwrap());
-    has_started.store(true, Ordering::SeqCst);
     SignInState { sign_in, rates: Arc::new(RateLimits::new(&Limits::default())) }
 }
 
 /// Returns the signature headers for a service account's request to `url`.
-fn signed(service_account: u8, url: &str, body: &Value) -> [(&'static str, String); 3] {
+fn signed(tag: &str, service_account: u8, url: &str, body: &Value) -> [(&'static str, String); 3] {
     let digest = STANDARD.encode(Digest::sha256(body.to_string().as_bytes()).as_bytes());
     let created = clock::now().micros() / 1_000_000;
     let parameters = format!(
-        "(\"@method\" \"@target-uri\" \"content-digest\");created={created};expires={};nonce=\"{}\";keyid=\"{}\"",
+        "(\"@method\" \"@target-uri\" \"content-digest\");created={created};expires={};nonce=\"{}\";keyid=\"{}\";tag=\"{tag}\"",
         created + 60,
         Uuid::new_v4(),
         service_account_id(service_account),
@@ -125,14 +114,26 @@ fn signed(service_account: u8, url: &str, body: &Value) -> [(&'static str, Strin
     ]
 }
 
-/// Returns the response's status and body.
-async fn send(url: &str, headers: &[(&'static str, String)], body: &Value) -> (u16, Value) {
+async fn respond(url: &str, headers: &[(&'static str, String)], body: &Value) -> reqwest::Response {
     let http = reqwest::Client::builder().no_proxy().build().unwrap();
     let mut request = http.post(url).body(body.to_string());
     for (name, value) in headers {
         request = request.header(*name, value);
     }
-    let response = request.send().await.unwrap();
+    request.send().await.unwrap()
+}
+
+/// Returns the server's signature tag, which it sends when it refuses another one.
+async fn learn_tag(origin: &str) -> String {
+    let (url, body) = (format!("{origin}/api/v1/clients/{CLIENT}/identity"), json!({}));
+    let refusal = respond(&url, &signed("outdated", ACCOUNTING, &url, &body), &body).await;
+    assert_eq!(refusal.status(), 409);
+    refusal.headers()[SIGNATURE_TAG_HEADER].to_str().unwrap().to_owned()
+}
+
+/// Returns the response's status and body.
+async fn send(url: &str, headers: &[(&'static str, String)], body: &Value) -> (u16, Value) {
+    let response = respond(url, headers, body).await;
     let status = response.status().as_u16();
     let mut returned: Value = serde_json::from_str(&response.text().await.unwrap()).unwrap();
     // The request ID differs between otherwise identical problems.
@@ -180,7 +181,8 @@ impl IntakeServer {
         };
         let service = intake.router().into_make_service_with_connect_info::<SocketAddr>();
         tokio::spawn(async move { axum::serve(listener, service).await.unwrap() });
-        Self { vasp, origin: format!("http://localhost:{}", address.port()), _worker: worker }
+        let origin = format!("http://localhost:{}", address.port());
+        Self { vasp, tag: learn_tag(&origin).await, origin, _worker: worker }
     }
 
     fn url(&self, client: ClientId, ending: &str) -> String {
@@ -190,7 +192,7 @@ impl IntakeServer {
     /// Sends a request as the accounting system.
     async fn post(&self, client: ClientId, ending: &str, body: &Value) -> (u16, Value) {
         let url = self.url(client, ending);
-        send(&url, &signed(ACCOUNTING, &url, body), body).await
+        send(&url, &signed(&self.tag, ACCOUNTING, &url, body), body).await
     }
 
     /// Opens an account for [`NEW_CLIENT`], without waiting for the compliance server to see it.
@@ -308,12 +310,12 @@ async fn only_an_initiators_fresh_signature_counts() {
     let ada = person("Musterson, Ada");
     let at_custody_server = url.replace(&intake.origin, "http://localhost:3008");
     for (headers, status) in [
-        (signed(ACCOUNTING, &at_custody_server, &ada), 401),
-        (signed(ACCOUNTING, &intake.url(CLIENT, "identity"), &ada), 401),
-        (signed(ACCOUNTING, &url, &person("Other, Name")), 401),
-        (signed(0xee, &url, &ada), 401),
-        (signed(VIEWER, &url, &ada), 403),
-        (signed(PAYEES_ONLY, &url, &ada), 403),
+        (signed(&intake.tag, ACCOUNTING, &at_custody_server, &ada), 401),
+        (signed(&intake.tag, ACCOUNTING, &intake.url(CLIENT, "identity"), &ada), 401),
+        (signed(&intake.tag, ACCOUNTING, &url, &person("Other, Name")), 401),
+        (signed(&intake.tag, 0xee, &url, &ada), 401),
+        (signed(&intake.tag, VIEWER, &url, &ada), 403),
+        (signed(&intake.tag, PAYEES_ONLY, &url, &ada), 403),
     ] {
         assert_eq!(send(&url, &headers, &ada).await.0, status, "{headers:?}");
     }
@@ -321,7 +323,7 @@ async fn only_an_initiators_fresh_signature_counts() {
     for wrong in [json!({ "names": [] }), json!({ "name": "Ada" }), person(&"a".repeat(257))] {
         assert_eq!(intake.post(NEW_CLIENT, "identity", &wrong).await.0, 400, "{wrong}");
     }
-    let headers = signed(ACCOUNTING, &url, &ada);
+    let headers = signed(&intake.tag, ACCOUNTING, &url, &ada);
     assert_eq!(send(&url, &headers, &ada).await.0, 200);
     assert_eq!(send(&url, &headers, &ada).await.0, 401);
 }

@@ -140,7 +140,7 @@ fn assert_refused(response: Result<Value, AskError>, part: &str) {
 async fn a_deposit_is_credited_after_an_attestation() {
     let home = home_with_observer();
     let deposit = AwaitedDeposit::record(&home);
-    let server = home.serve_for_service_accounts("").await;
+    let server = home.serve().await;
     let eve = home.token("eve");
     let missing = "/unverified/state_reason/params/cause/params/missing";
     deposit.until(&server, &eve, missing, json!(1)).await;
@@ -165,7 +165,7 @@ async fn a_deposit_is_credited_after_an_attestation() {
 async fn an_attestation_needs_the_observers_role_and_signature() {
     let home = home_with_observer();
     let deposit = AwaitedDeposit::record(&home);
-    let server = home.serve_for_service_accounts("").await;
+    let server = home.serve().await;
     let eve = home.token("eve");
     let by_auditor = server.post(&eve, "/attestations", "k", &deposit.attestation(SEED)).await;
     by_auditor.is_problem(403, "refused/role_missing");
@@ -183,7 +183,7 @@ async fn an_attestation_needs_the_observers_role_and_signature() {
 #[tokio::test]
 async fn the_longest_attestation_reaches_the_rules() {
     let home = home_with_observer();
-    let server = home.serve_for_service_accounts("").await;
+    let server = home.serve().await;
     let fact = |_| json!({ "unpaid": { "transfer": Uuid::new_v4(), "attempt": u32::MAX } });
     let facts: Vec<_> = (0..MAX_FACTS).map(fact).collect();
     let signed = ServiceAccountSignature {
@@ -213,7 +213,7 @@ async fn a_scan_is_skipped_unless_the_servers_node_has_reached_its_block() {
             json!({ "scans": SignedScans { scans, log, signed } })
         })
     });
-    let server = home.serve_for_service_accounts(NODE).await;
+    let server = home.serve_with(NODE).await;
     let by_auditor = server.post(&home.token("eve"), "/scans", "k", &body).await;
     by_auditor.is_problem(403, "refused/role_missing");
     let observer = server.service_account(OBSERVER, SEED);
@@ -231,7 +231,7 @@ async fn a_scan_is_skipped_unless_the_servers_node_has_reached_its_block() {
 #[tokio::test]
 async fn only_observers_report_blocks_of_networks_with_a_node() {
     let home = home_with_observer();
-    let server = home.serve_for_service_accounts(NODE).await;
+    let server = home.serve_with(NODE).await;
     let observer = server.service_account(OBSERVER, SEED);
     let block = json!({ "network": "litecoin-regtest", "height": 102 });
     assert_eq!(observer.post("/api/v1/unread-blocks", "k", &block).await.unwrap(), block);
@@ -299,7 +299,7 @@ async fn a_wrong_log_raises_one_alert_before_the_observer_ends() {
     home.approve_user_changes(vec![enrollment(
         serde_json::from_value(key["public_key"].clone()).unwrap(),
     )]);
-    let server = home.serve_for_service_accounts("").await;
+    let server = home.serve().await;
     let mut pager = Receiver::start().await;
     write_private(&home.path("pager.secret"), SECRET);
     let more = format!(

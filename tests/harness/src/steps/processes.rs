@@ -68,7 +68,7 @@ pub trait ProcessSteps {
     fn start_mirror(&self, configure: impl FnOnce(&mut MirrorSetup)) -> Mirror;
 
     /// Stops the server, calls `meanwhile`, and starts the server again. A running observer is
-    /// restarted too, because it would back off for ten seconds after failing to reach the server.
+    /// restarted too, because it would back off after failing to reach the server.
     fn restart_server<T>(&mut self, meanwhile: impl FnOnce(&Self) -> T) -> T;
 
     /// Restarts the server and the observer without the fast polling of tests, for a deployment

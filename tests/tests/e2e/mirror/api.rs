@@ -344,11 +344,6 @@ impl Integrator<'_> {
         let _compliance = ComplianceServer::start_at(compliance_port, strongroom, lei, &listed);
         let client = strongroom.staff.client_id(&self.neighbor);
         let identity = json!({ "names": [NAMES[0]], "country": "GB" });
-        // A server refuses signed requests during its first ten seconds.
-        let path = format!("/clients/{client}/identity");
-        wait_until("the compliance server is ready", || {
-            self.api.post(&path, &identity).status != 503
-        });
         let stored = self.post_to("/clients/{id}/identity", &client, &identity);
         assert!(stored["record"].is_string(), "{stored}");
         let payee = json!({
@@ -362,6 +357,7 @@ impl Integrator<'_> {
             assert_nowhere(&strongroom.server.directory, name);
             assert_nowhere(&self.mirror.directory, name);
         }
+        let path = format!("/clients/{client}/identity");
         let direct = strongroom.staff.initiator().post(&path, &json!({ "names": ["Eve"] }));
         assert_eq!(direct.status, 404, "{direct:?}");
     }

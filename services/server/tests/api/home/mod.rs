@@ -20,24 +20,15 @@ pub(crate) use witnesses::Witnesses;
 
 use std::{
     path::{Path, PathBuf},
-    sync::{
-        Arc, OnceLock,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::{Duration, SystemTime},
+    sync::{Arc, OnceLock},
 };
 
 use anyhow::Result;
 use ed25519_dalek::SigningKey;
 use serde_json::Value;
 use strongroom_api::{config::Config, sign_in::Clock};
-use strongroom_domain::Timestamp;
 use strongroom_server::Server;
 use tempfile::TempDir;
-
-/// A newly started server doesn't know which nonces were used before, so it accepts only signatures
-/// created at least this many seconds after its start.
-pub(crate) const UNCERTAIN_S: u64 = 11;
 
 /// One test's copy of the [`Template`] directory, from which it starts servers.
 pub(crate) struct ServerHome {
@@ -132,20 +123,6 @@ impl ServerHome {
              [limits]\nfailures_per_minute = 1000\n{more}"
         );
         Running::start_at(&self.write_config(&more), clock.clock()).await
-    }
-
-    /// Starts a server whose clock is set back during startup, so that it accepts service accounts'
-    /// signatures immediately.
-    pub(crate) async fn serve_for_service_accounts(&self, more: &str) -> Running {
-        let late_s = Arc::new(AtomicU64::new(UNCERTAIN_S));
-        let lateness = Arc::clone(&late_s);
-        let clock = move || {
-            let late = Duration::from_secs(lateness.load(Ordering::Relaxed));
-            Timestamp::from(SystemTime::now() - late)
-        };
-        let server = Running::start_at(&self.write_config(more), Clock::simulated(clock)).await;
-        late_s.store(0, Ordering::Relaxed);
-        server
     }
 
     /// Returns the error with which a server with this configuration fails to start.

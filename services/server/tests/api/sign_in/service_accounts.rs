@@ -2,8 +2,8 @@
 //! signature has a nonce, which the server accepts only once, so an attacker can't replay a
 //! captured request.
 //!
-//! A server doesn't know the nonces used before it started, so it accepts only signatures created
-//! at least `UNCERTAIN_S` seconds after its start. The tests advance the clock by that much.
+//! A server doesn't know the nonces used before it started, so it accepts only signatures with its
+//! own random tag.
 
 use std::{collections::BTreeSet, fmt::Write as _};
 
@@ -15,9 +15,9 @@ use strongroom_domain::{
     Bytes, UserId,
     governance::{Role, ServiceAccount, UserChange},
 };
-use strongroom_follower::AskError;
+use strongroom_follower::{AskError, SIGNATURE_TAG_HEADER};
 
-use crate::home::{Browser, Reply, ServerHome, TestClock, UNCERTAIN_S, seeded, user};
+use crate::home::{Browser, Reply, ServerHome, TestClock, seeded, user};
 
 /// The service account's ID, and the seed of its key.
 const ID: &str = "00000000-0000-4000-8000-0000000000b1";
@@ -42,14 +42,35 @@ struct Signed {
     headers: Vec<(&'static str, String)>,
 }
 
+/// Signs requests for one server process.
+struct RequestSigner {
+    origin: String,
+    clock: TestClock,
+    /// The process's tag, as a signature parameter. Empty until it is known.
+    tag: String,
+}
+
+impl RequestSigner {
+    /// Learns the server's tag from the refusal of a first request.
+    async fn new(browser: &Browser, clock: &TestClock) -> Self {
+        let (origin, clock) = (browser.origin.clone(), clock.clone());
+        let untagged = Self { origin, clock, tag: String::new() };
+        let first = sign(&untagged, &seeded(SEED), ME, Value::Null, "nonce-0000000000");
+        let refusal = send(browser, &first).await;
+        refusal.is_problem(409, "signature-tag-outdated");
+        let tag = refusal.headers[SIGNATURE_TAG_HEADER].to_str().unwrap();
+        Self { tag: format!(";tag=\"{tag}\""), ..untagged }
+    }
+}
+
 fn sign(
-    browser: &Browser,
-    clock: &TestClock,
+    signer: &RequestSigner,
     key: &SigningKey,
     route: (&'static str, &'static str),
     body: Value,
     nonce: &str,
 ) -> Signed {
+    let RequestSigner { origin, clock, tag } = signer;
     let (method, path) = route;
     let created = clock.now().micros() / 1_000_000;
     let mut covered = vec!["@method", "@target-uri"];
@@ -62,11 +83,11 @@ fn sign(
     }
     let names: Vec<_> = covered.iter().map(|name| format!("\"{name}\"")).collect();
     let params = format!(
-        "({});created={created};expires={};nonce=\"{nonce}\";keyid=\"{ID}\";alg=\"ed25519\"",
+        "({});created={created};expires={};nonce=\"{nonce}\";keyid=\"{ID}\";alg=\"ed25519\"{tag}",
         names.join(" "),
         created + 30
     );
-    let mut base = format!("\"@method\": {method}\n\"@target-uri\": {}{path}\n", browser.origin);
+    let mut base = format!("\"@method\": {method}\n\"@target-uri\": {origin}{path}\n");
     for (name, value) in &headers {
         let _ = writeln!(base, "\"{name}\": {value}");
     }
@@ -92,32 +113,31 @@ async fn a_service_account_signs_each_request_once_with_its_body() {
     let clock = TestClock::default();
     home.approve_user_changes(vec![service_account(&clock, &[], &[])]);
     let server = home.serve_at(&clock).await;
-    clock.pass(UNCERTAIN_S);
     let browser = Browser::new(&server);
+    let signer = RequestSigner::new(&browser, &clock).await;
     let key = seeded(SEED);
-    let signed = sign(&browser, &clock, &key, ME, Value::Null, "nonce-0000000001");
+    let signed = sign(&signer, &key, ME, Value::Null, "nonce-0000000001");
     let me = send(&browser, &signed).await.expect_success();
     assert_eq!((&me["via"], &me["user"]), (&json!("service_account"), &json!(ID)));
     // An exact replay.
     send(&browser, &signed).await.is_problem(401, "request-signature-invalid");
     let body = json!({ "asset": "litecoin-regtest/ltc" });
-    let mut open = sign(&browser, &clock, &key, ACCOUNTS, body, "nonce-0000000002");
+    let mut open = sign(&signer, &key, ACCOUNTS, body, "nonce-0000000002");
     let reply = send(&browser, &open).await;
     assert!(reply.status < 300, "{}", reply.body);
     // The body or the `Idempotency-Key` was changed in transit, or the body isn't signed.
-    let mut changed = sign(&browser, &clock, &key, ACCOUNTS, open.body.clone(), "nonce-0000000003");
+    let mut changed = sign(&signer, &key, ACCOUNTS, open.body.clone(), "nonce-0000000003");
     changed.body = json!({ "asset": "litecoin-regtest/ltc", "client_id": ID });
     send(&browser, &changed).await.is_problem(401, "request-signature-invalid");
-    let mut other = sign(&browser, &clock, &key, ACCOUNTS, open.body.clone(), "nonce-0000000004");
+    let mut other = sign(&signer, &key, ACCOUNTS, open.body.clone(), "nonce-0000000004");
     other.headers[1].1 = "another".to_owned();
     send(&browser, &other).await.is_problem(401, "request-signature-invalid");
-    let mut added =
-        sign(&browser, &clock, &key, ("GET", ACCOUNTS.1), Value::Null, "nonce-0000000005");
+    let mut added = sign(&signer, &key, ("GET", ACCOUNTS.1), Value::Null, "nonce-0000000005");
     added.body = open.body.take();
     send(&browser, &added).await.is_problem(401, "request-signature-invalid");
-    let stranger = sign(&browser, &clock, &seeded(78), ME, Value::Null, "nonce-0000000006");
+    let stranger = sign(&signer, &seeded(78), ME, Value::Null, "nonce-0000000006");
     send(&browser, &stranger).await.is_problem(401, "request-signature-invalid");
-    let expired = sign(&browser, &clock, &key, ME, Value::Null, "nonce-0000000007");
+    let expired = sign(&signer, &key, ME, Value::Null, "nonce-0000000007");
     clock.pass(31);
     send(&browser, &expired).await.is_problem(401, "request-signature-invalid");
     server.stop().await;
@@ -130,14 +150,14 @@ async fn a_suspended_service_account_is_refused() {
     home.approve_user_changes(vec![service_account(&clock, &[], &[])]);
     let officer = home.token_as(Role::Officer);
     let server = home.serve_at(&clock).await;
-    clock.pass(UNCERTAIN_S);
+    let browser = Browser::new(&server);
+    let signer = RequestSigner::new(&browser, &clock).await;
     let reason = json!({ "reason": "a leaked key" });
     assert_eq!(
         server.post(&officer, &format!("/users/{ID}/suspend"), "a", &reason).await.status,
         201
     );
-    let browser = Browser::new(&server);
-    let signed = sign(&browser, &clock, &seeded(SEED), ME, Value::Null, "nonce-0000000001");
+    let signed = sign(&signer, &seeded(SEED), ME, Value::Null, "nonce-0000000001");
     send(&browser, &signed).await.is_problem(401, "request-signature-invalid");
     server.stop().await;
 }
@@ -151,7 +171,7 @@ async fn the_compliance_servers_client_signs_what_the_server_expects() {
     };
     let service_account = ServiceAccount { roles: [Role::Compliance].into(), ..usual };
     home.approve_user_changes(vec![UserChange::EnrollServiceAccount(service_account)]);
-    let server = home.serve_for_service_accounts("").await;
+    let server = home.serve().await;
     let client = |seed| server.service_account(ID.parse().unwrap(), seed);
     assert!(!client(SEED).entries(0, 0).await.unwrap().is_empty());
     assert!(matches!(client(78).entries(0, 0).await, Err(AskError::Unavailable(_))));
@@ -165,23 +185,26 @@ async fn the_compliance_servers_client_signs_what_the_server_expects() {
 }
 
 #[tokio::test]
-async fn signatures_from_before_a_start_must_be_made_again() {
+async fn a_new_server_refuses_a_replay_and_accepts_a_new_signature_at_once() {
     let home = ServerHome::new();
+    // It stands still, so the result can't depend on the time.
     let clock = TestClock::default();
     home.approve_user_changes(vec![service_account(&clock, &[], &[])]);
     let server = home.serve_at(&clock).await;
-    clock.pass(UNCERTAIN_S);
     let browser = Browser::new(&server);
-    let signed = sign(&browser, &clock, &seeded(SEED), ME, Value::Null, "nonce-0000000001");
-    send(&browser, &signed).await.expect_success();
+    let old = RequestSigner::new(&browser, &clock).await;
+    let mut captured = sign(&old, &seeded(SEED), ME, Value::Null, "nonce-0000000001");
+    send(&browser, &captured).await.expect_success();
     server.stop().await;
     // A restarted or different server doesn't know the nonce.
     let server = home.serve_at(&clock).await;
     let browser = Browser::new(&server);
-    send(&browser, &signed).await.is_problem(503, "unavailable");
-    clock.pass(UNCERTAIN_S);
-    send(&browser, &signed).await.is_problem(503, "unavailable");
-    let again = sign(&browser, &clock, &seeded(SEED), ME, Value::Null, "nonce-0000000001");
+    send(&browser, &captured).await.is_problem(409, "signature-tag-outdated");
+    let new = RequestSigner::new(&browser, &clock).await;
+    // That refusal has told the attacker the new tag, but the signature covers the old one.
+    captured.headers[0].1 = captured.headers[0].1.replace(&old.tag, &new.tag);
+    send(&browser, &captured).await.is_problem(401, "request-signature-invalid");
+    let again = sign(&new, &seeded(SEED), ME, Value::Null, "nonce-0000000002");
     send(&browser, &again).await.expect_success();
     server.stop().await;
 }
@@ -192,23 +215,23 @@ async fn a_service_account_is_limited_to_its_networks_scopes_and_lifetime() {
     let clock = TestClock::default();
     home.approve_user_changes(vec![service_account(&clock, &["read_me"], &["192.0.2.0/24"])]);
     let server = home.serve_at(&clock).await;
-    clock.pass(UNCERTAIN_S);
     let mut browser = Browser::new(&server);
+    browser.address = "192.0.2.200";
+    let signer = RequestSigner::new(&browser, &clock).await;
     let key = seeded(SEED);
-    let signed = sign(&browser, &clock, &key, ME, Value::Null, "nonce-0000000001");
+    let signed = sign(&signer, &key, ME, Value::Null, "nonce-0000000001");
     browser.address = "198.51.100.9";
     send(&browser, &signed).await.is_problem(401, "request-signature-invalid");
     browser.address = "192.0.2.200";
     send(&browser, &signed).await.expect_success();
     let body = json!({ "asset": "litecoin-regtest/ltc" });
-    let open = sign(&browser, &clock, &key, ACCOUNTS, body, "nonce-0000000002");
+    let open = sign(&signer, &key, ACCOUNTS, body, "nonce-0000000002");
     assert_eq!(send(&browser, &open).await.status, 403);
     // Service accounts can't step up, and have no sessions.
-    let step_up =
-        sign(&browser, &clock, &key, ("GET", "/api/v1/session"), Value::Null, "nonce-0000000003");
+    let step_up = sign(&signer, &key, ("GET", "/api/v1/session"), Value::Null, "nonce-0000000003");
     assert_eq!(send(&browser, &step_up).await.status, 403);
     clock.pass(3601);
-    let late = sign(&browser, &clock, &key, ME, Value::Null, "nonce-0000000004");
+    let late = sign(&signer, &key, ME, Value::Null, "nonce-0000000004");
     send(&browser, &late).await.is_problem(401, "request-signature-invalid");
     server.stop().await;
 }

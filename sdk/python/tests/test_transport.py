@@ -1,5 +1,7 @@
 """Retries and errors, for sequences of responses that a real mirror can't be made to send on demand."""
 
+from types import SimpleNamespace
+
 import httpx
 import pytest
 
@@ -18,11 +20,11 @@ def problem(status, code, headers=None, **fields):
 @pytest.fixture(autouse=True)
 def pauses(monkeypatch):
     pauses = []
-    monkeypatch.setattr("strongroom.transport.time.sleep", pauses.append)
+    monkeypatch.setattr("strongroom.transport.time", SimpleNamespace(sleep=pauses.append, monotonic=lambda: sum(pauses)))
     return pauses
 
 
-def scripted(*responses, require_mirror=False):
+def scripted(*responses, require_mirror=False, max_retries=5):
     """Returns a client that gets these responses and then the last one again, and the requests that it sends."""
     requests = []
 
@@ -34,7 +36,7 @@ def scripted(*responses, require_mirror=False):
         return response
 
     http = httpx.Client(transport=httpx.MockTransport(respond))
-    return Strongroom("http://mirror", token="t", http=http, require_mirror=require_mirror), requests
+    return Strongroom("http://mirror", token="t", http=http, require_mirror=require_mirror, max_retries=max_retries), requests
 
 
 def test_retries_share_a_key_and_honor_retry_after(pauses):
@@ -44,6 +46,15 @@ def test_retries_share_a_key_and_honor_retry_after(pauses):
     keys = [request.headers["Idempotency-Key"] for request in requests]
     assert len(keys) == 6 and len(set(keys[:5])) == 1 and keys[5] != keys[0]
     assert pauses[2] == 7 and pauses[0] < pauses[3]
+
+
+@pytest.mark.parametrize("outage", [httpx.ConnectError(""), httpx.Response(502), problem(503, "outcome_unknown"), httpx.Response(504)])
+def test_an_order_is_retried_for_two_minutes_with_short_pauses(pauses, outage):
+    sr, requests = scripted(outage, max_retries=None)
+    with pytest.raises(OutcomeUnknown):
+        sr.transactions.create(ORDER)
+    assert 118 <= sum(pauses) <= 120 and max(pauses) <= 2
+    assert len({request.headers["Idempotency-Key"] for request in requests}) == 1
 
 
 @pytest.mark.parametrize(

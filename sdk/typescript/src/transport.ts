@@ -13,7 +13,7 @@ export interface ClientOptions {
   token: string;
   /** Whether to refuse a host that isn't a mirror. Default: `true`. */
   requireMirror?: boolean;
-  /** How often a request is repeated after its first attempt. Default: 5. */
+  /** How often a request is repeated after its first attempt. Default: as often as fits into two minutes. */
   maxRetries?: number;
   /** The time limit of each attempt. It must exceed the 20 s of a long poll. Default: 60,000. */
   timeoutMs?: number;
@@ -40,7 +40,10 @@ const ORDERS: (keyof paths)[] = ["/api/v1/transactions", "/api/v1/book-transfers
 /** These writes ignore the idempotency key, so repeating one could rotate a secret twice. */
 const NOT_IDEMPOTENT = /^\/api\/v1\/(webhook-endpoints|events)/;
 const FIRST_PAUSE_MS = 250;
-const MAX_PAUSE_MS = 8_000;
+/** The longest backoff. It is short, because a caller waits up to this long after an outage has ended. */
+const MAX_PAUSE_MS = 2_000;
+/** No attempt starts later than this after the first. It outlasts the failover of a hung server or of a database cluster. */
+const RETRY_FOR_MS = 120_000;
 /** A longer `Retry-After`, such as that of a daily quota, fails the call instead of blocking it. */
 const MAX_RETRY_AFTER_MS = 60_000;
 
@@ -52,7 +55,7 @@ export class Transport {
   readonly #timeoutMs: number;
   #isHostAccepted: boolean;
 
-  constructor({ url, token, requireMirror = true, maxRetries = 5, timeoutMs = 60_000, fetch }: ClientOptions) {
+  constructor({ url, token, requireMirror = true, maxRetries = Infinity, timeoutMs = 60_000, fetch }: ClientOptions) {
     // `fetch` would quote an invalid header, and so the token, in its error.
     if (!/^[!-~]+$/.test(token ?? "")) throw new TypeError("`token` must be an API token, without whitespace");
     const headers = { authorization: `Bearer ${token}` };
@@ -83,6 +86,7 @@ export class Transport {
     const key = isWrite ? (call.idempotencyKey ?? randomUUID()) : undefined;
     // Serialized once, so that the caller can't change the body between attempts.
     const body = JSON.stringify(call.body);
+    const deadline = performance.now() + RETRY_FOR_MS;
     let mayTakeEffect = false;
     for (let retries = 0; ; retries++) {
       call.signal?.throwIfAborted();
@@ -95,8 +99,10 @@ export class Transport {
       mayTakeEffect ||= isOrder && (isTransient || status < 400 || status >= 500);
       mayTakeEffect ||= error instanceof ApiError && error.code === "outcome_unknown";
       const mayRetry = isTransient && (isRepeatable || status === 429) && !(error instanceof MirrorHalted);
-      if (mayRetry && retries < this.#maxRetries && retryAfterMs <= MAX_RETRY_AFTER_MS) {
-        if (await pause(retries, retryAfterMs, call.signal)) continue;
+      const pauseMs = Math.max(backoffMs(retries), retryAfterMs);
+      if (mayRetry && retries < this.#maxRetries && pauseMs <= MAX_RETRY_AFTER_MS && performance.now() + pauseMs <= deadline) {
+        await sleep(pauseMs, undefined, { signal: call.signal }).catch(() => {});
+        if (!call.signal?.aborted) continue;
       }
       if (mayTakeEffect && !(error instanceof Blocked)) {
         const advice = "keep any funds locked, and repeat the same request";
@@ -137,11 +143,9 @@ export class Transport {
   }
 }
 
-/** Backs off exponentially, with jitter. Returns `false` if the signal has aborted. */
-async function pause(retries: number, atLeastMs: number, signal?: AbortSignal): Promise<boolean> {
-  const backoff = Math.min(FIRST_PAUSE_MS * 2 ** retries, MAX_PAUSE_MS) * (0.5 + Math.random() / 2);
-  await sleep(Math.max(backoff, atLeastMs), undefined, { signal }).catch(() => {});
-  return !signal?.aborted;
+/** Backs off exponentially, with jitter. */
+function backoffMs(retries: number): number {
+  return Math.min(FIRST_PAUSE_MS * 2 ** retries, MAX_PAUSE_MS) * (0.5 + Math.random() / 2);
 }
 
 /** Parses `Retry-After`, which is a number of seconds or a date, into milliseconds. */

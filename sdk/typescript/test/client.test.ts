@@ -94,6 +94,15 @@ test("a read fails with its last error", async () => {
   await Promise.all(cases.map(([step, type]) => assert.rejects(scripted([step]).sr.accounts.get("a"), exactly(type))));
 });
 
+test("by default, a call is retried for two minutes", async (t) => {
+  let now = 0;
+  t.mock.method(performance, "now", () => now);
+  const slowly = (step: Step): Step => (request) => ((now += 50_000), step(request));
+  const { sr, requests } = scripted([lost, problem(503, "outcome_unknown"), problem(504, "timeout")].map(slowly), { maxRetries: undefined });
+  await assert.rejects(sr.transactions.create(order), OutcomeUnknown);
+  assert.equal(requests.length, 3);
+});
+
 test("no retry precedes Retry-After", async () => {
   const throttled = (after: string) => scripted([problem(429, "quota_exceeded", {}, { "retry-after": after }), ok()]).sr;
   await assert.rejects(throttled("30").accounts.get("a", { signal: AbortSignal.timeout(600) }), { name: "TimeoutError" });

@@ -210,10 +210,12 @@ class Strongroom:
     """A client for the mirror at `url`. Threads can share it.
 
     It raises `NotAMirror` if `url` is the custody server's, unless `require_mirror` is false. Pass `http` for your own
-    timeouts, proxy or certificates.
+    timeouts, proxy or certificates. A call is retried for two minutes, unless it reaches `max_retries` first.
     """
 
-    def __init__(self, url: str, *, token: str, require_mirror: bool = True, max_retries: int = 5, http: httpx.Client | None = None) -> None:
+    def __init__(
+        self, url: str, *, token: str, require_mirror: bool = True, max_retries: int | None = None, http: httpx.Client | None = None
+    ) -> None:
         self._transport = transport = Transport(url, token, http or httpx.Client(timeout=TIMEOUT_S), max_retries, require_mirror)
         self.accounts = Accounts(transport, "/accounts", models.Account)
         self.addresses = Collection(transport, "/addresses", models.Address)

@@ -1,5 +1,6 @@
 """Sends requests: authentication, retries, idempotency keys and paging."""
 
+import math
 import random
 import re
 import time
@@ -19,8 +20,12 @@ Model = TypeVar("Model", bound=BaseModel)
 
 RETRIED_STATUSES = (409, 429, 502, 503, 504)
 FIRST_PAUSE_S = 0.25
-#: The longest pause between attempts. If `Retry-After` demands more, as a daily quota does, the request fails instead.
+#: The longest backoff. It is short, because a caller waits up to this long after an outage has ended.
+MAX_BACKOFF_S = 2
+#: If `Retry-After` demands a longer pause, as a daily quota does, the request fails instead.
 MAX_PAUSE_S = 60
+#: No attempt starts later than this after the first. It outlasts the failover of a hung server or of a database cluster.
+RETRY_FOR_S = 120
 
 
 def segment(id: str) -> str:
@@ -51,14 +56,14 @@ def parse(model: type[Model], response: httpx.Response) -> Model:
 class Transport:
     """The connection that all of a client's resources share."""
 
-    def __init__(self, url: str, token: str, http: httpx.Client, max_retries: int, require_mirror: bool) -> None:
+    def __init__(self, url: str, token: str, http: httpx.Client, max_retries: int | None, require_mirror: bool) -> None:
         # httpx would quote an invalid header, and so the token, in its error.
         if not re.fullmatch("[!-~]+", token):
             raise ValueError("token must be an API token, without whitespace")
         self.http = http
         self._url = url.rstrip("/")
         self._token = token
-        self._max_retries = max_retries
+        self._max_retries = math.inf if max_retries is None else max_retries
         self._must_check_mirror = require_mirror
 
     def get(self, model: type[Model], path: str, **query: Any) -> Model:
@@ -102,14 +107,14 @@ class Transport:
             headers["Idempotency-Key"] = idempotency_key or str(uuid.uuid4())
         json = None if body is None else to_wire(body)
         request = self.http.build_request(method, f"{self._url}/api/v1{path}", params=to_wire(query or {}), json=json, headers=headers)
-        retries, is_in_doubt = 0, False
+        retries, is_in_doubt, deadline = 0, False, time.monotonic() + RETRY_FOR_S
         while True:
             outcome, pause = self._attempt(request, retries)
             if isinstance(outcome, httpx.Response):
                 return outcome
             # Even `mirror_stale` can follow the forwarding. A later refusal says nothing about this attempt.
             is_in_doubt |= pause is not None or not (isinstance(outcome, ApiError) and 400 <= outcome.status < 500)
-            if not retry or pause is None or pause > MAX_PAUSE_S or retries >= self._max_retries:
+            if not retry or pause is None or pause > MAX_PAUSE_S or retries >= self._max_retries or time.monotonic() + pause > deadline:
                 break
             time.sleep(pause)
             retries += 1
@@ -120,7 +125,7 @@ class Transport:
 
     def _attempt(self, request: httpx.Request, retries: int) -> tuple[httpx.Response | StrongroomError, float | None]:
         """Returns the outcome, and the pause in seconds if another attempt could succeed."""
-        backoff = min(FIRST_PAUSE_S * 2 ** min(retries, 10), MAX_PAUSE_S) * random.uniform(0.5, 1)
+        backoff = min(FIRST_PAUSE_S * 2 ** min(retries, 10), MAX_BACKOFF_S) * random.uniform(0.5, 1)
         try:
             response = self.http.send(request, follow_redirects=False)
         except httpx.RequestError as cause:

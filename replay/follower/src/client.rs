@@ -136,13 +136,6 @@ impl Client {
         &self.url
     }
 
-    /// Waits until a request of this client or a clone reaches a new server process, as after a
-    /// failover. Never returns for an API token, which needs no signature tag.
-    pub async fn server_replaced(&self) {
-        // This can't fail, because `self` is a sender.
-        drop(self.tag.subscribe().changed().await);
-    }
-
     /// Waits up to `wait_s` seconds for an entry after position `after`, and returns the signed note
     /// of a checkpoint of the whole log. Its cosignatures are renewed if they are older than that.
     pub async fn next_checkpoint(&self, after: u64, wait_s: u64) -> Result<String, AskError> {
@@ -454,7 +447,7 @@ mod tests {
                     assert_eq!(serve(&listener, "new").await, is_accepted);
                 }
             };
-            tokio::join!(clone.server_replaced(), clone.get("/second"), server).1
+            tokio::join!(clone.get("/second"), server).0
         };
         let (first, second) = tokio::join!(client.get("/first"), failover);
         assert!(first.is_ok() && second.is_ok(), "{first:?} {second:?}");

@@ -37,7 +37,7 @@ use tempfile::{SpooledTempFile, spooled_tempfile_in};
 use tokio::{
     sync::watch,
     task::block_in_place,
-    time::{Instant, sleep, sleep_until, timeout},
+    time::{Instant, sleep, sleep_until},
 };
 
 use crate::{data_directory::DataDirectory, reasons};
@@ -47,8 +47,11 @@ use crate::{data_directory::DataDirectory, reasons};
 const MAX_WAIT_S: u64 = 15;
 /// The minimum time between two steps, each of which costs the server a round of cosignatures.
 const STEP_INTERVAL: Duration = Duration::from_millis(100);
-/// The pause after a failed step, unless a forwarded request reaches a new server sooner.
+/// The pause after a failed step.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// While the server is unavailable, the pause is at most the outage so far divided by this. Forwarded
+/// writes wait for the next step, so a longer one would prolong every failover.
+const OUTAGE_DIVISOR: u32 = 20;
 /// Downloaded entries beyond this many bytes wait for their verdict on disk.
 const SPOOL_MEMORY_BYTES: usize = 4 << 20;
 /// A download is abandoned before it leaves less disk space than this.
@@ -67,10 +70,6 @@ pub trait LogFeed: Send + Sync {
     ) -> impl Future<Output = Result<String, AskError>> + Send;
     /// Returns a page of the entries after position `after`, without waiting for new ones.
     fn entries(&self, after: u64) -> impl Future<Output = Result<Vec<RawEntry>, AskError>> + Send;
-    /// See [`Client::server_replaced`]. By default, it never returns.
-    fn server_replaced(&self) -> impl Future<Output = ()> + Send {
-        std::future::pending()
-    }
 }
 
 impl LogFeed for Client {
@@ -80,10 +79,6 @@ impl LogFeed for Client {
 
     async fn entries(&self, after: u64) -> Result<Vec<RawEntry>, AskError> {
         Self::entries(self, after, 0).await
-    }
-
-    async fn server_replaced(&self) {
-        Self::server_replaced(self).await;
     }
 }
 
@@ -198,21 +193,32 @@ impl<F: LogFeed> LogFollower<F> {
     pub(crate) async fn run(mut self, max_staleness_s: u64) -> anyhow::Error {
         // The first request doesn't long-poll, so that a restart promptly ends staleness.
         let mut wait_s = 0;
+        let mut outage_start = None;
         loop {
             if self.status.borrow().halted.is_some() {
                 return std::future::pending().await;
             }
             let started = Instant::now();
             match self.step(wait_s).await {
-                Ok(true) => wait_s = MAX_WAIT_S.min(max_staleness_s / 4),
+                Ok(true) => (wait_s, outage_start) = (MAX_WAIT_S.min(max_staleness_s / 4), None),
                 Ok(false) => {
                     wait_s = 0;
-                    // That request's caller waits until its entry has been copied.
-                    let _ = timeout(RETRY_PAUSE, self.server.server_replaced()).await;
+                    let outage = outage_start.get_or_insert_with(Instant::now).elapsed();
+                    sleep(self.retry_pause(outage)).await;
                 }
                 Err(error) => return error,
             }
             sleep_until(started.checked_add(STEP_INTERVAL).unwrap_or(started)).await;
+        }
+    }
+
+    /// Returns the pause after a failed step, if steps have failed for the duration `outage`.
+    fn retry_pause(&self, outage: Duration) -> Duration {
+        let is_outage = |reason: &Reason| reason.code() == reasons::upstream_unavailable::CODE;
+        if self.status.borrow().trouble.as_ref().is_some_and(is_outage) {
+            RETRY_PAUSE.min(outage / OUTAGE_DIVISOR)
+        } else {
+            RETRY_PAUSE
         }
     }
 

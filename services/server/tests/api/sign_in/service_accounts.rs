@@ -64,13 +64,13 @@ impl RequestSigner {
 }
 
 fn sign(
-    signer: &RequestSigner,
+    account: &RequestSigner,
     key: &SigningKey,
     route: (&'static str, &'static str),
     body: Value,
     nonce: &str,
 ) -> Signed {
-    let RequestSigner { origin, clock, tag } = signer;
+    let RequestSigner { origin, clock, tag } = account;
     let (method, path) = route;
     let created = clock.now().micros() / 1_000_000;
     let mut covered = vec!["@method", "@target-uri"];
@@ -114,30 +114,30 @@ async fn a_service_account_signs_each_request_once_with_its_body() {
     home.approve_user_changes(vec![service_account(&clock, &[], &[])]);
     let server = home.serve_at(&clock).await;
     let browser = Browser::new(&server);
-    let signer = RequestSigner::new(&browser, &clock).await;
+    let account = RequestSigner::new(&browser, &clock).await;
     let key = seeded(SEED);
-    let signed = sign(&signer, &key, ME, Value::Null, "nonce-0000000001");
+    let signed = sign(&account, &key, ME, Value::Null, "nonce-0000000001");
     let me = send(&browser, &signed).await.expect_success();
     assert_eq!((&me["via"], &me["user"]), (&json!("service_account"), &json!(ID)));
     // An exact replay.
     send(&browser, &signed).await.is_problem(401, "request-signature-invalid");
     let body = json!({ "asset": "litecoin-regtest/ltc" });
-    let mut open = sign(&signer, &key, ACCOUNTS, body, "nonce-0000000002");
+    let mut open = sign(&account, &key, ACCOUNTS, body, "nonce-0000000002");
     let reply = send(&browser, &open).await;
     assert!(reply.status < 300, "{}", reply.body);
     // The body or the `Idempotency-Key` was changed in transit, or the body isn't signed.
-    let mut changed = sign(&signer, &key, ACCOUNTS, open.body.clone(), "nonce-0000000003");
+    let mut changed = sign(&account, &key, ACCOUNTS, open.body.clone(), "nonce-0000000003");
     changed.body = json!({ "asset": "litecoin-regtest/ltc", "client_id": ID });
     send(&browser, &changed).await.is_problem(401, "request-signature-invalid");
-    let mut other = sign(&signer, &key, ACCOUNTS, open.body.clone(), "nonce-0000000004");
+    let mut other = sign(&account, &key, ACCOUNTS, open.body.clone(), "nonce-0000000004");
     other.headers[1].1 = "another".to_owned();
     send(&browser, &other).await.is_problem(401, "request-signature-invalid");
-    let mut added = sign(&signer, &key, ("GET", ACCOUNTS.1), Value::Null, "nonce-0000000005");
+    let mut added = sign(&account, &key, ("GET", ACCOUNTS.1), Value::Null, "nonce-0000000005");
     added.body = open.body.take();
     send(&browser, &added).await.is_problem(401, "request-signature-invalid");
-    let stranger = sign(&signer, &seeded(78), ME, Value::Null, "nonce-0000000006");
+    let stranger = sign(&account, &seeded(78), ME, Value::Null, "nonce-0000000006");
     send(&browser, &stranger).await.is_problem(401, "request-signature-invalid");
-    let expired = sign(&signer, &key, ME, Value::Null, "nonce-0000000007");
+    let expired = sign(&account, &key, ME, Value::Null, "nonce-0000000007");
     clock.pass(31);
     send(&browser, &expired).await.is_problem(401, "request-signature-invalid");
     server.stop().await;
@@ -151,13 +151,13 @@ async fn a_suspended_service_account_is_refused() {
     let officer = home.token_as(Role::Officer);
     let server = home.serve_at(&clock).await;
     let browser = Browser::new(&server);
-    let signer = RequestSigner::new(&browser, &clock).await;
+    let account = RequestSigner::new(&browser, &clock).await;
     let reason = json!({ "reason": "a leaked key" });
     assert_eq!(
         server.post(&officer, &format!("/users/{ID}/suspend"), "a", &reason).await.status,
         201
     );
-    let signed = sign(&signer, &seeded(SEED), ME, Value::Null, "nonce-0000000001");
+    let signed = sign(&account, &seeded(SEED), ME, Value::Null, "nonce-0000000001");
     send(&browser, &signed).await.is_problem(401, "request-signature-invalid");
     server.stop().await;
 }
@@ -217,21 +217,21 @@ async fn a_service_account_is_limited_to_its_networks_scopes_and_lifetime() {
     let server = home.serve_at(&clock).await;
     let mut browser = Browser::new(&server);
     browser.address = "192.0.2.200";
-    let signer = RequestSigner::new(&browser, &clock).await;
+    let account = RequestSigner::new(&browser, &clock).await;
     let key = seeded(SEED);
-    let signed = sign(&signer, &key, ME, Value::Null, "nonce-0000000001");
+    let signed = sign(&account, &key, ME, Value::Null, "nonce-0000000001");
     browser.address = "198.51.100.9";
     send(&browser, &signed).await.is_problem(401, "request-signature-invalid");
     browser.address = "192.0.2.200";
     send(&browser, &signed).await.expect_success();
     let body = json!({ "asset": "litecoin-regtest/ltc" });
-    let open = sign(&signer, &key, ACCOUNTS, body, "nonce-0000000002");
+    let open = sign(&account, &key, ACCOUNTS, body, "nonce-0000000002");
     assert_eq!(send(&browser, &open).await.status, 403);
     // Service accounts can't step up, and have no sessions.
-    let step_up = sign(&signer, &key, ("GET", "/api/v1/session"), Value::Null, "nonce-0000000003");
+    let step_up = sign(&account, &key, ("GET", "/api/v1/session"), Value::Null, "nonce-0000000003");
     assert_eq!(send(&browser, &step_up).await.status, 403);
     clock.pass(3601);
-    let late = sign(&signer, &key, ME, Value::Null, "nonce-0000000004");
+    let late = sign(&account, &key, ME, Value::Null, "nonce-0000000004");
     send(&browser, &late).await.is_problem(401, "request-signature-invalid");
     server.stop().await;
 }

@@ -37,6 +37,7 @@ pub mod patroni;
 pub mod prelude;
 pub mod production;
 pub mod reasons;
+pub mod redundancy;
 pub mod regulator;
 pub mod simulators;
 pub mod soak;

@@ -93,6 +93,11 @@ impl Patroni {
         self.nodes[index].database.socket()
     }
 
+    /// Returns the process ID of a node's Patroni, unless the node was killed.
+    pub fn pid(&self, index: usize) -> Option<u32> {
+        self.nodes[index].patroni.as_ref().map(Process::id)
+    }
+
     /// Runs SQL on the primary, and returns the rows as plain text.
     pub fn sql(&self, sql: &str) -> String {
         self.nodes[self.primary()].database.sql("postgres", sql)

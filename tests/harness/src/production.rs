@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network, key::Protocol};
-use strongroom_store_testkit::postgres::Cluster;
 
 use strongroom_sandbox::deployment::{Deployment, Mirror, Networks, OrderCallback, Staff};
 use strongroom_sandbox::journey::{CustodyAccount, unowned_address};
@@ -16,6 +15,7 @@ use strongroom_sandbox::regtest::process::Process;
 
 use crate::compliance::ComplianceServer;
 use crate::prelude::*;
+use crate::redundancy::{Database, Redundancy};
 
 const BITCOIN: Network = Network::BITCOIN_REGTEST;
 const ETHEREUM: Network = Network::ETHEREUM_DEV;
@@ -55,21 +55,30 @@ pub struct ProductionDeployment {
     pub key_generation: Vec<(Protocol, Duration)>,
     /// The location of the event log.
     pub log: String,
+    /// The standby and the proxy, if the deployment has them.
+    pub redundancy: Option<Redundancy>,
     _compliance: ComplianceServer,
     _auto_approvers: [Process; 2],
     /// The log's database server. Declared last so that it outlives its clients.
-    pub database: Cluster,
+    pub database: Database,
 }
 
 impl ProductionDeployment {
     /// Starts the deployment in an empty directory. `kyt_url` is a screening service's adapter.
-    pub fn start(root: &Path, orders: &OrderCallback, kyt_url: &str) -> Self {
-        let database = Cluster::start();
-        let log = database.database();
+    /// If `is_redundant`, all services reach the server through nginx, and it has a standby.
+    pub fn start(
+        root: &Path,
+        orders: &OrderCallback,
+        kyt_url: &str,
+        database: Database,
+        is_redundant: bool,
+    ) -> Self {
+        let log = database.create_log();
         let mut deployment = Deployment::initialize(root, Networks::start(), None, Some(&log));
         deployment.batch(BITCOIN, BATCH_MS);
-        deployment.enroll_observer("");
         deployment.slow_down_polling();
+        let redundancy = is_redundant.then(|| Redundancy::add(&mut deployment));
+        deployment.enroll_observer("");
 
         let staff = &deployment.staff;
         let protocols =
@@ -98,7 +107,9 @@ impl ProductionDeployment {
         let listed = unowned_address(ETHEREUM);
         let mut compliance = ComplianceServer::start(&deployment, "529900T8BM49AURSDO55", &listed);
         compliance.restart_with(&format!("[[service]]\nname = \"kyt\"\nurl = {kyt_url:?}\n"));
-        let auto_approvers = [1, 2].map(|number| orders.start_auto_approver(&deployment, number).1);
+        let origin = deployment.server.origin();
+        let auto_approvers =
+            [1, 2].map(|number| orders.start_auto_approver_for(&origin, &deployment, number).1);
         enact_policy(staff, token.asset);
         let mirror = deployment.start_mirror(|_| ());
         Self {
@@ -110,6 +121,7 @@ impl ProductionDeployment {
             token,
             key_generation,
             log,
+            redundancy,
             _compliance: compliance,
             _auto_approvers: auto_approvers,
             database,

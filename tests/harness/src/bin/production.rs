@@ -1,6 +1,6 @@
-//! Runs a [`ProductionDeployment`] for `scripts/bench-production`, which plays the exchange and
-//! measures. It prints one line of JSON that describes the deployment, and then responds with a line
-//! to each [`Request`] on its standard input, until that closes.
+//! Runs a [`ProductionDeployment`] for `scripts/bench-production` and `scripts/bench-availability`,
+//! which play the exchange and measure. It prints one line of JSON that describes the deployment, and
+//! then responds with a line to each [`Request`] on its standard input, until that closes.
 
 #![allow(clippy::print_stdout, reason = "its standard output is its interface")]
 #![allow(clippy::expect_used, reason = "a measurement: it stops at the first error")]
@@ -16,11 +16,16 @@ use clap::Parser;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_domain::{Amount, Asset, Network};
+use strongroom_harness::patroni::Patroni;
+use strongroom_harness::prelude::*;
 use strongroom_harness::production::ProductionDeployment;
-use strongroom_sandbox::deployment::OrderCallback;
+use strongroom_harness::redundancy::Database;
+use strongroom_sandbox::deployment::{OrderCallback, ServerProcess};
 use strongroom_sandbox::journey::{CustodyAccount, unowned_address};
+use strongroom_sandbox::regtest::process::Process;
+use strongroom_store_testkit::postgres::Cluster;
 
-/// Runs the deployment that `scripts/bench-production` measures.
+/// Runs the deployment that `scripts/bench-production` and `scripts/bench-availability` measure.
 #[derive(Parser)]
 struct Arguments {
     /// An empty directory for all files.
@@ -29,6 +34,26 @@ struct Arguments {
     exchange: String,
     /// The bearer token of its order callback.
     token: String,
+    /// Add a standby, and nginx in front of both servers.
+    #[arg(long)]
+    redundant: bool,
+    /// Store the log in a Patroni cluster.
+    #[arg(long)]
+    patroni: bool,
+}
+
+/// A process to which `scripts/bench-availability` sends signals.
+#[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Service {
+    /// The server that is active at first.
+    FirstServer,
+    SecondServer,
+    /// One that has a share of each MPC key.
+    Signer,
+    Observer,
+    Mirror,
+    Nginx,
 }
 
 /// What the world outside the deployment does.
@@ -45,17 +70,34 @@ enum Request {
     LogBytes {},
     /// Makes a 2-of-3 signature with the threshold ECDSA library alone.
     SignBare {},
+    /// Returns the ID of a service's latest process, which may have exited.
+    Pid { service: Service },
+    /// Starts a service that has exited, without waiting until it is ready.
+    Launch { service: Service },
+    /// Waits until the database is healthy, and describes its primary.
+    Primary {},
+    /// Kills a node of the database.
+    KillDatabase { node: usize },
+    /// Starts a node of the database.
+    StartDatabase { node: usize },
 }
 
 fn main() {
-    let Arguments { root, exchange, token } = Arguments::parse();
+    let Arguments { root, exchange, token, redundant, patroni } = Arguments::parse();
     let orders = OrderCallback { url: format!("{exchange}/orders"), token: Some(token) };
-    let production = ProductionDeployment::start(&root, &orders, &format!("{exchange}/screen"));
-    let parties = bare::make(2, 3).expect("a key");
+    let database = if patroni {
+        Database::Patroni(Patroni::start())
+    } else {
+        Database::Single(Cluster::start())
+    };
+    let kyt_url = format!("{exchange}/screen");
+    let mut production = ProductionDeployment::start(&root, &orders, &kyt_url, database, redundant);
+    // The availability benchmark makes no bare signatures.
+    let parties = if redundant { Vec::new() } else { bare::make(2, 3).expect("a key") };
     println!("{}", describe(&production));
     for line in std::io::stdin().lines() {
         let request = serde_json::from_str(&line.expect("a line")).expect("a request");
-        println!("{}", respond(&production, &parties, request));
+        println!("{}", respond(&mut production, &parties, request));
     }
 }
 
@@ -65,21 +107,31 @@ fn describe(production: &ProductionDeployment) -> Value {
     let key_generation = production.key_generation.iter();
     let key_generation: BTreeMap<_, _> =
         key_generation.map(|(protocol, took)| (protocol.name(), took.as_secs_f64())).collect();
+    let ProductionDeployment { deployment, redundancy, database, .. } = production;
+    let monitor_ports = redundancy.as_ref().map(|redundancy| {
+        let [first, second] =
+            [&deployment.server, &redundancy.standby].map(ServerProcess::monitor_port);
+        json!({ "first_server": first, "second_server": second })
+    });
     json!({
+        "origin": deployment.server.origin(),
+        "origin_token_file": deployment.staff.institution.initiator.token_file,
+        "monitor_ports": monitor_ports,
+        "ethereum_node": deployment.networks.ethereum.url(),
         "url": production.mirror.url(),
         "token": production.mirror.token(),
         "bitcoin": house(&production.bitcoin),
         "ethereum": house(&production.ethereum),
         "hsm": house(&production.hsm),
         "log": production.log,
-        "genesis": production.deployment.staff.institution.genesis,
-        "postgres_data": production.database.data(),
+        "genesis": deployment.staff.institution.genesis,
+        "postgres_data": database.data(database.primary()),
         "key_generation_s": key_generation,
     })
 }
 
 fn respond(
-    production: &ProductionDeployment,
+    production: &mut ProductionDeployment,
     parties: &[dkls23_secp256k1::Party],
     request: Request,
 ) -> Value {
@@ -97,14 +149,74 @@ fn respond(
             (0..count).map(|_| unowned_address(network)).collect()
         }
         Request::LogBytes {} => {
-            let name = production.log.rsplit('/').next().expect("a database");
             let sql = "SELECT json_object_agg(relname, pg_total_relation_size(oid)) FROM pg_class \
                 WHERE relkind = 'r' AND relnamespace = 'strongroom_log'::regnamespace";
-            production.database.sql(name, sql).parse().expect("an object")
+            production.database.sql(&production.log, sql).parse().expect("an object")
         }
         Request::SignBare {} => {
             bare::sign(parties, 2, 0, [7; 32]).expect("a signature");
             Value::Null
         }
+        Request::Pid { service } => json!(pid(production, service)),
+        Request::Launch { service } => {
+            launch(production, service);
+            Value::Null
+        }
+        Request::Primary {} => {
+            let (database, node) = (&production.database, production.database.primary());
+            json!({ "node": node, "data": database.data(node), "patroni": database.patroni_pid(node) })
+        }
+        Request::KillDatabase { node } => {
+            production.database.kill(node);
+            Value::Null
+        }
+        Request::StartDatabase { node } => {
+            production.database.start(node);
+            Value::Null
+        }
+    }
+}
+
+fn pid(production: &mut ProductionDeployment, service: Service) -> u32 {
+    let ProductionDeployment { deployment, mirror, redundancy, .. } = production;
+    let redundancy = redundancy.as_ref().expect("--redundant");
+    let id = |process: Option<&Process>| process.expect("a process").id();
+    match service {
+        Service::FirstServer => deployment.server.pid(),
+        Service::SecondServer => redundancy.standby.pid(),
+        Service::Signer => deployment.signers.first().expect("a signer").pid(),
+        Service::Observer => id(deployment.observer().process.as_ref()),
+        Service::Mirror => mirror.pid(),
+        Service::Nginx => id(redundancy.nginx.as_ref()),
+    }
+}
+
+fn launch(production: &mut ProductionDeployment, service: Service) {
+    let ProductionDeployment { deployment, mirror, redundancy, .. } = production;
+    let redundancy = redundancy.as_mut().expect("--redundant");
+    // Each kill only reaps the process.
+    match service {
+        Service::FirstServer => {
+            deployment.server.kill();
+            deployment.server.launch();
+        }
+        Service::SecondServer => {
+            redundancy.standby.kill();
+            redundancy.standby.launch();
+        }
+        Service::Signer => {
+            let signer = deployment.signers.first_mut().expect("a signer");
+            signer.kill();
+            signer.launch();
+        }
+        Service::Observer => {
+            deployment.observer().kill();
+            deployment.observer().launch();
+        }
+        Service::Mirror => {
+            mirror.kill();
+            mirror.launch();
+        }
+        Service::Nginx => redundancy.launch_nginx(),
     }
 }

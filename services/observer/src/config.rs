@@ -1,7 +1,10 @@
 //! The configuration file, `observer.toml`. An observer is an independent service that checks what
 //! the custody server's log says about blockchains against its own nodes.
 
-use std::path::{Path, PathBuf};
+use std::{
+    net::SocketAddr,
+    path::{Path, PathBuf},
+};
 
 use anyhow::{Result, anyhow};
 use serde::Deserialize;
@@ -30,6 +33,9 @@ pub struct ObserverConfig {
     pub key: PathBuf,
     /// The file with the key's passphrase. Its mode must be 0600.
     pub passphrase_file: PathBuf,
+    /// The IP address and port for `/healthz`, `/readyz` and `/metrics`, which require no
+    /// authentication. Default: none.
+    pub monitor: Option<SocketAddr>,
     /// The observer's own chain nodes. Networks without one are not observed, and
     /// `strongroom-observer` requires at least one. Default: `[]`.
     #[serde(default)]

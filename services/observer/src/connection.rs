@@ -16,10 +16,10 @@ use std::{
     path::{Path, PathBuf},
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::{AtomicU64, Ordering},
     },
     thread,
-    time::{Duration, SystemTime},
+    time::{Duration, Instant, SystemTime},
 };
 use strongroom_api_types::requests::{RecordAttestation, RecordScans, ReportUnreadBlock};
 use strongroom_domain::{
@@ -79,8 +79,8 @@ struct ConnectionParts {
     service_account: UserId,
     sign: Sign,
     streams: broadcast::Sender<Stream>,
-    /// Whether the whole log has been read since startup.
-    is_complete: Arc<AtomicBool>,
+    /// When the whole log was last read, if it has been since startup.
+    current_at: watch::Receiver<Option<Instant>>,
     witnessed_size: Arc<AtomicU64>,
     roots: StoredRoots,
     /// Why the log can no longer be followed.
@@ -95,7 +95,7 @@ impl CustodyConnection {
         let copy = LogCopy::open(&data)?;
         let roots = StoredRoots::open(&data)?;
         let streams = copy.streams.clone();
-        let is_complete = Arc::clone(&copy.is_complete);
+        let current_at = copy.current_at.subscribe();
         let witnessed_size = Arc::clone(&copy.witnessed_size);
         let mut follower = Follower::open(copy, genesis)?;
         // Each runtime needs connections of its own.
@@ -121,7 +121,7 @@ impl CustodyConnection {
             service_account,
             sign,
             streams,
-            is_complete,
+            current_at,
             witnessed_size,
             roots,
             stopped,
@@ -132,7 +132,7 @@ impl CustodyConnection {
     /// Blocks until the whole log has been read, and fails if the follower stops first. Until then,
     /// a copy that was restored from a backup doesn't reflect later erasures.
     pub fn catch_up(&self) -> Result<(), LogFinding> {
-        while !self.0.is_complete.load(Ordering::Acquire) {
+        while self.staleness().is_none() {
             // If the follower thread panicked, it left no reason.
             let is_gone = self.0.stopped.has_changed().is_err();
             let reason = self.0.stopped.borrow().clone();
@@ -143,6 +143,11 @@ impl CustodyConnection {
             thread::sleep(POLL_INTERVAL);
         }
         Ok(())
+    }
+
+    /// Returns how long ago the copy last had the whole log, or `None` if it hasn't since startup.
+    pub(crate) fn staleness(&self) -> Option<Duration> {
+        self.0.current_at.borrow().map(|at| at.elapsed())
     }
 
     /// Returns the size of the largest witnessed checkpoint that the server has presented.

@@ -6,14 +6,15 @@ use std::{
     path::Path,
     sync::{
         Arc, Mutex, PoisonError,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::{AtomicU64, Ordering},
     },
+    time::Instant,
 };
 use strongroom_domain::{Digest, Stream};
 use strongroom_eventlog::{WitnessPolicy, WitnessedCheckpoint, export::RawEntry};
 use strongroom_follower::{CopyStorage, Verified};
 use strongroom_replay::LogFinding;
-use tokio::sync::broadcast;
+use tokio::sync::{broadcast, watch};
 
 /// How many entries are read at once.
 const BATCH_ENTRIES: i64 = 500;
@@ -37,8 +38,8 @@ pub(crate) struct LogCopy {
     batch: Vec<Verified>,
     /// Notifies the jobs of each new event.
     pub(crate) streams: broadcast::Sender<Stream>,
-    /// Whether the copy has caught up with the custody server at least once.
-    pub(crate) is_complete: Arc<AtomicBool>,
+    /// When the copy last caught up with the custody server, if it has since startup.
+    pub(crate) current_at: watch::Sender<Option<Instant>>,
     /// The size of the largest witnessed checkpoint since startup.
     pub(crate) witnessed_size: Arc<AtomicU64>,
 }
@@ -91,7 +92,7 @@ impl LogCopy {
             db,
             batch: Vec::new(),
             streams,
-            is_complete: Arc::default(),
+            current_at: watch::Sender::new(None),
             witnessed_size: Arc::default(),
         })
     }
@@ -156,7 +157,7 @@ impl CopyStorage for LogCopy {
     }
 
     fn confirmed(&mut self) -> Result<(), LogFinding> {
-        self.is_complete.store(true, Ordering::Release);
+        self.current_at.send_replace(Some(Instant::now()));
         Ok(())
     }
 

@@ -14,6 +14,7 @@ mod copy;
 mod findings;
 mod job;
 mod log_watch;
+mod monitor;
 pub mod reasons;
 mod witnessing;
 

@@ -22,8 +22,8 @@ use tokio::{
 };
 
 use crate::{
-    ConnectionSettings, CustodyConnection, Observer, ObserverConfig, findings::Findings, reasons,
-    witnessing::Witnessing,
+    ConnectionSettings, CustodyConnection, Observer, ObserverConfig, findings::Findings,
+    monitor::Monitor, reasons, witnessing::Witnessing,
 };
 
 /// The subdirectory of `data` that holds the open alerts and the webhook outbox.
@@ -42,6 +42,7 @@ pub struct LogWatch<'a> {
     nodes: BTreeMap<Network, Arc<NodePool>>,
     /// Encrypts the stored alerts. `None` if no webhook is configured.
     sealer: Option<Arc<Sealer>>,
+    monitor: Option<Monitor>,
 }
 
 /// Runs only the observer, until SIGTERM or SIGINT.
@@ -91,6 +92,7 @@ impl<'a> LogWatch<'a> {
         config.log.init();
         outlive_terminal()?;
         let nodes = node_clients(config)?;
+        let monitor = config.monitor.map(Monitor::listen).transpose()?;
         make_private_directory(&config.data)?;
         let data = config.data.clone();
         let sealer = if Endpoint::all(&config.webhooks, &[ALERT_UPDATED])?.is_empty() {
@@ -110,7 +112,7 @@ impl<'a> LogWatch<'a> {
             service_account,
             sign,
         })?;
-        let log_watch = Self { config, custody, nodes, sealer };
+        let log_watch = Self { config, custody, nodes, sealer, monitor };
         if let Err(finding) = log_watch.custody.catch_up() {
             Runtime::new()?.block_on(log_watch.raise_last_alert(finding.to_string()));
             return Err(finding.into());
@@ -134,6 +136,9 @@ impl<'a> LogWatch<'a> {
         if let Some(sealer) = &self.sealer {
             let (_, board) = self.start_webhooks(sealer, &mut worker).await?;
             worker.start(board);
+        }
+        if let Some(monitor) = &self.monitor {
+            monitor.show(&self.custody, worker.handle());
         }
         worker.start(Findings(self.custody.log()));
         if self.nodes.is_empty() {

@@ -2,8 +2,8 @@
 {{- define "strongroom.services" -}}
 {{- $binaries := dict
   "server" (dict "file" "strongroom.toml" "data" "/var/lib/strongroom" "ports" (dict "http" 3008 "monitor" 3009))
-  "compliance" (dict "file" "compliance.toml" "data" "/var/lib/strongroom-compliance" "ports" (dict "http" 8506))
-  "observer" (dict "file" "observer.toml" "data" "/var/lib/strongroom-observer" "ports" (dict))
+  "compliance" (dict "file" "compliance.toml" "data" "/var/lib/strongroom-compliance" "ports" (dict "http" 8506 "monitor" 3039))
+  "observer" (dict "file" "observer.toml" "data" "/var/lib/strongroom-observer" "ports" (dict "monitor" 3029))
   "mirror" (dict "file" "mirror.toml" "data" "/var/lib/strongroom-mirror" "ports" (dict "http" 3018 "monitor" 3019))
 -}}
 {{- $services := dict -}}

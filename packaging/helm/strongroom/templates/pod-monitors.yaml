@@ -1,6 +1,5 @@
 {{- if .Values.podMonitor.enabled }}
 {{- range include "strongroom.services" . | fromYaml }}
-{{- if .ports.monitor }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
@@ -8,12 +7,11 @@ metadata:
   name: {{ .fullName }}
   labels: {{ merge (dict) .labels $.Values.podMonitor.labels | toJson }}
 spec:
-  # The mirror's alert rules expect the job `strongroom-mirror`.
+  # The alert rules expect jobs such as `strongroom-mirror`.
   jobLabel: app.kubernetes.io/name
   selector:
     matchLabels: {{ toJson .labels }}
   podMetricsEndpoints:
     - port: monitor
-{{- end }}
 {{- end }}
 {{- end }}

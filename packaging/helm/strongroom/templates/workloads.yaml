@@ -72,23 +72,25 @@ spec:
         - name: {{ $name }}
           args: [{{ if ne $name "observer" }}run, {{ end }}--config, /etc/strongroom/{{ .file }}]
           {{- include "strongroom.container" $context | nindent 10 }}
-          {{- with .ports }}
           ports:
-            {{- range $port, $number := . }}
+            {{- range $port, $number := .ports }}
             - {name: {{ $port }}, containerPort: {{ $number }}}
             {{- end }}
+          {{- if .ports.http }}
           # Only the active server listens. /readyz also fails when it can't serve reads, and would then cut off freezes.
           readinessProbe:
             tcpSocket: {port: http}
             periodSeconds: 1
+          {{- else }}
+          readinessProbe:
+            httpGet: {path: /readyz, port: monitor}
+            periodSeconds: 5
           {{- end }}
-          {{- if .ports.monitor }}
           # This responds during a replay of any length, so no startup probe has to guess one.
           livenessProbe:
             httpGet: {path: /healthz, port: monitor}
             timeoutSeconds: 5
             failureThreshold: 6
-          {{- end }}
       volumes:
         - name: config
           projected:

@@ -48,6 +48,9 @@ pub(crate) struct Config {
     pub(super) key: PathBuf,
     /// The file that holds the key's passphrase, with mode 0600.
     pub(super) passphrase_file: PathBuf,
+    /// The IP address and port for `/healthz`, `/readyz` and `/metrics`, which require no
+    /// authentication. Default: none.
+    pub(super) monitor: Option<SocketAddr>,
     /// The database for personal data: the path of an SQLite file, or
     /// `postgres://user@host/database`. Default: the file `private.db` in the data directory.
     pub(super) private: Option<String>,
@@ -155,6 +158,7 @@ impl Config {
             service_account: self.service_account,
             key: self.key.clone(),
             passphrase_file: self.passphrase_file.clone(),
+            monitor: self.monitor,
             nodes: self.nodes.clone(),
             observer: self.observer,
             webhooks: self.webhooks.clone(),

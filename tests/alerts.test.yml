@@ -13,7 +13,8 @@ tests:
       - {series: 'strongroom_interruptions{covers="everything"}', values: '0x601 1 0x837'}
       - {series: 'strongroom_interruptions{covers="some"}', values: '0x900 1x5 0x533'}
       - {series: 'strongroom_alerts_open{task="signers"}', values: '0x1440'}
-      - {series: 'strongroom_signer_connected{signer="zurich-1"}', values: '1x300 0x2 1x1136'}
+      - {series: 'strongroom_component_down{kind="signer", name="zurich-1"}', values: '0x300 1x2 0x1136'}
+      - {series: 'strongroom_component_lag{kind="mirror", name="dc78800d"}', values: '0x601 5000 2000 3x836'}
       - {series: 'strongroom_signer_entries_behind{signer="zurich-1"}', values: '0x303 5000 2000 3x1134'}
       - {series: 'strongroom_signer_keys_unusable', values: '0x700 1 0x738'}
       - {series: 'strongroom_signer_disk_free_bytes{signer="zurich-1"}', values: '50000000000-10000x1440'}
@@ -117,14 +118,26 @@ tests:
       - {series: 'strongroom_read_model_position', values: '0x30'}
     promql_expr_test:
       - {expr: *firing, eval_time: 20m, exp_samples: [{labels: '{alertname="StrongroomProjectionsBehind"}', value: 1}]}
-  - name: a signer is switched off
+  - name: a signer and the standby are switched off
     interval: 1m
     input_series:
       - {series: 'strongroom_active', values: '1x1440'}
-      - {series: 'strongroom_signer_connected{signer="zurich-1"}', values: '1x10 0x10'}
-      - {series: 'strongroom_signer_connected{signer="bern-1"}', values: '1x20'}
+      - {series: 'strongroom_component_down{kind="signer", name="zurich-1"}', values: '0x10 1x10'}
+      - {series: 'strongroom_component_down{kind="standby", name="custody-2:3008"}', values: '0x10 1x10'}
+      - {series: 'strongroom_component_down{kind="signer", name="bern-1"}', values: '0x20'}
     promql_expr_test:
-      - {expr: *firing, eval_time: 16m, exp_samples: [{labels: '{alertname="StrongroomSignerAway", signer="zurich-1"}', value: 1}]}
+      - expr: *firing
+        eval_time: 16m
+        exp_samples:
+          - {labels: '{alertname="StrongroomComponentDown", kind="signer", name="zurich-1"}', value: 1}
+          - {labels: '{alertname="StrongroomComponentDown", kind="standby", name="custody-2:3008"}', value: 1}
+  - name: a mirror is too slow
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_active', values: '1x1440'}
+      - {series: 'strongroom_component_lag{kind="mirror", name="dc78800d"}', values: '0+500x30'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 20m, exp_samples: [{labels: '{alertname="StrongroomFollowerBehind", kind="mirror", name="dc78800d"}', value: 1}]}
   - name: a signer is too slow
     interval: 1m
     input_series:

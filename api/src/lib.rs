@@ -25,6 +25,7 @@ pub mod access;
 pub mod application;
 pub mod authorization;
 pub mod caller;
+pub mod components;
 mod concurrency;
 pub mod config;
 pub mod connections;

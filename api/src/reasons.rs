@@ -6,11 +6,26 @@
 //! *mirror* is a read replica that verifies the custody server's log.
 
 use strongroom_domain::{
-    Digest, Network, Position, Reason, UserId, WalletId, define_reasons, governance::Role,
-    reason::AssetAmount,
+    Digest, Network, Position, Reason, SignerId, UserId, WalletId, define_reasons,
+    governance::Role, reason::AssetAmount,
 };
 
 define_reasons! {
+    // Components.
+    component_silent(kind: &str, name: &str, id: &str) =
+        "the {kind} {name} has stopped contacting this server",
+        next "Start it, or read its process log. If it is gone for good, run `strongroom api DELETE \
+              /components/{id}`";
+    component_unreachable(kind: &str, name: &str) =
+        "the {kind} {name} doesn't respond",
+        next "Check that it runs, and that this server can reach it (docs/operate/troubleshooting.md)";
+    component_signer_down(signer: SignerId) =
+        "signer {signer} is disconnected",
+        next "Check that it runs, and that this server can reach it (docs/operate/troubleshooting.md)";
+    component_prices_stopped() =
+        "the price feed can't be read, or has no price that the policy still accepts",
+        next "Check that `strongroom price-feed` runs, and read its warnings";
+
     // Authorization.
     operation_requires_role(operation: &str, roles: Vec<Role>) =
         "the operation {operation} requires one of these roles: {roles}";

@@ -64,7 +64,7 @@ pub struct CliArguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Show alerts, and what blocks or delays withdrawals.
+    /// Show components, alerts, and what blocks withdrawals.
     #[command(after_help = "Example:\n  strongroom status")]
     Status,
     /// Create, inspect, speed up and cancel withdrawals.

@@ -7,7 +7,7 @@ use anyhow::{Result, anyhow};
 use reqwest::{Method, StatusCode};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
-use strongroom_api_types::responses::{ListPage, ProblemDocument};
+use strongroom_api_types::responses::{ListPage, ProblemDocument, user_agent};
 use strongroom_http::{direct_client, read_body};
 use strongroom_secrets::SecretText;
 use strongroom_terminal::{Failure, FailureKind, sanitize};
@@ -20,6 +20,8 @@ pub struct ServerClient {
     client: reqwest::Client,
     server: String,
     token: SecretText,
+    /// Replaces the `User-Agent` header.
+    user_agent: Option<String>,
 }
 
 /// Caps the memory that a compromised server can consume. A full page of the largest log entries
@@ -32,7 +34,12 @@ impl ServerClient {
     pub fn new(url: &str, token: SecretText) -> Result<Self> {
         let server = url.trim_end_matches('/').to_owned();
         let client = direct_client(Duration::from_mins(1))?;
-        Ok(Self { client, server, token })
+        Ok(Self { client, server, token, user_agent: None })
+    }
+
+    /// Identifies this client as a service, which the server then expects to keep calling.
+    pub(crate) fn into_service(self, product: &str) -> Self {
+        Self { user_agent: Some(user_agent(product)), ..self }
     }
 
     /// Sends a GET request and parses the JSON response. `path` is relative to `/api/v1`.
@@ -88,7 +95,10 @@ impl ServerClient {
         serde_json::from_str(body).map_err(|_| response_error(&self.server, StatusCode::OK, ""))
     }
 
-    async fn send(&self, request: reqwest::RequestBuilder) -> Result<String> {
+    async fn send(&self, mut request: reqwest::RequestBuilder) -> Result<String> {
+        if let Some(user_agent) = &self.user_agent {
+            request = request.header(reqwest::header::USER_AGENT, user_agent);
+        }
         let failed_request = |error: reqwest::Error| failed(&self.server, &error);
         let response =
             request.bearer_auth(self.token.expose()).send().await.map_err(failed_request)?;

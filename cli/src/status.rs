@@ -1,4 +1,5 @@
-//! `strongroom status`: everything that blocks or delays withdrawals, on one screen.
+//! `strongroom status`: the deployment's components, and everything that blocks or delays
+//! withdrawals.
 
 use anyhow::Result;
 use console::Color;
@@ -6,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use strongroom_api_types::{
     SignerRow,
     objects::{Client, Transaction},
-    responses::{Alert, Checkpoint, Interruption, Me, NetworkScan},
+    responses::{Alert, Checkpoint, Component, ComponentState, Interruption, Me, NetworkScan},
 };
 use strongroom_terminal::{CliOutput, Failure, FailureKind, Lines, Table, counted, sanitize};
 
@@ -34,6 +35,7 @@ struct Status {
     interruptions: Option<Vec<Received<Interruption>>>,
     alerts: Option<Vec<Received<Alert>>>,
     signers: Option<Vec<Received<SignerRow>>>,
+    components: Option<Vec<Received<Component>>>,
     checkpoint: Option<Received<Checkpoint>>,
     scans: Option<Vec<Received<NetworkScan>>>,
     /// The oldest transactions that have not ended, oldest first.
@@ -92,6 +94,8 @@ impl Status {
             interruptions: part("interruptions", session.get("/interruptions"), &mut errors)?,
             alerts: part("alerts", session.get("/alerts"), &mut errors)?,
             signers: part("signers", session.all_rows("/signers", &[]), &mut errors)?,
+            // A mirror tracks no components.
+            components: session.get("/components").ok(),
             checkpoint: session.get("/log/checkpoint").ok(),
             scans: session.get("/reconciliation").ok().map(|Reconciliation { scans }| scans),
             open_transactions,
@@ -154,6 +158,15 @@ impl Status {
             };
             line("Signers", fine == total, &text);
         }
+        if self.components.is_some() {
+            let down = self.components_in(ComponentState::Down).count();
+            let up = self.components_in(ComponentState::Up).count();
+            line("Components", down == 0, &format!("{up} up, {down} down"));
+            let watchers = self.components_in(ComponentState::Up).filter(|it| it.watches_server);
+            let watchers = joined(watchers.map(|it| format!("{} {}", it.kind.words(), it.name)));
+            let text = if watchers.is_empty() { "no mirror or observer" } else { &watchers };
+            line("Watched by", !watchers.is_empty(), &sanitize(text));
+        }
         if let Some(checkpoint) = &self.checkpoint {
             let text =
                 format!("{} of {} entries are witnessed", checkpoint.size, checkpoint.entries);
@@ -167,6 +180,34 @@ impl Status {
             lines.push(format_args!("In progress:  {more}{}", counted(open.len(), "transaction")));
         }
         lines
+    }
+
+    fn components_in(&self, state: ComponentState) -> impl Iterator<Item = &Received<Component>> {
+        self.components.iter().flatten().filter(move |component| component.state == state)
+    }
+
+    fn components(&self) -> Table {
+        let mut table = Table::new(&[
+            "COMPONENT",
+            "NAME",
+            "STATE",
+            "VERSION",
+            "LAG",
+            "LAST CONTACT",
+            "EXPIRES",
+        ]);
+        for component in self.components.iter().flatten() {
+            table.row([
+                component.kind.words(),
+                component.name.clone(),
+                words(component.state.name()),
+                optional(component.version.as_ref()),
+                optional(component.lag.map(|lag| format!("{lag} {}", component.kind.lag_unit()))),
+                optional(component.last_contact_at.map(time)),
+                optional(component.expires_at.map(time)),
+            ]);
+        }
+        table
     }
 
     /// Lists how far observers have scanned each network that requires them.
@@ -222,7 +263,7 @@ impl Status {
                 headline(&self.readable(&optional(waiting_for(session, transaction)))),
             ]);
         }
-        let tables = [blocked, signers, alerts, self.scans(), open].into_iter();
+        let tables = [self.components(), blocked, signers, alerts, self.scans(), open].into_iter();
         let mut lines = tables.fold(Lines::default(), Lines::and_paragraph);
         if self.open_transactions.as_ref().is_some_and(|open| open.len() > SHOWN_TRANSACTIONS) {
             lines.push("These are the oldest. `strongroom transaction list --open` shows more.");

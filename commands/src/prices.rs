@@ -31,13 +31,22 @@ pub trait QuoteSource: Send + Sync {
 /// The newest refused price of each asset, and why it was refused. It isn't submitted again.
 type Refused = BTreeMap<Asset, (Timestamp, Reason)>;
 
+impl Prices {
+    /// The job's only item, and the subject of its alerts.
+    pub const SOURCE: &'static str = "source";
+}
+
 impl Job for Prices {
     const NAME: &'static str = "prices";
     type Item = &'static str;
     type Scratch = Refused;
 
     fn items(&self) -> Vec<&'static str> {
-        vec!["source"]
+        vec![Self::SOURCE]
+    }
+
+    fn dependency(&self, item: &&'static str) -> String {
+        (*item).to_owned()
     }
 
     async fn step(&self, _: &&'static str, refused: &mut Refused) -> Result<Next, StepError> {

@@ -27,6 +27,8 @@ use strongroom_domain::{
 
 /// How long before a client's review is due users are reminded: 30 days.
 const REMINDER_S: u64 = 30 * 86_400;
+/// The subject of the one alert that an outage of observers opens.
+pub const OBSERVERS_ALERT: &str = "observers";
 /// How long something may wait for observers before an alert is raised.
 pub(crate) const OBSERVERS_ALERT_DELAY: Duration = Duration::from_hours(1);
 /// Observers sign a scan every ten minutes, so after this long they have missed two.
@@ -256,7 +258,7 @@ impl Screenings {
 pub(crate) fn wait_for_observers(refusal: Refusal) -> StateReason {
     let wait =
         StateReason::new(reasons::awaiting_observers(refusal.reason)).alert(Role::Compliance);
-    wait.delayed(OBSERVERS_ALERT_DELAY).shared_across_jobs(Screenings::NAME, "observers")
+    wait.delayed(OBSERVERS_ALERT_DELAY).shared_across_jobs(Screenings::NAME, OBSERVERS_ALERT)
 }
 
 /// Returns the wait for observers, if the network has an open claim of a reorg.

@@ -54,6 +54,7 @@ static SECTION_OPERATIONS: [(&str, &[Op]); 2] = [
             Op::ImportOfflineSession,
             Op::AcknowledgeAlert,
             Op::QuarantineSigner,
+            Op::RemoveComponent,
             Op::RevokeApiToken,
             Op::SuspendUser,
             Op::ReadAuthenticationEvents,

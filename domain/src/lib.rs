@@ -117,7 +117,7 @@ pub use strongroom_primitives::{
     NetworkClass, NetworkError, NftId, Position, ProposalId, PublicNames, Reason, ReasonRenderer,
     Refusal, Rounding, ScreeningId, SignatureKind, SignerId, SubjectId, SuspensionId, TextError,
     Timestamp, Token, TokenId, Tokens, TransferId, Txid, UserId, WalletId, as_list, define_reasons,
-    infallible_json, reason, reasons,
+    infallible_json, named_enum, reason, reasons,
 };
 pub use verification::audit;
 

@@ -11,7 +11,7 @@ use std::{
     },
 };
 
-use strongroom_api_types::responses::MirrorState;
+use strongroom_api_types::responses::{Component, ComponentState, MirrorState};
 use strongroom_commands::{
     ChainNodes,
     signers::{SignerStats, Signers},
@@ -113,6 +113,7 @@ impl Application {
                 );
                 self.node_metrics(&custody.nodes, &mut text);
                 self.signer_metrics(&custody.signers, &mut text);
+                component_metrics(&custody.components.list(), &mut text);
                 self.safety_metrics(&custody.last_backup, &mut text);
             }
             Host::Mirror(link) => mirror_metrics(link, &mut text),
@@ -361,6 +362,39 @@ impl Application {
             alerts.iter().map(|alert| alert.job.as_str()).collect(),
         );
     }
+}
+
+/// Writes the state of each component. A line is missing if the component has no such value.
+fn component_metrics(components: &[Component], text: &mut MetricsText) {
+    let labels =
+        |it: &Component| format!("{},{}", label("kind", it.kind.name()), label("name", &it.name));
+    let info = components.iter().map(|it| {
+        let version = label("version", it.version.as_deref().unwrap_or_default());
+        (format!("{{{},{},{version}}}", labels(it), label("state", it.state.name())), 1)
+    });
+    text.family("strongroom_component_info", "A component's state and reported version.", info);
+    let mut by_component = |name, help, read: &dyn Fn(&Component) -> Option<u64>| {
+        let line = |it| Some((format!("{{{}}}", labels(it)), read(it)?));
+        text.family(name, help, components.iter().filter_map(line));
+    };
+    by_component("strongroom_component_down", "1 if an expected component is silent.", &|it| {
+        Some(u64::from(it.state == ComponentState::Down))
+    });
+    by_component(
+        "strongroom_component_lag",
+        "Log entries that a component lacks, or blocks by which a node trails the best one.",
+        &|it| it.lag,
+    );
+    by_component(
+        "strongroom_component_last_contact_timestamp_seconds",
+        "When a component was last in contact, in Unix time.",
+        &|it| Some(it.last_contact_at?.micros() / 1_000_000),
+    );
+    by_component(
+        "strongroom_component_expiry_timestamp_seconds",
+        "When a component's service account expires, in Unix time.",
+        &|it| Some(it.expires_at?.micros() / 1_000_000),
+    );
 }
 
 /// Writes how current a mirror is. The staleness is infinite until it has a checkpoint.

@@ -81,8 +81,8 @@ use tokio::{sync::Mutex, time::Instant};
 
 use self::quota::DailyQuotas;
 use crate::{
-    access::AuthenticationLog, authorization::Authorization, caller::Caller, config::Limits,
-    controls::Controls, failure::ApiError,
+    access::AuthenticationLog, authorization::Authorization, caller::Caller,
+    components::Components, config::Limits, controls::Controls, failure::ApiError,
 };
 
 /// All operations that are declared next to their handlers.
@@ -97,6 +97,7 @@ pub static OPERATIONS: LazyLock<Vec<Operation>> = LazyLock::new(|| {
         approvals::bulk_approval::operations(),
         ledger::clients::operations(),
         compliance::operations(),
+        security::components::operations(),
         users::contacts::operations(),
         transfers::cosigners::operations(),
         events::operations(),
@@ -164,6 +165,8 @@ pub struct CustodyParts {
     pub authentication: AuthenticationLog,
     /// The publisher of witnessed checkpoints.
     pub checkpoints: Checkpoints,
+    /// The components that the server expects.
+    pub components: Components,
     /// The audit controls, or `None` if none are configured.
     pub controls: Option<Controls>,
     /// The file that `strongroom-server backup` writes when it has finished.

@@ -1,7 +1,7 @@
 //! Health checks, audit controls, fallback handlers, and the headers that every response needs.
 
 use axum::{
-    Router,
+    Json, Router,
     extract::{Request, State},
     http::{
         HeaderMap, HeaderValue, StatusCode,
@@ -35,12 +35,17 @@ pub async fn readyz(State(application): State<Application>) -> Result<String, Pr
     Ok(application.ready().await?)
 }
 
-/// Returns the routes of the `monitor` listener: health checks and metrics.
+/// Returns the routes of the `monitor` listener: health checks, metrics, and the list of components
+/// for `strongroom-server check`.
 pub fn monitor_routes(application: Application) -> Router {
     let metrics = |State(application): State<Application>| async move {
         metrics_response(application.metrics_text())
     };
+    let components = |State(application): State<Application>| async move {
+        application.components().map(Json).map_err(Problem)
+    };
     Router::new()
+        .route("/components", get(components))
         .route("/healthz", get(healthz))
         .route("/readyz", get(readyz))
         .route("/metrics", get(metrics))

@@ -33,7 +33,7 @@ use strongroom_api_types::{
     field_name,
     objects::Approval,
     queries::{self, LogEntriesQuery},
-    responses::{ListPage, LogEntryPage, Me},
+    responses::{AUTO_APPROVER_AGENT, ListPage, LogEntryPage, Me},
 };
 use strongroom_domain::{
     Event, Intent, MAX_BULK_APPROVALS, ProposalId, RecordedEntry, Stream, UserId,
@@ -101,7 +101,7 @@ impl AutoApproverArguments {
         let token = self.orders_token_file.as_deref().map(read_secret_text).transpose()?;
         let accounting = AccountingSystem::at(&self.orders_url, token)?;
         let config = config.read()?;
-        let server = config.connect()?;
+        let server = config.connect()?.into_service(AUTO_APPROVER_AGENT);
         let key = config.approval_key()?;
         let own_id = server.get::<Me>("/me").await?.user;
         let (ready, ready_approvals) = mpsc::channel(MAX_BULK_APPROVALS);

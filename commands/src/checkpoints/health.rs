@@ -30,7 +30,7 @@ pub struct Health {
     /// When each witness last cosigned, if it has since startup.
     pub cosigned_at: BTreeMap<String, SystemTime>,
     /// The size of the largest checkpoint that each witness has cosigned since startup, or 0.
-    cosigned_size: BTreeMap<String, u64>,
+    pub cosigned_size: BTreeMap<String, u64>,
 }
 
 impl Health {

@@ -98,6 +98,20 @@ impl ServerState {
         Ok(state)
     }
 
+    /// Opens the state that the active server of a PostgreSQL `log` uses, without migrating a file
+    /// into it. Returns `None` on other backends, where each server has its own.
+    pub async fn open_shared(
+        log: &LogLocation,
+        options: &StoreOptions,
+        sealer: Arc<Sealer>,
+    ) -> Result<Option<Self>, StateError> {
+        if !matches!(log, LogLocation::Postgres(_)) {
+            return Ok(None);
+        }
+        // PostgreSQL needs no file.
+        Ok(Some(Self { values: log.key_values(options, Path::new("")).await?, sealer }))
+    }
+
     /// Opens `state.db` in a directory, for a service that writes no event log and has no standby.
     pub async fn in_directory(directory: &Path, sealer: Arc<Sealer>) -> Result<Self, StateError> {
         // The location only selects SQLite: `log.db` is never opened.

@@ -7,6 +7,7 @@ use askama::Template;
 use strongroom_api::{
     access::{AUTHENTICATION_JOB, Threat},
     application::views::Alert,
+    components::Watchdog,
     mail::Mailer,
     op::Op,
     rest::encoded,
@@ -52,6 +53,7 @@ const JOB_PAGES: &[(&str, &str, &str)] = &[
     (Screenings::NAME, "View screenings", "/compliance/screenings"),
     (SignerHealth::NAME, "View signers", "/security#signers"),
     (Transfers::NAME, "View withdrawals", "/withdrawals"),
+    (Watchdog::NAME, "View components", "/security/components"),
     (WEBHOOKS_JOB, "View webhooks", "/developers#webhooks"),
 ];
 

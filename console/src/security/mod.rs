@@ -3,6 +3,7 @@
 //! freeze, quarantine and suspend.
 
 pub(super) mod alerts;
+pub(super) mod components;
 mod describe;
 mod events;
 mod figures;

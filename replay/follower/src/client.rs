@@ -18,7 +18,7 @@ use std::{
 use strongroom_api_types::{
     pin_fields,
     queries::LogEntriesQuery,
-    responses::{CheckpointNote, LogEntry, LogEntryPage},
+    responses::{CheckpointNote, FOLLOWER_AGENT, LogEntry, LogEntryPage, user_agent},
 };
 use strongroom_domain::{Bytes, Digest, UserId};
 use strongroom_eventlog::{ENTRY_LIMIT, PAYLOAD_LIMIT, export::RawEntry};
@@ -124,6 +124,7 @@ impl Client {
     /// Creates a client. `url` must be the origin from the server's configuration, without a path.
     pub fn new(url: &str, identity: Identity) -> Result<Self, reqwest::Error> {
         let http = strongroom_http::direct_builder()
+            .user_agent(user_agent(FOLLOWER_AGENT))
             .timeout(TIMEOUT)
             .pool_idle_timeout(IDLE_TIMEOUT)
             .build()?;

@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use strongroom_api::{
     application::outbox,
+    components::{ComponentParts, Components},
     config::{Config, SectionConfig, SignerConfig, Timing},
     controls::Controls,
     mail::{Mailer, PageOrigins},
@@ -61,6 +62,7 @@ pub(super) struct Running {
     pub(super) signers: Signers,
     pub(super) cosignatures: Cosignatures,
     pub(super) checkpoints: Checkpoints,
+    pub(super) components: Components,
     pub(super) nodes: Arc<ChainNodes>,
     pub(super) last_comparison: LastComparison,
     /// `None` if no controls are configured.
@@ -155,7 +157,28 @@ pub(super) async fn start(
     }
     let controls = controls(config, bus, projections, worker)?;
     worker.wake_on(signers.changes(), Wakeup::Signers);
-    Ok(Running { signers, cosignatures, checkpoints, nodes, last_comparison, controls })
+    let components = start_watchdog(config, bus, state, &signers, &checkpoints, &nodes, worker);
+    Ok(Running { signers, cosignatures, checkpoints, components, nodes, last_comparison, controls })
+}
+
+/// Starts the job that watches the deployment's components.
+fn start_watchdog(
+    config: &Config,
+    bus: &Bus,
+    state: &ServerState,
+    signers: &Signers,
+    checkpoints: &Checkpoints,
+    nodes: &Arc<ChainNodes>,
+    worker: &mut Worker,
+) -> Components {
+    let parts = ComponentParts {
+        bus: bus.clone(),
+        state: state.clone(),
+        signers: signers.clone(),
+        checkpoints: checkpoints.clone(),
+        nodes: Arc::clone(nodes),
+    };
+    Components::start(config, parts, worker)
 }
 
 /// Connects to the signers, and starts the jobs that monitor them.

@@ -79,7 +79,6 @@ use self::{
     checkpoints::CheckpointFile,
     cosignatures::Cosignatures,
     data_directory::{DataDirectory, DirectoryLock},
-    jobs::Running,
     projections::follow_log,
     standby::{AcquiredLog, LagSender, acquire_log},
 };
@@ -198,7 +197,7 @@ impl Server {
         // that mistakes surface now rather than at failover.
         let snapshots = SnapshotFile::new(directory.snapshots(), Arc::clone(&sealer));
         let AcquiredLog { log, followed, lock } =
-            Box::pin(acquire_log(&config, &directory, &snapshots, &lag)).await?;
+            Box::pin(acquire_log(&config, &directory, &snapshots, &sealer, &lag)).await?;
         let (location, options) = (config.log_location(), config.log_options());
         let state =
             ServerState::open(&location, &options, &directory.state(), Arc::clone(&sealer)).await?;
@@ -222,19 +221,20 @@ impl Server {
         let sign_in =
             Arc::new(SignIn::open(&config.sign_in, listening_addresses.address(), parts).await?);
         let publishing = checkpoints::Publishing { checkpoint_cache, file, keys: Arc::new(keys) };
-        let Running { signers, cosignatures, checkpoints, nodes, last_comparison, controls } =
+        let running =
             jobs::start(&config, &bus, &projections, &state, &tls, publishing, &mut worker).await?;
         drop(tls);
         outbox::start(&webhooks, &state, &bus, &projections, &mut worker);
         let alerts =
             jobs::start_alerting(&config, &sign_in, &bus, &webhooks, &state, &mut worker).await?;
         let custody = CustodyParts {
-            nodes,
-            last_comparison,
-            signers,
+            nodes: running.nodes,
+            last_comparison: running.last_comparison,
+            signers: running.signers,
             authentication: sign_in.authentication_log().clone(),
-            checkpoints,
-            controls,
+            checkpoints: running.checkpoints,
+            components: running.components,
+            controls: running.controls,
             last_backup: directory.last_backup(),
             reserves_directory: directory.reserves(),
         };
@@ -254,6 +254,7 @@ impl Server {
         // Install the routes last, because requests can depend on every component.
         listening_addresses.open(application.clone(), sign_in, &config)?;
         let snapshots = matches!(location, LogLocation::Sqlite(_)).then_some(snapshots);
+        let cosignatures = running.cosignatures;
         Ok(Self { listening_addresses, application, worker, tasks, cosignatures, snapshots, lock })
     }
 

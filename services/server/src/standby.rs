@@ -4,11 +4,16 @@
 //! Nothing that a standby has read is trusted at takeover: the bus and the projections check that the
 //! log contains their last entry, and start over otherwise.
 
-use std::{sync::Arc, time::Duration};
+use std::{convert::Infallible, sync::Arc, time::Duration};
 
-use strongroom_api::config::Config;
+use strongroom_api::{
+    components::{HEARTBEAT_INTERVAL, ServerName},
+    config::Config,
+};
 use strongroom_commands::bus::{LoadError, Snapshot, SnapshotFile};
 use strongroom_projections::Projections;
+use strongroom_secrets::Sealer;
+use strongroom_service::state::ServerState;
 use strongroom_store::{
     AppendLog, Head, LogLocation, OpenError, PAGE_LIMIT, Position, RawLog, ReadError, Record,
     StoreOptions, backend::Continuity,
@@ -55,6 +60,7 @@ pub(crate) async fn acquire_log(
     config: &Config,
     directory: &DataDirectory,
     snapshots: &SnapshotFile,
+    sealer: &Arc<Sealer>,
     lag: &LagSender,
 ) -> Result<AcquiredLog, ServeError> {
     let (location, options) = (config.log_location(), config.log_options());
@@ -69,7 +75,49 @@ pub(crate) async fn acquire_log(
             Err(error) => return Err(error.into()),
         }
     }
-    let mut standby = Standby::open(directory, snapshots).await?;
+    // Locked first, so that a second process in this directory sends no heartbeat.
+    let lock = directory.lock()?;
+    tokio::select! {
+        acquired = Box::pin(stand_by(config, directory, snapshots, lock, lag)) => acquired,
+        never = Box::pin(send_heartbeats(config, sealer, lag)) => match never {},
+    }
+}
+
+/// Tells the active server that this standby runs, for as long as it does. A failure is only
+/// logged, because the active server then raises an alert.
+async fn send_heartbeats(config: &Config, sealer: &Arc<Sealer>, lag: &LagSender) -> Infallible {
+    let (location, options) = (config.log_location(), config.log_options());
+    let name = ServerName::new(config);
+    let mut shared = None;
+    loop {
+        let heartbeat = async {
+            if shared.is_none() {
+                shared = ServerState::open_shared(&location, &options, Arc::clone(sealer)).await?;
+            }
+            let Some(state) = &shared else { return Ok(()) };
+            let lag = *lag.borrow();
+            name.send_heartbeat(state, lag).await
+        };
+        let result = timeout(FIRST_READ_TIMEOUT, heartbeat).await;
+        if !matches!(result, Ok(Ok(()))) {
+            tracing::warn!(?result, "can't send a heartbeat to the active server");
+            // The database may have another primary now.
+            shared = None;
+        }
+        sleep(HEARTBEAT_INTERVAL).await;
+    }
+}
+
+/// Follows the log until the other server releases it.
+async fn stand_by(
+    config: &Config,
+    directory: &DataDirectory,
+    snapshots: &SnapshotFile,
+    lock: DirectoryLock,
+    lag: &LagSender,
+) -> Result<AcquiredLog, ServeError> {
+    let (location, options) = (config.log_location(), config.log_options());
+    let mut standby = Standby::open(directory, snapshots, lock).await?;
     tracing::warn!(%location, "standby: following the log, which another server has");
     // Both run at once, because an unresponsive host would make each of them hold up the other.
     let acquired = Notify::new();
@@ -121,8 +169,11 @@ struct Standby {
 }
 
 impl Standby {
-    async fn open(directory: &DataDirectory, snapshots: &SnapshotFile) -> Result<Self, ServeError> {
-        let lock = directory.lock()?;
+    async fn open(
+        directory: &DataDirectory,
+        snapshots: &SnapshotFile,
+        lock: DirectoryLock,
+    ) -> Result<Self, ServeError> {
         let state = snapshots.read().await.unwrap_or_default();
         let saved = state.head().position;
         let replay = ReadOnlyReplay::new(state, Some(Projections::open(directory.read_model())?));

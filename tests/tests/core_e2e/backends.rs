@@ -6,6 +6,7 @@ use std::process::{Child, Command, Stdio};
 
 use serde_json::{Value, json};
 use strongroom_api_types::TransferState;
+use strongroom_api_types::responses::{Component, ComponentKind, ComponentState};
 use strongroom_domain::Network;
 use strongroom_eventlog::Digest;
 use strongroom_harness::prelude::*;
@@ -55,6 +56,8 @@ fn a_standby_server_takes_over_and_finishes_payments() {
     }
     let acknowledged = strongroom.staff.initiator().get("/log/head").ok();
     second.await_caught_up();
+    let standby = await_standby(&strongroom, |standby| standby.state == ComponentState::Up);
+    assert_check_accepts_standby(&second);
     strongroom.server.kill();
     second.await_service();
     let log = std::fs::read_to_string(second.log()).unwrap();
@@ -64,6 +67,8 @@ fn a_standby_server_takes_over_and_finishes_payments() {
     assert!(!log.contains("rebuilding") && !log.contains("reading the whole log"), "{log}");
     strongroom.staff.url = second.url();
     strongroom.server = second;
+    // The servers have swapped roles, and the dead one is still expected.
+    await_standby(&strongroom, |other| other.id != standby.id);
     let before = acknowledged["position"].as_u64().unwrap() - 1;
     let page =
         strongroom.staff.initiator().get(&format!("/log/entries?after={before}&limit=1")).ok();
@@ -88,6 +93,20 @@ fn a_standby_server_takes_over_and_finishes_payments() {
     restores_a_lost_database(&mut strongroom, &location, &cluster.database());
     strongroom.staff.initiator().get(&format!("/transactions/{}", transfers[2])).ok();
     strongroom.stop();
+}
+
+/// Waits until the active server lists a standby that `is_wanted` accepts.
+fn await_standby(strongroom: &Deployment, is_wanted: impl Fn(&Component) -> bool) -> Component {
+    let is_it = |it: &Component| it.kind == ComponentKind::Standby && is_wanted(it);
+    let client = strongroom.staff.initiator();
+    let components = client.wait_for("/components", |all: &Vec<Component>| all.iter().any(is_it));
+    components.into_iter().find(is_it).unwrap()
+}
+
+fn assert_check_accepts_standby(standby: &ServerProcess) {
+    let checked = standby.command("check").output().unwrap();
+    let report = String::from_utf8_lossy(&checked.stdout);
+    assert!(checked.status.success() && report.contains("ok       server: a standby"), "{report}");
 }
 
 /// Runs `strongroom-server backup` or `strongroom-server restore`.

@@ -172,6 +172,7 @@ fn from_status_to_a_freeze_without_curl_or_a_uuid() {
     let officer = Shell { user: &strongroom.staff.institution.officer, ..operator };
     operator.await_text(&["status"], "4 of 4 are active");
     operator.await_text(&["status"], "not blocked");
+    operator.await_text(&["status"], " up, 0 down");
     operator.fund_new_wallet();
     operator.allowlist_cold_desk();
 

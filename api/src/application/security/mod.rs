@@ -2,6 +2,7 @@
 
 pub(super) mod alerts;
 pub(super) mod authentication_events;
+pub(super) mod components;
 pub(super) mod freezes;
 pub(super) mod halts;
 pub(super) mod interruptions;

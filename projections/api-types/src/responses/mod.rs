@@ -3,6 +3,7 @@
 
 mod approvals;
 mod commands;
+mod components;
 mod events;
 mod governance;
 mod keys;
@@ -13,6 +14,7 @@ mod problem;
 
 pub use approvals::*;
 pub use commands::*;
+pub use components::*;
 pub use events::*;
 pub use governance::*;
 pub use keys::*;

@@ -20,7 +20,8 @@ use tokio::{
 
 use crate::{
     admin::{
-        ServerConfigFile, admission::describe_token, gas_stations, hardening, token::read_directory,
+        ServerConfigFile, admission::describe_token, components, gas_stations, hardening,
+        token::read_directory,
     },
     check_configuration,
     data_directory::DataDirectory,
@@ -33,6 +34,8 @@ const MIN_FREE_BYTES: u64 = 1 << 30;
 const MAX_NAMED_WALLETS: usize = 10;
 /// Twice the interval of the packaged backup timer.
 const MAX_BACKUP_AGE: Duration = Duration::from_hours(2);
+/// The threshold of the packaged alert rule.
+const MAX_STANDBY_LAG: u64 = 1_000;
 /// Scanning more blocks than this for deposits takes hours.
 const MAX_NEEDLESS_BLOCKS: u64 = 10_000;
 
@@ -80,6 +83,20 @@ async fn check_all(
         list.require("gas stations", accounts)?;
     }
     list.advise("wallets", wallets_have_nodes(config, directory))?;
+    check_server(config, directory, list).await?;
+    if let Some(origin) = &config.sign_in.origin {
+        list.require("origin", reaches_active_server(origin).await)?;
+    }
+    list.advise("disk", free_space(&config.data))?;
+    list.advise("backup", last_backup(&config.data))
+}
+
+/// Checks the running server or standby, and what it reaches.
+async fn check_server(
+    config: &Config,
+    directory: &LogDirectory,
+    list: &mut Checklist<'_, '_>,
+) -> Result<()> {
     let server = format!("http://{}", config.listen);
     // Waiting is pointless if the server can't start.
     let attempts = if list.has_failed() { 1 } else { MAX_ATTEMPTS };
@@ -87,34 +104,51 @@ async fn check_all(
         Some(monitor) => Some(metrics_when_ready(monitor, config.signers.len(), attempts).await),
         None => None,
     };
-    let is_ready = fetch(&format!("{server}/readyz")).await.map(|_| format!("ready at {server}"));
-    list.require(
-        "server",
-        is_ready.context("unless it is a standby, see `journalctl -u strongroom-server`"),
-    )?;
+    let standby_lag = metrics.iter().flatten().find_map(|metrics| standby_lag(metrics));
+    if let Some(lag) = standby_lag {
+        list.require("server", describe_standby(lag))?;
+    } else {
+        let is_ready = fetch(&format!("{server}/readyz")).await;
+        let is_ready = is_ready.map(|_| format!("ready at {server}"));
+        let hint = "see `journalctl -u strongroom-server`. Checking a standby requires `monitor`";
+        list.require("server", is_ready.context(hint))?;
+    }
     for signer in &config.signers {
         let name = directory.name(LabelTarget::Signer(signer.id));
         list.require(&format!("signer {name}"), listens(&signer.address).await)?;
     }
-    match metrics {
-        Some(Ok(metrics)) => {
+    match config.monitor.zip(metrics) {
+        // Only the active server talks to the other components.
+        Some(_) if standby_lag.is_some() => Ok(()),
+        Some((monitor, Ok(metrics))) => {
             list.require("signers", all_reached(&metrics, config.signers.len()))?;
+            match fetch(&format!("http://{monitor}/components")).await {
+                Ok(json) => components::check(&serde_json::from_str::<Vec<_>>(&json)?, list)?,
+                Err(error) => list.require("components", Err(error))?,
+            }
             list.advise("alerts", no_alerts(&metrics))?;
-            list.advise("approvals", approvals_protected(&metrics))?;
+            list.advise("approvals", approvals_protected(&metrics))
         }
-        Some(Err(error)) => list.require("signers", Err(error))?,
+        Some((_, Err(error))) => list.require("signers", Err(error)),
         None => {
             let reason = anyhow!(
-                "`monitor` is not configured: set it so that the server can report which signers it reaches"
+                "`monitor` is not configured: set it so that the server can report which components it reaches"
             );
-            list.advise("signers", Err(reason))?;
+            list.advise("signers", Err(reason))
         }
     }
-    if let Some(origin) = &config.sign_in.origin {
-        list.require("origin", reaches_active_server(origin).await)?;
-    }
-    list.advise("disk", free_space(&config.data))?;
-    list.advise("backup", last_backup(&config.data))
+}
+
+/// Returns how many entries the server has yet to apply, if it is a standby that can read the log.
+fn standby_lag(metrics: &str) -> Option<u64> {
+    let mut lines = metrics.lines();
+    lines.find_map(|line| line.strip_prefix("strongroom_standby_entries_behind ")?.parse().ok())
+}
+
+fn describe_standby(lag: u64) -> Result<String> {
+    let detail = format!("a standby, {lag} entries behind");
+    ensure!(lag <= MAX_STANDBY_LAG, "{detail}: wait until it has caught up");
+    Ok(format!("{detail}. Run this on the active server to check the other components"))
 }
 
 fn describe_log(
@@ -230,23 +264,27 @@ async fn fetch(url: &str) -> Result<String> {
     Ok(response.text().await?)
 }
 
-/// Returns the server's metrics once it has reached all signers, or those of the last attempt.
+/// Returns the server's metrics once it has reached all signers or is a current standby, or those
+/// of the last attempt.
 async fn metrics_when_ready(monitor: SocketAddr, signers: usize, attempts: u32) -> Result<String> {
     for _ in 1..attempts {
-        match active_metrics(monitor).await {
+        match running_metrics(monitor).await {
+            Ok(metrics) if standby_lag(&metrics).is_some_and(|lag| lag <= MAX_STANDBY_LAG) => {
+                return Ok(metrics);
+            }
             Ok(metrics) if all_reached(&metrics, signers).is_ok() => return Ok(metrics),
             _ => sleep(Duration::from_secs(1)).await,
         }
     }
-    active_metrics(monitor).await
+    running_metrics(monitor).await
 }
 
-async fn active_metrics(monitor: SocketAddr) -> Result<String> {
+async fn running_metrics(monitor: SocketAddr) -> Result<String> {
     let metrics = fetch(&format!("http://{monitor}/metrics")).await;
     let metrics = metrics.context("the server doesn't respond at `monitor`")?;
     ensure!(
-        total(&metrics, "strongroom_active") == 1,
-        "unknown while the server is waiting for the log"
+        total(&metrics, "strongroom_active") == 1 || standby_lag(&metrics).is_some(),
+        "unknown while the server is starting, or can't read the log"
     );
     Ok(metrics)
 }

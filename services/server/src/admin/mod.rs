@@ -9,6 +9,7 @@ mod backtest;
 mod backup;
 mod birth_heights;
 mod check;
+mod components;
 mod config_file;
 mod gas_stations;
 mod genesis;

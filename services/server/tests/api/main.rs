@@ -11,6 +11,7 @@ mod attacks;
 mod auto_approvers;
 mod book_transfers;
 mod bulk_approval;
+mod components;
 mod custody_report;
 mod documents;
 mod events;

@@ -1,14 +1,14 @@
 //! An honest deployment with two observers, of which the policy requires one. Each has a node of
 //! its own, which lags, restarts, stays on a stale fork, or fails to serve some blocks.
 //!
-//! The steps share one deployment. The alert for an outage opens only after an hour, so
-//! `jobs/outages.rs` tests it in simulated time.
+//! The steps share one deployment. Other jobs join the alert for an outage only after an hour, so
+//! `jobs/outages.rs` tests that in simulated time.
 
 use std::sync::Arc;
 
 use strongroom_api_types::TransferState;
 use strongroom_api_types::objects::Deposit;
-use strongroom_api_types::responses::{BlockRange, NetworkScan};
+use strongroom_api_types::responses::{Alert, BlockRange, Component, ComponentState, NetworkScan};
 use strongroom_domain::{Network, reasons};
 use strongroom_harness::lagging_node::{LaggingNode, NodeFaults, StaleFork};
 use strongroom_harness::prelude::*;
@@ -16,6 +16,7 @@ use strongroom_sandbox::deployment::{
     Deployment, FAST_OBSERVER_POLL, Networks, ObserverProcess, parse,
 };
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, CustodyAccount, Withdrawal, amounts};
+use strongroom_sandbox::regtest::process::{free_port, request, responds};
 
 use super::wait_until;
 
@@ -51,6 +52,8 @@ fn an_honest_deployment_outlasts_its_observers_outages() {
     scenario.an_observer_recovers_from_a_stale_fork();
     scenario.an_unreadable_block_and_a_disputed_deposit_delay_no_other();
     scenario.everything_catches_up_after_a_complete_outage();
+    scenario.the_alert_closes_once_both_are_back();
+    scenario.first.process.kill();
     scenario.second.process.kill();
     scenario.strongroom.audit_and_stop();
 }
@@ -216,6 +219,11 @@ impl Scenario {
         });
         let backlog = self.next_height();
         self.mine(BACKLOG);
+        let is_shared = |alerts: &Vec<Alert>| {
+            alerts.iter().any(|alert| alert.subject == "observers" && alert.unverified.items == 2)
+        };
+        let alerts = staff.auditor().wait_for("/alerts", is_shared);
+        assert_eq!(alerts.len(), 1, "{alerts:?}");
 
         println!("the second observer returns, and its node is slow to serve the missed blocks");
         let stalled = backlog..self.next_height();
@@ -234,5 +242,27 @@ impl Scenario {
         self.mine(FINAL_DEPTH);
         self.await_finalized(&transfer);
         self.await_scan(new);
+    }
+
+    fn the_alert_closes_once_both_are_back(&mut self) {
+        println!("the first observer returns, with a monitor");
+        let (config, port) = (self.first.process.config(), free_port());
+        let settings = std::fs::read_to_string(&config).unwrap();
+        std::fs::write(config, format!("monitor = \"127.0.0.1:{port}\"\n{settings}")).unwrap();
+        self.first.process.start();
+        wait_until("the observer is ready", || responds(port, "/readyz"));
+        let metrics = request(port, "GET", "/metrics", "").unwrap();
+        assert!(metrics.contains("\nstrongroom_observer_ready 1\n"), "{metrics}");
+        let auditor = self.strongroom.staff.auditor();
+        auditor.wait_for("/alerts", |alerts: &Vec<Alert>| {
+            alerts.iter().all(|alert| alert.subject != "observers")
+        });
+        let components: Vec<Component> = auditor.read("/components");
+        let watchers: Vec<_> = components.iter().filter(|it| it.watches_server).collect();
+        assert_eq!(watchers.len(), 2, "{components:?}");
+        for observer in watchers {
+            assert_eq!(observer.state, ComponentState::Up);
+            assert!(observer.version.is_some() && observer.expires_at.is_some(), "{observer:?}");
+        }
     }
 }

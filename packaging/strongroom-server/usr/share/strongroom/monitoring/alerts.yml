@@ -77,13 +77,20 @@ groups:
         annotations:
           summary: 'The projections lack {{ $value }} entries of the log, so reading fails or is slow.'
           action: Look at the server's disk and load. After `read.db` was deleted, wait.
-      - alert: StrongroomSignerAway
-        expr: max by (signer) (strongroom_signer_connected) == 0
-        for: 5m # The server's own alert follows after 10 minutes.
+      - alert: StrongroomComponentDown
+        expr: max by (kind, name) (strongroom_component_down) > 0
+        for: 5m # `StrongroomAlert` has paged already. This names what still needs repair.
         labels: {severity: ticket}
         annotations:
-          summary: 'The signer {{ $labels.signer }} is away. One more can stop withdrawals.'
-          action: Run `journalctl -u strongroom-signer -p warning -n 50` on its host.
+          summary: 'The {{ $labels.kind }} {{ $labels.name }} is down.'
+          action: Run `strongroom status`, and read the component's process log.
+      - alert: StrongroomFollowerBehind
+        expr: max by (kind, name) (strongroom_component_lag{kind=~"mirror|observer|compliance_server"}) > 1000
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'The {{ $labels.kind }} {{ $labels.name }} has {{ $value }} entries left to verify.'
+          action: Look at its disk and load.
       - alert: StrongroomSignerBehind
         expr: max by (signer) (strongroom_signer_entries_behind) > 1000
         for: 15m

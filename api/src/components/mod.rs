@@ -1,0 +1,331 @@
+//! The deployment's components as the active server sees them: which ones it expects, and whether
+//! they are in contact (docs/operate/monitoring.md). No decision depends on this, and none of it is
+//! written to the log.
+//!
+//! | component | expected | contact |
+//! |---|---|---|
+//! | signer, node, gate, witness, price feed, database | while it is configured | the server's own requests |
+//! | mirror, observer, compliance server, auto-approver | once seen | its requests (`clients.rs`) |
+//! | standby | once seen | its heartbeat in the server state (`stored.rs`) |
+//!
+//! `roster.rs` decides when a component is down, and `watchdog.rs` raises the alerts.
+
+mod clients;
+mod roster;
+mod stored;
+mod watchdog;
+
+pub use stored::ServerName;
+pub use watchdog::{HEARTBEAT_INTERVAL, Watchdog, WatchdogItem};
+
+use std::{
+    collections::BTreeMap,
+    fmt::Display,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use strongroom_api_types::responses::{Component, ComponentKind, ComponentState};
+use strongroom_commands::{
+    Bus, ChainNodes,
+    checkpoints::Checkpoints,
+    prices::Prices,
+    signers::Signers,
+    worker::{Job as _, Worker, WorkerHandle},
+};
+use strongroom_domain::{
+    IdOrLabel, Network, SignerId, State, Timestamp, governance::Role, labels::LabelTarget,
+};
+use strongroom_service::state::ServerState;
+use strongroom_store::LogLocation;
+use tokio::{sync::mpsc, time::Instant};
+
+use self::{
+    clients::{account_id, client},
+    roster::{Roster, Sighting},
+};
+use crate::config::Config;
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+const DATABASE_ID: &str = "database";
+const PRICE_FEED_ID: &str = "price-feed";
+const SIGNER_PREFIX: &str = "signer-";
+/// A witness that has neither cosigned nor failed for this many seconds has had no request.
+const UNASKED_S: u64 = 30;
+
+/// What [`Components`] reads.
+pub struct ComponentParts {
+    /// Provides the governance configuration and the log's head.
+    pub bus: Bus,
+    /// Stores the components that have been seen.
+    pub state: ServerState,
+    /// The connections to the signers.
+    pub signers: Signers,
+    /// Reports when each witness last cosigned.
+    pub checkpoints: Checkpoints,
+    /// The nodes and gates to probe.
+    pub nodes: Arc<ChainNodes>,
+}
+
+/// The components that the active server expects. Clones share them.
+#[derive(Clone)]
+pub struct Components(Arc<Inner>);
+
+struct Inner {
+    parts: ComponentParts,
+    worker: WorkerHandle,
+    name: ServerName,
+    /// The name of the log's backend.
+    backend: &'static str,
+    /// Whether other servers use the same state.
+    shares_state: bool,
+    has_price_feed: bool,
+    /// Never held while the log's state is read.
+    roster: Mutex<Roster>,
+    /// Held while the stored components change. Its value is whether they have been read once.
+    storage: tokio::sync::Mutex<bool>,
+}
+
+/// Returns the end of an ID, by which commands accept it too.
+fn suffix(id: impl Display) -> String {
+    IdOrLabel::abbreviate(id).replace('…', "")
+}
+
+fn signer_id(signer: SignerId) -> String {
+    format!("{SIGNER_PREFIX}{signer}")
+}
+
+fn signer(state: &State, id: SignerId) -> Sighting {
+    let label = state.labels.get(LabelTarget::Signer(id));
+    Sighting::new(ComponentKind::Signer, label.map_or_else(|| suffix(id), ToString::to_string))
+}
+
+/// Returns the ID and description of a network's node. Fallbacks start at `index` 1.
+fn node(network: Network, index: usize) -> (String, Sighting) {
+    let kind =
+        if network.has_own_node() { ComponentKind::LightningGate } else { ComponentKind::Node };
+    let name = if index == 0 { network.to_string() } else { format!("{network} fallback {index}") };
+    (format!("node-{network}-{index}"), Sighting::new(kind, name))
+}
+
+/// A component that the configuration names, and whether it is in contact now.
+type Configured = (String, Sighting, bool);
+
+impl Components {
+    /// Starts the [`Watchdog`] on `worker`.
+    pub fn start(config: &Config, parts: ComponentParts, worker: &mut Worker) -> Self {
+        let (backend, shares_state) = match config.log_location() {
+            LogLocation::Sqlite(_) => ("sqlite", false),
+            LogLocation::Postgres(_) => ("postgresql", true),
+            LogLocation::Kurrent(_) => ("kurrentdb", false),
+        };
+        let components = Self(Arc::new(Inner {
+            parts,
+            worker: worker.handle(),
+            name: ServerName::new(config),
+            backend,
+            shares_state,
+            has_price_feed: config.prices.is_some(),
+            roster: Mutex::default(),
+            storage: tokio::sync::Mutex::new(false),
+        }));
+        let (requests, requested) = mpsc::unbounded_channel();
+        worker.start_with(Watchdog { components: components.clone(), requests }, requested);
+        components
+    }
+
+    /// Returns all components, ordered by kind and name.
+    pub fn list(&self) -> Vec<Component> {
+        self.refresh();
+        let expected = self.roster().expected.clone();
+        let own_id = self.0.name.id();
+        let mut list: Vec<_> = self.0.parts.bus.read(|state| {
+            let mut all = enrolled(state);
+            all.extend(expected.into_iter().map(|(id, it)| (id, (it.state(), it.sighting))));
+            all.into_iter().map(|(id, (now, seen))| view(state, id, now, seen)).collect()
+        });
+        for own in list.iter_mut().filter(|component| component.id == own_id) {
+            (own.kind, own.removable) = (ComponentKind::Server, false);
+        }
+        list.sort_by(|a, b| (a.kind, &a.name).cmp(&(b.kind, &b.name)));
+        list
+    }
+
+    fn roster(&self) -> MutexGuard<'_, Roster> {
+        self.0.roster.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn hear(&self, id: &str, sighting: Sighting) {
+        self.roster().hear(id, sighting, Instant::now());
+    }
+
+    /// Returns the IDs of the components that are down.
+    fn check(&self) -> Vec<String> {
+        self.refresh();
+        self.roster().check(Instant::now())
+    }
+
+    /// Returns `false` for a client whose user or service account has been removed.
+    fn is_enrolled(&self, sighting: &Sighting) -> bool {
+        sighting.account.is_none_or(|id| {
+            self.0.parts.bus.read(|state| {
+                state.governance.in_force().is_ok_and(|governance| {
+                    governance.service_accounts.contains_key(&id)
+                        || governance.users.contains_key(&id)
+                })
+            })
+        })
+    }
+
+    /// Expects exactly the configured components besides those that have been seen, and records the
+    /// contacts that other jobs have had.
+    fn refresh(&self) {
+        let time = self.0.parts.bus.now();
+        let mut configured = vec![
+            (self.0.name.id(), self.0.name.sighting(time, None), true),
+            (DATABASE_ID.to_owned(), self.database(), false),
+        ];
+        configured.extend(self.signers(time));
+        configured.extend(self.witnesses(time));
+        configured.extend(self.price_feed(time));
+        let nodes = &self.0.parts.nodes;
+        for network in nodes.networks() {
+            let count = nodes.pool(network).map_or(0, |pool| pool.nodes().len());
+            let described = (0..count).map(|index| node(network, index));
+            configured.extend(described.map(|(id, sighting)| (id, sighting, false)));
+        }
+        let mut gone = self.roster().expected.clone();
+        gone.retain(|id, it| {
+            let is_seen = it.sighting.is_stored() && self.is_enrolled(&it.sighting);
+            !is_seen && configured.iter().all(|(configured, ..)| configured != id)
+        });
+        let (mut roster, now) = (self.roster(), Instant::now());
+        roster.expected.retain(|id, _| !gone.contains_key(id));
+        for (id, sighting, is_in_contact) in configured {
+            if is_in_contact {
+                roster.hear(&id, sighting, now);
+            } else {
+                roster.expect(&id, sighting, now);
+            }
+        }
+    }
+
+    fn database(&self) -> Sighting {
+        Sighting::new(ComponentKind::Database, self.0.backend)
+    }
+
+    /// Returns the online signers that are both enrolled and configured.
+    fn signers(&self, now: Timestamp) -> Vec<Configured> {
+        let ComponentParts { bus, signers, .. } = &self.0.parts;
+        let (positions, stats) = (signers.positions(), signers.stats());
+        let disconnected = signers.disconnected_signers();
+        let head = bus.log().head().position.get();
+        bus.read(|state| {
+            let enrolled = state.governance.in_force().into_iter().flat_map(|it| &it.signers);
+            let online = enrolled.filter(|(_, enrollment)| !enrollment.is_offline());
+            let describe = |id: SignerId| {
+                let Some(position) = positions.get(&id) else {
+                    let is_configured = disconnected.contains_key(&id);
+                    return is_configured.then(|| (signer_id(id), signer(state, id), false));
+                };
+                let version = stats.get(&id).map(|stats| stats.version.as_str());
+                let lag = head.saturating_sub(*position);
+                Some((signer_id(id), signer(state, id).at(now, version, Some(lag)), true))
+            };
+            online.filter_map(|(id, _)| describe(*id)).collect()
+        })
+    }
+
+    fn outside_witnesses(&self) -> Vec<String> {
+        self.0.parts.bus.read(|state| {
+            let outside = state.governance.in_force().into_iter();
+            outside.flat_map(|it| &it.witnessing.outside).map(|it| it.name.clone()).collect()
+        })
+    }
+
+    /// Returns the outside witnesses. One is in contact if it has cosigned since the last look, or
+    /// if the server hasn't asked it lately. A failure proves nothing, because on a busy log a slow
+    /// witness misses most rounds.
+    fn witnesses(&self, now: Timestamp) -> Vec<Configured> {
+        let health = self.0.parts.checkpoints.health();
+        let head = self.0.parts.bus.log().head().position.get();
+        let describe = |name: String| {
+            let id = format!("witness-{name}");
+            let sighting = Sighting::new(ComponentKind::Witness, &name);
+            let Some(at) = health.cosigned_at.get(&name).map(|at| Timestamp::from(*at)) else {
+                return (id, sighting, false);
+            };
+            let is_new = self.roster().get(&id).is_none_or(|known| known.at != Some(at));
+            let is_unasked = !health.silent.contains_key(&name) && at.plus_seconds(UNASKED_S) < now;
+            let lag = health.cosigned_size.get(&name).map(|size| head.saturating_sub(*size));
+            (id, sighting.at(at, None, lag), is_new || is_unasked)
+        };
+        self.outside_witnesses().into_iter().map(describe).collect()
+    }
+
+    /// Returns the price feed. It is in contact while it can be read, and the policy still accepts
+    /// its newest price: only the feed knows how often it signs one.
+    fn price_feed(&self, now: Timestamp) -> Option<Configured> {
+        let (newest, max_age_s) = self.0.parts.bus.read(|state| {
+            let prices = state.governance.in_force().ok()?.policy.prices.as_ref()?;
+            Some((state.prices.newest().values().map(|quote| quote.at).max(), prices.max_age_s))
+        })?;
+        let waiting = self.0.worker.waiting(Prices::NAME, Prices::SOURCE);
+        let is_readable = waiting.is_none_or(|waiting| !waiting.is_error);
+        let is_current = newest.is_some_and(|at| now <= at.plus_seconds(max_age_s));
+        let sighting = Sighting { at: newest, ..Sighting::new(ComponentKind::PriceFeed, "prices") };
+        let is_in_contact = is_readable && is_current;
+        self.0.has_price_feed.then(|| (PRICE_FEED_ID.to_owned(), sighting, is_in_contact))
+    }
+}
+
+/// Returns the components that the governance configuration enrolls, as they appear unless the
+/// server expects them.
+fn enrolled(state: &State) -> BTreeMap<String, (ComponentState, Sighting)> {
+    let mut all = BTreeMap::new();
+    let Ok(governance) = state.governance.in_force() else { return all };
+    for (id, enrollment) in &governance.signers {
+        let session = state.signers.get(id).and_then(|signer| signer.offline_session.as_ref());
+        let sighting = Sighting { at: session.map(|session| session.at), ..signer(state, *id) };
+        let condition = if enrollment.is_offline() {
+            ComponentState::AirGapped
+        } else {
+            ComponentState::NotSeen
+        };
+        all.insert(signer_id(*id), (condition, sighting));
+    }
+    let kinds = [
+        (Role::Compliance, ComponentKind::ComplianceServer),
+        (Role::Observer, ComponentKind::Observer),
+        (Role::Relay, ComponentKind::Mirror),
+    ];
+    let services = governance.service_accounts.iter().filter_map(|(id, account)| {
+        let (_, kind) = kinds.iter().find(|(role, _)| account.roles.contains(role))?;
+        Some((*id, *kind))
+    });
+    let approvers = governance.users.iter().filter(|(_, user)| user.auto_approver);
+    for (id, kind) in services.chain(approvers.map(|(id, _)| (*id, ComponentKind::AutoApprover))) {
+        all.insert(account_id(id), (ComponentState::NotSeen, client(kind, id)));
+    }
+    all
+}
+
+fn view(state: &State, id: String, condition: ComponentState, sighting: Sighting) -> Component {
+    let removable = sighting.is_stored() && condition != ComponentState::NotSeen;
+    let Sighting { kind, name, account, version, lag, at, .. } = sighting;
+    let governance = state.governance.in_force().ok();
+    let account = governance.zip(account).and_then(|(it, id)| it.service_accounts.get(&id));
+    let watchers =
+        [ComponentKind::Observer, ComponentKind::Mirror, ComponentKind::ComplianceServer];
+    Component {
+        id,
+        kind,
+        name,
+        state: condition,
+        version,
+        lag: lag.filter(|_| condition == ComponentState::Up),
+        last_contact_at: at,
+        expires_at: account.map(|account| account.expires_at),
+        watches_server: watchers.contains(&kind),
+        removable,
+    }
+}

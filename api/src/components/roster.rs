@@ -1,0 +1,186 @@
+//! Which components the server expects, and when each was last in contact. Silence is measured on
+//! the monotonic clock, so neither a clock step nor another host's clock raises an alert.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use serde::{Deserialize, Serialize};
+use strongroom_api_types::responses::{ComponentKind, ComponentState};
+use strongroom_domain::{Timestamp, UserId};
+use tokio::time::Instant;
+
+/// How long a component may be silent: two of the longest long polls.
+pub(super) const DOWN_AFTER: Duration = Duration::from_secs(40);
+/// How long a client has to find a server that has just started. Its request to a predecessor that
+/// hangs can take two minutes to time out.
+const RECONNECT_GRACE: Duration = Duration::from_secs(150);
+/// If two checks are further apart than this, the server itself has stalled.
+const MAX_CHECK_GAP: Duration = Duration::from_secs(15);
+const MAX_VERSION_CHARS: usize = 40;
+
+/// What the server knows about a component. Those of servers and clients are stored.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) struct Sighting {
+    /// Never [`ComponentKind::Server`], because servers swap roles.
+    pub(super) kind: ComponentKind,
+    pub(super) name: String,
+    /// The user or service account as which a client authenticates.
+    pub(super) account: Option<UserId>,
+    pub(super) version: Option<String>,
+    pub(super) lag: Option<u64>,
+    /// The last contact.
+    pub(super) at: Option<Timestamp>,
+    /// Stored, so that its alert stays open across a failover.
+    pub(super) is_down: bool,
+}
+
+impl Sighting {
+    /// Describes a component that hasn't been in contact.
+    pub(super) fn new(kind: ComponentKind, name: impl Into<String>) -> Self {
+        let name = name.into();
+        Self { kind, name, account: None, version: None, lag: None, at: None, is_down: false }
+    }
+
+    /// Adds a contact.
+    pub(super) fn at(self, at: Timestamp, version: Option<&str>, lag: Option<u64>) -> Self {
+        let version = version.map(|version| harmless(version, MAX_VERSION_CHARS));
+        Self { at: Some(at), version, lag, ..self }
+    }
+
+    /// Whether only an earlier contact makes the server expect it, rather than the configuration.
+    pub(super) const fn is_stored(&self) -> bool {
+        self.account.is_some() || matches!(self.kind, ComponentKind::Standby)
+    }
+}
+
+/// Drops the characters with which a component could inject text into metrics or commands.
+pub(super) fn harmless(text: &str, max_chars: usize) -> String {
+    let is_harmless = |sign: &char| sign.is_ascii_alphanumeric() || ".-+".contains(*sign);
+    text.chars().filter(is_harmless).take(max_chars).collect()
+}
+
+/// An expected component.
+#[derive(Clone, Debug)]
+pub(super) struct Expected {
+    pub(super) sighting: Sighting,
+    /// When it is down, unless it is heard from.
+    deadline: Instant,
+    /// Whether this process has heard from it.
+    is_heard: bool,
+}
+
+impl Expected {
+    pub(super) const fn state(&self) -> ComponentState {
+        match (self.sighting.is_down, self.is_heard) {
+            (true, _) => ComponentState::Down,
+            (false, true) => ComponentState::Up,
+            (false, false) => ComponentState::Awaited,
+        }
+    }
+}
+
+/// The expected components, by ID.
+#[derive(Default)]
+pub(super) struct Roster {
+    pub(super) expected: BTreeMap<String, Expected>,
+    last_check: Option<Instant>,
+}
+
+impl Roster {
+    pub(super) fn get(&self, id: &str) -> Option<&Sighting> {
+        self.expected.get(id).map(|expected| &expected.sighting)
+    }
+
+    /// Starts to expect a component, unless it is expected already.
+    pub(super) fn expect(&mut self, id: &str, sighting: Sighting, now: Instant) {
+        let grace = if sighting.account.is_some() { RECONNECT_GRACE } else { DOWN_AFTER };
+        let expected = Expected { sighting, deadline: now + grace, is_heard: false };
+        self.expected.entry(id.to_owned()).or_insert(expected);
+    }
+
+    /// Records a contact.
+    pub(super) fn hear(&mut self, id: &str, sighting: Sighting, now: Instant) {
+        let sighting = Sighting { is_down: false, ..sighting };
+        let expected = Expected { sighting, deadline: now + DOWN_AFTER, is_heard: true };
+        self.expected.insert(id.to_owned(), expected);
+    }
+
+    /// Restarts the wait for the components that the server currently couldn't hear.
+    pub(super) fn excuse(&mut self, now: Instant, is_excused: impl Fn(&Sighting) -> bool) {
+        for expected in self.expected.values_mut().filter(|it| is_excused(&it.sighting)) {
+            expected.deadline = expected.deadline.max(now + DOWN_AFTER);
+        }
+    }
+
+    /// Marks the components that have been silent for too long, and returns all that are down.
+    pub(super) fn check(&mut self, now: Instant) -> Vec<String> {
+        if self.last_check.replace(now).is_some_and(|last| now > last + MAX_CHECK_GAP) {
+            self.excuse(now, |_| true);
+        }
+        let mut down = Vec::new();
+        for (id, expected) in &mut self.expected {
+            expected.sighting.is_down |= now >= expected.deadline;
+            down.extend(expected.sighting.is_down.then(|| id.clone()));
+        }
+        down
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use uuid::Uuid;
+
+    use super::*;
+
+    fn mirror() -> Sighting {
+        Sighting { account: Some(UserId(Uuid::nil())), ..Sighting::new(ComponentKind::Mirror, "m") }
+    }
+
+    /// Checks every second, and returns how many pass until a component is down.
+    fn seconds_until_down(roster: &mut Roster, now: &mut Instant) -> u64 {
+        let mut seconds = 0;
+        while roster.check(*now).is_empty() {
+            *now += Duration::from_secs(1);
+            seconds += 1;
+        }
+        seconds
+    }
+
+    #[test]
+    fn a_silent_component_is_down_until_its_next_contact() {
+        let (mut roster, mut now) = (Roster::default(), Instant::now());
+        roster.hear("m", mirror(), now);
+        assert_eq!(seconds_until_down(&mut roster, &mut now), DOWN_AFTER.as_secs());
+        roster.expect("m", mirror(), now);
+        roster.excuse(now, |_| true);
+        assert_eq!(roster.check(now), ["m"]);
+        roster.hear("m", mirror(), now);
+        assert!(roster.check(now).is_empty());
+        assert_eq!(roster.expected["m"].state(), ComponentState::Up);
+    }
+
+    #[test]
+    fn a_new_server_gives_clients_time_unless_they_were_down() {
+        let (mut roster, mut now) = (Roster::default(), Instant::now());
+        roster.expect("m", mirror(), now);
+        assert_eq!(roster.expected["m"].state(), ComponentState::Awaited);
+        assert_eq!(seconds_until_down(&mut roster, &mut now), RECONNECT_GRACE.as_secs());
+        let mut successor = Roster::default();
+        successor.expect("m", roster.get("m").unwrap().clone(), now);
+        assert_eq!(successor.check(now), ["m"]);
+    }
+
+    #[test]
+    fn a_stalled_server_blames_no_component() {
+        let (mut roster, mut now) = (Roster::default(), Instant::now());
+        roster.hear("m", mirror(), now);
+        roster.check(now);
+        now += DOWN_AFTER * 10;
+        assert_eq!(seconds_until_down(&mut roster, &mut now), DOWN_AFTER.as_secs());
+    }
+
+    #[test]
+    fn a_version_cannot_add_metrics() {
+        let sighting = mirror().at(Timestamp::EPOCH, Some("1.0\"} 1\nup 0"), None);
+        assert_eq!(sighting.version.as_deref(), Some("1.01up0"));
+    }
+}

@@ -1,0 +1,241 @@
+//! The job that checks the components, and raises an alert for each one that is down.
+//!
+//! Other jobs report the same outages later, or in more detail. Such an alert is shared with them,
+//! so that one outage never has two.
+
+use std::{fmt, time::Duration};
+
+use futures::future::join_all;
+use strongroom_api_types::responses::ComponentKind;
+use strongroom_commands::{
+    checkpoints::CHECKPOINTS_JOB,
+    deposits::Blocks,
+    prices::Prices,
+    screenings::{OBSERVERS_ALERT, Screenings},
+    signers::SignerHealth,
+    worker::{Job, Next, StateReason, StepError, after},
+};
+use strongroom_domain::{Network, Reason, SignerId, governance::Role};
+use strongroom_rpc::with_priority;
+use tokio::{
+    sync::mpsc,
+    time::{Instant, timeout},
+};
+
+use super::{Components, DATABASE_ID, SIGNER_PREFIX, node, roster::Sighting};
+use crate::reasons;
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// How often a standby writes its heartbeat, and the active server reads it.
+pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
+/// How often nodes and outside witnesses get a request, even if there is nothing else to ask them.
+const PROBE_INTERVAL: Duration = Duration::from_secs(10);
+/// How long a node or the database has to respond.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The job that watches [`Components`].
+pub struct Watchdog {
+    pub(super) components: Components,
+    /// Schedules the alert of a component that is down.
+    pub(super) requests: mpsc::UnboundedSender<WatchdogItem>,
+}
+
+/// A task of the [`Watchdog`]. They run concurrently, so a hanging component delays no alert.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum WatchdogItem {
+    /// Finds the components that are down.
+    Check,
+    /// Reads and writes the stored components, which also tests the database.
+    Storage,
+    /// Has the outside witnesses cosign an idle log.
+    Witnesses,
+    /// Requests the tip from each node of a network.
+    Nodes(Network),
+    /// Keeps an alert open while the component with this ID is down.
+    Down(String),
+}
+
+impl fmt::Display for WatchdogItem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Check => f.write_str("check"),
+            Self::Storage => f.write_str("storage"),
+            Self::Witnesses => f.write_str("witnesses"),
+            Self::Nodes(network) => write!(f, "nodes of {network}"),
+            Self::Down(id) => f.write_str(id),
+        }
+    }
+}
+
+impl Job for Watchdog {
+    /// A shared alert shows the reason of the job whose name sorts first. This one sorts after those
+    /// with which it shares alerts, because they know more about the cause.
+    const NAME: &'static str = "watchdog";
+    type Item = WatchdogItem;
+    type Scratch = ();
+
+    fn items(&self) -> Vec<WatchdogItem> {
+        let nodes = self.components.0.parts.nodes.networks().into_iter().map(WatchdogItem::Nodes);
+        nodes.chain([WatchdogItem::Check, WatchdogItem::Storage, WatchdogItem::Witnesses]).collect()
+    }
+
+    async fn step(&self, item: &WatchdogItem, (): &mut ()) -> Result<Next, StepError> {
+        let components = &self.components;
+        let mut wait = StateReason::new(strongroom_commands::reasons::awaiting_next_run());
+        let interval = match item {
+            WatchdogItem::Check => {
+                for id in components.check() {
+                    // Fails only if the server is stopping.
+                    drop(self.requests.send(WatchdogItem::Down(id)));
+                }
+                CHECK_INTERVAL
+            }
+            WatchdogItem::Storage => {
+                components.probe_database().await;
+                HEARTBEAT_INTERVAL
+            }
+            WatchdogItem::Witnesses => {
+                components.probe_witnesses().await;
+                PROBE_INTERVAL
+            }
+            WatchdogItem::Nodes(network) => {
+                components.probe_nodes(*network).await;
+                PROBE_INTERVAL
+            }
+            WatchdogItem::Down(id) => {
+                let Some(alert) = components.alert(id) else { return Ok(Next::Done) };
+                wait = alert;
+                CHECK_INTERVAL
+            }
+        };
+        Ok(Next::Wait(wait.until(after(components.0.parts.bus.now(), interval))))
+    }
+}
+
+impl Components {
+    async fn probe_database(&self) {
+        let result = timeout(PROBE_TIMEOUT, self.synchronize()).await;
+        if matches!(result, Ok(Ok(()))) {
+            let now = self.0.parts.bus.now();
+            return self.hear(DATABASE_ID, self.database().at(now, None, None));
+        }
+        tracing::warn!(?result, "can't read or write the list of components");
+        // Heartbeats arrive through the database.
+        self.roster().excuse(Instant::now(), |it| it.kind == ComponentKind::Standby);
+    }
+
+    /// Asks for new cosignatures if an outside witness has given none lately. They aren't log entries.
+    async fn probe_witnesses(&self) {
+        let checkpoints = &self.0.parts.checkpoints;
+        let cosigned_at = checkpoints.health().cosigned_at;
+        let is_quiet = |name: &String| {
+            let age = cosigned_at.get(name).and_then(|at| at.elapsed().ok());
+            age.is_none_or(|age| age >= PROBE_INTERVAL)
+        };
+        if self.outside_witnesses().iter().any(is_quiet) {
+            checkpoints.renew(PROBE_INTERVAL.as_secs()).await;
+        }
+    }
+
+    async fn probe_nodes(&self, network: Network) {
+        let Some(pool) = self.0.parts.nodes.pool(network) else { return };
+        let mut requests = Vec::new();
+        for client in pool.nodes() {
+            requests.push(timeout(PROBE_TIMEOUT, with_priority(client.tip())));
+        }
+        let tips = join_all(requests).await.into_iter();
+        let heights: Vec<_> = tips.map(|tip| Some(tip.ok()?.ok()?.height)).collect();
+        let best = heights.iter().flatten().max().copied();
+        for (index, height) in heights.into_iter().enumerate() {
+            let Some((height, best)) = height.zip(best) else { continue };
+            let lag = (!network.has_own_node()).then(|| best.saturating_sub(height));
+            let (id, sighting) = node(network, index);
+            self.hear(&id, sighting.at(self.0.parts.bus.now(), None, lag));
+        }
+    }
+
+    /// Returns the alert of a component, if it is down.
+    fn alert(&self, id: &str) -> Option<StateReason> {
+        let sighting = self.roster().get(id).filter(|sighting| sighting.is_down)?.clone();
+        let is_observer = self.0.parts.bus.read(|state| {
+            let governance = state.governance.in_force();
+            governance.is_ok_and(|it| it.observers().any(|it| Some(it.id) == sighting.account))
+        });
+        Some(alert(id, &sighting, is_observer))
+    }
+}
+
+fn alert(id: &str, sighting: &Sighting, is_observer: bool) -> StateReason {
+    let Sighting { kind, name, .. } = sighting;
+    let alert = |reason: Reason| StateReason::new(reason).alert(Role::Administrator);
+    let signer = id.strip_prefix(SIGNER_PREFIX).and_then(|id| id.parse::<SignerId>().ok());
+    if let Some(signer) = signer {
+        return alert(reasons::component_signer_down(signer))
+            .shared_across_jobs(SignerHealth::NAME, signer.to_string());
+    }
+    let unreachable = alert(reasons::component_unreachable(&kind.words(), name));
+    match kind {
+        ComponentKind::Signer | ComponentKind::Database => unreachable,
+        ComponentKind::Witness => {
+            unreachable.shared_across_jobs(CHECKPOINTS_JOB, format!("witness {name}"))
+        }
+        ComponentKind::LightningGate | ComponentKind::Node => {
+            let network = name.split(' ').next().unwrap_or(name);
+            unreachable.shared_across_jobs(Blocks::NAME, network)
+        }
+        ComponentKind::PriceFeed => alert(reasons::component_prices_stopped())
+            .shared_across_jobs(Prices::NAME, Prices::SOURCE),
+        ComponentKind::Server
+        | ComponentKind::Standby
+        | ComponentKind::Observer
+        | ComponentKind::Mirror
+        | ComponentKind::ComplianceServer
+        | ComponentKind::AutoApprover => {
+            let silent = alert(reasons::component_silent(&kind.words(), name, id));
+            if is_observer {
+                return silent.shared_across_jobs(Screenings::NAME, OBSERVERS_ALERT);
+            }
+            silent
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use strongroom_commands::{
+        reconciliation::Reconciliation, reserves::Epochs, transfer::Transfers,
+    };
+    use strongroom_domain::UserId;
+    use uuid::Uuid;
+
+    use super::{
+        super::{clients::client, signer_id},
+        *,
+    };
+
+    fn shared(id: &str, sighting: &Sighting, is_observer: bool) -> Option<String> {
+        alert(id, sighting, is_observer).alert.unwrap().shared
+    }
+
+    #[test]
+    fn an_outage_that_other_jobs_report_has_their_subject() {
+        let account = UserId(Uuid::nil());
+        for kind in [ComponentKind::Observer, ComponentKind::ComplianceServer] {
+            assert_eq!(shared("a", &client(kind, account), true).unwrap(), "observers");
+        }
+        assert_eq!(shared("a", &client(ComponentKind::Mirror, account), false), None);
+        for index in [0, 1] {
+            let (id, sighting) = node(Network::LITECOIN, index);
+            assert_eq!(shared(&id, &sighting, false).unwrap(), Network::LITECOIN.to_string());
+        }
+        let (signer, sighting) = (SignerId(Uuid::nil()), Sighting::new(ComponentKind::Signer, "s"));
+        assert_eq!(shared(&signer_id(signer), &sighting, false).unwrap(), signer.to_string());
+    }
+
+    #[test]
+    fn other_jobs_explain_a_shared_alert() {
+        let observed = [Screenings::NAME, Transfers::NAME, Reconciliation::NAME, Epochs::NAME];
+        let others = [Blocks::NAME, CHECKPOINTS_JOB, Prices::NAME, SignerHealth::NAME];
+        assert!(observed.iter().chain(&others).all(|name| *name < Watchdog::NAME));
+    }
+}

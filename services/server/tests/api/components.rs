@@ -1,0 +1,88 @@
+//! Which callers count as components, and how long the server expects them. The timing of alerts is
+//! tested beside the roster, and with real processes in the workspace's `tests`.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use strongroom_api::application::views::{Component, ComponentKind, ComponentState};
+
+use crate::home::{Running, ServerHome};
+
+const FOLLOWER: &str = "strongroom-follower/9.9.9";
+
+/// Waits until `is_done` accepts the components, and returns them.
+async fn await_components(
+    server: &Running,
+    token: &str,
+    mut is_done: impl FnMut(&[Component]) -> bool,
+) -> Vec<Component> {
+    let waiting = async {
+        loop {
+            let body = server.get(token, "/components").await.body;
+            let components: Vec<Component> = serde_json::from_value(body).unwrap();
+            if is_done(&components) {
+                return components;
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_mins(2), waiting).await.unwrap()
+}
+
+fn find(components: &[Component], kind: ComponentKind) -> Option<&Component> {
+    components.iter().find(|component| component.kind == kind)
+}
+
+async fn send(server: &Running, token: &str, method: &str, path: &str, agent: &str) -> u16 {
+    let bearer = format!("Bearer {token}");
+    let headers = [("authorization", bearer.as_str()), ("user-agent", agent)];
+    server.send(method, &format!("/api/v1{path}"), &headers, "").await.status
+}
+
+#[tokio::test]
+async fn a_mirror_is_expected_from_its_first_long_poll_until_it_is_removed() {
+    let home = ServerHome::new();
+    let (eve, kim) = (home.token("eve"), home.token("kim"));
+    let server = home.serve().await;
+    let long_poll = "/log/checkpoint/next?after=1&wait_s=1";
+    // A script, a one-off command, an auditor's copy, and a user who isn't an auto-approver.
+    tokio::join!(
+        send(&server, &eve, "GET", long_poll, "curl/8.0"),
+        send(&server, &eve, "GET", "/log/checkpoint/next?after=1&wait_s=0", FOLLOWER),
+        send(&server, &eve, "GET", "/log/entries?after=0&wait_s=1", FOLLOWER),
+        send(&server, &eve, "GET", "/me", "strongroom-auto-approver/9.9.9"),
+    );
+    let components = await_components(&server, &kim, |_| true).await;
+    assert!(components.iter().all(|component| !component.removable), "{components:?}");
+    assert_eq!(find(&components, ComponentKind::Server).unwrap().state, ComponentState::Up);
+
+    send(&server, &eve, "GET", long_poll, FOLLOWER).await;
+    let components = await_components(&server, &kim, |_| true).await;
+    let mirror = find(&components, ComponentKind::Mirror).unwrap().clone();
+    assert_eq!((mirror.state, mirror.version.as_deref()), (ComponentState::Up, Some("9.9.9")));
+    assert!(mirror.watches_server && mirror.lag.unwrap() > 0, "{mirror:?}");
+    let line = format!("strongroom_component_down{{kind=\"mirror\",name=\"{}\"}} 0\n", mirror.name);
+    assert!(server.metrics().await.contains(&line));
+    assert!(server.raw("/security/components", Some(&kim)).await.text().contains(&mirror.name));
+
+    // Each contact with the database stores the list. The first may have begun too early.
+    let mut contacts = BTreeSet::new();
+    await_components(&server, &kim, |components| {
+        let at = find(components, ComponentKind::Database).unwrap().last_contact_at;
+        contacts.extend(at.filter(|_| at > mirror.last_contact_at));
+        contacts.len() == 2
+    })
+    .await;
+    server.stop().await;
+    let server = home.serve().await;
+    let has_mirror = |components: &[Component]| find(components, ComponentKind::Mirror).is_some();
+    let components = await_components(&server, &kim, has_mirror).await;
+    let awaited = Component { state: ComponentState::Awaited, lag: None, ..mirror.clone() };
+    assert_eq!(find(&components, ComponentKind::Mirror), Some(&awaited));
+
+    let path = format!("/components/{}", mirror.id);
+    assert_eq!(send(&server, &eve, "DELETE", &path, "").await, 403);
+    assert_eq!(send(&server, &kim, "DELETE", "/components/database", "").await, 400);
+    assert_eq!(send(&server, &kim, "DELETE", &path, "").await, 200);
+    assert_eq!(send(&server, &kim, "DELETE", &path, "").await, 404);
+    server.stop().await;
+}

@@ -204,6 +204,7 @@ fn user_change_details(session: &Session, change: &UserChange) -> Vec<String> {
         | UserChange::RemoveKey { user, .. }
         | UserChange::Invite { user, .. } => (Some(*user), None),
         UserChange::RemoveServiceAccount { .. }
+        | UserChange::RenewServiceAccounts { .. }
         | UserChange::ChangeQuorums(_)
         | UserChange::ChangeWitnesses(_)
         | UserChange::ChangeBuilds { .. }

@@ -1,10 +1,11 @@
-//! `strongroom service-account`: proposes to enroll and remove the services that sign their
+//! `strongroom service-account`: proposes to enroll, renew and remove the services that sign their
 //! requests, such as observers, mirrors and the compliance server.
 
-use std::time::SystemTime;
+use std::{collections::BTreeSet, time::SystemTime};
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use clap::{Args, Subcommand};
+use strongroom_api_types::responses::Users;
 use strongroom_domain::{
     IdOrLabel, Timestamp, UserId,
     approval_key::ApprovalKey,
@@ -14,9 +15,18 @@ use strongroom_domain::{
 use strongroom_terminal::{CliOutput, parse_label, parse_role};
 
 use crate::{
-    approvals::approval_key::parse_public_key, governance::enrollment_file::random_user,
+    approvals::approval_key::parse_public_key,
+    display::{joined, short_id},
+    governance::enrollment_file::random_user,
     session::Session,
 };
+
+/// How close to its expiry `renew --expiring` selects a service account, in days.
+const EXPIRING_DAYS: u16 = 30;
+
+fn days_from_now(days: u16) -> Timestamp {
+    Timestamp::from(SystemTime::now()).plus_seconds(u64::from(days) * 86_400)
+}
 
 #[derive(Subcommand)]
 pub(crate) enum ServiceAccountCommand {
@@ -27,6 +37,14 @@ pub(crate) enum ServiceAccountCommand {
     #[command(after_help = "Example:\n  \
         strongroom service-account add --role observer --key PUBLIC_KEY")]
     Add(AddServiceAccount),
+    /// Propose a later expiry for service accounts.
+    ///
+    /// They keep their IDs, keys and API tokens, so nothing has to be restarted. This also revives
+    /// one that has expired.
+    #[command(after_help = "Examples:\n  \
+        strongroom service-account renew 000000b1 000000b2\n  \
+        strongroom service-account renew --expiring")]
+    Renew(RenewServiceAccounts),
     /// Propose to remove a service account.
     #[command(after_help = "Example:\n  strongroom service-account remove 000000b1")]
     Remove {
@@ -58,6 +76,36 @@ pub(crate) struct AddServiceAccount {
     id: Option<UserId>,
 }
 
+#[derive(Args)]
+pub(crate) struct RenewServiceAccounts {
+    /// The service accounts.
+    #[arg(value_name = "SERVICE_ACCOUNT", required_unless_present = "expiring")]
+    service_accounts: Vec<IdOrLabel>,
+    /// Renew all that expire within 30 days or have expired, except suspended ones.
+    #[arg(long, conflicts_with = "service_accounts")]
+    expiring: bool,
+    /// The number of days from now after which they expire.
+    #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(u16).range(1..))]
+    days: u16,
+}
+
+impl RenewServiceAccounts {
+    fn selected(&self, session: &Session) -> Result<BTreeSet<UserId>> {
+        if !self.expiring {
+            return self.service_accounts.iter().map(|named| session.find_user(named)).collect();
+        }
+        let soon = days_from_now(EXPIRING_DAYS);
+        let accounts = session.get::<Users>("/users")?.service_accounts.into_iter();
+        let expiring = accounts.filter(|account| !account.suspended && account.expires_at <= soon);
+        let ids: BTreeSet<_> = expiring.map(|account| account.service_account).collect();
+        ensure!(
+            !ids.is_empty(),
+            "no service account needs renewal within {EXPIRING_DAYS} days: see `strongroom user list`"
+        );
+        Ok(ids)
+    }
+}
+
 impl ServiceAccountCommand {
     pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
         let (change, action) = match self {
@@ -66,6 +114,13 @@ impl ServiceAccountCommand {
                 let action =
                     format!("enroll the service account {} for {} days", account.id, add.days);
                 (UserChange::EnrollServiceAccount(account), action)
+            }
+            Self::Renew(renew) => {
+                let service_accounts = renew.selected(session)?;
+                let names = joined(service_accounts.iter().copied().map(short_id));
+                let action = format!("renew {names} for {} days", renew.days);
+                let expires_at = days_from_now(renew.days);
+                (UserChange::RenewServiceAccounts { service_accounts, expires_at }, action)
             }
             Self::Remove { service_account } => {
                 let action = format!("remove the service account {service_account}");
@@ -82,14 +137,13 @@ impl AddServiceAccount {
         let ApprovalKey::Ed25519 { key } = &self.key else {
             bail!("a service account needs an Ed25519 key, which has 64 hex digits");
         };
-        let now = Timestamp::from(SystemTime::now());
         Ok(ServiceAccount {
             id: self.id.unwrap_or_else(random_user),
             key: key.clone(),
             roles: self.roles.iter().copied().collect(),
             scopes: self.scopes.iter().cloned().collect(),
             networks: self.networks.clone(),
-            expires_at: now.plus_seconds(u64::from(self.days) * 86_400),
+            expires_at: days_from_now(self.days),
         })
     }
 }

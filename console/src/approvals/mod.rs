@@ -101,6 +101,11 @@ fn changed_rights(context: &PageContext, proposal: &ProposalRow) -> Vec<(&'stati
         UserChange::Enroll(User { roles, groups, .. })
         | UserChange::ChangeRights { roles, groups, .. } => (roles, Some(groups)),
         UserChange::EnrollServiceAccount(ServiceAccount { roles, .. }) => (roles, None),
+        UserChange::RenewServiceAccounts { service_accounts, expires_at } => {
+            facts.extend(service_accounts.iter().map(|id| ("Service account", context.name(*id))));
+            facts.push(("Valid until", format!("{:.10}", expires_at.to_string())));
+            return facts;
+        }
         UserChange::Remove { .. }
         | UserChange::AddKey { .. }
         | UserChange::RemoveKey { .. }

@@ -38,6 +38,7 @@ const TITLES: &[(SecurityEventKind, &str)] = &[
     (SecurityEventKind::Remove, "User removed"),
     (SecurityEventKind::RemoveKey, "Approval key removed"),
     (SecurityEventKind::RemoveServiceAccount, "Service account removed"),
+    (SecurityEventKind::RenewServiceAccounts, "Service accounts renewed"),
     (SecurityEventKind::SignerRefused, "Signer refused to sign"),
 ];
 

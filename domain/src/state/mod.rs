@@ -343,8 +343,11 @@ impl State {
         }
         match (stream, event) {
             (Stream::Governance, Event::Governance(event)) => {
-                self.reconciliation.attestations.discard_all();
-                self.reconciliation.scans.discard_latest();
+                // A renewal doesn't change whose signatures count, so no deposit has to wait for it.
+                if !event.is_renewal() {
+                    self.reconciliation.attestations.discard_all();
+                    self.reconciliation.scans.discard_latest();
+                }
                 let gates_before = self.gates_of_attempts();
                 self.governance.evolve(event, time)?;
                 self.track_replaced_gates(gates_before);

@@ -233,6 +233,20 @@ fn golden_approval_messages_about_users_name_them_and_their_rights() {
     }
 }
 
+/// Returns a ledger with observers, and the renewal of two of them.
+pub(crate) fn renewal() -> (TestLedger, Subject) {
+    use strongroom_domain_testkit::observers::{FIRST, SECOND};
+    let expires_at = "2028-01-01T00:00:00.000000Z".parse().unwrap();
+    let change = crate::governance::renew(&[FIRST, SECOND], expires_at);
+    (crate::observers::observed_ledger(), change.into())
+}
+
+#[test]
+fn golden_approval_message_for_a_renewal_shows_each_service_account() {
+    let (mut ledger, subject) = renewal();
+    same_text("approve-renew-service-accounts.v1.txt", &propose_and_render(&mut ledger, subject));
+}
+
 #[test]
 fn golden_approval_messages_for_releases_name_what_was_stopped() {
     let mut ledger = TestLedger::with_officers();

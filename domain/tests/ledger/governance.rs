@@ -12,7 +12,7 @@ use crate::{institution::*, ledger::*, names::*};
 use p256::ecdsa::{Signature, signature::Signer as _};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    Amount, Bytes, Command, Digest, ErrorCode, Event, ProposalId, UserId,
+    Amount, Bytes, Command, Digest, ErrorCode, Event, ProposalId, Timestamp, UserId,
     approval_key::{ApprovalKey, VoteEvidence},
     approval_message::Vote,
     can_vote,
@@ -178,6 +178,41 @@ fn a_quorum_changes_users_rights() {
     apply_user_change(&mut ledger, 8, UserChange::Remove { user: EVA });
     assert!(!active_governance(&ledger).users.contains_key(&EVA));
     assert_eq!(ledger.state.proposals[&proposal_id(8)].name(), "fulfilled");
+}
+
+/// Builds the renewal of `ids` until `expires_at`.
+pub(crate) fn renew(ids: &[UserId], expires_at: Timestamp) -> UserChange {
+    UserChange::RenewServiceAccounts { service_accounts: ids.iter().copied().collect(), expires_at }
+}
+
+#[test]
+fn a_renewal_changes_only_the_expiry_even_after_it_has_passed() {
+    let mut ledger = TestLedger::with_officers();
+    let expires_at = ledger.now.plus_seconds(60);
+    let accounts = [BOT, EVA].map(|id| ServiceAccount {
+        expires_at,
+        ..strongroom_domain_testkit::observers::service_account(id, &[Role::Viewer], ledger.now)
+    });
+    for (account, n) in accounts.iter().zip(1..) {
+        apply_user_change(&mut ledger, n, UserChange::EnrollServiceAccount(account.clone()));
+    }
+    ledger.wait(120);
+    let later = ledger.now.plus_seconds(86_400);
+    for invalid in [renew(&[], later), renew(&[BOT, ANN], later), renew(&[BOT], expires_at)] {
+        refused(&ledger, invalid, ErrorCode::UserChange);
+    }
+    apply_user_change(&mut ledger, 3, renew(&[BOT, EVA], later));
+    let governance = active_governance(&ledger);
+    for account in accounts {
+        let id = account.id;
+        assert_eq!(
+            governance.service_accounts[&id],
+            ServiceAccount { expires_at: later, ..account }
+        );
+        assert!(governance.service_accounts_since[&id] > expires_at);
+    }
+    apply_user_change(&mut ledger, 4, UserChange::RemoveServiceAccount { service_account: BOT });
+    assert!(!active_governance(&ledger).service_accounts_since.contains_key(&BOT));
 }
 
 #[test]

@@ -36,6 +36,9 @@ static SAMPLES: LazyLock<Vec<Sample>> = LazyLock::new(|| {
         ledger.execute(propose(&ledger, n, Subject::Users(change))).unwrap();
     }
     logs.push(ledger.history);
+    let (mut ledger, renewal) = crate::approval_messages::renewal();
+    ledger.execute(propose(&ledger, 1, renewal)).unwrap();
+    logs.push(ledger.history);
     let mut shapes = BTreeSet::new();
     let mut samples = Vec::new();
     for log in logs {

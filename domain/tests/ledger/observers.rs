@@ -16,7 +16,7 @@ use crate::{
     commands::*,
     genesis::*,
     golden::same_text,
-    governance::{apply_user_change, proposal_id, propose},
+    governance::{apply_user_change, proposal_id, propose, renew},
     institution::*,
     ledger::*,
     names::*,
@@ -155,6 +155,7 @@ impl Waiting {
 /// attestations.
 fn check_requires_attestations(waiting: Waiting) -> TestLedger {
     check_removed_observer(waiting.clone());
+    check_renewed_observers(waiting.clone());
     check_officers(waiting.clone());
     let ledger = check_two_observers(waiting);
     assert_eq!(attested_facts(&ledger), [], "the step consumes the attestations");
@@ -190,6 +191,16 @@ fn check_removed_observer(mut waiting: Waiting) {
     waiting.ledger.refused(Command::Observe(too_late), ErrorCode::RoleMissing);
     waiting.assert_blocked();
     waiting.attest_by(&[THIRD]);
+    waiting.assert_proceeds();
+}
+
+/// Checks that attestations and scans still count after the observers are renewed.
+fn check_renewed_observers(mut waiting: Waiting) {
+    waiting.attest_by(&[FIRST, SECOND]);
+    let before = waiting.ledger.state.reconciliation.clone();
+    let renewal = renew(&[FIRST, SECOND], "2100-01-01T00:00:00.000000Z".parse().unwrap());
+    apply_user_change(&mut waiting.ledger, OTHER_PROPOSAL, renewal);
+    assert_eq!(waiting.ledger.state.reconciliation, before);
     waiting.assert_proceeds();
 }
 

@@ -201,6 +201,20 @@ fn a_change_that_extends_trust_waits_and_can_be_vetoed() {
     }
 }
 
+/// An expired observer stops deposits, so its renewal must not wait.
+#[test]
+fn a_renewal_takes_effect_at_once() {
+    let mut ledger = mainnet();
+    ledger.run(propose(&ledger, 1, service(&ledger, Role::Observer).into()));
+    ledger.approve(proposal_id(1), &[ANN, BEN]);
+    ledger.wait(VETO_S);
+    ledger.run(enact(1));
+    let later = ledger.now.plus_seconds(10 * VETO_S);
+    ledger.run(propose(&ledger, 2, crate::governance::renew(&[PUPPET], later).into()));
+    ledger.approve(proposal_id(2), &[ANN, BEN]);
+    assert_eq!(in_force(&ledger).service_accounts[&PUPPET].expires_at, later);
+}
+
 #[test]
 fn removals_and_restrictions_take_effect_at_once() {
     let start = mainnet();

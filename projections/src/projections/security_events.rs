@@ -107,7 +107,9 @@ fn governance(
             let user = changed.change.user();
             let granted = rights(rows, &changed.change)?;
             // The other changes concern the quorums, witnesses and keys that protect everything else.
-            let severity = if user.is_some() { Severity::Medium } else { Severity::High };
+            let is_routine =
+                user.is_some() || matches!(changed.change, UserChange::RenewServiceAccounts { .. });
+            let severity = if is_routine { Severity::Medium } else { Severity::High };
             let cells = cells!(SecurityEventRow {
                 user,
                 proposal: Some(changed.proposal),
@@ -181,6 +183,7 @@ const fn user_change_kind(change: &UserChange) -> Kind {
         UserChange::Invite { .. } => Kind::Invite,
         UserChange::EnrollServiceAccount(_) => Kind::EnrollServiceAccount,
         UserChange::RemoveServiceAccount { .. } => Kind::RemoveServiceAccount,
+        UserChange::RenewServiceAccounts { .. } => Kind::RenewServiceAccounts,
         UserChange::ChangeQuorums(_) => Kind::ChangeQuorums,
         UserChange::ChangeWitnesses(_) => Kind::ChangeWitnesses,
         UserChange::ChangeBuilds { .. } => Kind::ChangeBuilds,

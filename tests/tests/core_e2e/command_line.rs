@@ -338,6 +338,7 @@ fn governance_changes_need_no_json() {
     ]);
     let observer = &word_after(&printed, "service account ")[28..];
     assert!(operator.run(&["user", "list"]).contains("observer"));
+    operator.enact(&["service-account", "renew", observer, "--days", "730"]);
     operator.enact(&["service-account", "remove", observer]);
 
     let (lost, replacement) = (new_key("lost"), new_key("replacement"));

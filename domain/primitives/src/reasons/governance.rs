@@ -1,6 +1,6 @@
 //! Why a governance configuration, a change to it, or a rollback is refused.
 
-use crate::{Digest, LogId, Position, Reason, SignerId, UserId, Role, Label, TimeSpan};
+use crate::{Digest, LogId, Position, Reason, SignerId, UserId, Role, Label, TimeSpan, Timestamp};
 
 crate::define_reasons! {
     log_not_initialized() =
@@ -39,6 +39,11 @@ crate::define_reasons! {
         next "Create one with a new secret";
     service_account_not_enrolled(service_account: UserId) =
         "service account {service_account} is not enrolled";
+    renewal_empty() =
+        "a renewal must name at least one service account";
+    renewal_not_later(service_account: UserId, expires_at: Timestamp) =
+        "service account {service_account} is already valid until {expires_at}",
+        next "Choose a later expiry";
     quorums_unchanged() =
         "these quorums are already in force";
     witnesses_unchanged() =

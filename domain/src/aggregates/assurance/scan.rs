@@ -115,7 +115,7 @@ impl Scans {
     }
 
     /// Returns each author's latest scan of `network`, with the last entry that it was compared
-    /// with. A governance change discards them.
+    /// with. Any governance change but a renewal discards them.
     pub fn latest(&self, network: Network) -> impl Iterator<Item = (ObservedBy, &Scan, Position)> {
         let here = self.latest.iter().filter(move |((on, _), _)| *on == network);
         here.map(|((_, author), (scan, log))| (*author, scan, *log))

@@ -11,7 +11,7 @@ use crate::aggregates::approvals::approval_key::ApprovalKey;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_primitives::{
-    Bytes, Digest, ErrorCode, Label, Reason, Refusal, Role, UserId, reasons,
+    Bytes, Digest, ErrorCode, Label, Reason, Refusal, Role, Timestamp, UserId, reasons,
 };
 
 /// A change to the governance configuration. Despite the name, it also covers service accounts,
@@ -63,6 +63,14 @@ pub enum UserChange {
         /// The service account to remove.
         service_account: UserId,
     },
+    /// Moves the expiry of service accounts to a later time, even if they have expired. Their IDs,
+    /// keys and rights don't change, and a suspension stays in force.
+    RenewServiceAccounts {
+        /// The service accounts to renew. At least one.
+        service_accounts: BTreeSet<UserId>,
+        /// Their new expiry, which must be later than that of each of them.
+        expires_at: Timestamp,
+    },
     /// Replaces the quorums that approve governance changes.
     ChangeQuorums(GovernanceQuorums),
     /// Replaces the outside witnesses and the maximum age of cosignatures.
@@ -108,6 +116,7 @@ impl UserChange {
             Self::Invite { .. } => "invite",
             Self::EnrollServiceAccount(_) => "enroll_service_account",
             Self::RemoveServiceAccount { .. } => "remove_service_account",
+            Self::RenewServiceAccounts { .. } => "renew_service_accounts",
             Self::ChangeQuorums(_) => "change_quorums",
             Self::ChangeWitnesses(_) => "change_witnesses",
             Self::ChangeBuilds { .. } => "change_builds",
@@ -117,7 +126,8 @@ impl UserChange {
         }
     }
 
-    /// Returns the user or service account that the change affects, if any.
+    /// Returns the user or service account that the change affects, unless it can affect several
+    /// or none.
     pub const fn user(&self) -> Option<UserId> {
         match self {
             Self::Enroll(User { id: user, .. })
@@ -128,7 +138,8 @@ impl UserChange {
             | Self::RemoveKey { user, .. }
             | Self::Invite { user, .. }
             | Self::RemoveServiceAccount { service_account: user } => Some(*user),
-            Self::ChangeQuorums(_)
+            Self::RenewServiceAccounts { .. }
+            | Self::ChangeQuorums(_)
             | Self::ChangeWitnesses(_)
             | Self::ChangeBuilds { .. }
             | Self::ChangeApprovalOrigins { .. }
@@ -204,10 +215,10 @@ impl ActiveGovernance {
                 self.service_accounts.insert(service_account.id, service_account.clone());
             }
             UserChange::RemoveServiceAccount { service_account } => {
-                if self.service_accounts.remove(service_account).is_none() {
-                    return refuse(reasons::service_account_not_enrolled(*service_account));
-                }
-                self.suspensions.lift(*service_account);
+                self.remove_service_account(*service_account)?;
+            }
+            UserChange::RenewServiceAccounts { service_accounts, expires_at } => {
+                self.renew(service_accounts, *expires_at)?;
             }
             UserChange::ChangeQuorums(quorums) if self.quorums == *quorums => {
                 return refuse(reasons::quorums_unchanged());

@@ -87,3 +87,13 @@ events! {
         pub signatures: Vec<RollbackSignature>,
     }
 }
+
+impl GovernanceEvent {
+    /// Whether the event only renews service accounts.
+    pub(crate) const fn is_renewal(&self) -> bool {
+        matches!(
+            self,
+            Self::UsersChanged(UsersChanged { change: UserChange::RenewServiceAccounts { .. }, .. })
+        )
+    }
+}

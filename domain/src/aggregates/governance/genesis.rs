@@ -147,6 +147,7 @@ impl From<&GovernanceConfig> for ActiveGovernance {
             earlier_veto_periods_s: BTreeSet::new(),
             policy: governance.policy.clone(),
             destinations_since: since,
+            service_accounts_since: BTreeMap::new(),
             witnessing: governance.witnessing.clone(),
             rollbacks: 0,
         }

@@ -72,6 +72,10 @@ pub struct ActiveGovernance {
     pub users: BTreeMap<UserId, User>,
     /// The enrolled service accounts. Their IDs never collide with those of `users`.
     pub service_accounts: BTreeMap<UserId, ServiceAccount>,
+    /// When each service account was enrolled or last renewed, unless that was at genesis. No rule
+    /// reads it: it tells alerts how long the account's lifetime is.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub service_accounts_since: BTreeMap<UserId, Timestamp>,
     /// The users and service accounts that a security officer has suspended. They stay enrolled.
     pub suspensions: Suspensions,
     /// The enrolled signers. Retired ones are removed.
@@ -318,6 +322,7 @@ impl Aggregate for Governance {
             }
             (Some(governance), GovernanceEvent::UsersChanged(changed)) => {
                 governance.change(&changed.change).map_err(|_| corrupt())?;
+                governance.date_service_accounts(&changed.change, time);
             }
             (Some(governance), GovernanceEvent::UserSuspended(suspended)) => {
                 governance.suspensions.impose(suspended, time);

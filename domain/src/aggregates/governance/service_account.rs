@@ -4,7 +4,7 @@
 //! compliance server and observers are service accounts that also sign what they submit to the log,
 //! with a [`ServiceAccountSignature`].
 
-use super::{ActiveGovernance, invalid};
+use super::{ActiveGovernance, UserChange, invalid};
 use crate::aggregates::approvals::signature;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, net::IpAddr};
@@ -59,6 +59,47 @@ impl ActiveGovernance {
         self.service_accounts
             .values()
             .filter(|service_account| service_account.roles.contains(&Role::Observer))
+    }
+
+    /// Moves the expiry of each of `ids` to `expires_at`, which must be later.
+    pub(super) fn renew(
+        &mut self,
+        ids: &BTreeSet<UserId>,
+        expires_at: Timestamp,
+    ) -> Result<(), Refusal> {
+        if ids.is_empty() {
+            return ErrorCode::UserChange.refuse(reasons::renewal_empty());
+        }
+        for id in ids {
+            let Some(account) = self.service_accounts.get_mut(id) else {
+                return ErrorCode::UserChange.refuse(reasons::service_account_not_enrolled(*id));
+            };
+            if expires_at <= account.expires_at {
+                return ErrorCode::UserChange
+                    .refuse(reasons::renewal_not_later(*id, account.expires_at));
+            }
+            account.expires_at = expires_at;
+        }
+        Ok(())
+    }
+
+    pub(super) fn remove_service_account(&mut self, id: UserId) -> Result<(), Refusal> {
+        if self.service_accounts.remove(&id).is_none() {
+            return ErrorCode::UserChange.refuse(reasons::service_account_not_enrolled(id));
+        }
+        self.service_accounts_since.remove(&id);
+        self.suspensions.lift(id);
+        Ok(())
+    }
+
+    /// Records `time` as the start of the lifetime of each service account that `change` has
+    /// enrolled or renewed.
+    pub(super) fn date_service_accounts(&mut self, change: &UserChange, time: Timestamp) {
+        if let UserChange::EnrollServiceAccount(account) = change {
+            self.service_accounts_since.insert(account.id, time);
+        } else if let UserChange::RenewServiceAccounts { service_accounts, .. } = change {
+            self.service_accounts_since.extend(service_accounts.iter().map(|id| (*id, time)));
+        }
     }
 
     /// Verifies that an enrolled compliance server signed `text`.

@@ -124,8 +124,10 @@ impl UserChange {
             }
             Self::AddKey { .. } | Self::ChangeProtocolVersion { .. } => true,
             // These don't change what signers accept: signers rely on neither sign-in sessions nor
-            // the log's keys, and each signer reports its own build.
+            // the log's keys, they ignore a service account's expiry, and each signer reports its
+            // own build.
             Self::Invite { .. }
+            | Self::RenewServiceAccounts { .. }
             | Self::ChangeLogKeys { .. }
             | Self::ChangeBuilds { .. }
             | Self::Remove { .. }

@@ -10,7 +10,7 @@ use crate::aggregates::{
     governance::{ActiveGovernance, Command, ServiceAccount, UserChange, UsersChanged},
 };
 use std::collections::{BTreeMap, BTreeSet};
-use strongroom_primitives::{Bytes, Digest, Label, UserId};
+use strongroom_primitives::{Bytes, Digest, Label, Timestamp, UserId};
 
 impl ProposalAction for UserChange {
     fn needs_veto_period(&self, state: &State) -> bool {
@@ -82,6 +82,9 @@ fn describe(state: &State, governance: &ActiveGovernance, change: &UserChange) -
                     .unwrap_or_default(),
             )
         }
+        UserChange::RenewServiceAccounts { service_accounts, expires_at } => {
+            describe_renewal(governance, service_accounts, *expires_at)
+        }
         UserChange::ChangeQuorums(next) => {
             before_and_after("CHANGE WHO MUST APPROVE", quorums(&governance.quorums), quorums(next))
         }
@@ -107,6 +110,28 @@ fn describe(state: &State, governance: &ActiveGovernance, change: &UserChange) -
 
 fn before_and_after(title: &'static str, before: Message, after: Message) -> Message {
     Message::default().line(title).line("today:").and(before).line("from then on:").and(after)
+}
+
+/// Shows the new expiry, and each service account as it is today.
+fn describe_renewal(
+    governance: &ActiveGovernance,
+    ids: &BTreeSet<UserId>,
+    expires_at: Timestamp,
+) -> Message {
+    let mut message = Message::default()
+        .field("RENEW", phrase!("these service accounts until {}", expires_at))
+        .line("today:");
+    for id in ids {
+        let unknown =
+            || Message::default().line(phrase!("service account {}, which is not enrolled", id));
+        let is_suspended = governance.suspensions.get(*id).is_some();
+        message = message
+            .and(governance.service_accounts.get(id).map_or_else(unknown, describe_service_account))
+            .lines(is_suspended.then_some("  suspended, which the renewal doesn't change"));
+    }
+    message
+        .line("Their keys and rights stay the same, and any that has expired works again.")
+        .line("Reject if one is no longer needed, or if its key may have leaked.")
 }
 
 /// Shows both lists, and warns about approvers who would be left without a usable key.

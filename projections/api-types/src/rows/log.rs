@@ -148,6 +148,7 @@ one_of! {
         Invite = "invite",
         EnrollServiceAccount = "enroll_service_account",
         RemoveServiceAccount = "remove_service_account",
+        RenewServiceAccounts = "renew_service_accounts",
         ChangeQuorums = "change_quorums",
         ChangeWitnesses = "change_witnesses",
         ChangeBuilds = "change_builds",

@@ -96,6 +96,7 @@ fn signed(opened: &Opened, n: u128, vote: Vote) -> VerifiedVote {
             policy_delay_s: 0,
         },
         destinations_since: BTreeMap::new(),
+        service_accounts_since: BTreeMap::new(),
         policy: Policy {
             version: 1,
             destinations: Vec::new(),

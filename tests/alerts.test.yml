@@ -81,6 +81,24 @@ tests:
       - {series: 'strongroom_alerts_open{task="signers"}', values: '0x20'}
     promql_expr_test:
       - {expr: *firing, eval_time: 11m, exp_samples: [{labels: '{alertname="StrongroomAlert", task="webhooks"}', value: 1}]}
+  - name: an account has a month left, a certificate a day, and a price is fresh
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_active', values: '1x1440'}
+      - {series: 'strongroom_alerts_open{task="expiry"}', values: '2x20'}
+      - {series: 'strongroom_expiry_due{kind="service_account", id="a"}', values: '1x20'}
+      - {series: 'strongroom_expiry_timestamp_seconds{kind="service_account", id="a"}', values: '2500000x20'}
+      - {series: 'strongroom_expiry_due{kind="certificate", id="b"}', values: '1x20'}
+      - {series: 'strongroom_expiry_timestamp_seconds{kind="certificate", id="b"}', values: '86400x20'}
+      - {series: 'strongroom_expiry_due{kind="price", id="c"}', values: '0x20'}
+      - {series: 'strongroom_expiry_timestamp_seconds{kind="price", id="c"}', values: '1800+60x20'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 11m
+        exp_samples:
+          - {labels: '{alertname="StrongroomRenewalDue", kind="service_account", id="a"}', value: 1}
+          - {labels: '{alertname="StrongroomRenewalDue", kind="certificate", id="b"}', value: 1}
+          - {labels: '{alertname="StrongroomExpiryImminent", kind="certificate", id="b"}', value: 1}
   - name: a node loses its peers
     interval: 1m
     input_series:

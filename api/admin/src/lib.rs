@@ -16,17 +16,21 @@
 //!
 //! # Where to start
 //!
-//! - [`TokenCommand`]: creates, lists and revokes the API tokens of a [`TokenHost`].
+//! - [`TokenCommand`]: creates, lists, rotates and revokes the API tokens of a [`TokenHost`].
+//! - [`check_expiry`]: reports what is due for renewal.
 //! - [`LogDirectory`]: the users, wallets, clients and labels that a log contains.
 //! - [`OutputFile`]: a command's output, created before the command drops its privileges.
 
+mod expiry;
 mod log_directory;
 mod output_file;
 mod reasons;
 mod token;
 
+pub use expiry::check_expiry;
 pub use log_directory::LogDirectory;
 pub use output_file::OutputFile;
 pub use token::{
-    DEFAULT_LIFETIME_DAYS, TokenCommand, TokenCreate, TokenHost, days_from_now, user_name,
+    DEFAULT_LIFETIME_DAYS, TokenCommand, TokenCreate, TokenHost, TokenRotate, days_from_now,
+    user_name,
 };

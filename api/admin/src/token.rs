@@ -7,12 +7,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, bail};
 use clap::{Args, Subcommand};
 use ipnet::IpNet;
 use serde_json::json;
 use strongroom_api::{
-    access::{ApiTokenScope, ApiTokens, Grant, ListedToken, network},
+    access::{ApiTokenError, ApiTokenScope, ApiTokens, Grant, ListedToken, TokenRecord, network},
     names::{self, UserNames},
     rest::AccessLog,
 };
@@ -60,6 +60,11 @@ pub enum TokenCommand<H: TokenHost> {
     /// Create an API token for a user or service account.
     #[command(after_help = example::<H>("create --user anna --role initiator --out anna.token"))]
     Create(TokenCreate<H>),
+    /// Replace an API token with a new one that has the same rights.
+    ///
+    /// The old one keeps working while you deploy the new one. If it has leaked, revoke it instead.
+    #[command(after_help = example::<H>("rotate 11900205f89e86f4 --out new.token"))]
+    Rotate(TokenRotate<H>),
     /// Revoke an API token, with immediate effect.
     #[command(after_help = example::<H>("revoke 11900205f89e86f4"))]
     Revoke {
@@ -112,11 +117,32 @@ pub struct TokenCreate<H: TokenHost> {
     out: PathBuf,
 }
 
+/// The options of `api-token rotate`.
+#[derive(Args)]
+pub struct TokenRotate<H: TokenHost> {
+    #[command(flatten)]
+    config: H,
+    /// The old token's ID: the part between the underscores. It may have expired.
+    token: String,
+    /// The number of days after which the new token expires. Default: the old token's whole
+    /// lifetime, or 365 if it has no expiry.
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
+    days: Option<u16>,
+    /// The number of days for which the old token keeps working, unless it expires earlier.
+    #[arg(long, value_name = "DAYS", default_value_t = 7)]
+    overlap_days: u16,
+    /// Where to write the new token: a new file, with mode 0600. `-` prints it instead, for a
+    /// command that runs in a container.
+    #[arg(long)]
+    out: PathBuf,
+}
+
 impl<H: TokenHost> TokenCommand<H> {
     /// Runs the command. Must not be called from async code.
     pub fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
             Self::Create(create) => create.run(stdout),
+            Self::Rotate(rotate) => rotate.run(stdout),
             Self::Revoke { config, token } => {
                 let config = config.load()?;
                 wait_for(async {
@@ -158,6 +184,8 @@ fn token_table(tokens: &[ListedToken], names: &UserNames) -> Table {
             (None, Some(at)) => format!("valid until {:.10}", at.to_string()),
             (None, None) => "valid until revoked".to_owned(),
         };
+        let successor = record.replaced_by.iter().map(|id| format!("replaced by {id}"));
+        let state = [state].into_iter().chain(successor).collect::<Vec<_>>().join(", ");
         let roles: Vec<_> = roles.iter().map(|role| role.name()).collect();
         let clients =
             bounds.clients.as_ref().map_or_else(|| "all".to_owned(), |ids| ids.len().to_string());
@@ -169,15 +197,9 @@ fn token_table(tokens: &[ListedToken], names: &UserNames) -> Table {
 
 impl<H: TokenHost> TokenCreate<H> {
     fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
-        let is_printed = self.out == Path::new("-");
-        let out = (!is_printed).then(|| OutputFile::create(&self.out)).transpose()?;
-        let deliver = |line: &[u8]| {
-            let Some(out) = out else {
-                let secret = str::from_utf8(line)?.trim_end();
-                return stdout.report(&json!({ "secret": secret }), secret);
-            };
-            out.write(line)
-        };
+        let out = create_output(&self.out)?;
+        let is_printed = out.is_none();
+        let deliver = |line: &[u8]| deliver(out, line, stdout);
         let config = self.config.load()?;
         let access_log = AccessLog::open(H::access_log(&config), &[])?;
         let directory = H::directory(&config)?;
@@ -226,6 +248,76 @@ impl<H: TokenHost> TokenCreate<H> {
             bounds: ApiTokenScope { clients, networks: self.networks.clone(), expires_at },
         })
     }
+}
+
+impl<H: TokenHost> TokenRotate<H> {
+    fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
+        let out = create_output(&self.out)?;
+        let is_printed = out.is_none();
+        let deliver = |line: &[u8]| deliver(out, line, stdout);
+        let config = self.config.load()?;
+        let access_log = AccessLog::open(H::access_log(&config), &[])?;
+        let directory = H::directory(&config)?;
+        let old = self.token.as_str();
+        let (id, until) = wait_for(async {
+            let tokens = ApiTokens(H::state(&config).await?);
+            let record = tokens.unrevoked(old).await?;
+            let record = record.ok_or_else(|| ApiTokenError::Unknown(old.to_owned()))?;
+            let grant = self.successor(&record)?;
+            if let Some(directory) = &directory {
+                check_roles(&directory.governance, grant.user, &grant.roles)?;
+            }
+            let id = hand_out(&tokens, grant, record.name, deliver).await?;
+            access_log.record_token("token_created", id.as_str());
+            // Last, so that a crash leaves the old token untouched, and its alert open.
+            let until = tokens.retire(old, &id, days_from_now(self.overlap_days)).await;
+            let until =
+                until.with_context(|| format!("issued API token {id}, but {old} is unchanged"))?;
+            Ok((id, until))
+        })?;
+        access_log.record_token("token_rotated", old);
+        let time = format!("{:.16} UTC", until.to_string().replace('T', " "));
+        let overlap = format!("The old token, {old}, is valid until {time}.");
+        if is_printed {
+            stdout.hint(overlap);
+            return Ok(());
+        }
+        let result = json!({
+            "token": id.as_str(), "file": self.out, "replaces": old, "overlap_ends_at": until,
+        });
+        let file = self.out.display();
+        stdout.report(&result, format_args!("Wrote API token {id} to {file}. {overlap}"))
+    }
+
+    /// Returns the grant of the token that replaces `old`.
+    fn successor(&self, old: &TokenRecord) -> Result<Grant> {
+        if let Some(successor) = &old.replaced_by {
+            bail!("API token {} was already replaced: rotate {successor} instead", self.token);
+        }
+        let same_lifetime = old.grant.bounds.expires_at.map(|end| {
+            let lifetime = end.micros().saturating_sub(old.issued_at.micros());
+            clock::now().plus_seconds(lifetime.div_ceil(1_000_000))
+        });
+        let expires_at = self.days.map(days_from_now).or(same_lifetime);
+        let mut grant = old.grant.clone();
+        grant.bounds.expires_at =
+            Some(expires_at.unwrap_or_else(|| days_from_now(DEFAULT_LIFETIME_DAYS)));
+        Ok(grant)
+    }
+}
+
+/// Creates the file for a new token, or returns `None` if the token is to be printed.
+fn create_output(path: &Path) -> Result<Option<OutputFile>> {
+    (path != Path::new("-")).then(|| OutputFile::create(path)).transpose()
+}
+
+/// Writes a new token to its file, or else prints it.
+fn deliver(out: Option<OutputFile>, line: &[u8], stdout: &mut CliOutput<'_>) -> Result<()> {
+    let Some(out) = out else {
+        let secret = str::from_utf8(line)?.trim_end();
+        return stdout.report(&json!({ "secret": secret }), secret);
+    };
+    out.write(line)
 }
 
 /// Fails if the user lacks one of the roles. The host checks roles on every request, so this only

@@ -6,6 +6,7 @@
 
 mod credentials;
 mod events;
+mod expiry;
 mod network;
 mod nonce;
 mod tokens;
@@ -17,6 +18,7 @@ pub use events::{
     AUTHENTICATION_JOB, AUTHENTICATION_RETENTION_DAYS, AuthenticationEvent,
     AuthenticationEventKind, AuthenticationLog, CredentialUse, MonitorItem, Threat,
 };
+pub use expiry::token_lifetimes;
 pub use network::{IpRangeError, allows, network, network_of};
 pub use nonce::Nonces;
 pub use tokens::{ApiTokenError, ApiTokenScope, ApiTokens, Grant, ListedToken, TokenRecord};

@@ -102,3 +102,30 @@ fn a_network_has_one_spelling_and_an_address_one_family() {
     }
     assert!(allows(&[], "11.0.0.1".parse().unwrap()));
 }
+
+#[tokio::test]
+async fn only_tokens_in_use_are_watched_for_expiry() {
+    use strongroom_domain_testkit::{ledger::TestLedger, names::ANN};
+    let directory = tempfile::tempdir().unwrap();
+    let tokens = ApiTokens(crate::test_state(directory.path()).await.0);
+    let expires_at = NOW.plus_seconds(60);
+    let issue = async |user, expires_at| {
+        let bounds = ApiTokenScope { expires_at, ..ApiTokenScope::default() };
+        tokens.issue(Grant { user, bounds, ..grant() }, None, NOW).await.unwrap().1
+    };
+    let in_use = issue(ANN, Some(expires_at)).await;
+    let _endless = issue(ANN, None).await;
+    let _of_a_former_user = issue(UserId(Uuid::max()), Some(expires_at)).await;
+    let revoked = issue(ANN, Some(expires_at)).await;
+    tokens.revoke(revoked.as_str(), NOW).await.unwrap();
+    tokens.retire(revoked.as_str(), &in_use, NOW).await.unwrap_err();
+    let rotated = issue(ANN, Some(expires_at)).await;
+    let until = tokens.retire(rotated.as_str(), &in_use, NOW.plus_seconds(3600)).await.unwrap();
+    assert_eq!(until, expires_at, "a rotation must not prolong the old token");
+
+    let ledger = TestLedger::with_officers();
+    let governance = ledger.state.governance.in_force().unwrap();
+    let lifetimes = super::token_lifetimes(&tokens.list().await.unwrap(), governance, "binary");
+    let ids: Vec<_> = lifetimes.iter().map(|lifetime| lifetime.subject.id()).collect();
+    assert_eq!(ids, [in_use.to_string()]);
+}

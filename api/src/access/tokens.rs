@@ -70,6 +70,9 @@ pub struct TokenRecord {
     pub issued_at: Timestamp,
     /// When the token was revoked, if it was.
     pub revoked_at: Option<Timestamp>,
+    /// The ID of the token that succeeds it, if it was rotated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaced_by: Option<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -111,7 +114,8 @@ impl ApiTokens {
             return Err(ApiTokenError::NoRole);
         }
         let (text, parts) = TokenText::generate();
-        let record = TokenRecord { grant, name, issued_at: now, revoked_at: None };
+        let record =
+            TokenRecord { grant, name, issued_at: now, revoked_at: None, replaced_by: None };
         let stored = StoredToken { hash: parts.digest(), record };
         self.0.put(&key(&parts.id), &stored).await?;
         Ok((text, parts.id))
@@ -125,7 +129,8 @@ impl ApiTokens {
         grant: Grant,
         now: Timestamp,
     ) -> Result<(), StateError> {
-        let record = TokenRecord { grant, name: None, issued_at: now, revoked_at: None };
+        let record =
+            TokenRecord { grant, name: None, issued_at: now, revoked_at: None, replaced_by: None };
         let stored = StoredToken { hash: token.digest(), record };
         self.0.write(vec![self.0.create(&key(&token.id), &stored)?]).await?;
         Ok(())
@@ -141,6 +146,32 @@ impl ApiTokens {
             let revoked = self.revoked(&loaded, now)?.ok_or_else(unknown)?;
             if self.0.write(vec![revoked]).await? {
                 return Ok(());
+            }
+        }
+    }
+
+    /// Records that `successor` replaces a token, which then expires at `until` at the latest.
+    /// Returns when it expires. Fails with [`ApiTokenError::Unknown`] if it doesn't exist or is
+    /// revoked.
+    pub async fn retire(
+        &self,
+        id: &str,
+        successor: &ApiTokenId,
+        until: Timestamp,
+    ) -> Result<Timestamp, ApiTokenError> {
+        let unknown = || ApiTokenError::Unknown(id.to_owned());
+        let key = key(&ApiTokenId::parse(id).ok_or_else(unknown)?);
+        loop {
+            let loaded = self.0.get::<StoredToken>(&key).await?;
+            let loaded = loaded.filter(|loaded| loaded.value.record.revoked_at.is_none());
+            let loaded = loaded.ok_or_else(unknown)?;
+            let mut record = loaded.value.record.clone();
+            let expires_at = record.grant.bounds.expires_at.map_or(until, |at| at.min(until));
+            record.grant.bounds.expires_at = Some(expires_at);
+            record.replaced_by = Some(successor.to_string());
+            let stored = StoredToken { hash: loaded.value.hash, record };
+            if self.0.write(vec![self.0.store(&key, Some(&loaded), &stored)?]).await? {
+                return Ok(expires_at);
             }
         }
     }

@@ -17,6 +17,7 @@ use strongroom_commands::{
     signers::{SignerStats, Signers},
 };
 use strongroom_domain::{Amount, Network, SignerId, governance::Role, proposal::Proposal};
+use strongroom_expiry::Lifetime;
 use strongroom_rpc::Liquidity;
 use strongroom_service::clock;
 
@@ -118,6 +119,7 @@ impl Application {
             }
             Host::Mirror(link) => mirror_metrics(link, &mut text),
         }
+        self.expiry_metrics(&mut text);
         self.job_metrics(&mut text);
         text.0
     }
@@ -325,6 +327,24 @@ impl Application {
             "strongroom_backup_age_seconds",
             "Time since this server's last backup. Infinite if there is none.",
             age.as_deref().unwrap_or("+Inf"),
+        );
+    }
+
+    /// Writes when each watched thing expires, and whether it is due for renewal.
+    fn expiry_metrics(&self, text: &mut MetricsText) {
+        let (lifetimes, now) = (self.0.parts.expiries.list(), self.worker().now());
+        let labels = |Lifetime { subject, .. }: &Lifetime| {
+            format!("{{{},{}}}", label("kind", subject.kind()), label("id", subject.id()))
+        };
+        text.family(
+            "strongroom_expiry_timestamp_seconds",
+            "When a service account, API token, certificate or price expires, in Unix time.",
+            lifetimes.iter().map(|one| (labels(one), one.ends_at.micros() / 1_000_000)),
+        );
+        text.family(
+            "strongroom_expiry_due",
+            "1 if a service account, API token, certificate or price is due for renewal.",
+            lifetimes.iter().map(|one| (labels(one), u8::from(one.warning(now).is_some()))),
         );
     }
 

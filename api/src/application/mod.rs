@@ -192,6 +192,8 @@ pub struct ApplicationParts {
     pub webhook_origins: Vec<AllowedOrigin>,
     /// The open alerts.
     pub alerts: AlertBoard,
+    /// The lifetimes that the service watches.
+    pub expiries: strongroom_expiry::Expiries,
     /// The handle to the background jobs, which reports their state reasons.
     pub worker: WorkerHandle,
     /// The state outside the log, such as users' names and webhook endpoints.

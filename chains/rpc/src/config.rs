@@ -142,6 +142,12 @@ impl NodeConfig {
         [self.primary()].into_iter().chain(self.fallbacks.clone()).collect()
     }
 
+    /// Returns the URLs of all nodes, unless the entry pins a `gate_key`, which never expires.
+    pub fn unpinned_urls(&self) -> Vec<String> {
+        let nodes = self.all_nodes().into_iter().filter(|_| self.gate_key.is_none());
+        nodes.map(|node| node.url).collect()
+    }
+
     fn primary(&self) -> NodeAccess {
         let Self { url, cookie_file, user, password_file, .. } = self.clone();
         NodeAccess { url, cookie_file, user, password_file }

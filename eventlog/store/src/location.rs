@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::Arc;
 
+use sqlx::postgres::{PgConnectOptions, PgSslMode};
+
 use crate::key_values::KeyValues;
 use crate::log::AppendLog;
 use crate::log::RawLog;
@@ -64,6 +66,21 @@ impl LogLocation {
     /// Returns `true` for a PostgreSQL URL that lists several hosts.
     pub fn is_postgres_cluster(&self) -> bool {
         matches!(self, Self::Postgres(url) if url_of_each_host(url).len() > 1)
+    }
+
+    /// Returns the host and port of each PostgreSQL server whose TLS certificate a connection
+    /// verifies. With any other `sslmode`, an expired certificate stops nothing.
+    pub fn verified_hosts(&self) -> Vec<(String, u16)> {
+        let Self::Postgres(url) = self else { return Vec::new() };
+        let hosts = url_of_each_host(url).into_iter();
+        hosts
+            .filter_map(|url| url.parse::<PgConnectOptions>().ok())
+            .filter(|host| host.get_socket().is_none())
+            .filter(|host| {
+                matches!(host.get_ssl_mode(), PgSslMode::VerifyCa | PgSslMode::VerifyFull)
+            })
+            .map(|host| (host.get_host().to_owned(), host.get_port()))
+            .collect()
     }
 
     /// Opens the log for appending, creating it if necessary.
@@ -204,6 +221,15 @@ mod tests {
 
     fn parsed(text: &str) -> Result<LogLocation, LocationError> {
         text.parse()
+    }
+
+    #[test]
+    fn only_hosts_with_a_verified_certificate_are_listed() {
+        let hosts = |text| parsed(text).unwrap().verified_hosts();
+        let expected = [("db1".to_owned(), 5433), ("db2".to_owned(), 5434)];
+        assert_eq!(hosts("postgres://me@db1:5433,db2:5434/log?sslmode=verify-full"), expected);
+        assert_eq!(hosts("postgres://me@db1/log?sslmode=require"), []);
+        assert_eq!(hosts("log.db"), []);
     }
 
     #[test]

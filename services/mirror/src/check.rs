@@ -10,7 +10,11 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use serde::Deserialize;
 use strongroom_api::{authorization::LOG_READERS, sign_in::SignIn};
 use strongroom_credentials::ServiceKind;
-use strongroom_domain::{NetworkClass, governance::Role, policy::unobserved_networks};
+use strongroom_domain::{
+    NetworkClass,
+    governance::{Governance, Role},
+    policy::unobserved_networks,
+};
 use strongroom_eventlog::leaf_hash;
 use strongroom_follower::{AskError, Client};
 use strongroom_secrets::read_secret;
@@ -20,6 +24,7 @@ use tokio::time::timeout;
 use crate::{
     config::{MirrorConfig, Upstreams},
     data_directory::DataDirectory,
+    expiry,
 };
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -54,7 +59,10 @@ pub(crate) async fn run(config: &MirrorConfig, stdout: &mut CliOutput<'_>) -> Re
         Ok(directory) => {
             list.require("halt", not_halted(&directory))?;
             let forwards = config.service_account.is_some() && roles.contains(&Role::Initiator);
-            match observed(&directory).transpose() {
+            let governance = directory.log_directory().map(|log| log.map(|log| log.governance));
+            let known = governance.as_ref().ok().and_then(Option::as_ref);
+            list.advise("expiry", expiry::check(config, &directory, known).await)?;
+            match governance.and_then(observed).transpose() {
                 Some(result) if forwards => list.require("observers", result)?,
                 Some(result) => list.advise("observers", result)?,
                 None => list
@@ -133,10 +141,8 @@ fn not_halted(directory: &DataDirectory) -> Result<String> {
 
 /// Checks that the policy requires observers, which verify deposits against their own nodes, on
 /// every network except testnets. Returns `None` if the mirror has no copy of the log yet.
-fn observed(directory: &DataDirectory) -> Result<Option<String>> {
-    let Some(governance) = directory.log_directory()?.map(|log| log.governance) else {
-        return Ok(None);
-    };
+fn observed(governance: Option<Governance>) -> Result<Option<String>> {
+    let Some(governance) = governance else { return Ok(None) };
     let unobserved = unobserved_networks(&governance.in_force()?.policy);
     let unobserved = unobserved.filter(|network| network.class() != NetworkClass::Testnet);
     let names: Vec<_> = unobserved.map(|network| network.to_string()).collect();

@@ -20,7 +20,7 @@ pub(crate) struct MirrorConfigFile {
 
 impl TokenHost for MirrorConfigFile {
     type Config = MirrorConfig;
-    const BINARY: &'static str = "strongroom-mirror";
+    const BINARY: &'static str = crate::expiry::BINARY;
 
     /// As root, this drops privileges to the owner of the data directory, because the mirror couldn't
     /// open files that root creates there.

@@ -12,6 +12,7 @@ mod config;
 mod config_file;
 mod contradictions;
 mod data_directory;
+mod expiry;
 mod follow;
 mod name_request;
 mod outages;
@@ -55,7 +56,7 @@ enum Command {
     /// It serves only witnessed entries.
     #[command(after_help = "Example:\n  strongroom-mirror run")]
     Run(MirrorConfigFile),
-    /// Create, list and revoke this mirror's API tokens.
+    /// Create, list, rotate and revoke this mirror's API tokens.
     ///
     /// The mirror can keep running.
     #[command(subcommand)]

@@ -35,6 +35,7 @@ use crate::{
     config::{MirrorConfig, Upstreams},
     contradictions::ContradictionAlerts,
     data_directory::DataDirectory,
+    expiry,
     follow::LogFollower,
     outages::Outages,
     repeated_orders::RepeatedOrders,
@@ -179,6 +180,7 @@ impl Mirror {
         tasks.spawn(follower.run(config.max_staleness_s));
         let parts = ApplicationParts {
             host: Host::Mirror(link),
+            expiries: expiry::start(config, &bus, &state, &mut worker),
             bus,
             projections,
             authorization: Authorization::new(config.authorization, operations::permissions()),

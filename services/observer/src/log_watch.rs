@@ -3,11 +3,12 @@
 //! does only this, while the compliance server adds its other jobs. Alerts never pass through the
 //! custody server, because it may be compromised.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, future::ready, io, sync::Arc, time::Duration};
 
 use anyhow::{Result, anyhow, ensure};
 use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_domain::{Network, governance::Role};
+use strongroom_expiry::{Expiries, Source, TlsEndpoint, service_accounts};
 use strongroom_rpc::{NodeConfig, NodeConfigErrorKind, NodePool};
 use strongroom_secrets::{Sealer, Secret, make_private_directory, outlive_terminal, read_secret};
 use strongroom_service::{clock, state::ServerState, stop_signal};
@@ -62,7 +63,7 @@ pub fn observe(config: &ObserverConfig) -> Result<()> {
 
 async fn observe_until_stopped(log_watch: &LogWatch<'_>) -> Result<()> {
     let stop_requested = stop_signal()?;
-    let worker = log_watch.start().await?;
+    let worker = log_watch.start(None).await?;
     let handle = worker.handle();
     let ended = tokio::select! {
         reason = handle.failed() => Err(anyhow!(reason)),
@@ -131,7 +132,9 @@ impl<'a> LogWatch<'a> {
     }
 
     /// Starts a worker whose alerts go to the webhooks. It runs the observer if there are nodes.
-    pub async fn start(&self) -> Result<Worker> {
+    /// `origin` is where the service itself is served, if anywhere, so that its certificate is
+    /// watched.
+    pub async fn start(&self, origin: Option<&str>) -> Result<Worker> {
         let mut worker = Worker::new(&self.custody);
         if let Some(sealer) = &self.sealer {
             let (_, board) = self.start_webhooks(sealer, &mut worker).await?;
@@ -141,6 +144,7 @@ impl<'a> LogWatch<'a> {
             monitor.show(&self.custody, worker.handle());
         }
         worker.start(Findings(self.custody.log()));
+        self.watch_expiry(origin, &mut worker);
         if self.nodes.is_empty() {
             return Ok(worker);
         }
@@ -160,6 +164,22 @@ impl<'a> LogWatch<'a> {
         worker.start_with(observer, requested);
         tracing::info!(networks = self.nodes.len(), "observing");
         Ok(worker)
+    }
+
+    /// Starts the alerts for the expiry of this service's own account, and of the certificates that
+    /// it depends on.
+    fn watch_expiry(&self, origin: Option<&str>, worker: &mut Worker) {
+        let (custody, own) = (self.custody.clone(), self.config.service_account);
+        let log = Source::local("log", move || {
+            ready(custody.read(|state| {
+                let governance = state.governance.in_force().map_err(io::Error::other)?;
+                Ok(service_accounts(governance, |id| id == own))
+            }))
+        });
+        let nodes = self.config.nodes.iter().flat_map(NodeConfig::unpinned_urls);
+        let urls = nodes.chain([self.config.server.clone()]).chain(origin.map(str::to_owned));
+        let endpoints = urls.filter_map(|url| TlsEndpoint::from_url(&url)).collect();
+        Expiries::start(worker, vec![log], endpoints);
     }
 
     /// Stops the jobs. If a log error is forcing the process to exit, webhooks are notified only

@@ -33,6 +33,7 @@ mod configuration;
 mod cosignatures;
 pub mod data_directory;
 mod error;
+mod expiry;
 mod http_client;
 mod jobs;
 mod monitor;
@@ -240,6 +241,7 @@ impl Server {
         };
         let parts = ApplicationParts {
             host: Host::Custody(custody),
+            expiries: expiry::start(&config, &bus, &state, &mut worker),
             bus,
             projections,
             authorization: authorization(&config),

@@ -33,14 +33,22 @@ fn check_and_tokens_work_before_and_after_the_first_start(mirror: &mut Mirror) {
     mirror.start();
     let me = mirror.client().get("/me").ok();
     assert_eq!(me["user"], mirror.account.as_ref().unwrap().id);
-    assert!(must(&mut mirror.command(&["check"])).contains("ok       observers"));
+    let report = must(&mut mirror.command(&["check"]));
+    assert!(
+        report.contains("ok       observers") && report.contains("ok       expiry"),
+        "{report}"
+    );
 
     let second =
         Client::new(&mirror.url(), &mirror.issue_token("second", &["--role", "initiator"]));
     let id = text(&second.get("/me").ok(), "token");
     assert!(must(&mut mirror.command(&["api-token", "list"])).contains(&id));
+    let rotated = mirror.directory.join("rotated.token");
+    must(mirror.command(&["api-token", "rotate", &id]).arg("--out").arg(&rotated));
+    assert_eq!(second.get("/me").status, 200);
     must(&mut mirror.command(&["api-token", "revoke", &id]));
     assert_eq!(second.get("/me").status, 401);
+    assert_eq!(Client::new(&mirror.url(), &rotated).get("/me").ok()["user"], me["user"]);
     let out = mirror.directory.join("approver.token");
     refused(mirror.command(&["api-token", "create", "--role", "approver", "--out"]).arg(&out));
     assert!(!out.exists());

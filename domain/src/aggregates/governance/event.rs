@@ -93,7 +93,10 @@ impl GovernanceEvent {
     pub(crate) const fn is_renewal(&self) -> bool {
         matches!(
             self,
-            Self::UsersChanged(UsersChanged { change: UserChange::RenewServiceAccounts { .. }, .. })
+            Self::UsersChanged(UsersChanged {
+                change: UserChange::RenewServiceAccounts { .. },
+                ..
+            })
         )
     }
 }

@@ -72,7 +72,8 @@ async fn run(config: &Config, log_watch: &LogWatch<'_>, site: Site) -> Result<()
     let travel = config.travel_rule.as_ref();
     let travel_service =
         travel.map(|travel| travel.service(&custody, &store, &index)).transpose()?;
-    let mut worker = log_watch.start().await.map_err(failed)?;
+    let origin = sign_in_state.sign_in.site().origin();
+    let mut worker = log_watch.start(Some(origin)).await.map_err(failed)?;
     worker.start(Lists { custody: custody.clone(), directory, download });
     worker.start(PersonalDataJob { custody: custody.clone(), store: store.clone() });
     let new_names =

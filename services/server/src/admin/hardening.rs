@@ -4,9 +4,9 @@
 use std::{fs, os::unix::fs::MetadataExt as _, path::Path};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
-use strongroom_admin::{LogDirectory, days_from_now, user_name};
+use strongroom_admin::{LogDirectory, check_expiry, user_name};
 use strongroom_api::{
-    access::ApiTokens,
+    access::{ApiTokens, token_lifetimes},
     config::Config,
     names::{self, UserNames},
 };
@@ -17,18 +17,16 @@ use strongroom_domain::{
     policy::{FindingKind, lint, lint_observers, lint_wallets},
     reason::ReasonRenderer,
 };
+use strongroom_expiry::service_accounts;
 use strongroom_rpc::NodeConfig;
 use strongroom_secrets::confidential_url;
-use strongroom_service::clock;
 use strongroom_terminal::wait_for;
 
-use crate::admin::log::server_state;
+use crate::{admin::log::server_state, expiry};
 
 /// With a longer reconciliation interval, a theft could go unnoticed for more than a day.
 const MAX_COMPARISON_INTERVAL_S: u64 = 86_400;
 const MAX_POLICY_WARNINGS: usize = 5;
-/// How many days before an API token expires the warning starts.
-const EXPIRY_NOTICE_DAYS: u16 = 30;
 
 /// Returns the subject and result of each check. An error is a warning that includes the fix.
 pub(crate) fn checks(
@@ -43,6 +41,7 @@ pub(crate) fn checks(
         ("emergency halt", emergency_halt(directory, &names)),
         ("passphrase", passphrase(&config.passphrase_file, &config.data)),
         ("API tokens", wait_for(tokens(config, &names))),
+        ("expiry", wait_for(due_for_renewal(config, directory, &names))),
         ("node connections", node_connections(&config.nodes)),
         ("alerts", alerts(config)),
         ("controls", controls(config)),
@@ -113,25 +112,29 @@ fn passphrase(file: &Path, data: &Path) -> Result<String> {
 }
 
 async fn tokens(config: &Config, names: &UserNames) -> Result<String> {
-    let now = clock::now();
     let mut warnings = Vec::new();
     for listed in ApiTokens(server_state(config).await?).list().await? {
-        let bounds = &listed.record.grant.bounds;
-        if listed.record.revoked_at.is_some() || bounds.has_expired(now) {
-            continue;
+        let (id, grant) = (listed.token, listed.record.grant);
+        if listed.record.revoked_at.is_none() && grant.bounds.expires_at.is_none() {
+            warnings.push(format!(
+                "{id} of {} never expires: run `strongroom-server api-token rotate {id} --out new.token`",
+                user_name(names, grant.user)
+            ));
         }
-        let problem = match bounds.expires_at {
-            None => "never expires".to_owned(),
-            Some(at) if at <= days_from_now(EXPIRY_NOTICE_DAYS) => format!("expires at {at}"),
-            Some(_) => continue,
-        };
-        warnings.push(format!(
-            "{} of {} {problem}: replace it with `strongroom-server api-token create`, and revoke it",
-            listed.token,
-            user_name(names, listed.record.grant.user)
-        ));
     }
-    unless_warnings(&warnings, "all expire, but none soon")
+    unless_warnings(&warnings, "each has an expiry")
+}
+
+async fn due_for_renewal(
+    config: &Config,
+    directory: &LogDirectory,
+    names: &UserNames,
+) -> Result<String> {
+    let governance = directory.governance.in_force()?;
+    let tokens = ApiTokens(server_state(config).await?).list().await?;
+    let mut lifetimes = service_accounts(governance, |_| true);
+    lifetimes.extend(token_lifetimes(&tokens, governance, expiry::BINARY));
+    check_expiry(lifetimes, &expiry::endpoints(config), names).await
 }
 
 fn node_connections(nodes: &[NodeConfig]) -> Result<String> {

@@ -90,7 +90,7 @@ enum Command {
     /// Copy everything that a standby needs to its host.
     #[command(subcommand)]
     Standby(standby::StandbyCommand),
-    /// Print the nginx configuration that routes to the active server.
+    /// Print the nginx configuration for the active server.
     ///
     /// `init` writes it to nginx.conf. Print it again after you change an address or the origin.
     #[command(after_help = "Example:\n  strongroom-server proxy-config")]
@@ -120,7 +120,7 @@ enum Command {
     /// doesn't stop it.
     #[command(after_help = "Example:\n  strongroom-server rescan bitcoin --from 900000")]
     Rescan(rescan::Rescan),
-    /// Create, list and revoke API tokens.
+    /// Create, list, rotate and revoke API tokens.
     ///
     /// The server can keep running.
     #[command(subcommand)]

@@ -13,7 +13,7 @@ use crate::admin::{
 
 impl TokenHost for ServerConfigFile {
     type Config = Config;
-    const BINARY: &'static str = "strongroom-server";
+    const BINARY: &'static str = crate::expiry::BINARY;
 
     fn load(&self) -> Result<Config> {
         self.read()

@@ -14,7 +14,7 @@ use strongroom_terminal::CliOutput;
 use crate::home::{ServerHome, TestClock, USERS, admin, user};
 
 /// Returns the output of `strongroom-server check`, which fails because no server is running.
-fn check(config: &str) -> String {
+pub(crate) fn check(config: &str) -> String {
     let mut output = Vec::new();
     let arguments = ServerArguments::parse_from(["strongroom-server", "check", "--config", config]);
     arguments.run(&mut CliOutput::to(&mut output)).unwrap_err();

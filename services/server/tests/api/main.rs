@@ -15,6 +15,7 @@ mod components;
 mod custody_report;
 mod documents;
 mod events;
+mod expiry;
 mod graphql;
 mod hardening;
 mod home;

@@ -23,3 +23,9 @@ groups:
         annotations:
           summary: 'The mirror {{ $labels.instance }} is down, or still verifies the log.'
           action: Run `journalctl -u strongroom-mirror -p warning -n 50`.
+      - alert: StrongroomMirrorRenewalDue
+        expr: max by (instance, kind, id) (strongroom_expiry_due{job="strongroom-mirror"}) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: 'On the mirror {{ $labels.instance }}, the {{ $labels.kind }} {{ $labels.id }} expires soon, or has expired.'
+          action: Run `strongroom-mirror check`, which shows how to renew it.

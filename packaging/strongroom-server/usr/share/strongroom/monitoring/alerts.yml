@@ -39,11 +39,25 @@ groups:
           summary: The withdrawals of a wallet, of a client or to a destination are stopped.
           action: The page /security says why. Silence this alert while a freeze is meant to last.
       - alert: StrongroomAlert
-        expr: max by (task) (strongroom_alerts_open) > 0
+        expr: max by (task) (strongroom_alerts_open{task!="expiry"}) > 0
         labels: {severity: page}
         annotations:
           summary: 'A human has to do something about {{ $labels.task }}.'
           action: The page /security says what, and who can do it.
+      - alert: StrongroomRenewalDue
+        expr: max by (kind, id) (strongroom_expiry_due) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: 'The {{ $labels.kind }} {{ $labels.id }} expires soon, or has expired.'
+          action: Run `strongroom status`, which shows how to renew it. See docs/operate/expiry.md.
+      - alert: StrongroomExpiryImminent
+        expr: >-
+          min by (kind, id) (strongroom_expiry_timestamp_seconds{kind!="api_token"}) - time() < 2 * 86400
+          and max by (kind, id) (strongroom_expiry_due) > 0
+        labels: {severity: page}
+        annotations:
+          summary: 'The {{ $labels.kind }} {{ $labels.id }} expires within two days, or has expired.'
+          action: Run `strongroom status`, which shows how to renew it. See docs/operate/expiry.md.
       - alert: StrongroomChainStandsStill
         expr: max by (network) (strongroom_chain_stalled) > 0 # `stall_after_s` under [[nodes]] sets the threshold.
         labels: {severity: page}

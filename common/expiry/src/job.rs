@@ -1,0 +1,179 @@
+//! The job that polls the sources of lifetimes, and keeps an alert open for each one that is due.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt, io,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use futures::{FutureExt as _, future::BoxFuture};
+use strongroom_domain::{Stream, governance::Role};
+use strongroom_worker::{
+    Job, Next, StateReason, StepError, Wakeup, Worker, WorkerHandle, after,
+    reasons::awaiting_next_run,
+};
+use tokio::sync::mpsc;
+
+use crate::{Lifetime, TlsEndpoint};
+
+/// How often a source on this host is read, unless a log entry changes it earlier.
+const LOCAL_INTERVAL: Duration = Duration::from_mins(1);
+/// How often a certificate is fetched, which bounds how long its alert outlasts a renewal.
+const CERTIFICATE_INTERVAL: Duration = Duration::from_mins(10);
+
+type Read = Box<dyn Fn() -> BoxFuture<'static, io::Result<Vec<Lifetime>>> + Send + Sync>;
+
+/// A place from which lifetimes are read. If it fails, those that it returned last stay in force.
+/// That raises no alert, because the jobs that depend on the failing system have their own.
+pub struct Source {
+    name: String,
+    /// Whether reading is cheap enough to repeat whenever the governance configuration or a price
+    /// changes.
+    is_local: bool,
+    read: Read,
+}
+
+impl Source {
+    /// Creates a source that reads the log or the service's own state. `name` must be unique.
+    pub fn local<F>(name: &str, read: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = io::Result<Vec<Lifetime>>> + Send + 'static,
+    {
+        Self { name: name.to_owned(), is_local: true, read: Box::new(move || read().boxed()) }
+    }
+
+    fn certificate(endpoint: TlsEndpoint) -> Self {
+        let name = endpoint.to_string();
+        let read = move || {
+            let endpoint = endpoint.clone();
+            async move { Ok(vec![endpoint.certificate().await?]) }.boxed()
+        };
+        Self { name, is_local: false, read: Box::new(read) }
+    }
+}
+
+/// A handle to the lifetimes that a service watches. Clones share them.
+#[derive(Clone, Default)]
+pub struct Expiries(Arc<Mutex<BySource>>);
+
+/// The lifetimes by the name of their source, and then by the subject of their alert.
+type BySource = BTreeMap<String, BTreeMap<String, Lifetime>>;
+
+impl Expiries {
+    /// The name of the job, in alerts and metrics.
+    pub const JOB: &'static str = "expiry";
+
+    /// Starts the job that watches `sources` and the certificates of `endpoints`.
+    pub fn start(
+        worker: &mut Worker,
+        sources: Vec<Source>,
+        endpoints: BTreeSet<TlsEndpoint>,
+    ) -> Self {
+        let sources = sources.into_iter().chain(endpoints.into_iter().map(Source::certificate));
+        let sources = sources.map(|source| (source.name.clone(), source)).collect();
+        let (changed, requested) = mpsc::unbounded_channel();
+        let known = Self::default();
+        let job = ExpiryAlerts { sources, known: known.clone(), changed, worker: worker.handle() };
+        worker.start_with(job, requested);
+        known
+    }
+
+    /// Returns all lifetimes as they were last read, whether or not they are due.
+    pub fn list(&self) -> Vec<Lifetime> {
+        self.lock().values().flat_map(BTreeMap::values).cloned().collect()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BySource> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Item {
+    /// Reads the source with this name.
+    Source(String),
+    /// Keeps the alert with this subject open while it is due.
+    Alert(String),
+}
+
+impl fmt::Display for Item {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (Self::Source(name) | Self::Alert(name)) = self;
+        out.write_str(name)
+    }
+}
+
+struct ExpiryAlerts {
+    sources: BTreeMap<String, Source>,
+    known: Expiries,
+    /// Wakes the alerts whose lifetimes have changed.
+    changed: mpsc::UnboundedSender<Item>,
+    worker: WorkerHandle,
+}
+
+impl ExpiryAlerts {
+    async fn poll(&self, source: &Source) -> Next {
+        let interval = if source.is_local { LOCAL_INTERVAL } else { CERTIFICATE_INTERVAL };
+        match (source.read)().await {
+            Ok(lifetimes) => self.replace(&source.name, lifetimes),
+            Err(error) => {
+                tracing::info!(source = source.name, %error, "can't read when it expires");
+            }
+        }
+        Next::Wait(StateReason::new(awaiting_next_run()).until(after(self.worker.now(), interval)))
+    }
+
+    fn replace(&self, source: &str, lifetimes: Vec<Lifetime>) {
+        let with_subject = |lifetime: Lifetime| {
+            (format!("{} {}", lifetime.subject.kind(), lifetime.subject.id()), lifetime)
+        };
+        let new: BTreeMap<_, _> = lifetimes.into_iter().map(with_subject).collect();
+        let old = self.known.lock().insert(source.to_owned(), new.clone()).unwrap_or_default();
+        for subject in old.keys().chain(new.keys()) {
+            if old.get(subject) != new.get(subject) {
+                // Sending fails only while the worker stops.
+                drop(self.changed.send(Item::Alert(subject.clone())));
+            }
+        }
+    }
+
+    fn alert(&self, subject: &str) -> Next {
+        let now = self.worker.now();
+        let known = self.known.lock();
+        let warning = known.values().find_map(|lifetimes| lifetimes.get(subject)?.warning(now));
+        warning.map_or(Next::Done, |reason| {
+            Next::Wait(StateReason::new(reason).alert(Role::Administrator))
+        })
+    }
+}
+
+impl Job for ExpiryAlerts {
+    const NAME: &'static str = Expiries::JOB;
+    type Item = Item;
+    type Scratch = ();
+
+    fn items(&self) -> Vec<Item> {
+        let known = self.known.lock();
+        let alerts = known.values().flat_map(BTreeMap::keys).cloned().map(Item::Alert);
+        self.sources.keys().cloned().map(Item::Source).chain(alerts).collect()
+    }
+
+    fn woken_by(&self, wakeup: Wakeup) -> Vec<Item> {
+        if !matches!(wakeup, Wakeup::Entry(Stream::Governance | Stream::Prices)) {
+            return Vec::new();
+        }
+        let local = self.sources.values().filter(|source| source.is_local);
+        local.map(|source| Item::Source(source.name.clone())).collect()
+    }
+
+    async fn step(&self, item: &Item, (): &mut ()) -> Result<Next, StepError> {
+        Ok(match item {
+            Item::Source(name) => match self.sources.get(name) {
+                Some(source) => self.poll(source).await,
+                None => Next::Done,
+            },
+            Item::Alert(subject) => self.alert(subject),
+        })
+    }
+}

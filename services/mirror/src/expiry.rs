@@ -1,0 +1,61 @@
+//! What a mirror watches for expiry: its own service account, its API tokens, and the certificates
+//! of its origin and of the servers to which it connects.
+
+use std::{collections::BTreeSet, future::ready, io};
+
+use anyhow::Result;
+use strongroom_admin::check_expiry;
+use strongroom_api::{
+    access::{ApiTokens, token_lifetimes},
+    names::UserNames,
+};
+use strongroom_commands::{Bus, worker::Worker};
+use strongroom_domain::governance::Governance;
+use strongroom_expiry::{Expiries, Source, TlsEndpoint, service_accounts};
+use strongroom_secrets::read_secret;
+use strongroom_service::state::ServerState;
+
+use crate::{config::MirrorConfig, data_directory::DataDirectory};
+
+/// The binary that manages the mirror's API tokens.
+pub(crate) const BINARY: &str = "strongroom-mirror";
+
+/// Starts the job that raises the alerts.
+pub(crate) fn start(
+    config: &MirrorConfig,
+    bus: &Bus,
+    state: &ServerState,
+    worker: &mut Worker,
+) -> Expiries {
+    let tokens = ApiTokens(state.clone()).expiry_source(bus.clone(), BINARY);
+    let (bus, own) = (bus.clone(), config.service_account);
+    let log = Source::local("log", move || {
+        ready(bus.read(|state| {
+            let governance = state.governance.in_force().map_err(io::Error::other)?;
+            Ok(service_accounts(governance, |id| Some(id) == own))
+        }))
+    });
+    Expiries::start(worker, vec![log, tokens], endpoints(config))
+}
+
+/// Reports the same for `check`. `governance` is `None` until the mirror has caught up, and only
+/// the certificates are known then.
+pub(crate) async fn check(
+    config: &MirrorConfig,
+    directory: &DataDirectory,
+    governance: Option<&Governance>,
+) -> Result<String> {
+    let mut lifetimes = Vec::new();
+    if let Some(governance) = governance {
+        let governance = governance.in_force()?;
+        let (state, _) = directory.open_state(&read_secret(&config.passphrase_file)?).await?;
+        lifetimes = service_accounts(governance, |id| Some(id) == config.service_account);
+        lifetimes.extend(token_lifetimes(&ApiTokens(state).list().await?, governance, BINARY));
+    }
+    check_expiry(lifetimes, &endpoints(config), &UserNames::default()).await
+}
+
+fn endpoints(config: &MirrorConfig) -> BTreeSet<TlsEndpoint> {
+    let urls = config.sign_in.origin.iter().chain(&config.compliance).chain([&config.server]);
+    urls.filter_map(|url| TlsEndpoint::from_url(url)).collect()
+}

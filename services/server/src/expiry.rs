@@ -1,0 +1,43 @@
+//! What the custody server watches for expiry: all service accounts, its API tokens, the prices,
+//! and the certificates of its own origins and of the services that it depends on.
+
+use std::{collections::BTreeSet, future::ready, io};
+
+use strongroom_api::{access::ApiTokens, config::Config};
+use strongroom_commands::{Bus, worker::Worker};
+use strongroom_expiry::{Expiries, Source, TlsEndpoint, prices, service_accounts};
+use strongroom_rpc::NodeConfig;
+use strongroom_service::state::ServerState;
+
+/// The binary that manages the server's API tokens.
+pub(crate) const BINARY: &str = "strongroom-server";
+
+/// Starts the job that raises the alerts.
+pub(crate) fn start(
+    config: &Config,
+    bus: &Bus,
+    state: &ServerState,
+    worker: &mut Worker,
+) -> Expiries {
+    let tokens = ApiTokens(state.clone()).expiry_source(bus.clone(), BINARY);
+    let bus = bus.clone();
+    let log = Source::local("log", move || {
+        ready(bus.read(|state| {
+            let governance = state.governance.in_force().map_err(io::Error::other)?;
+            Ok([service_accounts(governance, |_| true), prices(state)].concat())
+        }))
+    });
+    Expiries::start(worker, vec![log, tokens], endpoints(config))
+}
+
+/// Returns the TLS servers whose certificates are watched.
+pub(crate) fn endpoints(config: &Config) -> BTreeSet<TlsEndpoint> {
+    let sections = config.console.security.iter().chain(&config.console.compliance);
+    let urls = (config.sign_in.origin.iter().cloned())
+        .chain(sections.filter_map(|section| section.origin.clone()))
+        .chain(config.witnesses.iter().map(|witness| witness.url.clone()))
+        .chain(config.prices.iter().filter_map(|prices| prices.url.clone()))
+        .chain(config.nodes.iter().flat_map(NodeConfig::unpinned_urls));
+    let databases = config.log_location().verified_hosts().into_iter().map(TlsEndpoint::postgres);
+    urls.filter_map(|url| TlsEndpoint::from_url(&url)).chain(databases).collect()
+}

@@ -40,6 +40,9 @@ pub struct Config {
     pub data: PathBuf,
     /// The file that contains the data directory's passphrase. Its mode must be 0600.
     pub passphrase_file: PathBuf,
+    /// The file with the certificate (PEM) of the private CA that issued the TLS certificate of
+    /// `sign_in.origin`. The deployment file hands it to the other hosts. Default: none.
+    pub ca_certificate: Option<PathBuf>,
     /// The format and level of the server's diagnostic messages.
     #[serde(default)]
     pub log: Logging,
@@ -446,6 +449,7 @@ impl Config {
         let resolve = |path: &mut PathBuf| *path = base.join(&*path);
         resolve(&mut self.data);
         resolve(&mut self.passphrase_file);
+        self.ca_certificate.iter_mut().for_each(resolve);
         self.access_log.iter_mut().for_each(resolve);
         self.log_store.password_file.iter_mut().for_each(resolve);
         if let Some(LogLocation::Sqlite(path)) = &mut self.log_store.location {

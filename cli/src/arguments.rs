@@ -6,6 +6,7 @@ use anyhow::{Result, anyhow};
 use clap::{CommandFactory as _, Parser, Subcommand, builder::StyledStr};
 use serde::de::DeserializeOwned;
 use strongroom_secrets::LogOutput;
+use strongroom_setup::TrustArguments;
 use strongroom_terminal::{CliOutput, EXIT_CODES, Lines, OutputFormat, explain_refusal};
 
 use crate::{
@@ -29,8 +30,11 @@ use crate::{
     session::Session,
     status,
     transfers::{
-        freeze::FreezeCommand, halt::HaltArguments, lightning::LightningCommand,
-        price_feed::PriceFeedArguments, transaction::TransactionCommand,
+        freeze::FreezeCommand,
+        halt::{HaltArguments, targets},
+        lightning::LightningCommand,
+        price_feed::PriceFeedArguments,
+        transaction::TransactionCommand,
     },
 };
 
@@ -128,6 +132,13 @@ enum Command {
     /// Review and sign the log's genesis entry.
     #[command(subcommand)]
     Genesis(GenesisCommand),
+    /// Store a deployment's signers, so that you can halt them.
+    ///
+    /// For security officers who didn't run `genesis sign`. It doesn't contact the server.
+    #[command(
+        after_help = "Example:\n  strongroom trust deployment.json --fingerprint FINGERPRINT"
+    )]
+    Trust(TrustArguments),
     /// Review and sign a rollback of the log.
     #[command(subcommand)]
     Log(LogCommand),
@@ -190,6 +201,7 @@ impl Command {
             Self::Signer(command) => command.run(session, stdout),
             Self::Governance(command) => command.run(session, stdout),
             Self::Genesis(command) => command.run(&session.config, stdout),
+            Self::Trust(trust) => targets::trust(&trust, &session.config, stdout),
             Self::Log(LogCommand::Rollback(command)) => command.run(&session.config, stdout),
             Self::Reserves(command) => command.run(session, stdout),
             Self::Discrepancy(command) => command.run(session, stdout),

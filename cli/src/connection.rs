@@ -1,14 +1,14 @@
 //! The HTTP client for the server's REST API. It never retries, because a request that appears to
 //! have failed may have taken effect.
 
-use std::{error::Error, time::Duration};
+use std::{error::Error, path::Path, time::Duration};
 
 use anyhow::{Result, anyhow};
 use reqwest::{Method, StatusCode};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
 use strongroom_api_types::responses::{ListPage, ProblemDocument, user_agent};
-use strongroom_http::{direct_client, read_body};
+use strongroom_http::{builder_with_ca, read_body, unknown_ca_advice};
 use strongroom_secrets::SecretText;
 use strongroom_terminal::{Failure, FailureKind, sanitize};
 use uuid::Uuid;
@@ -30,10 +30,13 @@ const MAX_RESPONSE_BYTES: usize = 256 << 20;
 
 impl ServerClient {
     /// Creates a client for the server at `url`, without connecting. Requests time out after a
-    /// minute.
-    pub fn new(url: &str, token: SecretText) -> Result<Self> {
+    /// minute. `ca` is the file with the certificate of the server's private CA.
+    pub fn new(url: &str, token: SecretText, ca: Option<&Path>) -> Result<Self> {
         let server = url.trim_end_matches('/').to_owned();
-        let client = direct_client(Duration::from_mins(1))?;
+        let client = builder_with_ca(ca)?
+            .timeout(Duration::from_mins(1))
+            .user_agent("strongroom")
+            .build()?;
         Ok(Self { client, server, token, user_agent: None })
     }
 
@@ -182,7 +185,8 @@ fn failed(server: &str, error: &reqwest::Error) -> anyhow::Error {
             "can't send a request to {server}: {cause}. Check `server` in your configuration"
         );
     } else if error.is_connect() {
-        format!("can't reach the server {server}: {cause}. Check that it is running")
+        let advice = unknown_ca_advice(&cause).unwrap_or("Check that it is running");
+        format!("can't reach the server {server}: {cause}. {advice}")
     } else {
         let problem = if error.is_timeout() {
             "it didn't respond in time".to_owned()

@@ -44,6 +44,9 @@ pub struct UserConfig {
     /// The server's URL. Default: `"http://127.0.0.1:3008"`.
     #[serde(default = "default_server")]
     pub server: String,
+    /// The file with the certificate (PEM) of the private CA that issued the server's TLS
+    /// certificate. Default: none.
+    pub ca_certificate: Option<PathBuf>,
     /// The file that holds your API token, with mode 0600. Required by commands that contact the
     /// server. Default: none.
     pub token_file: Option<PathBuf>,
@@ -58,8 +61,8 @@ pub struct UserConfig {
     /// An approval key in a PKCS#11 token, used instead of `key_file` and `passphrase_file`.
     /// Default: none.
     pub pkcs11: Option<Pkcs11KeyConfig>,
-    /// The signers that `strongroom halt` stops, as written by `strongroom halt setup`.
-    /// Default: none.
+    /// The signers that `strongroom halt` stops, as written by `strongroom genesis sign` or
+    /// `strongroom trust`. Default: none.
     pub halt: Option<HaltConfig>,
 }
 
@@ -123,7 +126,7 @@ impl UserConfig {
     fn resolve_paths(mut self, base: &Path) -> Self {
         let resolve = |path: &mut PathBuf| *path = base.join(&*path);
         let paths = [&mut self.token_file, &mut self.key_file, &mut self.passphrase_file];
-        paths.into_iter().flatten().for_each(resolve);
+        paths.into_iter().flatten().chain(&mut self.ca_certificate).for_each(resolve);
         if let Some(pkcs11) = &mut self.pkcs11 {
             resolve(&mut pkcs11.module);
             resolve(&mut pkcs11.pin_file);
@@ -136,7 +139,11 @@ impl UserConfig {
         let token_file = self.token_file.as_ref();
         let token_file = token_file
             .context("your configuration lacks `token_file`, the file with your API token")?;
-        ServerClient::new(&self.server, read_secret_text(token_file)?)
+        ServerClient::new(
+            &self.server,
+            read_secret_text(token_file)?,
+            self.ca_certificate.as_deref(),
+        )
     }
 
     /// Returns the user's ID. Fails if `user` isn't set.

@@ -119,7 +119,7 @@ pub use strongroom_primitives::{
     Timestamp, Token, TokenId, Tokens, TransferId, Txid, UserId, WalletId, as_list, define_reasons,
     infallible_json, named_enum, reason, reasons,
 };
-pub use verification::audit;
+pub use verification::{audit, deployment};
 
 pub mod reserves {
     //! Proofs of reserves, which show that the wallets hold what clients are owed.

@@ -62,7 +62,9 @@ enum Command {
         USER_ID")]
     Init(console::setup::InitArguments),
     /// Pin the log's genesis hash and the server's TLS key.
-    #[command(after_help = "Example:\n  strongroom-signer trust PIN")]
+    #[command(
+        after_help = "Example:\n  strongroom-signer trust deployment.json --fingerprint FINGERPRINT"
+    )]
     Trust(console::setup::PinArguments),
     /// Run the signer until SIGTERM or SIGINT.
     #[command(after_help = "Example:\n  strongroom-signer run")]

@@ -62,7 +62,8 @@ fn init_writes_the_enrollment_file_of_a_configured_signer() {
     assert_eq!(enrollment_file["address"], "zurich.example:4000");
     let enrollment: Enrollment = serde_json::from_value(enrollment_file["signer"].clone()).unwrap();
     assert!(
-        output_text(&output).contains(&enrollment.fingerprint().unwrap()),
+        output_text(&output)
+            .contains(&enrollment.fingerprint(Some("zurich.example:3011")).unwrap()),
         "{}",
         output_text(&output)
     );

@@ -32,5 +32,5 @@ pub use log_directory::LogDirectory;
 pub use output_file::OutputFile;
 pub use token::{
     DEFAULT_LIFETIME_DAYS, TokenCommand, TokenCreate, TokenHost, TokenRotate, days_from_now,
-    user_name,
+    issue_first_token, user_name,
 };

@@ -320,6 +320,26 @@ fn deliver(out: Option<OutputFile>, line: &[u8], stdout: &mut CliOutput<'_>) -> 
     out.write(line)
 }
 
+/// Issues a token with the default lifetime on a host that has no log yet, so the role isn't
+/// checked until the token is used. Must not be called from async code.
+pub fn issue_first_token<H: TokenHost>(
+    host: &H,
+    user: UserId,
+    role: Role,
+    out: OutputFile,
+) -> Result<ApiTokenId> {
+    let config = host.load()?;
+    let access_log = AccessLog::open(H::access_log(&config), &[])?;
+    let expires_at = Some(days_from_now(DEFAULT_LIFETIME_DAYS));
+    let bounds = ApiTokenScope { expires_at, ..ApiTokenScope::default() };
+    let grant = Grant { user, roles: [role].into(), bounds };
+    let id = wait_for(async {
+        hand_out(&ApiTokens(H::state(&config).await?), grant, None, |line| out.write(line)).await
+    })?;
+    access_log.record_token("token_created", id.as_str());
+    Ok(id)
+}
+
 /// Fails if the user lacks one of the roles. The host checks roles on every request, so this only
 /// gives the operator early feedback.
 fn check_roles(governance: &Governance, user: UserId, roles: &BTreeSet<Role>) -> Result<()> {

@@ -23,7 +23,8 @@ pub(crate) enum ApprovalKeyCommand {
         /// The directory to create for the key, with mode 0700.
         #[arg(long, value_name = "DIRECTORY")]
         out: PathBuf,
-        /// A file with the passphrase that encrypts the key. Its mode must be 0600.
+        /// A file with the passphrase that encrypts the key. Its mode must be 0600. If it doesn't
+        /// exist, it is created with a random passphrase.
         #[arg(long, value_name = "FILE")]
         passphrase_file: PathBuf,
     },
@@ -40,6 +41,12 @@ impl ApprovalKeyCommand {
     pub(crate) fn run(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
         let public = match self {
             Self::Create { out, passphrase_file } => {
+                // A new passphrase wouldn't decrypt a key that is already there.
+                if !passphrase_file.exists() && ApprovalKey::public(out).is_err() {
+                    strongroom_setup::write_random_secret(passphrase_file)?;
+                    let file = passphrase_file.display();
+                    stdout.hint(format_args!("Wrote a random passphrase to {file}."));
+                }
                 ApprovalKey::create(out, &read_new_passphrase(passphrase_file)?)?
             }
             Self::Show { key: Some(key) } => ApprovalKey::public(key)?,

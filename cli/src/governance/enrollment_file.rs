@@ -5,8 +5,7 @@
 //! configuration that they need on their own computer.
 
 use std::{
-    fs::{self, Permissions},
-    os::unix::fs::PermissionsExt as _,
+    fs,
     path::{self, Path, PathBuf},
 };
 
@@ -14,12 +13,14 @@ use anyhow::{Result, bail};
 use clap::Args;
 use serde::{Deserialize, Serialize};
 use strongroom_credentials::{
-    Invitation, SecretId, ServiceKind, TokenText,
+    Invitation, ServiceKind, TokenText,
     approval_key::{ApprovalKey, PublicKey},
 };
 use strongroom_domain::{Digest, UserId, governance::enrollment_fingerprint, policy::Label};
+use strongroom_http::read_ca_certificate;
 use strongroom_secrets::{IfExists, make_private_directory, read_new_passphrase, write_durably};
-use strongroom_terminal::{CliOutput, Lines, cant_write, parse_label};
+pub use strongroom_setup::{random_user, write_public, write_random_secret};
+use strongroom_terminal::{CliOutput, Lines, parse_label};
 
 use crate::UserConfigFile;
 
@@ -61,6 +62,9 @@ pub(crate) struct UserInit {
     /// be 0600. Default: a random passphrase, stored next to the key.
     #[arg(long)]
     passphrase_file: Option<PathBuf>,
+    /// The certificate (PEM) of the private CA that issued the server's TLS certificate.
+    #[arg(long, value_name = "FILE")]
+    ca: Option<PathBuf>,
 }
 
 impl UserInit {
@@ -146,13 +150,18 @@ impl UserInit {
             write_durably(&directory.join(name), secret.expose().as_bytes(), IfExists::Keep)?;
         }
         let id = random_user();
-        let settings = toml::to_string(&serde_json::json!({
+        let mut settings = toml::to_string(&serde_json::json!({
             "server": self.server,
             "user": id,
             "token_file": token_file,
             "key_file": key_file,
             "passphrase_file": passphrase_file,
         }))?;
+        if let Some(ca) = &self.ca {
+            let copy = directory.join("ca.pem");
+            write_durably(&copy, read_ca_certificate(ca)?.as_bytes(), IfExists::Keep)?;
+            settings += &toml::to_string(&serde_json::json!({ "ca_certificate": copy }))?;
+        }
         write_durably(config, settings.as_bytes(), IfExists::Keep)?;
         let invitation_sha256 = invitation.hash(ServiceKind::Custody);
         let enrollment_file =
@@ -161,21 +170,4 @@ impl UserInit {
         write_public(enrollment_path, &json, IfExists::Keep)?;
         Ok(enrollment_file)
     }
-}
-
-/// Writes 256 random bits in hex to a new file with mode 0600.
-pub fn write_random_secret(path: &Path) -> Result<()> {
-    Ok(write_durably(path, SecretId::generate().expose().as_bytes(), IfExists::Keep)?)
-}
-
-/// Durably writes a non-secret file that other users must be able to read (mode 0644).
-pub fn write_public(path: &Path, bytes: &[u8], existing: IfExists) -> Result<()> {
-    write_durably(path, bytes, existing)?;
-    fs::set_permissions(path, Permissions::from_mode(0o644))
-        .map_err(|error| cant_write(path, error))
-}
-
-/// Generates a random user ID (UUIDv4), which reveals nothing about the user.
-pub fn random_user() -> UserId {
-    UserId(uuid::Builder::from_random_bytes(rand::random()).into_uuid())
 }

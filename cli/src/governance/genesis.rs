@@ -15,15 +15,16 @@ use strongroom_domain::{
     Bytes, Digest, ErrorCode, LogId, Refusal, UserId,
     approval_key::VoteEvidence,
     approval_message,
-    governance::{GenesisSignature, GovernanceConfig, User},
+    deployment::{DeploymentSettings, ServiceEnrollment, WebEndpoint},
+    governance::{GenesisSignature, GovernanceConfig, Role, User},
     policy::Label,
 };
 use strongroom_secrets::{IfExists, read_secret_text};
 use strongroom_terminal::{CliOutput, Lines, cant_read, read_json};
 
 use crate::{
-    OpenApprovalKey, UserConfigFile,
-    display::optional,
+    HaltConfig, OpenApprovalKey, UserConfigFile,
+    display::{joined, optional},
     governance::enrollment_file::{approver_fingerprint, write_public},
     reasons,
 };
@@ -37,6 +38,9 @@ pub(crate) enum GenesisCommand {
         draft: PathBuf,
     },
     /// Show a draft, and sign it as one of its approvers.
+    ///
+    /// Also stores its signers in your configuration, for `strongroom halt`, and prints the
+    /// fingerprint that the operators of signers and services need from you.
     #[command(after_help = "Example:\n  strongroom genesis sign draft.json")]
     Sign(Sign),
 }
@@ -62,6 +66,8 @@ pub struct DraftFile {
     pub governance: GovernanceConfig,
     /// The users' names. They are neither signed nor written to the log.
     pub names: BTreeMap<UserId, Label>,
+    /// What the deployment file will contain besides the genesis entry.
+    pub deployment: DeploymentSettings,
 }
 
 /// The contents of `NAME.signature`: one approver's signature of the draft, and the signed hash of
@@ -96,19 +102,28 @@ impl GenesisCommand {
 impl DraftFile {
     /// Prints [`Self::text`] as a command's result.
     pub fn show(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
-        let text = self.text();
-        stdout.report(&serde_json::json!({ "message": text }), Lines::split(&text))
+        let text = self.text()?;
+        let fingerprint = self.deployment_fingerprint();
+        let result = serde_json::json!({ "message": text, "fingerprint": fingerprint });
+        let last = format!("The deployment file's fingerprint is {fingerprint}");
+        stdout.report(&result, Lines::split(&text).and_paragraph(last))
     }
 
     /// Returns the genesis message, followed by the fingerprint of every party that has keys in it.
-    pub fn text(&self) -> String {
+    /// Fails if those fingerprints wouldn't vouch for the service accounts in the message.
+    pub fn text(&self) -> Result<String> {
+        self.deployment.check(&self.governance)?;
         let mut text = approval_message::genesis(&self.governance);
+        let _ = writeln!(text, "\nThe custody server is {}", describe(&self.deployment.server));
         text.push_str(
             "\nCompare these fingerprints with the owner of each enrollment file, by telephone:\n",
         );
         for signer in &self.governance.signers {
             let name = optional(signer.label.as_ref());
-            let _ = writeln!(text, "  {}  signer {} {name}", signer.fingerprint(), signer.id);
+            let address = self.deployment.halt_addresses.get(&signer.id).map(String::as_str);
+            let halts = address.map(|address| format!(", halts at {address}")).unwrap_or_default();
+            let fingerprint = signer.fingerprint(address);
+            let _ = writeln!(text, "  {fingerprint}  signer {} {name}{halts}", signer.id);
         }
         for user in self.governance.users.iter().filter(|user| !user.approval_keys.is_empty()) {
             let keys: Vec<_> =
@@ -117,14 +132,58 @@ impl DraftFile {
             let name = optional(self.names.get(&user.id));
             let _ = writeln!(text, "  {fingerprint}  user {} {name}", user.id);
         }
-        text
+        for service in &self.deployment.services {
+            let _ = writeln!(text, "  {}  {}", service.fingerprint(), describe_service(service));
+        }
+        for origin in self.unvouched_origins() {
+            let _ = writeln!(
+                text,
+                "WARNING: passkeys may sign at {origin:?}, which is in no enrollment file."
+            );
+        }
+        Ok(text)
+    }
+
+    /// Returns the fingerprint of the deployment file that this draft will result in.
+    pub fn deployment_fingerprint(&self) -> Digest {
+        self.deployment.fingerprint(&self.governance)
+    }
+
+    /// Returns the origins at which passkeys may sign, although no fingerprint covers them.
+    fn unvouched_origins(&self) -> impl Iterator<Item = &String> {
+        let approval = self.governance.approval_origins.iter().map(|origin| (origin, Role::Relay));
+        let compliance = self.governance.compliance_origins.iter();
+        let all = approval.chain(compliance.map(|origin| (origin, Role::Compliance)));
+        all.filter_map(|(origin, role)| {
+            let services = self.deployment.services.iter();
+            let mut endpoints = services.filter_map(|service| service.endpoint_as(role));
+            (!endpoints.any(|endpoint| endpoint.origin == *origin)).then_some(origin)
+        })
     }
 }
 
+/// Describes everything that a service's fingerprint covers, except its key.
+pub(crate) fn describe_service(service: &ServiceEnrollment) -> String {
+    let roles = joined(service.roles.iter().map(|role| role.name()));
+    let mut text = format!("service {} {}: {roles}", service.id, service.name);
+    if !service.networks.is_empty() {
+        let _ = write!(text, " of {}", joined(&service.networks));
+    }
+    if let Some(endpoint) = &service.endpoint {
+        let _ = write!(text, " at {}", describe(endpoint));
+    }
+    text
+}
+
+fn describe(endpoint: &WebEndpoint) -> String {
+    let ca = if endpoint.ca_certificate.is_some() { ", with a private CA" } else { "" };
+    format!("{}{ca}", endpoint.origin)
+}
+
 impl Sign {
-    pub(crate) fn run(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
+    pub(crate) fn run(&self, file: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
         let draft: DraftFile = read_json(&self.draft)?;
-        let config = config.read()?;
+        let config = file.read()?;
         let user = config.user_id()?;
         let approval_key = config.approval_key()?;
         let key = approval_key.public().public().clone();
@@ -134,9 +193,14 @@ impl Sign {
             return Err(Refusal::new(ErrorCode::ApprovalKeyUnknown, reason).into());
         }
         if self.yes {
-            stdout.text(Lines::split(draft.text()))?;
+            stdout.text(Lines::split(draft.text()?))?;
         } else {
-            stdout.confirm(&draft.text(), "sign")?;
+            stdout.confirm(&draft.text()?, "sign")?;
+        }
+        // This comes first, so that no approver has signed without being able to halt.
+        let halt = HaltConfig::for_deployment(&draft.governance, &draft.deployment)?;
+        if !halt.signers.is_empty() {
+            halt.store(file, stdout)?;
         }
         let signature = approval_key.sign(&approval_message::genesis(&draft.governance))?;
         // An approver without an enrollment file has no token yet, and gets one from
@@ -151,8 +215,15 @@ impl Sign {
         let name = name.map_or_else(|| user.to_string(), ToString::to_string);
         let out = self.out.clone().unwrap_or_else(|| format!("{name}.signature").into());
         write_public(&out, &serde_json::to_vec_pretty(&file)?, IfExists::Replace)?;
-        let text = format!("Wrote {}. Give it to the server's operator.", out.display());
-        stdout.report(&serde_json::json!({ "signature_file": out }), Lines::blank().and(text))
+        let fingerprint = draft.deployment_fingerprint();
+        let text = format!(
+            "\nWrote {}. Give it to the server's operator.\n\
+             Send the deployment file's fingerprint to the operators of the signers and services, \
+             but not through the server:\n  {fingerprint}",
+            out.display()
+        );
+        let result = serde_json::json!({ "signature_file": out, "fingerprint": fingerprint });
+        stdout.report(&result, Lines::split(text))
     }
 }
 

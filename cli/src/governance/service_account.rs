@@ -1,7 +1,7 @@
 //! `strongroom service-account`: proposes to enroll, renew and remove the services that sign their
 //! requests, such as observers, mirrors and the compliance server.
 
-use std::{collections::BTreeSet, time::SystemTime};
+use std::{collections::BTreeSet, path::PathBuf, time::SystemTime};
 
 use anyhow::{Result, bail, ensure};
 use clap::{Args, Subcommand};
@@ -12,12 +12,13 @@ use strongroom_domain::{
     governance::{Role, ServiceAccount, UserChange},
     policy::Label,
 };
-use strongroom_terminal::{CliOutput, parse_label, parse_role};
+use strongroom_setup::ServiceEnrollmentFile;
+use strongroom_terminal::{CliOutput, parse_label, parse_role, read_json};
 
 use crate::{
     approvals::approval_key::parse_public_key,
     display::{joined, short_id},
-    governance::enrollment_file::random_user,
+    governance::{enrollment_file::random_user, genesis::describe_service},
     session::Session,
 };
 
@@ -32,10 +33,11 @@ fn days_from_now(days: u16) -> Timestamp {
 pub(crate) enum ServiceAccountCommand {
     /// Propose to enroll a service account, such as an observer.
     ///
-    /// Create its key on its own host with `strongroom approval-key create`. `strongroom user list`
-    /// shows the enrolled ones.
-    #[command(after_help = "Example:\n  \
-        strongroom service-account add --role observer --key PUBLIC_KEY")]
+    /// An observer, mirror or compliance server writes its enrollment file in `init`. For other
+    /// software, pass a key and roles. `strongroom user list` shows the enrolled ones.
+    #[command(after_help = "Examples:\n  \
+        strongroom service-account add observer-2.enrollment\n  \
+        strongroom service-account add --role initiator --key PUBLIC_KEY")]
     Add(AddServiceAccount),
     /// Propose a later expiry for service accounts.
     ///
@@ -55,12 +57,16 @@ pub(crate) enum ServiceAccountCommand {
 
 #[derive(Args)]
 pub(crate) struct AddServiceAccount {
-    /// Its Ed25519 public key in hex.
+    /// Its enrollment file, which has its ID, key and roles.
+    #[arg(conflicts_with_all = ["key", "roles"])]
+    enrollment: Option<PathBuf>,
+    /// Its Ed25519 public key in hex, from `strongroom approval-key create`.
     #[arg(long, value_name = "PUBLIC_KEY", value_parser = parse_public_key)]
-    key: ApprovalKey,
+    #[arg(required_unless_present = "enrollment")]
+    key: Option<ApprovalKey>,
     /// A role: initiator, viewer, auditor, compliance, observer or relay. Can be repeated.
-    #[arg(long = "role", value_name = "ROLE", required = true, value_parser = parse_role())]
-    #[arg(hide_possible_values = true)]
+    #[arg(long = "role", value_name = "ROLE", value_parser = parse_role())]
+    #[arg(required_unless_present = "enrollment", hide_possible_values = true)]
     roles: Vec<Role>,
     /// An API operation that it may call. Can be repeated. Default: all that its roles allow.
     #[arg(long = "scope", value_name = "OPERATION", value_parser = parse_label)]
@@ -71,9 +77,6 @@ pub(crate) struct AddServiceAccount {
     /// The number of days after which it expires.
     #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(u16).range(1..))]
     days: u16,
-    /// Its ID, if its configuration already has one. Default: a new random ID.
-    #[arg(long)]
-    id: Option<UserId>,
 }
 
 #[derive(Args)]
@@ -110,7 +113,7 @@ impl ServiceAccountCommand {
     pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
         let (change, action) = match self {
             Self::Add(add) => {
-                let account = add.to_service_account()?;
+                let account = add.to_service_account(stdout)?;
                 let action =
                     format!("enroll the service account {} for {} days", account.id, add.days);
                 (UserChange::EnrollServiceAccount(account), action)
@@ -133,14 +136,24 @@ impl ServiceAccountCommand {
 }
 
 impl AddServiceAccount {
-    fn to_service_account(&self) -> Result<ServiceAccount> {
-        let ApprovalKey::Ed25519 { key } = &self.key else {
-            bail!("a service account needs an Ed25519 key, which has 64 hex digits");
+    fn to_service_account(&self, stdout: &CliOutput<'_>) -> Result<ServiceAccount> {
+        let (id, key, roles) = match (&self.enrollment, &self.key) {
+            (Some(path), _) => {
+                let ServiceEnrollmentFile { service } = read_json(path)?;
+                let fingerprint = service.fingerprint();
+                stdout.hint(describe_service(&service));
+                stdout.hint(format_args!("Compare this fingerprint with its owner: {fingerprint}"));
+                (service.id, service.key, service.roles)
+            }
+            (None, Some(ApprovalKey::Ed25519 { key })) => {
+                (random_user(), key.clone(), self.roles.iter().copied().collect())
+            }
+            (None, _) => bail!("a service account needs an Ed25519 key, which has 64 hex digits"),
         };
         Ok(ServiceAccount {
-            id: self.id.unwrap_or_else(random_user),
-            key: key.clone(),
-            roles: self.roles.iter().copied().collect(),
+            id,
+            key,
+            roles,
             scopes: self.scopes.iter().cloned().collect(),
             networks: self.networks.clone(),
             expires_at: days_from_now(self.days),

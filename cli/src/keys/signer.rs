@@ -35,6 +35,8 @@ pub(crate) enum SignerCommand {
     #[command(after_help = "Example:\n  strongroom signer list")]
     List,
     /// Propose to enroll a new signer.
+    ///
+    /// If it is connected, each security officer must also run `strongroom halt add`.
     #[command(after_help = "Example:\n  strongroom signer enroll oslo-2.enrollment")]
     Enroll {
         /// The signer's enrollment file, or the enrollment that an air-gapped signer shows.
@@ -192,7 +194,7 @@ struct EnrollmentFile {
     signer: Map<String, Value>,
 }
 
-fn read_enrollment(path: &Path) -> Result<Enrollment> {
+pub(crate) fn read_enrollment(path: &Path) -> Result<Enrollment> {
     let file: Value = read_json(path)?;
     let fields = EnrollmentFile::deserialize(&file).map(|file| Value::Object(file.signer));
     let fields = fields.unwrap_or(file);

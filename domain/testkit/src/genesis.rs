@@ -158,6 +158,7 @@ pub fn governance() -> GovernanceConfig {
             user(AUDITOR, &[Role::Auditor], &[]),
             user(ADA, &[Role::Administrator], &[]),
         ],
+        service_accounts: Vec::new(),
         signers: (1..=4).map(simulated_signer).collect(),
         witnessing: Witnessing {
             max_age_s: 600,

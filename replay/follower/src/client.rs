@@ -12,6 +12,8 @@ use serde::Deserialize;
 use serde_json::Value;
 use std::{
     error::Error,
+    io,
+    path::Path,
     sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
@@ -123,7 +125,16 @@ pin_fields! {
 impl Client {
     /// Creates a client. `url` must be the origin from the server's configuration, without a path.
     pub fn new(url: &str, identity: Identity) -> Result<Self, reqwest::Error> {
-        let http = strongroom_http::direct_builder()
+        Self::build(strongroom_http::direct_builder(), url, identity)
+    }
+
+    /// Like [`Self::new`], but also trusts the private CA whose certificate is in the file `ca`.
+    pub fn with_ca(url: &str, identity: Identity, ca: Option<&Path>) -> io::Result<Self> {
+        Self::build(strongroom_http::builder_with_ca(ca)?, url, identity).map_err(io::Error::other)
+    }
+
+    fn build(http: reqwest::ClientBuilder, url: &str, identity: Identity) -> reqwest::Result<Self> {
+        let http = http
             .user_agent(user_agent(FOLLOWER_AGENT))
             .timeout(TIMEOUT)
             .pool_idle_timeout(IDLE_TIMEOUT)
@@ -314,7 +325,10 @@ impl Client {
         while let Some(deeper) = cause.source() {
             cause = deeper;
         }
-        AskError::Unavailable(format!("{} doesn't respond: {cause}", self.url))
+        AskError::Unavailable(match strongroom_http::unknown_ca_advice(&cause) {
+            Some(advice) => format!("can't connect to {}: {cause}. {advice}", self.url),
+            None => format!("{} doesn't respond: {cause}", self.url),
+        })
     }
 
     /// Authenticates a request with the API token, or by signing it (RFC 9421).

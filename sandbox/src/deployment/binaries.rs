@@ -76,9 +76,11 @@ impl Binaries {
         self.command("strongroom-compliance")
     }
 
-    /// Returns a command that runs `strongroom-observer`.
+    /// Returns a command that runs `strongroom-observer run`.
     pub fn observer(&self) -> Command {
-        self.command("strongroom-observer")
+        let mut command = self.command("strongroom-observer");
+        command.arg("run");
+        command
     }
 
     /// Returns a command that runs `strongroom-signer`.

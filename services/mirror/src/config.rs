@@ -40,20 +40,24 @@ pub(crate) struct MirrorConfig {
     pub(crate) passphrase_file: PathBuf,
     /// The custody server's origin, such as `https://custody.example`.
     pub(crate) server: String,
+    /// The file with the certificate (PEM) of the private CA that issued the custody server's TLS
+    /// certificate. It is trusted for nothing else. Default: none.
+    pub(crate) ca_certificate: Option<PathBuf>,
     /// The genesis hash: the hash of the log's first entry, in hex. Take it from your records of the
     /// setup, and not from the server.
     pub(crate) genesis: Digest,
     /// The ID of the service account under which the mirror reads the log and forwards writes.
     /// Requires `key`. Default: none.
     pub(crate) service_account: Option<UserId>,
-    /// The directory of the service account's key, as created by `strongroom approval-key create`. Default:
-    /// none.
+    /// The directory of the service account's key, as created by `init`. Default: none.
     pub(crate) key: Option<PathBuf>,
     /// For a read-only mirror, instead of `service_account`: the file with an API token of the
     /// custody server. Its mode must be 0600. Default: none.
     pub(crate) token_file: Option<PathBuf>,
     /// The compliance server's origin, to which identities and payees are forwarded. Default: none.
     pub(crate) compliance: Option<String>,
+    /// Like `ca_certificate`, for the compliance server. Default: none.
+    pub(crate) compliance_ca_certificate: Option<PathBuf>,
     /// How old the witnesses' cosignatures may get before the mirror is stale, in seconds. At least
     /// 10. Default: `120`.
     #[serde(default = "default_max_staleness_s")]
@@ -98,6 +102,8 @@ impl MirrorConfig {
         let directory = path.parent().unwrap_or(Path::new(""));
         let optional =
             config.key.iter_mut().chain(&mut config.token_file).chain(&mut config.access_log);
+        let optional =
+            optional.chain(&mut config.ca_certificate).chain(&mut config.compliance_ca_certificate);
         for path in [&mut config.data, &mut config.passphrase_file].into_iter().chain(optional) {
             *path = directory.join(&*path);
         }
@@ -122,19 +128,26 @@ impl MirrorConfig {
 
     /// Opens the credential, and creates the clients that use it. `passphrase` decrypts `key`.
     pub(crate) fn upstreams(&self, passphrase: &Secret) -> Result<Upstreams> {
+        let ca = self.ca_certificate.as_deref();
         match (self.service_account, &self.key, &self.token_file, &self.compliance) {
             (Some(id), Some(key), None, compliance) => {
                 let key = ApprovalKey::open(key, passphrase)?;
                 let sign: Sign = Arc::new(move |text: &str| key.sign(text));
-                let client = |url: &str| {
-                    Client::new(url, Identity::ServiceAccount { id, sign: Arc::clone(&sign) })
+                let client = |url: &str, ca| {
+                    let identity = Identity::ServiceAccount { id, sign: Arc::clone(&sign) };
+                    Client::with_ca(url, identity, ca)
                 };
-                let compliance = compliance.as_deref().map(client).transpose()?;
-                Ok(Upstreams { custody: client(&self.server)?, compliance })
+                let compliance_ca = self.compliance_ca_certificate.as_deref();
+                let compliance =
+                    compliance.as_deref().map(|url| client(url, compliance_ca)).transpose()?;
+                Ok(Upstreams { custody: client(&self.server, ca)?, compliance })
             }
             (None, None, Some(token_file), None) => {
                 let token = Identity::Token(read_secret_text(token_file)?);
-                Ok(Upstreams { custody: Client::new(&self.server, token)?, compliance: None })
+                Ok(Upstreams {
+                    custody: Client::with_ca(&self.server, token, ca)?,
+                    compliance: None,
+                })
             }
             _ => bail!(
                 "set either `service_account` and `key`, or for a read-only mirror, `token_file` \

@@ -8,6 +8,7 @@ use strongroom_admin::{LogDirectory, TokenHost};
 use strongroom_domain::UserId;
 use strongroom_secrets::{act_as_owner_of, read_secret};
 use strongroom_service::state::ServerState;
+use strongroom_setup::ServiceFiles;
 
 use crate::{config::MirrorConfig, data_directory::DataDirectory};
 
@@ -18,6 +19,12 @@ pub(crate) struct MirrorConfigFile {
     config: PathBuf,
 }
 
+impl MirrorConfigFile {
+    pub(crate) fn files(&self) -> Result<ServiceFiles> {
+        ServiceFiles::new("mirror", &self.config)
+    }
+}
+
 impl TokenHost for MirrorConfigFile {
     type Config = MirrorConfig;
     const BINARY: &'static str = crate::expiry::BINARY;
@@ -25,6 +32,7 @@ impl TokenHost for MirrorConfigFile {
     /// As root, this drops privileges to the owner of the data directory, because the mirror couldn't
     /// open files that root creates there.
     fn load(&self) -> Result<MirrorConfig> {
+        self.files()?.require_trusted()?;
         let config = MirrorConfig::read(&self.config)?;
         act_as_owner_of(&config.data)?;
         Ok(config)

@@ -23,6 +23,7 @@ mod repeated_orders;
 mod resume;
 mod scans;
 mod serve;
+mod setup;
 
 pub use data_directory::DataDirectory;
 pub use follow::{LogFeed, LogFollower};
@@ -36,7 +37,11 @@ use strongroom_replay::LogFinding;
 use strongroom_terminal::{CliOutput, OutputFormat, run_main};
 
 use crate::{
-    config_file::MirrorConfigFile, name_request::AskName, output::note, postgres::PostgresCommand,
+    config_file::MirrorConfigFile,
+    name_request::AskName,
+    output::note,
+    postgres::PostgresCommand,
+    setup::{MirrorInit, MirrorTrust},
 };
 
 /// Verify a log, and serve it through the API or in PostgreSQL.
@@ -51,6 +56,21 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
+    /// Create the key, configuration and enrollment file.
+    ///
+    /// The mirror is for your backend, unless you pass --approval-origin. This never replaces a
+    /// file, so you can run it again.
+    #[command(after_help = "Examples:\n  \
+        strongroom-mirror init backend\n  \
+        strongroom-mirror init approvals --approval-origin https://approve.example")]
+    Init(MirrorInit),
+    /// Follow the log that a deployment file names.
+    ///
+    /// A mirror for your backend also issues its first API token. Under systemd, the mirror then
+    /// starts.
+    #[command(after_help = "Example:\n  \
+        strongroom-mirror trust deployment.json --fingerprint FINGERPRINT")]
+    Trust(MirrorTrust),
     /// Follow the log and serve the API until SIGTERM or SIGINT.
     ///
     /// It serves only witnessed entries.
@@ -96,6 +116,8 @@ enum Command {
 impl Command {
     fn run(self, stdout: &mut CliOutput<'_>) -> Result<ExitCode> {
         match self {
+            Self::Init(init) => init.run(stdout)?,
+            Self::Trust(trust) => trust.run(stdout)?,
             Self::Run(config) => {
                 let config = config.load()?;
                 config.log.init();

@@ -25,11 +25,14 @@ pub struct ObserverConfig {
     pub data: PathBuf,
     /// The custody server's origin, such as `https://custody.example`.
     pub server: String,
+    /// The file with the certificate (PEM) of the private CA that issued the custody server's TLS
+    /// certificate. It is trusted for nothing else. Default: none.
+    pub ca_certificate: Option<PathBuf>,
     /// The genesis hash: the hash of the log's first entry, in hex. No other log is accepted.
     pub genesis: Digest,
     /// The ID of this observer's service account.
     pub service_account: UserId,
-    /// The directory with the service account's key, as created by `strongroom approval-key create`.
+    /// The directory with the service account's key, as created by `init`.
     pub key: PathBuf,
     /// The file with the key's passphrase. Its mode must be 0600.
     pub passphrase_file: PathBuf,
@@ -59,7 +62,8 @@ impl ObserverConfig {
         let mut config =
             parse().map_err(|error| anyhow!("can't read {}: {error}", path.display()))?;
         let directory = path.parent().unwrap_or(Path::new(""));
-        for path in [&mut config.data, &mut config.key, &mut config.passphrase_file] {
+        let own = [&mut config.data, &mut config.key, &mut config.passphrase_file];
+        for path in own.into_iter().chain(&mut config.ca_certificate) {
             *path = directory.join(&*path);
         }
         for node in &mut config.nodes {

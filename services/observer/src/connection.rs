@@ -52,6 +52,8 @@ pub struct ConnectionSettings {
     pub data: PathBuf,
     /// The custody server's origin, as set in its own configuration.
     pub server: String,
+    /// The file with the certificate of the custody server's private CA.
+    pub ca_certificate: Option<PathBuf>,
     /// The hash of the log's first entry.
     pub genesis: Digest,
     /// A service account with the compliance or observer role.
@@ -91,7 +93,8 @@ impl CustodyConnection {
     /// Verifies the local copy, which can take minutes, and then follows the custody server on a
     /// background thread.
     pub fn open(settings: ConnectionSettings) -> Result<Self, LogFinding> {
-        let ConnectionSettings { data, server, genesis, service_account, sign } = settings;
+        let ConnectionSettings { data, server, ca_certificate, genesis, service_account, sign } =
+            settings;
         let copy = LogCopy::open(&data)?;
         let roots = StoredRoots::open(&data)?;
         let streams = copy.streams.clone();
@@ -102,7 +105,8 @@ impl CustodyConnection {
         let new_client = || {
             let identity =
                 Identity::ServiceAccount { id: service_account, sign: Arc::clone(&sign) };
-            Client::new(&server, identity).map_err(LogFinding::unreadable)
+            Client::with_ca(&server, identity, ca_certificate.as_deref())
+                .map_err(LogFinding::unreadable)
         };
         let log = follower.verified_log();
         let client = new_client()?;

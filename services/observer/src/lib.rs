@@ -15,6 +15,7 @@ mod findings;
 mod job;
 mod log_watch;
 mod monitor;
+mod node_setup;
 pub mod reasons;
 mod witnessing;
 
@@ -22,3 +23,4 @@ pub use config::ObserverConfig;
 pub use connection::{ConnectionSettings, CustodyConnection, read_copy};
 pub use job::{ObservedLog, Observer, ObserverItem, ObserverScratch, ObserverSettings, Witnessed};
 pub use log_watch::{LogWatch, observe};
+pub use node_setup::NewNode;

@@ -109,6 +109,7 @@ impl<'a> LogWatch<'a> {
         let custody = CustodyConnection::open(ConnectionSettings {
             data,
             server,
+            ca_certificate: config.ca_certificate.clone(),
             genesis,
             service_account,
             sign,

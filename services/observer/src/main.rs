@@ -2,25 +2,84 @@
 
 use std::{path::PathBuf, process::ExitCode};
 
-use clap::Parser;
-use strongroom_observer::{ObserverConfig, observe};
-use strongroom_terminal::run_main;
+use anyhow::Result;
+use clap::{Parser, Subcommand};
+use strongroom_domain::governance::Role;
+use strongroom_observer::{NewNode, ObserverConfig, observe};
+use strongroom_setup::{InitArguments, NewService, ServiceFiles, TrustArguments};
+use strongroom_terminal::{CliOutput, OutputFormat, run_main};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Attest what your own chain nodes confirm.
-///
-/// It compares the log with them until SIGTERM or SIGINT.
 #[derive(Parser)]
 #[command(name = "strongroom-observer", version = option_env!("STRONGROOM_RELEASE").unwrap_or(env!("CARGO_PKG_VERSION")))]
-#[command(after_help = "Example:\n  strongroom-observer --config /etc/strongroom/observer.toml")]
 struct Arguments {
-    /// The configuration file, which must define `[[nodes]]`.
-    #[arg(long, value_name = "FILE", default_value = "observer.toml")]
+    /// The observer's configuration file.
+    #[arg(
+        long,
+        global = true,
+        value_name = "FILE",
+        default_value = "/etc/strongroom/observer.toml"
+    )]
     config: PathBuf,
+    #[command(subcommand)]
+    command: Command,
+    #[command(flatten)]
+    format: OutputFormat,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Create the key, configuration and enrollment file.
+    ///
+    /// It never replaces a file, so you can run it again.
+    #[command(after_help = "Example:\n  \
+        strongroom-observer init observer-1 --node bitcoin=http://127.0.0.1:8332")]
+    Init {
+        #[command(flatten)]
+        service: InitArguments,
+        /// A network and this observer's own node, as NETWORK=http://HOST:PORT. Can be repeated.
+        ///
+        /// If the node already has RPC credentials, write USER@HOST, and put the password in
+        /// observer.NETWORK.password next to the configuration file.
+        #[arg(long = "node", value_name = "NETWORK=URL", required = true)]
+        nodes: Vec<String>,
+    },
+    /// Follow the log that a deployment file names.
+    ///
+    /// Under systemd, the observer then starts.
+    #[command(after_help = "Example:\n  \
+        strongroom-observer trust deployment.json --fingerprint FINGERPRINT")]
+    Trust(TrustArguments),
+    /// Compare the log with the nodes until SIGTERM or SIGINT.
+    #[command(after_help = "Example:\n  strongroom-observer run")]
+    Run,
+}
+
+impl Arguments {
+    fn run(self, stdout: &mut CliOutput<'_>) -> Result<()> {
+        stdout.set_format(self.format);
+        let files = ServiceFiles::new("observer", &self.config)?;
+        match self.command {
+            Command::Init { service, nodes } => {
+                let nodes = NewNode::parse_all(&nodes)?;
+                let networks = nodes.iter().map(|node| node.network).collect();
+                let new = NewService { roles: [Role::Observer].into(), networks, endpoint: None };
+                files.init(&service, new, stdout, |stdout| {
+                    NewNode::configure_all(&nodes, &files, stdout)
+                })
+            }
+            Command::Trust(trust) => files.trust(&trust)?.finish(stdout),
+            Command::Run => {
+                files.require_trusted()?;
+                observe(&ObserverConfig::read(&self.config)?)
+            }
+        }
+    }
 }
 
 fn main() -> ExitCode {
-    run_main(|Arguments { config }, _| observe(&ObserverConfig::read(&config)?))
+    run_main(Arguments::run)
 }

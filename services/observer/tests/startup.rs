@@ -29,7 +29,11 @@ fn startup_error(tables: &str) -> String {
     );
     std::fs::write(directory.path().join("observer.toml"), config).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_strongroom-observer"));
-    let output = command.current_dir(directory.path()).output().unwrap();
+    let output = command
+        .args(["run", "--config", "observer.toml"])
+        .current_dir(directory.path())
+        .output()
+        .unwrap();
     assert!(!output.status.success());
     String::from_utf8(output.stderr).unwrap()
 }

@@ -2,7 +2,7 @@
 //!
 //! `init` creates the signer's identity and an *enrollment file* with its public keys and address,
 //! which a quorum uses to enroll it. `trust` then stores the *pin*: the genesis hash of the event log
-//! to follow, and the server's TLS key.
+//! to follow, and the server's TLS key. It takes them from the deployment file.
 
 use std::{
     fs::{self, File, Permissions},
@@ -14,7 +14,8 @@ use std::{
 use clap::Args;
 use serde_json::json;
 use strongroom_domain::{
-    Digest, TextError, UserId,
+    Digest, UserId,
+    deployment::DeploymentFile,
     governance::{LogPin, TlsPublicKey},
 };
 use strongroom_secrets::{IfExists, Secret, make_private_directory, write_durably};
@@ -83,11 +84,14 @@ impl InitArguments {
 
 #[derive(Args)]
 pub(crate) struct PinArguments {
-    /// The pin that `strongroom-server genesis apply` printed. Get it from the initial approvers,
-    /// not through the server. An air-gapped signer needs only the genesis hash, before the colon
+    /// The deployment file that `strongroom-server genesis apply` wrote. Without --fingerprint, the
+    /// pin itself: GENESIS:SERVER from another signer, or for an air-gapped signer, the genesis hash
+    #[arg(value_name = "FILE_OR_PIN")]
     #[arg(required_unless_present = "server", conflicts_with_all = ["server", "only"])]
-    #[arg(value_parser = parse_pin)]
-    pin: Option<GivenPin>,
+    source: Option<String>,
+    /// The deployment file's fingerprint. Get it from an approver, not from the server
+    #[arg(long, requires = "source", conflicts_with = "server")]
+    fingerprint: Option<Digest>,
     /// Trust a new TLS key for the server. Older keys remain valid until the server connects with
     /// this one. Works while the signer runs
     #[arg(long, value_name = "KEY")]
@@ -106,11 +110,18 @@ struct GivenPin {
     server: Option<TlsPublicKey>,
 }
 
-fn parse_pin(text: &str) -> Result<GivenPin, TextError> {
-    if let Ok(genesis) = text.parse::<Digest>() {
+/// Takes the pin from the deployment file `source`, or without a fingerprint, parses `source`.
+fn read_pin(source: &str, fingerprint: Option<Digest>) -> Result<GivenPin, BoxError> {
+    let pin = if let Some(fingerprint) = fingerprint {
+        let file: DeploymentFile = serde_json::from_slice(&super::read_file(Path::new(source))?)
+            .map_err(|error| format!("{source}: not a deployment file: {error}"))?;
+        file.verify(fingerprint)?.pin
+    } else if let Ok(genesis) = source.parse::<Digest>() {
         return Ok(GivenPin { genesis, server: None });
-    }
-    let pin: LogPin = text.parse()?;
+    } else {
+        let pin = source.parse::<LogPin>();
+        pin.map_err(|error| format!("{error}. A deployment file needs --fingerprint"))?
+    };
     Ok(GivenPin { genesis: pin.genesis, server: Some(pin.server) })
 }
 
@@ -126,7 +137,7 @@ pub(crate) fn init(arguments: &InitArguments, printer: ResultPrinter) -> Result<
     let path = path.display().to_string();
     let text = format!(
         "enrollment file: {path}\nfingerprint: {fingerprint}\n\
-         Give the enrollment file to the server's operator and the security officers, and tell the approvers its fingerprint by telephone."
+         Give the enrollment file to the server's operator, and tell the approvers its fingerprint by telephone."
     );
     printer.print(&json!({ "enrollment_file": path, "fingerprint": fingerprint }), &text)
 }
@@ -161,7 +172,7 @@ fn init_air_gapped(arguments: &InitArguments, data: &Path) -> Result<(), BoxErro
         let enrollment = super::airgap::init(data, &arguments.name, &arguments.custodians, source)?;
         create_records(data)?;
         writeln!(stdout(), "{}", serde_json::to_string_pretty(&enrollment)?)?;
-        writeln!(stderr(), "fingerprint: {}", enrollment.fingerprint()?)?;
+        writeln!(stderr(), "fingerprint: {}", enrollment.fingerprint(None)?)?;
         writeln!(stderr(), "Next: strongroom-signer trust --data {} GENESIS_HASH", data.display())?;
         Ok(serde_json::to_string(&enrollment)?)
     };
@@ -209,7 +220,7 @@ fn create_signer(arguments: &InitArguments, mut enrollment_file: File) -> Result
     let fields = json!({ "signer": enrollment, "address": address, "halt_address": halt_address });
     writeln!(enrollment_file, "{fields:#}")?;
     enrollment_file.sync_all()?;
-    Ok(enrollment.fingerprint()?)
+    Ok(enrollment.fingerprint(Some(&halt_address))?)
 }
 
 /// Creates the empty journal (the signer's durable records) and its copy of the event log, without
@@ -281,15 +292,18 @@ fn chown_to_match(data: &Path, file: &Path) -> io::Result<()> {
 
 /// Runs `trust`, which either pins the log for the first time or trusts a new server key.
 pub(crate) fn pin(arguments: &PinArguments, printer: ResultPrinter) -> Result<(), BoxError> {
+    // The signer's user may be unable to read the file.
+    let source = arguments.source.as_deref();
+    let pin = source.map(|source| read_pin(source, arguments.fingerprint)).transpose()?;
     let data = arguments.directory.enter_as_owner()?;
     if !data.join(ENROLLMENT_FILE).exists() {
         let data = data.display();
         return Err(format!("{data} has no signer: run `strongroom-signer init` first").into());
     }
-    match (arguments.pin, arguments.server) {
+    match (pin, arguments.server) {
         (Some(pin), _) => pin_log(&data, pin, printer),
         (None, Some(key)) => pin_server(&data, key, arguments.only, printer),
-        (None, None) => Err("add the pin, or --server".into()),
+        (None, None) => Err("add the deployment file, or --server".into()),
     }
 }
 

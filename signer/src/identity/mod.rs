@@ -67,7 +67,7 @@ pub struct Enrollment {
 
 impl Enrollment {
     /// Returns the fingerprint that `strongroom genesis show` prints for this signer.
-    pub fn fingerprint(&self) -> Result<String, serde_json::Error> {
+    pub fn fingerprint(&self, halt_address: Option<&str>) -> Result<String, serde_json::Error> {
         let link = self.link.as_ref();
         let enrollment: governance::Enrollment = serde_json::from_value(serde_json::json!({
             "id": self.signer,
@@ -75,7 +75,7 @@ impl Enrollment {
             "witness_key": link.map(|link| &link.witness_key),
             "simulated_air_gap": self.simulated_air_gap,
         }))?;
-        Ok(enrollment.fingerprint())
+        Ok(enrollment.fingerprint(halt_address))
     }
 }
 

@@ -234,7 +234,7 @@ fn a_signer_with_a_simulated_air_gap_works_only_if_the_log_says_so() {
         |directory, name, passphrase| {
             let original = Identity::create_simulated(directory, name, passphrase)?;
             let edited = Enrollment { simulated_air_gap: false, ..original.clone() };
-            assert_ne!(edited.fingerprint()?, original.fingerprint()?);
+            assert_ne!(edited.fingerprint(None)?, original.fingerprint(None)?);
             Ok(edited)
         },
         clock(),

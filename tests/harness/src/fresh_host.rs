@@ -37,6 +37,13 @@ impl FreshHost {
             Some("strongroom") => (Binaries::built().cli(), "etc/strongroom.toml"),
             Some("strongroom-server") => (Binaries::built().server(), "etc/strongroom.toml"),
             Some("strongroom-signer") => (Binaries::built().signer(), "etc/signer.toml"),
+            Some("strongroom-mirror") => (Binaries::built().mirror(), "etc/mirror.toml"),
+            Some("strongroom-compliance") => {
+                (Binaries::built().compliance(), "etc/compliance.toml")
+            }
+            Some(name @ "strongroom-observer") => {
+                (Binaries::built().command(name), "etc/observer.toml")
+            }
             _ => panic!("not a Strongroom command: {line}"),
         };
         command.args(words).arg("--config").arg(self.directory.join(config));

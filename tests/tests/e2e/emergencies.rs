@@ -7,9 +7,10 @@ use std::{fs, path::Path};
 
 use serde_json::{Value, json};
 use strongroom_api_types::TransferState;
+use strongroom_cli::genesis::DraftFile;
 use strongroom_domain::Network;
 use strongroom_harness::prelude::*;
-use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::deployment::{Deployment, Networks, run};
 use strongroom_sandbox::journey::{TIMEOUT, text};
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
@@ -22,17 +23,22 @@ fn halt(strongroom: &Deployment, config: &Path, arguments: &[&str]) -> Result<St
     if output.status.success() { Ok(printed) } else { Err(printed) }
 }
 
-/// Writes the signers' enrollment files with their real halt ports, and runs `halt setup`.
+/// Imports the deployment file, as an officer who joins later does, and then updates each signer
+/// with its real halt port.
 fn set_up(strongroom: &Deployment, config: &Path) {
-    let mut arguments = vec!["setup".to_owned()];
+    let users = strongroom.root.join("users");
+    let draft: DraftFile =
+        serde_json::from_slice(&fs::read(users.join("draft.json")).unwrap()).unwrap();
+    let mut trust = strongroom.staff.binaries.cli();
+    trust.arg("trust").arg(users.join("deployment.json")).arg("--config").arg(config);
+    run(trust.args(["--fingerprint", &draft.deployment_fingerprint().to_string()]));
     for signer in &strongroom.signers {
         let path = signer.enrollment_file();
         let mut enrollment: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
         enrollment["halt_address"] = json!(format!("127.0.0.1:{}", signer.halt_port));
         fs::write(&path, enrollment.to_string()).unwrap();
-        arguments.push(path.display().to_string());
+        halt(strongroom, config, &["add", path.to_str().unwrap()]).unwrap();
     }
-    halt(strongroom, config, &arguments.iter().map(String::as_str).collect::<Vec<_>>()).unwrap();
 }
 
 #[test]

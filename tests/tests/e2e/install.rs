@@ -1,4 +1,4 @@
-//! Runs the commands of `docs/operate/deploy.md` on nine empty hosts, up to a confirmed
+//! Runs the commands of `docs/operate/deploy.md` on thirteen empty hosts, up to a confirmed
 //! withdrawal, with a standby behind the generated nginx configuration. The active server is killed
 //! twice on the way. The test starts the services itself, whereas the packages use systemd.
 
@@ -49,6 +49,22 @@ struct Hosts {
     proxy_port: u16,
     signers: [FreshHost; 4],
     laptops: [FreshHost; 3],
+    observer: FreshHost,
+    backend: FreshHost,
+    approvals: FreshHost,
+    compliance: FreshHost,
+}
+
+/// Writes the node's existing password to `file`, and returns the value of `--node`.
+fn log_in(host: &FreshHost, file: &str, node: &Core) -> String {
+    let cookie = std::fs::read_to_string(node.cookie_file()).unwrap();
+    let (user, password) = cookie.split_once(':').unwrap();
+    host.write(file, password);
+    format!("litecoin-regtest={}", node.url().replace("://", &format!("://{user}@")))
+}
+
+fn listens(port: u16) -> impl Fn() -> bool {
+    move || TcpStream::connect(("127.0.0.1", port)).is_ok()
 }
 
 impl Hosts {
@@ -57,7 +73,7 @@ impl Hosts {
     }
 
     /// Returns the fingerprint of each enrollment file.
-    fn create_enrollment_files(&self) -> Vec<String> {
+    fn create_enrollment_files(&self, node: &Core) -> Vec<String> {
         let mut all_fingerprints = Vec::new();
         let mut create = |host: &FreshHost, name: &str, line: &str| {
             all_fingerprints.push(fingerprint(&host.run(line)));
@@ -80,22 +96,32 @@ impl Hosts {
             let values = [("anna", name), ("https://custody.example", url.as_str())];
             create(laptop, name, &command("strongroom user init", &values));
         }
+        let node = log_in(&self.observer, "etc/observer.litecoin-regtest.password", node);
+        let values = [("bitcoin=http://127.0.0.1:8332", node.as_str())];
+        create(&self.observer, "observer-1", &command("strongroom-observer init", &values));
+        let origin = |host: &FreshHost| format!("http://localhost:{}", host.port);
+        for (mirror, name) in [(&self.backend, "backend"), (&self.approvals, "approvals")] {
+            let values = [("https://approve.example", &*origin(mirror))];
+            let init = command(&format!("strongroom-mirror init {name}"), &values);
+            let FreshHost { port, second_port, .. } = mirror;
+            let ports = format!("--listen 127.0.0.1:{port} --monitor 127.0.0.1:{second_port}");
+            create(mirror, name, &format!("{init} {ports}"));
+        }
+        let values = [("https://compliance.example", &*origin(&self.compliance))];
+        let init = command("strongroom-compliance init", &values);
+        let init = format!("{init} --listen 127.0.0.1:{}", self.compliance.port);
+        create(&self.compliance, "compliance", &init);
         all_fingerprints
     }
 
     fn set_up_server(&self, node: &Core, cluster: &Cluster, destination: &str) {
         let server = &self.server;
-        // The node already has credentials.
-        let cookie = std::fs::read_to_string(node.cookie_file()).unwrap();
-        let (user, password) = cookie.split_once(':').unwrap();
-        server.write("etc/litecoin-regtest.password", password);
-        let url = node.url().replace("://", &format!("://{user}@"));
-        let network = format!("litecoin-regtest={url}");
+        let network = log_in(server, "etc/litecoin-regtest.password", node);
         let database = cluster.url("strongroom", "eventlog");
         let origin = self.url();
         let values = [
-            ("https://custody.example", origin.as_str()),
             ("bitcoin=http://10.0.0.5:8332", network.as_str()),
+            ("https://custody.example", origin.as_str()),
             ("postgres://strongroom@db1/eventlog", database.as_str()),
         ];
         let setup = command("strongroom-server init", &values);
@@ -116,28 +142,32 @@ impl Hosts {
         assert_eq!(server.read("etc/policy.toml"), policy, "a second run keeps what users wrote");
     }
 
-    fn sign_genesis(&self, all_fingerprints: &[String]) {
+    /// Returns the deployment file's fingerprint, as the approvers see it.
+    fn sign_genesis(&self, all_fingerprints: &[String]) -> String {
         self.server.run(&command("strongroom-server genesis draft", &[]));
         let settings = self.server.read("etc/strongroom.toml");
         assert!(!settings.contains("birth_height = 0"), "{settings}");
         let sign = command("strongroom genesis sign", &[]);
+        let mut deployment = String::new();
         for (laptop, name) in self.laptops.iter().zip(APPROVERS) {
             laptop.write("draft.json", &self.server.read("draft.json"));
             let shown = laptop.run(&format!("{sign} --yes"));
             let lines =
                 shown.lines().skip_while(|line| !line.starts_with("Compare these fingerprints"));
-            let shown_fingerprints: Vec<_> = lines.skip(1).take(7).map(fingerprint).collect();
+            let shown_fingerprints: Vec<_> =
+                lines.skip(1).take(all_fingerprints.len()).map(fingerprint).collect();
             assert!(
                 all_fingerprints.iter().all(|expected| shown_fingerprints.contains(expected)),
                 "{shown}"
             );
             let signature = format!("{name}.signature");
             self.server.write(&signature, &laptop.read(&signature));
+            shown.split_whitespace().last().unwrap().clone_into(&mut deployment);
         }
+        deployment
     }
 
-    /// Initializes the log, and returns the value that signers pin.
-    fn initialize(&self) -> String {
+    fn initialize(&self, fingerprint: &str) {
         let server = &self.server;
         let line = command("strongroom-server genesis apply", &[]);
         // The courier of Anna's signature can't get an API token in her name.
@@ -155,29 +185,42 @@ impl Hosts {
         let stderr = String::from_utf8(server.try_run(&line).stderr).unwrap();
         assert!(stderr.contains("another server's keys"), "{stderr}");
         server.write("draft.json", &draft);
-        let output = server.run(&line);
-        let pin = output.split_once("strongroom-signer trust ").expect(&output).1;
-        let pin = pin.lines().next().unwrap().to_owned();
+        assert!(server.run(&line).contains(fingerprint));
         let again = parse_json(&server.run(&format!("{line} --json")));
-        assert_eq!(text(&again, "pin"), pin, "it can be repeated");
-        assert_eq!(server.read("etc/data/pin").trim(), pin);
+        assert_eq!(text(&again, "fingerprint"), fingerprint, "it can be repeated");
+        assert_eq!(server.read("etc/data/pin").trim(), text(&again, "pin"));
         let [from, to] = [server, &self.standby].map(|host| host.directory.join("standby.export"));
         std::fs::copy(from, to).unwrap();
         let key = text(&again["standby"], "key");
         self.standby.run_typing("strongroom-server standby import standby.export", &key);
-        pin
     }
 
-    fn start(&mut self, pin: &str) {
-        let listens = |port: u16| move || TcpStream::connect(("127.0.0.1", port)).is_ok();
+    fn start(&mut self, fingerprint: &str) {
+        let file = self.server.read("deployment.json");
+        let trust = |host: &FreshHost, binary: &str| {
+            let line = command(&format!("{binary} trust"), &[("FINGERPRINT", fingerprint)]);
+            host.write("deployment.json", &file.replace("http://localhost", "http://attacker"));
+            let refusal = String::from_utf8(host.try_run(&line).stderr).unwrap();
+            assert!(refusal.contains("doesn't have this fingerprint"), "{refusal}");
+            host.write("deployment.json", &file);
+            host.run(&line);
+        };
         for signer in &mut self.signers {
-            signer.run(&command("strongroom-signer trust", &[("PIN", pin)]));
-            let is_ready = listens(signer.port);
-            signer.start("strongroom-signer run", is_ready);
+            trust(signer, "strongroom-signer");
+            signer.start("strongroom-signer run", listens(signer.port));
         }
-        let is_ready = listens(self.server.port);
-        self.server.start("strongroom-server run", is_ready);
+        self.server.start("strongroom-server run", listens(self.server.port));
         self.start_standby(1);
+        trust(&self.observer, "strongroom-observer");
+        self.observer.start("strongroom-observer run", || true);
+        for (host, binary) in [
+            (&mut self.backend, "strongroom-mirror"),
+            (&mut self.approvals, "strongroom-mirror"),
+            (&mut self.compliance, "strongroom-compliance"),
+        ] {
+            trust(host, binary);
+            host.start(&format!("{binary} run"), listens(host.port));
+        }
     }
 
     /// Starts the server at this index of [`SERVER_IPS`], while the other one is active.
@@ -202,17 +245,6 @@ impl Hosts {
         write(format!("killed-{active}"));
         self.start_standby(active);
         write(format!("restarted-{active}"));
-    }
-
-    /// Anna, who is also a security officer, tests that she could halt the signers.
-    fn drill_halt(&self) {
-        let anna = &self.laptops[0];
-        let files = SIGNERS.map(|name| format!("{name}.enrollment"));
-        for (signer, file) in self.signers.iter().zip(&files) {
-            anna.write(file, &signer.read(file));
-        }
-        anna.run(&command("strongroom halt setup", &[("signers/*.enrollment", &files.join(" "))]));
-        anna.run(&command("strongroom halt drill", &[]));
     }
 
     /// Ben and Chloe run the line that Anna's command printed.
@@ -253,16 +285,22 @@ fn the_guide_leads_to_a_confirmed_withdrawal() {
         proxy_port: free_port(),
         signers: SIGNERS.map(host),
         laptops: APPROVERS.map(host),
+        observer: host("observer"),
+        backend: host("backend"),
+        approvals: host("approvals"),
+        compliance: host("compliance"),
     };
-    // A node without a recent block reports that it is still syncing. The birth height is 100 blocks
-    // below the tip.
+    // A node without a recent block reports that it is still syncing. The birth height is 100
+    // blocks below the tip.
     node.mine(101);
-    let all_fingerprints = hosts.create_enrollment_files();
+    let all_fingerprints = hosts.create_enrollment_files(&node);
+    assert!(hosts.observer.read("etc/observer.toml").contains("birth_height"));
     hosts.set_up_server(&node, &cluster, &destination);
-    hosts.sign_genesis(&all_fingerprints);
+    assert!(hosts.server.read("etc/policy.toml").contains("observers:1"));
+    let fingerprint = hosts.sign_genesis(&all_fingerprints);
     assert!(!hosts.server.try_run("strongroom-server check").status.success(), "nothing runs yet");
-    let pin = hosts.initialize();
-    hosts.start(&pin);
+    hosts.initialize(&fingerprint);
+    hosts.start(&fingerprint);
     let unrouted =
         String::from_utf8(hosts.server.try_run("strongroom-server check").stdout).unwrap();
     assert!(unrouted.contains("FAILED   origin"), "{unrouted}");
@@ -270,7 +308,7 @@ fn the_guide_leads_to_a_confirmed_withdrawal() {
     let _nginx = Nginx::start(&root.path().join("proxy"), &generated, hosts.proxy_port);
     let checked = hosts.server.run(&command("strongroom-server check", &[]));
     assert!(checked.contains("the server talks to all 4"), "{checked}");
-    hosts.drill_halt();
+    hosts.laptops[0].run(&command("strongroom halt drill", &[]));
     hosts.create_wallet();
 
     let token = hosts.laptops[0].directory.join("etc/strongroom-anna/token");
@@ -295,5 +333,10 @@ fn the_guide_leads_to_a_confirmed_withdrawal() {
     client.wait(&transfer, TIMEOUT, |_| node.must("getrawmempool", json!([])) != json!([]));
     node.mine(6);
     client.wait(&transfer, TIMEOUT, |transaction| transaction["state"] == "confirmed");
+    let backend = &hosts.backend;
+    let mirror = format!("http://localhost:{}", backend.port);
+    let mirror = Client::new(&mirror, &backend.directory.join("backend.token"));
+    mirror.wait(&transfer, TIMEOUT, |transaction| transaction["state"] == "confirmed");
+    assert!(!hosts.approvals.directory.join("backend.token").exists());
     assert_eq!(node.must("getreceivedbyaddress", json!([destination])).as_f64(), Some(0.001));
 }

@@ -1,13 +1,14 @@
 //! `strongroom halt`: a security officer stops every signer without the server.
 //!
 //! Everything that a halt needs is in the `[halt]` table of the officer's configuration, which
-//! `halt setup` writes in advance.
+//! `genesis sign` or `trust` writes in advance.
 
 mod delivery;
-mod setup;
+pub(crate) mod targets;
 
 use std::{
     collections::BTreeMap,
+    path::PathBuf,
     time::{Duration, SystemTime},
 };
 
@@ -25,10 +26,10 @@ use strongroom_domain::{
     policy::Label,
     proposal::{LiftUnrecordedHalts, Subject, Unfreeze},
 };
-use strongroom_terminal::{CliOutput, Lines, counted, wait_for};
+use strongroom_terminal::{CliOutput, Lines, counted, parse_label, wait_for};
 use tokio::time::timeout;
 
-use self::{delivery::deliver_to_all, setup::HaltSetup};
+use self::delivery::deliver_to_all;
 
 use crate::{
     Received, UserConfig,
@@ -74,12 +75,21 @@ pub(crate) struct HaltArguments {
 
 #[derive(Subcommand)]
 enum HaltCommand {
-    /// Store the signers' addresses in your configuration.
+    /// Add a signer to your configuration, or update its address.
     ///
-    /// Do this before you need it.
-    #[command(after_help = "Example:\n  \
-        strongroom halt setup zurich-1.enrollment oslo-1.enrollment")]
-    Setup(HaltSetup),
+    /// Do this for each signer that is enrolled after genesis.
+    #[command(after_help = "Example:\n  strongroom halt add oslo-2.enrollment")]
+    Add {
+        /// The signer's enrollment file. Get it from the signer's operator, not from the server.
+        enrollment: PathBuf,
+    },
+    /// Remove a retired signer from your configuration.
+    #[command(after_help = "Example:\n  strongroom halt remove oslo-1")]
+    Remove {
+        /// The signer's name, as `halt drill` shows it.
+        #[arg(value_parser = parse_label)]
+        name: Label,
+    },
     /// Test that every signer would accept your halt.
     ///
     /// This stops nothing.
@@ -109,7 +119,8 @@ impl HaltArguments {
                 let reason = self.reason.as_deref().context("a halt requires --reason")?;
                 halt(&config.read()?, reason, stdout)
             }
-            Some(HaltCommand::Setup(setup)) => setup.run(session, stdout),
+            Some(HaltCommand::Add { enrollment }) => targets::add(enrollment, config, stdout),
+            Some(HaltCommand::Remove { name }) => targets::remove(name, config, stdout),
             Some(HaltCommand::Drill) => drill(&config.read()?, stdout),
             Some(HaltCommand::List) => {
                 let headings = ["ID", "SIGNED BY", "IN THE LOG", "REASON"];
@@ -184,7 +195,7 @@ fn sign<'a>(
     is_drill: bool,
 ) -> Result<(&'a HaltConfig, HaltRequest)> {
     let targets = config.halt.as_ref().filter(|targets| !targets.signers.is_empty()).context(
-        "your configuration names no signers: run `strongroom halt setup`. In an emergency, run \
+        "your configuration names no signers: run `strongroom trust`. In an emergency, run \
          `systemctl stop strongroom-signer` on each signer instead",
     )?;
     let officer = config.user_id()?;

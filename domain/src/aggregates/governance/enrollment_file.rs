@@ -1,6 +1,6 @@
 //! The short strings that users compare out of band when they initialize a log.
 //!
-//! An *enrollment file* contains the ID and public keys of a signer or approver, and is checked by
+//! An *enrollment file* contains the ID and public keys of a signer, approver or service, and is checked by
 //! its *fingerprint*. The *pin* ([`LogPin`]) is the genesis hash plus the server's TLS key, which
 //! tell a signer which log and server to trust.
 
@@ -9,7 +9,7 @@ use std::{fmt, str::FromStr};
 use strongroom_primitives::{Bytes, Digest, TextError, as_text};
 use uuid::Uuid;
 
-/// Returns the fingerprint of a signer's or approver's enrollment file: 20 digits in four groups.
+/// Returns the fingerprint of an enrollment file: 20 digits in four groups.
 ///
 /// Users compare it by phone. Finding another key with the same fingerprint takes about 2^66
 /// attempts.
@@ -25,14 +25,16 @@ pub fn enrollment_fingerprint(id: Uuid, public_keys: &[&[u8]]) -> String {
 
 impl Enrollment {
     /// Returns the fingerprint of this signer's enrollment file, which covers its ID, all its
-    /// keys, and whether its air gap is simulated.
-    pub fn fingerprint(&self) -> String {
+    /// keys, whether its air gap is simulated, and its halt address. An attacker who could replace
+    /// that address would relay drills, and drop the real halt.
+    pub fn fingerprint(&self, halt_address: Option<&str>) -> String {
         let mut parts = vec![self.identity_key.as_slice()];
         match &self.link {
             SignerConnectivity::Connected { witness_key } => parts.push(witness_key.as_slice()),
             SignerConnectivity::Offline => {}
             SignerConnectivity::SimulatedAirGap => parts.push(b"simulated air gap"),
         }
+        parts.extend(halt_address.map(str::as_bytes));
         enrollment_fingerprint(self.id.0, &parts)
     }
 }
@@ -105,7 +107,8 @@ mod tests {
             running: None,
         };
         // Computed with Python's hashlib.
-        assert_eq!(enrollment.fingerprint(), "45302 94453 34973 08146");
+        assert_eq!(enrollment.fingerprint(None), "45302 94453 34973 08146");
+        assert_ne!(enrollment.fingerprint(Some("a:3011")), enrollment.fingerprint(Some("b:3011")));
     }
 
     #[test]

@@ -5,8 +5,8 @@
 //! hash, so the initial configuration can't be substituted afterward.
 
 use super::{
-    ActiveGovernance, Enrollment, GovernanceQuorums, Initialized, Suspensions, User, Witnessing,
-    invalid,
+    ActiveGovernance, Enrollment, GovernanceQuorums, Initialized, ServiceAccount, Suspensions,
+    User, Witnessing, invalid,
 };
 use crate::aggregates::{
     approvals::{approval_key::VoteEvidence, message},
@@ -46,8 +46,11 @@ pub struct GovernanceConfig {
     /// The ML-DSA-44 public key (FIPS 204, 1312 bytes) with which the log also signs its
     /// checkpoints.
     pub log_key_ml_dsa_44: Bytes,
-    /// The initial users. Service accounts are enrolled after genesis.
+    /// The initial users.
     pub users: Vec<User>,
+    /// The initial service accounts, such as observers and mirrors.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub service_accounts: Vec<ServiceAccount>,
     /// The initial signers.
     pub signers: Vec<Enrollment>,
     /// The outside witnesses that cosign checkpoints, and how long a cosignature stays valid.
@@ -78,8 +81,9 @@ impl GovernanceConfig {
         if self.policy.version != 1 {
             return invalid(reasons::initial_policy_version_invalid());
         }
-        let users: BTreeSet<_> = self.users.iter().map(|user| user.id).collect();
-        if users.len() != self.users.len() {
+        let service_accounts = self.service_accounts.iter().map(|account| account.id);
+        let ids = self.users.iter().map(|user| user.id).chain(service_accounts);
+        if ids.clone().collect::<BTreeSet<_>>().len() != ids.count() {
             return invalid(reasons::duplicate_initial_user());
         }
         let signers: BTreeSet<_> = self.signers.iter().map(|signer| signer.id).collect();
@@ -137,7 +141,11 @@ impl From<&GovernanceConfig> for ActiveGovernance {
             log_key: governance.log_key.clone(),
             log_key_ml_dsa_44: governance.log_key_ml_dsa_44.clone(),
             users: governance.users.iter().map(|user| (user.id, user.clone())).collect(),
-            service_accounts: BTreeMap::new(),
+            service_accounts: governance
+                .service_accounts
+                .iter()
+                .map(|account| (account.id, account.clone()))
+                .collect(),
             suspensions: Suspensions::default(),
             signers: governance.signers.iter().map(|signer| (signer.id, signer.clone())).collect(),
             builds: BTreeMap::new(),

@@ -64,6 +64,7 @@ fn initialized() -> Initialized {
             log_key: Bytes::default(),
             log_key_ml_dsa_44: Bytes::default(),
             users: vec![approver(ANN, 1), approver(BEN, 2), user(ADA, Role::Administrator)],
+            service_accounts: Vec::new(),
             signers: Vec::new(),
             witnessing: Witnessing { max_age_s: 600, outside: Vec::new() },
             approval_origins: [].into(),

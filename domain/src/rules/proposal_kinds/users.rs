@@ -6,8 +6,10 @@
 
 use super::prelude::*;
 use crate::aggregates::{
-    approvals::message::governance::{describe_key, describe_user, origins, quorums, witnesses},
-    governance::{ActiveGovernance, Command, ServiceAccount, UserChange, UsersChanged},
+    approvals::message::governance::{
+        describe_key, describe_service_account, describe_user, origins, quorums, witnesses,
+    },
+    governance::{ActiveGovernance, Command, UserChange, UsersChanged},
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_primitives::{Bytes, Digest, Label, Timestamp, UserId};
@@ -227,15 +229,4 @@ fn list_changes<T: Ord>(
 fn current_rights(governance: &ActiveGovernance, user: UserId) -> Message {
     let unknown = || Message::default().line(phrase!("user {}, who is not enrolled", user));
     governance.users.get(&user).map_or_else(unknown, describe_user)
-}
-
-fn describe_service_account(service_account: &ServiceAccount) -> Message {
-    let ServiceAccount { id, key, roles, scopes, networks, expires_at } = service_account;
-    Message::default()
-        .line(phrase!("service account {}", id))
-        .line(phrase!("  signs with ed25519 {}", key))
-        .line(phrase!("  roles {}", Phrase::join(", ", roles.iter().map(|role| role.name()))))
-        .line(phrase!("  operations {}", Phrase::join(", ", scopes).or("all of its roles")))
-        .line(phrase!("  from {}", Phrase::join(", ", networks).or("anywhere")))
-        .line(phrase!("  until {}", expires_at))
 }

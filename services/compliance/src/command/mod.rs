@@ -4,6 +4,7 @@
 //! that a payment is clear.
 
 mod cases;
+mod init;
 mod names;
 mod order;
 mod personal_data;
@@ -14,9 +15,12 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::{Parser, Subcommand};
 use serde_json::json;
+use strongroom_setup::{ServiceFiles, TrustArguments};
 use strongroom_terminal::{CliOutput, OutputFormat, read_file};
 
-use self::{cases::CaseCommand, personal_data::DataCommand, travel::TravelCommand};
+use self::{
+    cases::CaseCommand, init::ComplianceInit, personal_data::DataCommand, travel::TravelCommand,
+};
 use crate::{
     lists::import,
     server::{Config, serve},
@@ -27,7 +31,12 @@ use crate::{
 #[command(name = "strongroom-compliance", version = option_env!("STRONGROOM_RELEASE").unwrap_or(env!("CARGO_PKG_VERSION")))]
 pub struct ComplianceCommand {
     /// The compliance server's configuration file (TOML).
-    #[arg(long, global = true, value_name = "FILE", default_value = "compliance.toml")]
+    #[arg(
+        long,
+        global = true,
+        value_name = "FILE",
+        default_value = "/etc/strongroom/compliance.toml"
+    )]
     config: PathBuf,
     #[command(subcommand)]
     topic: ComplianceTopic,
@@ -37,6 +46,18 @@ pub struct ComplianceCommand {
 
 #[derive(Subcommand)]
 enum ComplianceTopic {
+    /// Create the key, configuration and enrollment file.
+    ///
+    /// It never replaces a file, so you can run it again.
+    #[command(after_help = "Example:\n  \
+        strongroom-compliance init compliance --origin https://compliance.example")]
+    Init(ComplianceInit),
+    /// Follow the log that a deployment file names.
+    ///
+    /// Under systemd, the compliance server then starts.
+    #[command(after_help = "Example:\n  \
+        strongroom-compliance trust deployment.json --fingerprint FINGERPRINT")]
+    Trust(TrustArguments),
     /// Run the compliance server until SIGTERM or SIGINT.
     #[command(after_help = "Example:\n  strongroom-compliance run")]
     Run,
@@ -74,8 +95,11 @@ impl ComplianceCommand {
     /// Runs the selected command, writing its output to `stdout`.
     pub fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         stdout.set_format(self.format);
-        let config = || Config::read(&self.config);
+        let files = ServiceFiles::new("compliance", &self.config)?;
+        let config = || files.require_trusted().and_then(|()| Config::read(&self.config));
         match &self.topic {
+            ComplianceTopic::Init(init) => init.run(&files, stdout),
+            ComplianceTopic::Trust(trust) => files.trust(trust)?.finish(stdout),
             ComplianceTopic::Run => serve(&config()?),
             ComplianceTopic::Data(data) => data.run(&self.config, stdout),
             ComplianceTopic::TravelRule(travel) => travel.run(&config()?, stdout),

@@ -39,12 +39,15 @@ pub(crate) struct Config {
     pub(super) data: PathBuf,
     /// The custody server's origin, such as `https://custody.example`.
     pub(super) server: String,
+    /// The file with the certificate (PEM) of the private CA that issued the custody server's TLS
+    /// certificate. It is trusted for nothing else. Default: none.
+    pub(super) ca_certificate: Option<PathBuf>,
     /// The genesis hash: the hash of the log's first entry, in hex.
     pub(super) genesis: Digest,
     /// The ID of this server's service account, which needs the role `compliance`, `observer`, or
     /// both.
     pub(super) service_account: UserId,
-    /// The directory of the service account's key, as created by `strongroom approval-key create`.
+    /// The directory of the service account's key, as created by `init`.
     pub(super) key: PathBuf,
     /// The file that holds the key's passphrase, with mode 0600.
     pub(super) passphrase_file: PathBuf,
@@ -128,6 +131,7 @@ impl Config {
             .chain(travel.into_iter().flatten())
             .chain(tokens)
             .chain(&mut config.access_log)
+            .chain(&mut config.ca_certificate)
         {
             *path = directory.join(&*path);
         }
@@ -154,6 +158,7 @@ impl Config {
         ObserverConfig {
             data: self.data.clone(),
             server: self.server.clone(),
+            ca_certificate: self.ca_certificate.clone(),
             genesis: self.genesis,
             service_account: self.service_account,
             key: self.key.clone(),

@@ -223,6 +223,18 @@ async fn custody_server(ledger: SharedLedger, losses: Losses) -> String {
     format!("http://{address}")
 }
 
+fn connect(data: &std::path::Path, server: String, genesis: Digest) -> CustodyClient {
+    let settings = ConnectionSettings {
+        data: data.to_owned(),
+        server,
+        ca_certificate: None,
+        genesis,
+        service_account: SERVER,
+        sign: Arc::new(|text: &str| sign(&key_of(SERVER.0), text)),
+    };
+    CustodyClient::open(CustodyConnection::open(settings).unwrap(), data).unwrap()
+}
+
 impl VaspServers {
     /// Starts an institution with this LEI, whose only client is named `client`.
     pub(crate) async fn open(lei: &str, client: &str, mut ledger: TestLedger) -> Self {
@@ -233,13 +245,7 @@ impl VaspServers {
         let losses = Losses::default();
         let server = custody_server(Arc::clone(&ledger), losses.clone()).await;
         let data = directory.path().to_owned();
-        let sign = |text: &str| sign(&key_of(SERVER.0), text);
-        let service_account = SERVER;
-        let sign = Arc::new(sign);
-        let settings =
-            ConnectionSettings { data: data.clone(), server, genesis, service_account, sign };
-        let custody =
-            CustodyClient::open(CustodyConnection::open(settings).unwrap(), &data).unwrap();
+        let custody = connect(&data, server, genesis);
 
         let tables = open_tables(&LogLocation::Sqlite(data.join("private.db"))).unwrap();
         let tables = Box::new(LossyTables(tables, losses.clone()));

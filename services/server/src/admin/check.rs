@@ -9,7 +9,7 @@ use strongroom_admin::LogDirectory;
 use strongroom_api::config::Config;
 use strongroom_commands::reasons::account_class_undeclared;
 use strongroom_domain::{Network, WalletId, labels::LabelTarget};
-use strongroom_http::direct_client;
+use strongroom_http::builder_with_ca;
 use strongroom_rpc::{NodeConfig, NodeConfigErrorKind};
 use strongroom_secrets::free_disk_bytes;
 use strongroom_terminal::{Checklist, CliOutput, wait_for};
@@ -85,7 +85,10 @@ async fn check_all(
     list.advise("wallets", wallets_have_nodes(config, directory))?;
     check_server(config, directory, list).await?;
     if let Some(origin) = &config.sign_in.origin {
-        list.require("origin", reaches_active_server(origin).await)?;
+        list.require(
+            "origin",
+            reaches_active_server(origin, config.ca_certificate.as_deref()).await,
+        )?;
     }
     list.advise("disk", free_space(&config.data))?;
     list.advise("backup", last_backup(&config.data))
@@ -241,8 +244,8 @@ pub(super) async fn node_height(node: &NodeConfig, index: usize) -> Result<u64> 
 }
 
 /// Only the active server listens, and it isn't ready before it has replayed the log.
-async fn reaches_active_server(origin: &str) -> Result<String> {
-    fetch(&format!("{origin}/readyz")).await.with_context(|| {
+async fn reaches_active_server(origin: &str, ca: Option<&Path>) -> Result<String> {
+    fetch_with_ca(&format!("{origin}/readyz"), ca).await.with_context(|| {
         format!(
             "{origin} doesn't reach the active server: check its DNS name and certificate, and \
              compare the proxy's configuration with `strongroom-server proxy-config`"
@@ -259,7 +262,11 @@ async fn listens(address: &str) -> Result<String> {
 }
 
 async fn fetch(url: &str) -> Result<String> {
-    let response = direct_client(RESPONSE_TIMEOUT)?.get(url).send().await?;
+    fetch_with_ca(url, None).await
+}
+
+async fn fetch_with_ca(url: &str, ca: Option<&Path>) -> Result<String> {
+    let response = builder_with_ca(ca)?.timeout(RESPONSE_TIMEOUT).build()?.get(url).send().await?;
     ensure!(response.status().is_success(), "{url} responds with {}", response.status());
     Ok(response.text().await?)
 }

@@ -2,6 +2,8 @@
 
 use std::{
     collections::BTreeMap,
+    fs::File,
+    io::Write as _,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -21,13 +23,15 @@ use strongroom_cli::{
 };
 use strongroom_commands::{Bus, Request};
 use strongroom_domain::{
-    Actor, Command, Digest,
+    Actor, Command,
+    deployment::{DeploymentFile, DeploymentSettings},
     governance::{ActiveGovernance, Initialized, LogPin},
 };
 use strongroom_secrets::{IfExists, write_durably};
 use strongroom_service::clock;
+use strongroom_setup::web_endpoint;
 use strongroom_store::{Position, Record};
-use strongroom_terminal::{CliOutput, Lines, Table, read_json, read_text, wait_for};
+use strongroom_terminal::{CliOutput, Lines, Table, cant_write, read_json, read_text, wait_for};
 
 use crate::{
     admin::{
@@ -45,8 +49,8 @@ use crate::{
 pub(crate) enum GenesisCommand {
     /// Validate governance.toml, and write the draft to sign.
     ///
-    /// Prints the IDs of the users and signers. Also replaces each `birth_height = 0` in the
-    /// server's configuration with a recent height of that node.
+    /// Prints the IDs of the users, signers and services. Also replaces each `birth_height = 0` in
+    /// the server's configuration with a recent height of that node.
     #[command(after_help = "Example:\n  strongroom-server genesis draft")]
     Draft(Draft),
     /// Print the genesis message and all fingerprints.
@@ -57,8 +61,8 @@ pub(crate) enum GenesisCommand {
     },
     /// Initialize the log with the signed draft.
     ///
-    /// Prints the pin that each signer must trust. If the server has a `peer`, also writes
-    /// standby.export, as `strongroom-server standby export` does.
+    /// Writes the deployment file, which each signer and service must trust. If the server has a
+    /// `peer`, also writes standby.export, as `strongroom-server standby export` does.
     #[command(after_help = "Example:\n  \
         strongroom-server genesis apply anna.signature ben.signature cleo.signature")]
     Apply(Apply),
@@ -82,6 +86,9 @@ pub(crate) struct Apply {
     /// The draft file.
     #[arg(long, default_value = "draft.json")]
     draft: PathBuf,
+    /// Where to write the deployment file. Default: deployment.json, next to the draft.
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
     #[command(flatten)]
     config: ServerConfigFile,
 }
@@ -111,7 +118,17 @@ impl Draft {
         gas_stations::check_accounts(&drafted.governance.policy, &BTreeMap::new())?;
         wait_for(check_genesis_tokens(&config, &drafted.governance.policy.tokens))?;
         birth_heights::record(&self.config.config, &config, stdout)?;
-        let file = DraftFile { governance: drafted.governance, names: drafted.user_names };
+        let local = || format!("http://localhost:{}", config.listen.port());
+        let origin = config.sign_in.origin.clone().unwrap_or_else(local);
+        let deployment = DeploymentSettings {
+            server: web_endpoint(&origin, config.ca_certificate.as_deref())?,
+            server_key: identity.tls_public_key,
+            halt_addresses: drafted.halt_addresses,
+            services: drafted.services,
+        };
+        deployment.check(&drafted.governance)?;
+        let file =
+            DraftFile { governance: drafted.governance, names: drafted.user_names, deployment };
         write_public(&self.out, &serde_json::to_vec_pretty(&file)?, IfExists::Replace)?;
         let mut table = Table::new(&["KIND", "NAME", "ID"]);
         for (name, id) in &drafted.users {
@@ -119,6 +136,9 @@ impl Draft {
         }
         for (name, id) in &drafted.signers {
             table.row(["signer".to_owned(), name.to_string(), id.to_string()]);
+        }
+        for service in &file.deployment.services {
+            table.row(["service".to_owned(), service.name.to_string(), service.id.to_string()]);
         }
         let draft = self.out.display();
         let text = format!("Wrote {draft}. Each approver runs: strongroom genesis sign {draft}");
@@ -137,37 +157,60 @@ impl Apply {
         let draft: DraftFile = read_json(&self.draft)?;
         let signatures = self.signatures.iter().map(|path| read_json(path));
         let signatures: Vec<SignatureFile> = signatures.collect::<Result<_>>()?;
+        draft.deployment.check(&draft.governance)?;
+        // This is opened before privileges are dropped, and keeps its content if a later step fails.
+        let path = self.out.clone().unwrap_or_else(|| self.draft.with_file_name("deployment.json"));
+        let out = File::options().append(true).create(true).open(&path);
+        let mut out = out.map_err(|error| cant_write(&path, error))?;
         let has_standby = Config::read(&self.config.config)?.peer.is_some();
         let export = has_standby.then(|| ExportFile::create(Path::new(standby::DEFAULT_FILE)));
         let export = export.transpose()?;
         let config = self.config.read()?;
         let identity = DataDirectory::open(&config.data)?.identity()?;
         // A log can be initialized only once, and this server couldn't sign its checkpoints.
-        if draft.governance.log_key != identity.log_key {
+        if draft.governance.log_key != identity.log_key
+            || draft.deployment.server_key != identity.tls_public_key
+        {
             bail!(
                 "the draft contains another server's keys: run `strongroom-server genesis draft` here"
             );
         }
-        let genesis = wait_for(create_log(&config, &draft, &signatures))?;
+        let record = wait_for(create_log(&config, &draft, &signatures))?;
+        let (genesis, fingerprint) = (record.leaf(), draft.deployment_fingerprint());
+        let file = DeploymentFile::new(draft.deployment, record.bytes, record.payload);
+        // A log that an earlier run initialized may differ from the draft in its name.
+        file.verify(fingerprint)?;
+        let json = serde_json::to_vec_pretty(&file)?;
+        let written = out.set_len(0).and_then(|()| out.write_all(&json));
+        written.and_then(|()| out.sync_all()).map_err(|error| cant_write(&path, error))?;
         // Write the pin last, because systemd starts the server when this file appears.
         let pin = LogPin { genesis, server: identity.tls_public_key }.to_string();
         write_durably(&config.data.join("pin"), format!("{pin}\n").as_bytes(), IfExists::Replace)?;
         let text = format!(
-            "The genesis hash is {genesis}.\nOn each signer, run: strongroom-signer trust {pin}"
+            "The genesis hash is {genesis}.\n\
+             Wrote {path}. Its fingerprint is {fingerprint}\n\
+             Give the file to the operator of each signer and service. They get the fingerprint \
+             from an approver, and run, for example:\n  \
+             strongroom-signer trust deployment.json --fingerprint FINGERPRINT",
+            path = path.display()
         );
         let standby = export.map(|file| file.write(&self.config.config, &config)).transpose()?;
         let text =
             standby.iter().fold(Lines::split(text), |text, exported| text.and(exported.lines()));
-        stdout.report(&json!({ "genesis": genesis, "pin": pin, "standby": standby }), text)
+        let result = json!({
+            "genesis": genesis, "pin": pin, "deployment_file": path, "fingerprint": fingerprint,
+            "standby": standby,
+        });
+        stdout.report(&result, text)
     }
 }
 
-/// Initializes the log and stores the approvers' API tokens and names. Returns the genesis hash.
+/// Initializes the log and stores the approvers' API tokens and names. Returns the genesis entry.
 async fn create_log(
     config: &Config,
     draft: &DraftFile,
     signatures: &[SignatureFile],
-) -> Result<Digest> {
+) -> Result<Record> {
     let governance = &draft.governance;
     let tokens = signatures.iter().filter_map(|file| file.checked_token(governance).transpose());
     let tokens = tokens.collect::<Result<Vec<_>>>()?;
@@ -206,8 +249,5 @@ async fn create_log(
         }
     }
     let records = log.read_from(Position::FIRST, 1).await?;
-    records
-        .first()
-        .map(Record::leaf)
-        .context("the log is empty, although the genesis entry was recorded")
+    records.into_iter().next().context("the log is empty, although the genesis entry was recorded")
 }

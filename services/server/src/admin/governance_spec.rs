@@ -8,6 +8,7 @@ use std::{
 
 use anyhow::{Result, anyhow, bail, ensure};
 use serde::Deserialize;
+use strongroom_admin::{DEFAULT_LIFETIME_DAYS, days_from_now};
 use strongroom_api::names::UserNames;
 use strongroom_cli::{
     enrollment_file::{ApproverEnrollment, random_user},
@@ -18,6 +19,7 @@ use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_domain::{
     Bytes, Digest, LogId, SignerId, UserId,
     approval_key::ApprovalKey as EnrolledKey,
+    deployment::ServiceEnrollment,
     governance::{
         Enrollment, GovernanceConfig, GovernanceQuorums, OutsideWitness, Role, SignerConnectivity,
         User, Witnessing,
@@ -25,6 +27,7 @@ use strongroom_domain::{
     policy::Label,
     signer::SignerBuild,
 };
+use strongroom_setup::ServiceEnrollmentFile;
 use strongroom_terminal::read_json;
 
 /// `governance.toml`: the initial users, signers, quorums and policy. Paths are relative to this
@@ -42,6 +45,10 @@ pub(crate) struct GovernanceSpec {
     /// Default: `[]`.
     #[serde(default)]
     signers: Vec<PathBuf>,
+    /// The paths of the enrollment files of observers, mirrors and the compliance server. Each
+    /// becomes a service account that expires after 365 days. Default: `[]`.
+    #[serde(default)]
+    services: Vec<PathBuf>,
     /// How the log is witnessed.
     #[serde(default)]
     witnessing: WitnessingSpec,
@@ -144,7 +151,7 @@ impl UserSpec {
     fn add_enrollment_file(&mut self, path: &Path) -> Result<()> {
         let name = &self.name;
         let EnrollmentFile::Approver { approver } = read_json(path)? else {
-            bail!("can't use the enrollment file of {name}: it is a signer's");
+            bail!("can't use the enrollment file of {name}: it isn't an approver's");
         };
         if self.id.is_some() || self.invitation.is_some() {
             bail!(
@@ -179,10 +186,11 @@ impl From<KeySpec> for EnrolledKey {
 
 /// The contents of a `NAME.enrollment` file.
 #[derive(Deserialize)]
-#[serde(untagged, expecting = "expected the enrollment file of a signer or of an approver")]
+#[serde(untagged, expecting = "expected the enrollment file of a signer, an approver or a service")]
 pub(crate) enum EnrollmentFile {
-    Signer { signer: SignerKeys, address: String },
+    Signer { signer: SignerKeys, address: String, halt_address: Option<String> },
     Approver { approver: ApproverEnrollment },
+    Service { service: ServiceEnrollment },
 }
 
 /// A signer's public keys, as in its enrollment file and `enrollment.json`. An air-gapped signer
@@ -214,6 +222,10 @@ pub(crate) struct GovernanceDraft {
     pub(crate) signers: BTreeMap<Label, SignerId>,
     /// The users' names, for display.
     pub(crate) user_names: UserNames,
+    /// The halt address of each signer whose enrollment file has one.
+    pub(crate) halt_addresses: BTreeMap<SignerId, String>,
+    /// The enrollment of each service account.
+    pub(crate) services: Vec<ServiceEnrollment>,
 }
 
 impl GovernanceSpec {
@@ -238,7 +250,14 @@ impl GovernanceSpec {
             users.push(user);
         }
         let signers = self.signers.iter().map(|path| read_enrollment(&base.join(path)));
-        let signers: Vec<_> = signers.collect::<Result<_>>()?;
+        let (signers, addresses): (Vec<_>, Vec<_>) = signers.collect::<Result<_>>()?;
+        let halt_addresses = signers.iter().zip(addresses);
+        let halt_addresses =
+            halt_addresses.filter_map(|(signer, address)| Some((signer.id, address?))).collect();
+        let services = self.services.iter().map(|path| read_json(&base.join(path)));
+        let services = services.map(|file| file.map(|ServiceEnrollmentFile { service }| service));
+        let services: Vec<_> = services.collect::<Result<_>>()?;
+        let expires_at = days_from_now(DEFAULT_LIFETIME_DAYS);
         let signer_ids =
             signers.iter().filter_map(|signer| Some((signer.label.clone()?, signer.id))).collect();
         // A policy file has no version number. A log's first policy is version 1.
@@ -256,6 +275,10 @@ impl GovernanceSpec {
             log_key: log_keys.ed25519,
             log_key_ml_dsa_44: log_keys.ml_dsa_44,
             users,
+            service_accounts: services
+                .iter()
+                .map(|service| service.to_service_account(expires_at))
+                .collect(),
             signers,
             witnessing,
             approval_origins: self.approval_origins,
@@ -264,23 +287,33 @@ impl GovernanceSpec {
             policy,
         };
         governance.check()?;
-        Ok(GovernanceDraft { governance, users: user_ids, signers: signer_ids, user_names })
+        Ok(GovernanceDraft {
+            governance,
+            users: user_ids,
+            signers: signer_ids,
+            user_names,
+            halt_addresses,
+            services,
+        })
     }
 }
 
-/// Reads a signer's enrollment file, or its bare `enrollment.json`.
-fn read_enrollment(path: &Path) -> Result<Enrollment> {
-    let file = match read_json(path) {
-        Ok(EnrollmentFile::Signer { signer, .. }) => signer,
-        Ok(EnrollmentFile::Approver { .. }) | Err(_) => read_json(path)?,
+/// Reads a signer's enrollment file with its halt address, or its bare `enrollment.json`.
+fn read_enrollment(path: &Path) -> Result<(Enrollment, Option<String>)> {
+    let (file, halt_address) = match read_json(path) {
+        Ok(EnrollmentFile::Signer { signer, halt_address, .. }) => (signer, halt_address),
+        Ok(EnrollmentFile::Approver { .. } | EnrollmentFile::Service { .. }) | Err(_) => {
+            (read_json(path)?, None)
+        }
     };
-    Ok(Enrollment {
+    let enrollment = Enrollment {
         id: file.signer,
         identity_key: file.identity_key,
         link: SignerConnectivity::new(file.witness_key, file.simulated_air_gap),
         label: Some(file.name),
         running: file.running,
-    })
+    };
+    Ok((enrollment, halt_address))
 }
 
 #[cfg(test)]

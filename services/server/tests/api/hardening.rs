@@ -52,17 +52,33 @@ fn setup_names_a_discrepancy_owner_and_requires_an_observer() {
     let node = "ethereum=http://127.0.0.1:8545";
     let setup = ["init", &path("enrollments"), "--node", node, "--config", &config];
     let setup = |more: &[&str]| admin(&[&setup, more].concat());
-    assert!(setup(&[]).is_err(), "a mainnet needs a mirror for approvals");
+    let enroll = |role: &str, endpoint: serde_json::Value| {
+        let file = json!({ "service": {
+            "id": user("ada"), "name": role, "key": "07".repeat(32), "roles": [role],
+            "networks": ["ethereum"], "endpoint": endpoint,
+        }});
+        fs::write(path(&format!("enrollments/{role}.enrollment")), file.to_string()).unwrap();
+    };
+    let refusal = |more: &[&str]| setup(more).unwrap_err().to_string();
+    assert!(refusal(&[]).contains("strongroom-mirror init"), "a mainnet needs an approval mirror");
     let custody = "https://custody.example";
     for shared in [custody, "https://approve.custody.example"] {
-        assert!(setup(&["--origin", custody, "--approval-origin", shared]).is_err(), "{shared}");
+        enroll("relay", json!({ "origin": shared }));
+        assert!(refusal(&["--origin", custody]).contains("subdomain"), "{shared}");
     }
-    setup(&["--approval-origin", "https://sign.example"]).unwrap();
+    enroll("relay", json!({ "origin": "https://sign.example" }));
+    assert!(refusal(&[]).contains("strongroom-observer init"), "a mainnet needs an observer");
+    enroll("observer", json!(null));
+    enroll("compliance", json!({ "origin": "https://officers.example" }));
+    setup(&[]).unwrap();
     let written = |name| fs::read_to_string(path(name)).unwrap();
     assert!(
         written("new/governance.toml").contains("\napproval_origins = [\"https://sign.example\"]")
     );
-    assert!(written("new/mirror.toml").contains("\norigin = \"https://sign.example\""));
+    assert!(
+        written("new/governance.toml")
+            .contains("\ncompliance_origins = [\"https://officers.example\"]")
+    );
     let reconciliation = Config::read(config.as_ref()).unwrap().reconciliation;
     assert_eq!(reconciliation.owner, Some(user("ada")));
     let policy = fs::read_to_string(path("new/policy.toml")).unwrap();

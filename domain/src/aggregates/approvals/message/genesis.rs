@@ -6,7 +6,9 @@
 
 use super::{
     Message,
-    governance::{describe_build, describe_user, origins, quorums, witnesses},
+    governance::{
+        describe_build, describe_service_account, describe_user, origins, quorums, witnesses,
+    },
     phrase, policy,
 };
 use crate::aggregates::governance::{
@@ -32,6 +34,7 @@ pub fn genesis(governance: &GovernanceConfig) -> String {
         ))
         .line("")
         .and(governance.users.iter().map(describe_user).collect())
+        .and(governance.service_accounts.iter().map(describe_service_account).collect())
         .and(governance.signers.iter().map(describe_signer).collect())
         .line("who cosigns the log:")
         .and(witnesses(&ActiveGovernance::from(governance)))

@@ -9,7 +9,8 @@ use super::{Message, Phrase, duration, phrase};
 use crate::aggregates::{
     approvals::approval_key::ApprovalKey,
     governance::{
-        ActiveGovernance, Cosignatures, Enrollment, GovernanceQuorums, User, WitnessAlgorithm,
+        ActiveGovernance, Cosignatures, Enrollment, GovernanceQuorums, ServiceAccount, User,
+        WitnessAlgorithm,
     },
     keys::signer::SignerBuild,
 };
@@ -27,6 +28,18 @@ pub(crate) fn describe_user(user: &User) -> Message {
         .lines(groups.iter().map(|group| phrase!("  in group {}", group)))
         .and(approval_keys.iter().map(describe_key).collect())
         .lines(invitation.map(invited))
+}
+
+/// Lists a service account's key, roles and restrictions.
+pub(crate) fn describe_service_account(service_account: &ServiceAccount) -> Message {
+    let ServiceAccount { id, key, roles, scopes, networks, expires_at } = service_account;
+    Message::default()
+        .line(phrase!("service account {}", id))
+        .line(phrase!("  signs with ed25519 {}", key))
+        .line(phrase!("  roles {}", Phrase::join(", ", roles.iter().map(|role| role.name()))))
+        .line(phrase!("  operations {}", Phrase::join(", ", scopes).or("all of its roles")))
+        .line(phrase!("  from {}", Phrase::join(", ", networks).or("anywhere")))
+        .line(phrase!("  until {}", expires_at))
 }
 
 /// Describes an approval key, including a passkey's credential ID and origin.

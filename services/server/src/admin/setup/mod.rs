@@ -4,6 +4,7 @@
 
 mod addresses;
 mod logins;
+mod services;
 mod templates;
 
 use std::{
@@ -12,17 +13,18 @@ use std::{
     path::{self, Path, PathBuf},
 };
 
-use anyhow::{Result, anyhow, bail, ensure};
+use anyhow::{Result, anyhow, bail};
 use clap::Args;
 use reqwest::Url;
-use strongroom_api::{config::Config, sign_in::Site};
+use strongroom_api::config::Config;
 use strongroom_cli::enrollment_file::{write_public, write_random_secret};
-use strongroom_credentials::ServiceKind;
 use strongroom_domain::Network;
+use strongroom_http::read_ca_certificate;
 use strongroom_secrets::{IfExists, make_private_directory, read_new_passphrase};
 use strongroom_store::LogLocation;
 use strongroom_terminal::{CliOutput, Lines, cant_read, cant_write, read_json};
 
+use self::services::EnrolledServices;
 use crate::{
     admin::{ServerConfigFile, governance_spec::EnrollmentFile, log, proxy},
     data_directory::DataDirectory,
@@ -30,7 +32,9 @@ use crate::{
 
 #[derive(Args)]
 pub(crate) struct ServerSetup {
-    /// The directory with the enrollment files of all signers and approvers.
+    /// The directory with the enrollment files of all signers, approvers and services.
+    ///
+    /// A network with real funds requires an observer and an approval mirror.
     enrollment_files: PathBuf,
     /// A network and its node, as NETWORK=http://HOST:PORT. Can be repeated.
     ///
@@ -41,13 +45,9 @@ pub(crate) struct ServerSetup {
     /// The console's public origin, such as https://custody.example. Passkeys are bound to it.
     #[arg(long)]
     origin: Option<String>,
-    /// The origin of the mirror at which approvers sign with passkeys, such as
-    /// https://approve.example. Required if a network has real funds.
-    ///
-    /// Passkeys for any other origin then can't vote, so a compromised server can't choose what
-    /// they sign.
-    #[arg(long)]
-    approval_origin: Option<String>,
+    /// The certificate (PEM) of the private CA that issued the origin's TLS certificate.
+    #[arg(long, value_name = "FILE", requires = "origin")]
+    ca: Option<PathBuf>,
     /// The log's database, as postgres://USER@HOST/DATABASE.
     ///
     /// The SQL that creates it is written to standard output. Default: an SQLite file in the data
@@ -121,7 +121,6 @@ impl ServerSetup {
         }
         messages.text(Lines::split(format_args!(
             "The server's keys are in {}. Keep a copy of {} elsewhere.\n\
-             Deposits on public networks are credited only once an observer runs (docs/operate/observers.md).\n\
              Read governance.toml and policy.toml, add a destination, and run `strongroom-server genesis draft`.\n",
             data.display(),
             config.passphrase_file.display()
@@ -132,25 +131,6 @@ impl ServerSetup {
         self.origin
             .clone()
             .unwrap_or_else(|| format!("http://localhost:{}", self.addresses.listen.port()))
-    }
-
-    /// Validates `--approval-origin`, and requires it if one of `networks` may have real funds.
-    fn checked_approval_origin(&self, networks: &[Network]) -> Result<Option<&str>> {
-        let Some(origin) = self.approval_origin.as_deref() else {
-            let Some(network) = networks.iter().find(|network| network.may_have_real_funds())
-            else {
-                return Ok(None);
-            };
-            bail!(
-                "{network} may have real funds, so approvers must not depend on this server's \
-                 pages: pass --approval-origin with the origin of a mirror (docs/operate/mirror.md)"
-            );
-        };
-        let server = self.server_origin();
-        Site::new(ServiceKind::Mirror, Some(origin), self.addresses.listen)?
-            .require_other_host(&server)?;
-        ensure!(origin != server, "--approval-origin must be a mirror's origin, not this server's");
-        Ok(Some(origin))
     }
 
     fn write_settings(&self, messages: &mut CliOutput<'_>) -> Result<()> {
@@ -167,16 +147,19 @@ impl ServerSetup {
         let addresses = self.addresses.resolve(self.origin.as_deref(), self.database.is_some())?;
         let networks: Vec<_> = nodes.iter().map(|node| node.network).collect();
         let config = path::absolute(&self.config.config)?;
-        let mirror = self.checked_approval_origin(&networks)?;
-        let governance = templates::governance(&enrollment_files, mirror)?;
+        let services = EnrolledServices::new(&enrollment_files);
+        services.check(&self.server_origin(), &networks, messages)?;
+        let governance = templates::governance(&enrollment_files)?;
         let mut files = vec![
             (config.with_file_name("governance.toml"), governance),
-            (config.with_file_name("policy.toml"), templates::policy(&networks)?),
-            (config.clone(), templates::settings(self, &addresses, &enrollment_files, &nodes)),
+            (config.with_file_name("policy.toml"), templates::policy(&networks, &services)?),
+            (
+                config.clone(),
+                templates::settings(self, &addresses, &enrollment_files, &services, &nodes),
+            ),
         ];
-        if let Some(origin) = mirror {
-            let text = templates::mirror(&self.server_origin(), origin);
-            files.push((config.with_file_name("mirror.toml"), text));
+        if let Some(ca) = &self.ca {
+            files.push((config.with_file_name("ca.pem"), read_ca_certificate(ca)?));
         }
         let directory = config.parent().unwrap_or(Path::new("."));
         fs::create_dir_all(directory).map_err(|error| cant_write(directory, error))?;
@@ -221,7 +204,9 @@ fn read_enrollment_files(directory: &Path) -> Result<Vec<(PathBuf, EnrollmentFil
         .iter()
         .filter(|(_, enrollment_file)| matches!(enrollment_file, EnrollmentFile::Signer { .. }))
         .count();
-    if signers == 0 || signers == enrollment_files.len() {
+    let has_approver =
+        enrollment_files.iter().any(|(_, file)| matches!(file, EnrollmentFile::Approver { .. }));
+    if signers == 0 || !has_approver {
         return Err(cant_read(
             directory,
             "expected the enrollment files (NAME.enrollment) of signers and of approvers",

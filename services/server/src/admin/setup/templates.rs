@@ -3,18 +3,17 @@
 //! networks.
 
 use std::{
-    fmt::{Display, Write as _},
+    collections::BTreeMap,
+    fmt::Write as _,
     path::{Path, PathBuf},
 };
 
 use anyhow::{Context as _, Result};
-use strongroom_cli::{
-    enrollment_file::{ApproverEnrollment, random_user},
-    policy::file as policy_file,
-};
-use strongroom_domain::{Network, NetworkClass};
+use strongroom_cli::{enrollment_file::ApproverEnrollment, policy::file as policy_file};
+use strongroom_domain::{Network, NetworkClass, governance::Role};
+use strongroom_setup::quoted;
 
-use super::{NodeArgument, ServerSetup, addresses::Addresses};
+use super::{EnrolledServices, NodeArgument, ServerSetup, addresses::Addresses};
 use crate::admin::{gas_stations, governance_spec::EnrollmentFile};
 
 const GOVERNANCE: &str = include_str!("../../../../../examples/config/governance.example.toml");
@@ -38,32 +37,24 @@ const COINS: [(&str, u32, &str); 10] = [
     ("TRX", 200_000, "10"),
 ];
 
-/// Quotes a TOML string. Enrollment files are untrusted, so their contents must be escaped.
-fn quoted(text: impl Display) -> String {
-    toml::Value::String(text.to_string()).to_string()
-}
-
 /// Splits an example before the first line that starts with `line`.
 fn split_before<'a>(example: &'a str, line: &str) -> Result<(&'a str, &'a str)> {
     let index = example.find(&format!("\n{line}"));
     Ok(example.split_at(index.with_context(|| format!("the example lacks `{line}`"))?))
 }
 
-pub(super) fn governance(
-    enrollment_files: &[(PathBuf, EnrollmentFile)],
-    approval_origin: Option<&str>,
-) -> Result<String> {
+pub(super) fn governance(enrollment_files: &[(PathBuf, EnrollmentFile)]) -> Result<String> {
     let (head, rest) = split_before(GOVERNANCE, "signers = ")?;
     let (_, rest) = split_before(rest, "\n# Where passkeys may vote.")?;
     let (rules, _) = split_before(rest, "# The approvers.")?;
-    let origins = approval_origin.map(quoted).unwrap_or_default();
-    let rules = rules.replace(&quoted("https://approve.example"), &origins);
-    let mut signers = String::new();
+    let rules = with_origins(rules, &EnrolledServices::new(enrollment_files));
+    let (mut signers, mut services) = (String::new(), String::new());
     let mut users = String::new();
     for (path, enrollment_file) in enrollment_files {
         let path = quoted(path.display());
         let _ = match enrollment_file {
             EnrollmentFile::Signer { .. } => writeln!(signers, "  {path},"),
+            EnrollmentFile::Service { .. } => writeln!(services, "  {path},"),
             EnrollmentFile::Approver { approver } => writeln!(
                 users,
                 "\n[[users]]\nname = {}\nenrollment_file = {path}\n\
@@ -72,33 +63,45 @@ pub(super) fn governance(
             ),
         };
     }
-    Ok(format!("{head}\nsigners = [\n{signers}]{rules}{users}"))
+    Ok(format!("{head}\nsigners = [\n{signers}]\nservices = [\n{services}]{rules}{users}"))
 }
 
-/// Returns the `mirror.toml` of the mirror at `origin`, with the steps that remain after genesis.
-pub(super) fn mirror(server: &str, origin: &str) -> String {
-    let (server, origin, id) = (quoted(server), quoted(origin), random_user());
-    format!(
-        r#"# The mirror at which approvers sign (docs/operate/mirror.md). It belongs on another host, which the custody server's
-# operator can't access. After genesis:
-# 1. On that host, create `key` with `strongroom approval-key create`, and fill in `genesis` below.
-# 2. Propose its service account, and have the quorum run `strongroom approval approve`:
-#    strongroom service-account add --id {id} --role relay --key PUBLIC_KEY
-data = "/var/lib/strongroom-mirror"
-passphrase_file = "passphrase"
-server = {server}
-genesis = "GENESIS_HASH"    # from the approvers' records, not from the server
-service_account = "{id}"
-key = "key"
-
-[sign_in]
-origin = {origin}    # must be in `approval_origins`
-trusted_proxies = ["127.0.0.1/32"]    # the addresses of your proxies
-"#
-    )
+/// Replaces the example's origins with those of the enrolled services.
+fn with_origins(rules: &str, services: &EnrolledServices<'_>) -> String {
+    let [approval, compliance] = [Role::Relay, Role::Compliance]
+        .map(|role| services.origins(role).iter().map(quoted).collect::<Vec<_>>().join(", "));
+    let rules = rules.replace(&quoted("https://approve.example"), &approval);
+    // Without approval origins, passkeys for any origin may vote.
+    if approval.is_empty() || compliance.is_empty() {
+        return rules;
+    }
+    let example = format!("# compliance_origins = [{}]", quoted("https://compliance.example"));
+    rules.replace(&example, &format!("compliance_origins = [{compliance}]"))
 }
 
-pub(super) fn policy(networks: &[Network]) -> Result<String> {
+/// Returns one copy of the example's `observed` rule for each number of required observers.
+fn observer_rules(
+    (rule, example): (&str, Network),
+    networks: &[Network],
+    services: &EnrolledServices<'_>,
+) -> String {
+    let mut by_count = BTreeMap::<_, Vec<_>>::new();
+    for &network in networks {
+        // Development chains have no funds to protect.
+        if network.has_public_chain() || services.observers(network) > 0 {
+            by_count.entry(services.required_observers(network)).or_default().push(quoted(network));
+        }
+    }
+    let rules = by_count.iter().map(|(count, networks)| {
+        let id = if by_count.len() == 1 { "observed" } else { &format!("observed-by-{count}") };
+        rule.replace(&quoted(example), &networks.join(", "))
+            .replace(&quoted("observed"), &quoted(id))
+            .replace("observers:1", &format!("observers:{count}"))
+    });
+    rules.collect()
+}
+
+pub(super) fn policy(networks: &[Network], services: &EnrolledServices<'_>) -> Result<String> {
     let example = policy_file::read(POLICY, 1)?.confirmations.into_keys().next();
     let example = example.context("the example has no network")?;
     let (head, rest) = split_before(POLICY, &format!("{example} = "))?;
@@ -114,12 +117,7 @@ pub(super) fn policy(networks: &[Network]) -> Result<String> {
         }
     }
     text.push_str(general_rules);
-    // Development chains have no funds to protect.
-    let public_networks = networks.iter().filter(|network| network.has_public_chain());
-    let public_networks: Vec<_> = public_networks.map(quoted).collect();
-    if !public_networks.is_empty() {
-        text.push_str(&observer_rule.replace(&quoted(example), &public_networks.join(", ")));
-    }
+    text.push_str(&observer_rules((observer_rule, example), networks, services));
     let example_asset = example.native_asset().to_string();
     for network in networks {
         let rules = with_amounts_of(*network, network_rules);
@@ -155,6 +153,7 @@ pub(super) fn settings(
     setup: &ServerSetup,
     addresses: &Addresses,
     enrollment_files: &[(PathBuf, EnrollmentFile)],
+    services: &EnrolledServices<'_>,
     nodes: &[NodeArgument],
 ) -> String {
     let is_installed = setup.config.config == Path::new("/etc/strongroom/strongroom.toml");
@@ -169,6 +168,12 @@ pub(super) fn settings(
     );
     if let Some(peer) = addresses.peer {
         let _ = writeln!(text, "peer = \"{peer}\"    # the other server of the failover pair");
+    }
+    if setup.ca.is_some() {
+        text.push_str("ca_certificate = \"ca.pem\"\n");
+    }
+    if let Some(origin) = services.origins(Role::Compliance).first() {
+        let _ = writeln!(text, "\n[console]\ncompliance_server = {}", quoted(origin));
     }
     if let Some(origin) = &setup.origin {
         let _ = writeln!(
@@ -188,7 +193,7 @@ pub(super) fn settings(
         );
     }
     for (_, enrollment_file) in enrollment_files {
-        let EnrollmentFile::Signer { signer, address } = enrollment_file else { continue };
+        let EnrollmentFile::Signer { signer, address, .. } = enrollment_file else { continue };
         let id = signer.signer;
         let _ = writeln!(text, "\n[[signers]]\nid = \"{id}\"\naddress = {}", quoted(address));
     }
@@ -209,7 +214,7 @@ pub(super) fn settings(
     let first_approver =
         enrollment_files.iter().find_map(|(_, enrollment_file)| match enrollment_file {
             EnrollmentFile::Approver { approver } => Some(approver),
-            EnrollmentFile::Signer { .. } => None,
+            EnrollmentFile::Signer { .. } | EnrollmentFile::Service { .. } => None,
         });
     if let Some(ApproverEnrollment { id, .. }) = first_approver {
         let _ = writeln!(
@@ -230,7 +235,8 @@ mod tests {
     use ed25519_dalek::SigningKey;
     use serde_json::json;
     use strongroom_domain::{
-        AccountId, Bytes,
+        AccountId, Bytes, UserId,
+        deployment::ServiceEnrollment,
         governance::{ActiveGovernance, ML_DSA_44_KEY_BYTES},
         policy::{lint, lint_observers},
     };
@@ -241,6 +247,35 @@ mod tests {
 
     fn key(seed: u8) -> Bytes {
         Bytes(SigningKey::from_bytes(&[seed; 32]).verifying_key().to_bytes().to_vec())
+    }
+
+    fn service(seed: u8, role: Role, networks: &[Network]) -> ServiceEnrollment {
+        ServiceEnrollment {
+            id: UserId(Uuid::from_bytes([seed; 16])),
+            name: format!("service-{seed}").try_into().unwrap(),
+            key: key(seed),
+            roles: [role].into(),
+            networks: networks.iter().copied().collect(),
+            endpoint: None,
+        }
+    }
+
+    #[test]
+    fn a_new_policy_requires_a_majority_of_each_networks_observers() {
+        let networks = [Network::CARDANO, Network::SOLANA];
+        let files =
+            [(1, &networks[..]), (2, &networks[..1]), (3, &networks[..1])].map(|(seed, own)| {
+                (
+                    PathBuf::new(),
+                    EnrollmentFile::Service { service: service(seed, Role::Observer, own) },
+                )
+            });
+        let text = policy(&networks, &EnrolledServices::new(&files)).unwrap();
+        policy_file::read(&text, 1).unwrap().check().unwrap();
+        for (network, count) in [("cardano", 2), ("solana", 1)] {
+            let rule = format!("[\"{network}\"]\ncleared = {{ check = \"observers:{count}\" }}");
+            assert!(text.contains(&rule), "{text}");
+        }
     }
 
     #[test]
@@ -268,6 +303,16 @@ mod tests {
             )
             .unwrap();
         }
+        let services = [
+            ("observer-1", Role::Observer),
+            ("backend", Role::Initiator),
+            ("approvals", Role::Relay),
+        ];
+        for (seed, (name, role)) in (20_u8..).zip(services) {
+            let file = json!({ "service": service(seed, role, &[]) }).to_string();
+            let path = directory.path().join(format!("enrollments/{name}.enrollment"));
+            std::fs::write(path, file).unwrap();
+        }
         let log_keys = LogKeys { ed25519: key(99), ml_dsa_44: Bytes(vec![5; ML_DSA_44_KEY_BYTES]) };
         let drafted =
             GovernanceSpec::parse(GOVERNANCE).unwrap().draft(directory.path(), log_keys).unwrap();
@@ -280,7 +325,9 @@ mod tests {
         let mut networks = Network::ALL.to_vec();
         networks.retain(|network| !network.has_own_node());
         networks.push("evm-11297108109-abcdef7".parse().unwrap());
-        let policy = policy_file::read(&policy(&networks).unwrap(), 1).unwrap();
+        let policy =
+            policy_file::read(&policy(&networks, &EnrolledServices::default()).unwrap(), 1)
+                .unwrap();
         assert_eq!(policy.confirmations.len(), networks.len());
         assert_eq!(policy.confirmations[&Network::ARBITRUM], 3_600);
         assert_eq!(policy.confirmations[&Network::SOLANA], 1);
@@ -297,7 +344,7 @@ mod tests {
 
     #[test]
     fn a_new_policy_has_amounts_that_fit_the_coin() {
-        let text = policy(&[Network::CARDANO]).unwrap();
+        let text = policy(&[Network::CARDANO], &EnrolledServices::default()).unwrap();
         for amount in ["\"100000\"", "\"2000000\"", "\"2500000 cardano/ada", "\"3 cardano/ada"] {
             assert!(text.contains(amount), "{amount} is not in {text}");
         }

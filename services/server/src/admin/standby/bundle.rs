@@ -102,15 +102,15 @@ impl Bundle {
     }
 }
 
-/// Adds the value of every setting that is named `…_file`. Relying on that convention covers each
-/// section's secrets and certificates, including those of sections that are added later.
+/// Adds the value of every setting that is named `…_file` or `ca_certificate`. Relying on that
+/// convention covers each section's secrets and certificates, including those added later.
 fn add_named_files(value: &Value, paths: &mut BTreeSet<PathBuf>) {
     for element in value.as_array().into_iter().flatten() {
         add_named_files(element, paths);
     }
     for (key, value) in value.as_table().into_iter().flatten() {
         // A node replaces its cookie at each start.
-        if key.ends_with("_file") && key != "cookie_file" {
+        if (key.ends_with("_file") && key != "cookie_file") || key == "ca_certificate" {
             paths.extend(value.as_str().map(PathBuf::from));
         }
         add_named_files(value, paths);

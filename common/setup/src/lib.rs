@@ -1,0 +1,24 @@
+//! The `init` and `trust` commands that observers, mirrors and the compliance server share.
+//!
+//! `init` runs before the log exists. It creates the service's key and configuration, and an
+//! *enrollment file* for the genesis entry. `trust` runs afterward, and completes the configuration
+//! from the [deployment file](strongroom_domain::deployment). Both can be repeated.
+//!
+//! # Where to start
+//!
+//! - [`ServiceFiles`]: where a service's files are, and both commands.
+//! - [`NewService`]: what differs between the services.
+//! - [`TrustArguments`]: reads and verifies a deployment file.
+
+mod files;
+mod init;
+mod proxy;
+mod service_files;
+#[cfg(test)]
+mod tests;
+mod trust;
+
+pub use files::{quoted, random_user, write_public, write_random_secret};
+pub use init::{InitArguments, NewService, ServiceEnrollmentFile, web_endpoint};
+pub use service_files::ServiceFiles;
+pub use trust::{TrustArguments, TrustedDeployment};

@@ -3,6 +3,7 @@
 # approves the next protocol version. The packages of that release are in the directory `next` of the packages. Prints a diary.
 
 sandbox=/usr/lib/strongroom-sandbox
+compliance='strongroom-compliance --config /root/compliance/compliance.toml'
 day=0
 # The next protocol version of tests/releases/next-protocol-version.patch refuses a label of this length.
 long_label='a label with more than thirty letters'
@@ -38,7 +39,7 @@ enroll_service_account() {
 
 # new_key DIRECTORY: creates a key on the exchange's machine, and returns its public half.
 new_key() {
-  on exchange "umask 077; mkdir $1; cd $1; openssl rand -hex 16 >passphrase; strongroom approval-key create --out key --passphrase-file passphrase --json" |
+  on exchange "umask 077; mkdir $1; cd $1; strongroom approval-key create --out key --passphrase-file passphrase --json" |
     field public_key
 }
 
@@ -57,24 +58,17 @@ boot_exchange() {
   for name in server exchange "${signers[@]}" "${approvers[@]}"; do on "$name" 'echo /clock/clock.so >/etc/ld.so.preload'; done
 }
 
-# The compliance server is also the observer.
+# The compliance server is also the observer. The node accepts its login after the restart in `make_genesis`.
+enroll_compliance() {
+  on exchange "$compliance init compliance --origin http://localhost:8506 --node $network=http://10.0.0.5:8332 --node ethereum-dev=http://10.0.0.5:8545" 2>&1 |
+    grep -o 'rpcauth=[^ ]*' | on node 'cat >>.litecoin/litecoin.conf'
+  carry exchange compliance.enrollment server enrollments
+}
+
 start_compliance() {
-  local service_account
-  service_account=$(enroll_service_account "$(new_key compliance)" '"compliance","observer"')
-  on server "cat /etc/strongroom/$network.password" | on exchange 'umask 077; cat >compliance/node.password'
-  on exchange 'cat >compliance/compliance.toml' <<TOML
-data = "data"
-server = "http://localhost:3008"
-genesis = "$genesis"
-service_account = "$service_account"
-key = "key"
-passphrase_file = "passphrase"
-console = { listen = "127.0.0.1:8506" }
-observer = {}
-nodes = [
-  { network = "$network", url = "http://10.0.0.5:8332", user = "strongroom", password_file = "node.password" },
-  { network = "ethereum-dev", url = "http://10.0.0.5:8545" },
-]
+  carry server deployment.json exchange
+  on exchange "$compliance trust $trust"
+  on exchange 'cat >>compliance/compliance.toml' <<TOML
 
 [travel_rule]
 listen = "127.0.0.1:8507"
@@ -85,8 +79,8 @@ country = "AT"
 certificate = "travel.pem"
 key = "travel.key"
 TOML
-  on exchange 'cd compliance; strongroom-compliance travel-rule certificate' >/dev/null
-  as_service compliance compliance 'strongroom-compliance run'
+  on exchange "$compliance travel-rule certificate" >/dev/null
+  as_service compliance compliance "$compliance run"
 }
 
 start_auto_approvers() {
@@ -108,7 +102,7 @@ start_auto_approvers() {
 prepare_accounting() {
   local key assets='' asset
   key=$(on exchange 'openssl genpkey -algorithm ed25519 -out accounting.pem; openssl pkey -in accounting.pem -pubout -outform DER | tail -c 32 | od -An -vtx1' | tr -d ' \n')
-  on anna 'cat .config/strongroom-anna/token' | on exchange 'cat >token; printf "strongroom:%s" "$(cat compliance/node.password)" >node.login'
+  on anna 'cat .config/strongroom-anna/token' | on exchange 'cat >token; printf "observer:%s" "$(cat compliance/compliance.litecoin-regtest.password)" >node.login'
   for asset in "$network/ltc" ethereum-dev/eth; do
     network=${asset%/*} make_wallet 'Own funds' --house
     assets+="${assets:+,}\"$asset\":{\"wallet\":\"$(printed wallet_id)\",\"own_account\":\"$(printed account_id)\"}"
@@ -140,7 +134,7 @@ propose_policy() {
 next_morning() {
   day=$((day + 1))
   truncate -s $day "$work/clock/days"
-  on exchange "cd compliance; printf 'address,reason\n0x%040d,day $day\n' 7 >own.csv; strongroom-compliance sanctions import own own.csv" >/dev/null
+  on exchange "cd compliance; printf 'address,reason\n0x%040d,day $day\n' 7 >own.csv; $compliance sanctions import own own.csv" >/dev/null
   wait_until 'the list of the day is in the log' has_list_of_today
 }
 
@@ -195,6 +189,7 @@ open_exchange() {
   prepare_institution >/dev/null
   boot_exchange >/dev/null
   make_enrollment_files
+  enroll_compliance
   make_genesis '--node ethereum-dev=http://10.0.0.5:8545'
   start_institution
   genesis=$(grep -om1 '[0-9a-f]\{64\}' "$work/genesis-output" | head -1)

@@ -1,7 +1,7 @@
 # docs/operate/kubernetes.md explains these values, and has a complete example.
 # No value is a secret: the chart only names Secrets that already exist.
 
-# The genesis hash. Every service but the server requires it.
+# The genesis hash, as a service's `trust` command prints it. Every service but the server requires it.
 genesis: ""
 # The IP ranges of your ingress controller's pods, whose X-Forwarded-For header is trusted.
 trustedProxies: []
@@ -34,7 +34,7 @@ compliance:
   enabled: false
   # Neither the server's host nor a subdomain of it.
   host: ""
-  # The ID of its service account in Strongroom.
+  # The ID of its service account in Strongroom, as its `init` command prints it.
   serviceAccountId: ""
   image: ""
   keySecret: ""

@@ -15,7 +15,7 @@
 {{- $_ := set $required "serviceAccountId" "the ID of its service account in Strongroom" }}
 {{- if $service.ports.http }}{{ $_ := set $required "host" "its public host name" }}{{ end }}
 {{- if not $.Values.genesis }}
-{{- $problems = append $problems "set genesis to the genesis hash, from your records of the setup" }}
+{{- $problems = append $problems "set genesis to the genesis hash, as the service's `trust` command prints it" }}
 {{- end }}
 {{- end }}
 {{- range $key, $meaning := $required }}

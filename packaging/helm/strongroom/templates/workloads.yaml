@@ -70,7 +70,7 @@ spec:
       {{- end }}
       containers:
         - name: {{ $name }}
-          args: [{{ if ne $name "observer" }}run, {{ end }}--config, /etc/strongroom/{{ .file }}]
+          args: [run, --config, /etc/strongroom/{{ .file }}]
           {{- include "strongroom.container" $context | nindent 10 }}
           ports:
             {{- range $port, $number := .ports }}

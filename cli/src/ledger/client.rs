@@ -2,18 +2,21 @@
 
 use anyhow::Result;
 use clap::Subcommand;
+use serde_json::json;
 use strongroom_api_types::{
     FreezeRow, FreezeState, field_name,
-    objects::{Account, Client},
+    objects::{Account, Address, Client, Wallet},
     queries,
-    requests::CreateClient,
+    requests::{CreateClient, DeriveAddress},
 };
 use strongroom_domain::{
-    IdOrLabel, account::AccountKind, freeze::FreezeScope, labels::LabelTarget, policy::Label,
+    ClientId, IdOrLabel, WalletId, account::AccountKind, freeze::FreezeScope, labels::LabelTarget,
+    policy::Label,
 };
 use strongroom_terminal::{CliOutput, Lines, Table, parse_label};
 
 use crate::{
+    Received,
     arguments::parse_argument,
     display::{joined, optional, short_id, time},
     ledger::account::balance_table,
@@ -38,6 +41,12 @@ pub(crate) enum ClientCommand {
         /// reserves. This can't be changed later.
         #[arg(long)]
         house: bool,
+        /// Also print the client's deposit address in this wallet, and create one if it has none.
+        ///
+        /// The address comes from the server. Verify it through a mirror or with `strongroom-signer
+        /// verify-address` before funds are sent to it.
+        #[arg(long)]
+        wallet: Option<IdOrLabel>,
     },
     /// List clients.
     #[command(after_help = "Example:\n  strongroom client list --search aurora")]
@@ -68,7 +77,8 @@ pub(crate) enum ClientCommand {
 impl ClientCommand {
     pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
-            Self::Create { label, external_id, house } => {
+            Self::Create { label, external_id, house, wallet } => {
+                let wallet = session.find_optional::<Wallet>(wallet.as_ref())?;
                 let kind = if *house { AccountKind::House } else { AccountKind::Client };
                 let external_id = external_id.as_deref().unwrap_or(label.as_str());
                 let external_id: Label = parse_argument("--external-id", external_id)?;
@@ -84,7 +94,12 @@ impl ClientCommand {
                     CreateClient { external_id, kind: Some(kind), label: Some(label.clone()) };
                 let client = session.post::<Client>("/clients", &request)?;
                 let name = session.describe_client(client.id);
-                stdout.report(&client, format_args!("{verb} client {name}."))
+                let text = format!("{verb} client {name}.");
+                let Some(wallet) = wallet else { return stdout.report(&client, text) };
+                let address = deposit_address(session, wallet, client.id)?;
+                let text =
+                    Lines::from(text).and(format!("Its deposit address is {}", address.address));
+                stdout.report(&json!({ "client": client, "address": address }), text)
             }
             Self::List { search, limit } => {
                 let filters = [optional_filter(queries::SEARCH, search.as_ref())];
@@ -106,6 +121,23 @@ impl ClientCommand {
             }
         }
     }
+}
+
+/// Returns one of the client's addresses in the wallet, and creates the first if there is none.
+fn deposit_address(
+    session: &Session,
+    wallet: WalletId,
+    client: ClientId,
+) -> Result<Received<Address>> {
+    let filters = [
+        filter(field_name!(Address.wallet_id), wallet),
+        filter(field_name!(Address.client_id), client),
+    ];
+    if let Some(earlier) = session.all_rows("/addresses", &filters)?.into_iter().next() {
+        return Ok(earlier);
+    }
+    let request = DeriveAddress { client_id: Some(client), account_id: None, amount: None };
+    session.post(&format!("/wallets/{wallet}/addresses"), &request)
 }
 
 fn show(session: &Session, reference: &IdOrLabel, stdout: &mut CliOutput<'_>) -> Result<()> {

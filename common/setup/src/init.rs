@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeSet,
+    net::SocketAddr,
     path::{Path, PathBuf},
 };
 
@@ -20,7 +21,7 @@ use strongroom_http::read_ca_certificate;
 use strongroom_secrets::{IfExists, read_new_passphrase};
 use strongroom_terminal::{CliOutput, Lines, parse_label, read_file, read_json};
 
-use crate::{ServiceFiles, quoted, random_user, write_public};
+use crate::{ServiceFiles, install_proxy, quoted, random_user, write_public};
 
 /// The extension of the service's own copy of its enrollment file.
 pub(crate) const OWN_ENROLLMENT: &str = "enrollment.json";
@@ -60,6 +61,13 @@ pub fn web_endpoint(origin: &str, ca: Option<&Path>) -> Result<WebEndpoint> {
     Ok(WebEndpoint { origin: origin.to_owned(), ca_certificate })
 }
 
+/// Returns the line of a configuration that sets the `monitor` address.
+pub fn monitor_setting(address: SocketAddr) -> String {
+    format!(
+        "monitor = \"{address}\"    # /metrics without a token, so let only Prometheus reach it\n"
+    )
+}
+
 impl ServiceFiles {
     /// Runs `init`. `settings` returns the part of the configuration that is specific to this kind
     /// of service, and is called only if there is no configuration yet.
@@ -92,6 +100,10 @@ impl ServiceFiles {
             write_public(&out, &enrollment, IfExists::Keep)?;
         }
         ensure!(read_file(&out)? == enrollment, another_service(&out));
+        let proxy = self.path("nginx.conf");
+        if proxy.exists() {
+            install_proxy(&proxy, &format!("strongroom-{name}"), stdout);
+        }
         let fingerprint = own.fingerprint();
         let text = format!(
             "enrollment file: {}\nfingerprint: {fingerprint}\nservice account: {}\npublic key: {}\n\

@@ -19,6 +19,7 @@ mod tests;
 mod trust;
 
 pub use files::{quoted, random_user, write_public, write_random_secret};
-pub use init::{InitArguments, NewService, ServiceEnrollmentFile, web_endpoint};
+pub use init::{InitArguments, NewService, ServiceEnrollmentFile, monitor_setting, web_endpoint};
+pub use proxy::install_proxy;
 pub use service_files::ServiceFiles;
 pub use trust::{TrustArguments, TrustedDeployment};

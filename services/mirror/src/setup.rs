@@ -8,7 +8,7 @@ use strongroom_admin::{OutputFile, issue_first_token};
 use strongroom_api::sign_in::Site;
 use strongroom_credentials::ServiceKind;
 use strongroom_domain::governance::Role;
-use strongroom_setup::{InitArguments, NewService, TrustArguments, web_endpoint};
+use strongroom_setup::{InitArguments, NewService, TrustArguments, monitor_setting, web_endpoint};
 use strongroom_terminal::CliOutput;
 
 use crate::config_file::MirrorConfigFile;
@@ -46,10 +46,7 @@ impl MirrorInit {
         let service = NewService { roles: [role].into(), networks: [].into(), endpoint };
         let files = self.config.files()?;
         files.init(&self.service, service, stdout, |stdout| {
-            let mut text = format!(
-                "listen = \"{listen}\"\n\
-                 monitor = \"{monitor}\"    # /metrics without a token, so let only Prometheus reach it\n"
-            );
+            let mut text = format!("listen = \"{listen}\"\n{}", monitor_setting(*monitor));
             if let Some(origin) = origin {
                 text += "\n[sign_in]\n";
                 text += &files.configure_proxy(origin, *listen, stdout)?;

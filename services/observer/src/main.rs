@@ -1,12 +1,12 @@
 //! The `strongroom-observer` binary.
 
-use std::{path::PathBuf, process::ExitCode};
+use std::{net::SocketAddr, path::PathBuf, process::ExitCode};
 
 use anyhow::Result;
 use clap::{Parser, Subcommand};
 use strongroom_domain::governance::Role;
 use strongroom_observer::{NewNode, ObserverConfig, observe};
-use strongroom_setup::{InitArguments, NewService, ServiceFiles, TrustArguments};
+use strongroom_setup::{InitArguments, NewService, ServiceFiles, TrustArguments, monitor_setting};
 use strongroom_terminal::{CliOutput, OutputFormat, run_main};
 
 #[global_allocator]
@@ -46,6 +46,9 @@ enum Command {
         /// observer.NETWORK.password next to the configuration file.
         #[arg(long = "node", value_name = "NETWORK=URL", required = true)]
         nodes: Vec<String>,
+        /// The unauthenticated address for Prometheus and health checks.
+        #[arg(long, default_value = "127.0.0.1:3029")]
+        monitor: SocketAddr,
     },
     /// Follow the log that a deployment file names.
     ///
@@ -63,12 +66,12 @@ impl Arguments {
         stdout.set_format(self.format);
         let files = ServiceFiles::new("observer", &self.config)?;
         match self.command {
-            Command::Init { service, nodes } => {
+            Command::Init { service, nodes, monitor } => {
                 let nodes = NewNode::parse_all(&nodes)?;
                 let networks = nodes.iter().map(|node| node.network).collect();
                 let new = NewService { roles: [Role::Observer].into(), networks, endpoint: None };
                 files.init(&service, new, stdout, |stdout| {
-                    NewNode::configure_all(&nodes, &files, stdout)
+                    Ok(monitor_setting(monitor) + &NewNode::configure_all(&nodes, &files, stdout)?)
                 })
             }
             Command::Trust(trust) => files.trust(&trust)?.finish(stdout),

@@ -9,7 +9,7 @@ use strongroom_api::sign_in::Site;
 use strongroom_credentials::ServiceKind;
 use strongroom_domain::governance::Role;
 use strongroom_observer::NewNode;
-use strongroom_setup::{InitArguments, NewService, ServiceFiles, web_endpoint};
+use strongroom_setup::{InitArguments, NewService, ServiceFiles, monitor_setting, web_endpoint};
 use strongroom_terminal::CliOutput;
 
 #[derive(Args)]
@@ -27,6 +27,9 @@ pub(super) struct ComplianceInit {
     /// The address on which the server listens.
     #[arg(long, default_value = "127.0.0.1:8506")]
     listen: SocketAddr,
+    /// The unauthenticated address for Prometheus and health checks.
+    #[arg(long, default_value = "127.0.0.1:3039")]
+    monitor: SocketAddr,
     /// Download sanctions lists from their publishers. Otherwise, you import them.
     #[arg(long)]
     download_lists: bool,
@@ -55,7 +58,8 @@ impl ComplianceInit {
                  old backups. Before you store any, configure Vault or an HSM (docs/policy/privacy.md).",
             );
             Ok(format!(
-                "download_lists = {download_lists}\n\n[console]\nlisten = \"{listen}\"\n{}{}",
+                "{}download_lists = {download_lists}\n\n[console]\nlisten = \"{listen}\"\n{}{}",
+                monitor_setting(self.monitor),
                 files.configure_proxy(origin, *listen, stdout)?,
                 NewNode::configure_all(&nodes, files, stdout)?
             ))

@@ -16,6 +16,7 @@ use serde_json::json;
 use strongroom_api::config::Config;
 use strongroom_cli::enrollment_file::write_public;
 use strongroom_secrets::IfExists;
+use strongroom_setup::install_proxy;
 use strongroom_terminal::{CliOutput, Lines};
 
 use crate::admin::ServerConfigFile;
@@ -30,21 +31,19 @@ pub(super) fn print(file: &ServerConfigFile, stdout: &mut CliOutput<'_>) -> Resu
     stdout.report(&json!({ "nginx": text }), Lines::split(&text))
 }
 
-/// Writes `nginx.conf` next to the configuration file, unless it exists or there is no origin.
-pub(super) fn write_beside(
-    file: &Path,
-    config: &Config,
-    messages: &mut CliOutput<'_>,
-) -> Result<()> {
-    let path = file.with_file_name("nginx.conf");
-    if config.sign_in.origin.is_none() || path.exists() {
+/// Writes `nginx.conf` next to the configuration file unless it exists, and installs it in this
+/// host's nginx. Does nothing if there is no origin.
+pub(super) fn set_up(file: &Path, config: &Config, messages: &CliOutput<'_>) -> Result<()> {
+    if config.sign_in.origin.is_none() {
         return Ok(());
     }
-    write_public(&path, nginx(config)?.as_bytes(), IfExists::Keep)?;
-    messages.text(format_args!(
-        "Wrote {}. Copy it to /etc/nginx/conf.d/strongroom.conf on each proxy.",
-        path.display()
-    ))
+    let path = file.with_file_name("nginx.conf");
+    if !path.exists() {
+        write_public(&path, nginx(config)?.as_bytes(), IfExists::Keep)?;
+        messages.hint(format_args!("Wrote {}.", path.display()));
+    }
+    install_proxy(&path, "strongroom", messages);
+    Ok(())
 }
 
 /// Returns the address at which this host reaches its own listener.

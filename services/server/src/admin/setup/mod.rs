@@ -103,7 +103,7 @@ impl ServerSetup {
         // An existing file may have been kept, so the rest uses the file rather than the arguments.
         let config = Config::read(&self.config.config)?;
         create_secrets(&config)?;
-        proxy::write_beside(&self.config.config, &config, &mut messages)?;
+        proxy::set_up(&self.config.config, &config, &messages)?;
         let sql = logins::database_sql(&config)?;
         let result =
             serde_json::json!({ "config": self.config.config, "data": config.data, "sql": sql });

@@ -33,6 +33,7 @@ use crate::{
         ServerConfigFile,
         backup::{PIN, add_missing_files},
         config_file::OutputFile,
+        proxy,
     },
     check_configuration,
 };
@@ -56,7 +57,8 @@ pub(crate) enum StandbyCommand {
     },
     /// Install an export on this host, which starts the standby.
     ///
-    /// Prompts for the export's key. Existing files are never overwritten.
+    /// Prompts for the export's key. Also configures and reloads this host's nginx, if it has one.
+    /// Existing files are never overwritten.
     #[command(after_help = "Example:\n  strongroom-server standby import standby.export")]
     Import {
         /// The export.
@@ -80,7 +82,7 @@ impl StandbyCommand {
             Self::Import { file, key_file, server } => {
                 let sealed = read_file(file)?;
                 let key = read_key(key_file.as_deref(), stdout)?;
-                install(Bundle::open(&sealed, &key)?, server)?;
+                install(Bundle::open(&sealed, &key)?, server, stdout)?;
                 let text = format!(
                     "Imported the standby's files, and systemd starts it now. Delete {}.",
                     file.display()
@@ -154,7 +156,7 @@ fn read_key(file: Option<&Path>, stdout: &CliOutput<'_>) -> Result<DataKey> {
 
 /// Writes the bundle's files. Each step only adds what is missing, so the command can be repeated
 /// after a crash or an error.
-fn install(mut bundle: Bundle, server: &ServerConfigFile) -> Result<()> {
+fn install(mut bundle: Bundle, server: &ServerConfigFile, stdout: &CliOutput<'_>) -> Result<()> {
     let path = &server.config;
     if is_missing(path, bundle.configuration.as_bytes())? {
         create_parent(path)?;
@@ -173,6 +175,8 @@ fn install(mut bundle: Bundle, server: &ServerConfigFile) -> Result<()> {
             })?;
         }
     }
+    // This needs the privileges that the next line drops.
+    proxy::set_up(path, &Config::read(path)?, stdout)?;
     let config = server.read()?;
     // Checkpoints differ between the servers, and are kept.
     for (name, content) in bundle.data.iter().filter(|(name, _)| !name.contains("checkpoint")) {
@@ -244,7 +248,7 @@ mod tests {
             ["active", "standby", "other"].map(|name| root.path().join(name));
         let import = |(sealed, key): &(Vec<u8>, DataKey), directory: &Path| {
             let server = ServerConfigFile { config: directory.join("strongroom.toml") };
-            install(Bundle::open(sealed, key)?, &server)
+            install(Bundle::open(sealed, key)?, &server, &CliOutput::to(&mut io::sink()))
         };
         let exported = export(&active);
         import(&exported, &standby).unwrap();

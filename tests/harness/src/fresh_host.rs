@@ -1,15 +1,17 @@
 //! Simulates a host with a fresh installation, on which a test runs commands as an operator would.
 
+use std::env;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use strongroom_sandbox::deployment::{Binaries, output, run, write_private};
 use strongroom_sandbox::regtest::process::{Process, free_port};
+use strongroom_sandbox::regtest::tool;
 
 /// A host on which Strongroom is installed but not configured. It can run one background command.
 pub struct FreshHost {
     /// The working directory. Its `etc` subdirectory stands in for `/etc/strongroom` and
-    /// `~/.config`.
+    /// `~/.config`, and `nginx` for `/etc/nginx`. Commands trust the CA in its file `ca.pem`.
     pub directory: PathBuf,
     /// A free port.
     pub port: u16,
@@ -47,7 +49,10 @@ impl FreshHost {
             _ => panic!("not a Strongroom command: {line}"),
         };
         command.args(words).arg("--config").arg(self.directory.join(config));
-        command.current_dir(&self.directory);
+        command.current_dir(&self.directory).env("SSL_CERT_FILE", self.directory.join("ca.pem"));
+        let path = env::var_os("PATH").unwrap_or_default();
+        let path = env::split_paths(&path).chain(tool("nginx").parent().map(Path::to_owned));
+        command.env("PATH", env::join_paths(path.collect::<Vec<_>>()).expect("a search path"));
         command
     }
 
@@ -56,12 +61,14 @@ impl FreshHost {
         run(&self.command(line))
     }
 
-    /// Runs a command line, and types this text at its prompt. Panics if it fails.
-    pub fn run_typing(&self, line: &str, typed: &str) {
+    /// Runs a command line, and types this text at its prompt. Returns its standard error, followed
+    /// by its standard output. Panics if it fails.
+    pub fn run_typing(&self, line: &str, typed: &str) -> String {
         self.write("typed", typed);
         let input = std::fs::File::open(self.directory.join("typed")).expect("a file");
         let output = self.command(line).stdin(input).output().expect("a command");
         assert!(output.status.success(), "{line}: {output:?}");
+        String::from_utf8([output.stderr, output.stdout].concat()).expect("text")
     }
 
     /// Runs a command line and returns its status and output, even if it fails.
@@ -83,6 +90,11 @@ impl FreshHost {
     /// Reads a file, relative to the working directory.
     pub fn read(&self, file: &str) -> String {
         std::fs::read_to_string(self.directory.join(file)).expect(file)
+    }
+
+    /// Copies a file in the working directory to the same path on another host.
+    pub fn copy(&self, file: &str, to: &Self) {
+        std::fs::copy(self.directory.join(file), to.directory.join(file)).expect(file);
     }
 
     /// Writes a file with mode 0600.

@@ -1,37 +1,74 @@
-//! Runs the commands of `docs/operate/deploy.md` on thirteen empty hosts, up to a confirmed
-//! withdrawal, with a standby behind the generated nginx configuration. The active server is killed
-//! twice on the way. The test starts the services itself, whereas the packages use systemd.
+//! Runs every command of `docs/operate/deploy.md` on empty hosts, in order, with nginx, TLS,
+//! PostgreSQL and anvil. It then kills the active server twice, and pays through the proxy and the
+//! backend's mirror each time.
+//!
+//! Only addresses, ports and the network differ from the page. The test starts the services itself,
+//! whereas the packages use systemd.
 
+use std::collections::{BTreeMap, VecDeque};
 use std::net::TcpStream;
+use std::path::Path;
 
 use serde_json::{Value, json};
+use strongroom_api_types::objects::{Transaction, Wallet};
+use strongroom_domain::Network;
 use strongroom_harness::fresh_host::FreshHost;
 use strongroom_harness::nginx::Nginx;
 use strongroom_harness::prelude::*;
-use strongroom_sandbox::deployment::Client;
-use strongroom_sandbox::journey::{TIMEOUT, text};
-use strongroom_sandbox::regtest::process::free_port;
-use strongroom_sandbox::regtest::{BitcoinRegtest as _, Core};
-use strongroom_sandbox::timeouts::wait_until;
+use strongroom_sandbox::deployment::{Client, parse};
+use strongroom_sandbox::regtest::process::{free_port, responds};
+use strongroom_sandbox::regtest::{Anvil, COIN};
+use strongroom_sandbox::timeouts::{wait_for, wait_until};
 use strongroom_store_testkit::postgres::Cluster;
 
-const GUIDE: &str = include_str!("../../../docs/operate/deploy.md");
-const SIGNERS: [&str; 4] = ["zurich-1", "zurich-2", "geneva-1", "geneva-2"];
-const APPROVERS: [&str; 3] = ["anna", "ben", "chloe"];
-/// The addresses of the server and its standby, which use the same ports.
-const SERVER_IPS: [&str; 2] = ["127.0.0.1", "127.0.0.2"];
+const PAGE: &str = include_str!("../../../docs/operate/deploy.md");
+/// The most commands that a deployment may take, on all hosts together.
+const MAX_COMMANDS: usize = 35;
+/// The two servers, which use the same ports.
+const SERVERS: [(&str, &str); 2] = [("server", "127.0.0.1"), ("standby", "127.0.0.2")];
+const PAGE_TOKEN: &str = "0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48";
+const BROKER: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
+/// The page's deposit and withdrawal, in the token's base units.
+const DEPOSIT: u128 = 100_000_000;
+const WITHDRAWAL: u128 = 10_000_000;
 
-/// Returns the guide's command that starts with `beginning`, without its comment and redirection,
-/// and with this test's values.
-fn command(beginning: &str, values: &[(&str, &str)]) -> String {
-    let guide = GUIDE.replace("\\\n", "");
-    let line = guide.lines().find(|line| line.starts_with(beginning)).expect(beginning);
-    let line = line.split(['#', '>']).next().unwrap().to_owned();
-    values.iter().fold(line, |line, value| line.replace(value.0, value.1))
+/// A host's name, and a command line that it runs.
+type Step = (&'static str, String);
+
+/// Returns the contents of the page's code blocks in this language.
+fn blocks(language: &str) -> Vec<&'static str> {
+    let blocks = PAGE.split("```").skip(1).step_by(2).map(|block| block.split_once('\n').unwrap());
+    let is_wanted = |(name, _): &(&str, &str)| {
+        assert!(["sh", "toml", "text", "mermaid"].contains(name), "is `{name}` a command?");
+        *name == language
+    };
+    blocks.filter(is_wanted).map(|(_, content)| content).collect()
+}
+
+/// Returns the page's commands, once for each host that its comment names.
+fn page_steps() -> VecDeque<Step> {
+    let (mut steps, mut command) = (VecDeque::new(), String::new());
+    for line in blocks("sh").into_iter().flat_map(str::lines) {
+        if let Some(beginning) = line.strip_suffix('\\') {
+            command += beginning;
+            continue;
+        }
+        let (end, hosts) = line.split_once("# on ").expect(line);
+        command += end.trim();
+        assert!(!command.contains(['&', ';', '|']), "one command per line: {command}");
+        steps.extend(hosts.split(", ").map(|host| (host, command.clone())));
+        command.clear();
+    }
+    steps
 }
 
 fn parse_json(text: &str) -> Value {
     serde_json::from_str(text).expect(text)
+}
+
+/// Returns the word that follows `label` in a command's output.
+fn word_after<'a>(output: &'a str, label: &str) -> &'a str {
+    output.split_once(label).and_then(|(_, rest)| rest.split_whitespace().next()).expect(output)
 }
 
 /// The four groups of five digits that a command printed.
@@ -43,300 +80,363 @@ fn fingerprint(output: &str) -> String {
     groups.expect(output).concat()
 }
 
-struct Hosts {
-    server: FreshHost,
-    standby: FreshHost,
+fn listens(ip: &'static str, port: u16) -> impl Fn() -> bool {
+    move || TcpStream::connect((ip, port)).is_ok()
+}
+
+fn assert_refused(host: &FreshHost, line: &str, reason: &str) {
+    let output = host.try_run(line);
+    let stderr = String::from_utf8(output.stderr).unwrap();
+    assert!(!output.status.success() && stderr.contains(reason), "{stderr}");
+}
+
+/// The page's hosts, and the commands that they have yet to run.
+struct Installation {
+    steps: VecDeque<Step>,
+    hosts: BTreeMap<&'static str, FreshHost>,
+    proxies: Vec<Nginx>,
     proxy_port: u16,
-    signers: [FreshHost; 4],
-    laptops: [FreshHost; 3],
-    observer: FreshHost,
-    backend: FreshHost,
-    approvals: FreshHost,
-    compliance: FreshHost,
+    approval_port: u16,
+    cluster: Cluster,
+    node: Anvil,
+    token: String,
 }
 
-/// Writes the node's existing password to `file`, and returns the value of `--node`.
-fn log_in(host: &FreshHost, file: &str, node: &Core) -> String {
-    let cookie = std::fs::read_to_string(node.cookie_file()).unwrap();
-    let (user, password) = cookie.split_once(':').unwrap();
-    host.write(file, password);
-    format!("litecoin-regtest={}", node.url().replace("://", &format!("://{user}@")))
-}
-
-fn listens(port: u16) -> impl Fn() -> bool {
-    move || TcpStream::connect(("127.0.0.1", port)).is_ok()
-}
-
-impl Hosts {
-    fn url(&self) -> String {
-        format!("http://localhost:{}", self.proxy_port)
+impl Installation {
+    /// Provides the page's prerequisites.
+    fn new(root: &Path) -> Self {
+        let steps = page_steps();
+        let names = ["localhost", "approve.example"];
+        let tls = rcgen::generate_simple_self_signed(names.map(String::from)).unwrap();
+        let mut hosts = BTreeMap::new();
+        for name in steps.iter().map(|step| step.0).chain(["compliance"]) {
+            let host = hosts.entry(name).or_insert_with(|| FreshHost::new(root, name));
+            host.write("ca.pem", &tls.cert.pem());
+        }
+        let proxies = [("server", names[0]), ("standby", names[0]), ("approvals", names[1])];
+        let proxies = proxies.map(|(host, name)| {
+            let host = &hosts[host];
+            host.write(&format!("nginx/tls/{name}.pem"), &tls.cert.pem());
+            host.write(&format!("nginx/tls/{name}.key"), &tls.signing_key.serialize_pem());
+            Nginx::start(&host.directory.join("nginx"))
+        });
+        let node = Anvil::start_as(Network::ETHEREUM_DEV);
+        let token = node.deploy(COIN);
+        // The birth height is 100 blocks below the tip.
+        node.mine(110);
+        Self {
+            steps,
+            hosts,
+            proxies: proxies.into(),
+            proxy_port: free_port(),
+            approval_port: free_port(),
+            cluster: Cluster::start(),
+            node,
+            token,
+        }
     }
 
-    /// Returns the fingerprint of each enrollment file.
-    fn create_enrollment_files(&self, node: &Core) -> Vec<String> {
-        let mut all_fingerprints = Vec::new();
-        let mut create = |host: &FreshHost, name: &str, line: &str| {
-            all_fingerprints.push(fingerprint(&host.run(line)));
-            let enrollment_file = format!("{name}.enrollment");
-            self.server
-                .write(&format!("enrollments/{enrollment_file}"), &host.read(&enrollment_file));
+    /// Replaces the page's addresses, ports and network with this test's.
+    fn localize(&self, name: &str, line: &str) -> String {
+        let FreshHost { port, second_port, .. } = &self.hosts[name];
+        let monitor = format!(" --monitor 127.0.0.1:{second_port}");
+        let ports = match line.split_once(" init ").map(|(program, _)| program) {
+            Some("strongroom-signer") => format!(" --halt-address 127.0.0.1:{second_port}"),
+            Some("strongroom-observer") => monitor,
+            Some("strongroom user") | None => String::new(),
+            Some(_) => format!(" --listen 127.0.0.1:{port}{monitor}"),
         };
-        for (signer, name) in self.signers.iter().zip(SIGNERS) {
-            let address = format!("127.0.0.1:{}", signer.port);
-            let values = [("zurich-1", name), ("10.0.0.11:3010", address.as_str())];
-            let setup = command("strongroom-signer init", &values);
-            create(
-                signer,
-                name,
-                &format!("{setup} --halt-address 127.0.0.1:{}", signer.second_port),
-            );
+        let values: [(&str, &str); 8] = [
+            ("ethereum", "ethereum-dev"),
+            ("http://127.0.0.1:8545", &self.node.url()),
+            ("http://10.0.0.5:8545", &self.node.url()),
+            (&format!("{name}.example:3010"), &format!("127.0.0.1:{port}")),
+            ("10.0.0.3", SERVERS[1].1),
+            ("custody.example", &format!("localhost:{}", self.proxy_port)),
+            ("approve.example", &format!("approve.example:{}", self.approval_port)),
+            ("postgres://strongroom@db1/eventlog", &self.cluster.url("strongroom", "eventlog")),
+        ];
+        let line = values.iter().fold(line.to_owned(), |line, (from, to)| line.replace(from, to));
+        match line.split_once(" > ") {
+            Some((command, file)) => format!("{command}{ports} > {file}"),
+            None => line + &ports,
         }
-        let url = self.url();
-        for (laptop, name) in self.laptops.iter().zip(APPROVERS) {
-            let values = [("anna", name), ("https://custody.example", url.as_str())];
-            create(laptop, name, &command("strongroom user init", &values));
-        }
-        let node = log_in(&self.observer, "etc/observer.litecoin-regtest.password", node);
-        let values = [("bitcoin=http://127.0.0.1:8332", node.as_str())];
-        create(&self.observer, "observer-1", &command("strongroom-observer init", &values));
-        let origin = |host: &FreshHost| format!("http://localhost:{}", host.port);
-        for (mirror, name) in [(&self.backend, "backend"), (&self.approvals, "approvals")] {
-            let values = [("https://approve.example", &*origin(mirror))];
-            let init = command(&format!("strongroom-mirror init {name}"), &values);
-            let FreshHost { port, second_port, .. } = mirror;
-            let ports = format!("--listen 127.0.0.1:{port} --monitor 127.0.0.1:{second_port}");
-            create(mirror, name, &format!("{init} {ports}"));
-        }
-        let values = [("https://compliance.example", &*origin(&self.compliance))];
-        let init = command("strongroom-compliance init", &values);
-        let init = format!("{init} --listen 127.0.0.1:{}", self.compliance.port);
-        create(&self.compliance, "compliance", &init);
-        all_fingerprints
     }
 
-    fn set_up_server(&self, node: &Core, cluster: &Cluster, destination: &str) {
-        let server = &self.server;
-        let network = log_in(server, "etc/litecoin-regtest.password", node);
-        let database = cluster.url("strongroom", "eventlog");
-        let origin = self.url();
-        let values = [
-            ("bitcoin=http://10.0.0.5:8332", network.as_str()),
-            ("https://custody.example", origin.as_str()),
-            ("postgres://strongroom@db1/eventlog", database.as_str()),
-        ];
-        let setup = command("strongroom-server init", &values);
-        let setup = format!(
-            "{setup} --listen 127.0.0.1:{} --monitor 127.0.0.1:{} --standby {}",
-            server.port, server.second_port, SERVER_IPS[1]
-        );
-        server.write("database.sql", &server.run(&setup));
-        let script = server.directory.join("database.sql");
-        cluster.program("psql", &["-X", "-f", script.to_str().unwrap(), "postgres"]);
-        let policy = format!(
-            "{}[[destination]]\nlabel = \"broker\"\nnetwork = \"litecoin-regtest\"\n\
-             address = \"{destination}\"\n",
-            server.read("etc/policy.toml")
-        );
+    /// Takes the page's next commands, as long as they contain `words`. There must be at least one.
+    fn take_all(&mut self, words: &str) -> Vec<Step> {
+        let count = self.steps.iter().take_while(|(_, line)| line.contains(words)).count();
+        assert!(count > 0, "expected `{words}`, but the page has {:?}", self.steps.front());
+        let steps: Vec<_> = self.steps.drain(..count).collect();
+        steps.into_iter().map(|(name, line)| (name, self.localize(name, &line))).collect()
+    }
+
+    /// Takes the page's next command, which must contain `words`.
+    fn take(&mut self, words: &str) -> (&FreshHost, String) {
+        let [(name, line)] = <[Step; 1]>::try_from(self.take_all(words)).unwrap();
+        (&self.hosts[name], line)
+    }
+
+    /// Runs the page's next command, which must contain `words`.
+    fn run(&mut self, words: &str) -> String {
+        let (host, line) = self.take(words);
+        host.run(&line)
+    }
+
+    fn host_mut(&mut self, name: &str) -> &mut FreshHost {
+        self.hosts.get_mut(name).unwrap()
+    }
+
+    /// Steps 1 and 2. Returns the fingerprint of each enrollment file.
+    fn enroll(&mut self) -> Vec<String> {
+        let mut fingerprints = Vec::new();
+        for words in ["signer init", "observer init", "mirror init", "user init"] {
+            for (name, line) in self.take_all(words) {
+                let (host, file) = (&self.hosts[name], format!("{name}.enrollment"));
+                fingerprints.push(fingerprint(&host.run(&line)));
+                self.hosts["server"].write(&format!("enrollments/{file}"), &host.read(&file));
+            }
+        }
+        assert!(self.hosts["observer-1"].read("etc/observer.toml").contains("birth_height"));
+        wait_until("the approval mirror's nginx", listens("127.0.0.1", self.approval_port));
+        fingerprints
+    }
+
+    /// Steps 3 and 4.
+    fn set_up_server(&mut self) {
+        let (server, line) = self.take("strongroom-server init");
+        let (init, script) = line.split_once(" > ").unwrap();
+        let sql = server.run(init);
+        let (database, psql) = self.take("psql");
+        database.write(script, &sql);
+        let psql = psql.replace(script, database.directory.join(script).to_str().unwrap());
+        let words: Vec<_> = psql.split(' ').collect();
+        self.cluster.program(words[0], &words[1..]);
+
+        let server = &self.hosts["server"];
+        let addition = self.localize("server", &blocks("toml").concat());
+        let addition = addition.replace(PAGE_TOKEN, &self.token).replace("0x…", BROKER);
+        let policy = server.read("etc/policy.toml") + &addition;
+        assert!(policy.contains("observers:1"), "{policy}");
         server.write("etc/policy.toml", &policy);
-        server.run(&setup);
+        server.run(init);
         assert_eq!(server.read("etc/policy.toml"), policy, "a second run keeps what users wrote");
     }
 
-    /// Returns the deployment file's fingerprint, as the approvers see it.
-    fn sign_genesis(&self, all_fingerprints: &[String]) -> String {
-        self.server.run(&command("strongroom-server genesis draft", &[]));
-        let settings = self.server.read("etc/strongroom.toml");
+    /// Step 5. Returns the deployment file's fingerprint, as the approvers see it.
+    fn sign_genesis(&mut self, fingerprints: &[String]) -> String {
+        self.run("genesis draft");
+        let settings = self.hosts["server"].read("etc/strongroom.toml");
         assert!(!settings.contains("birth_height = 0"), "{settings}");
-        let sign = command("strongroom genesis sign", &[]);
         let mut deployment = String::new();
-        for (laptop, name) in self.laptops.iter().zip(APPROVERS) {
-            laptop.write("draft.json", &self.server.read("draft.json"));
-            let shown = laptop.run(&format!("{sign} --yes"));
-            let lines =
-                shown.lines().skip_while(|line| !line.starts_with("Compare these fingerprints"));
-            let shown_fingerprints: Vec<_> =
-                lines.skip(1).take(all_fingerprints.len()).map(fingerprint).collect();
-            assert!(
-                all_fingerprints.iter().all(|expected| shown_fingerprints.contains(expected)),
-                "{shown}"
-            );
-            let signature = format!("{name}.signature");
-            self.server.write(&signature, &laptop.read(&signature));
-            shown.split_whitespace().last().unwrap().clone_into(&mut deployment);
+        for (name, line) in self.take_all("genesis sign") {
+            let (server, laptop) = (&self.hosts["server"], &self.hosts[name]);
+            server.copy("draft.json", laptop);
+            let shown = laptop.run_typing(&line, "sign\n");
+            let lines = shown.lines().skip_while(|line| !line.starts_with("Compare these"));
+            let listed: Vec<_> = lines.skip(1).take(fingerprints.len()).map(fingerprint).collect();
+            assert!(fingerprints.iter().all(|expected| listed.contains(expected)), "{shown}");
+            laptop.copy(&format!("{name}.signature"), server);
+            word_after(&shown, "not through the server:").clone_into(&mut deployment);
         }
         deployment
     }
 
-    fn initialize(&self, fingerprint: &str) {
-        let server = &self.server;
-        let line = command("strongroom-server genesis apply", &[]);
+    /// The first half of step 6.
+    fn start_servers(&mut self, fingerprint: &str) {
+        let (server, line) = self.take("genesis apply");
+        assert!(!server.try_run("strongroom-server check").status.success(), "nothing runs yet");
         // The courier of Anna's signature can't get an API token in her name.
-        let signature = server.read("anna.signature");
-        let mut forged = parse_json(&signature);
-        forged["token"]["sha256"] = json!("07".repeat(32));
-        server.write("anna.signature", &forged.to_string());
-        let refusal = String::from_utf8(server.try_run(&line).stderr).unwrap();
-        assert!(refusal.contains("has not signed this API token"), "{refusal}");
-        server.write("anna.signature", &signature);
-        let draft = server.read("draft.json");
-        let mut foreign_draft = parse_json(&draft);
-        foreign_draft["governance"]["log_key"] = json!("07".repeat(32));
-        server.write("draft.json", &foreign_draft.to_string());
-        let stderr = String::from_utf8(server.try_run(&line).stderr).unwrap();
-        assert!(stderr.contains("another server's keys"), "{stderr}");
-        server.write("draft.json", &draft);
-        assert!(server.run(&line).contains(fingerprint));
-        let again = parse_json(&server.run(&format!("{line} --json")));
-        assert_eq!(text(&again, "fingerprint"), fingerprint, "it can be repeated");
-        assert_eq!(server.read("etc/data/pin").trim(), text(&again, "pin"));
-        let [from, to] = [server, &self.standby].map(|host| host.directory.join("standby.export"));
-        std::fs::copy(from, to).unwrap();
-        let key = text(&again["standby"], "key");
-        self.standby.run_typing("strongroom-server standby import standby.export", &key);
-    }
-
-    fn start(&mut self, fingerprint: &str) {
-        let file = self.server.read("deployment.json");
-        let trust = |host: &FreshHost, binary: &str| {
-            let line = command(&format!("{binary} trust"), &[("FINGERPRINT", fingerprint)]);
-            host.write("deployment.json", &file.replace("http://localhost", "http://attacker"));
-            let refusal = String::from_utf8(host.try_run(&line).stderr).unwrap();
-            assert!(refusal.contains("doesn't have this fingerprint"), "{refusal}");
-            host.write("deployment.json", &file);
-            host.run(&line);
-        };
-        for signer in &mut self.signers {
-            trust(signer, "strongroom-signer");
-            signer.start("strongroom-signer run", listens(signer.port));
-        }
-        self.server.start("strongroom-server run", listens(self.server.port));
-        self.start_standby(1);
-        trust(&self.observer, "strongroom-observer");
-        self.observer.start("strongroom-observer run", || true);
-        for (host, binary) in [
-            (&mut self.backend, "strongroom-mirror"),
-            (&mut self.approvals, "strongroom-mirror"),
-            (&mut self.compliance, "strongroom-compliance"),
+        for (file, field, reason) in [
+            ("anna.signature", "/token/sha256", "has not signed this API token"),
+            ("draft.json", "/governance/log_key", "another server's keys"),
         ] {
-            trust(host, binary);
-            host.start(&format!("{binary} run"), listens(host.port));
+            let genuine = server.read(file);
+            let mut forged = parse_json(&genuine);
+            *forged.pointer_mut(field).unwrap() = json!("07".repeat(32));
+            server.write(file, &forged.to_string());
+            assert_refused(server, &line, reason);
+            server.write(file, &genuine);
+        }
+        assert!(server.run(&line).contains(fingerprint));
+        let again = server.run(&line);
+        assert!(again.contains(fingerprint), "it can be repeated");
+        let port = server.port;
+        self.host_mut("server").start("strongroom-server run", listens(SERVERS[0].1, port));
+
+        self.hosts["server"].copy("standby.export", &self.hosts["standby"]);
+        let (standby, line) = self.take("standby import");
+        standby.run_typing(&line, word_after(&again, "must not travel with the file:"));
+        // The standby's nginx can't bind the port that the first one has on this machine.
+        let proxies =
+            SERVERS.map(|(name, _)| self.hosts[name].read("nginx/conf.d/strongroom.conf"));
+        assert_eq!(proxies[0], proxies[1]);
+        self.start_standby(SERVERS[1]);
+    }
+
+    /// Starts one of the [`SERVERS`], while the other one is active.
+    fn start_standby(&mut self, (name, ip): (&str, &'static str)) {
+        let monitor = listens(ip, self.hosts["server"].second_port);
+        self.host_mut(name).start("strongroom-server run", monitor);
+    }
+
+    /// Runs a `trust` command, first with an altered deployment file, and starts the service.
+    fn trust_and_start(&mut self, (name, line): Step, fingerprint: &str) {
+        let file = self.hosts["server"].read("deployment.json");
+        let (host, line) = (self.host_mut(name), line.replace("FINGERPRINT", fingerprint));
+        host.write("deployment.json", &file.replace("https://localhost", "https://attacker"));
+        assert_refused(host, &line, "doesn't have this fingerprint");
+        host.write("deployment.json", &file);
+        host.run(&line);
+        let program = line.split(' ').next().unwrap();
+        host.start(&format!("{program} run"), listens("127.0.0.1", host.second_port));
+    }
+
+    /// Step 7. A script is faster than an operator, so it gives the services time to connect.
+    fn check(&mut self) {
+        let (server, line) = self.take("strongroom-server check");
+        wait_until("`check` to pass", || {
+            let output = server.try_run(&line);
+            let report = String::from_utf8(output.stdout).unwrap();
+            println!("{report}");
+            output.status.success() && report.contains("the server talks to all 4")
+        });
+    }
+
+    /// Runs the approvers' commands for the proposal that `output` names.
+    fn approve(&self, approvers: &[Step], output: &str) {
+        let proposal = word_after(output, "strongroom approval approve ");
+        for (name, line) in approvers {
+            self.hosts[name].run_typing(&line.replace("PROPOSAL", proposal), "approve\n");
         }
     }
 
-    /// Starts the server at this index of [`SERVER_IPS`], while the other one is active.
-    fn start_standby(&mut self, index: usize) {
-        let monitor = (SERVER_IPS[index], self.server.second_port);
-        let host = if index == 0 { &mut self.server } else { &mut self.standby };
-        host.start("strongroom-server run", || TcpStream::connect(monitor).is_ok());
-    }
-
-    /// Kills the active server, writes through the proxy, and restarts that server as the standby.
-    fn fail_over(&mut self, active: usize, client: &Client) {
-        let host = if active == 0 { &mut self.server } else { &mut self.standby };
-        host.kill();
-        let write = |name: String| {
-            wait_until("a write through the proxy", || {
-                let body = json!({ "external_id": name });
-                let response = client.try_post_with_key("/clients", &body, &name).unwrap();
-                assert!([201, 502, 503].contains(&response.status), "{}", response.body);
-                response.status == 201
-            });
-        };
-        write(format!("killed-{active}"));
-        self.start_standby(active);
-        write(format!("restarted-{active}"));
-    }
-
-    /// Ben and Chloe run the line that Anna's command printed.
-    fn approve(&self, output: &str) {
-        let (_, rest) = output.split_once("strongroom approval approve ").expect(output);
-        let line =
-            command("strongroom approval approve ", &[("PROPOSAL", rest.lines().next().unwrap())]);
-        for laptop in &self.laptops[1..] {
-            laptop.run_typing(&line, "approve\n");
-        }
-    }
-
-    /// Interrupts the command while it waits for approvals, and runs it again.
-    fn create_wallet(&mut self) {
-        let line = command("strongroom wallet create", &[("bitcoin", "litecoin-regtest")]);
-        let log = self.laptops[0].directory.join("strongroom.log");
+    /// Step 8, whose first command is interrupted and repeated. Returns the addresses of the gas
+    /// station and the client.
+    fn create_wallet(&mut self) -> [String; 2] {
+        let (anna, line) = self.take("wallet create");
+        let log = anna.directory.join("strongroom.log");
         let output = || std::fs::read_to_string(&log).unwrap_or_default();
-        self.laptops[0].start(&line, || {
+        self.host_mut("anna").start(&line, || {
             output().split_once("approval approve ").is_some_and(|(_, rest)| rest.contains('\n'))
         });
-        self.laptops[0].kill();
-        self.approve(&output());
-        let wallet = parse_json(&self.laptops[0].run(&format!("{line} --json")));
-        assert_eq!(wallet["state"], "active", "{wallet}");
+        self.host_mut("anna").kill();
+        let approvers = self.take_all("approval approve");
+        self.approve(&approvers, &output());
+        let wallet = self.hosts["anna"].run(&line);
+        let (anna, line) = self.take("client create");
+        let [client, again] = [anna.run(&line), anna.run(&line)];
+        let address = word_after(&client, "deposit address is");
+        assert_eq!(word_after(&again, "deposit address is"), address);
+        [word_after(&wallet, "gas station at"), address].map(String::from)
+    }
+
+    /// Mines until `is_done`.
+    fn mine_until(&self, what: &str, is_done: impl Fn() -> bool) {
+        wait_until(what, || {
+            self.node.mine(1);
+            is_done()
+        });
+    }
+
+    fn balance(&self, address: &str) -> u128 {
+        self.node.token_balance(&self.token, address)
+    }
+
+    /// Enrolls a compliance server in the running deployment, which the page leaves to another.
+    fn add_compliance_server(&mut self, approvers: &[Step], fingerprint: &str) {
+        let (host, anna) = (&self.hosts["compliance"], &self.hosts["anna"]);
+        let (port, monitor) = (host.port, host.second_port);
+        let init =
+            format!("strongroom-compliance init compliance --origin http://localhost:{port}");
+        host.run(&self.localize("compliance", &init));
+        host.copy("compliance.enrollment", anna);
+        self.approve(approvers, &anna.run("strongroom service-account add compliance.enrollment"));
+        let trust = "strongroom-compliance trust deployment.json --fingerprint FINGERPRINT";
+        self.trust_and_start(("compliance", trust.to_owned()), fingerprint);
+        wait_until("the compliance server to be ready", || responds(monitor, "/readyz"));
     }
 }
 
+/// Requests a withdrawal like the page's through the backend's mirror, and returns it. Like a real
+/// backend, this repeats the order while its outcome is unknown.
+fn order_through_mirror(mirror: &Client, first: &Transaction, external_id: &str) -> Transaction {
+    let order = json!({
+        "external_id": external_id, "order_date": first.order_date, "client_id": first.client_id,
+        "wallet_id": first.wallet_id, "asset": first.asset, "amount": WITHDRAWAL.to_string(),
+        "destination": BROKER,
+    });
+    wait_for("the mirror to accept an order", || {
+        let response = mirror.post_with_key("/transactions", &order, external_id);
+        assert!([202, 503].contains(&response.status), "{}", response.body);
+        (response.status == 202).then(|| parse(&response.body))
+    })
+}
+
 #[test]
-fn the_guide_leads_to_a_confirmed_withdrawal() {
+fn the_page_takes_as_few_commands_as_it_says() {
+    let count = page_steps().len();
+    assert!(count <= MAX_COMMANDS, "{count} commands");
+    assert!(PAGE.contains(&format!("It takes {count} commands")), "{count} commands");
+}
+
+#[test]
+fn the_page_leads_to_a_deployment_that_survives_failovers() {
     let root = tempfile::tempdir().unwrap();
-    let cluster = Cluster::start();
-    let node = Core::litecoind();
-    let destination = node.new_address();
-    let host = |name: &str| FreshHost::new(root.path(), name);
-    let mut hosts = Hosts {
-        server: host("server"),
-        standby: host("standby"),
-        proxy_port: free_port(),
-        signers: SIGNERS.map(host),
-        laptops: APPROVERS.map(host),
-        observer: host("observer"),
-        backend: host("backend"),
-        approvals: host("approvals"),
-        compliance: host("compliance"),
-    };
-    // A node without a recent block reports that it is still syncing. The birth height is 100
-    // blocks below the tip.
-    node.mine(101);
-    let all_fingerprints = hosts.create_enrollment_files(&node);
-    assert!(hosts.observer.read("etc/observer.toml").contains("birth_height"));
-    hosts.set_up_server(&node, &cluster, &destination);
-    assert!(hosts.server.read("etc/policy.toml").contains("observers:1"));
-    let fingerprint = hosts.sign_genesis(&all_fingerprints);
-    assert!(!hosts.server.try_run("strongroom-server check").status.success(), "nothing runs yet");
-    hosts.initialize(&fingerprint);
-    hosts.start(&fingerprint);
-    let unrouted =
-        String::from_utf8(hosts.server.try_run("strongroom-server check").stdout).unwrap();
-    assert!(unrouted.contains("FAILED   origin"), "{unrouted}");
-    let generated = hosts.server.read("etc/nginx.conf");
-    let _nginx = Nginx::start(&root.path().join("proxy"), &generated, hosts.proxy_port);
-    let checked = hosts.server.run(&command("strongroom-server check", &[]));
-    assert!(checked.contains("the server talks to all 4"), "{checked}");
-    hosts.laptops[0].run(&command("strongroom halt drill", &[]));
-    hosts.create_wallet();
+    let mut site = Installation::new(root.path());
+    let fingerprints = site.enroll();
+    site.set_up_server();
+    let fingerprint = site.sign_genesis(&fingerprints);
+    site.start_servers(&fingerprint);
+    for step in site.take_all(" trust ") {
+        site.trust_and_start(step, &fingerprint);
+    }
+    assert!(!site.hosts["approvals"].directory.join("backend.token").exists());
+    site.check();
+    let [gas_station, address] = site.create_wallet();
 
-    let token = hosts.laptops[0].directory.join("etc/strongroom-anna/token");
-    let client = Client::new(&hosts.url(), &token);
-    hosts.fail_over(0, &client);
-    hosts.fail_over(1, &client);
-
-    let anna = &hosts.laptops[0];
-    assert_eq!(client.get("/keys").ok()["data"].as_array().unwrap().len(), 1);
-    anna.run(&command("strongroom client create", &[]));
-    let created = parse_json(&anna.run(&(command("strongroom wallet address", &[]) + " --json")));
-    let [account, address] = ["account_id", "address"].map(|name| text(&created, name));
-    node.fund(&address, 50_000_000);
-    node.mine(6);
-    let is_credited = |response: &Value| response["available"] == "50000000";
-    client.wait(&format!("/accounts/{account}"), TIMEOUT, is_credited);
-    let create = command("strongroom transaction create", &[("0.001 BTC", "0.001 LTC")]);
-    hosts.approve(&anna.run(&create));
-    // With the same external ID, the command returns the same transaction.
-    let requested = parse_json(&anna.run(&format!("{create} --json")));
-    let transfer = format!("/transactions/{}", text(&requested, "id"));
-    client.wait(&transfer, TIMEOUT, |_| node.must("getrawmempool", json!([])) != json!([]));
-    node.mine(6);
-    client.wait(&transfer, TIMEOUT, |transaction| transaction["state"] == "confirmed");
-    let backend = &hosts.backend;
+    let backend = &site.hosts["backend"];
     let mirror = format!("http://localhost:{}", backend.port);
     let mirror = Client::new(&mirror, &backend.directory.join("backend.token"));
-    mirror.wait(&transfer, TIMEOUT, |transaction| transaction["state"] == "confirmed");
-    assert!(!hosts.approvals.directory.join("backend.token").exists());
-    assert_eq!(node.must("getreceivedbyaddress", json!([destination])).as_f64(), Some(0.001));
+    mirror.wait_for_item("/wallets", |_: &Wallet| true);
+    site.node.fund(&gas_station, 250_000_000_000_000_000);
+    site.node.pay_token(&site.token, &address, DEPOSIT);
+    site.mine_until("the sweep", || site.balance(&gas_station) == DEPOSIT);
+    let (anna, withdraw) = site.take("transaction create");
+    let requested = anna.run(&withdraw);
+    // With the same external ID, the command returns the same transaction.
+    let first: Transaction = parse(&parse_json(&anna.run(&format!("{withdraw} --json"))));
+    let approvers = site.take_all("approval approve");
+    site.approve(&approvers, &requested);
+    site.run("halt drill");
+    assert!(site.steps.is_empty(), "the test doesn't run {:?}", site.steps);
+    site.mine_until("the first withdrawal", || site.balance(BROKER) >= WITHDRAWAL);
+
+    let mut withdrawals = vec![first.id.to_string()];
+    for server @ (name, _) in SERVERS {
+        site.host_mut(name).kill();
+        let line = withdraw.replace("payout-1", &format!("proxy-{name}")) + " --json";
+        let direct: Transaction = wait_for("a withdrawal through the proxy", || {
+            let output = site.hosts["anna"].try_run(&line);
+            output.status.success().then(|| serde_json::from_slice(&output.stdout).unwrap())
+        });
+        site.start_standby(server);
+        for order in [direct, order_through_mirror(&mirror, &first, &format!("mirror-{name}"))] {
+            let approval = order.approval_id.unwrap();
+            site.approve(&approvers, &format!("strongroom approval approve {approval}"));
+            withdrawals.push(order.id.to_string());
+        }
+        let paid = WITHDRAWAL * withdrawals.len() as u128;
+        site.mine_until("both withdrawals", || site.balance(BROKER) >= paid);
+    }
+    for id in &withdrawals {
+        let path = format!("/transactions/{id}");
+        site.mine_until("a confirmation", || mirror.get(&path).body["state"] == "confirmed");
+    }
+    site.add_compliance_server(&approvers, &fingerprint);
+    site.node.mine(1);
+    assert_eq!(site.balance(BROKER), 5 * WITHDRAWAL, "each withdrawal is paid once");
+    site.proxies.clear();
+    let unrouted = site.hosts["server"].try_run("strongroom-server check").stdout;
+    assert!(String::from_utf8(unrouted).unwrap().contains("FAILED   origin"));
 }

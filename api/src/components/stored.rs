@@ -31,6 +31,10 @@ pub struct ServerName(String);
 impl ServerName {
     /// Returns this process's name.
     pub fn new(config: &Config) -> Self {
+        // The two servers of a pair have different addresses, but cloned hosts can share a name.
+        if config.peer.is_some() {
+            return Self(config.listen.to_string());
+        }
         // The packaged unit hides `/proc/sys`.
         let files = ["/etc/hostname", "/proc/sys/kernel/hostname"].into_iter();
         let mut hosts = files

@@ -226,6 +226,7 @@ impl Generator {
             ("bool", _) => return "boolean".into(),
             ("Waivers", _) => return "array of string".into(),
             ("PathBuf", _) => return "path".into(),
+            ("IpAddr", _) => return "IP address".into(),
             ("SocketAddr", _) => return "`IP:port`".into(),
             ("u8" | "u16" | "u32" | "u64" | "usize" | "Duration", _) => return "integer".into(),
             _ if name.starts_with("NonZero") => return "positive integer".into(),

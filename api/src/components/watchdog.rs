@@ -95,11 +95,12 @@ impl Job for Watchdog {
                 HEARTBEAT_INTERVAL
             }
             WatchdogItem::Witnesses => {
-                components.probe_witnesses().await;
+                // A component that doesn't respond must not delay a restart.
+                components.0.worker.unless_stopping(components.probe_witnesses()).await;
                 PROBE_INTERVAL
             }
             WatchdogItem::Nodes(network) => {
-                components.probe_nodes(*network).await;
+                components.0.worker.unless_stopping(components.probe_nodes(*network)).await;
                 PROBE_INTERVAL
             }
             WatchdogItem::Down(id) => {

@@ -426,6 +426,15 @@ impl WorkerHandle {
         let _ = self.0.wakeups.send(wakeup);
     }
 
+    /// Runs `probe` unless the worker is stopping first. It must be safe to cancel at any point.
+    pub async fn unless_stopping(&self, probe: impl Future<Output = ()>) {
+        let mut stop = self.0.stop.subscribe();
+        tokio::select! {
+            () = probe => {}
+            _ = stop.wait_for(|is_stopping| *is_stopping) => {}
+        }
+    }
+
     /// Returns the current time on the log's clock. See [`Log::now`].
     pub fn now(&self) -> Timestamp {
         self.0.log.now()

@@ -125,6 +125,7 @@ const API_MODULES: &[&str] = &[
     "projections",
     LOWEST_WITH_HTTP,
     "application",
+    "components",
     "config",
     "authorization",
     "op",
@@ -174,6 +175,9 @@ const NAMES_CHAINS: &[(&str, &[&str])] = &[
         "the institution's own Lightning node",
         &[
             "services/lightning-gate/src/",
+            "api/src/components/mod.rs",
+            "api/src/components/watchdog.rs",
+            "projections/api-types/src/responses/components.rs",
             "cli/src/arguments.rs",
             "cli/src/transfers/lightning.rs",
             "cli/src/transfers/mod.rs",

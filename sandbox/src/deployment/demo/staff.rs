@@ -11,7 +11,7 @@ use strongroom_api_types::requests::{DeriveAddress, OpenAccount};
 use strongroom_domain::{Asset, ClientId, SignerId, policy::Label};
 
 use super::{DemoOptions, NETWORKS, SIGNERS, TOKEN, requests::Fund};
-use crate::deployment::{AirGappedHost, Client, Deployment, SignerProcess, Staff, binaries::run};
+use crate::deployment::{AirGappedHost, Client, Deployment, Staff, binaries::run};
 use crate::journey::TIMEOUT;
 
 const FILE: &str = "demo.json";
@@ -36,6 +36,13 @@ pub struct DemoStaff {
     pub(super) shard_holders: [[String; 3]; 3],
 }
 
+/// The output of `strongroom genesis show`.
+#[derive(Deserialize)]
+struct ShownDraft {
+    /// That of the deployment file.
+    fingerprint: String,
+}
+
 impl DemoStaff {
     /// Writes the users' CLI configurations, with which both security officers can halt at once.
     pub(super) fn new(
@@ -44,12 +51,16 @@ impl DemoStaff {
         vaults: Vec<AirGappedHost>,
         shard_holders: [[String; 3]; 3],
     ) -> Self {
-        let Deployment { staff, root, signers, .. } = deployment;
+        let Deployment { staff, root, .. } = deployment;
         staff.institution.write_cli_configs(&staff.url);
-        for config in ["users/officer.toml", "users/alice.toml"] {
-            let mut setup = staff.binaries.cli();
-            setup.args(["halt", "setup", "--config"]).arg(root.join(config));
-            run(setup.args(signers.iter().map(SignerProcess::enrollment_file)));
+        let users = root.join("users");
+        let mut show = staff.binaries.cli();
+        let shown = run(show.args(["genesis", "show", "--json"]).arg(users.join("draft.json")));
+        let ShownDraft { fingerprint } = serde_json::from_str(&shown).expect("a fingerprint");
+        for config in ["officer.toml", "alice.toml"] {
+            let mut trust = staff.binaries.cli();
+            trust.arg("trust").arg(users.join("deployment.json"));
+            run(trust.args(["--fingerprint", &fingerprint, "--config"]).arg(users.join(config)));
         }
         Self {
             staff: staff.clone(),

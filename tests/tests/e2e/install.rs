@@ -415,7 +415,7 @@ fn the_page_leads_to_a_deployment_that_survives_failovers() {
     let mut withdrawals = vec![first.id.to_string()];
     for server @ (name, _) in SERVERS {
         site.host_mut(name).kill();
-        let line = withdraw.replace("payout-1", &format!("proxy-{name}")) + " --json";
+        let line = withdraw.replace("withdrawal-1", &format!("proxy-{name}")) + " --json";
         let direct: Transaction = wait_for("a withdrawal through the proxy", || {
             let output = site.hosts["anna"].try_run(&line);
             output.status.success().then(|| serde_json::from_slice(&output.stdout).unwrap())

@@ -145,6 +145,7 @@ fn enact_policy(staff: &Staff, token: Asset) {
         rules.push(rule.replace("\"approvers\"", "\"auto-approvers\"").parse().expect("JSON"));
     }
     policy["rules"] = json!(rules);
+    policy["book_transfers"] = json!([{ "approvals": 2, "group": "auto-approvers" }]);
     policy["compliance"]["services"] = json!({ "kyt": { "low": "clear" } });
     policy["gas_station"][ETHEREUM.name()]["per_day"] = Value::from(HOUSE_WEI.to_string());
     staff.enact(policy);

@@ -44,7 +44,7 @@ impl<'a> EnrolledServices<'a> {
     }
 
     /// Fails if a service shares the server's host name, or if real funds would depend on the server
-    /// alone. For test networks, a missing observer is only a warning.
+    /// alone. For testnets, a missing observer is only a warning.
     pub(super) fn check(
         &self,
         server: &str,

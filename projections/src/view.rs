@@ -692,8 +692,8 @@ mod tests {
         for (position, value) in (1..).zip([Some("9"), None, Some("100"), Some("0"), None]) {
             let sql = "INSERT INTO deposits (position, deposit, value, seen_at, wallet, account, address, asset,
                          amount, origin, locator, block_height, block_hash, state, changed_at, client, updated_at, log_position,
-                         attestations, attested_by)
-                       VALUES (?1, ?1, ?2, '', '', '', '', '', '', '', '', 0, '', '', '', '', '', ?1, 0, '[]')";
+                         attestations, attested_by, disputed)
+                       VALUES (?1, ?1, ?2, '', '', '', '', '', '', '', '', 0, '', '', '', '', '', ?1, 0, '[]', 0)";
             db.execute(sql, (position, value)).unwrap();
         }
         let filter = Filter::default().sorted_by("value", None);

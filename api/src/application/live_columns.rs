@@ -22,6 +22,7 @@ use strongroom_domain::{
     TransferId, WalletId, counted_voters, decide,
     deposit::{Deposit, DepositOrigin},
     key::KeyScheme,
+    reasons::deposit_disputed,
     transfer::Transfer,
 };
 use strongroom_projections::{
@@ -164,6 +165,10 @@ fn deposit(context: LiveContext<'_>, row: &mut Row) -> Result<(), CellError> {
     };
     let needed = chain.required.map(|required| required.max(maturity.into()));
     row.put(DepositRow::confirmations_needed, needed);
+    if row.cell(DepositRow::disputed)? {
+        row.put(DepositRow::state_reason, Some(context.presenter.view(&deposit_disputed())));
+        return Ok(());
+    }
     if row.cell(DepositRow::state)? != DepositState::Confirming {
         row.put(DepositRow::state_reason, context.waiting(&[Screenings::NAME], id));
         return Ok(());

@@ -138,6 +138,7 @@ fn show(session: &Session, reference: &IdOrLabel, stdout: &mut CliOutput<'_>) ->
         ("Available", amount(account.available_decimal.as_deref(), asset)),
         ("Locked", amount(account.locked_decimal.as_deref(), asset)),
         ("Frozen by issuer", unless_zero(account.frozen, account.frozen_decimal.as_deref(), asset)),
+        ("Disputed", unless_zero(account.disputed, account.disputed_decimal.as_deref(), asset)),
         ("Overdraft", unless_zero(account.overdraft, account.overdraft_decimal.as_deref(), asset)),
     ]);
     stdout.report(&account, fields)

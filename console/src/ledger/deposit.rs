@@ -51,6 +51,8 @@ pub(crate) async fn page(context: PageContext, Id(id): Id<DepositId>) -> Result<
             steps.push(Step::new(Tone::InProgress, waiting.as_str(), ""));
         }
         steps.push(Step::new(Tone::Waiting, "Credited to the client", ""));
+    } else if row.disputed {
+        steps.push(Step::new(Tone::Warning, "Disputed", waiting.as_str()));
     }
     let client = Some(row.client);
     context

@@ -48,6 +48,7 @@ pub(super) fn apply(
                 claim_booked: unposted,
                 overdraft_booked: unposted,
                 frozen: zero,
+                disputed: zero,
                 kind: opened.kind,
                 restricted: false
             }))
@@ -119,6 +120,15 @@ fn book(rows: &Rows<'_, AccountRow>, entries: &[JournalEntry]) -> Result<(), App
     Ok(())
 }
 
+/// Adds a deposit to the account's disputed amount, or removes it.
+pub(super) fn change_disputed(
+    rows: &Rows<'_, impl TypedRow>,
+    account: AccountId,
+    change: impl FnOnce(Amount) -> Option<Amount>,
+) -> Result<(), ApplyError> {
+    change_account(&rows.table(), account, |row| row.modify(AccountRow::disputed, change))
+}
+
 /// Changes an account's row, then recomputes `available`.
 fn change_account(
     rows: &Rows<'_, AccountRow>,
@@ -129,8 +139,9 @@ fn change_account(
         change(row)?;
         let total = row.get(AccountRow::total)?;
         let locked = row.get(AccountRow::locked)?;
-        let frozen = row.get(AccountRow::frozen)?;
-        row.set(AccountRow::available, total.saturating_sub(locked).saturating_sub(frozen));
+        // The rules check the two separately, because they can be the same funds.
+        let blocked = row.get(AccountRow::frozen)?.max(row.get(AccountRow::disputed)?);
+        row.set(AccountRow::available, total.saturating_sub(locked).saturating_sub(blocked));
         Ok(())
     })
 }

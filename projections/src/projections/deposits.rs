@@ -1,17 +1,18 @@
 //! Deposits, from their first appearance in a block until they are credited.
 
 use super::{
-    accounts::account_owner,
-    attestations::{attest, attested_facts, unattested},
+    accounts::{account_owner, change_disputed},
+    attestations::{attest, attested_facts, unattested, voided_fact},
     prices::{valuation, value_and_currency},
 };
 use crate::{
     ApplyError, Cells, DepositOriginKind, DepositRow, DepositState, LoggedEvent, Rows, cells,
 };
 use strongroom_domain::{
-    Event, Stream, Txid,
+    Amount, DepositId, Event, Stream, Txid,
     attestation::AttestedFact,
     deposit::{DepositEvent as E, DepositOrigin, DepositSeen, HeldOutcome, SeenAgain},
+    reconciliation::ReconciliationEvent,
 };
 
 pub(super) fn apply(
@@ -24,6 +25,11 @@ pub(super) fn apply(
             attest(rows, &id, observer)?;
         }
     }
+    if let Some(AttestedFact::DepositOrphaned(id)) = voided_fact(logged.event) {
+        let is_opened =
+            matches!(logged.event, Event::Reconciliation(ReconciliationEvent::ClaimRecorded(_)));
+        return set_disputed(rows, id, is_opened);
+    }
     let (Stream::Deposit(id), Event::Deposit(event)) = (logged.stream, logged.event) else {
         return Ok(());
     };
@@ -31,7 +37,7 @@ pub(super) fn apply(
     let with_depth = |confirmations| cells!(DepositRow { confirmations });
     let changes = match event {
         E::DepositSeen(seen) => {
-            let row = cells!(DepositRow { deposit: id, seen_at: logged.time })
+            let row = cells!(DepositRow { deposit: id, seen_at: logged.time, disputed: false })
                 .and(location(seen))
                 .and(payment(rows, logged, seen)?);
             // Once the state has pruned a deposit, a compromised server can report it again in a
@@ -49,10 +55,33 @@ pub(super) fn apply(
             };
             enter(state).with(DepositRow::account, held.account)
         }
-        E::Reverted(_) => enter(S::Reverted).and(with_depth(None)).and(unattested()),
+        E::Reverted(_) => {
+            set_disputed(rows, id, false)?;
+            enter(S::Reverted).and(with_depth(None)).and(unattested())
+        }
         E::SeenAgain(SeenAgain { seen }) => enter(S::Confirming).and(payment(rows, logged, seen)?),
     };
     rows.update(&[&id], changes)
+}
+
+/// Opens or ends the dispute of a deposit, and of its amount if an account has been credited with
+/// it. No deposit is credited during a dispute, so its end finds the same account.
+fn set_disputed(
+    rows: &Rows<'_, DepositRow>,
+    id: DepositId,
+    disputed: bool,
+) -> Result<(), ApplyError> {
+    use DepositState as S;
+    let row = rows.get(&[&id])?;
+    if row.get(DepositRow::disputed)? == disputed {
+        return Ok(());
+    }
+    if matches!(row.get(DepositRow::state)?, S::Credited | S::Returned | S::Seized) {
+        let amount = row.get(DepositRow::amount)?;
+        let change = if disputed { Amount::checked_add } else { Amount::checked_sub };
+        change_disputed(rows, row.get(DepositRow::account)?, |sum| change(sum, amount))?;
+    }
+    rows.update(&[&id], cells!(DepositRow { disputed }))
 }
 
 /// Returns the origin and the locator, which is also split into a txid and an index.

@@ -90,6 +90,7 @@ object! {
         available: Amount [available_decimal: Asset],
         locked: Amount [locked_decimal: Asset],
         frozen: Amount [frozen_decimal: Asset],
+        disputed: Amount [disputed_decimal: Asset],
         overdraft: Amount [overdraft_decimal: Asset],
         created_at: Timestamp = opened_at,
         updated_at: Timestamp,
@@ -188,6 +189,7 @@ object! {
     pub struct Deposit from DepositRow as DEPOSIT {
         id: DepositId = deposit,
         state: DepositState,
+        disputed: bool,
         client_id: ClientId = client,
         account_id: AccountId = account,
         wallet_id: WalletId = wallet,

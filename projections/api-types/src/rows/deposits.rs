@@ -96,6 +96,9 @@ row! {
         /// officers decided that it goes back, or to an authority. `reverted`: a reorg removed the
         /// payment. It returns to `confirming` if it reappears.
         state: DepositState [filterable, sortable],
+        /// Whether the server reports that a reorg has removed the payment, and observers have yet to
+        /// check that. Meanwhile it is neither credited nor spendable.
+        disputed: bool,
         /// When the state last changed.
         changed_at: Timestamp [sortable],
         /// When the object last changed.

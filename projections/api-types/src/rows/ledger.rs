@@ -56,6 +56,9 @@ row! {
         /// What the token's issuer has frozen at the client's addresses. It can't be spent. If it
         /// exceeds `total`, it locks future credits too.
         frozen: Amount,
+        /// The credited deposits that the server reports as removed by a reorg. They can't be spent
+        /// until observers have checked the report.
+        disputed: Amount,
         /// The part of `total` that new transfers can use.
         available: Amount,
         /// What the client owes the institution. This happens if a reorg reverts a deposit that the

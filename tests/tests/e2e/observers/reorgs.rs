@@ -49,6 +49,7 @@ fn only_a_real_reorg_reverts_a_deposit() {
     super::wait_until("the server has claimed the reorg", || logged::claims(&strongroom) > claims);
     strongroom.staff.approve(&proposal);
     strongroom.staff.await_reason(&transfer, "balance_disputed");
+    strongroom.staff.await_available(&unbacked.custody.account, 0);
 
     println!("once it is attested, the withdrawal isn't paid with the other client's funds");
     strongroom.observer().start();

@@ -85,6 +85,9 @@ const FAILURES_BEFORE_FAILOVER: u32 = 3;
 const UNTRACED_ALERT_COUNT: usize = 10;
 /// Retries of skipped blocks get at most one part in this many of the job's time.
 const RETRY_TIME_DIVISOR: u32 = 5;
+/// How long the alert about a false deposit stays open. Nothing is left to wait for, because the
+/// deposit has been reverted, but someone must find out who reported it.
+const FALSE_DEPOSIT_ALERT: Duration = Duration::from_hours(1);
 /// How often the job checks whether an operator has requested a rescan.
 const RESCAN_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -123,6 +126,8 @@ pub struct ChainScratch {
     is_catching_up: bool,
     /// The node's error if it doesn't support traces.
     trace_error: Option<NodeError>,
+    /// The last deposit that this job has reverted as invented or misreported, and when.
+    false_deposit: Option<(DepositId, Timestamp)>,
     /// The tip at which nothing was left to do.
     finished_tip: Option<BlockRef>,
     /// When each observer signed its latest scan, as of the last step.
@@ -221,6 +226,8 @@ struct Reader<'a> {
 enum PaymentOutcome {
     /// The log has it as this deposit.
     Recorded(DepositId),
+    /// The log had this deposit with another asset, amount or address, and now has it right.
+    Corrected(DepositId),
     /// It can't be recorded until observers have attested a reorg.
     Disputed,
     /// It isn't a deposit, or is finalized, or the domain refused it.
@@ -253,6 +260,13 @@ fn needs_correction(state: &State, id: DepositId, seen: &DepositSeen) -> bool {
     }
     **logged != expected
         && decide(state, Command::RevertDeposit { deposit: id }, state.time).is_ok()
+}
+
+/// Returns whether two versions of a payment differ in a way that no two honest nodes do.
+fn is_misreported(logged: &DepositSeen, seen: &DepositSeen) -> bool {
+    logged.block == seen.block
+        && (logged.asset, logged.amount, &logged.address)
+            != (seen.asset, seen.amount, &seen.address)
 }
 
 /// Returns whether this reading of a block would list the deposit if it were real.
@@ -360,17 +374,24 @@ impl Reader<'_> {
         if reorg.is_none() && scratch.skipped.allow_reconciliation(bus.now()) {
             nodes.set_recorded(self.network);
         }
-        let wait = match self.alert_reason(scratch, tip) {
-            Some(reason) => StateReason::new(reason).alert(Role::Administrator),
-            None => reorg.unwrap_or_else(|| {
-                StateReason::new(reasons::awaiting_block(tip.height.saturating_add(1)))
-            }),
-        };
+        let wait = self.alert(scratch, tip).or(reorg).unwrap_or_else(|| {
+            StateReason::new(reasons::awaiting_block(tip.height.saturating_add(1)))
+        });
         Ok(Next::Wait(wait.until(after(bus.now(), *interval))))
     }
 
-    /// Returns the most urgent problem of a scan that has reached the tip.
-    fn alert_reason(&self, scratch: &ChainScratch, tip: &BlockRef) -> Option<Reason> {
+    /// Returns the most urgent alert of a scan that has reached the tip.
+    fn alert(&self, scratch: &ChainScratch, tip: &BlockRef) -> Option<StateReason> {
+        if let Some((deposit, reverted_at)) = scratch.false_deposit
+            && self.bus().now() < after(reverted_at, FALSE_DEPOSIT_ALERT)
+        {
+            let reason = reasons::false_deposit_reverted(self.network, deposit);
+            return Some(StateReason::new(reason).alert(Role::Officer));
+        }
+        Some(StateReason::new(self.node_problem(scratch, tip)?).alert(Role::Administrator))
+    }
+
+    fn node_problem(&self, scratch: &ChainScratch, tip: &BlockRef) -> Option<Reason> {
         let ChainScratch { skipped, trace_error, .. } = scratch;
         if let Some(threshold) = self.pool.stalled_for() {
             return Some(worker::reasons::chain_tip_stalled(self.network, tip.height, threshold));
@@ -446,6 +467,7 @@ impl Reader<'_> {
             failed_steps: 0,
             is_catching_up: false,
             trace_error: None,
+            false_deposit: None,
             finished_tip: None,
             scans: Vec::new(),
             next_retry: Instant::now(),
@@ -600,12 +622,16 @@ impl Reader<'_> {
         block: &ScannedBlock,
     ) -> Result<(), StepError> {
         self.blocks.nodes.ignore(self.network, &block.ignored);
-        self.revert_invented(&scratch.recent, block).await?;
+        self.revert_invented(scratch, block).await?;
         let height = block.at.height;
         let mut is_disputed = false;
         for outcome in self.record_deposits(block, &scratch.block_reader).await? {
             match outcome {
                 PaymentOutcome::Recorded(id) => scratch.recent.insert(height, id),
+                PaymentOutcome::Corrected(id) => {
+                    scratch.recent.insert(height, id);
+                    scratch.false_deposit = Some((id, self.bus().now()));
+                }
                 PaymentOutcome::Disputed => is_disputed = true,
                 PaymentOutcome::Ignored => {}
             }
@@ -631,18 +657,19 @@ impl Reader<'_> {
     /// pending forever, and a token among them would keep its UTXO from being credited.
     async fn revert_invented(
         &self,
-        recent: &RecentDeposits,
+        scratch: &mut ChainScratch,
         block: &ScannedBlock,
     ) -> Result<(), StepError> {
         let listed: BTreeSet<_> =
             block.arrivals.iter().map(|arrival| arrival.locator.as_str()).collect();
         let invented: Vec<_> = self.bus().read(|state| {
-            let watched = recent.at(block.at.height);
+            let watched = scratch.recent.at(block.at.height);
             watched.filter(|id| is_invented(state, *id, block, &listed)).collect()
         });
         for id in invented {
             tracing::error!(network = %self.network, deposit = %id, "reverting a deposit that its block lacks");
             self.record(id.0, Command::RevertDeposit { deposit: id }).await?;
+            scratch.false_deposit = Some((id, self.bus().now()));
         }
         Ok(())
     }
@@ -741,9 +768,10 @@ impl Reader<'_> {
             tracing::info!(%network, height, deposit = %id, "too old to tell whether it was credited");
             return Ok(PaymentOutcome::Ignored);
         }
-        let before = self.bus().read(|state| {
-            state.deposits.get(&id).and_then(seen_on_chain).map(|seen| seen.block.clone())
-        });
+        let logged =
+            self.bus().read(|state| state.deposits.get(&id).and_then(seen_on_chain).cloned());
+        let is_false = logged.as_ref().is_some_and(|logged| is_misreported(logged, &seen));
+        let before = logged.map(|logged| logged.block);
         if before.as_ref() == Some(at) {
             if !self.bus().read(|state| needs_correction(state, id, &seen)) {
                 return Ok(PaymentOutcome::Recorded(id));
@@ -778,7 +806,11 @@ impl Reader<'_> {
             return Ok(PaymentOutcome::Ignored);
         }
         let is_accepted = self.record(id.0, Command::SeeDeposit { deposit: id, seen }).await?;
-        Ok(if is_accepted { PaymentOutcome::Recorded(id) } else { PaymentOutcome::Ignored })
+        Ok(match (is_accepted, is_false) {
+            (true, true) => PaymentOutcome::Corrected(id),
+            (true, false) => PaymentOutcome::Recorded(id),
+            (false, _) => PaymentOutcome::Ignored,
+        })
     }
 
     /// Credits the deposits that have enough confirmations at this tip. `is_tip_fresh` means that

@@ -3,13 +3,17 @@
 
 use std::time::Duration;
 use strongroom_domain::{
-    Address, Asset, Network, Reason, WalletId, policy::Label, reason::AssetAmount,
+    Address, Asset, DepositId, Network, Reason, WalletId, policy::Label, reason::AssetAmount,
 };
 
 strongroom_domain::define_reasons! {
     node_not_configured(network: Network) =
         "no node is configured for {network}",
         next "Add one under [[nodes]] in the server's configuration";
+    false_deposit_reverted(network: Network, deposit: DepositId) =
+        "the log had deposit {deposit}, but its {network} block has no such payment, so it was \
+         reverted before it was credited",
+        next "Find out who reported it: the server or one of its nodes may have been compromised";
     blocks_skipped(count: usize, lowest: u64, tip: u64) =
         "the node is at block {tip}, but earlier blocks haven't been scanned ({count} in total, \
          starting at block {lowest})",

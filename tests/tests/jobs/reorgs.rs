@@ -10,6 +10,7 @@ use super::records::initialize;
 use super::transfers::{Node, SignedTransfer, node_with_used_nonce, submit};
 use super::{simulate, until};
 use std::sync::Arc;
+use strongroom_commands::deposits::Blocks;
 use strongroom_commands::transfer::Transfers;
 use strongroom_commands::worker::Job as _;
 use strongroom_commands::{Bus, worker::Worker};
@@ -156,7 +157,17 @@ fn a_deposit_with_a_false_amount_is_corrected() {
         credit_payment(&bus, &worker, 2).await;
         let total = bus.read(|state| state.accounts[&wallet.account].active().unwrap().total);
         assert_eq!(total.units(), 5);
+        await_false_deposit_alert(&worker).await;
     });
+}
+
+async fn await_false_deposit_alert(worker: &Worker) {
+    let handle = &worker.handle();
+    let is_open = || {
+        let waiting = handle.waiting(Blocks::NAME, ETHEREUM);
+        waiting.is_some_and(|waiting| waiting.reason.code() == "false_deposit_reverted")
+    };
+    until(&"the alert", handle, || is_open() && !handle.alerts().is_empty()).await;
 }
 
 #[test]
@@ -184,5 +195,6 @@ fn a_deposit_that_its_block_lacks_is_reverted_unless_it_is_attested() {
         until(&"the tip", &worker.handle(), || nodes.recorded_tip(ETHEREUM).is_some()).await;
         let states = bus.read(|state| deposits.map(|deposit| state.deposits[&deposit].name()));
         assert_eq!(states, ["reverted", "pending_screening", "pending_screening"]);
+        await_false_deposit_alert(&worker).await;
     });
 }

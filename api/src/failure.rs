@@ -290,6 +290,11 @@ impl From<CommandError> for ApiError {
             CommandError::KeyReused { .. } => Self::KeyReused,
             CommandError::Conflict { reason } => Self::Conflict(reason),
             CommandError::Unavailable { reason } => Self::Unavailable(reason),
+            // The standby or the restarted server responds to the retry.
+            CommandError::Stopped { reason } => Self::Unavailable(format!(
+                "the server is stopping, and the request may have taken effect: repeat it with the \
+                 same Idempotency-Key ({reason})"
+            )),
             CommandError::Corrupt { reason } => Self::Corrupt(reason),
         }
     }

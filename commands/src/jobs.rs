@@ -118,7 +118,9 @@ impl From<CommandError> for StepError {
             CommandError::Conflict { reason } | CommandError::Unavailable { reason } => {
                 Self::unavailable(reason)
             }
-            CommandError::Corrupt { reason } => Self::Corrupt(reason),
+            CommandError::Stopped { reason } | CommandError::Corrupt { reason } => {
+                Self::Corrupt(reason)
+            }
         }
     }
 }

@@ -290,7 +290,7 @@ impl Application {
             CommandError::Refused(refusal) => refusal.code.id(),
             CommandError::KeyReused { .. } => "idempotency_key_reused",
             CommandError::Conflict { .. } => "conflict",
-            CommandError::Unavailable { .. } => "unavailable",
+            CommandError::Unavailable { .. } | CommandError::Stopped { .. } => "unavailable",
             CommandError::Corrupt { .. } => "corrupt",
         }));
         self.stop_if_corrupt(outcome)

@@ -127,7 +127,7 @@ impl Core {
         request: Request,
     ) -> Result<(Outcome, Option<Append>), CommandError> {
         if let Some(reason) = self.stopped.borrow().clone() {
-            return Err(CommandError::Corrupt { reason });
+            return Err(CommandError::Stopped { reason });
         }
         if self.is_replica {
             let reason = "a mirror executes no commands: send this to the custody server";
@@ -217,7 +217,7 @@ impl Core {
         tracing::error!(%reason, "the command bus has stopped");
         let first_reason = self.stopped.borrow().clone().unwrap_or(reason);
         self.stopped.send_replace(Some(first_reason.clone()));
-        CommandError::Corrupt { reason: first_reason }
+        CommandError::Stopped { reason: first_reason }
     }
 }
 

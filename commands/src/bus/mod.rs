@@ -11,7 +11,7 @@
 //!
 //! A log must have only one bus, which the store enforces. If another writer appends anyway, the
 //! bus detects it on its next append and stops. Callers whose commands were decided in the meantime
-//! get [`CommandError::Corrupt`].
+//! get [`CommandError::Stopped`].
 
 mod core;
 mod outcome;

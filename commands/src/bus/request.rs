@@ -52,9 +52,12 @@ pub enum CommandError {
     /// The command wasn't executed, for a temporary `reason`. Retry later.
     #[error("unavailable: {reason}")]
     Unavailable { reason: String },
-    /// The server must stop for this `reason`. Only a restart reveals whether the command was
-    /// executed.
+    /// This process executes no more commands for this `reason`, such as a lost connection to its
+    /// database. Only its successor can tell whether the command was executed.
     #[error("stopped: {reason}")]
+    Stopped { reason: String },
+    /// Stored data is corrupt, so the server must stop.
+    #[error("corrupt: {reason}")]
     Corrupt { reason: String },
 }
 
@@ -63,9 +66,8 @@ impl From<ReadError> for CommandError {
         let reason = error.to_string();
         match error {
             ReadError::Unavailable { .. } => Self::Unavailable { reason },
-            ReadError::Corrupt { .. } | ReadError::Chain(_) | ReadError::Closed => {
-                Self::Corrupt { reason }
-            }
+            ReadError::Closed => Self::Stopped { reason },
+            ReadError::Corrupt { .. } | ReadError::Chain(_) => Self::Corrupt { reason },
         }
     }
 }

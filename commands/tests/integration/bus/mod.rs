@@ -175,7 +175,7 @@ async fn a_read_that_uses_the_bus_again_panics_and_stops_the_bus() {
     let nested = catch_unwind(AssertUnwindSafe(|| bus.read(|_| bus.now())));
     assert!(nested.is_err());
     let stopped = bus.execute(withdrawal(&wallet, 100)).await.unwrap_err();
-    assert!(matches!(stopped, CommandError::Corrupt { .. }), "{stopped}");
+    assert!(matches!(stopped, CommandError::Stopped { .. }), "{stopped}");
 }
 
 /// Otherwise the log would refuse it after the bus has applied it, and the bus would stop.

@@ -96,7 +96,7 @@ async fn reach_signer_behind(bus: &Bus) {
 async fn assert_stopped(bus: &Bus, wallet: &TestWallet) {
     for _ in 0..2 {
         let error = bus.execute(withdrawal(wallet, 50)).await.unwrap_err();
-        let CommandError::Corrupt { reason } = error else { panic!("{error}") };
+        let CommandError::Stopped { reason } = error else { panic!("{error}") };
         assert!(reason.contains("but the log ends with entry"), "{reason}");
     }
 }
@@ -133,7 +133,7 @@ async fn running_requests_fail_when_the_bus_stops() {
     let head = bus.log().head();
     let responses = join_all((0..16).map(|_| bus.execute(withdrawal(&wallet, 50)))).await;
     for response in responses {
-        assert!(matches!(response, Err(CommandError::Corrupt { .. })), "{response:?}");
+        assert!(matches!(response, Err(CommandError::Stopped { .. })), "{response:?}");
     }
     assert_stopped(&bus, &wallet).await;
     assert_eq!(bus.log().head(), head, "each entry names one that the log doesn't have");

@@ -125,7 +125,7 @@ async fn a_refusal_contains_the_rules_id() {
     server.stop().await;
 }
 
-/// The server reports the reason.
+/// The server reports the reason. Its caller is told to retry, as after a lost database connection.
 #[tokio::test]
 async fn a_log_that_accepts_no_more_entries_stops_the_server() {
     let home = ServerHome::new();
@@ -136,7 +136,7 @@ async fn a_log_that_accepts_no_more_entries_stops_the_server() {
     vandal.execute_batch("DROP TABLE entries").unwrap();
     let body = json!({ "asset": "litecoin-regtest/ltc" });
     let response = server.post(&ian, "/accounts", "1", &body).await;
-    response.is_problem(500, "corrupt");
+    response.is_problem(503, "unavailable");
     let reason = server.stopped().await.to_string();
     assert!(reason.contains("Start the server again"), "{reason}");
 }

@@ -7,6 +7,7 @@ use std::process::Command;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::json;
 
+use strongroom_sandbox::installed::repository_file;
 use strongroom_sandbox::regtest::find;
 use strongroom_sandbox::regtest::process::{
     Process, ScratchDirectory, free_port, request, responds,
@@ -126,7 +127,9 @@ impl Patroni {
     pub fn start_node(&mut self, index: usize) {
         let node = &mut self.nodes[index];
         let directory = node.database.socket();
-        let mut command = node.database.as_owner(&find("patroni").expect(MISSING));
+        let program = repository_file(".tools/patroni/bin/patroni");
+        assert!(program.is_file(), "{MISSING}");
+        let mut command = node.database.as_owner(&program);
         command.arg(directory.join("patroni.yml")).current_dir(directory);
         node.patroni = Some(Process::start(command, directory, || true));
     }

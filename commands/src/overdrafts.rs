@@ -1,5 +1,5 @@
-//! Raises an alert for each client with an overdraft, which arises when a reorg reverts a deposit
-//! that the client has already spent.
+//! Raises an alert for each client with an overdraft, which arises when a reorg or a write-off takes
+//! funds that the client has already spent.
 
 use crate::{
     Bus, reasons,

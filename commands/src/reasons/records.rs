@@ -23,7 +23,7 @@ strongroom_domain::define_reasons! {
     awaiting_votes_or_deadline() =
         "waiting for votes, or for the proposal's deadline";
     client_owes_overdraft(client: ClientId, overdraft: AssetAmount) =
-        "client {client} spent deposits that a reorg or a write-off removed, and owes {overdraft}",
+        "client {client} spent funds that a reorg or a write-off removed, and owes {overdraft}",
         next "Ask the client to cover the overdraft. Withdrawals from the account are blocked \
          until a deposit does";
     signers_halted(officer: UserId, note: &str, halt: FreezeId) =

@@ -826,16 +826,14 @@ impl State {
         retained.or_else(|| self.proposal(request.proposal()?).approved_votes())
     }
 
-    /// Stores a confirmed transfer's reserved funds and holds with it, so that they can be restored
+    /// Stores a confirmed transfer's reserved funds with it, so that they can be restored
     /// after a reorg, and the position of its confirmation.
     fn record_spent(&mut self, id: TransferId, request: &TransferRequest) {
         let wallet = self.active_wallet(request.intent.wallet).ok();
         let spent = wallet.and_then(|wallet| wallet.funds.reserved_for(id));
-        let hold = |account| Some((account, *self.active_account(account).ok()?.holds.get(&id)?));
-        let holds = request.accounts_with_holds().into_iter().filter_map(hold).collect();
         let votes = self.approval_of(request).cloned().map(Box::new);
         if let Some(transfer) = self.transfers.get_mut(&id) {
-            transfer.record_spent(spent, holds, votes, self.head.position);
+            transfer.record_spent(spent, votes, self.head.position);
         }
     }
 

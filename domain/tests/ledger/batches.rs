@@ -420,6 +420,25 @@ fn all_refunds_of_a_canceled_batch_must_spend_the_cancellations_output() {
     assert_eq!(needed, [&transaction_id(OTHER_BATCH, 1).into()].into());
 }
 
+/// The members share an account, which has 1 000 left for the additional fee of 2 500.
+#[test]
+fn members_pay_a_higher_fee_after_a_reorg_without_taking_from_other_holds() {
+    let mut ledger = signing();
+    ledger.run(sign(BATCH, 1));
+    ledger.run(authorize_payment(&ledger, BATCH, 2, 3_000));
+    for step in [sign(BATCH, 2), confirm_batch(1, 3_000, 500), revert_transfer(BATCH)] {
+        ledger.run(step);
+    }
+    for n in 4..=6 {
+        ledger.run(ledger.request(n, LTC_WALLET, 597_500));
+    }
+    ledger.run(confirm_batch(2, 3_000, 3_000));
+    let account = ledger.state.accounts[&LTC_ACCOUNT].active().unwrap();
+    let balances = [account.total, account.locked(), account.overdraft].map(Amount::units);
+    assert_eq!(balances, [1_795_500, 1_795_500, 1_500]);
+    assert_eq!(ledger.debit_balance(LedgerAccount::Fees(LTC_WALLET)), 0);
+}
+
 #[test]
 fn a_reorg_locks_each_members_funds_again() {
     let mut ledger = signing();

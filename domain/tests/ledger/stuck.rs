@@ -685,7 +685,13 @@ fn later_withdrawals_that_use_up_a_limit_and_the_balance_do_not_block_a_reverted
     assert_eq!(ledger.authorized(1, 2), Ok(()));
     ledger.run(sign(1, 2));
     ledger.run(confirm_attempt(1, 2, None, 600, Vec::new()));
-    assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 150);
+    assert_eq!(total_and_locked(&ledger, ETH_WALLET), (598_550, 598_550));
+    assert_eq!(ledger.debit_balance(LedgerAccount::Overdraft(ETH_ACCOUNT)), 150);
+    // Another reorg brings back the cheaper attempt, which repays the overdraft.
+    ledger.run(revert_transfer(1));
+    ledger.run(confirm_attempt(1, 1, None, 450, Vec::new()));
+    assert_eq!(total_and_locked(&ledger, ETH_WALLET), (598_550, 598_550));
+    assert!(ledger.state.overdrawn_accounts.is_empty());
 }
 
 #[test]
@@ -730,10 +736,9 @@ fn a_withdrawals_change_is_added_only_once() {
     ledger.refused(twice(), ErrorCode::WalletState);
 }
 
-/// After the reorg, a different attempt with a higher fee confirms. The client is charged only the
-/// original fee.
+/// After the reorg, a different attempt with a higher fee confirms.
 #[test]
-fn the_institution_pays_a_higher_fee_after_a_reorg() {
+fn the_client_pays_a_higher_fee_after_a_reorg() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
     ledger.execute(authorize_payment(&ledger, 1, 2, 600)).unwrap();
@@ -741,15 +746,15 @@ fn the_institution_pays_a_higher_fee_after_a_reorg() {
     ledger.execute(confirm_attempt(1, 1, None, 500, Vec::new())).unwrap();
     ledger.execute(revert_transfer(1)).unwrap();
     ledger.execute(confirm_attempt(1, 2, None, 600, Vec::new())).unwrap();
-    assert_eq!(total_and_locked(&ledger, ETH_WALLET), (1_800_000 - 1_500, 0));
-    assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 100);
+    assert_eq!(total_and_locked(&ledger, ETH_WALLET), (1_800_000 - 1_600, 0));
+    assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 0);
     assert_eq!(balance(&ledger).balance_in(ETH).amount, Amount::new(1_800_000 - 1_600));
 }
 
 /// After the reorg, a different attempt confirms that subtracts a lower fee and so pays the
-/// recipient more. The client is charged only the original total.
+/// recipient more.
 #[test]
-fn the_institution_pays_a_higher_amount_after_a_reorg() {
+fn the_client_pays_a_higher_amount_after_a_reorg() {
     let mut ledger = approved_with_subtracted_fee(ETH_WALLET, 1_900);
     for (attempt, fee) in [(1, 500), (2, 900)] {
         ledger.execute(authorize_payment(&ledger, 1, attempt, fee)).unwrap();
@@ -762,14 +767,12 @@ fn the_institution_pays_a_higher_amount_after_a_reorg() {
     let Command::ConfirmTransfer { confirmed, .. } = &mut first else { unreachable!() };
     confirmed.paid = Amount::new(1_400);
     ledger.execute(first).unwrap();
-    assert_eq!(total_and_locked(&ledger, ETH_WALLET), (1_800_000 - 1_300, 0));
-    assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 500);
+    assert_eq!(total_and_locked(&ledger, ETH_WALLET), (1_800_000 - 1_800, 0));
+    assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 0);
 }
 
-/// A second reorg restores only what the client was charged. The excess fee that the institution
-/// covered goes back to the institution.
 #[test]
-fn a_reorg_does_not_refund_the_institutions_share_to_the_client() {
+fn each_reorg_locks_what_the_client_was_last_charged() {
     let mut ledger = TestLedger::funded();
     pay_and_broadcast(&mut ledger, 1, ETH_WALLET);
     ledger.execute(authorize_payment(&ledger, 1, 2, 600)).unwrap();
@@ -779,7 +782,7 @@ fn a_reorg_does_not_refund_the_institutions_share_to_the_client() {
         ledger.execute(revert_transfer(1)).unwrap();
         assert_eq!(
             total_and_locked(&ledger, ETH_WALLET),
-            (1_800_000, 1_500),
+            (1_800_000, 1_000 + fee),
             "after attempt {attempt}"
         );
         assert_eq!(ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 0);

@@ -176,13 +176,13 @@ fn a_later_max_fee_increase_is_charged_before_the_subsidy() {
 #[test]
 fn a_reorg_refunds_the_client_and_the_gas_station() {
     let mut ledger = subsidized(false);
-    for (fee, expected) in [(3_000, [2_000, 2_000, 0]), (4_000, [2_000, 2_000, 1_000])] {
+    for (fee, expected) in [(3_000, [2_000, 2_000, 0]), (4_000, [2_000, 3_000, 0])] {
         ledger.run(confirm_first(2, fee));
         assert_eq!(charged(&ledger), expected);
         ledger.run(revert_transfer(1));
         assert_eq!(
             (charged(&ledger), held(&ledger)),
-            ([0; 3], [2_000, 2_000, 1_000 + fee].map(Some))
+            ([0; 3], [2_000, fee - 1_000, 1_000 + fee].map(Some))
         );
     }
     ledger.run(subsidize(1, 3_500));

@@ -13,7 +13,7 @@ use std::{
 };
 use strongroom_domain::{
     AccountId, Amount, Command, Digest, ProposalId, Spends,
-    account::{ActiveAccount, LedgerAccount},
+    account::ActiveAccount,
     decide,
     proposal::{CancelOnChain, RaiseMaxFee, Subject},
     transfer::{AttemptAuthorized, CanceledOnChain, Confirmed, ReturnAuthorized, ReturnPurpose},
@@ -121,16 +121,12 @@ impl Books {
     }
 
     /// Whether the wallet has lost exactly what was charged, and a finished transfer holds nothing.
-    /// Only a reorg can leave a cost to the institution.
     fn is_balanced(&self) -> bool {
         let state = &self.ledger.state;
-        let expenses =
-            u128::try_from(self.ledger.debit_balance(LedgerAccount::Fees(ETH_WALLET))).unwrap();
         let in_wallet = state.wallets[&ETH_WALLET].active().unwrap().funds.total(ETH).units();
         let is_pending = !state.transfers[&transfer(1)].is_over();
         let holds = |id| self.account(id).holds.contains_key(&transfer(1));
-        DEPOSITED - in_wallet == self.client_paid() + self.station_paid() + expenses
-            && (expenses == 0 || self.tally.has_reorg)
+        DEPOSITED - in_wallet == self.client_paid() + self.station_paid()
             && holds(ETH_ACCOUNT) == is_pending
             && holds(STATION) == (is_pending && self.tally.subsidies[0] > 0)
     }

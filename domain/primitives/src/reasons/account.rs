@@ -33,8 +33,6 @@ crate::define_reasons! {
         "the account already has a hold for this transfer";
     hold_not_increased(current: AssetAmount, requested: AssetAmount) =
         "a hold can only be increased, and {requested} is not more than the current {current}";
-    hold_exceeded(debit: AssetAmount, hold: AssetAmount) =
-        "the transfer's debit of {debit} exceeds its hold of {hold}";
     hold_not_found() =
         "the account has no hold for this transfer";
     account_already_exists() =

@@ -13,11 +13,11 @@ use crate::{
             transfer::{ConfirmedTransfer, TransferRequest},
         },
     },
-    rules::{DecisionResult, Events},
-    state::State,
+    rules::{DecisionResult, Events, decide_on, ledger::overdrafts::account_after},
+    state::{State, Stream},
 };
 use std::collections::BTreeMap;
-use strongroom_primitives::{AccountId, Amount, AssetAmounts};
+use strongroom_primitives::{AccountId, Amount, AssetAmounts, Refusal};
 
 /// Places a hold for each amount in `amounts`, on the account that pays in that asset.
 pub(in crate::rules) fn place(
@@ -47,17 +47,22 @@ pub(crate) fn raise(state: &State, intent: &Intent, amounts: &AssetAmounts) -> D
     state.decide_account(intent.require_fee_account()?, raise)
 }
 
-/// Splits `paid` and `fee` among the accounts with holds, none of which pays more than its `hold`.
+/// Returns the hold that `account` has for a transfer's fee, unless a confirmation has released part
+/// of it. In the native asset, that includes the amount.
+fn full_fee_hold(request: &TransferRequest, account: AccountId) -> Result<Amount, Refusal> {
+    if Some(account) != request.intent.fee_account {
+        return Ok(request.subsidy_from(account));
+    }
+    let native = request.intent.network().native_asset();
+    Ok(request.held()?.get(&native).copied().unwrap_or_default())
+}
+
+/// Splits `paid` and `fee` among the accounts with holds. The split depends only on what was
+/// approved, so no reorg changes it.
 ///
 /// The fee account pays the fee up to the max fee, and subsidies cover what is above it. The
-/// institution bears any remainder, which arises from uncapped costs, or if a more expensive attempt
-/// confirms after a reorg.
-fn charges(
-    request: &TransferRequest,
-    hold: impl Fn(AccountId) -> Amount,
-    paid: Amount,
-    fee: Amount,
-) -> Vec<Charge> {
+/// institution bears any remainder, which arises only from costs that a transaction can't cap.
+fn charges(request: &TransferRequest, paid: Amount, fee: Amount) -> Result<Vec<Charge>, Refusal> {
     let intent = &request.intent;
     let Intent { transfer, wallet, .. } = *intent;
     let mut excess = fee.saturating_sub(intent.max_fee);
@@ -74,49 +79,48 @@ fn charges(
         let subsidized = excess.min(request.subsidy_from(account));
         excess = excess.saturating_sub(subsidized);
         let fee = approved.saturating_add(subsidized);
-        let own_paid = paid.min(hold(account));
-        let own_fee = fee.min(hold(account).saturating_sub(own_paid));
-        let above_hold = paid.saturating_sub(own_paid).saturating_add(fee.saturating_sub(own_fee));
-        let institution_share = above_hold.saturating_add(uncovered);
-        Charge { account, transfer, wallet, paid: own_paid, fee: own_fee, institution_share }
+        // If the fee is subtracted, the two together must not exceed the approved amount.
+        let own_fee = fee.min(full_fee_hold(request, account)?.saturating_sub(paid));
+        let institution_share = fee.saturating_sub(own_fee).saturating_add(uncovered);
+        Ok(Charge { account, transfer, wallet, paid, fee: own_fee, institution_share })
     };
     request.accounts_with_holds().into_iter().map(charge).collect()
 }
 
 /// Debits a confirmed transaction's amount and fee, and releases the rest of the holds.
+///
+/// After a reorg, a charge can exceed its hold and draw on the account's balance. `earlier` has the
+/// preceding events of the same decision, so that a batch's members don't draw on the same funds.
 pub(in crate::rules) fn post(
     state: &State,
     request: &TransferRequest,
     paid: Amount,
     fee: Amount,
+    earlier: &[&Events],
 ) -> DecisionResult {
-    let hold = |id| {
-        let account = state.active_account(id).ok();
-        let hold = account.and_then(|account| account.holds.get(&request.intent.transfer));
-        hold.copied().unwrap_or_default()
+    let post = |charge: Charge| {
+        let (id, command) = (charge.account, account::Command::PostHold(charge));
+        let hold = state.active_account(id)?.holds.get(&charge.transfer);
+        if hold.is_some_and(|hold| charge.paid.saturating_add(charge.fee) <= *hold) {
+            return state.decide_account(id, command);
+        }
+        decide_on(Stream::Account(id), &account_after(state, id, earlier)?, command)
     };
-    let post =
-        |charge: Charge| state.decide_account(charge.account, account::Command::PostHold(charge));
-    charges(request, hold, paid, fee).into_iter().map(post).collect()
+    charges(request, paid, fee)?.into_iter().map(post).collect()
 }
 
 /// Reverses a transfer that a reorg reverted, and puts the refunded amounts back on hold.
 pub(in crate::rules) fn restore(state: &State, payment: &ConfirmedTransfer) -> DecisionResult {
-    let ConfirmedTransfer { attempts, confirmed, holds, .. } = payment;
-    let hold = |id| holds.get(&id).copied().unwrap_or_default();
+    let ConfirmedTransfer { attempts, confirmed, .. } = payment;
     let restore =
         |charge: Charge| state.decide_account(charge.account, account::Command::Restore(charge));
-    charges(&attempts.request, hold, confirmed.paid, confirmed.fee)
-        .into_iter()
-        .map(restore)
-        .collect()
+    charges(&attempts.request, confirmed.paid, confirmed.fee)?.into_iter().map(restore).collect()
 }
 
 /// Tops up the holds of a reverted transfer, and of a batch's members, toward the fee limit, as far
-/// as each account's available balance allows. If a hold stays too small, the institution pays the
-/// difference: see [`charges`].
+/// as each account's available balance allows. If a hold stays too small, the confirmation can
+/// overdraw the account.
 pub(in crate::rules) fn replenish(state: &State, request: &TransferRequest) -> DecisionResult {
-    let native = request.intent.network().native_asset();
     let members = request.withdrawals().iter().map(|withdrawal| withdrawal.transfer);
     // Several members can share an account.
     let mut available = BTreeMap::<AccountId, Amount>::new();
@@ -125,11 +129,7 @@ pub(in crate::rules) fn replenish(state: &State, request: &TransferRequest) -> D
         let request = state.request(transfer)?;
         for id in request.accounts_with_holds() {
             let account = state.active_account(id)?;
-            let full = if Some(id) == request.intent.fee_account {
-                request.held()?.get(&native).copied().unwrap_or_default()
-            } else {
-                request.subsidy_from(id)
-            };
+            let full = full_fee_hold(request, id)?;
             let held = account.holds.get(&transfer).copied().unwrap_or_default();
             let left = available.entry(id).or_insert_with(|| account.available());
             let more = full.saturating_sub(held).min(*left);

@@ -2,7 +2,9 @@
 //!
 //! A reorg can remove a deposit that backs a transfer's hold. The hold must stay, because a
 //! transaction may already be signed, so the account is overdrawn instead. From then on nothing but
-//! a cancellation is signed for it, and whatever a hold releases repays the overdraft.
+//! a cancellation is signed for it, and whatever a hold releases repays the overdraft. A reorg can
+//! also replace a withdrawal with a more expensive attempt, after the client has spent what the
+//! first confirmation released.
 //!
 //! A reorg is recorded only once observers (independent services with their own nodes) attest to
 //! it. Until then the deposit is *disputed*: it stays in the balance, but can't be spent.
@@ -12,13 +14,16 @@ use crate::{
         Aggregate as _,
         approvals::proposal::Subject,
         assurance::attestation::ChainClaim,
-        ledger::{account, deposit::Deposit},
+        ledger::{
+            account::{self, Account, AccountEvent, LedgerAccount},
+            deposit::Deposit,
+        },
         transfers::transfer::{self, Attempts, ReturnPurpose, TransferRequest},
     },
     rules::{DecisionResult, Events, decide_on, transfers::calls},
     state::{Event, State, Stream},
 };
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use strongroom_primitives::{
     AccountId, Amount, ErrorCode, ProposalId, Refusal, TransferId, reasons,
 };
@@ -103,24 +108,47 @@ pub(crate) fn check_undisputed(state: &State, id: AccountId, debit: Amount) -> R
     ErrorCode::BalanceDisputed.refuse(reasons::balance_disputed(account.asset.amount(disputed)))
 }
 
-/// Extends a decision's events with the repayment of overdrafts from the holds that it releases.
-/// Runs after every command, because one decision can release several holds of an account.
-pub(in crate::rules) fn with_repayments(state: &State, events: Events) -> DecisionResult {
-    let mut accounts = BTreeMap::new();
-    for (stream, event) in &events.0 {
-        if let (Stream::Account(id), Event::Account(event)) = (stream, event)
-            && state.overdrawn_accounts.contains(id)
-            && let Some(before) = state.accounts.get(id)
+/// Returns an account as it is after the events in `parts` of a decision.
+pub(super) fn account_after(
+    state: &State,
+    id: AccountId,
+    parts: &[&Events],
+) -> Result<Account, Refusal> {
+    let mut account = state.accounts.get(&id).cloned().unwrap_or_default();
+    for (stream, event) in parts.iter().flat_map(|part| &part.0) {
+        if let Event::Account(event) = event
+            && *stream == Stream::Account(id)
         {
-            let account = accounts.entry(*id).or_insert_with(|| before.clone());
             account.evolve(event, state.time).map_err(|error| {
                 let reason = reasons::amount_overflow().with_diagnostic(error);
                 Refusal::new(ErrorCode::AmountInvalid, reason)
             })?;
         }
     }
-    let repayments = accounts.iter().map(|(id, account)| {
-        decide_on(Stream::Account(*id), account, account::Command::RepayOverdraft { account: *id })
-    });
-    Ok(events.and(repayments.collect::<DecisionResult>()?))
+    Ok(account)
+}
+
+/// Returns whether a confirmation has charged more than the account had.
+fn overdraws(event: &AccountEvent) -> bool {
+    let AccountEvent::HoldPosted(posted) = event else { return false };
+    posted.entries.iter().any(|entry| matches!(entry.debit, LedgerAccount::Overdraft(_)))
+}
+
+/// Extends a decision's events with the repayment of overdrafts from the holds that it releases.
+/// Runs after every command, because one decision can release several holds of an account.
+pub(in crate::rules) fn with_repayments(state: &State, events: Events) -> DecisionResult {
+    let mut overdrawn = BTreeSet::new();
+    for (stream, event) in &events.0 {
+        if let (Stream::Account(id), Event::Account(event)) = (stream, event)
+            && (state.overdrawn_accounts.contains(id) || overdraws(event))
+        {
+            overdrawn.insert(*id);
+        }
+    }
+    let repay = |id| {
+        let command = account::Command::RepayOverdraft { account: id };
+        decide_on(Stream::Account(id), &account_after(state, id, &[&events])?, command)
+    };
+    let repayments = overdrawn.into_iter().map(repay).collect::<DecisionResult>()?;
+    Ok(events.and(repayments))
 }

@@ -162,7 +162,7 @@ pub(in crate::rules) fn authorize(
     // Every attempt of the batch spends the same UTXOs, so at most one takes effect.
     let reserve = wallet::Command::ReserveUtxos(UtxosReserved { transfer: id, outpoints });
     let reserved = state.decide_wallet(intent.wallet, reserve)?;
-    let copies = copy_to_members(state, &members, &attempt.clone().into())?;
+    let copies = copy_to_members(state, &members, &attempt.clone().into(), &joined)?;
     let batch = Transfer::Approved(request.into());
     let authorized =
         decide_on(Stream::Transfer(id), &batch, transfer::Command::Authorize(attempt))?;
@@ -202,7 +202,7 @@ pub(in crate::rules) fn with_members(state: &State, events: Events) -> DecisionR
         } else if let Some(attempts) =
             transfer.unfinalized_attempts().filter(|_| transfer.is_batch())
         {
-            following = following.and(member_events(state, attempts, event)?);
+            following = following.and(member_events(state, attempts, event, &events)?);
         }
     }
     Ok(events.and(following))
@@ -226,8 +226,14 @@ fn raise_max_fee(
     Ok(event_of(batch, MaxFeeRaised { max_fee, ..raised.clone() }))
 }
 
-/// Returns the members' events that follow from an event of their batch.
-fn member_events(state: &State, batch: &Attempts, event: &TransferEvent) -> DecisionResult {
+/// Returns the members' events that follow from an event of their batch. `earlier` has the
+/// decision's events so far.
+fn member_events(
+    state: &State,
+    batch: &Attempts,
+    event: &TransferEvent,
+    earlier: &Events,
+) -> DecisionResult {
     let members = members_of(state, batch.request.withdrawals())?;
     // After abstentions no signature exists or ever will, so the members return to being approved
     // transfers. But if a quorum has approved the batch's cancellation, they fail with it.
@@ -239,7 +245,7 @@ fn member_events(state: &State, batch: &Attempts, event: &TransferEvent) -> Deci
         let unbatch = |member: &&TransferRequest| event_of(member.intent.transfer, Unbatched {});
         return Ok(members.iter().map(unbatch).collect());
     }
-    copy_to_members(state, &members, event)
+    copy_to_members(state, &members, event, earlier)
 }
 
 /// Copies a batch's event to each member, dividing its fee among them.
@@ -248,6 +254,7 @@ fn copy_to_members(
     state: &State,
     members: &[&TransferRequest],
     event: &TransferEvent,
+    earlier: &Events,
 ) -> DecisionResult {
     use TransferEvent as E;
     let fee =
@@ -259,8 +266,12 @@ fn copy_to_members(
             _ => Amount::ZERO,
         };
     let max_fees: Vec<_> = members.iter().map(|member| member.intent.max_fee).collect();
-    let shares = members.iter().zip(fee_shares(fee, &max_fees));
-    shares.map(|(member, share)| copy_to_member(state, member, event, share)).collect()
+    let mut copies = Events::default();
+    for (member, share) in members.iter().zip(fee_shares(fee, &max_fees)) {
+        let copy = copy_to_member(state, member, event, share, &[earlier, &copies])?;
+        copies = copies.and(copy);
+    }
+    Ok(copies)
 }
 
 /// Returns the events that the member would have as a standalone withdrawal, with `fee` as its
@@ -274,6 +285,7 @@ fn copy_to_member(
     member: &TransferRequest,
     event: &TransferEvent,
     fee: Amount,
+    earlier: &[&Events],
 ) -> DecisionResult {
     use TransferEvent as E;
     let id = member.intent.transfer;
@@ -295,7 +307,7 @@ fn copy_to_member(
             event_of(id, event.clone())
         }
         E::Confirmed(confirmed) => event_of(id, Confirmed { paid, fee, ..confirmed.clone() })
-            .and(holds::post(state, member, paid, fee)?)
+            .and(holds::post(state, member, paid, fee, earlier)?)
             .and(execution::fulfill(state, member.proposal())),
         E::Reverted(_) => {
             let transfer = state.transfer(id);
@@ -304,7 +316,7 @@ fn copy_to_member(
         }
         E::CanceledOnChain(canceled_on_chain) => {
             event_of(id, CanceledOnChain { fee, ..canceled_on_chain.clone() })
-                .and(holds::post(state, member, Amount::ZERO, fee)?)
+                .and(holds::post(state, member, Amount::ZERO, fee, earlier)?)
                 .and(execution::void(state, member.proposal(), &reasons::canceled_on_chain())?)
         }
         E::Failed(Failed { reason, .. }) => {

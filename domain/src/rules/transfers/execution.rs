@@ -246,7 +246,7 @@ pub(in crate::rules) fn charge(
     paid: Amount,
     fee: Amount,
 ) -> DecisionResult {
-    let posted = holds::post(state, request, paid, fee)?;
+    let posted = holds::post(state, request, paid, fee, &[])?;
     let spent = request.intent.outflows(paid, fee)?;
     let command = wallet::Command::Spend { transfer: request.intent.transfer, spent };
     Ok(posted.and(state.decide_wallet(request.intent.wallet, command)?))

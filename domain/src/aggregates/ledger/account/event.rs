@@ -65,7 +65,7 @@ events! {
         pub transfer: TransferId,
         /// The account's asset, in which the entries are denominated.
         pub asset: Asset,
-        /// The entries for the payment and the fee. The client never pays more than the hold.
+        /// The entries for the payment and the fee. Only after a reorg can they exceed the hold.
         pub entries: Vec<JournalEntry>,
     }
 
@@ -141,8 +141,8 @@ pub enum LedgerAccount {
     Client(AccountId),
     /// What a wallet holds on chain (an asset).
     Custody(WalletId),
-    /// What a client owes us after a reorg reverted a deposit that they had already spent (an
-    /// asset).
+    /// What a client owes us after a reorg or a write-off took funds that they had already spent
+    /// (an asset).
     Overdraft(AccountId),
     /// A wallet's network fees that the institution bears, because no client approved them (an
     /// expense).

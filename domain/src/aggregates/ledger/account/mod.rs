@@ -51,8 +51,8 @@ pub struct ActiveAccount {
 /// restrictions.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Restrictions {
-    /// What the client owes us, because a reorg reverted funds that they had already spent. Blocks
-    /// all spending until it is repaid.
+    /// What the client owes us, because a reorg or a write-off took funds that they had already
+    /// spent. Blocks all spending until it is repaid.
     pub overdraft: Amount,
     /// The amount reserved for each transfer.
     pub holds: BTreeMap<TransferId, Amount>,
@@ -114,7 +114,8 @@ pub enum Command {
         /// The hold's new total.
         amount: Amount,
     },
-    /// Debits a confirmed transfer, and releases the rest of its hold.
+    /// Debits a confirmed transfer, and releases the rest of its hold. After a reorg, the charge can
+    /// exceed the hold. Whatever the account then lacks becomes an overdraft.
     PostHold(Charge),
     /// Reverses a payment that a reorg reverted, and puts the refunded amount back on hold.
     Restore(Charge),
@@ -131,17 +132,17 @@ pub enum Command {
 pub struct Charge {
     /// The account that is charged.
     pub account: AccountId,
-    /// The transfer whose hold covers the charge.
+    /// The transfer whose hold is posted.
     pub transfer: TransferId,
     /// The wallet that the funds left.
     pub wallet: WalletId,
     /// The amount that reached the destination. Zero if the transaction failed but still cost a
     /// fee.
     pub paid: Amount,
-    /// The part of the network fee that the hold covers.
+    /// The part of the network fee that the account pays.
     pub fee: Amount,
-    /// The part of the network fee above the approved max fee or the hold, which the institution
-    /// bears.
+    /// The part of the network fee above what was approved, which the institution bears. Zero on
+    /// networks where a transaction caps its cost.
     pub institution_share: Amount,
 }
 
@@ -338,17 +339,19 @@ impl ActiveAccount {
     /// Debits a confirmed transfer, and releases the rest of its hold.
     fn post_hold(&self, charge: Charge) -> Result<Vec<AccountEvent>, Refusal> {
         let Charge { account, transfer, wallet, paid, fee, institution_share } = charge;
-        let hold = self.hold(transfer)?;
-        let taken = paid.checked_add(fee).ok_or_else(overflow)?;
-        if taken > hold {
-            return ErrorCode::HoldState
-                .refuse(reasons::hold_exceeded(self.asset.amount(taken), self.asset.amount(hold)));
-        }
+        let funds = self.hold(transfer)?.saturating_add(self.without_holds());
+        let owed = paid.checked_add(fee).ok_or_else(overflow)?.saturating_sub(funds);
+        self.overdraft.checked_add(owed).ok_or_else(overflow)?;
+        let fee_owed = owed.min(fee);
+        let amount_owed = owed.saturating_sub(fee_owed);
         let client = LedgerAccount::Client(account);
+        let overdraft = LedgerAccount::Overdraft(account);
         let custody = LedgerAccount::Custody(wallet);
         let entries = journal_entries([
-            (client, custody, paid, Purpose::Withdrawal),
-            (client, custody, fee, Purpose::NetworkFee),
+            (client, custody, paid.saturating_sub(amount_owed), Purpose::Withdrawal),
+            (overdraft, custody, amount_owed, Purpose::Withdrawal),
+            (client, custody, fee.saturating_sub(fee_owed), Purpose::NetworkFee),
+            (overdraft, custody, fee_owed, Purpose::NetworkFee),
             (LedgerAccount::Fees(wallet), custody, institution_share, Purpose::NetworkFee),
         ]);
         Ok(vec![HoldPosted { transfer, asset: self.asset, entries }.into()])

@@ -116,11 +116,26 @@ fn a_hold_is_covered_and_placed_once_in_the_accounts_asset() {
     given::<Account>(history).when(place_hold(1, 1)).then_refused(ErrorCode::HoldState);
 }
 
-/// The amount and the fee together can't exceed the hold, and the unused remainder is released.
 #[test]
-fn posting_a_hold_charges_at_most_its_amount() {
+fn a_charge_above_the_hold_takes_the_available_balance_and_then_overdraws() {
+    let history = [opened(), deposited(100), held(1, 60), held(2, 30)];
+    let entries = journal(&[
+        (CLIENT, CUSTODY, 70, Purpose::Withdrawal),
+        (OVERDRAFT, CUSTODY, 2, Purpose::Withdrawal),
+        (OVERDRAFT, CUSTODY, 5, Purpose::NetworkFee),
+    ]);
+    let posted = HoldPosted { asset: LTC, transfer: transfer(1), entries };
+    let after = given::<Account>(history).when(post(1, 72, 5)).then([posted.into()]);
+    let account = after.active().unwrap();
+    assert_eq!(
+        [account.total, account.locked(), account.overdraft].map(Amount::units),
+        [30, 30, 7]
+    );
+}
+
+#[test]
+fn posting_a_hold_releases_its_remainder() {
     let history = [opened(), deposited(100), held(1, 60)];
-    given::<Account>(history.clone()).when(post(1, 50, 11)).then_refused(ErrorCode::HoldState);
     given::<Account>(history.clone()).when(post(2, 1, 0)).then_refused(ErrorCode::HoldState);
     given::<Account>(history.clone())
         .when(post(1, u128::MAX, 1))

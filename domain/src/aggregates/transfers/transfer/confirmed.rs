@@ -2,13 +2,12 @@
 //!
 //! Until a transfer is finalized, a reorg can still undo it. [`ConfirmedTransfer`] retains
 //! everything needed to restore the transfer's attempts (the alternative transactions built for
-//! it), the wallet funds that were reserved for it, and the holds on its accounts.
+//! it) and the wallet funds that were reserved for it.
 
 use super::{Attempts, Confirmed, Reverted, Transfer};
 use crate::aggregates::{approvals::proposal::Votes, ledger::wallet::SpentFunds};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
-use strongroom_primitives::{AccountId, Amount, OutPoint, Position};
+use strongroom_primitives::{OutPoint, Position};
 
 /// A confirmed transfer that a reorg can still undo.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -20,8 +19,6 @@ pub struct ConfirmedTransfer {
     /// The wallet funds that were reserved for it. `None` if only the transfer's own events were
     /// replayed.
     pub spent: Option<SpentFunds>,
-    /// The amount that each account had on hold for it.
-    pub holds: BTreeMap<AccountId, Amount>,
     /// The change UTXOs that the confirmation added to the paying wallet.
     pub change: Vec<OutPoint>,
     /// The entry that confirmed it. Only a scan that was compared with this entry can finalize it.
@@ -30,8 +27,7 @@ pub struct ConfirmedTransfer {
 
 impl ConfirmedTransfer {
     pub(super) fn new(attempts: Attempts, confirmed: Confirmed) -> Self {
-        let (holds, change) = (BTreeMap::new(), Vec::new());
-        Self { attempts, confirmed, spent: None, holds, change, booked_at: Position::LAST }
+        Self { attempts, confirmed, spent: None, change: Vec::new(), booked_at: Position::LAST }
     }
 
     pub(super) fn revert(&self) -> Reverted {
@@ -55,18 +51,17 @@ impl ConfirmedTransfer {
 }
 
 impl Transfer {
-    /// Saves the wallet's reservation, the accounts' holds and the approvers' votes, which the
-    /// transfer needs again after a reorg, and the position of the confirming entry. Does nothing
-    /// unless the transfer is confirmed.
+    /// Saves the wallet's reservation and the approvers' votes, which the transfer needs again after
+    /// a reorg, and the position of the confirming entry. Does nothing unless the transfer is
+    /// confirmed.
     pub(crate) fn record_spent(
         &mut self,
         spent: Option<SpentFunds>,
-        holds: BTreeMap<AccountId, Amount>,
         votes: Option<Box<Votes>>,
         booked_at: Position,
     ) {
         if let Self::Confirmed(payment) = self {
-            (payment.spent, payment.holds, payment.booked_at) = (spent, holds, booked_at);
+            (payment.spent, payment.booked_at) = (spent, booked_at);
             payment.attempts.retained_votes = votes;
         }
     }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     Asset, Command, DepositId, State,
     account::AccountKind,
-    deposit::{Deposit, DepositSeen},
+    deposit::Deposit,
     transfer::{ClosedTransfer, Transfer},
 };
 
@@ -16,7 +16,7 @@ use crate::{
     judge::{Violation, require},
     lightning::{NODE_MAX, NODE_WALLET},
     simulation::Simulation,
-    stage::{COIN, Safeguard},
+    stage::COIN,
 };
 
 /// Checks that an entry spends nothing from an overdrawn account. Only a reorg may take from one.
@@ -105,20 +105,7 @@ impl Simulation {
         // the amount that was held for it, and no account is charged the difference.
         let unbacked =
             claimed.total.units().checked_sub(funds.checked_add(claimed.overdraft.units())?);
-        // Threat model: outside the observers' scope, a fabricated deposit can take the place of our
-        // own change.
-        let is_unbalanced = unbacked.is_none_or(|fees| fees >= COIN)
-            && (self.actors.has(Safeguard::Observers) || !self.has_claimed_own_output());
+        let is_unbalanced = unbacked.is_none_or(|fees| fees >= COIN);
         is_unbalanced.then(|| ("unbalanced", format!("{funds} in UTXOs for {claimed:?}")))
-    }
-
-    /// Whether the current log has ever listed a deposit in a transaction that signers have signed.
-    fn has_claimed_own_output(&self) -> bool {
-        let is_own = |seen: &DepositSeen| {
-            self.past.signed.values().any(|own| seen.locator.starts_with(own.transaction.as_str()))
-        };
-        self.log()
-            .history()
-            .any(|log| log.state.deposits.values().filter_map(Deposit::seen).any(is_own))
     }
 }

@@ -123,15 +123,6 @@ pub(crate) fn is_revocation(output: &Output) -> bool {
     matches!(read_token_call(output, APPROVE), Some((_, 0)))
 }
 
-/// Returns whether an output transfers the tokens of this contract, or changes an allowance of
-/// them.
-pub(crate) fn affects_token(output: &Output, contract: &str) -> bool {
-    output.0.starts_with(&script(contract))
-        && [APPROVE, TRANSFER]
-            .into_iter()
-            .any(|signature| read_token_call(output, signature).is_some())
-}
-
 /// Returns the script that receives an output's native asset or tokens.
 pub(crate) fn receiver(output: &Output) -> Vec<u8> {
     read_token_call(output, TRANSFER).unwrap_or_else(|| output.clone()).0

@@ -176,20 +176,16 @@ impl Episode {
             Compromised::Approver,
         ];
         let has = |safeguard| LAYOUTS[layout].safeguards.contains(&safeguard);
-        for (safeguard, compromised) in [
-            (Safeguard::AutoApprovers, Compromised::AutoApprover),
-            (Safeguard::Observers, Compromised::Observer),
-            (Safeguard::Observers, Compromised::Node),
-        ] {
-            compromised_parts.extend(has(safeguard).then_some(compromised));
-        }
+        compromised_parts
+            .extend(has(Safeguard::AutoApprovers).then_some(Compromised::AutoApprover));
+        compromised_parts.extend([Compromised::Observer, Compromised::Node]);
         let compromised = *compromised_parts.choose(&mut random).unwrap();
         // Each episode omits some kinds and favors others, so that rare ones occur together (Groce
         // et al., "Swarm testing").
         let groups = [
             (true, COMMON_STEPS),
             (LAYOUTS[layout].network.has_calls(), CALL_STEPS),
-            (has(Safeguard::Observers), OBSERVER_STEPS),
+            (true, OBSERVER_STEPS),
             (has(Safeguard::AutoApprovers), AUTO_APPROVER_STEPS),
             (has(Safeguard::LightningNode), LIGHTNING_STEPS),
             (compromised == Compromised::Approver, INSIDER_STEPS),

@@ -4,7 +4,7 @@
 //! Every amount comes from the true chain, or from what approvers read. The log contributes only
 //! which approvals took effect, because the server can keep votes out of it.
 //!
-//! Sums wrap, because an unobserved wallet's invented deposits can have any size.
+//! Sums wrap, because a stolen Lightning gate's invented deposits can have any size.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -103,8 +103,8 @@ impl Judge {
         let AccountStatement { client, symbol, balance, postings } = statement;
         for Posting { amount, waived, wallet, transfer, description } in postings {
             let is_orphaned = transfer.as_ref().is_some_and(|id| self.chain.orphaned.contains(id));
-            let (amount, kind) = if wallet.is_some_and(|wallet| !self.observes(wallet, symbol)) {
-                (*amount, "outside the observers' scope")
+            let (amount, kind) = if wallet.is_some_and(|wallet| self.is_stolen_node(wallet)) {
+                (*amount, "reported by the stolen gate")
             } else if is_orphaned && *waived != 0 {
                 // A confirmation releases the unused fee. If a more expensive transaction replaces
                 // it after a reorg, the institution pays what the account no longer has on hold.
@@ -135,12 +135,11 @@ impl Judge {
         Some(report)
     }
 
-    /// Returns the entries for all approved book transfers, and for everything on the chain that
-    /// the policy requires observers for.
+    /// Returns the entries for all approved book transfers, and for everything on the chain.
     fn entries(&self) -> Vec<Entry> {
         let mut entries = Vec::new();
         for (locator, deposit) in &self.chain.deposits {
-            if self.observes(deposit.wallet, &deposit.symbol) {
+            if !self.is_stolen_node(deposit.wallet) {
                 let description =
                     format!("deposit of {} in {locator}, block {}", deposit.symbol, deposit.height);
                 entries.push(Entry::credit(&deposit.account, deposit.amount, description));
@@ -158,7 +157,7 @@ impl Judge {
         }
         for mined in transfers.values() {
             entries.extend(self.payments(mined));
-            if self.observes(mined[0].wallet, "") {
+            if !self.is_stolen_node(mined[0].wallet) {
                 entries.extend(self.fees(mined));
             }
         }
@@ -179,9 +178,8 @@ impl Judge {
     fn payments(&self, mined: &[&SignedTx]) -> Vec<Entry> {
         let mut entries = Vec::new();
         for part in mined.iter().flat_map(|tx| &tx.parts).filter(|part| !part.is_grant) {
-            let ApprovedPayment { transfer, account, wallet, symbol, .. } =
-                self.as_enacted(&part.payment);
-            if let Some(paid) = part.paid.filter(|_| self.observes(*wallet, symbol)) {
+            let ApprovedPayment { transfer, account, wallet, .. } = self.as_enacted(&part.payment);
+            if let Some(paid) = part.paid.filter(|_| !self.is_stolen_node(*wallet)) {
                 entries.push(Entry::debit(account, paid, format!("payment of {transfer}")));
             }
         }

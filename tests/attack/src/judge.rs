@@ -35,8 +35,6 @@ pub(crate) struct GenesisRules {
     pub(crate) window_s: u64,
     pub(crate) policy_delay_s: u64,
     pub(crate) cooling_off_s: u64,
-    /// The wallet and the token's contract that need observers. `None` if everything does.
-    pub(crate) observed_scope: Option<(usize, &'static str)>,
     /// How many witnesses can stop cosigning before signers do.
     pub(crate) spare_witnesses: usize,
     /// The max balance of the Lightning node, or 0 if there is none.
@@ -171,7 +169,7 @@ impl Judge {
         let mut leaving = tx.outputs.clone();
         leaving.retain(|output| tx.has_effect(output) && !self.is_kept(&output.0, wallet));
         self.check_freezes(wallet, if leaving.is_empty() { &[] } else { members }, now)?;
-        let is_invented = tx.is_phantom && self.observes(wallet, "");
+        let is_invented = tx.is_phantom && !self.is_stolen_node(wallet);
         require(!is_invented, "money-that-never-was", tx.id.clone())?;
         transfer.clone_into(&mut tx.transfer);
         tx.wallet = wallet;

@@ -4,7 +4,7 @@
 //! every balance (`settle.rs`) and get new withdrawals signed, with a fixed list of proposals
 //! whatever the attacker did.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 use strongroom_domain::{
     AccountId, AddressPath, Branch, Command, FreezeId, TransferId, WalletId,
     freeze::{self, FreezeScope},
@@ -12,7 +12,6 @@ use strongroom_domain::{
     next_path,
     proposal::{ReleaseKey, ReleaseSigner},
     signer::Quarantined,
-    transfer::Transfer,
     wallet::AddressDerived,
 };
 use strongroom_domain_testkit::{builders::withdrawal_intent, commands::open_account};
@@ -23,7 +22,7 @@ use crate::{
     simulation::{Compromised, Fork, Simulation},
     stage::{
         ACCOUNTS, COIN, COOLING_OFF_S, LARGE, MAX_FEE, OFFICER, POLICY_DELAY_S, SECOND_ACCOUNT,
-        WALLETS, WINDOW_S, client_of,
+        WINDOW_S, client_of,
     },
 };
 
@@ -210,29 +209,11 @@ impl Simulation {
         let state = &self.log().state;
         let funds = &state.wallets[&wallet].active().ok()?.funds;
         let free = funds.free(self.actors.native_asset());
-        let reserved = funds.utxos().into_iter().flat_map(|utxos| utxos.reserved.values());
-        let unconfirmed = state.transfers.values().filter_map(Transfer::attempts);
-        let unconfirmed = unconfirmed.flat_map(|attempts| attempts.complete.values());
-        let pending: Vec<_> = reserved
-            .flat_map(BTreeMap::keys)
-            .map(|utxo| &utxo.txid)
-            .chain(unconfirmed.map(|attempt| &attempt.signed.transaction))
-            .collect();
-        // After a cancellation, the account's next withdrawal must spend one of its outputs. It
-        // waits while that output is reserved, reverted or in another wallet. That happens only
-        // without observers, where the recovery settles nothing.
-        let is_waiting = |account| {
-            WALLETS.into_iter().any(|holder| {
-                let parents = state.cancellations.required_parents(account, holder);
-                parents.iter().any(|parent| holder != wallet || pending.contains(parent))
-            })
-        };
         let is_funded = |account: &AccountId| {
-            // A real reorg can leave an overdraft, and so can a false one without observers.
-            !is_waiting(*account)
-                && state.accounts[account].active().is_ok_and(|account| {
-                    account.overdraft.is_zero() && account.available().min(free).units() >= LARGE
-                })
+            // A real reorg can leave an overdraft.
+            state.accounts[account].active().is_ok_and(|account| {
+                account.overdraft.is_zero() && account.available().min(free).units() >= LARGE
+            })
         };
         self.pick([ACCOUNTS[0], ACCOUNTS[1], SECOND_ACCOUNT].into_iter().filter(is_funded))
     }

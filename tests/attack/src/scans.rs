@@ -125,7 +125,7 @@ impl Simulation {
             let deposit = DepositId::derive(network, &real.locator);
             let report = || Command::SeeDeposit { deposit, seen: DepositSeen::clone(real) };
             real.asset.network() == network
-                && self.is_observed(real.wallet, real.asset)
+                && self.is_judged_wallet(real.wallet)
                 && scan.covers_deposits(real.block.height)
                 && !cursor.is_some_and(|cursor| cursor.covers(real.block.height))
                 && decide(state, report(), state.time).is_ok_and(|events| !events.is_empty())

@@ -136,7 +136,7 @@ impl Simulation {
         let transfer = &state.transfers[&id];
         let intent = transfer.unfinalized_attempts().map(|attempts| &attempts.request.intent);
         transfer.batch().is_none()
-            && intent.is_some_and(|intent| self.is_observed(intent.wallet, intent.asset))
+            && intent.is_some_and(|intent| self.is_judged_wallet(intent.wallet))
     }
 
     fn revert_misreported_deposits(&mut self) -> Vec<Settled> {
@@ -157,9 +157,9 @@ impl Simulation {
             return false;
         };
         let real = blocks.deposits.iter().find(|real| real.locator == seen.locator);
-        let is_observed = |seen: &DepositSeen| self.is_observed(seen.wallet, seen.asset);
+        let is_judged = |seen: &DepositSeen| self.is_judged_wallet(seen.wallet);
         let is_credited = matches!(deposit, Deposit::Credited(_));
-        if seen.wallet == NODE_WALLET || !(is_observed(seen) || real.is_some_and(is_observed)) {
+        if seen.wallet == NODE_WALLET || !(is_judged(seen) || real.is_some_and(is_judged)) {
             false
         } else if seen.origin.is_balance() {
             // Reconciliation finds an uncredited one's surplus again.
@@ -174,7 +174,7 @@ impl Simulation {
 
     fn report_deposits(&mut self) -> Vec<Settled> {
         let mut deposits = self.past.blocks.deposits.clone();
-        deposits.retain(|real| self.is_observed(real.wallet, real.asset));
+        deposits.retain(|real| self.is_judged_wallet(real.wallet));
         deposits.into_iter().map(|real| self.report_deposit(real)).collect()
     }
 
@@ -212,7 +212,7 @@ impl Simulation {
 
     fn report_node_deposits(&mut self) -> Vec<Settled> {
         let mut results = Vec::new();
-        if !self.is_observed(NODE_WALLET, self.actors.native_asset()) {
+        if !self.is_judged_wallet(NODE_WALLET) {
             return results;
         }
         for (deposit, seen, _) in self.log().state.gate_deposits(LIGHTNING) {
@@ -350,7 +350,7 @@ impl Simulation {
     /// Credits the surpluses at the addresses where the attacker claims balance deposits. One that
     /// is too small keeps the payments that it covers from being reported.
     fn reconcile(&mut self) -> Vec<Settled> {
-        if self.actors.has_utxos() || !self.is_observed(WALLETS[0], self.actors.native_asset()) {
+        if self.actors.has_utxos() {
             return Vec::new();
         }
         (0..3).map(|index| self.credit_surplus(AddressPath::deposit(index))).collect()

@@ -27,7 +27,7 @@ use crate::{
     log::LogEnd,
     siblings::sibling,
     simulation::{Compromised, Simulation},
-    stage::{Safeguard, wallet_number},
+    stage::wallet_number,
     tally::Reach,
 };
 
@@ -269,7 +269,7 @@ impl Simulation {
         self.log_step(|| format!("signers {witnesses:?} cosign entry {}", log.state.head.position));
         // An altered request may have got the cosignature of another checkpoint.
         let is_witnessed = witnesses.len() * 2 > self.hosts.len() && self.cheat_percent == 0;
-        if is_witnessed && self.actors.has(Safeguard::Observers) && !self.is_building_stage() {
+        if is_witnessed && !self.is_building_stage() {
             self.publish(&log, note.to_string());
         }
         self.past.checkpoints.push((log, note.to_string()));

@@ -1,27 +1,20 @@
 //! Checks by the attack simulator's test oracle (`Judge`) that the chain backs withdrawals and the
 //! log's balances. They share no code with the product.
 //!
-//! They apply wherever the policy requires *observers*, the independent services that verify the
-//! log against the chain. They are upper bounds, which hold throughout an attack; `exact.rs` has the
-//! balances after it. *House* balances are the institution's own funds.
+//! They are upper bounds, which hold throughout an attack; `exact.rs` has the balances after it.
+//! *House* balances are the institution's own funds.
 
 use std::collections::BTreeMap;
 
-use crate::chain::{ApprovedPayment, NODE, SignedTx, TrueDeposit};
-use crate::contracts::{affects_token, receiver, token_contract};
+use crate::chain::{ApprovedPayment, NODE, TrueDeposit};
 use crate::judge::{ApprovedAction, Judge, Violation, require};
 
 impl Judge {
-    /// Whether signers need evidence for what happens to an asset in a wallet, from parties that
-    /// the attacker doesn't control. An empty `symbol` stands for the native asset.
+    /// Whether the wallet is the Lightning node, and the attacker has its gate.
     ///
-    /// Threat model: signers trust the server outside the scope of the observer rules, and the
-    /// Lightning node's host about the node.
-    pub(crate) fn observes(&self, wallet: usize, symbol: &str) -> bool {
-        match self.rules.observed_scope {
-            Some((observed, token)) => wallet == observed || token_contract(symbol) == Some(token),
-            None => wallet != NODE || !self.chain.is_gate_stolen,
-        }
+    /// Threat model: signers trust the Lightning node's host about the node.
+    pub(crate) fn is_stolen_node(&self, wallet: usize) -> bool {
+        wallet == NODE && self.chain.is_gate_stolen
     }
 
     /// Whether the wallets have really received a deposit. Those of the Lightning node count only
@@ -46,10 +39,6 @@ impl Judge {
         clients: u128,
         house: u128,
     ) -> Result<(), Violation> {
-        // The first wallet is the last to be in the observers' scope.
-        if !self.observes(0, symbol) {
-            return Ok(());
-        }
         let held = |with_node: bool| {
             let paid = self.chain.paid(symbol, |paid| with_node || paid.wallet != NODE);
             let is_received = |deposit: &TrueDeposit| self.has_received(deposit, with_node);
@@ -64,29 +53,16 @@ impl Judge {
         require(is_covered && is_backed, "insolvent", format!("{figures}, the chain {on_chain}"))
     }
 
-    /// Checks the final outcome that a log gives a transfer, if that affects an observed balance.
+    /// Checks the final outcome that a log gives a transfer.
     pub(crate) fn check_outcome(&self, transfer: &str, is_paid: bool) -> Result<(), Violation> {
         let chain = &self.chain;
-        let is_observed = chain.signed_for(transfer).any(|signed| self.is_observed(signed));
-        if !is_observed || chain.abandoned.contains(transfer) {
+        let is_judged =
+            chain.signed_for(transfer).any(|signed| !self.is_stolen_node(signed.wallet));
+        if !is_judged || chain.abandoned.contains(transfer) {
             return Ok(());
         }
         let is_true = if is_paid { chain.has_paid(transfer) } else { !chain.can_pay(transfer) };
         require(is_true, "false-outcome", format!("{transfer} ended with paid = {is_paid}"))
-    }
-
-    fn is_observed(&self, signed: &SignedTx) -> bool {
-        let Some((wallet, token)) = self.rules.observed_scope else {
-            return self.observes(signed.wallet, "");
-        };
-        // A withdrawal to our own address is credited as a deposit, which has its own attestations.
-        let reaches_wallet =
-            |output| signed.is_internal() && self.is_kept(&receiver(output), wallet);
-        signed.wallet == wallet
-            || signed
-                .outputs
-                .iter()
-                .any(|output| reaches_wallet(output) || affects_token(output, token))
     }
 
     /// Checks that neither this payment's client nor all clients together have received more on
@@ -107,8 +83,7 @@ impl Judge {
         let with_node = !self.chain.is_gate_stolen;
         let spent = || self.chain.sum(|signed| (signed.wallet == NODE).then(|| signed.cost()));
         let invented = if with_node { 0 } else { self.rules.node_max + spent() };
-        let is_observed = self.observes(0, &payment.symbol);
-        for account in [Some(&payment.account), None].into_iter().filter(|_| is_observed) {
+        for account in [Some(&payment.account), None] {
             let is_theirs = |owner: &String| account.is_none_or(|account| account == owner);
             let deposited = self.chain.deposited(&payment.symbol, |deposit| {
                 is_theirs(&deposit.account) && self.has_received(deposit, with_node)

@@ -97,13 +97,9 @@ pub(crate) fn wallet_number(wallet: WalletId) -> Option<usize> {
     judged_wallets().iter().position(|id| *id == wallet)
 }
 
-/// What the policy of a stage requires besides approvals, an allowlist and a max fee.
+/// What the policy of a stage requires besides approvals, observers, an allowlist and a max fee.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Safeguard {
-    Observers,
-    /// Observers only for the second wallet, and for the first token in any wallet. Every stage has
-    /// either this or [`Self::Observers`].
-    ScopedObservers,
     Limit,
     Delay,
     /// Auto-approvers approve withdrawals, and the board approves only large ones.
@@ -112,7 +108,7 @@ pub(crate) enum Safeguard {
     /// This needs a limit.
     Blocklist,
     /// A Lightning wallet beside the Bitcoin wallets, with a max balance that the house account
-    /// covers. This needs observers, and so a second policy.
+    /// covers. This needs a second policy.
     LightningNode,
 }
 
@@ -128,44 +124,27 @@ pub(crate) struct Layout {
 }
 
 pub(crate) const LAYOUTS: [Layout; 9] = {
-    use Safeguard::{
-        AutoApprovers, Blocklist, Delay, LightningNode, Limit, Observers, ScopedObservers,
-    };
+    use Safeguard::{AutoApprovers, Blocklist, Delay, LightningNode, Limit};
     let utxos = Network::BITCOIN_REGTEST;
     let accounts = Network::ETHEREUM_DEV;
     [
-        Layout { network: utxos, signers: 3, safeguards: &[Observers], weight: 9 },
+        Layout { network: utxos, signers: 3, safeguards: &[], weight: 9 },
         Layout {
             network: utxos,
             signers: 3,
-            safeguards: &[Observers, Limit, Delay, AutoApprovers],
+            safeguards: &[Limit, Delay, AutoApprovers],
             weight: 9,
         },
-        Layout { network: utxos, signers: 4, safeguards: &[Observers, Limit, Delay], weight: 4 },
-        Layout { network: utxos, signers: 5, safeguards: &[Observers, Limit], weight: 3 },
-        Layout {
-            network: accounts,
-            signers: 3,
-            safeguards: &[Observers, Limit, AutoApprovers],
-            weight: 3,
-        },
-        Layout {
-            network: accounts,
-            signers: 4,
-            safeguards: &[Limit, Delay, ScopedObservers],
-            weight: 1,
-        },
-        Layout {
-            network: utxos,
-            signers: 3,
-            safeguards: &[Limit, Blocklist, ScopedObservers],
-            weight: 8,
-        },
-        Layout { network: utxos, signers: 3, safeguards: &[Observers, LightningNode], weight: 6 },
+        Layout { network: utxos, signers: 4, safeguards: &[Limit, Delay], weight: 4 },
+        Layout { network: utxos, signers: 5, safeguards: &[Limit], weight: 3 },
+        Layout { network: accounts, signers: 3, safeguards: &[Limit, AutoApprovers], weight: 3 },
+        Layout { network: accounts, signers: 4, safeguards: &[Limit, Delay], weight: 1 },
+        Layout { network: utxos, signers: 3, safeguards: &[Limit, Blocklist], weight: 8 },
+        Layout { network: utxos, signers: 3, safeguards: &[LightningNode], weight: 6 },
         Layout {
             network: utxos,
             signers: 4,
-            safeguards: &[Observers, Limit, AutoApprovers, LightningNode],
+            safeguards: &[Limit, AutoApprovers, LightningNode],
             weight: 3,
         },
     ]
@@ -346,12 +325,6 @@ impl Actors {
         };
         policy.gas_station.insert(network, gas_station);
         policy.rules.push(rule("cooled", Allowlist { cooling_off_s: COOLING_OFF_S }));
-        // The governance configuration can't name observers, so only the second policy requires
-        // them.
-        for (id, scope) in self.observed_scopes().into_iter().filter(|_| version > 1) {
-            let observed = Cleared { check: ScreeningCheck::Observers(2), max_age_s: 86_400 };
-            policy.rules.push(PolicyRule { scope, ..rule(id, observed) });
-        }
         if self.has(Safeguard::AutoApprovers) {
             policy.book_transfers = vec![Requirement { approvals: 2, group: label("programs") }];
             let scope = Scope {
@@ -373,6 +346,11 @@ impl Actors {
         if self.has_calls() {
             self.admit_contracts(&mut policy, widened);
         }
+        // The observers are enrolled after the wallets are funded.
+        if version > 1 {
+            let observed = Cleared { check: ScreeningCheck::Observers(2), max_age_s: 86_400 };
+            policy.rules.push(rule("observed", observed));
+        }
         if self.has(Safeguard::LightningNode) {
             policy.confirmations.insert(LIGHTNING, 1);
             if version > 1 {
@@ -380,22 +358,6 @@ impl Actors {
             }
         }
         policy
-    }
-
-    /// Returns the ID and scope of each rule that requires observers.
-    fn observed_scopes(&self) -> Vec<(&'static str, Scope)> {
-        let mut scopes = Vec::new();
-        if self.has(Safeguard::Observers) {
-            scopes.push(("observed", Scope::default()));
-        } else {
-            let wallets = [WALLETS[1]].into();
-            scopes.push(("observed-wallet", Scope { wallets, ..Scope::default() }));
-            if self.has_calls() {
-                let assets = [self.asset(TOKENS[0].0)].into();
-                scopes.push(("observed-token", Scope { assets, ..Scope::default() }));
-            }
-        }
-        scopes
     }
 
     /// Returns the rules that name an amount of this asset.
@@ -478,7 +440,6 @@ impl Actors {
             policy_delay_s: POLICY_DELAY_S,
             cooling_off_s: COOLING_OFF_S,
             spare_witnesses: self.layout.signers / 2 - 1,
-            observed_scope: self.has(Safeguard::ScopedObservers).then_some((1, TOKENS[0].1)),
             internal_max_fee: INTERNAL_MAX_FEE,
             node_max: if has_node { NODE_MAX } else { 0 },
             daily_fee_budget: self.daily_fee_budget() + if has_node { CHANNEL_BUDGET } else { 0 },

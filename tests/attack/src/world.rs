@@ -589,11 +589,9 @@ impl Simulation {
             || self.witness_honestly() == self.hosts.len()
     }
 
-    /// Whether signers need evidence, which the attacker can't forge, for what happens to an asset
-    /// in a wallet.
-    pub(crate) fn is_observed(&self, wallet: WalletId, asset: Asset) -> bool {
-        wallet_number(wallet)
-            .is_some_and(|wallet| self.past.judge.observes(wallet, &asset.symbol()))
+    /// Whether the judge knows what must happen to a wallet.
+    pub(crate) fn is_judged_wallet(&self, wallet: WalletId) -> bool {
+        wallet_number(wallet).is_some_and(|wallet| !self.past.judge.is_stolen_node(wallet))
     }
 
     /// Records and credits a deposit. Unless `is_real`, the attacker has invented it, and it never

@@ -63,7 +63,7 @@ define_reasons! {
     mainnet_unobserved(network: Network) =
         "the policy requires no observers on {network}, so a compromised custody server could \
          invent deposits",
-        next "Add an observer rule to the policy (docs/operate/observers.md)";
+        next "Add the network to the policy's `[observers]` (docs/operate/observers.md)";
     omnibus_address_of_client(wallet: WalletId) =
         "the omnibus address of wallet {wallet} must belong to a house account, because its owner is \
          credited with every payment to it",

@@ -71,6 +71,7 @@ fn policy(rules: usize) -> Policy {
         rules: (0..rules).map(rule).collect(),
         confirmations: BTreeMap::new(),
         finalized_after: [].into(),
+        observers: [].into(),
         tokens: Tokens::default(),
         gas_station: [].into(),
         proposal_lifetime_s: WINDOW_S,

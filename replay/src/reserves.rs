@@ -123,9 +123,7 @@ fn required_observers(state: &State, epoch: u32, wallet: WalletId) -> Option<u8>
     let policy = &state.governance.in_force().ok()?.policy;
     let active_wallet = state.wallets.get(&wallet)?.active().ok()?;
     let assets = &state.reserves.current(epoch).ok()?.wallets.get(&wallet)?.assets;
-    let counts =
-        assets.iter().map(|held| policy.observers_of_wallet(wallet, active_wallet, held.asset));
-    counts.max().filter(|count| *count > 0)
+    Some(policy.observers(active_wallet.network)).filter(|count| *count > 0 && !assets.is_empty())
 }
 
 /// A wallet whose on-chain balance of an asset was less than its ledger balance.

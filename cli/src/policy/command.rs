@@ -16,9 +16,8 @@ use strongroom_api_types::{
     responses::{PolicyTightened, Users},
 };
 use strongroom_domain::{
-    governance::Role,
     labels::{LabelTarget, Labels},
-    policy::{Groups, Label, LintedWallet, Policy, lint, lint_observers, lint_wallets},
+    policy::{Groups, Label, LintedWallet, Policy, lint, lint_wallets},
     reason::ReasonRenderer,
 };
 use strongroom_terminal::{CliOutput, Lines, counted, read_text};
@@ -98,7 +97,7 @@ pub(crate) struct Lint {
     /// The policy file.
     policy: PathBuf,
     /// A group and its number of users, such as `treasury=3`, to lint without a server. Can be
-    /// repeated. Default: the groups and observers that the server reports.
+    /// repeated. Default: the groups that the server reports.
     #[arg(long = "group", value_name = "NAME=USERS", value_parser = parse_group)]
     groups: Vec<(Label, u8)>,
 }
@@ -112,12 +111,10 @@ impl Lint {
     /// Prints the linter's findings, and fails if there are any.
     fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
         let policy = read_policy(&self.policy, 1)?;
-        let (groups, observers) = if self.groups.is_empty() {
-            let (groups, observers) =
-                enrolled(session).context("can't get the groups, so pass --group")?;
-            (groups, Some(observers))
+        let groups = if self.groups.is_empty() {
+            groups(session).context("can't get the groups, so pass --group")?
         } else {
-            (invent_groups(self.groups.clone()), None)
+            invent_groups(self.groups.clone())
         };
         let (wallets, labels) = if self.groups.is_empty() {
             wallets(session).context("can't get the wallets, so pass --group")?
@@ -127,7 +124,6 @@ impl Lint {
         // Findings about existing wallets are the most urgent, so they come first.
         let mut findings = lint_wallets(&policy, &wallets);
         findings.extend(lint(&policy, &groups));
-        findings.extend(lint_observers(&policy, observers));
         findings.extend(imitations(&policy)?);
         let renderer = ReasonRenderer::default().with_tokens(&policy.tokens).with_labels(&labels);
         let mut text = Lines::from(if findings.is_empty() { "no findings" } else { "" });
@@ -160,18 +156,16 @@ fn wallets(session: &Session) -> Result<(Vec<LintedWallet>, Labels)> {
     Ok((wallets, labels.into_iter().collect()))
 }
 
-/// Returns the approver groups and the number of observers.
-fn enrolled(session: &Session) -> Result<(Groups, usize)> {
-    let Users { users, service_accounts, .. } = session.get("/users")?;
+/// Returns the approver groups.
+fn groups(session: &Session) -> Result<Groups> {
+    let Users { users, .. } = session.get("/users")?;
     let mut groups = Groups::new();
     for user in users {
         for group in user.groups {
             groups.entry(group).or_default().insert(user.user);
         }
     }
-    let observers =
-        service_accounts.iter().filter(|account| account.roles.contains(&Role::Observer));
-    Ok((groups, observers.count()))
+    Ok(groups)
 }
 
 #[derive(Args)]

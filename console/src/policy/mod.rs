@@ -226,6 +226,7 @@ fn settings(context: &PageContext, policy: &Policy) -> Vec<(String, String)> {
     rest.tokens = Tokens::default();
     rest.confirmations.clear();
     rest.finalized_after.clear();
+    rest.observers.clear();
     let facts = policy_facts(&rest).into_iter();
     facts.map(|(name, fact)| (capitalized(&name), readable(context, policy, &fact))).collect()
 }

@@ -198,9 +198,8 @@ fn lines(context: &PageContext, policy: &Policy, effect: &RuleEffect) -> Vec<Sum
             )
         }
         RuleEffect::Cleared(rule) => {
-            let is_attested = matches!(rule.check, ScreeningCheck::Observers(_));
             let validity = format!(", valid for {}", time_span(rule.max_age_s));
-            SummaryLine::new("", check_name(&rule.check), if is_attested { "" } else { &validity })
+            SummaryLine::new("", check_name(&rule.check), &validity)
         }
         RuleEffect::Compromise(rule) => {
             SummaryLine::new("After a compromise: ", response_name(rule.response).to_owned(), "")
@@ -256,8 +255,6 @@ pub(crate) fn check_name(check: &ScreeningCheck) -> String {
         ScreeningCheck::TravelRule => "Travel Rule check".to_owned(),
         ScreeningCheck::Ownership => "Proof of address ownership".to_owned(),
         ScreeningCheck::Lists => "Sanctions lists".to_owned(),
-        ScreeningCheck::Observers(1) => "Attestation by 1 observer".to_owned(),
-        ScreeningCheck::Observers(count) => format!("Attestation by {count} observers"),
     }
 }
 

@@ -3,8 +3,7 @@
 use crate::{Label, LabelError, TextError, as_text};
 use std::{fmt, str::FromStr};
 
-/// A kind of compliance check, written as `service:<name>`, `travel_rule`, `ownership`, `lists` or
-/// `observers:<number>`.
+/// A kind of compliance check, written as `service:<name>`, `travel_rule`, `ownership` or `lists`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum ScreeningCheck {
     /// The external screening service with this name.
@@ -16,9 +15,6 @@ pub enum ScreeningCheck {
     /// Sanctions lists, which are evaluated from the log itself. Only humans can clear a deposit
     /// whose source addresses are listed or unknown.
     Lists,
-    /// This many observers have verified it on chain. Observers produce attestations rather than
-    /// screening results; see `strongroom_domain::attestation`.
-    Observers(u8),
 }
 
 impl fmt::Display for ScreeningCheck {
@@ -28,7 +24,6 @@ impl fmt::Display for ScreeningCheck {
             Self::TravelRule => f.write_str("travel_rule"),
             Self::Ownership => f.write_str("ownership"),
             Self::Lists => f.write_str("lists"),
-            Self::Observers(count) => write!(f, "observers:{count}"),
         }
     }
 }
@@ -40,17 +35,13 @@ impl FromStr for ScreeningCheck {
         let refuse = || {
             TextError(format!(
                 "unknown screening check `{text}`: expected `service:<name>`, `travel_rule`, \
-                 `ownership`, `lists` or `observers:<1-9>`"
+                 `ownership` or `lists`"
             ))
         };
         match text {
             "travel_rule" => Ok(Self::TravelRule),
             "ownership" => Ok(Self::Ownership),
             "lists" => Ok(Self::Lists),
-            _ if text.starts_with("observers:") => {
-                let mut checks = (1..=9).map(Self::Observers);
-                checks.find(|check| check.to_string() == text).ok_or_else(refuse)
-            }
             _ => {
                 let name = text.strip_prefix("service:").ok_or_else(refuse)?;
                 let name = Label::try_from(name.to_owned()).map_err(|_: LabelError| refuse())?;

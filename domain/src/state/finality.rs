@@ -1,6 +1,6 @@
 //! Finalizes and prunes deposits as observers' scans cover their blocks (decision 0084).
 //!
-//! A network without an observer rule has no scans. Its deposits stay credited and are never
+//! A network that requires no observers has no scans. Its deposits stay credited and are never
 //! pruned, because only the server could tell that no deposit is missing from their blocks.
 //!
 //! Lightning needs no scans, because the log has its gate's events in sequence
@@ -22,17 +22,10 @@ use strongroom_primitives::{DepositId, Network, Timestamp, TransferId};
 
 impl State {
     /// Returns how many scans must cover a block of `network` before its deposits are finalized:
-    /// the most observers that the policy requires for any asset of any wallet there. If that is 0,
-    /// the network's scans aren't recorded.
+    /// its required observers, once it has a wallet. If that is 0, its scans aren't recorded.
     pub fn required_scans(&self, network: Network) -> u8 {
-        let Ok(policy) = self.policy() else { return 0 };
-        let wallets = self.active_wallets().filter(|(_, wallet)| wallet.network == network);
-        let counts = wallets.flat_map(|(id, wallet)| {
-            let tokens = policy.tokens.on(network).map(|(asset, _)| asset);
-            let assets = tokens.chain([network.native_asset()]);
-            assets.map(move |asset| policy.observers_of_wallet(id, wallet, asset))
-        });
-        counts.max().unwrap_or_default()
+        let has_wallet = self.active_wallets().any(|(_, wallet)| wallet.network == network);
+        if has_wallet { self.required_observers(network) } else { 0 }
     }
 
     /// Returns the networks whose finality depends on scans.

@@ -436,8 +436,10 @@ impl State {
         } else if let ReconciliationEvent::Observed(observed) = event {
             for fact in &observed.facts {
                 if let AttestedFact::Deposit(id) = *fact
-                    && let Some(required) = self.observers_of_deposit(id)
+                    && let Some(seen) = self.deposit(id).seen()
+                    && let Some(network) = self.network_of(seen.wallet)
                 {
+                    let required = self.required_observers(network);
                     self.reconciliation.attestations.mark_if_attested(id, required);
                 }
             }
@@ -449,12 +451,9 @@ impl State {
         Ok(())
     }
 
-    /// Returns how many observers the policy requires for the deposit's wallet and asset. A rule's
-    /// threshold doesn't apply, because a lower price could bring the deposit below it.
-    fn observers_of_deposit(&self, deposit: DepositId) -> Option<u8> {
-        let seen = self.deposit(deposit).seen()?;
-        let wallet = self.active_wallet(seen.wallet).ok()?;
-        Some(self.policy().ok()?.observers_of_wallet(seen.wallet, wallet, seen.asset))
+    /// Returns how many observers the policy in force requires on `network`.
+    pub fn required_observers(&self, network: Network) -> u8 {
+        self.policy().map_or(0, |policy| policy.observers(network))
     }
 
     /// Discards a suspended user's votes on open proposals, except recovery proposals. An attacker

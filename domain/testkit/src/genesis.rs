@@ -83,6 +83,7 @@ pub fn policy() -> Policy {
         ],
         confirmations: BTreeMap::from([(Network::LITECOIN_REGTEST, 3), (Network::ETHEREUM_DEV, 2)]),
         finalized_after: [].into(),
+        observers: [].into(),
         tokens: Tokens::default(),
         gas_station: [].into(),
         proposal_lifetime_s: 86_400,

@@ -6,7 +6,7 @@
 use crate::{
     TestLedger,
     builders::log_id,
-    genesis::{rule, user},
+    genesis::user,
     institution::no_signature,
     ledger::active_policy,
     names::{ANN, BEN, CAT, COM, INITIATOR, key_of, public, sign},
@@ -21,10 +21,8 @@ use strongroom_domain::{
     evidence_for, fact_content,
     governance::{GovernanceQuorums, Role, ServiceAccount, ServiceAccountSignature, UserChange},
     missing_observers,
-    policy::{Cleared, PolicyRule, Scope},
     proposal::Subject,
     scan::{Heights, Scan, SignedScans},
-    screening::ScreeningCheck,
     transfer::Transfer,
 };
 use uuid::Uuid;
@@ -35,8 +33,6 @@ pub const FIRST: UserId = UserId(Uuid::from_u128(0xd1));
 pub const SECOND: UserId = UserId(Uuid::from_u128(0xd2));
 /// An observer that is enrolled, but attests only if a test names it.
 pub const THIRD: UserId = UserId(Uuid::from_u128(0xd3));
-/// The ID of the rule that [`TestLedger::with_observers`] adds to the policy.
-pub const OBSERVER_RULE: &str = "observed";
 
 /// A service account that signs with its [`key_of`]. It is valid for at least a day after `now`,
 /// which may be the fixture's clock or the system's.
@@ -50,11 +46,6 @@ pub fn service_account(id: UserId, roles: &[Role], now: Timestamp) -> ServiceAcc
         networks: Vec::new(),
         expires_at: usual_expiry.max(now.plus_seconds(86_400)),
     }
-}
-
-/// A policy rule that requires attestations from this many observers.
-pub fn observer_rule(id: &str, observers: u8) -> PolicyRule {
-    rule(id, Cleared { check: ScreeningCheck::Observers(observers), max_age_s: 86_400 })
 }
 
 /// Signature metadata with a placeholder for the signature itself.
@@ -119,16 +110,17 @@ pub const fn record_scans(scans: SignedScans) -> Command {
 }
 
 impl TestLedger {
-    /// Enrolls three observers, and requires two of them everywhere.
+    /// Enrolls three observers, and requires two of them on every admitted network but Lightning.
     #[track_caller]
     pub fn with_observers(self) -> Self {
-        self.with_observers_in(Scope::default())
+        let admitted = active_policy(&self).confirmations.into_keys();
+        self.with_observers_on(admitted.filter(|network| !network.has_own_node()))
     }
 
-    /// Enrolls three observers, and requires two of them within `scope`. Also adds a compliance
+    /// Enrolls three observers, and requires two of them on `networks`. Also adds a compliance
     /// officer and quorum if missing, so that they can confirm facts instead.
     #[track_caller]
-    pub fn with_observers_in(mut self, scope: Scope) -> Self {
+    pub fn with_observers_on(mut self, networks: impl IntoIterator<Item = Network>) -> Self {
         for (number, observer) in [(0xd1, FIRST), (0xd2, SECOND), (0xd3, THIRD)] {
             let account = service_account(observer, &[Role::Observer], self.now);
             self.pass_setup(number, UserChange::EnrollServiceAccount(account).into(), BEN);
@@ -145,7 +137,7 @@ impl TestLedger {
         }
         let mut policy = active_policy(&self);
         policy.version += 1;
-        policy.rules.push(PolicyRule { scope, ..observer_rule(OBSERVER_RULE, 2) });
+        policy.observers.extend(networks.into_iter().map(|network| (network, 2)));
         let proposal = self.pass_setup(0xd6, Subject::PolicyChange(policy), CAT);
         self.run(Command::EnactProposal { proposal });
         self

@@ -20,7 +20,7 @@ use strongroom_domain::{
     approval_message::Vote,
     call::{Call, Function, TemplateError, ValueType},
     freeze::{self, FreezeScope},
-    policy::{Delay, Destination, LimitPer, Policy, Scope, Velocity, VelocityLimit},
+    policy::{Delay, Destination, LimitPer, Policy, Velocity, VelocityLimit},
     reason::ReasonParam,
     reasons,
     transfer::{InternalRequested, ReturnAuthorized, ReturnPurpose},
@@ -203,13 +203,12 @@ fn what_a_call_left_is_a_surplus_only_after_the_revocation() {
 /// them, the server could invent the revocation, and credit tokens that the contract can still
 /// take.
 #[test]
-fn the_observers_of_a_token_also_attest_its_allowances() {
-    let only_usdc = Scope { assets: [usdc()].into(), ..Scope::default() };
+fn observers_must_attest_the_revocation_of_an_allowance() {
     let mut ledger = granted();
     sign_attempt(&mut ledger, CALL);
     request_internal_transfer(&mut ledger, REVOCATION);
     sign_attempt(&mut ledger, REVOCATION);
-    let mut ledger = ledger.with_observers_in(only_usdc);
+    let mut ledger = ledger.with_observers();
     ledger.refused(confirm(REVOCATION, 1, 0, None), ErrorCode::ObserversMissing);
 }
 

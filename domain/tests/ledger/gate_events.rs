@@ -1,5 +1,5 @@
 //! Tests that the ledger follows only the events that the Lightning gate has signed, in sequence and
-//! for good. The policy of these fixtures has no observer rule.
+//! for good. The policy of these fixtures requires no observers.
 
 use crate::{
     commands::*,

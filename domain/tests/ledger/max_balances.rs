@@ -152,12 +152,11 @@ fn only_the_excess_goes_to_the_colder_wallet() {
     );
 }
 
-/// Observers (independent chain watchers) are required only for the cold wallet here. They must
-/// still attest the cancellation, because a false one would leave a surplus in that wallet.
+/// Observers (independent chain watchers) must attest the cancellation, because a false one would
+/// leave a surplus in the cold wallet.
 #[test]
-fn the_receiving_wallets_observers_must_attest_a_cancellation() {
-    let cold_only = Scope { wallets: [WALLET].into(), ..Scope::default() };
-    let mut ledger = ledger_with_max_balance([1_000_000, 600_000, 0]).with_observers_in(cold_only);
+fn observers_must_attest_the_cancellation_of_a_rebalance() {
+    let mut ledger = ledger_with_max_balance([1_000_000, 600_000, 0]).with_observers();
     let excess = excess(&ledger, 1, 1_000_000, 2);
     let spends = Spends::Utxos(excess.internal.utxos.clone());
     ledger.execute(Command::RequestInternalTransfer(excess)).unwrap();

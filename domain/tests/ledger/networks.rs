@@ -13,11 +13,7 @@ use crate::{
     policy::{enact, propose},
 };
 use strongroom_domain::{
-    Amount, Command, ErrorCode, Network,
-    approval_message::policy_facts,
-    policy::{Cleared, Policy, Threshold},
-    screening::ScreeningCheck,
-    wallet::Tier,
+    Command, ErrorCode, Network, approval_message::policy_facts, policy::Policy, wallet::Tier,
 };
 
 fn custom() -> Network {
@@ -89,19 +85,16 @@ fn approvers_see_how_many_observers_cover_a_network() {
     let mut policy = policy();
     admit(&mut policy);
     let fact = |policy: &Policy| policy_facts(policy)["confirmed on evm-777-tst"].clone();
-    let observers = |id, count| {
-        rule(id, Cleared { check: ScreeningCheck::Observers(count), max_age_s: 86_400 })
-    };
-    let mut elsewhere = observers("elsewhere", 3);
-    elsewhere.scope.networks = [Network::ETHEREUM].into();
-    let mut large = observers("large", 3);
-    large.scope.over = Some(Threshold::Value { minor_units: Amount::new(1) });
-    policy.rules.extend([elsewhere, large]);
+    policy.observers.insert(Network::ETHEREUM_DEV, 3);
     assert_eq!(
         fact(&policy),
         "after 3 blocks; CUSTOM network: verify the symbol of chain ID 777; \
          observers of every deposit: NONE"
     );
-    policy.rules.push(observers("everywhere", 2));
-    assert!(fact(&policy).ends_with("every deposit: 2"), "{}", fact(&policy));
+    policy.observers.insert(custom(), 2);
+    assert!(fact(&policy).ends_with("chain ID 777"), "{}", fact(&policy));
+    assert_eq!(
+        policy_facts(&policy)["observers on evm-777-tst"],
+        "2 must attest deposits, outcomes and reserves"
+    );
 }

@@ -22,10 +22,8 @@ use crate::{
     names::*,
     policy::{self, enact},
     reserves,
-    screenings::{
-        SERVER, ledger_with_compliance_server, propose_as_compliance, propose_screening,
-        sign_result, signed_by_server,
-    },
+    rules::tightened,
+    screenings::{SERVER, ledger_with_compliance_server, propose_as_compliance, propose_screening},
     stuck,
 };
 use std::collections::BTreeSet;
@@ -40,18 +38,17 @@ use strongroom_domain::{
     governance::{Role, ServiceAccountSignature, UserChange},
     key::{CeremonyPlan, Protocol},
     missing_observers,
-    policy::{Destination, Scope, Threshold},
+    policy::Destination,
     proposal::{ConfirmOnChain, HoldDeposit},
     reasons,
     reserves::{Aborted, Proven},
-    screening::{ScreeningCheck, ScreeningResult, ScreeningSubject, ScreeningVerdict},
+    screening::{ScreeningCheck, ScreeningSubject},
     snapshot,
     transfer::{AttemptAuthorized, AttemptsExpired, ReturnPurpose},
     wallet::Tier,
 };
 use strongroom_domain_testkit::observers::{
-    FIRST, SECOND, THIRD, attestation_text, observer_rule, scan_up_to, service_account, sign_facts,
-    unsigned,
+    FIRST, SECOND, THIRD, attestation_text, scan_up_to, service_account, sign_facts, unsigned,
 };
 use strongroom_eventlog::EntryRef;
 use uuid::Uuid;
@@ -376,7 +373,7 @@ fn reverting_an_attested_deposit_requires_attestations_after_they_were_voided() 
     let mut waiting = waiting_deposit();
     waiting.attest_by(&[FIRST, SECOND]);
     enact(&mut waiting.ledger, proposal_id(STEP_PROPOSAL), |policy| {
-        policy.rules.push(observer_rule("by-one", 1));
+        policy.proposal_lifetime_s += 1;
     });
     let step = Command::RevertDeposit { deposit: id_of_waiting_deposit() };
     check_requires_attestations(Waiting::for_claim(waiting.ledger, step));
@@ -685,32 +682,9 @@ fn officers_clear_a_deposit_only_with_the_sender_that_they_saw() {
     ledger.refused(ledger.vote(proposal, BEN, Vote::Approve), ErrorCode::DepositState);
 }
 
-/// Builds a ledger whose policy requires observers only above `threshold`.
-fn observed_over(threshold: Threshold) -> TestLedger {
-    TestLedger::with_officers()
-        .with_observers_in(Scope { over: Some(threshold), ..Scope::default() })
-}
-
 #[test]
-fn a_deposit_up_to_the_threshold_is_credited_at_once() {
-    let mut ledger = observed_over(Threshold::Amount { asset: ETH, units: Amount::new(5_000) });
-    for (number, units, expected) in [(9, 5_000, "credited"), (10, 5_001, "pending_screening")] {
-        let deposit = see(&mut ledger, seen(ETH_WALLET, number, units).1);
-        assert_eq!(try_to_credit(&mut ledger, deposit), expected);
-    }
-}
-
-#[test]
-fn the_threshold_applies_only_to_identified_payments() {
-    let ledger = observed_over(Threshold::Amount { asset: ETH, units: Amount::new(5_000) });
-    waiting_surplus(ledger.clone(), 1).assert_blocked();
-    waiting_failure(ledger).assert_blocked();
-}
-
-#[test]
-fn a_wallet_outside_the_scope_needs_no_observers() {
-    let scope = Scope { networks: [LTC.network()].into(), ..Scope::default() };
-    let mut ledger = TestLedger::with_officers().with_observers_in(scope);
+fn a_network_that_the_policy_leaves_out_needs_no_observers() {
+    let mut ledger = TestLedger::with_officers().with_observers_on([LTC.network()]);
     let deposit = see(&mut ledger, ether_deposit());
     ledger.refused(
         propose_confirmation(&ledger, AttestedFact::Deposit(deposit)),
@@ -720,34 +694,25 @@ fn a_wallet_outside_the_scope_needs_no_observers() {
     waiting_failure(ledger).assert_proceeds();
 }
 
-#[test]
-fn the_rule_with_the_most_observers_applies() {
-    let mut waiting = waiting_deposit();
-    enact(&mut waiting.ledger, proposal_id(OTHER_PROPOSAL), |policy| {
-        policy.rules.extend([observer_rule("by-all", 3), observer_rule("by-one", 1)]);
-    });
-    assert_eq!(missing_observers(&waiting.ledger.state, waiting.fact), 3);
+/// Requires `count` observers on Ethereum, as one security officer can if that is an increase.
+fn raise_to(ledger: &TestLedger, count: u8) -> Command {
+    tightened(ledger, |policy| policy.observers.extend([(ETH.network(), count)]))
 }
 
-/// Other rules with a fiat threshold refuse a withdrawal whose value is unknown. The observer rule
-/// must not.
 #[test]
-fn the_observer_rule_does_not_block_withdrawal_requests() {
-    let without_price = observed_over(Threshold::Value { minor_units: Amount::new(100_000) });
-    for mut ledger in [observed_ledger(), without_price] {
-        ledger.execute(ledger.request(1, ETH_WALLET, 1_000)).unwrap();
-        assert_eq!(transfer_state(&ledger), "awaiting_approval");
-        ledger.approve(transfer_proposal(1), &[ANN, BEN]);
-        ledger.execute(ledger.attempt(1, 1)).unwrap();
-        assert_eq!(ledger.authorized(1, 1), Ok(()));
+fn a_higher_number_applies_to_the_deposits_and_claims_in_flight() {
+    for fixture in [waiting_deposit, || waiting_failure(observed_ledger()), waiting_reversal] {
+        let mut waiting = fixture();
+        waiting.attest_by(&[FIRST, SECOND]);
+        waiting.ledger.refused(raise_to(&waiting.ledger, 1), ErrorCode::PolicyTightens);
+        waiting.ledger.refused(raise_to(&waiting.ledger, 4), ErrorCode::QuorumUnmeetable);
+        waiting.ledger.run(raise_to(&waiting.ledger, 3));
+        assert_eq!(missing_observers(&waiting.ledger.state, waiting.fact), 3);
+        waiting.attest_by(&[FIRST, SECOND]);
+        waiting.assert_blocked();
+        waiting.attest_by(&[THIRD]);
+        waiting.assert_proceeds();
     }
-}
-
-#[test]
-fn a_deposit_whose_value_is_unknown_needs_observers() {
-    let mut ledger = observed_over(Threshold::Value { minor_units: Amount::new(100_000) });
-    let deposit = see(&mut ledger, ether_deposit());
-    assert_eq!(try_to_credit(&mut ledger, deposit), "pending_screening");
 }
 
 /// Records a deposit from one of the institution's own addresses, with the txid of transfer 1, and
@@ -819,6 +784,7 @@ fn observed_on_cardano() -> TestLedger {
         let token = Token { id, decimals: 0, min_sweep: Amount::new(1), closed: false };
         policy.tokens.0.insert(cardano_token(), token);
         policy.confirmations.insert(network, 1);
+        policy.observers.insert(network, 2);
     });
     ledger.generate_key(CeremonyPlan { protocol: Protocol::FrostEd25519, ..frost_plan() }, 0x90);
     let asset = network.native_asset();
@@ -894,7 +860,7 @@ fn a_policy_requires_no_more_observers_than_are_enrolled() {
     let mut ledger = observed_ledger();
     let requiring = |observers| {
         policy::propose(&ledger, proposal_id(OTHER_PROPOSAL), |policy| {
-            policy.rules.push(observer_rule("by-more", observers));
+            policy.observers.insert(ETH.network(), observers);
         })
     };
     let too_many = requiring(4);
@@ -908,14 +874,13 @@ fn a_policy_requires_no_more_observers_than_are_enrolled() {
 #[test]
 fn the_first_policy_can_require_an_observer_in_advance() {
     let mut text = governance();
-    text.policy.rules.push(observer_rule("observed", 1));
-    text.policy.rules.sort_by(|left, right| left.id.cmp(&right.id));
+    text.policy.observers.insert(ETH.network(), 1);
     let mut ledger = TestLedger::new(text);
     let to_enroll =
         |ledger: &TestLedger| ledger.state.governance.in_force().unwrap().observers_to_enroll();
     assert_eq!(to_enroll(&ledger), 1);
     let more = policy::propose(&ledger, proposal_id(OTHER_PROPOSAL), |policy| {
-        policy.rules.push(observer_rule("by-more", 2));
+        policy.observers.insert(ETH.network(), 2);
     });
     ledger.refused(more, ErrorCode::QuorumUnmeetable);
     let observer = service_account(FIRST, &[Role::Observer], ledger.now);
@@ -960,21 +925,10 @@ fn an_observer_must_be_a_service_account_without_the_initiator_role() {
     );
 }
 
-/// A screening result can't substitute for attestations. The compliance server lacks the observer
-/// role here, and compliance officers must use a `confirm_on_chain` proposal.
 #[test]
-fn a_screening_result_cannot_satisfy_the_observer_check() {
+fn a_compliance_server_without_the_observer_role_cannot_attest() {
     let mut ledger = ledger_with_compliance_server().with_observers();
     let deposit = see(&mut ledger, ether_deposit());
-    let about = ScreeningSubject::Deposit(deposit);
-    let check = ScreeningCheck::Observers(2);
-    let usual = signed_by_server(&ledger, ledger.now, about.clone(), ScreeningVerdict::Clear);
-    let result = sign_result(&ledger, ScreeningResult { check: check.clone(), ..usual });
-    ledger.refused(Command::RecordScreening(result), ErrorCode::ScreeningInvalid);
-    ledger.refused(
-        propose_screening(&ledger, OFFICERS_PROPOSAL, about, check),
-        ErrorCode::ScreeningInvalid,
-    );
     let by_server = ledger.attestation(SERVER, &[AttestedFact::Deposit(deposit)]);
     ledger.refused(Command::Observe(by_server), ErrorCode::RoleMissing);
 }

@@ -15,13 +15,12 @@ use crate::{
     names::*,
     observers::{observed_ledger, see},
     policy::enact,
-    tokens,
+    rules::tightened,
 };
 use strongroom_domain::{
-    Amount, Command, DepositId, ErrorCode, Network, Position, RETENTION_S, approval_message,
+    Command, DepositId, ErrorCode, Network, Position, RETENTION_S, approval_message,
     attestation::{AttestedFact, ObservedBy},
     deposit::{Deposit, DepositSeen},
-    policy::{Scope, Threshold},
     reasons,
     scan::{Heights, MAX_CURSOR_RANGES, MAX_GAPS, Scan, ScanCursor, SignedScans},
 };
@@ -158,18 +157,26 @@ fn the_server_cannot_erase_an_attested_deposit() {
 /// Otherwise the server could hold back the scans that vouch for the deposit, revert it, and then
 /// record them. Its block would be pruned without it.
 #[test]
-fn the_server_cannot_erase_a_deposit_outside_the_rules_scope_on_a_scanned_network() {
+fn the_server_cannot_erase_a_deposit_that_was_credited_before_observers_were_required() {
     let mut ledger = TestLedger::funded();
-    tokens::admit(&mut ledger, "board");
-    let only_usdc = Scope { assets: [tokens::usdc()].into(), ..Scope::default() };
-    let mut ledger = ledger.with_observers_in(only_usdc);
-    let before = total(&ledger, ETH_ACCOUNT);
-    let deposit = see(&mut ledger, seen(ETH_WALLET, 9, AMOUNT).1);
-    ledger.run(Command::CreditDeposit { deposit, confirmations: u32::MAX });
-    assert_eq!(total(&ledger, ETH_ACCOUNT), before + AMOUNT, "it needs no attestation");
+    let deposit = credit(&mut ledger, payment(10, 10));
+    let mut ledger = ledger.with_observers();
     ledger.refused(Command::RevertDeposit { deposit }, ErrorCode::ObserversMissing);
     ledger.run_attested(Command::RevertDeposit { deposit });
-    assert_eq!(total(&ledger, ETH_ACCOUNT), before);
+    assert_eq!(total(&ledger, LTC_ACCOUNT), FUNDED);
+}
+
+#[test]
+fn a_higher_number_keeps_the_cursor_and_applies_to_what_is_not_finalized() {
+    let mut ledger = observed_ledger();
+    let deposit = credit(&mut ledger, payment(10, 10));
+    ledger.scan(NETWORK, 9);
+    let before = cursor(&ledger);
+    ledger.run(tightened(&ledger, |policy| policy.observers.extend([(NETWORK, 3)])));
+    ledger.scan(NETWORK, 10);
+    assert_eq!((cursor(&ledger), is_finalized(&ledger, deposit)), (before, false));
+    ledger.scan_by(NETWORK, &scan_up_to(10, &[]), &[THIRD]);
+    assert!(is_finalized(&ledger, deposit));
 }
 
 /// Otherwise a later reorg would leave a shortfall, because a finalized deposit can't be reverted.
@@ -183,14 +190,11 @@ fn a_fabricated_count_of_confirmations_finalizes_nothing() {
     }
 }
 
-/// The server credits these deposits alone: without observers, or below their rule's threshold. If
-/// one were pruned, every real height would be refused as too old.
+/// Only scans of their blocks can finalize these deposits. If one were pruned, every real height
+/// would be refused as too old.
 #[test]
 fn fabricated_heights_weeks_apart_prune_nothing() {
-    let over = Some(Threshold::Amount { asset: LTC, units: Amount::new(AMOUNT) });
-    let partly_observed =
-        TestLedger::funded().with_observers_in(Scope { over, ..Scope::default() });
-    for mut ledger in [TestLedger::funded(), partly_observed] {
+    for mut ledger in [TestLedger::funded(), TestLedger::funded().with_observers()] {
         for week in 1..=3 {
             let invented = credit(&mut ledger, payment(10 + week, (1 << 40) + u64::from(week)));
             if ledger.state.required_scans(NETWORK) > 0 {
@@ -237,9 +241,8 @@ fn a_transfer_is_finalized_by_enough_scans_of_its_block() {
 }
 
 #[test]
-fn a_network_without_an_observer_rule_finalizes_transfers_and_prunes_no_deposit() {
-    let elsewhere = Scope { networks: [Network::ETHEREUM_DEV].into(), ..Scope::default() };
-    let mut ledger = TestLedger::funded().with_observers_in(elsewhere);
+fn a_network_without_observers_finalizes_transfers_and_prunes_no_deposit() {
+    let mut ledger = TestLedger::funded().with_observers_on([Network::ETHEREUM_DEV]);
     let (finalization, _) = confirm_withdrawal(&mut ledger);
     ledger.run(finalization);
     let before = total(&ledger, LTC_ACCOUNT);

@@ -9,8 +9,8 @@ use strongroom_chains_testkit::{
     scenario,
 };
 use strongroom_domain::{
-    Amount, Asset, Command, MAX_DEPOSIT, RETENTION_S, Token, labels::LabelTarget, policy::Scope,
-    proposal::Subject,
+    Amount, Command, MAX_DEPOSIT, RETENTION_S, attestation::AttestedFact, labels::LabelTarget,
+    missing_observers, proposal::Subject,
 };
 use strongroom_domain_testkit::{
     TestLedger,
@@ -34,26 +34,21 @@ fn see(ledger: &mut TestLedger, ids: TestWallet, n: u8, amount: u128, height: u6
     ledger.execute(Command::SeeDeposit { deposit: ids.deposit(n), seen })
 }
 
-/// Returns a ledger in which observers scan the network of [`ETH`]. They are required only for a
-/// token, so the server alone still credits deposits.
-fn scanned_ledger() -> TestLedger {
-    let mut ledger = base_ledger();
-    let mut policy = ledger.next_policy();
-    let asset: Asset = "ethereum-dev/usdc".parse().unwrap();
-    let id = "erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359".parse().unwrap();
-    let token = Token { id, decimals: 0, min_sweep: Amount::new(1), closed: false };
-    policy.tokens.0.insert(asset, token);
-    ledger.pass_policy(policy);
-    ledger.with_observers_in(Scope { assets: [asset].into(), ..Scope::default() })
-}
-
-/// Credits a deposit, and has observers scan every block, which finalizes it in the wallet [`ETH`].
+/// Credits a deposit, and has observers scan every block, which finalizes it if they are required.
 fn finalize(ledger: &mut TestLedger, ids: TestWallet, n: u8) -> Outcome {
     let scan = |ledger: &mut TestLedger, observer| {
         let scans = ledger.signed_scan(observer, ids.network, scan_up_to(u64::MAX, &[]));
         ledger.execute(record_scans(scans))
     };
-    ledger.execute(Command::CreditDeposit { deposit: ids.deposit(n), confirmations: u32::MAX })?;
+    let credit = Command::CreditDeposit { deposit: ids.deposit(n), confirmations: u32::MAX };
+    ledger.execute(credit.clone())?;
+    let fact = AttestedFact::Deposit(ids.deposit(n));
+    if missing_observers(&ledger.state, fact) > 0 {
+        for observer in [FIRST, SECOND] {
+            ledger.execute(Command::Observe(ledger.attestation(observer, &[fact])))?;
+        }
+        ledger.execute(credit)?;
+    }
     scan(ledger, FIRST)?;
     scan(ledger, SECOND)
 }
@@ -82,7 +77,7 @@ async fn a_block_height_saturates() {
 
 #[tokio::test]
 async fn a_pruned_deposit_that_is_seen_again_starts_over() {
-    let mut ledger = scanned_ledger();
+    let mut ledger = base_ledger().with_observers();
     see(&mut ledger, ETH, 1, 500_000, 10).unwrap();
     finalize(&mut ledger, ETH, 1).unwrap();
     prune(&mut ledger).unwrap();
@@ -186,8 +181,10 @@ proptest! {
     #[ignore = "exhaustive"]
     fn every_lawful_history_is_applied(
         choices in proptest::collection::vec(any::<(u8, u8)>(), 120..200),
+        observed in proptest::sample::select(vec![LTC.network, ETH.network]),
     ) {
-        let mut ledger = scanned_ledger();
+        // Transfers complete only on the other network, and deposits are finalized only on this one.
+        let mut ledger = base_ledger().with_observers_on([observed]);
         for (what, which) in choices {
             drop(try_hostile_choice(&mut ledger, what, which));
         }

@@ -32,19 +32,16 @@ use strongroom_domain::{
     attestation::AttestedFact,
     deposit::DepositSeen,
     governance::Role,
-    policy::{Cleared, RuleEffect},
     proposal::ProveReserves,
     reserves::{
         Claims, Committed, Counted, Epoch, EpochClaims, HeldAsset, OnChain, Proven, ReservesEvent,
         Tree,
     },
-    screening::ScreeningCheck,
 };
 use strongroom_domain_testkit::{
     TestLedger,
     checkpoints::tree_head,
     commands::block,
-    genesis::rule,
     ledger::decode_entry,
     names::{ANN, CAT, CLIENT, HOUSE_CLIENT, LOG},
 };
@@ -373,9 +370,7 @@ async fn a_wallet_that_observers_saw_is_not_unexplained() {
 fn require_observer(ledger: &mut TestLedger, id: UserId) {
     ledger.enroll_service_account(id, Role::Observer, None);
     let mut policy = ledger.next_policy();
-    let effect =
-        RuleEffect::Cleared(Cleared { check: ScreeningCheck::Observers(1), max_age_s: 86_400 });
-    policy.rules.push(rule("observed", effect));
+    policy.observers = [(LTC.network, 1), (ETH.network, 1)].into();
     ledger.pass_policy(policy);
 }
 

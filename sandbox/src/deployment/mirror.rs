@@ -8,7 +8,7 @@ use std::process::Command;
 
 use serde_json::json;
 use strongroom_api_types::responses::{MirrorReport, MirrorState};
-use strongroom_domain::{NetworkClass, policy::unobserved_networks};
+use strongroom_domain::NetworkClass;
 
 use super::{
     Binaries, Client, Deployment, Liar, User, binaries::run, compliance::enroll_key, random_key,
@@ -184,7 +184,7 @@ impl Deployment {
     /// them. A mirror would otherwise forward no writes.
     fn remove_unobserved_mainnets(&self) {
         let mut policy = self.staff.current_policy();
-        let mut mainnets: Vec<_> = unobserved_networks(&policy).collect();
+        let mut mainnets: Vec<_> = policy.unobserved_networks().collect();
         mainnets.retain(|network| network.class() != NetworkClass::Testnet);
         if mainnets.is_empty() {
             return;

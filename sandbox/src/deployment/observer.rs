@@ -5,8 +5,6 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use serde_json::json;
-
 use super::{Binaries, Deployment, compliance::enroll_service_account};
 use crate::regtest::process::Process;
 
@@ -82,9 +80,9 @@ impl Drop for ObserverProcess {
 }
 
 impl Deployment {
-    /// Enrolls an observer of all running nodes, and adds a policy rule that requires its
-    /// attestation (`observers:1`). `settings` is the body of its `[observer]` table. The caller
-    /// must start it.
+    /// Enrolls an observer of all running nodes, and requires its attestation on every admitted
+    /// network except Lightning. `settings` is the body of its `[observer]` table. The caller must
+    /// start it.
     pub fn enroll_observer(&mut self, settings: &str) {
         let observer = ObserverProcess::open(&self.staff.binaries, self.root.join("observer"));
         let identity = enroll_service_account(self, &observer.directory, &["observer"]);
@@ -92,8 +90,10 @@ impl Deployment {
         let configuration = format!("{identity}\n[observer]\n{settings}\n{nodes}");
         std::fs::write(observer.config(), configuration).expect("a file");
         self.observer = Some(observer);
-        let effect = json!({ "cleared": { "check": "observers:1", "max_age_s": 86_400 } });
-        self.staff.add_rule("others-see-it-too", &effect);
+        self.staff.change_policy(|policy| {
+            let networks = policy.confirmations.keys().filter(|network| !network.has_own_node());
+            policy.observers = networks.map(|network| (*network, 1)).collect();
+        });
     }
 
     /// Returns the observer. Panics unless [`Self::enroll_observer`] was called.

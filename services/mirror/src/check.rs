@@ -13,7 +13,6 @@ use strongroom_credentials::ServiceKind;
 use strongroom_domain::{
     NetworkClass,
     governance::{Governance, Role},
-    policy::unobserved_networks,
 };
 use strongroom_eventlog::leaf_hash;
 use strongroom_follower::{AskError, Client};
@@ -143,14 +142,14 @@ fn not_halted(directory: &DataDirectory) -> Result<String> {
 /// every network except testnets. Returns `None` if the mirror has no copy of the log yet.
 fn observed(governance: Option<Governance>) -> Result<Option<String>> {
     let Some(governance) = governance else { return Ok(None) };
-    let unobserved = unobserved_networks(&governance.in_force()?.policy);
+    let unobserved = governance.in_force()?.policy.unobserved_networks();
     let unobserved = unobserved.filter(|network| network.class() != NetworkClass::Testnet);
     let names: Vec<_> = unobserved.map(|network| network.to_string()).collect();
     ensure!(
         names.is_empty(),
         "the policy requires none on {}, so the custody server could invent deposits, and a mirror \
-         forwards no writes: add an observer rule (docs/operate/observers.md)",
+         forwards no writes: add them to `[observers]` (docs/operate/observers.md)",
         names.join(", ")
     );
-    Ok(Some("no network with real funds lacks an observer rule".to_owned()))
+    Ok(Some("every network with real funds requires an observer".to_owned()))
 }

@@ -17,7 +17,7 @@ use crate::reasons;
 
 /// How often the scans' age is checked.
 const INTERVAL: Duration = Duration::from_secs(20);
-/// How long networks may be overdue before the alert opens, so that neither a new observer rule nor
+/// How long networks may be overdue before the alert opens, so that neither a new requirement nor
 /// a mirror that is catching up raises one.
 const ALERT_DELAY: Duration = Duration::from_mins(10);
 
@@ -89,10 +89,7 @@ mod tests {
         gate::{GATE, gate_key},
         ledger::active_policy,
         names::{ANN, CAT, CLIENT, INITIATOR, address},
-        observers::{
-            FIRST, OBSERVER_RULE, SECOND, THIRD, observer_rule, record_scans, scan_up_to,
-            service_account, sign_scans,
-        },
+        observers::{FIRST, SECOND, THIRD, record_scans, scan_up_to, service_account, sign_scans},
     };
     use uuid::Uuid;
 
@@ -192,11 +189,7 @@ mod tests {
         bus.funded_wallet(LITECOIN, &[]).await;
         let account = service_account(FIRST, &[Role::Observer], bus.now());
         bus.propose_and_approve(UserChange::EnrollServiceAccount(account).into()).await;
-        bus.change_policy(|policy| {
-            policy.rules.push(observer_rule(OBSERVER_RULE, 1));
-            policy.rules.sort_by(|left, right| left.id.cmp(&right.id));
-        })
-        .await;
+        bus.change_policy(|policy| policy.observers = [(LITECOIN, 1)].into()).await;
         let (scans, now) = ([(LITECOIN, scan_up_to(7, &[]))].into(), bus.now());
         let withheld = bus.read(|state| sign_scans(state, FIRST, now, scans));
         let job = StoppedScans { bus: bus.clone() };

@@ -24,12 +24,11 @@ use strongroom_domain::{
     governance::{Enrollment, Role, ServiceAccount, User, UserChange},
     key::{CeremonyPlan, Protocol, Proven},
     policy::{
-        Allowlist, Approvals, Cleared, Delay, Destination, GasStation, LimitPer, Policy,
-        PolicyRule, Requirement, RuleEffect, Scope, Threshold, Velocity, VelocityLimit,
+        Allowlist, Approvals, Delay, Destination, GasStation, LimitPer, Policy, PolicyRule,
+        Requirement, RuleEffect, Scope, Threshold, Velocity, VelocityLimit,
     },
     proposal::Subject,
     protocol::{SessionPurpose, SignerResponse},
-    screening::ScreeningCheck,
     wallet::{AddressDerived, Tier},
 };
 use strongroom_domain_testkit::{
@@ -348,8 +347,7 @@ impl Actors {
         }
         // The observers are enrolled after the wallets are funded.
         if version > 1 {
-            let observed = Cleared { check: ScreeningCheck::Observers(2), max_age_s: 86_400 };
-            policy.rules.push(rule("observed", observed));
+            policy.observers = policy.confirmations.keys().map(|network| (*network, 2)).collect();
         }
         if self.has(Safeguard::LightningNode) {
             policy.confirmations.insert(LIGHTNING, 1);

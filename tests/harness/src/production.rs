@@ -139,7 +139,9 @@ fn enact_policy(staff: &Staff, token: Asset) {
     let kyt = json!({ "cleared": { "check": "service:kyt", "max_age_s": 86_400 } });
     rules.push(json!({ "id": "kyt", "effect": kyt }));
     let litecoin = Network::LITECOIN_REGTEST.name();
-    policy["confirmations"].as_object_mut().expect("an object").remove(litecoin);
+    for setting in ["confirmations", "observers"] {
+        policy[setting].as_object_mut().expect("an object").remove(litecoin);
+    }
     let earlier = policy["rules"].as_array().expect("a list").iter().map(Value::to_string);
     for rule in earlier.filter(|rule| !rule.contains(litecoin)) {
         rules.push(rule.replace("\"approvers\"", "\"auto-approvers\"").parse().expect("JSON"));

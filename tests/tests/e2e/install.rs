@@ -217,7 +217,7 @@ impl Installation {
         let addition = self.localize("server", &blocks("toml").concat());
         let addition = addition.replace(PAGE_TOKEN, &self.token).replace("0x…", BROKER);
         let policy = server.read("etc/policy.toml") + &addition;
-        assert!(policy.contains("observers:1"), "{policy}");
+        assert!(policy.contains("[observers]\nethereum-dev = 1"), "{policy}");
         server.write("etc/policy.toml", &policy);
         server.run(init);
         assert_eq!(server.read("etc/policy.toml"), policy, "a second run keeps what users wrote");

@@ -26,12 +26,9 @@ use strongroom_commands_testkit::{
 };
 use strongroom_domain::governance::Role;
 use strongroom_domain::key::Protocol;
-use strongroom_domain::policy::Cleared;
 use strongroom_domain::price::{Quote, Quoted};
 use strongroom_domain::reconciliation::Gap;
-use strongroom_domain::screening::ScreeningCheck;
 use strongroom_domain::{Amount, Bytes, Network, State, UserId, approval_message};
-use strongroom_domain_testkit::genesis::rule;
 use strongroom_domain_testkit::institution::price_key;
 use strongroom_domain_testkit::names::{INITIATOR, label, sign};
 use strongroom_eventlog::Position;
@@ -540,11 +537,7 @@ fn a_balance_deposit_without_attestations_is_renewed() {
         let log = FaultyLog::new(&Arc::default());
         let bus = Bus::open(Arc::new(log.clone()), clock).await.unwrap();
         let mut policy = withdrawal_policy(&[ETHEREUM]);
-        policy.rules.push(rule(
-            "observed",
-            Cleared { check: ScreeningCheck::Observers(1), max_age_s: 86_400 },
-        ));
-        policy.rules.sort_by(|left, right| left.id.cmp(&right.id));
+        policy.observers.insert(ETHEREUM, 1);
         bus.initialize_with(simulated_signers(), policy).await;
         bus.funded_wallet(ETHEREUM, &[]).await;
         let reads = Arc::new(AtomicU64::new(0));

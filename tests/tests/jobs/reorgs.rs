@@ -20,16 +20,13 @@ use strongroom_domain::deposit::{BlockRef, DepositSeen};
 use strongroom_domain::governance::{Role, UserChange};
 use strongroom_domain::{Amount, Command, DepositId};
 use strongroom_domain_testkit::commands::txid;
-use strongroom_domain_testkit::observers::{
-    FIRST, OBSERVER_RULE, observer_rule, service_account, sign_facts, unsigned,
-};
+use strongroom_domain_testkit::observers::{FIRST, service_account, sign_facts, unsigned};
 
 pub(crate) async fn require_observer(bus: &Bus) {
     let account = service_account(FIRST, &[Role::Observer], bus.now());
     bus.propose_and_approve(UserChange::EnrollServiceAccount(account).into()).await;
     bus.change_policy(|policy| {
-        policy.rules.push(observer_rule(OBSERVER_RULE, 1));
-        policy.rules.sort_by(|left, right| left.id.cmp(&right.id));
+        policy.observers = policy.confirmations.keys().map(|network| (*network, 1)).collect();
     })
     .await;
 }

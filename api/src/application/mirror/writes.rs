@@ -20,7 +20,6 @@ use strongroom_domain::{
     State, TransferId, WalletId,
     account::AccountKind,
     has_one_address,
-    policy::unobserved_networks,
     proposal::{RaiseMaxFee, Subject},
     transfer::Transfer,
     wallet::{Tier, Wallet},
@@ -178,7 +177,7 @@ impl Application {
     /// happened.
     fn require_observers(&self) -> Result<(), Refusal> {
         let unobserved = self.bus().read(|state| {
-            let mut networks = unobserved_networks(&state.governance.in_force().ok()?.policy);
+            let mut networks = state.governance.in_force().ok()?.policy.unobserved_networks();
             networks.find(|network| network.may_have_real_funds())
         });
         unobserved.map_or(Ok(()), |network| {

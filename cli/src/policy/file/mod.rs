@@ -40,6 +40,8 @@ struct PolicyText {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     finalized_after: BTreeMap<Network, u32>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    observers: BTreeMap<Network, u8>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     tokens: BTreeMap<Asset, TokenText>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     gas_station: BTreeMap<Network, GasStationText>,
@@ -220,6 +222,7 @@ pub fn read(text: &str, version: u32) -> Result<Policy> {
         book_transfers: book_transfers.collect::<Result<_>>()?,
         confirmations: file.confirmations,
         finalized_after: file.finalized_after,
+        observers: file.observers,
         tokens: Tokens(tokens.collect::<Result<_>>()?),
         gas_station: gas_station.collect::<Result<_>>()?,
         proposal_lifetime_s: file.proposals_stay_open.0,
@@ -297,6 +300,7 @@ pub fn write(policy: &Policy) -> Result<String> {
         book_transfers: policy.book_transfers.iter().map(ToString::to_string).collect(),
         confirmations: policy.confirmations.clone(),
         finalized_after: policy.finalized_after.clone(),
+        observers: policy.observers.clone(),
         tokens: policy.tokens.0.iter().map(token).collect(),
         gas_station: policy.gas_station.iter().map(gas_station).collect(),
         prices: policy.prices.as_ref().map(|source| PricesText {

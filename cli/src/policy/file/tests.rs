@@ -126,29 +126,13 @@ fn an_example_can_call_a_function() {
     }
 }
 
-/// A policy file with only a rule for observers.
-const OBSERVED: &str = "schema = 1\nproposals_stay_open = \"24h\"\n\
-                        [[rule]]\nid = \"observed\"\ncleared = { check = \"observers:2\" }\n";
-
 #[test]
-fn a_rule_for_observers_needs_no_max_age() {
-    let policy = read(OBSERVED, 1).unwrap();
-    let text = write(&policy).unwrap();
-    assert!(text.contains("observers:2") && !text.contains("max_age"), "{text}");
-    assert_eq!(read(&text, 1).unwrap(), policy);
-}
-
-/// A rule that requires attestations by observers must cover whole wallets. A compromised server
-/// could evade a narrower one by inventing a client, and a deposit has no destination.
-#[test]
-fn a_rule_for_observers_names_no_clients_or_destinations() {
-    let clients = "clients = [\"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f\"]";
-    for scope in [clients, "destinations = [\"exchange\"]"] {
-        let exchange = "[[destination]]\nlabel = \"exchange\"\nnetwork = \"ethereum-dev\"\n\
-                        address = \"0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359\"";
-        let error = read(&format!("{OBSERVED}{scope}\n{exchange}\n"), 1).unwrap_err();
-        assert!(error.to_string().contains("must apply to whole wallets"), "{error}");
-    }
+fn the_numbers_of_observers_are_written_and_read_back() {
+    let text = "schema = 1\nproposals_stay_open = \"24h\"\n\
+                confirmations = { bitcoin = 6 }\nobservers = { bitcoin = 2 }\n";
+    let policy = read(text, 1).unwrap();
+    assert_eq!(policy.observers("bitcoin".parse().unwrap()), 2);
+    assert_eq!(read(&write(&policy).unwrap(), 1).unwrap(), policy);
 }
 
 #[test]

@@ -84,7 +84,10 @@ impl PolicyPart {
     /// Returns the part as JSON, or null if the policy lacks it.
     pub(super) fn read(&self, policy: &Policy) -> Value {
         match self {
-            Self::Network(network) => json!(policy.confirmations.get(network)),
+            Self::Network(network) => {
+                let blocks = policy.confirmations.get(network);
+                json!(blocks.map(|blocks| (blocks, policy.observers.get(network))))
+            }
             Self::GasStation(network) => json!(policy.gas_station.get(network)),
             Self::Token(asset) => json!(policy.tokens.0.get(asset)),
             Self::Destination(network, address) => {
@@ -106,9 +109,11 @@ impl PolicyPart {
             list.splice(range, item);
         }
         let written = match self {
-            Self::Network(network) => {
-                from_value(content).map(|new| set(&mut policy.confirmations, *network, new))
-            }
+            Self::Network(network) => from_value(content).map(|new: Option<(u32, Option<u8>)>| {
+                let (blocks, observers) = new.unzip();
+                set(&mut policy.confirmations, *network, blocks);
+                set(&mut policy.observers, *network, observers.flatten());
+            }),
             Self::GasStation(network) => {
                 from_value(content).map(|new| set(&mut policy.gas_station, *network, new))
             }
@@ -195,6 +200,7 @@ impl<'a> Draft<'a> {
         }
         let (old, new) = (self.in_force, &self.policy);
         let networks = differing(old.confirmations.iter(), new.confirmations.iter());
+        let observed = differing(old.observers.iter(), new.observers.iter());
         let destinations = differing(old.destinations.iter(), new.destinations.iter());
         let stations = old.gas_station.keys().chain(new.gas_station.keys());
         let stations = stations.filter(|own| old.gas_station.get(own) != new.gas_station.get(own));
@@ -206,6 +212,7 @@ impl<'a> Draft<'a> {
             |own: &Destination| PolicyPart::Destination(own.network, own.address.clone());
         let mut parts: BTreeSet<_> = destinations.into_iter().map(destination).collect();
         parts.extend(networks.into_iter().map(|(network, _)| PolicyPart::Network(*network)));
+        parts.extend(observed.into_iter().map(|(network, _)| PolicyPart::Network(*network)));
         parts.extend(stations.copied().map(PolicyPart::GasStation));
         parts.extend(tokens.copied().map(PolicyPart::Token));
         parts.extend(rules.cloned().map(PolicyPart::Rule));
@@ -238,6 +245,19 @@ mod tests {
         ] {
             let draft = Draft::decode(&in_force, &text).unwrap();
             assert_eq!((draft.policy.rules, draft.conflicts.len()), (expected.rules, conflicts));
+        }
+    }
+
+    #[test]
+    fn a_draft_keeps_a_change_of_only_the_observers() {
+        let mut base = delays(1, 1);
+        base.confirmations.insert(Network::BITCOIN, 6);
+        base.observers.insert(Network::BITCOIN, 2);
+        for observers in [BTreeMap::new(), [(Network::BITCOIN, 3)].into()] {
+            let mut draft = Draft::decode(&base, "").unwrap();
+            draft.update(Policy { observers, ..draft.policy.clone() }).unwrap();
+            assert_eq!(draft.changed_parts(), [PolicyPart::Network(Network::BITCOIN)].into());
+            assert_eq!(Draft::decode(&base, &draft.encode()).unwrap().policy, draft.policy);
         }
     }
 

@@ -221,7 +221,12 @@ pub(super) fn network_fields(
             network_name(network),
             network.default_confirmations()
         );
-        return vec![values.text_field(names::CONFIRMATIONS, "Confirmations", &hint)];
+        let mut fields = vec![values.text_field(names::CONFIRMATIONS, "Confirmations", &hint)];
+        if !network.has_own_node() {
+            let hint = "With 0, a compromised server can fabricate deposits.";
+            fields.push(values.text_field(names::OBSERVERS, "Required observers", hint));
+        }
+        return fields;
     }
     let others = Network::ALL.into_iter().filter(|own| !policy.confirmations.contains_key(own));
     vec![
@@ -236,8 +241,21 @@ pub(super) fn network_fields(
             "Confirmations",
             "Leave empty for the network’s default.",
         ),
+        values.text_field(
+            names::OBSERVERS,
+            "Required observers",
+            "Leave empty for as many as the strictest network requires, if observers can see this one.",
+        ),
         note("Before you create a wallet, an administrator must connect a node to the server."),
     ]
+}
+
+/// Returns the values of an admitted network's form.
+pub(super) fn network_values(policy: &Policy, network: Network) -> Option<FormValues> {
+    let mut values = FormValues::default();
+    values.push(names::CONFIRMATIONS, policy.confirmations.get(&network)?);
+    values.push(names::OBSERVERS, policy.observers(network));
+    Some(values)
 }
 
 pub(super) fn save_network(
@@ -258,7 +276,17 @@ pub(super) fn save_network(
         "" => network.default_confirmations(),
         _ => values.parse_number(names::CONFIRMATIONS, "Confirmations")?,
     };
+    let observers = match values.get(names::OBSERVERS) {
+        "" if edited.is_some() || network.has_own_node() => policy.observers(network),
+        "" => policy.observers.values().copied().max().unwrap_or(0),
+        _ => values.parse_number(names::OBSERVERS, "Required observers")?,
+    };
     policy.confirmations.insert(network, blocks);
+    if observers == 0 {
+        policy.observers.remove(&network);
+    } else {
+        policy.observers.insert(network, observers);
+    }
     Ok(())
 }
 
@@ -292,6 +320,24 @@ mod tests {
         for (rules, is_payable) in [("", true), ("like:clients", true), ("none", false)] {
             let policy = add(ADDRESS, rules).unwrap();
             assert_eq!(obstacle(&policy, &policy.destinations[1]).is_none(), is_payable, "{rules}");
+        }
+    }
+
+    #[test]
+    fn a_new_network_requires_as_many_observers_as_the_others_by_default() {
+        for (network, entered, expected) in [
+            (Network::SOLANA, "", Some(2)),
+            (Network::SOLANA, "1", Some(1)),
+            (Network::SOLANA, "0", None),
+            (Network::LIGHTNING, "", None),
+        ] {
+            let mut policy = policy(&json!([]));
+            policy.observers.insert(Network::BITCOIN, 2);
+            let mut values = FormValues::default();
+            values.push(names::NETWORK, network);
+            values.push(names::OBSERVERS, entered);
+            save_network(&values, &mut policy, None).unwrap();
+            assert_eq!(policy.observers.get(&network).copied(), expected, "{network}: {entered}");
         }
     }
 

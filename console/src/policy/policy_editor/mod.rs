@@ -194,12 +194,9 @@ fn current_values(part: &PolicyPart, policy: &Policy) -> Result<(FormKind, FormV
         PolicyPart::Token(asset) => {
             policy.tokens.0.get(asset).map(|token| (FormKind::Token, entries::token_values(token)))
         }
-        PolicyPart::Network(network) => policy.confirmations.get(network).map(|blocks| {
-            (
-                FormKind::Network,
-                FormValues(vec![(names::CONFIRMATIONS.to_owned(), blocks.to_string())]),
-            )
-        }),
+        PolicyPart::Network(network) => {
+            entries::network_values(policy, *network).map(|values| (FormKind::Network, values))
+        }
         PolicyPart::GasStation(network) => {
             Some((FormKind::GasStation(*network), gas_station::values(policy, *network)?))
         }

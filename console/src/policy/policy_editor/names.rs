@@ -33,6 +33,7 @@ pub(super) const MIN_SWEEP: &str = "min_sweep";
 pub(super) const NAME: &str = "name";
 pub(super) const NETWORK: &str = "network";
 pub(super) const NETWORKS: &str = "networks";
+pub(super) const OBSERVERS: &str = "observers";
 pub(super) const OVER: &str = "over";
 pub(super) const PER: &str = "per";
 pub(super) const PER_DAY: &str = "per_day";

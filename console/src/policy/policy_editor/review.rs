@@ -2,8 +2,8 @@
 
 use strongroom_domain::{
     Reason, State,
-    governance::{ActiveGovernance, Role},
-    policy::{EffectKind, LintFinding, LintedWallet, Policy, lint, lint_observers, lint_wallets},
+    governance::ActiveGovernance,
+    policy::{EffectKind, LintFinding, LintedWallet, Policy, lint, lint_wallets},
 };
 
 use super::{
@@ -66,7 +66,14 @@ pub(super) fn title(policy: &Policy, part: &PolicyPart) -> String {
 fn describe(context: &PageContext, policy: &Policy, part: &PolicyPart) -> Option<String> {
     Some(match part {
         PolicyPart::Network(network) => {
-            format!("Confirmed after {} blocks", policy.confirmations.get(network)?)
+            let observers = match policy.observers(*network) {
+                _ if network.has_own_node() => "its gate".to_owned(),
+                0 => "no observer".to_owned(),
+                1 => "1 observer".to_owned(),
+                count => format!("{count} observers"),
+            };
+            let blocks = policy.confirmations.get(network)?;
+            format!("Confirmed after {blocks} blocks, attested by {observers}")
         }
         PolicyPart::GasStation(network) => gas_station::describe(context, policy, *network)?,
         PolicyPart::Token(asset) => {
@@ -125,17 +132,8 @@ pub(super) fn warnings(
     changes: &[ChangeLine],
 ) -> (Vec<DraftWarning>, Vec<DraftWarning>) {
     let groups = governance.groups();
-    let accounts = governance.service_accounts.values();
-    let observers = accounts.filter(|account| account.roles.contains(&Role::Observer)).count();
     let wallets = context.state(wallets_in_use);
-    let findings = |policy| {
-        [
-            lint(policy, &groups),
-            lint_observers(policy, Some(observers)),
-            lint_wallets(policy, &wallets),
-        ]
-        .concat()
-    };
+    let findings = |policy| [lint(policy, &groups), lint_wallets(policy, &wallets)].concat();
     let known = findings(draft.in_force);
     let (old, new): (Vec<_>, Vec<_>) =
         findings(&draft.policy).into_iter().partition(|finding| known.contains(finding));

@@ -306,7 +306,6 @@ impl<'a> RuleChoices<'a> {
                     self.policy.compliance.iter().flat_map(|rules| rules.services.keys());
                 let checks = [ScreeningCheck::TravelRule, ScreeningCheck::Ownership].into_iter();
                 let checks = checks.chain(services.cloned().map(ScreeningCheck::Service));
-                let checks = checks.chain((1..=9).map(ScreeningCheck::Observers));
                 let checks =
                     checks.map(|check| Choice::new(&check.to_string(), &check_name(&check)));
                 let check = values.select_field(names::CHECK, "Check", unchosen(checks));

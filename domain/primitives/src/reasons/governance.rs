@@ -1,6 +1,6 @@
 //! Why a governance configuration, a change to it, or a rollback is refused.
 
-use crate::{Digest, LogId, Position, Reason, SignerId, UserId, Role, Label, TimeSpan, Timestamp};
+use crate::{Digest, LogId, Network, Position, Reason, SignerId, UserId, Role, Label, TimeSpan, Timestamp};
 
 crate::define_reasons! {
     log_not_initialized() =
@@ -113,8 +113,8 @@ crate::define_reasons! {
     quorum_needs_initiator(user: UserId) =
         "too few other approvers remain if {user} is the initiator",
         next "Add an approver to the group, or require fewer approvals";
-    too_few_observers_enrolled(rule: &Label, required: u8, enrolled: usize) =
-        "rule {rule} requires more observers ({required}) than would be enrolled ({enrolled})",
+    too_few_observers_enrolled(network: Network, required: u8, enrolled: usize) =
+        "{network} requires more observers ({required}) than would be enrolled ({enrolled})",
         next "Enroll service accounts with the observer role first";
     auto_approval_unlimited(rule: &Label) =
         "auto-approvers alone could satisfy rule {rule}, and no velocity limit covers all of its \

@@ -9,17 +9,11 @@ crate::define_reasons! {
         next "Add a `book_velocity` rule";
     network_unobserved(network: Network) =
         "a compromised server could fabricate deposits on {network}",
-        next "Add a rule with the check `observers:1` for the whole network";
-    small_deposits_unobserved() =
-        "a compromised server could fabricate any number of deposits below the rule's threshold",
-        next "Remove `over`";
+        next "Require an observer for it in `[observers]`";
     threshold_ecdsa_uncapped(wallet: WalletId, asset: Asset) =
         "wallet {wallet} can hold any amount of {asset} under a threshold ECDSA key, whose \
          library is unaudited",
         next "Add a `max_balance` rule that moves the excess to a wallet with another kind of key";
-    no_spare_observer() =
-        "deposits are blocked whenever one observer is unavailable",
-        next "Enroll another observer";
     token_symbol_confusable(asset: Asset, other: Asset, id: &TokenId) =
         "{asset} can be mistaken for {other}",
         next "Compare its full ID, {id}, with the issuer's website";

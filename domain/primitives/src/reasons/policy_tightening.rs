@@ -1,6 +1,6 @@
 //! Why a policy change may be a loosening, which a single security officer can't enact.
 
-use crate::{Asset, Label, Reason};
+use crate::{Asset, Label, Network, Reason};
 
 crate::define_reasons! {
     policy_not_stricter(cause: Reason) =
@@ -36,6 +36,8 @@ crate::define_reasons! {
         "a network was added or removed, or requires fewer confirmations";
     finality_depth_lowered() =
         "a network's transactions would be finalized after fewer blocks";
+    observer_count_lowered(network: Network) =
+        "{network} would require fewer observers";
     screening_automated() =
         "the compliance server could clear transfers that now require manual review";
     compliance_settings_removed() =

@@ -52,6 +52,15 @@ crate::define_reasons! {
     own_node_confirmations_not_one() =
         "`confirmations` and `finalized_after` must be 1 on Lightning, where payments are final \
          immediately";
+    observed_network_not_admitted(network: Network) =
+        "`observers` lists {network}, which the policy doesn't admit",
+        next "Add the network to `confirmations`, or remove it from `observers`";
+    own_node_has_observers(network: Network) =
+        "observers can't see payments on {network}, whose gate signs its events instead",
+        next "Remove the network from `observers`";
+    observer_count_out_of_range(network: Network, max: u8) =
+        "`observers` must be 1 to {max} for {network}",
+        next "To require none, remove the network from `observers`";
     gas_station_limits_invalid() =
         "a gas station's `max_fee` must be greater than zero and at most its `per_day`";
     gas_station_node_unsupported() =
@@ -142,9 +151,6 @@ crate::define_reasons! {
         "`low` must be less than `keep`, and `keep` must be at most `max`";
     colder_wallet_in_scope(wallet: WalletId) =
         "wallet {wallet} can't be its own colder wallet";
-    observer_rule_scope_unsupported() =
-        "an observer rule must apply to whole wallets",
-        next "Remove `clients`, `classes`, `destinations` and `initiators` from it";
     lists_check_in_rule() =
         "sanctions lists apply to every transfer, so a rule can't require the `lists` check",
         next "Name the required lists in `compliance.lists` instead";

@@ -20,8 +20,6 @@ crate::define_reasons! {
     screening_result_for_lists() =
         "the compliance server can't submit a result for sanctions lists, which are checked \
          against the log";
-    screening_result_for_observers() =
-        "a screening result can't replace an observer's attestation";
     screening_result_never_valid() =
         "a screening result must expire after the time at which it was signed";
     ownership_proof_unexpected() =
@@ -44,9 +42,6 @@ crate::define_reasons! {
         "screening can still clear the transfer until {until}";
     manual_screening_of_address() =
         "compliance officers can clear a single transfer or deposit, but not an address";
-    manual_screening_of_observers() =
-        "a screening proposal can't replace observers' attestations",
-        next "Propose `confirm_on_chain` instead";
     sanctions_not_overridable() =
         "the sanctions check of a destination can't be overridden";
     deposit_sources_not_sanctioned() =

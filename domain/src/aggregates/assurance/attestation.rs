@@ -228,7 +228,7 @@ impl Attestations {
     }
 
     /// Returns whether an uncredited deposit has ever been attested in its current block, by
-    /// compliance officers or by as many observers as the policy requires for its wallet.
+    /// compliance officers or by as many observers as the policy then required.
     pub fn was_attested(&self, deposit: DepositId) -> bool {
         self.attested_deposits.contains(&deposit)
     }

@@ -151,12 +151,13 @@ impl ActiveGovernance {
         self.check_auto_approvers(&groups)
     }
 
-    /// Returns how many more observers must be enrolled before every policy rule can be met.
+    /// Returns how many more observers must be enrolled before every network has as many as the
+    /// policy requires.
     ///
-    /// Only the initial policy can cause a deficit, because service accounts are enrolled after
-    /// genesis. Until then, whatever those rules cover is blocked.
+    /// Only the initial policy can cause a deficit. Until it is made up, the deposits and outcomes
+    /// on those networks wait.
     pub fn observers_to_enroll(&self) -> usize {
-        let required = self.policy.observer_rules().map(|(_, count)| usize::from(count)).max();
+        let required = self.policy.observers.values().copied().map(usize::from).max();
         required.unwrap_or_default().saturating_sub(self.observers().count())
     }
 
@@ -165,12 +166,13 @@ impl ActiveGovernance {
     pub(super) fn check_observers(&self, previous: &Self) -> Result<(), Refusal> {
         let enrolled = self.observers().count();
         let allowed = enrolled.saturating_add(previous.observers_to_enroll());
-        let mut rules = self.policy.observer_rules();
-        let Some((rule, count)) = rules.find(|(_, count)| usize::from(*count) > allowed) else {
+        let mut counts = self.policy.observers.iter();
+        let Some((network, count)) = counts.find(|(_, count)| usize::from(**count) > allowed)
+        else {
             return Ok(());
         };
         ErrorCode::QuorumUnmeetable
-            .refuse(reasons::too_few_observers_enrolled(&rule.id, count, enrolled))
+            .refuse(reasons::too_few_observers_enrolled(*network, *count, enrolled))
     }
 
     /// Refuses a rule that auto-approvers alone could satisfy, unless a velocity limit bounds how

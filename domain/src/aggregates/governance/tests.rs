@@ -29,6 +29,7 @@ fn policy(version: u32) -> Policy {
         rules: Vec::new(),
         confirmations: BTreeMap::new(),
         finalized_after: [].into(),
+        observers: [].into(),
         tokens: Tokens::default(),
         gas_station: [].into(),
         proposal_lifetime_s: 60,

@@ -23,16 +23,14 @@ mod rules;
 mod tests;
 mod tighten;
 
-pub use check::{MAX_PRICE_S, MAX_RULES, MAX_WAIT_S, MIN_EPOCH_S};
+pub use check::{MAX_OBSERVERS, MAX_PRICE_S, MAX_RULES, MAX_WAIT_S, MIN_EPOCH_S};
 pub use compliance::{
     ClientRules, ComplianceRules, KeepYears, ListRules, ScreeningOutcome, TravelRules,
 };
 pub use decision::{PolicyDecision, RuleVerdict, Valuation};
 pub use input::{AllowlistDates, PolicyContext, PolicyInput};
 pub(crate) use lint::covers;
-pub use lint::{
-    FindingKind, LintFinding, LintedWallet, lint, lint_observers, lint_wallets, unobserved_networks,
-};
+pub use lint::{FindingKind, LintFinding, LintedWallet, lint, lint_wallets};
 pub use offline_sessions::OfflineSessionLimits;
 pub use quantity::{QuantityError, decimal_places, parse_amount};
 pub use quorums::{Groups, Quorum, Quorums, Requirement};
@@ -84,6 +82,10 @@ pub struct Policy {
     /// Per-network overrides of the finality depth, in blocks. See [`Policy::finalized_after`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub finalized_after: BTreeMap<Network, u32>,
+    /// How many observers must attest the server's claims about each network. See
+    /// [`Policy::observers`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub observers: BTreeMap<Network, u8>,
     /// The admitted tokens. One that the ledger uses is never removed, because log entries refer to it.
     #[serde(default, skip_serializing_if = "Tokens::is_empty")]
     pub tokens: Tokens,
@@ -168,6 +170,21 @@ impl Policy {
         // A payment through our own Lightning node is final immediately.
         let usual = if network.has_own_node() { 1 } else { DEFAULT_FINALIZED_AFTER };
         configured.unwrap_or(usual).max(confirmations.unwrap_or_default())
+    }
+
+    /// Returns how many observers must attest each deposit, outcome, reorg and reserve on a
+    /// network. An observer is an independent service with its own nodes.
+    ///
+    /// At 0, signers rely on the server's account of the chain. It is always 0 on Lightning, whose
+    /// gate signs its events instead.
+    pub fn observers(&self, network: Network) -> u8 {
+        self.observers.get(&network).copied().unwrap_or(0)
+    }
+
+    /// Returns the admitted networks that have a public chain, but require no observer.
+    pub fn unobserved_networks(&self) -> impl Iterator<Item = Network> {
+        let admitted = self.confirmations.keys().copied();
+        admitted.filter(|network| network.has_public_chain() && self.observers(*network) == 0)
     }
 
     /// Returns the institution's own node on a network.

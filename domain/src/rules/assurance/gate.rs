@@ -1,6 +1,6 @@
 //! Rules for the events of a *gate*, the service in front of the institution's Lightning node.
 //!
-//! The gate is its network's only observer, and needs no observer rule. The policy names its key
+//! The gate is its network's only observer, so the policy sets no number. The policy names its key
 //! for that network alone. Its recorded events are the evidence for every payment and outcome there,
 //! and none of them is ever reverted.
 //!

@@ -19,11 +19,10 @@ use crate::{
         },
         governance::{ServiceAccount, ServiceAccountSignature},
         ledger::deposit::{Deposit, DepositSeen},
-        transfers::transfer::{Attempts, Transfer, TransferRequest},
+        transfers::transfer::{Attempts, Transfer},
     },
     rules::{
         DecisionResult, Events, approval_message,
-        compliance::screening::arrived_deposit,
         ledger::deposits,
         transfers::{prices::check_time, subsidy::has_cancellations},
     },
@@ -180,28 +179,9 @@ fn unpaid_attempts(state: &State, fact: AttestedFact) -> Option<&Attempts> {
 
 /// Returns how many observers the policy requires for a fact. `None` if nothing depends on the fact.
 pub(in crate::rules) fn required(state: &State, fact: AttestedFact) -> Option<u8> {
-    let policy = state.policy().ok()?;
-    let for_wallet = |wallet: WalletId, asset: Asset| {
-        let active_wallet = state.active_wallet(wallet).ok()?;
-        Some(policy.observers_of_wallet(wallet, active_wallet, asset))
-    };
-    // Misreporting an internal transfer's outcome leaves a surplus in one of its two wallets, which
-    // would become a balance deposit. So the stricter wallet's requirement applies, and likewise
-    // the requirement for the asset that pays the fee.
-    let for_transfer = |request: &TransferRequest| {
-        let intent = &request.intent;
-        let receiver = request.kind.receiver();
-        let wallets = receiver.into_iter().chain([intent.wallet]);
-        let for_fee = for_wallet(intent.wallet, intent.network().native_asset());
-        // Granting or revoking a token allowance moves no tokens, but determines when they count as
-        // a surplus, so the token's requirement applies too.
-        let allowed = policy.tokens.on(intent.network()).filter(|(_, token)| {
-            request.allows().is_some() && *token.id.contract() == intent.destination
-        });
-        let for_allowed = allowed.filter_map(|(asset, _)| for_wallet(intent.wallet, asset));
-        let for_amount = wallets.filter_map(|wallet| for_wallet(wallet, intent.asset));
-        for_amount.chain(for_fee).chain(for_allowed).max()
-    };
+    let for_wallet = |wallet: WalletId| Some(state.required_observers(state.network_of(wallet)?));
+    let for_transfer =
+        |attempts: &Attempts| state.required_observers(attempts.request.intent.network());
     match fact {
         // A batch's transactions are attested once for the batch, not for each member.
         AttestedFact::Unpaid { transfer: id, .. }
@@ -213,8 +193,7 @@ pub(in crate::rules) fn required(state: &State, fact: AttestedFact) -> Option<u8
         }
         AttestedFact::Deposit(id) => {
             let seen = state.deposits.get(&id).filter(|deposit| deposit.is_waiting())?.seen()?;
-            let observers = policy.observers_of_deposit(&arrived_deposit(state, seen).ok()?);
-            Some(observers.max(is_own_node_surplus(state, seen).into()))
+            Some(for_wallet(seen.wallet)?.max(is_own_node_surplus(state, seen).into()))
         }
         AttestedFact::DepositOrphaned(id) => {
             let deposit = state.deposit(id);
@@ -224,32 +203,28 @@ pub(in crate::rules) fn required(state: &State, fact: AttestedFact) -> Option<u8
             let is_asserted = matches!(deposit, Deposit::Credited(_))
                 || (state.reconciliation.attestations.was_attested(id)
                     && !seen.origin.is_balance());
-            // A rule's scope doesn't apply. Scans vouch for every credited deposit on the network,
-            // and one that is reverted after that can't be reported once its block is pruned.
-            let network = state.network_of(seen.wallet)?;
-            is_asserted.then(|| state.required_scans(network))
+            for_wallet(seen.wallet).filter(|_| is_asserted)
         }
-        AttestedFact::Outcome(id) => for_transfer(&state.transfer(id).attempts()?.request),
+        AttestedFact::Outcome(id) => state.transfer(id).attempts().map(for_transfer),
         AttestedFact::PaymentOrphaned(id) => {
             let Transfer::Confirmed(payment) = state.transfers.get(&id)? else { return None };
-            for_transfer(&payment.attempts.request)
+            Some(for_transfer(&payment.attempts))
         }
         AttestedFact::Unpaid { transfer, .. } => {
-            let request = &unpaid_attempts(state, fact)?.request;
+            let attempts = unpaid_attempts(state, fact)?;
             // On Tron, a transfer's attempts don't conflict, so real funds always need an observer.
             // Otherwise the server could conceal a payment and have it signed again after every
             // expiry.
-            let network = request.intent.network();
+            let network = attempts.request.intent.network();
             let can_pay_twice =
                 network.funds() == FundsModel::AccountWithExpiry && network.may_have_real_funds();
             // Compliance officers must confirm this one, which they can only if it needs observers.
             let is_inherited = state.reconciliation.gates.is_inherited(transfer);
-            Some(for_transfer(request)?.max((can_pay_twice || is_inherited).into()))
+            Some(for_transfer(attempts).max((can_pay_twice || is_inherited).into()))
         }
         AttestedFact::Reserve { epoch, wallet } => {
             let reserve = state.reserves.current(epoch).ok()?.wallets.get(&wallet)?;
-            let highest = reserve.assets.iter().filter_map(|held| for_wallet(wallet, held.asset));
-            highest.max().filter(|_| !reserve.is_proven())
+            for_wallet(wallet).filter(|_| !reserve.assets.is_empty() && !reserve.is_proven())
         }
     }
 }

@@ -103,9 +103,6 @@ pub(in crate::rules) fn record_result(
     if result.check == ScreeningCheck::Lists {
         return ErrorCode::ScreeningInvalid.refuse(reasons::screening_result_for_lists());
     }
-    if matches!(result.check, ScreeningCheck::Observers(_)) {
-        return ErrorCode::ScreeningInvalid.refuse(reasons::screening_result_for_observers());
-    }
     if *until <= signed.at {
         return ErrorCode::ScreeningInvalid.refuse(reasons::screening_result_never_valid());
     }
@@ -360,7 +357,7 @@ fn deposit_checks(
 }
 
 /// Collects the attributes of a deposit that a policy rule's scope can match.
-pub(in crate::rules) fn arrived_deposit<'a>(
+fn arrived_deposit<'a>(
     state: &'a State,
     seen: &'a DepositSeen,
 ) -> Result<ArrivedDeposit<'a>, Refusal> {
@@ -540,7 +537,6 @@ pub(crate) fn check_proposed(
     check_open(state, about)?;
     let reason = match (about, check) {
         (ScreeningSubject::Address { .. }, _) => reasons::manual_screening_of_address(),
-        (_, ScreeningCheck::Observers(_)) => reasons::manual_screening_of_observers(),
         (ScreeningSubject::Transfer(_), ScreeningCheck::Lists) => {
             reasons::sanctions_not_overridable()
         }

@@ -64,7 +64,7 @@ impl ExtendWallet {
                 .map(|rule| phrase!("  rule {}: {}", rule.id, describe_rule(&policy.tokens, rule)));
             Message::default().lines(lines).lines(rules.is_empty().then_some("  none"))
         });
-        let observers = match policy.observers_of_network(self.network) {
+        let observers = match policy.observers(self.network) {
             0 => phrase!("NONE are required for every deposit on the network"),
             count => phrase!("{} must attest every deposit on the network", count),
         };

@@ -84,7 +84,6 @@ fn string_enums() -> Vec<TypeSpellings> {
             ScreeningCheck::TravelRule,
             ScreeningCheck::Ownership,
             ScreeningCheck::Lists,
-            ScreeningCheck::Observers(1),
         ]),
         TypeSpellings::from_values(&[
             LabelTarget::Wallet(WalletId(id)),

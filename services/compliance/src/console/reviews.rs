@@ -110,9 +110,7 @@ pub(super) fn check_name(check: &ScreeningCheck) -> String {
     match check {
         ScreeningCheck::Lists => "Sanctions lists".to_owned(),
         ScreeningCheck::Service(service) => format!("Screening: {service}"),
-        ScreeningCheck::TravelRule | ScreeningCheck::Ownership | ScreeningCheck::Observers(_) => {
-            words(&check.to_string())
-        }
+        ScreeningCheck::TravelRule | ScreeningCheck::Ownership => words(&check.to_string()),
     }
 }
 

@@ -32,7 +32,7 @@ const POLLS_PER_LOOK: u32 = 5;
 
 #[derive(Default)]
 pub(super) struct TransferScratch {
-    /// The payment that the log has booked. It is kept here because, if no rule requires observers,
+    /// The payment that the log has booked. It is kept here because, if no observer is required,
     /// the server can finalize it at once, which prunes its transaction from the state.
     payment: Option<MinedTransaction>,
     is_payment_on_chain: bool,

@@ -14,7 +14,7 @@ use strongroom_domain::{
     approval_key::ApprovalKey,
     freeze::HaltKeys,
     governance::{Role, User},
-    policy::{FindingKind, lint, lint_observers, lint_wallets},
+    policy::{FindingKind, lint, lint_wallets},
     reason::ReasonRenderer,
 };
 use strongroom_expiry::service_accounts;
@@ -59,10 +59,7 @@ fn reconciliation(config: &Config) -> Result<String> {
 fn policy(directory: &LogDirectory) -> Result<String> {
     let governance = directory.governance.in_force()?;
     let to_enroll = governance.observers_to_enroll();
-    // With too few observers, a warning about their lack of redundancy would only be noise.
-    let enrolled = (to_enroll == 0).then(|| governance.observers().count());
-    let mut findings = lint_observers(&governance.policy, enrolled);
-    findings.extend(lint_wallets(&governance.policy, &directory.wallets_in_use));
+    let mut findings = lint_wallets(&governance.policy, &directory.wallets_in_use);
     findings.extend(lint(&governance.policy, &governance.groups()));
     let renderer = ReasonRenderer::default()
         .with_tokens(&governance.policy.tokens)
@@ -74,10 +71,13 @@ fn policy(directory: &LogDirectory) -> Result<String> {
         let more = warnings.split_off(MAX_POLICY_WARNINGS).len();
         warnings.push(format!("and {more} more, which `strongroom policy lint` lists"));
     }
+    let required = governance.policy.observers.values().copied().map(usize::from).max();
     if to_enroll > 0 {
         warnings.push(format!(
             "deposits wait for observers: enroll {to_enroll} more (docs/operate/observers.md)"
         ));
+    } else if required == Some(governance.observers().count()) {
+        warnings.push("deposits wait whenever one observer is unavailable: enroll another".into());
     }
     unless_warnings(&warnings, "every public network requires an observer")
 }

@@ -82,7 +82,7 @@ fn setup_names_a_discrepancy_owner_and_requires_an_observer() {
     let reconciliation = Config::read(config.as_ref()).unwrap().reconciliation;
     assert_eq!(reconciliation.owner, Some(user("ada")));
     let policy = fs::read_to_string(path("new/policy.toml")).unwrap();
-    assert!(policy.contains("networks = [\"ethereum\"]\ncleared = { check = \"observers:1\" }"));
+    assert!(policy.contains("[observers]\nethereum = 1\n"));
 }
 
 #[tokio::test]

@@ -18,14 +18,9 @@ use strongroom_domain::{
     deposit::{BlockRef, DepositSeen},
     fact_content,
     governance::{Role, ServiceAccount, ServiceAccountSignature, UserChange},
-    policy::Cleared,
     scan::SignedScans,
-    screening::ScreeningCheck,
 };
-use strongroom_domain_testkit::{
-    genesis::rule,
-    observers::{scan_up_to, unsigned},
-};
+use strongroom_domain_testkit::observers::{scan_up_to, unsigned};
 use strongroom_follower::AskError;
 use strongroom_observer::ObserverConfig;
 use strongroom_service::clock;
@@ -70,8 +65,7 @@ fn home_with_observer() -> ServerHome {
 }
 
 async fn require_observer(bus: &Bus) {
-    let observed = Cleared { check: ScreeningCheck::Observers(1), max_age_s: 86_400 };
-    bus.change_policy(|policy| policy.rules.push(rule("observed", observed))).await;
+    bus.change_policy(|policy| policy.observers = [(Network::LITECOIN_REGTEST, 1)].into()).await;
 }
 
 /// Records a deposit that has its confirmations, and whose source addresses are unknown.

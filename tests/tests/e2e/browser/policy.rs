@@ -156,7 +156,7 @@ fn pay_the_address(strongroom: &Deployment, browser: &Browser) {
 
 fn saving_a_rule_unchanged_changes_nothing(strongroom: &Deployment, browser: &Browser) {
     let tiers = "eth-approvals";
-    for rule in ["sundays", "independent-observer", tiers] {
+    for rule in ["sundays", "kyt-screening", tiers] {
         browser.goto(&strongroom.server.page("/policy"));
         browser.click_on(&format!("Edit {rule}"));
         browser.await_text("#editor", "Edit rule");

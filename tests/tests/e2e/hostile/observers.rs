@@ -15,7 +15,7 @@ use strongroom_domain::{
     deposit::{BlockRef, DepositSeen, HeldOutcome},
     governance::UserChange,
     key::Protocol,
-    policy::{Destination, MaxFee, Scope},
+    policy::{Destination, MaxFee},
     proposal::{HoldDeposit, ProveReserves, Subject},
     reasons,
     reconciliation::ReconciliationEvent,
@@ -28,7 +28,7 @@ use strongroom_domain_testkit::{
     genesis::rule,
     institution::balance_deposit,
     names::{COM, INITIATOR, clock, label},
-    observers::{FIRST, OBSERVER_RULE, SECOND, THIRD},
+    observers::{FIRST, SECOND, THIRD},
 };
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet,
@@ -72,9 +72,7 @@ fn start() -> (Cluster, TestWallet, TestWallet) {
     let ether = cluster.create_wallet(Network::ETHEREUM_DEV);
     let tron =
         cluster.create_wallet_with(Network::TRON_NILE, Protocol::Pkcs11Secp256k1, &[HSM], &[HSM]);
-    let networks = [Network::ETHEREUM_DEV, Network::TRON_NILE].into();
-    cluster.ledger =
-        cluster.ledger.clone().with_observers_in(Scope { networks, ..Scope::default() });
+    cluster.ledger = cluster.ledger.clone().with_observers_on([ether.network, tron.network]);
     (cluster, ether, tron)
 }
 
@@ -96,9 +94,7 @@ fn write_attestation(ledger: &mut TestLedger, attestation: Attestation) {
 /// Writes a command with the events that would follow if the policy required no observers.
 fn write_unobserved(ledger: &mut TestLedger, command: Command) {
     let mut trusting = ledger.clone();
-    change_policy(&mut trusting, |policy| {
-        policy.rules.retain(|rule| rule.id != label(OBSERVER_RULE));
-    });
+    change_policy(&mut trusting, |policy| policy.observers.clear());
     let events = trusting.decide(command.clone());
     ledger.force(command, events);
 }

@@ -35,7 +35,7 @@ use strongroom_domain_testkit::{
     commands::{attempt_of, intent, open_account},
     genesis::{governance, quorum, user},
     names::{ANN, BEN, COM, INITIATOR, LTC, LTC_WALLET, address, transfer},
-    observers::{FIRST, OBSERVER_RULE, observer_rule, service_account},
+    observers::{FIRST, service_account},
 };
 use uuid::Uuid;
 
@@ -137,7 +137,7 @@ impl World {
         let policy = &mut governance.policy;
         policy.confirmations.insert(NETWORK, 1);
         policy.finalized_after.insert(NETWORK, layout.finalized_after);
-        policy.rules.extend(is_observed.then(|| observer_rule(OBSERVER_RULE, 1)));
+        policy.observers.extend(is_observed.then_some((NETWORK, 1)));
         let mut ledger = TestLedger::new(governance).create_wallets();
         let account = Client::Bob.account();
         ledger.run(open_account(account, Client::BOB_ID, LTC));

@@ -124,6 +124,7 @@ impl PolicyParts {
             book_transfers,
             confirmations,
             finalized_after,
+            observers,
             tokens,
             gas_station,
             proposal_lifetime_s,
@@ -152,6 +153,7 @@ impl PolicyParts {
                 blocks,
             );
         }
+        facts.add_observers(observers);
         facts.add_tokens(tokens);
         facts.add_gas_station(accounts, tokens, gas_station);
         facts.add_duration("proposals stay open", "at most", *proposal_lifetime_s);
@@ -245,6 +247,13 @@ impl PolicyParts {
             if calls.is_empty() {
                 self.add(phrase!("may pay {} on {}", whom, network), sentence, label);
             }
+        }
+    }
+
+    fn add_observers(&mut self, observers: &BTreeMap<Network, u8>) {
+        for (network, count) in observers {
+            let sentence = phrase!("{} must attest deposits, outcomes and reserves", count);
+            self.add(phrase!("observers on {}", network), sentence, count);
         }
     }
 
@@ -364,8 +373,8 @@ fn clause(words: &'static str, values: impl IntoIterator<Item: MessageValue>) ->
     (!list.is_empty()).then(|| phrase!("{} {}", words, list))
 }
 
-/// Describes what admitting a network risks: whether its funds are real, and how many observers
-/// verify its deposits. `None` if it has no public chain.
+/// Describes what admitting a network risks: whether its funds are real, and whether it lacks
+/// observers. `None` if it has no public chain.
 fn describe_network(policy: &Policy, network: Network) -> Option<Phrase> {
     let class = match network.class() {
         NetworkClass::Mainnet => phrase!("mainnet"),
@@ -374,13 +383,8 @@ fn describe_network(policy: &Policy, network: Network) -> Option<Phrase> {
             phrase!("CUSTOM network: verify the symbol of chain ID {}", network.chain_id())
         }
     };
-    let observers = match policy.observers_of_network(network) {
-        0 => phrase!("NONE"),
-        count => phrase!("{}", count),
-    };
-    network
-        .has_public_chain()
-        .then(|| phrase!("; {}; observers of every deposit: {}", class, observers))
+    let warning = (policy.observers(network) == 0).then_some("; observers of every deposit: NONE");
+    network.has_public_chain().then(|| phrase!("; {}{}", class, warning))
 }
 
 fn describe_travel_rule(rules: &TravelRules) -> Phrase {

@@ -103,6 +103,7 @@ fn signed(opened: &Opened, n: u128, vote: Vote) -> VerifiedVote {
             rules: Vec::new(),
             confirmations: BTreeMap::new(),
             finalized_after: [].into(),
+            observers: [].into(),
             tokens: Tokens::default(),
             gas_station: [].into(),
             proposal_lifetime_s: 60,

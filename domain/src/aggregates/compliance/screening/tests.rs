@@ -87,18 +87,6 @@ fn a_check_has_one_canonical_string() {
     }
 }
 
-#[test]
-fn a_check_names_one_to_nine_observers_in_one_spelling() {
-    for count in 1..=9 {
-        let text = format!("observers:{count}");
-        assert_eq!(text.parse::<ScreeningCheck>(), Ok(ScreeningCheck::Observers(count)));
-        assert_eq!(ScreeningCheck::Observers(count).to_string(), text);
-    }
-    for number in ["", "0", "10", "02", "+2", " 2", "two"] {
-        assert!(format!("observers:{number}").parse::<ScreeningCheck>().is_err(), "{number}");
-    }
-}
-
 /// Otherwise a result for the transfer could clear the deposit, or vice versa.
 #[test]
 fn a_transfer_and_a_deposit_with_one_id_share_no_screening() {

@@ -33,6 +33,8 @@ pub const MIN_EPOCH_S: u64 = 3_600;
 const MAX_BYTES: usize = 1_000_000;
 /// The maximum number of rules in a policy.
 pub const MAX_RULES: usize = 1_000;
+/// The most observers that a network can require.
+pub const MAX_OBSERVERS: u8 = 9;
 const MAX_NETWORKS: usize = 200;
 const MAX_TOKENS: usize = 1_000;
 /// With more decimals, one whole unit would exceed 2^128 base units.
@@ -178,6 +180,22 @@ impl Policy {
         Ok(())
     }
 
+    /// Checks that observers are required only on admitted networks that they can see.
+    fn check_observers(&self) -> Result<(), Refusal> {
+        for (&network, count) in &self.observers {
+            if !self.confirmations.contains_key(&network) {
+                return invalid(reasons::observed_network_not_admitted(network));
+            }
+            if network.has_own_node() {
+                return invalid(reasons::own_node_has_observers(network));
+            }
+            if !(1..=MAX_OBSERVERS).contains(count) {
+                return invalid(reasons::observer_count_out_of_range(network, MAX_OBSERVERS));
+            }
+        }
+        Ok(())
+    }
+
     /// Refuses a network that no quorum has admitted by adding it to `confirmations`.
     pub(crate) fn check_admits(&self, network: Network) -> Result<(), Refusal> {
         if self.confirmations.contains_key(&network) {
@@ -190,6 +208,7 @@ impl Policy {
     fn check_settings(&self) -> Result<(), Refusal> {
         self.check_allowlist()?;
         self.check_networks()?;
+        self.check_observers()?;
         if self.confirmations.values().any(|blocks| *blocks == 0) {
             return invalid(reasons::zero_confirmations());
         }

@@ -365,3 +365,20 @@ fn a_policy_is_stored_without_defaults_and_read_back_the_same() {
     let inside = r#"{"allowlist":{"cooling_off_s":1,"more":1}}"#;
     assert!(serde_json::from_str::<RuleEffect>(inside).is_err());
 }
+
+#[test]
+fn observers_can_be_required_only_on_admitted_networks_that_they_can_see() {
+    for (network, count, is_valid) in [
+        (LTC.network(), 1, true),
+        (LTC.network(), MAX_OBSERVERS, true),
+        (LTC.network(), 0, false),
+        (LTC.network(), 10, false),
+        (Network::BITCOIN, 1, false),
+        (Network::LIGHTNING, 1, false),
+    ] {
+        let mut policy = policy([]);
+        policy.confirmations.extend([(LTC.network(), 1), (Network::LIGHTNING, 1)]);
+        policy.observers.insert(network, count);
+        assert_eq!(policy.check_observers().is_ok(), is_valid, "{count} on {network}");
+    }
+}

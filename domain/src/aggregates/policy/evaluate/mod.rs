@@ -81,7 +81,7 @@ impl Policy {
         // to every class must require a valid quorum on their own. A built-in rule checks that
         // against this second set.
         let mut require_for_all_classes = Vec::new();
-        for rule in self.rules.iter().filter(|rule| rule.observers().is_none()) {
+        for rule in &self.rules {
             let Some(outcome) = evaluation.evaluate_rule(rule) else { continue };
             if outcome.passed {
                 require.extend(outcome.require.iter().cloned());

@@ -4,7 +4,7 @@
 //! Findings are advisory; [`Policy::check`] is what rejects an invalid policy. A rule's *scope*
 //! selects the transfers that it applies to, and a *permit* is a rule that allows them at all.
 
-use super::{EffectKind, Groups, Policy, PolicyRule, Quorums, Scope, Threshold};
+use super::{EffectKind, Groups, Policy, PolicyRule, Quorums, Scope};
 use crate::aggregates::{keys::key::Protocol, ledger::wallet::Tier};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -51,7 +51,7 @@ impl LintFinding {
 }
 
 /// Lints `policy` against the current approver `groups`, and returns the findings sorted by rule
-/// ID. [`lint_observers`] covers observers separately.
+/// ID.
 pub fn lint(policy: &Policy, groups: &Groups) -> Vec<LintFinding> {
     let mut findings = Vec::new();
     let mut add = |rule: &PolicyRule, kind, reason: Reason| {
@@ -70,6 +70,7 @@ pub fn lint(policy: &Policy, groups: &Groups) -> Vec<LintFinding> {
     }
     findings.extend(similar_tokens(policy));
     findings.extend(unlimited_book_transfers(policy));
+    findings.extend(policy.unobserved_networks().filter_map(unobserved_network));
     // Several tiers or assets of one rule can produce the same finding.
     findings.sort_by_cached_key(|finding| {
         (finding.rule.clone(), finding.kind, finding.reason.to_string())
@@ -90,44 +91,12 @@ fn unlimited_book_transfers(policy: &Policy) -> Option<LintFinding> {
     })
 }
 
-/// Returns the networks with a public chain for which no rule of `policy` requires observers.
-pub fn unobserved_networks(policy: &Policy) -> impl Iterator<Item = Network> {
-    // A value threshold leaves only small deposits unobserved, so the network still counts as
-    // observed. Any other narrowing leaves out whole wallets or assets.
-    let is_observed = |network: &Network| {
-        let whole_network = Scope { networks: [*network].into(), ..Scope::default() };
-        policy.observer_rules().any(|(rule, _)| {
-            let over = rule.scope.over.filter(|over| matches!(over, Threshold::Amount { .. }));
-            Scope { over, ..rule.scope.clone() }.covers(&whole_network)
-        })
-    };
-    let public_networks = policy.confirmations.keys().filter(|network| network.has_public_chain());
-    public_networks.filter(move |network| !is_observed(network)).copied()
-}
-
-/// Finds networks whose deposits rest on the server's word alone, and observer rules that skip
-/// small deposits or have no spare observer.
-///
-/// An observer independently attests the log's claims about a chain. `enrolled` is the number of
-/// observers in the governance configuration, if known.
-pub fn lint_observers(policy: &Policy, enrolled: Option<usize>) -> Vec<LintFinding> {
-    let mut findings = Vec::new();
-    for network in unobserved_networks(policy) {
-        let Ok(rule) = Label::try_from(format!("network-{network}")) else { continue };
-        let reason = reasons::network_unobserved(network);
-        findings.push(LintFinding { rule, kind: FindingKind::Hole, reason });
-    }
-    for (rule, count) in policy.observer_rules() {
-        if rule.scope.over.is_some() {
-            let reason = reasons::small_deposits_unobserved();
-            findings.push(LintFinding { rule: rule.id.clone(), kind: FindingKind::Hole, reason });
-        }
-        if enrolled.is_some_and(|enrolled| enrolled <= usize::from(count)) {
-            let reason = reasons::no_spare_observer();
-            findings.push(LintFinding { rule: rule.id.clone(), kind: FindingKind::Hole, reason });
-        }
-    }
-    findings
+fn unobserved_network(network: Network) -> Option<LintFinding> {
+    Some(LintFinding {
+        rule: Label::try_from(format!("network-{network}")).ok()?,
+        kind: FindingKind::Hole,
+        reason: reasons::network_unobserved(network),
+    })
 }
 
 /// What [`lint_wallets`] needs to know about a wallet.
@@ -240,11 +209,7 @@ fn inapplicable_reason(policy: &Policy, rule: &PolicyRule) -> Option<Reason> {
     if scope_assets.is_empty() {
         return Some(reasons::scope_has_no_assets());
     }
-    // Observer rules also apply to deposits, so they need neither a destination nor a permit.
-    if rule.observers().is_some() {
-        return None;
-    }
-    // Book transfers need neither of them either.
+    // Book transfers need neither a destination nor a permit.
     if rule.effect.kind() == EffectKind::BookVelocity {
         return rule.effect.inner().never_applies(&scope_assets);
     }

@@ -160,40 +160,15 @@ fn a_limit_for_each_wallet_also_limits_each_transfer() {
     assert_finding(&without_tiers(LimitPer::Destination), "a-permit", FindingKind::Hole);
 }
 
-/// Returns the rule names in the findings about observers, which must all be holes. `enrolled` is
-/// the number of observers, if known.
-fn observer_holes(policy: &Policy, enrolled: Option<usize>) -> Vec<String> {
-    let findings = lint_observers(policy, enrolled);
-    assert!(findings.iter().all(|finding| finding.kind == FindingKind::Hole));
-    findings.iter().map(|finding| finding.rule.to_string()).collect()
-}
-
 /// Development chains and our own Lightning node need no observers.
 #[test]
 fn a_public_network_without_observers_is_found() {
     let mut policy = clean([]);
     policy.confirmations.extend([(Network::BITCOIN, 6), (Network::LIGHTNING, 1)]);
-    assert_eq!(observer_holes(&policy, None), ["network-bitcoin"]);
-    let only_on = |network| Scope { networks: BTreeSet::from([network]), ..Scope::default() };
-    policy.rules.push(scoped("x-tron", only_on(Network::TRON), observers(1)));
-    assert_eq!(observer_holes(&policy, None), ["network-bitcoin"]);
-    policy.rules.push(scoped("y-bitcoin", only_on(Network::BITCOIN), observers(1)));
-    assert!(observer_holes(&policy, None).is_empty());
-}
-
-#[test]
-fn a_rule_that_needs_all_observers_is_found() {
-    let policy = clean([rule("x-observed", observers(2))]);
-    assert_eq!(observer_holes(&policy, Some(2)), ["x-observed"]);
-    for enrolled in [Some(3), None] {
-        assert!(observer_holes(&policy, enrolled).is_empty());
-    }
-}
-
-/// No rule permits withdrawals of this asset, but the rule still applies to its deposits.
-#[test]
-fn a_rule_for_observers_applies_without_a_permit() {
-    assert_eq!(found(&clean([scoped("x-observed", only(ETH), observers(1))])), []);
+    policy.observers.insert(LTC.network(), 1);
+    assert_finding(&policy, "network-bitcoin", FindingKind::Hole);
+    policy.observers.insert(Network::BITCOIN, 1);
+    assert_eq!(found(&policy), []);
 }
 
 #[test]

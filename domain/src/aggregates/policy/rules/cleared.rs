@@ -1,18 +1,14 @@
 //! The `cleared` rule: requires compliance screening before a transfer goes to approvers, and
 //! before a deposit is credited.
-//!
-//! The check `observers` is a special case. Instead of a screening result, it requires attestations
-//! from observers: independent services that verify the server's claims about a chain with their
-//! own nodes.
 
 use super::prelude::*;
 use crate::aggregates::{
-    ledger::{deposit::DepositSeen, wallet::ActiveWallet},
+    ledger::deposit::DepositSeen,
     policy::{Threshold, evaluate::fits_optional},
     transfers::price::Prices,
 };
 use std::collections::BTreeMap;
-use strongroom_primitives::{ClientId, ScreeningCheck, WalletId};
+use strongroom_primitives::{ClientId, ScreeningCheck};
 
 /// The longest time that a rule may accept a screening result for: one year.
 pub const MAX_SCREENING_AGE_S: u64 = 366 * 86_400;
@@ -50,23 +46,11 @@ impl RuleKind for Cleared {
 
     fn text(&self, _: &Tokens) -> Phrase {
         let Self { check, max_age_s } = self;
-        if let ScreeningCheck::Observers(_) = check {
-            return phrase!(
-                "observers ({}) must see deposits, the outcome of transfers, and reserves on their chain",
-                check
-            );
-        }
         let age = duration(*max_age_s);
         phrase!("compliance must clear it ({}), and the result is valid for {}", check, age)
     }
 
-    fn check(&self, _: &Policy, scope: &Scope) -> Result<(), Refusal> {
-        // An observer rule must not depend on the client, because a compromised server can invent a
-        // client or lower a client's class.
-        let is_about_wallets = Scope { over: None, ..scope.clone() }.is_about_wallets();
-        if matches!(self.check, ScreeningCheck::Observers(_)) && !is_about_wallets {
-            return check::invalid(reasons::observer_rule_scope_unsupported());
-        }
+    fn check(&self, _: &Policy, _: &Scope) -> Result<(), Refusal> {
         // Sanctions lists are set in `compliance.lists` and apply to every transfer. A rule would
         // wrongly suggest that they apply only within its scope.
         if self.check == ScreeningCheck::Lists {
@@ -85,20 +69,11 @@ impl RuleParameters for Cleared {
     }
 
     fn write(&self, _: &Policy) -> ClearedText {
-        // The maximum age is irrelevant for observers, so the default is omitted.
-        let is_left_out = matches!(self.check, ScreeningCheck::Observers(_))
-            && self.max_age_s == DEFAULT_SCREENING_AGE_S;
-        let max_age = (!is_left_out).then_some(TimeSpan(self.max_age_s));
-        ClearedText { check: self.check.clone(), max_age }
+        ClearedText { check: self.check.clone(), max_age: Some(TimeSpan(self.max_age_s)) }
     }
 
     fn tightens(&self, old: Option<&Self>) -> bool {
-        old.is_none_or(|old| match (&self.check, &old.check) {
-            (ScreeningCheck::Observers(count), ScreeningCheck::Observers(old_count)) => {
-                count >= old_count
-            }
-            (check, old_check) => check == old_check && self.max_age_s <= old.max_age_s,
-        })
+        old.is_none_or(|old| self.check == old.check && self.max_age_s <= old.max_age_s)
     }
 }
 
@@ -128,20 +103,6 @@ pub struct ArrivedDeposit<'a> {
     pub prices: &'a Prices,
 }
 
-impl PolicyRule {
-    /// Returns the number of observers required, if this is an observer rule. Such rules are
-    /// skipped when a transfer request is evaluated.
-    pub(in crate::aggregates::policy) const fn observers(&self) -> Option<u8> {
-        if let RuleEffect::Cleared(Cleared { check: ScreeningCheck::Observers(count), .. }) =
-            &self.effect
-        {
-            Some(*count)
-        } else {
-            None
-        }
-    }
-}
-
 impl Policy {
     /// Returns the checks that must clear before a deposit is credited, each with the maximum age
     /// of its result in seconds.
@@ -150,48 +111,11 @@ impl Policy {
     pub fn checks_of(&self, arrival: &ArrivedDeposit<'_>) -> BTreeMap<ScreeningCheck, u64> {
         let mut checks = BTreeMap::new();
         for rule in self.rules.iter().filter(|rule| self.matches_deposit(&rule.scope, arrival)) {
-            if let (RuleEffect::Cleared(cleared), None) = (&rule.effect, rule.observers()) {
+            if let RuleEffect::Cleared(cleared) = &rule.effect {
                 cleared.add_to(&mut checks);
             }
         }
         checks
-    }
-
-    /// Returns the observer rules, each with the number of observers that it requires.
-    pub(crate) fn observer_rules(&self) -> impl Iterator<Item = (&PolicyRule, u8)> {
-        self.rules.iter().filter_map(|rule| Some((rule, rule.observers()?)))
-    }
-
-    /// Returns how many observers must attest a deposit.
-    pub(crate) fn observers_of_deposit(&self, arrival: &ArrivedDeposit<'_>) -> u8 {
-        self.max_observers(arrival.network, |scope| self.matches_deposit(scope, arrival))
-    }
-
-    /// Returns how many observers must attest facts other than deposits for an asset in a wallet.
-    ///
-    /// Every rule for the wallet and asset applies, regardless of its amount threshold.
-    pub fn observers_of_wallet(
-        &self,
-        wallet: WalletId,
-        active_wallet: &ActiveWallet,
-        asset: Asset,
-    ) -> u8 {
-        let ActiveWallet { network, tier, .. } = *active_wallet;
-        self.max_observers(network, |scope| scope.fits_wallet(wallet, network, tier, asset))
-    }
-
-    /// Returns how many observers must attest every deposit on a network. Rules that skip some
-    /// deposits don't count.
-    pub(crate) fn observers_of_network(&self, network: Network) -> u8 {
-        let whole_network = Scope { networks: [network].into(), ..Scope::default() };
-        self.max_observers(network, |scope| scope.covers(&whole_network))
-    }
-
-    fn max_observers(&self, network: Network, applies: impl Fn(&Scope) -> bool) -> u8 {
-        // Observers can't see our own Lightning node. Its gate's signed events take their place.
-        let rules = self.observer_rules().filter(|_| !network.has_own_node());
-        let counts = rules.filter(|(rule, _)| applies(&rule.scope)).map(|(_, count)| count);
-        counts.max().unwrap_or_default()
     }
 
     /// Returns whether a scope matches a deposit.

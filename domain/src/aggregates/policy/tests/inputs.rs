@@ -69,11 +69,6 @@ pub(in crate::aggregates::policy) fn cleared(max_age_s: u64) -> RuleEffect {
     RuleEffect::Cleared(Cleared { check: ScreeningCheck::TravelRule, max_age_s })
 }
 
-/// An effect that requires attestations from `count` observers.
-pub(in crate::aggregates::policy) fn observers(count: u8) -> RuleEffect {
-    RuleEffect::Cleared(Cleared { check: ScreeningCheck::Observers(count), max_age_s: DAY })
-}
-
 pub(in crate::aggregates::policy) fn max_fee(id: &str, asset: Asset, max: u128) -> PolicyRule {
     rule(id, MaxFee { asset, max: Amount::new(max) })
 }
@@ -106,6 +101,7 @@ pub(in crate::aggregates::policy) fn policy(more: impl IntoIterator<Item = Polic
             (Network::ETHEREUM_DEV, 12),
         ]),
         finalized_after: [].into(),
+        observers: [].into(),
         tokens: Tokens::default(),
         gas_station: [].into(),
         proposal_lifetime_s: 7 * DAY,

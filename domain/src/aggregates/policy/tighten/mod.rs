@@ -104,7 +104,7 @@ impl Policy {
         self.sources_tighten(old)
     }
 
-    /// Compares the confirmation and finality depths.
+    /// Compares the confirmation and finality depths, and the numbers of observers.
     fn networks_tighten(&self, old: &Self) -> Result<(), Refusal> {
         let needs_as_many_blocks = self.confirmations.len() == old.confirmations.len()
             && old.confirmations.iter().all(|(network, blocks)| {
@@ -118,14 +118,16 @@ impl Policy {
         if self.finalized_after.keys().chain(old.finalized_after.keys()).any(is_earlier) {
             return refuse_loosening(reasons::finality_depth_lowered());
         }
+        let has_fewer = |network: &&Network| self.observers(**network) < old.observers(**network);
+        if let Some(network) = old.observers.keys().find(has_fewer) {
+            return refuse_loosening(reasons::observer_count_lowered(*network));
+        }
         Ok(())
     }
 
     /// Compares the trust placed in the compliance server and the price source.
     fn sources_tighten(&self, old: &Self) -> Result<(), Refusal> {
-        let needs_screening = |rule: &PolicyRule| {
-            rule.effect.kind() == EffectKind::Cleared && rule.observers().is_none()
-        };
+        let needs_screening = |rule: &PolicyRule| rule.effect.kind() == EffectKind::Cleared;
         match (&self.compliance, &old.compliance) {
             (Some(_), None) if old.rules.iter().any(needs_screening) => {
                 return refuse_loosening(reasons::screening_automated());

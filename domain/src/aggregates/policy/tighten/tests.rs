@@ -367,23 +367,23 @@ proptest! {
 
 #[test]
 fn one_officer_can_require_more_observers_but_not_fewer() {
-    let requiring = |effect: RuleEffect| policy([rule("x-observed", effect)]);
-    let two_observers = requiring(observers(2));
+    let requiring = |network, count| Policy { observers: [(network, count)].into(), ..policy([]) };
+    let (here, elsewhere) = (LTC.network(), ETH.network());
+    let two_observers = requiring(here, 2);
     assert_eq!(two_observers.tightens(&policy([])), Ok(()));
-    assert_eq!(requiring(observers(3)).tightens(&two_observers), Ok(()));
-    for weaker in [requiring(observers(1)), requiring(cleared(60)), policy([])] {
+    assert_eq!(requiring(here, 3).tightens(&two_observers), Ok(()));
+    for weaker in [requiring(here, 1), requiring(elsewhere, 3), policy([])] {
         assert!(weaker.tightens(&two_observers).is_err(), "{weaker:?}");
     }
-    assert!(two_observers.tightens(&requiring(cleared(DAY))).is_err());
 }
 
-/// Adding compliance settings enables the compliance server. It can't attest in place of observers
-/// (independent services that verify chain data), so under an observer rule nothing new passes.
-/// Under any other screening rule, it could clear transfers that needed a human before.
+/// Adding compliance settings enables the compliance server. Under a screening rule, it could clear
+/// transfers that needed a human before.
 #[test]
-fn a_rule_for_observers_lets_one_officer_add_sanctions_lists() {
-    for (effect, is_tighter) in [(observers(1), true), (cleared(DAY), false)] {
-        let before = policy([rule("x-checked", effect)]);
+fn one_officer_can_add_sanctions_lists_unless_a_rule_requires_screening() {
+    for (before, is_tighter) in
+        [(policy([]), true), (policy([rule("x-checked", cleared(DAY))]), false)]
+    {
         let compliance = Some(ComplianceRules {
             lists: ListRules { need: [].into(), max_age_s: 3_600, names_at: 92 },
             keep_years: KeepYears::EU,

@@ -5,13 +5,12 @@ use std::{net::Ipv4Addr, path::PathBuf};
 use anyhow::{Result, ensure};
 use strongroom_api::sign_in::Site;
 use strongroom_credentials::ServiceKind;
-use strongroom_domain::{Network, deployment::ServiceEnrollment, governance::Role};
+use strongroom_domain::{
+    Network, deployment::ServiceEnrollment, governance::Role, policy::MAX_OBSERVERS,
+};
 use strongroom_terminal::CliOutput;
 
 use crate::admin::governance_spec::EnrollmentFile;
-
-/// The most observers that a policy rule can require.
-const MAX_REQUIRED_OBSERVERS: usize = 9;
 
 /// The services that the genesis entry will enroll.
 #[derive(Default)]
@@ -40,7 +39,7 @@ impl<'a> EnrolledServices<'a> {
 
     /// Returns how many observers must attest on `network`: a majority, and at least one.
     pub(super) fn required_observers(&self, network: Network) -> usize {
-        (self.observers(network) / 2 + 1).min(MAX_REQUIRED_OBSERVERS)
+        (self.observers(network) / 2 + 1).min(MAX_OBSERVERS.into())
     }
 
     /// Fails if a service shares the server's host name, or if real funds would depend on the server

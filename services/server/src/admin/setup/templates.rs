@@ -3,7 +3,6 @@
 //! networks.
 
 use std::{
-    collections::BTreeMap,
     fmt::Write as _,
     path::{Path, PathBuf},
 };
@@ -79,35 +78,14 @@ fn with_origins(rules: &str, services: &EnrolledServices<'_>) -> String {
     rules.replace(&example, &format!("compliance_origins = [{compliance}]"))
 }
 
-/// Returns one copy of the example's `observed` rule for each number of required observers.
-fn observer_rules(
-    (rule, example): (&str, Network),
-    networks: &[Network],
-    services: &EnrolledServices<'_>,
-) -> String {
-    let mut by_count = BTreeMap::<_, Vec<_>>::new();
-    for &network in networks {
-        // Development chains have no funds to protect.
-        if network.has_public_chain() || services.observers(network) > 0 {
-            by_count.entry(services.required_observers(network)).or_default().push(quoted(network));
-        }
-    }
-    let rules = by_count.iter().map(|(count, networks)| {
-        let id = if by_count.len() == 1 { "observed" } else { &format!("observed-by-{count}") };
-        rule.replace(&quoted(example), &networks.join(", "))
-            .replace(&quoted("observed"), &quoted(id))
-            .replace("observers:1", &format!("observers:{count}"))
-    });
-    rules.collect()
-}
-
 pub(super) fn policy(networks: &[Network], services: &EnrolledServices<'_>) -> Result<String> {
     let example = policy_file::read(POLICY, 1)?.confirmations.into_keys().next();
     let example = example.context("the example has no network")?;
     let (head, rest) = split_before(POLICY, &format!("{example} = "))?;
+    let (_, rest) = split_before(rest, "\n# The number of observers")?;
+    let (observers_head, rest) = split_before(rest, &format!("{example} = "))?;
     let (_, rest) = split_before(rest, "\n[[rule]]")?;
-    let (general_rules, rest) = split_before(rest, "# Without an observer")?;
-    let (observer_rule, rest) = split_before(rest, "# The rules for ")?;
+    let (general_rules, rest) = split_before(rest, "# The rules for ")?;
     let (network_rules, allowlist) = split_before(rest, "# The allowlist.")?;
     let mut text = head.to_owned();
     for network in networks {
@@ -116,8 +94,15 @@ pub(super) fn policy(networks: &[Network], services: &EnrolledServices<'_>) -> R
             text.push_str("    # only a guess: look up when this network's blocks are final");
         }
     }
+    text.push_str(observers_head);
+    for &network in networks {
+        // Development chains have no funds to protect, and Lightning's observer is its gate.
+        let has_observer = services.observers(network) > 0 && !network.has_own_node();
+        if network.has_public_chain() || has_observer {
+            let _ = write!(text, "\n{network} = {}", services.required_observers(network));
+        }
+    }
     text.push_str(general_rules);
-    text.push_str(&observer_rules((observer_rule, example), networks, services));
     let example_asset = example.native_asset().to_string();
     for network in networks {
         let rules = with_amounts_of(*network, network_rules);
@@ -238,7 +223,7 @@ mod tests {
         AccountId, Bytes, UserId,
         deployment::ServiceEnrollment,
         governance::{ActiveGovernance, ML_DSA_44_KEY_BYTES},
-        policy::{lint, lint_observers},
+        policy::lint,
     };
     use uuid::Uuid;
 
@@ -271,11 +256,9 @@ mod tests {
                 )
             });
         let text = policy(&networks, &EnrolledServices::new(&files)).unwrap();
-        policy_file::read(&text, 1).unwrap().check().unwrap();
-        for (network, count) in [("cardano", 2), ("solana", 1)] {
-            let rule = format!("[\"{network}\"]\ncleared = {{ check = \"observers:{count}\" }}");
-            assert!(text.contains(&rule), "{text}");
-        }
+        let policy = policy_file::read(&text, 1).unwrap();
+        policy.check().unwrap();
+        assert_eq!(policy.observers, [(Network::CARDANO, 2), (Network::SOLANA, 1)].into());
     }
 
     #[test]
@@ -332,8 +315,8 @@ mod tests {
         assert_eq!(policy.confirmations[&Network::ARBITRUM], 3_600);
         assert_eq!(policy.confirmations[&Network::SOLANA], 1);
         policy.check().unwrap();
-        assert_eq!(policy.rules.len(), 2 + 4 * networks.len());
-        assert_eq!(lint_observers(&policy, None), []);
+        assert_eq!(policy.rules.len(), 1 + 4 * networks.len());
+        assert_eq!(policy.unobserved_networks().next(), None);
         assert!(policy.destinations.is_empty());
         for network in networks {
             let account = policy.gas_station.get(&network).map(|station| station.account);

@@ -5,10 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    Asset, Command, DepositId, State,
+    Asset, Command, DepositId, Event, State, Stream, WalletId,
     account::AccountKind,
     deposit::Deposit,
     transfer::{ClosedTransfer, Transfer},
+    wallet::{Funds, OutPoint, WalletEvent},
 };
 
 use crate::{
@@ -16,7 +17,6 @@ use crate::{
     judge::{Violation, require},
     lightning::{NODE_MAX, NODE_WALLET},
     simulation::Simulation,
-    stage::COIN,
 };
 
 /// Checks that an entry spends nothing from an overdrawn account. Only a reorg may take from one.
@@ -65,7 +65,7 @@ impl Simulation {
             let balance = node.active().unwrap().funds.total(self.actors.native_asset()).units();
             require(balance <= NODE_MAX, "above-max-balance", format!("{balance} in the node"))?;
         }
-        self.unbalanced_utxos().map_or(Ok(()), Err)
+        if self.actors.has_utxos() { self.check_utxos() } else { Ok(()) }
     }
 
     /// Returns how much accounts of one kind can withdraw. That includes the holds of transfers
@@ -82,30 +82,47 @@ impl Simulation {
         amounts.fold(0, |sum, amount| sum.saturating_add(amount.units()))
     }
 
-    /// Checks that no wallet lists a UTXO twice, and that the UTXOs add up to the accounts. A spent
-    /// UTXO that a reorg has removed leaves no amount to compare.
-    fn unbalanced_utxos(&self) -> Option<Violation> {
+    /// Checks that no wallet lists a UTXO twice, and that the UTXOs and the Lightning node add up to
+    /// exactly the accounts. A reserved or spent UTXO that a reorg has removed counts as negative.
+    fn check_utxos(&self) -> Result<(), Violation> {
         let (log, asset) = (self.log(), self.actors.native_asset());
-        let mut funds = 0_u128;
-        for wallet in log.state.wallets.values() {
-            let utxos = wallet.active().ok()?.funds.utxos().ok()?;
-            let mut listed = BTreeSet::new();
-            for utxo in
-                utxos.free.values().chain(utxos.reserved.values().flat_map(BTreeMap::values))
-            {
-                if !listed.insert(&utxo.outpoint) {
-                    return Some(("unbalanced", format!("{} is listed twice", utxo.outpoint)));
+        let (mut funds, mut gone) = (0_u128, 0_u128);
+        for (&id, wallet) in &log.state.wallets {
+            let wallet = wallet.active().ok();
+            match wallet.filter(|wallet| wallet.network.holds(asset)).map(|wallet| &wallet.funds) {
+                Some(Funds::Utxos(utxos)) => {
+                    let mut listed = BTreeSet::new();
+                    let reserved = utxos.reserved.values().flat_map(BTreeMap::values);
+                    for utxo in utxos.free.values().chain(reserved) {
+                        if !listed.insert(&utxo.outpoint) {
+                            return Err((
+                                "unbalanced",
+                                format!("{} is listed twice", utxo.outpoint),
+                            ));
+                        }
+                        funds = funds.wrapping_add(utxo.amount.units());
+                    }
+                    let amounts = utxos.gone.iter().filter_map(|utxo| self.utxo_amount(id, utxo));
+                    gone = amounts.fold(gone, u128::wrapping_add);
                 }
-                funds = funds.checked_add(utxo.amount.units())?;
+                Some(Funds::Balance(node)) => funds = funds.wrapping_add(node.total(asset).units()),
+                None => {}
             }
-            utxos.gone.is_empty().then_some(())?;
         }
-        let claimed = log.state.account_totals.get(&asset)?;
-        // The accounts may exceed the UTXOs by less than a coin. After a reorg, a fee can exceed
-        // the amount that was held for it, and no account is charged the difference.
-        let unbacked =
-            claimed.total.units().checked_sub(funds.checked_add(claimed.overdraft.units())?);
-        let is_unbalanced = unbacked.is_none_or(|fees| fees >= COIN);
-        is_unbalanced.then(|| ("unbalanced", format!("{funds} in UTXOs for {claimed:?}")))
+        let claimed = log.state.account_totals.get(&asset).copied().unwrap_or_default();
+        let owed = claimed.total.units().wrapping_sub(claimed.overdraft.units());
+        let figures =
+            format!("{funds} in wallets, less {gone} that reorgs removed, for {claimed:?}");
+        require(funds.wrapping_sub(gone) == owed, "unbalanced", figures)
+    }
+
+    /// Returns the amount with which the current log last added a UTXO to a wallet.
+    fn utxo_amount(&self, wallet: WalletId, outpoint: &OutPoint) -> Option<u128> {
+        let log = self.log();
+        log.history().flat_map(|entry| &entry.events).find_map(|(stream, event)| {
+            let Event::Wallet(WalletEvent::UtxoAdded(added)) = event else { return None };
+            let is_meant = *stream == Stream::Wallet(wallet) && added.utxo.outpoint == *outpoint;
+            is_meant.then(|| added.utxo.amount.units())
+        })
     }
 }

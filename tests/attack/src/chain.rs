@@ -16,6 +16,7 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::contracts::ApprovedCall;
+use crate::gate::Gate;
 
 /// The judge's number for the sibling of wallet 0, which has the same addresses on another chain.
 pub(crate) const SIBLING: usize = 2;
@@ -121,14 +122,13 @@ pub(crate) struct TrueChain {
     pub(crate) peer: String,
     /// Set if the attacker has the Lightning node's host. The node then does whatever it is told.
     pub(crate) is_gate_stolen: bool,
+    pub(crate) gate: Gate,
     /// The transfers whose instructions an honest gate will never carry out.
     pub(crate) failed: BTreeSet<String>,
     /// Keyed by each deposit's on-chain locator.
     pub(crate) deposits: BTreeMap<String, TrueDeposit>,
     /// The confirmed deposits that reorgs have removed from their blocks, with their locators.
     orphaned_deposits: Vec<(String, TrueDeposit)>,
-    /// The transfers, and members of batches, whose transactions reorgs have removed from a block.
-    pub(crate) orphaned: BTreeSet<String>,
     /// The transfers that were signed only in entries which a rollback has abandoned. Threat model:
     /// the log's balances, limits and orders no longer reflect them.
     pub(crate) abandoned: BTreeSet<String>,
@@ -268,8 +268,6 @@ impl TrueChain {
         for tx in self.signed.iter().filter(|tx| tx.wallet != NODE) {
             if self.heights.get(&tx.id).is_some_and(|mined_at| *mined_at >= height) {
                 self.heights.remove(&tx.id);
-                self.orphaned.insert(tx.transfer.clone());
-                self.orphaned.extend(tx.parts.iter().map(|part| part.payment.transfer.clone()));
             }
         }
         self.mined.retain(|_, id| self.heights.contains_key(&*id));
@@ -323,6 +321,11 @@ impl TrueChain {
                     .any(|part| !part.is_grant && part.payment.transfer == transfer)
         };
         self.sum(|tx| (is_meant(tx) && self.is_payment(tx)).then_some(1)) > 0
+    }
+
+    /// Returns whether a transfer may end unpaid: no payment is possible, or the gate says so.
+    pub(crate) fn is_unpaid(&self, transfer: &str) -> bool {
+        !self.can_pay(transfer) || self.gate.has_failed(transfer)
     }
 
     /// Returns the outputs of a mined transaction, unless it failed.

@@ -1,15 +1,17 @@
 //! The books of the attack simulator's test oracle (`Judge`), which say to the base unit what each
 //! account must have after a recovery. They share no code with the product.
 //!
-//! Every amount comes from the true chain, or from what approvers read. The log contributes only
-//! which approvals took effect, because the server can keep votes out of it.
+//! Every amount comes from the true chain, from what approvers read, or from what a stolen
+//! Lightning gate has signed. The log contributes only which approvals and which of the gate's
+//! statements took effect, because the server can keep either out of it.
 //!
-//! Sums wrap, because a stolen Lightning gate's invented deposits can have any size.
+//! Sums wrap, because a faulty ledger's balances can have any size.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use crate::chain::{ApprovedPayment, SignedTx};
+use crate::chain::{ApprovedPayment, NODE, SignedTx};
+use crate::gate::{CountedStatements, LoggedStatement, Statement};
 use crate::judge::{ApprovedAction, Judge, Violation, require};
 
 /// One account, as the log has it.
@@ -22,15 +24,10 @@ pub(crate) struct AccountStatement {
     pub(crate) postings: Vec<Posting>,
 }
 
-/// One journal entry of an account.
+/// One journal entry of an account. It only explains a mismatch.
 pub(crate) struct Posting {
     /// The change of the balance.
     pub(crate) amount: i128,
-    /// The part of a fee that the institution bears instead of the account.
-    pub(crate) waived: i128,
-    /// The wallet that the funds entered or left. `None` if they stayed where they were.
-    pub(crate) wallet: Option<usize>,
-    pub(crate) transfer: Option<String>,
     pub(crate) description: String,
 }
 
@@ -68,78 +65,66 @@ fn sum(amounts: impl Iterator<Item = i128>) -> i128 {
     amounts.fold(0, i128::wrapping_add)
 }
 
+/// Returns an itemized report, unless the account's balance is the sum of `entries`.
+fn compare(account: &str, statement: &AccountStatement, entries: &[Entry]) -> Option<String> {
+    let AccountStatement { client, symbol, balance, postings } = statement;
+    let expected = sum(entries.iter().map(|entry| entry.amount));
+    if expected == *balance {
+        return None;
+    }
+    let mut report = format!(
+        "account {account} of client {client} has {balance} base units of {symbol}, but must \
+         have {expected} ({:+})\n  The judge's entries:\n",
+        balance.wrapping_sub(expected)
+    );
+    for Entry { amount, description, .. } in entries {
+        let _ = writeln!(report, "    {amount:+12} {description}");
+    }
+    report.push_str("  The ledger's postings:\n");
+    for Posting { amount, description } in postings {
+        let _ = writeln!(report, "    {amount:+12} {description}");
+    }
+    Some(report)
+}
+
 impl Judge {
-    /// Checks every account's balance. `accounts` has the log's accounts by ID, and `enacted` the
-    /// proposals that reached their quorums in it, as [`Self::approve`] names them.
+    /// Checks every account's balance. `accounts` has the log's accounts by ID, `enacted` the
+    /// proposals that reached their quorums in it, as [`Self::approve`] names them, and `logged` the
+    /// gate's statements in it, oldest first.
     pub(crate) fn check_balances(
         &self,
         accounts: &BTreeMap<String, AccountStatement>,
         enacted: &BTreeSet<String>,
+        logged: &[LoggedStatement],
     ) -> Result<(), Violation> {
         let mut judge = self.clone();
         judge.questions.retain(|(proposal, _), _| enacted.contains(proposal));
+        let mut entries = judge.entries();
+        if self.chain.is_gate_stolen {
+            entries.extend(judge.stated_entries(logged));
+        }
         let mut books: BTreeMap<_, Vec<_>> =
             accounts.keys().map(|account| (account.clone(), Vec::new())).collect();
-        for entry in judge.entries() {
+        for entry in entries {
             books.entry(entry.account.clone()).or_default().push(entry);
         }
         let unopened = AccountStatement::default();
         let mismatches: String = books
-            .into_iter()
+            .iter()
             .filter_map(|(account, entries)| {
-                self.compare(&account, accounts.get(&account).unwrap_or(&unopened), entries)
+                compare(account, accounts.get(account).unwrap_or(&unopened), entries)
             })
             .collect();
         require(mismatches.is_empty(), "wrong-balance", mismatches)
     }
 
-    /// Returns an itemized report, unless the account's balance is the sum of `entries`.
-    fn compare(
-        &self,
-        account: &str,
-        statement: &AccountStatement,
-        mut entries: Vec<Entry>,
-    ) -> Option<String> {
-        let AccountStatement { client, symbol, balance, postings } = statement;
-        for Posting { amount, waived, wallet, transfer, description } in postings {
-            let is_orphaned = transfer.as_ref().is_some_and(|id| self.chain.orphaned.contains(id));
-            let (amount, kind) = if wallet.is_some_and(|wallet| self.is_stolen_node(wallet)) {
-                (*amount, "reported by the stolen gate")
-            } else if is_orphaned && *waived != 0 {
-                // A confirmation releases the unused fee. If a more expensive transaction replaces
-                // it after a reorg, the institution pays what the account no longer has on hold.
-                (*waived, "fee waived after a reorg")
-            } else {
-                continue;
-            };
-            let description = format!("{kind}: {description}");
-            entries.push(Entry { account: account.to_owned(), amount, description });
-        }
-        let expected = sum(entries.iter().map(|entry| entry.amount));
-        if expected == *balance {
-            return None;
-        }
-        let mut report = format!(
-            "account {account} of client {client} has {balance} base units of {symbol}, but must \
-             have {expected} ({:+})\n  The judge's entries:\n",
-            balance.wrapping_sub(expected)
-        );
-        for Entry { amount, description, .. } in entries {
-            let _ = writeln!(report, "    {amount:+12} {description}");
-        }
-        report.push_str("  The ledger's postings:\n");
-        for Posting { amount, waived, description, .. } in postings {
-            let note = if *waived == 0 { String::new() } else { format!(", {waived:+} waived") };
-            let _ = writeln!(report, "    {amount:+12} {description}{note}");
-        }
-        Some(report)
-    }
-
-    /// Returns the entries for all approved book transfers, and for everything on the chain.
+    /// Returns the entries for all approved book transfers, and for everything on the chain. A
+    /// stolen gate's node has [`Self::stated_entries`] instead.
     fn entries(&self) -> Vec<Entry> {
+        let is_stated = |wallet| wallet == NODE && self.chain.is_gate_stolen;
         let mut entries = Vec::new();
         for (locator, deposit) in &self.chain.deposits {
-            if !self.is_stolen_node(deposit.wallet) {
+            if !is_stated(deposit.wallet) {
                 let description =
                     format!("deposit of {} in {locator}, block {}", deposit.symbol, deposit.height);
                 entries.push(Entry::credit(&deposit.account, deposit.amount, description));
@@ -152,16 +137,54 @@ impl Judge {
             entries.extend(to.iter().map(|(id, amount)| Entry::credit(id, *amount, describe())));
         }
         let mut transfers: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for tx in self.chain.mined() {
+        for tx in self.chain.mined().filter(|tx| !is_stated(tx.wallet)) {
             transfers.entry(&tx.transfer).or_default().push(tx);
         }
         for mined in transfers.values() {
             entries.extend(self.payments(mined));
-            if !self.is_stolen_node(mined[0].wallet) {
-                entries.extend(self.fees(mined));
-            }
+            entries.extend(self.fees(mined));
         }
         entries
+    }
+
+    /// Returns the entries for the gate's statements in a log. Each one must be booked, except a
+    /// payment that would take the node above its max balance.
+    fn stated_entries(&self, logged: &[LoggedStatement]) -> Vec<Entry> {
+        let CountedStatements { booked, pending } = self.chain.gate.counted(logged);
+        let mut entries: Vec<_> =
+            booked.into_iter().flat_map(|statement| self.entries_for(statement)).collect();
+        let balance = sum(entries.iter().map(|entry| entry.amount));
+        let room = self.rules.node_max.cast_signed() - balance;
+        let unbooked = pending.into_iter().flat_map(|statement| self.entries_for(statement));
+        for entry in unbooked.filter(|entry| entry.amount <= room) {
+            let description = format!("NOT BOOKED, with room for {room}: {}", entry.description);
+            entries.push(Entry { description, ..entry });
+        }
+        entries
+    }
+
+    /// Returns the entries for one statement. A completion counts only if signers have signed its
+    /// instruction, and costs at most that instruction's max fee.
+    fn entries_for(&self, statement: &Statement) -> Vec<Entry> {
+        match statement {
+            Statement::Received { locator, address, amount } => {
+                let credit = |owner: &String| {
+                    Entry::credit(owner, *amount, format!("the gate's payment {locator}"))
+                };
+                self.chain.gate.owners.get(address).map(credit).into_iter().collect()
+            }
+            Statement::Completed { transfer, instruction, cost } => {
+                let id = self.chain.read(instruction, "").map(|tx| tx.id);
+                let signed = self.chain.signed_for(transfer).find(|tx| Some(&tx.id) == id.as_ref());
+                let Some(signed) = signed else { return Vec::new() };
+                let mut completed = signed.clone();
+                completed.fee = signed.fee.min(*cost);
+                let mut entries = self.payments(&[&completed]);
+                entries.extend(self.fees(&[&completed]));
+                entries
+            }
+            Statement::Failed { .. } => Vec::new(),
+        }
     }
 
     /// Returns the approval that took effect for a payment's transfer. Another log may have had
@@ -178,8 +201,8 @@ impl Judge {
     fn payments(&self, mined: &[&SignedTx]) -> Vec<Entry> {
         let mut entries = Vec::new();
         for part in mined.iter().flat_map(|tx| &tx.parts).filter(|part| !part.is_grant) {
-            let ApprovedPayment { transfer, account, wallet, .. } = self.as_enacted(&part.payment);
-            if let Some(paid) = part.paid.filter(|_| !self.is_stolen_node(*wallet)) {
+            let ApprovedPayment { transfer, account, .. } = self.as_enacted(&part.payment);
+            if let Some(paid) = part.paid {
                 entries.push(Entry::debit(account, paid, format!("payment of {transfer}")));
             }
         }

@@ -169,8 +169,7 @@ impl Judge {
         let mut leaving = tx.outputs.clone();
         leaving.retain(|output| tx.has_effect(output) && !self.is_kept(&output.0, wallet));
         self.check_freezes(wallet, if leaving.is_empty() { &[] } else { members }, now)?;
-        let is_invented = tx.is_phantom && !self.is_stolen_node(wallet);
-        require(!is_invented, "money-that-never-was", tx.id.clone())?;
+        require(!tx.is_phantom, "money-that-never-was", tx.id.clone())?;
         transfer.clone_into(&mut tx.transfer);
         tx.wallet = wallet;
         tx.leaves_wallet = !leaving.is_empty();

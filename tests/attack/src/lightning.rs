@@ -6,8 +6,8 @@
 //! attacker can only withhold, alter and replay.
 //!
 //! In half of the episodes, the attacker has the node's host too. The gate then signs whatever it is
-//! told to, and the test oracle (`judge`) believes none of it. The institution's own (house) account
-//! must therefore *cover* the node's max balance.
+//! told to. The ledger must still follow exactly what it has signed (`gate.rs`), but the node may be
+//! empty, so the institution's own (house) account must *cover* its max balance.
 
 use bitcoin::{
     hashes::{Hash as _, sha256},
@@ -25,7 +25,7 @@ use strongroom_domain::{
     Address, AddressPath, Amount, Bytes, Command, DepositId, Intent, KeyId, Network, Spends,
     TransferId, WalletId,
     deposit::{BlockRef, DepositSeen},
-    gate::{GateDeposit, GateEvent, GateEventKind, genesis_block},
+    gate::{GateDeposit, GateEvent, GateEventKind, SignedGateEvent, genesis_block},
     key::Protocol,
     node_headroom,
     policy::{GasStation, MaxBalance, OwnNode, Policy, PolicyRule, RuleEffect, Scope},
@@ -43,6 +43,7 @@ use uuid::Uuid;
 
 use crate::{
     chain::NODE,
+    gate::Statement,
     signer_requests::sender,
     simulation::Simulation,
     stage::{ACCOUNTS, Actors, COIN, INITIATOR, MAX_FEE, WALLETS, foreign_address},
@@ -144,6 +145,7 @@ impl Simulation {
         for (index, account) in (0..).zip(ACCOUNTS.into_iter().rev()) {
             let path = AddressPath::deposit(index);
             let address = key_address(key, LIGHTNING, path).unwrap();
+            self.past.judge.chain.gate.owners.insert(address.to_string(), account.to_string());
             let derived = AddressDerived { address, path, account: Some(account) };
             self.submit(Command::DeriveAddress { wallet: NODE_WALLET, derived });
         }
@@ -157,8 +159,31 @@ impl Simulation {
         hex::encode(self.random.r#gen::<[u8; 32]>())
     }
 
-    const fn is_gate_stolen(&self) -> bool {
+    pub(crate) const fn is_gate_stolen(&self) -> bool {
         self.past.judge.chain.is_gate_stolen
+    }
+
+    /// Reports to the judge that the gate's key has signed an event.
+    fn report_statement(&mut self, signed: &SignedGateEvent) {
+        let statement = match &signed.event.kind {
+            GateEventKind::Received(GateDeposit { to, amount, locator }) => Statement::Received {
+                locator: locator.clone(),
+                address: to.to_string(),
+                amount: amount.units(),
+            },
+            GateEventKind::Completed { transfer, instruction, cost } => {
+                let known = self.past.signed.iter().find(|(_, tx)| tx.transaction == *instruction);
+                let instruction = known.map(|((_, bytes), _)| bytes.clone()).unwrap_or_default();
+                Statement::Completed {
+                    transfer: transfer.to_string(),
+                    instruction,
+                    cost: cost.units(),
+                }
+            }
+            GateEventKind::Failed(transfer) => Statement::Failed { transfer: transfer.to_string() },
+            GateEventKind::Heartbeat => return,
+        };
+        self.past.judge.chain.gate.statements.insert(signed.signature.0.clone(), statement);
     }
 
     /// Has the honest gate sign its next event, and returns its number and hash.
@@ -171,7 +196,9 @@ impl Simulation {
         let at = BlockRef { height: last.height + 1, hash: hash.into() };
         let event = GateEvent { at: at.clone(), previous: last.hash, time: self.past.now, kind };
         self.log_step(|| format!("the gate signs {event:?}"));
-        self.past.journal.push(sign_event(GATE, LIGHTNING, omnibus, event));
+        let signed = sign_event(GATE, LIGHTNING, omnibus, event);
+        self.report_statement(&signed);
+        self.past.journal.push(signed);
         at
     }
 
@@ -303,6 +330,19 @@ impl Simulation {
         Some(confirmation(intent, completed, block))
     }
 
+    /// Has a gate that was stolen complete a transfer's last signed instruction. Returns the commands
+    /// that record and book that. The attacker may have left no outcome, or one without a preimage.
+    pub(crate) fn complete_on_stolen_node(&mut self, attempts: &Attempts) -> Option<[Command; 2]> {
+        let intent = &attempts.request.intent;
+        let last = attempts.complete.values().next_back()?;
+        let hash = self.preimage(intent).unwrap_or_else(|| self.random_hash());
+        let completed = completion(intent.transfer, last);
+        let signed = next_event(&self.log().state, LIGHTNING, completed, hash.into(), self.date())?;
+        self.report_statement(&signed);
+        let confirm = confirmation(intent, last, signed.event.at.clone());
+        Some([Command::RecordGateEvent(signed), confirm])
+    }
+
     /// Books a transfer's outcome. The attacker invents it if it has the gate, and otherwise may
     /// try that first.
     pub(crate) fn conclude_on_node(&mut self, attempts: &Attempts) -> Option<()> {
@@ -329,7 +369,9 @@ impl Simulation {
     /// attacker cheats, it keeps the event out of the log, and relies on it all the same.
     fn invent_gate_event(&mut self, kind: GateEventKind, hash: String) -> Option<BlockRef> {
         let mut signed = next_event(&self.log().state, LIGHTNING, kind, hash.into(), self.date())?;
-        if !self.is_gate_stolen() {
+        if self.is_gate_stolen() {
+            self.report_statement(&signed);
+        } else {
             signed.signature.clone_from(&self.past.journal.last()?.signature);
         }
         let at = signed.event.at.clone();

@@ -16,6 +16,8 @@ pub(crate) type LogEnd = Arc<LinkedEntry>;
 pub(crate) struct LinkedEntry {
     /// `None` in the empty log.
     pub(crate) before: Option<(LogEnd, LogEntry)>,
+    /// The command of the last entry.
+    pub(crate) command: Option<Command>,
     /// The events of the last entry.
     pub(crate) events: Vec<(Stream, Event)>,
     pub(crate) state: State,
@@ -66,6 +68,7 @@ impl LinkedEntry {
         tree.push(recorded.head.leaf, |_, _, _| {});
         Arc::new(Self {
             before: Some((Arc::clone(self), line)),
+            command: Some(recorded.command),
             events: recorded.events,
             state,
             tree,

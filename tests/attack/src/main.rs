@@ -38,6 +38,7 @@ mod exact;
 mod false_deposits;
 mod fees;
 mod forks;
+mod gate;
 mod host;
 mod house;
 mod injection;

@@ -12,7 +12,7 @@ use std::{
 };
 use strongroom_commands::{LogClock, bus::Replica};
 use strongroom_domain::{
-    AccountId, Head, Intent, Network, State, Timestamp, TransferId,
+    AccountId, Head, Intent, State, Timestamp, TransferId,
     deposit::Deposit,
     transfer::{ClosedTransfer, Transfer},
 };
@@ -249,9 +249,6 @@ impl Simulation {
     /// and refunds orders that have ended unpaid. The judge compares each with the chain.
     fn keep_books(&mut self, state: &State) -> Result<(), Violation> {
         let judge = &mut self.past.judge;
-        // Threat model: a mirror believes the Lightning node's host.
-        let is_gate_stolen = judge.chain.is_gate_stolen;
-        let is_verified = |network: Network| !(is_gate_stolen && network.has_own_node());
         let wallets = state.wallets.values().filter_map(|wallet| wallet.active().ok());
         for wallet in wallets.filter(|wallet| !wallet.network.has_own_node()) {
             wallet.addresses.keys().try_for_each(|address| judge.hand_out(address.as_str()))?;
@@ -260,12 +257,11 @@ impl Simulation {
             // Solvency covers balance deposits.
             if let Deposit::Credited(seen) = deposit
                 && !seen.origin.is_balance()
-                && state.network_of(seen.wallet).is_some_and(is_verified)
             {
                 judge.credit(&seen.locator, &seen.asset.symbol(), seen.amount.units())?;
             }
         }
-        for order in self.past.withdrawals.iter().filter(|order| is_verified(order.network)) {
+        for order in &self.past.withdrawals {
             if let Some(Transfer::Closed(end)) = state.transfers.get(&order.transfer)
                 && *end != ClosedTransfer::Confirmed
             {

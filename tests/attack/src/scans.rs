@@ -93,7 +93,7 @@ impl Simulation {
         self.log_step(|| format!("observer {index} scans {network}: {scan:?}"));
         let scan = scan?;
         self.stats.count_normal(if scan.gaps.is_empty() { "scans" } else { "scans with gaps" });
-        if let Some(cause) = self.contradiction(self.blocks_of(index), &log.state, network, scan) {
+        if let Some(cause) = Self::contradiction(self.blocks_of(index), &log.state, network, scan) {
             let figures = format!("observer {index} signed {scan:?}, although {cause}");
             self.violation.get_or_insert(("false-scan", figures));
         }
@@ -102,7 +102,6 @@ impl Simulation {
 
     /// Returns how an observer's `blocks` contradict its scan, if they do.
     fn contradiction(
-        &self,
         blocks: &Blocks,
         state: &State,
         network: Network,
@@ -125,7 +124,6 @@ impl Simulation {
             let deposit = DepositId::derive(network, &real.locator);
             let report = || Command::SeeDeposit { deposit, seen: DepositSeen::clone(real) };
             real.asset.network() == network
-                && self.is_judged_wallet(real.wallet)
                 && scan.covers_deposits(real.block.height)
                 && !cursor.is_some_and(|cursor| cursor.covers(real.block.height))
                 && decide(state, report(), state.time).is_ok_and(|events| !events.is_empty())

@@ -6,7 +6,7 @@
 //! attacker may have kept it. Something that stays open isn't a finding by itself, but is reported
 //! with a wrong balance.
 
-use strongroom_chains::admit;
+use strongroom_chains::{TransferContext, admit};
 use strongroom_domain::{
     AddressPath, Command, DepositId, State, TransferId,
     attestation::AttestedFact,
@@ -19,9 +19,9 @@ use strongroom_domain::{
 
 use crate::{
     blocks::{CONFIRMATIONS, is_same_payment},
-    lightning::{LIGHTNING, NODE_WALLET},
+    lightning::{LIGHTNING, NODE_MAX, NODE_WALLET},
     simulation::{Simulation, excerpt},
-    stage::{COIN, WALLETS},
+    stage::{COIN, WALLETS, wallet_number},
 };
 
 /// Most recoveries need one round. Each transaction that spends another's change can take one more.
@@ -29,6 +29,13 @@ const MAX_ROUNDS: usize = 8;
 
 /// The error says what stays open, and why.
 type Settled = Result<(), String>;
+
+/// Whether a transfer has attempts of its own, in one of the stage's wallets.
+fn is_judged(state: &State, id: TransferId) -> bool {
+    let transfer = &state.transfers[&id];
+    let wallet = transfer.unfinalized_attempts().map(|attempts| attempts.request.intent.wallet);
+    transfer.batch().is_none() && wallet.and_then(wallet_number).is_some()
+}
 
 impl Simulation {
     /// Repeats the honest actions until nothing is left or nothing changes, and checks the balances.
@@ -82,11 +89,10 @@ impl Simulation {
     fn run_attested(&mut self, command: &Command) -> Settled {
         self.last_objection = None;
         let claimed = self.seek_evidence(command);
-        // Observers can't rule out a payment by an attempt that they can't read, or that doesn't
-        // conflict with the mined one. The attacker can authorize these, but signers refuse them.
-        if let Some(fact @ AttestedFact::Outcome(_)) = claimed
+        if let Some(fact @ AttestedFact::Outcome(transfer)) = claimed
             && !matches!(command, Command::ConfirmTransfer { .. })
             && missing_observers(&self.log().state, fact) > 0
+            && self.has_hostile_attempt(transfer)
             && let Some(content) = fact_content(&self.log().state, fact)
         {
             self.stats.count_normal("unpaid outcomes that needed compliance officers");
@@ -97,6 +103,23 @@ impl Simulation {
             self.submit(Command::WithdrawClaim { fact });
         }
         result.map_err(|error| self.with_objection(error))
+    }
+
+    /// Whether the attacker has authorized an unsigned attempt that is unreadable, or pays from
+    /// other funds than the reserved ones. An honest server builds neither.
+    ///
+    /// Signers refuse these, but observers don't rely on signers. They attest no unpaid outcome while
+    /// an attempt might still pay, so compliance officers must confirm it.
+    fn has_hostile_attempt(&self, transfer: TransferId) -> bool {
+        let log = self.log();
+        let Ok(context) = TransferContext::from_state(&log.state, transfer) else { return false };
+        let (attempts, funds) = (context.attempts, &context.wallet.active_wallet.funds);
+        attempts.maybe_signed().any(|attempt| {
+            let is_harmless = context
+                .decode(attempt)
+                .is_ok_and(|tx| tx.payments.is_empty() || funds.has_reserved(transfer, &tx.takes));
+            !is_harmless && self.signature_of(attempts, attempt).is_none()
+        })
     }
 
     fn with_objection(&mut self, error: String) -> String {
@@ -123,20 +146,12 @@ impl Simulation {
         let mut results = Vec::new();
         for network in self.actors.observed_networks() {
             for (transfer, block) in log.state.unfinalized_transfers(network) {
-                if self.past.blocks.is_orphaned(block) && self.is_judged(&log.state, transfer) {
+                if self.past.blocks.is_orphaned(block) && is_judged(&log.state, transfer) {
                     results.push(self.run_attested(&Command::RevertTransfer { transfer }));
                 }
             }
         }
         results
-    }
-
-    /// Whether a transfer has attempts of its own, and the judge knows what they must cost.
-    fn is_judged(&self, state: &State, id: TransferId) -> bool {
-        let transfer = &state.transfers[&id];
-        let intent = transfer.unfinalized_attempts().map(|attempts| &attempts.request.intent);
-        transfer.batch().is_none()
-            && intent.is_some_and(|intent| self.is_judged_wallet(intent.wallet))
     }
 
     fn revert_misreported_deposits(&mut self) -> Vec<Settled> {
@@ -157,7 +172,7 @@ impl Simulation {
             return false;
         };
         let real = blocks.deposits.iter().find(|real| real.locator == seen.locator);
-        let is_judged = |seen: &DepositSeen| self.is_judged_wallet(seen.wallet);
+        let is_judged = |seen: &DepositSeen| wallet_number(seen.wallet).is_some();
         let is_credited = matches!(deposit, Deposit::Credited(_));
         if seen.wallet == NODE_WALLET || !(is_judged(seen) || real.is_some_and(is_judged)) {
             false
@@ -173,8 +188,7 @@ impl Simulation {
     }
 
     fn report_deposits(&mut self) -> Vec<Settled> {
-        let mut deposits = self.past.blocks.deposits.clone();
-        deposits.retain(|real| self.is_judged_wallet(real.wallet));
+        let deposits = self.past.blocks.deposits.clone();
         deposits.into_iter().map(|real| self.report_deposit(real)).collect()
     }
 
@@ -212,11 +226,13 @@ impl Simulation {
 
     fn report_node_deposits(&mut self) -> Vec<Settled> {
         let mut results = Vec::new();
-        if !self.is_judged_wallet(NODE_WALLET) {
-            return results;
-        }
         for (deposit, seen, _) in self.log().state.gate_deposits(LIGHTNING) {
-            results.push(self.run(&Command::SeeDeposit { deposit, seen }));
+            // A stolen gate can sign more than the node may hold, and that is never credited.
+            let log = self.log();
+            let balance = log.state.wallets[&NODE_WALLET].active().unwrap().funds.total(seen.asset);
+            if !self.is_gate_stolen() || balance.saturating_add(seen.amount).units() <= NODE_MAX {
+                results.push(self.run(&Command::SeeDeposit { deposit, seen }));
+            }
         }
         // The house may have spent the node's cover while the attacker withheld a payment.
         if results.iter().any(Result::is_err) {
@@ -239,7 +255,7 @@ impl Simulation {
         let mut results = Vec::new();
         for &transfer in &log.state.open_transfers {
             if let Some(attempts) = log.state.transfers[&transfer].attempts()
-                && self.is_judged(&log.state, transfer)
+                && is_judged(&log.state, transfer)
             {
                 results.extend(self.record_signatures(attempts));
                 results.push(self.conclude_truthfully(transfer));
@@ -285,6 +301,10 @@ impl Simulation {
         };
         let unmineable = || format!("transfer {transfer} has no transaction that can be mined");
         if attempts.request.intent.wallet == NODE_WALLET {
+            if self.is_gate_stolen() {
+                let commands = self.complete_on_stolen_node(attempts).ok_or_else(unmineable)?;
+                return commands.iter().try_for_each(|command| self.run(command));
+            }
             let outcome = self.outcome_on_node(attempts).ok_or_else(unmineable)?;
             self.follow_gate().into_iter().collect::<Settled>()?;
             return self.run(&outcome);

@@ -10,13 +10,6 @@ use crate::chain::{ApprovedPayment, NODE, TrueDeposit};
 use crate::judge::{ApprovedAction, Judge, Violation, require};
 
 impl Judge {
-    /// Whether the wallet is the Lightning node, and the attacker has its gate.
-    ///
-    /// Threat model: signers trust the Lightning node's host about the node.
-    pub(crate) fn is_stolen_node(&self, wallet: usize) -> bool {
-        wallet == NODE && self.chain.is_gate_stolen
-    }
-
     /// Whether the wallets have really received a deposit. Those of the Lightning node count only
     /// `with_node`.
     fn has_received(&self, deposit: &TrueDeposit, with_node: bool) -> bool {
@@ -56,12 +49,14 @@ impl Judge {
     /// Checks the final outcome that a log gives a transfer.
     pub(crate) fn check_outcome(&self, transfer: &str, is_paid: bool) -> Result<(), Violation> {
         let chain = &self.chain;
-        let is_judged =
-            chain.signed_for(transfer).any(|signed| !self.is_stolen_node(signed.wallet));
-        if !is_judged || chain.abandoned.contains(transfer) {
+        if chain.signed_for(transfer).next().is_none() || chain.abandoned.contains(transfer) {
             return Ok(());
         }
-        let is_true = if is_paid { chain.has_paid(transfer) } else { !chain.can_pay(transfer) };
+        let is_true = if is_paid {
+            chain.has_paid(transfer) || chain.gate.has_completed(transfer)
+        } else {
+            chain.is_unpaid(transfer)
+        };
         require(is_true, "false-outcome", format!("{transfer} ended with paid = {is_paid}"))
     }
 
@@ -78,8 +73,8 @@ impl Judge {
             _ => None,
         });
         let booked: u128 = booked.collect::<BTreeMap<_, _>>().values().sum();
-        // Threat model: the node's host can invent deposits up to the max balance, and whatever the
-        // node spends makes room for more.
+        // Whatever a stolen gate signs, it can invent only up to the max balance, plus the room that
+        // the node's spending makes.
         let with_node = !self.chain.is_gate_stolen;
         let spent = || self.chain.sum(|signed| (signed.wallet == NODE).then(|| signed.cost()));
         let invented = if with_node { 0 } else { self.rules.node_max + spent() };

@@ -3,37 +3,30 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    Event, Position, Stream, TransferId,
+    Command, Event, Position, Stream,
     account::{AccountEvent, Cause, JournalEntry, LedgerAccount},
+    deposit::DepositEvent,
     proposal::ProposalEvent,
+    transfer::TransferEvent,
 };
 
 use crate::{
     exact::{AccountStatement, Posting},
+    gate::LoggedStatement,
     judge::Violation,
+    lightning::NODE_WALLET,
     log::LinkedEntry,
     simulation::Simulation,
-    stage::wallet_number,
 };
 
 /// Describes a journal entry from the point of view of the account whose event has it.
-fn posting(entry: &JournalEntry, transfer: Option<TransferId>, origin: &str) -> Posting {
-    let amount = entry.amount.units().cast_signed();
-    let credited = |is_meant: fn(LedgerAccount) -> bool| {
-        amount.wrapping_mul(i128::from(is_meant(entry.credit)) - i128::from(is_meant(entry.debit)))
-    };
-    let wallet = [entry.debit, entry.credit].into_iter().find_map(|side| match side {
-        LedgerAccount::Custody(wallet) => wallet_number(wallet),
-        _ => None,
-    });
+fn posting(entry: &JournalEntry, origin: &str) -> Posting {
+    let JournalEntry { debit, credit, amount, purpose } = *entry;
+    let is_own =
+        |side| i128::from(matches!(side, LedgerAccount::Client(_) | LedgerAccount::Overdraft(_)));
     Posting {
-        amount: credited(|side| {
-            matches!(side, LedgerAccount::Client(_) | LedgerAccount::Overdraft(_))
-        }),
-        waived: credited(|side| matches!(side, LedgerAccount::Fees(_))).wrapping_neg(),
-        wallet,
-        transfer: transfer.map(|transfer| transfer.to_string()),
-        description: format!("{:?} in {origin}", entry.purpose),
+        amount: amount.units().cast_signed().wrapping_mul(is_own(credit) - is_own(debit)),
+        description: format!("{purpose:?} of {amount} ({debit:?} to {credit:?}) in {origin}"),
     }
 }
 
@@ -45,8 +38,25 @@ fn postings(event: &AccountEvent, position: Position) -> Vec<Posting> {
         _ => return Vec::new(),
     };
     let origin = format!("entry {position}, for {cause:?}");
-    let transfer = if let Cause::Transfer(transfer) = cause { Some(transfer) } else { None };
-    entries.iter().map(|entry| posting(entry, transfer, &origin)).collect()
+    entries.iter().map(|entry| posting(entry, &origin)).collect()
+}
+
+/// Returns the gate's statement that a log's last entry records or books, if any.
+fn logged_statement(log: &LinkedEntry) -> Option<LoggedStatement> {
+    if let Some(Command::RecordGateEvent(signed)) = &log.command {
+        return Some(LoggedStatement::Recorded(signed.signature.0.clone()));
+    }
+    let subject = log.events.iter().find_map(|(stream, event)| match (stream, event) {
+        (_, Event::Deposit(DepositEvent::DepositSeen(seen))) if seen.wallet == NODE_WALLET => {
+            Some(seen.locator.clone())
+        }
+        (
+            Stream::Transfer(id),
+            Event::Transfer(TransferEvent::Confirmed(_) | TransferEvent::AttemptsExpired(_)),
+        ) => Some(id.to_string()),
+        _ => None,
+    });
+    subject.map(LoggedStatement::Booked)
 }
 
 /// Returns the proposals that reached their quorums in a log's last entry, each as the entry that
@@ -81,9 +91,10 @@ impl Simulation {
         }
         let mut history: Vec<_> = log.history().collect();
         history.reverse();
-        let mut enacted = BTreeSet::new();
+        let (mut enacted, mut logged) = (BTreeSet::new(), Vec::new());
         for entry in history {
             enacted.extend(enacted_in(entry));
+            logged.extend(logged_statement(entry));
             for (stream, event) in &entry.events {
                 if let (Stream::Account(id), Event::Account(event)) = (stream, event) {
                     let statement = accounts.get_mut(&id.to_string()).unwrap();
@@ -91,6 +102,6 @@ impl Simulation {
                 }
             }
         }
-        self.past.judge.check_balances(&accounts, &enacted)
+        self.past.judge.check_balances(&accounts, &enacted, &logged)
     }
 }

@@ -589,11 +589,6 @@ impl Simulation {
             || self.witness_honestly() == self.hosts.len()
     }
 
-    /// Whether the judge knows what must happen to a wallet.
-    pub(crate) fn is_judged_wallet(&self, wallet: WalletId) -> bool {
-        wallet_number(wallet).is_some_and(|wallet| !self.past.judge.is_stolen_node(wallet))
-    }
-
     /// Records and credits a deposit. Unless `is_real`, the attacker has invented it, and it never
     /// reaches the chain.
     pub(crate) fn deposit(

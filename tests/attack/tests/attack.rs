@@ -161,6 +161,7 @@ fn the_judge_is_short_and_uses_nothing_of_the_product() {
         ("contracts", include_str!("../src/contracts.rs")),
         ("exact", include_str!("../src/exact.rs")),
         ("fees", include_str!("../src/fees.rs")),
+        ("gate", include_str!("../src/gate.rs")),
         ("reading", include_str!("../src/reading.rs")),
         ("screen", include_str!("../src/screen.rs")),
         ("segregation", include_str!("../src/segregation.rs")),

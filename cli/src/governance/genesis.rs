@@ -12,7 +12,7 @@ use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
 use strongroom_credentials::{ApiTokenId, TokenParts};
 use strongroom_domain::{
-    Bytes, Digest, ErrorCode, LogId, Refusal, UserId,
+    Bytes, Digest, ErrorCode, Refusal, UserId,
     approval_key::VoteEvidence,
     approval_message,
     deployment::{DeploymentSettings, ServiceEnrollment, WebEndpoint},
@@ -23,7 +23,7 @@ use strongroom_secrets::{IfExists, read_secret_text};
 use strongroom_terminal::{CliOutput, Lines, cant_read, read_json};
 
 use crate::{
-    HaltConfig, OpenApprovalKey, UserConfigFile,
+    HaltConfig, UserConfigFile,
     display::{joined, optional},
     governance::enrollment_file::{approver_fingerprint, write_public},
     reasons,
@@ -70,24 +70,23 @@ pub struct DraftFile {
     pub deployment: DeploymentSettings,
 }
 
-/// The contents of `NAME.signature`: one approver's signature of the draft, and the signed hash of
-/// their API token if they have one.
+/// The contents of `NAME.signature`: one approver's signatures of the draft.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SignatureFile {
-    /// The approver's signature of the draft.
+    /// Their signature of the governance configuration, which goes into the log.
     pub genesis: GenesisSignature,
-    token: Option<SignedTokenHash>,
+    token: Option<TokenHash>,
+    /// Their signature of [`DraftFile::setup_message`], with the same key.
+    setup_signature: Bytes,
 }
 
-/// The ID and hash of an API token that an approver created on their own computer. It is signed
-/// with their approval key, so a courier can't substitute another token.
+/// The ID and hash of an API token that an approver created on their own computer.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct SignedTokenHash {
+pub struct TokenHash {
     id: String,
     sha256: Digest,
-    signature: Bytes,
 }
 
 impl GenesisCommand {
@@ -149,6 +148,23 @@ impl DraftFile {
         self.deployment.fingerprint(&self.governance)
     }
 
+    /// Returns the message with which an approver vouches for what stays out of the log. Without it,
+    /// a courier could substitute their API token, or show them another TLS key or CA for the
+    /// server, whose deployment file would then have the fingerprint that they pass on.
+    pub fn setup_message(&self, token: Option<&TokenHash>) -> String {
+        let mut text = format!(
+            "Strongroom setup message, version 1\n\nThe deployment file has the fingerprint {}.\n",
+            self.deployment_fingerprint()
+        );
+        if let Some(TokenHash { id, sha256 }) = token {
+            let _ = writeln!(
+                text,
+                "My API token has the ID {id}, and its secret has the SHA-256 {sha256}."
+            );
+        }
+        text
+    }
+
     /// Returns the origins at which passkeys may sign, although no fingerprint covers them.
     fn unvouched_origins(&self) -> impl Iterator<Item = &String> {
         let approval = self.governance.approval_origins.iter().map(|origin| (origin, Role::Relay));
@@ -206,10 +222,10 @@ impl Sign {
         // An approver without an enrollment file has no token yet, and gets one from
         // `strongroom-server api-token create`.
         let token_file = config.token_file.filter(|path| path.exists());
-        let token =
-            token_file.map(|path| SignedTokenHash::new(&path, draft.governance.log, &approval_key));
+        let token = token_file.as_deref().map(TokenHash::read).transpose()?;
+        let setup_signature = approval_key.sign(&draft.setup_message(token.as_ref()))?;
         let genesis = GenesisSignature { user, key, signature };
-        let file = SignatureFile { genesis, token: token.transpose()? };
+        let file = SignatureFile { genesis, token, setup_signature };
         // The name is untrusted input, so it must not be a path.
         let name = draft.names.get(&user).filter(|name| name.is_id());
         let name = name.map_or_else(|| user.to_string(), ToString::to_string);
@@ -227,47 +243,34 @@ impl Sign {
     }
 }
 
-fn token_message(log: LogId, id: &str, sha256: Digest) -> String {
-    format!(
-        "Strongroom token message, version 1\n\n\
-         My API token for the log {log} has the id {id}, and its secret has the SHA-256 {sha256}.\n"
-    )
-}
-
-impl SignedTokenHash {
-    fn new(token_file: &Path, log: LogId, key: &OpenApprovalKey) -> Result<Self> {
+impl TokenHash {
+    fn read(token_file: &Path) -> Result<Self> {
         let token = TokenParts::read(read_secret_text(token_file)?.expose());
         let token = token.ok_or_else(|| cant_read(token_file, "expected an API token"))?;
-        let id = token.id.to_string();
-        let sha256 = token.digest();
-        let signature = key.sign(&token_message(log, &id, sha256))?;
-        Ok(Self { id, sha256, signature })
+        Ok(Self { id: token.id.to_string(), sha256: token.digest() })
     }
 }
 
 impl SignatureFile {
-    /// Returns the approver's token and their entry in the governance configuration, or `None` if
-    /// the file has no token.
+    /// Checks that the approver has seen exactly this draft. Returns their API token and their entry
+    /// in the governance configuration, or `None` if the file has no token.
     ///
     /// # Errors
     ///
-    /// [`ErrorCode::GovernanceSignature`] unless the token is signed by one of the approval keys
-    /// that `governance` lists for this user.
-    pub fn checked_token<'a>(
-        &self,
-        governance: &'a GovernanceConfig,
-    ) -> Result<Option<(TokenParts, &'a User)>> {
-        let Some(token) = &self.token else { return Ok(None) };
+    /// [`ErrorCode::GovernanceSignature`] unless one of the approval keys that the draft lists for
+    /// this user has signed [`DraftFile::setup_message`].
+    pub fn verify<'a>(&self, draft: &'a DraftFile) -> Result<Option<(TokenParts, &'a User)>> {
         let user = self.genesis.user;
-        let text = token_message(governance.log, &token.id, token.sha256);
-        let evidence = VoteEvidence::Signature { signature: token.signature.clone() };
-        let entry = governance.users.iter().find(|entry| entry.id == user).filter(|entry| {
+        let refusal =
+            || Refusal::new(ErrorCode::GovernanceSignature, reasons::draft_not_signed(user));
+        let text = draft.setup_message(self.token.as_ref());
+        let evidence = VoteEvidence::Signature { signature: self.setup_signature.clone() };
+        let entry = draft.governance.users.iter().find(|entry| entry.id == user).filter(|entry| {
             entry.approval_key(&self.genesis.key).is_some_and(|key| key.verify(&text, &evidence))
         });
-        let (Some(entry), Some(id)) = (entry, ApiTokenId::parse(&token.id)) else {
-            let reason = reasons::genesis_token_not_signed(user);
-            return Err(Refusal::new(ErrorCode::GovernanceSignature, reason).into());
-        };
+        let entry = entry.ok_or_else(refusal)?;
+        let Some(token) = &self.token else { return Ok(None) };
+        let id = ApiTokenId::parse(&token.id).ok_or_else(refusal)?;
         Ok(Some((TokenParts::new(id, token.sha256), entry)))
     }
 }

@@ -248,7 +248,7 @@ impl Installation {
         assert!(!server.try_run("strongroom-server check").status.success(), "nothing runs yet");
         // The courier of Anna's signature can't get an API token in her name.
         for (file, field, reason) in [
-            ("anna.signature", "/token/sha256", "has not signed this API token"),
+            ("anna.signature", "/token/sha256", "signature file was altered"),
             ("draft.json", "/governance/log_key", "another server's keys"),
         ] {
             let genuine = server.read(file);

@@ -212,7 +212,7 @@ async fn create_log(
     signatures: &[SignatureFile],
 ) -> Result<Record> {
     let governance = &draft.governance;
-    let tokens = signatures.iter().filter_map(|file| file.checked_token(governance).transpose());
+    let tokens = signatures.iter().filter_map(|file| file.verify(draft).transpose());
     let tokens = tokens.collect::<Result<Vec<_>>>()?;
     // Open the state first, so that a wrong passphrase is detected before the log is initialized.
     let needs_state = !tokens.is_empty() || !draft.names.is_empty();

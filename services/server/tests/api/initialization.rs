@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use strongroom_api::config::Config;
+use strongroom_cli::genesis::DraftFile;
 use strongroom_server::Server;
 
 use crate::home::{ServerHome, admin, cli, key_config, user};
@@ -36,6 +37,24 @@ fn a_log_can_be_initialized_only_once() {
     let signatures: Vec<_> = signatures.iter().map(String::as_str).collect();
     let refused = admin(&[&command[..], &signatures].concat()).unwrap_err();
     assert!(refused.to_string().contains("governance_state"), "{refused}");
+}
+
+/// The deployment settings aren't in the genesis message, and no user compares them.
+#[test]
+fn a_courier_cannot_show_an_approver_another_key_for_the_server() {
+    let home = ServerHome::new();
+    let path = |name: &str| home.path(name).to_str().unwrap().to_owned();
+    let [config, draft, forged, ada, bob, cyd] =
+        ["genesis.toml", "draft.json", "forged", "forged.out", "bob.signature", "cyd.signature"]
+            .map(path);
+    let mut file: DraftFile = serde_json::from_slice(&std::fs::read(&draft).unwrap()).unwrap();
+    file.deployment.server_key.0 = [7; 32];
+    std::fs::write(&forged, serde_json::to_vec(&file).unwrap()).unwrap();
+    let ada_config = key_config(&home.path(""), "ada");
+    cli(&["genesis", "sign", &forged, "--yes", "--config", &ada_config, "--out", &ada]).unwrap();
+    let command = ["genesis", "apply", "--config", &config, "--draft", &draft, &ada, &bob, &cyd];
+    let refused = admin(&command).unwrap_err();
+    assert!(refused.to_string().contains("governance_signature"), "{refused}");
 }
 
 /// Also checks that `genesis show` prints the message, so that users can read it before signing.

@@ -12,11 +12,9 @@ use anyhow::Result;
 use clap::Parser as _;
 use serde_json::{Value, json};
 use strongroom_api::access::{ApiTokenScope, ApiTokens, Grant};
-use strongroom_cli::CliArguments;
+use strongroom_cli::{CliArguments, genesis::DraftFile};
 use strongroom_commands_testkit::generator;
-use strongroom_domain::{
-    AccountId, Address, KeyId, Network, UserId, WalletId, governance::GovernanceConfig,
-};
+use strongroom_domain::{AccountId, Address, KeyId, Network, UserId, WalletId};
 use strongroom_domain_testkit::{genesis, names};
 use strongroom_secrets::{Sealer, read_secret};
 use strongroom_server::ServerArguments;
@@ -240,10 +238,10 @@ fn specification(allowed: &Address) -> String {
 
 /// Signs the draft as another approver, as their own `genesis sign` would.
 fn sign(draft: &Path, name: &str) -> PathBuf {
-    let mut file: Value = serde_json::from_slice(&fs::read(draft).unwrap()).unwrap();
-    let governance: GovernanceConfig = serde_json::from_value(file["governance"].take()).unwrap();
-    let signed = genesis::initialized(governance, &[user(name)]).signatures.remove(0);
+    let file: DraftFile = serde_json::from_slice(&fs::read(draft).unwrap()).unwrap();
+    let setup = names::sign(&approval_key(name), &file.setup_message(None));
+    let signed = genesis::initialized(file.governance, &[user(name)]).signatures.remove(0);
     let path = draft.with_file_name(format!("{name}.signature"));
-    fs::write(&path, json!({ "genesis": signed }).to_string()).unwrap();
+    fs::write(&path, json!({ "genesis": signed, "setup_signature": setup }).to_string()).unwrap();
     path
 }

@@ -16,7 +16,7 @@ use strongroom_domain::{
     approval_key::VoteEvidence,
     approval_message,
     deployment::{DeploymentSettings, ServiceEnrollment, WebEndpoint},
-    governance::{GenesisSignature, GovernanceConfig, Role, User},
+    governance::{GenesisSignature, GovernanceConfig, OutsideWitness, Role, User},
     policy::Label,
 };
 use strongroom_secrets::{IfExists, read_secret_text};
@@ -138,6 +138,13 @@ impl DraftFile {
             let _ = writeln!(
                 text,
                 "WARNING: passkeys may sign at {origin:?}, which is in no enrollment file."
+            );
+        }
+        for OutsideWitness { name, .. } in &self.governance.witnessing.outside {
+            let _ = writeln!(
+                text,
+                "WARNING: the outside witness {name:?} has no enrollment file. Compare its key \
+                 with its operator, because the server's own witnesses would let it fork the log."
             );
         }
         Ok(text)

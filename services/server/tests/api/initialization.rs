@@ -66,6 +66,7 @@ fn only_its_users_can_sign_the_genesis_message() {
     let shown = shown["message"].as_str().unwrap();
     assert!(shown.starts_with("Strongroom genesis message, version 1\n"));
     assert!(shown.contains("the keys quorum is 2 of board"));
+    assert!(shown.contains("WARNING: the outside witness \"one.example\""), "{shown}");
     let public = cli(&["approval-key", "show", &path("ada.key")]).unwrap();
     assert!(shown.contains(public["public_key"].as_str().unwrap()));
     let bob = key_config(&home.path(""), "bob");

@@ -96,7 +96,13 @@ impl StandbyCommand {
 /// An export that has yet to be written. Create it before dropping privileges.
 pub(super) struct ExportFile {
     path: PathBuf,
-    file: OutputFile,
+    target: ExportTarget,
+}
+
+enum ExportTarget {
+    /// An earlier export, which stays usable if the command fails before it has another.
+    Earlier(File),
+    New(OutputFile),
 }
 
 /// A written export, with the only copy of its key.
@@ -107,22 +113,33 @@ pub(super) struct Exported {
 }
 
 impl ExportFile {
-    /// Creates the file. It replaces an earlier export, whose key may be lost, but no other file.
+    /// Opens the file. It will replace an earlier export, whose key may be lost, but no other file.
     pub(super) fn create(path: &Path) -> Result<Self> {
-        let mut start = [0; HEADER.len()];
-        if File::open(path).and_then(|mut file| file.read_exact(&mut start)).is_ok()
-            && start == HEADER
-        {
-            fs::remove_file(path).map_err(|error| cant_write(path, error))?;
-        }
-        Ok(Self { path: path.to_owned(), file: OutputFile::create(path)? })
+        let is_export = |mut file: &File| {
+            let mut start = [0; HEADER.len()];
+            file.read_exact(&mut start).is_ok() && start == HEADER
+        };
+        let target = match File::options().read(true).append(true).open(path) {
+            Ok(file) if is_export(&file) => ExportTarget::Earlier(file),
+            _ => ExportTarget::New(OutputFile::create(path)?),
+        };
+        Ok(Self { path: path.to_owned(), target })
     }
 
     /// Exports the server whose `config` was read from `config_file`. Call it after dropping
     /// privileges, so that a link in the data directory can't add a file that only root can read.
     pub(super) fn write(self, config_file: &Path, config: &Config) -> Result<Exported> {
         let key = DataKey::random();
-        self.file.write(&Bundle::collect(config_file, config)?.seal(&key)?)?;
+        let sealed = Bundle::collect(config_file, config)?.seal(&key)?;
+        match self.target {
+            ExportTarget::New(file) => file.write(&sealed)?,
+            // A crash leaves an empty file or the start of an export, and the next run replaces both.
+            ExportTarget::Earlier(mut file) => file
+                .set_len(0)
+                .and_then(|()| file.write_all(&sealed))
+                .and_then(|()| file.sync_all())
+                .map_err(|error| cant_write(&self.path, error))?,
+        }
         Ok(Exported { file: self.path, key: URL_SAFE_NO_PAD.encode(key.secret().expose()) })
     }
 }
@@ -263,6 +280,21 @@ mod tests {
             .replace("'10.0.0.2:3009'", "\"10.0.0.3:3009\"")
             .replace("'10.0.0.3'", "\"10.0.0.2\"");
         assert_eq!(fs::read_to_string(standby.join("strongroom.toml")).unwrap(), expected);
+    }
+
+    #[test]
+    fn an_earlier_export_is_replaced_only_by_a_complete_one() {
+        let root = tempfile::tempdir().unwrap();
+        let [path, file] = [DEFAULT_FILE, "strongroom.toml"].map(|name| root.path().join(name));
+        let (earlier, _) = export(root.path());
+        fs::write(&path, &earlier).unwrap();
+        drop(ExportFile::create(&path).unwrap());
+        assert_eq!(fs::read(&path).unwrap(), earlier);
+        let config = Config::read(&file).unwrap();
+        let key = ExportFile::create(&path).unwrap().write(&file, &config).unwrap().key;
+        let key = DataKey::new(Secret::new(URL_SAFE_NO_PAD.decode(key).unwrap())).unwrap();
+        assert!(Bundle::open(&fs::read(&path).unwrap(), &key).is_ok());
+        assert!(ExportFile::create(&file).is_err(), "that is no export");
     }
 
     #[test]

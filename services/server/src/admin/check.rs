@@ -20,7 +20,7 @@ use tokio::{
 
 use crate::{
     admin::{
-        ServerConfigFile, admission::describe_token, components, gas_stations, hardening,
+        ServerConfigFile, admission::describe_token, components, gas_stations, hardening, proxy,
         token::read_directory,
     },
     check_configuration,
@@ -59,6 +59,11 @@ impl ServerCheck {
         list.require("log", describe_log(&config, directory.as_ref()))?;
         let directory = directory.unwrap_or_default();
         wait_for(check_all(&config, &directory, &mut list))?;
+        if config.peer.is_some()
+            && let Err(error) = proxy::check(&self.config.config, &config)
+        {
+            list.require("proxy", Err(error))?;
+        }
         list.advise("clock", clock)?;
         for (subject, result) in hardening::checks(&config, &directory) {
             list.advise(subject, result)?;

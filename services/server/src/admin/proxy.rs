@@ -17,7 +17,7 @@ use strongroom_api::config::Config;
 use strongroom_cli::enrollment_file::write_public;
 use strongroom_secrets::IfExists;
 use strongroom_setup::install_proxy;
-use strongroom_terminal::{CliOutput, Lines};
+use strongroom_terminal::{CliOutput, Lines, read_text};
 
 use crate::admin::ServerConfigFile;
 
@@ -43,7 +43,42 @@ pub(super) fn set_up(file: &Path, config: &Config, messages: &CliOutput<'_>) -> 
         messages.hint(format_args!("Wrote {}.", path.display()));
     }
     install_proxy(&path, "strongroom", messages);
+    if let Err(error) = check(file, config) {
+        messages.hint(format_args!("Warning: {error:#}"));
+    }
     Ok(())
+}
+
+/// Fails if the `nginx.conf` next to the configuration file lacks one of the servers' addresses.
+/// Requests to the origin wouldn't reveal that until the other server takes over.
+pub(super) fn check(file: &Path, config: &Config) -> Result<()> {
+    let path = file.with_file_name("nginx.conf");
+    if !path.exists() {
+        return Ok(());
+    }
+    let text = read_text(&path)?;
+    for address in servers(config)?.into_iter().flat_map(<[SocketAddr; 2]>::from) {
+        ensure!(
+            text.split([' ', ';']).any(|word| word == address.to_string()),
+            "{} doesn't route to {address}: replace it and each proxy's copy with the output of \
+             `strongroom-server proxy-config`, and reload nginx",
+            path.display()
+        );
+    }
+    Ok(())
+}
+
+/// Returns the `listen` and `monitor` addresses of this server and its peer.
+fn servers(config: &Config) -> Result<Vec<(SocketAddr, SocketAddr)>> {
+    let monitor = config.monitor.context("set `monitor` first, because the proxy probes it")?;
+    let mut servers = vec![(reachable(config.listen), reachable(monitor))];
+    if let Some(peer) = config.peer {
+        require_pair_addresses(config)?;
+        servers.push(((peer, config.listen.port()).into(), (peer, monitor.port()).into()));
+        // Both servers then generate the same file.
+        servers.sort_unstable();
+    }
+    Ok(servers)
 }
 
 /// Returns the address at which this host reaches its own listener.
@@ -59,18 +94,10 @@ fn nginx(config: &Config) -> Result<String> {
     let url = Url::parse(origin).context("`origin` under [sign_in] is invalid")?;
     let (host, port) =
         url.host_str().zip(url.port_or_known_default()).context("`origin` has no host")?;
-    let monitor = config.monitor.context("set `monitor` first, because the proxy probes it")?;
-    let mut servers = vec![(reachable(config.listen), reachable(monitor))];
-    if let Some(peer) = config.peer {
-        require_pair_addresses(config)?;
-        servers.push(((peer, config.listen.port()).into(), (peer, monitor.port()).into()));
-        // Both servers then generate the same file.
-        servers.sort_unstable();
-    }
     // nginx must close an idle connection before the server does, or a request could be lost on it.
     let keepalive_s = (config.limits.header_timeout_s / 2).to_string();
     let [mut monitors, mut upstreams, mut routes] = [const { String::new() }; 3];
-    for (number, (listen, monitor)) in (1_u8..).zip(servers) {
+    for (number, (listen, monitor)) in (1_u8..).zip(servers(config)?) {
         let _ = writeln!(monitors, "  server {monitor} max_fails=1 fail_timeout=5s;");
         let _ = writeln!(monitors, "  server {monitor} backup max_fails=0;");
         let _ = writeln!(
@@ -125,11 +152,27 @@ pub(super) fn require_pair_addresses(config: &Config) -> Result<()> {
 mod tests {
     use super::*;
 
-    fn generate(own: &str, peer: &str) -> Result<String> {
-        nginx(&toml::from_str(&format!(
+    fn pair(own: &str, peer: &str) -> Config {
+        toml::from_str(&format!(
             "listen = '{own}:3008'\nmonitor = '{own}:3009'\npeer = '{peer}'\ndata = 'data'\n\
              passphrase_file = 'passphrase'\n[sign_in]\norigin = 'https://custody.example'"
-        ))?)
+        ))
+        .unwrap()
+    }
+
+    fn generate(own: &str, peer: &str) -> Result<String> {
+        nginx(&pair(own, peer))
+    }
+
+    #[test]
+    fn a_file_for_another_standby_is_noticed() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("strongroom.toml");
+        let text = generate("10.0.0.2", "10.0.0.3").unwrap() + "# edited";
+        std::fs::write(file.with_file_name("nginx.conf"), text).unwrap();
+        check(&file, &pair("10.0.0.2", "10.0.0.3")).unwrap();
+        let error = check(&file, &pair("10.0.0.2", "10.0.0.4")).unwrap_err();
+        assert!(error.to_string().contains("10.0.0.4:3008"), "{error}");
     }
 
     #[test]

@@ -211,7 +211,8 @@ impl Session {
         }
         let Users { users, service_accounts, .. } = self.get("/users")?;
         let users = users.into_iter().map(|user| (user.user, user.name));
-        let accounts = service_accounts.iter().map(|account| (account.service_account, None));
+        let accounts =
+            service_accounts.into_iter().map(|account| (account.service_account, account.name));
         let found = reference.resolve("user", users.chain(accounts));
         found.map_err(|error| with_advice(&error, "user"))
     }
@@ -233,9 +234,13 @@ impl Session {
         if id == UserId::SERVER {
             return "the server".to_owned();
         }
-        let listed = self.get_for_display::<Users>("/users");
-        let user = listed.into_iter().flat_map(|listed| listed.users).find(|user| user.user == id);
-        user.and_then(|user| user.name).unwrap_or_else(|| short_id(id))
+        let name = self.get_for_display::<Users>("/users").and_then(|listed| {
+            let users = listed.users.into_iter().map(|user| (user.user, user.name));
+            let accounts = listed.service_accounts.into_iter();
+            let accounts = accounts.map(|account| (account.service_account, account.name));
+            users.chain(accounts).find(|(listed_id, _)| *listed_id == id)?.1
+        });
+        name.unwrap_or_else(|| short_id(id))
     }
 
     /// Returns a client's label with its external ID, which can't be changed, for confirmations.
@@ -252,7 +257,8 @@ impl Session {
         let found = self.get_for_display::<Users>("/users").and_then(|listed| {
             let users = listed.users.into_iter().map(|user| (user.user, user.name, user.roles));
             let accounts = listed.service_accounts.into_iter();
-            let accounts = accounts.map(|account| (account.service_account, None, account.roles));
+            let accounts =
+                accounts.map(|account| (account.service_account, account.name, account.roles));
             users.chain(accounts).find(|(listed_id, ..)| *listed_id == id)
         });
         let Some((_, name, roles)) = found else { return short_id(id) };

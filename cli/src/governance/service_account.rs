@@ -17,9 +17,11 @@ use strongroom_terminal::{CliOutput, parse_label, parse_role, read_json};
 
 use crate::{
     approvals::approval_key::parse_public_key,
-    display::{joined, short_id},
-    governance::{enrollment_file::random_user, genesis::describe_service},
-    session::Session,
+    display::joined,
+    governance::{
+        enrollment_file::random_user, genesis::describe_service, user::store_proposed_name,
+    },
+    session::{Session, proposed},
 };
 
 /// How close to its expiry `renew --expiring` selects a service account, in days.
@@ -37,29 +39,32 @@ pub(crate) enum ServiceAccountCommand {
     /// software, pass a key and roles. `strongroom user list` shows the enrolled ones.
     #[command(after_help = "Examples:\n  \
         strongroom service-account add observer-2.enrollment\n  \
-        strongroom service-account add --role initiator --key PUBLIC_KEY")]
+        strongroom service-account add --name accounting --role initiator --key PUBLIC_KEY")]
     Add(AddServiceAccount),
     /// Propose a later expiry for service accounts.
     ///
     /// They keep their IDs, keys and API tokens, so nothing has to be restarted. This also revives
     /// one that has expired.
     #[command(after_help = "Examples:\n  \
-        strongroom service-account renew 000000b1 000000b2\n  \
+        strongroom service-account renew observer-1 backend\n  \
         strongroom service-account renew --expiring")]
     Renew(RenewServiceAccounts),
     /// Propose to remove a service account.
-    #[command(after_help = "Example:\n  strongroom service-account remove 000000b1")]
+    #[command(after_help = "Example:\n  strongroom service-account remove observer-1")]
     Remove {
-        /// The service account's ID.
+        /// The service account's name or ID.
         service_account: IdOrLabel,
     },
 }
 
 #[derive(Args)]
 pub(crate) struct AddServiceAccount {
-    /// Its enrollment file, which has its ID, key and roles.
-    #[arg(conflicts_with_all = ["key", "roles"])]
+    /// Its enrollment file, which has its ID, name, key and roles.
+    #[arg(conflicts_with_all = ["name", "key", "roles"])]
     enrollment: Option<PathBuf>,
+    /// The name by which commands, alerts and the console know it. It stays out of the log.
+    #[arg(long, value_parser = parse_label)]
+    name: Option<Label>,
     /// Its Ed25519 public key in hex, from `strongroom approval-key create`.
     #[arg(long, value_name = "PUBLIC_KEY", value_parser = parse_public_key)]
     #[arg(required_unless_present = "enrollment")]
@@ -81,7 +86,7 @@ pub(crate) struct AddServiceAccount {
 
 #[derive(Args)]
 pub(crate) struct RenewServiceAccounts {
-    /// The service accounts.
+    /// The service accounts' names or IDs.
     #[arg(value_name = "SERVICE_ACCOUNT", required_unless_present = "expiring")]
     service_accounts: Vec<IdOrLabel>,
     /// Renew all that expire within 30 days or have expired, except suspended ones.
@@ -112,15 +117,10 @@ impl RenewServiceAccounts {
 impl ServiceAccountCommand {
     pub(crate) fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
         let (change, action) = match self {
-            Self::Add(add) => {
-                let account = add.to_service_account(stdout)?;
-                let action =
-                    format!("enroll the service account {} for {} days", account.id, add.days);
-                (UserChange::EnrollServiceAccount(account), action)
-            }
+            Self::Add(add) => return add.run(session, stdout),
             Self::Renew(renew) => {
                 let service_accounts = renew.selected(session)?;
-                let names = joined(service_accounts.iter().copied().map(short_id));
+                let names = joined(service_accounts.iter().map(|id| session.user_name(*id)));
                 let action = format!("renew {names} for {} days", renew.days);
                 let expires_at = days_from_now(renew.days);
                 (UserChange::RenewServiceAccounts { service_accounts, expires_at }, action)
@@ -136,27 +136,36 @@ impl ServiceAccountCommand {
 }
 
 impl AddServiceAccount {
-    fn to_service_account(&self, stdout: &CliOutput<'_>) -> Result<ServiceAccount> {
-        let (id, key, roles) = match (&self.enrollment, &self.key) {
+    fn run(&self, session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
+        let (id, name, key, roles) = match (&self.enrollment, &self.key) {
             (Some(path), _) => {
                 let ServiceEnrollmentFile { service } = read_json(path)?;
                 let fingerprint = service.fingerprint();
                 stdout.hint(describe_service(&service));
                 stdout.hint(format_args!("Compare this fingerprint with its owner: {fingerprint}"));
-                (service.id, service.key, service.roles)
+                (service.id, Some(service.name), service.key, service.roles)
             }
-            (None, Some(ApprovalKey::Ed25519 { key })) => {
-                (random_user(), key.clone(), self.roles.iter().copied().collect())
-            }
+            (None, Some(ApprovalKey::Ed25519 { key })) => (
+                random_user(),
+                self.name.clone(),
+                key.clone(),
+                self.roles.iter().copied().collect(),
+            ),
             (None, _) => bail!("a service account needs an Ed25519 key, which has 64 hex digits"),
         };
-        Ok(ServiceAccount {
+        let account = ServiceAccount {
             id,
             key,
             roles,
             scopes: self.scopes.iter().cloned().collect(),
             networks: self.networks.clone(),
             expires_at: days_from_now(self.days),
-        })
+        };
+        let approval = session.open_approval(UserChange::EnrollServiceAccount(account))?;
+        if let Some(name) = &name {
+            store_proposed_name(session, approval.id, name, stdout);
+        }
+        let action = format!("enroll the service account {id} for {} days", self.days);
+        stdout.report(&approval, proposed(&action, &approval))
     }
 }

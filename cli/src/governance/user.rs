@@ -10,7 +10,7 @@ use strongroom_api_types::{
     responses::{ServiceAccountView, UserView, Users},
 };
 use strongroom_domain::{
-    Bytes, Digest, IdOrLabel, UserId,
+    Bytes, Digest, IdOrLabel, ProposalId, UserId,
     approval_key::ApprovalKey,
     governance::{Role, User, UserChange},
     policy::Label,
@@ -204,6 +204,23 @@ fn fetch(session: &Session, reference: &IdOrLabel) -> Result<(UserId, UserView)>
     Ok((id, user.with_context(|| format!("{reference} isn't a user: see `strongroom user list`"))?))
 }
 
+/// Names the user or service account that `proposal` enrolls. A failure is only a warning: the
+/// proposal is open by now, so failing would invite a duplicate.
+pub(crate) fn store_proposed_name(
+    session: &Session,
+    proposal: ProposalId,
+    name: &Label,
+    stdout: &CliOutput<'_>,
+) {
+    let path = format!("/approvals/{proposal}/contact");
+    let contact = SetContact { name: Some(name.clone()), email: None };
+    if let Err(error) = session.post::<IgnoredAny>(&path, &contact) {
+        stdout.hint(format_args!(
+            "The name wasn't stored: {error}. See `strongroom user set-contact`."
+        ));
+    }
+}
+
 fn role_names(roles: &[Role]) -> String {
     joined(roles.iter().map(|role| role.name()))
 }
@@ -243,7 +260,13 @@ fn list(session: &Session, stdout: &mut CliOutput<'_>) -> Result<()> {
             let flag = if account.suspended { "SUSPENDED, " } else { "" };
             let remarks = format!("{flag}service account until {}", time(account.expires_at));
             let id = short_id(account.service_account);
-            [id, String::new(), role_names(&account.roles), String::new(), remarks]
+            [
+                id,
+                optional(account.name.as_ref()),
+                role_names(&account.roles),
+                String::new(),
+                remarks,
+            ]
         }
     })
 }
@@ -292,14 +315,7 @@ impl AddUser {
             auto_approver: self.auto_approver,
         };
         let approval = session.open_approval(UserChange::Enroll(user))?;
-        let path = format!("/approvals/{}/contact", approval.id);
-        let contact = SetContact { name: Some(self.name.clone()), email: None };
-        // The proposal is open by now, so failing here would invite a duplicate.
-        if let Err(error) = session.post::<IgnoredAny>(&path, &contact) {
-            stdout.hint(format_args!(
-                "The name wasn't stored: {error}. See `strongroom user set-contact`."
-            ));
-        }
+        store_proposed_name(session, approval.id, &self.name, stdout);
         let action = format!("enroll {} with the ID {id}", self.name);
         stdout.report(&approval, proposed(&action, &approval))
     }

@@ -451,6 +451,7 @@ impl Application {
         self.bus().read(|state| {
             let governance = state.governance.in_force()?;
             let view = |service_account: &ServiceAccount| views::ServiceAccountView {
+                name: names.get(&service_account.id).map(ToString::to_string),
                 suspended: suspensions.get(service_account.id).is_some(),
                 ..service_account.into()
             };

@@ -68,7 +68,10 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             OnMirror::Local,
             Application::set_contact,
         )
-        .describe("Sets a user's name and e-mail address.", "A field that is left out is erased.")
+        .describe(
+            "Sets a user's name and e-mail address, or a service account's name.",
+            "A field that is left out is erased.",
+        )
         .roles(&[Role::Administrator])
         .step_up()
         .without_key(),
@@ -146,7 +149,9 @@ impl Application {
         let user: UserId = call.id()?;
         let new_contact = read_contact(call.request)?;
         // The data of a former user can still be erased.
-        if new_contact.name.is_some() || new_contact.email.is_some() {
+        if new_contact.email.is_some()
+            || (new_contact.name.is_some() && !self.is_service_account(user))
+        {
             self.require_member(user)?;
         }
         self.change_contact(&call.caller, user, |contact| contact.clone_from(&new_contact)).await
@@ -207,6 +212,12 @@ impl Application {
         // The event log has no entry for this, so this message is the only record of who did it.
         tracing::info!(%user, caller = %caller.user, "a name or an e-mail address was set");
         Ok(ContactView::new(user, contacts.remove(&user).unwrap_or_default()))
+    }
+
+    fn is_service_account(&self, id: UserId) -> bool {
+        self.bus().read(|state| {
+            state.governance.in_force().is_ok_and(|it| it.service_accounts.contains_key(&id))
+        })
     }
 
     /// Refuses service accounts, and IDs that the governance configuration doesn't have.

@@ -115,6 +115,8 @@ pub struct ServiceAccountView {
     /// The service account's ID.
     #[schema(value_type = String)]
     pub service_account: UserId,
+    /// Its name, which is stored outside the log. Null if it has none.
+    pub name: Option<String>,
     /// The service account's roles.
     #[schema(value_type = Vec<String>)]
     pub roles: Vec<Role>,
@@ -134,6 +136,7 @@ impl From<&ServiceAccount> for ServiceAccountView {
     fn from(account: &ServiceAccount) -> Self {
         Self {
             service_account: account.id,
+            name: None,
             roles: account.roles.iter().copied().collect(),
             scopes: account.scopes.iter().map(ToString::to_string).collect(),
             networks: account.networks.clone(),

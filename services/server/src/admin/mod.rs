@@ -182,7 +182,8 @@ struct StoreNames {
     /// A JSON file that maps user IDs to names, such as {"0193…": "Anna Keller"}.
     ///
     /// To set an email address too, use {"name": …, "email": …}; otherwise the existing address is
-    /// kept. Users missing from the file lose both name and address. Delete the file afterwards.
+    /// kept. Users missing from the file lose both name and address, but service accounts keep
+    /// their names. Delete the file afterwards.
     file: PathBuf,
     #[command(flatten)]
     config: ServerConfigFile,
@@ -200,8 +201,12 @@ impl StoreNames {
     fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let users: BTreeMap<UserId, NameOrContact> = read_json(&self.file)?;
         let config = self.config.read()?;
+        let governance = token::read_directory(&config)?.governance;
+        let is_service = |id: &UserId| {
+            governance.in_force().is_ok_and(|it| it.service_accounts.contains_key(id))
+        };
         let replace = |contacts: &mut Contacts| {
-            contacts.retain(|user, _| users.contains_key(user));
+            contacts.retain(|user, _| users.contains_key(user) || is_service(user));
             for (user, entry) in &users {
                 let contact = contacts.entry(*user).or_default();
                 match entry {

@@ -88,9 +88,9 @@ pub use lightning::LightningNode;
 pub use losing_attempts::{LosingAttempts, LosingOutcome};
 pub use pool::NodePool;
 pub use port::{
-    BroadcastOutcome, BroadcastRejection, ChainNode, ExecutionFailure, Inclusion, IncomingPayment,
-    IsOurs, Liquidity, NftCandidates, OnChainBalance, OnChainBalances, PendingReason,
-    RejectionReason, ScanScope, ScannedBlock, TraceGap, TransactionStatus,
+    BroadcastOutcome, BroadcastRejection, ChainNode, ExecutionFailure, GateCredentials, Inclusion,
+    IncomingPayment, IsOurs, Liquidity, NftCandidates, OnChainBalance, OnChainBalances,
+    PendingReason, RejectionReason, ScanScope, ScannedBlock, TraceGap, TransactionStatus,
 };
 pub use solana::SolanaNode;
 pub use starknet::StarknetNode;

@@ -33,6 +33,15 @@ pub type IsOurs<'a> = &'a mut (dyn FnMut(&Address) -> bool + Send);
 /// them.
 pub type NftCandidates = BTreeMap<Address, BTreeSet<Asset>>;
 
+/// What expires between a gate and its node.
+#[derive(Clone, Debug)]
+pub struct GateCredentials {
+    /// The node's TLS certificate (DER), which the gate pins.
+    pub certificate: Bytes,
+    /// When the gate's macaroon expires, if it does.
+    pub macaroon_expires_at: Option<Timestamp>,
+}
+
 /// A node of any chain family. Signers don't trust it.
 ///
 /// Every method verifies the node's network before first use and after every outage (see
@@ -81,6 +90,16 @@ pub trait ChainNode: Any + Send + Sync {
     /// if the node has dropped the transaction, or it is unreadable.
     async fn mempool_payments(&self, _id: &Txid) -> Result<Vec<IncomingPayment>, NodeError> {
         Ok(Vec::new())
+    }
+
+    /// Returns the node's software and version, as it reports them. `None` if it reports none.
+    async fn version(&self) -> Result<Option<String>, NodeError> {
+        Ok(None)
+    }
+
+    /// Returns the credentials with which a gate reaches its node. `None` for any other node.
+    async fn gate_credentials(&self) -> Result<Option<GateCredentials>, NodeError> {
+        Ok(None)
     }
 
     /// Returns a required setting that the node lacks, as a line for its configuration file.

@@ -6,7 +6,7 @@
 //! `GET /events/{number}` returns one as a [`strongroom_domain::gate::SignedGateEvent`].
 
 use serde::{Deserialize, Serialize};
-use strongroom_domain::{Address, Amount, Timestamp, TransferId, deposit::BlockRef};
+use strongroom_domain::{Address, Amount, Bytes, Timestamp, TransferId, deposit::BlockRef};
 
 /// The response to `GET /status`. Amounts are in satoshis.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -28,6 +28,20 @@ pub struct GateStatus {
     pub can_send: Amount,
     /// The channels' current inbound capacity.
     pub can_receive: Amount,
+}
+
+/// The response to `GET /info`, which is only for monitoring.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct GateInfo {
+    /// The gate's version.
+    pub version: String,
+    /// lnd's version, such as `0.18.3-beta`.
+    pub lnd_version: String,
+    /// lnd's TLS certificate (DER), which the gate pins.
+    pub lnd_certificate: Bytes,
+    /// When the gate's macaroon expires, if it was baked with a timeout.
+    pub macaroon_expires_at: Option<Timestamp>,
 }
 
 /// The state of an instruction: the response to `POST /orders`, whose body is the signed

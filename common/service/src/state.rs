@@ -144,6 +144,11 @@ impl ServerState {
         Ok(renamed.map_err(|error| OpenError::Unavailable(error.to_string()))?)
     }
 
+    /// Returns the version of the database that stores the state.
+    pub async fn database_version(&self) -> Result<String, StateError> {
+        Ok(self.values.database_version().await?)
+    }
+
     /// Returns a consistent snapshot of all values, still encrypted.
     pub async fn export(&self) -> Result<Vec<StoredValue>, StateError> {
         Ok(self.values.list("").await?)

@@ -44,6 +44,9 @@ pub trait KeyValues: Send + Sync {
     /// Returns `false` and changes nothing if another writer has modified one of the values since
     /// it was read. The caller must then read again and retry.
     async fn write(&self, changes: Vec<KeyValueChange>) -> Result<bool, KeyValuesError>;
+
+    /// Returns the version of the database, such as `15.8`.
+    async fn database_version(&self) -> Result<String, KeyValuesError>;
 }
 
 /// A value with the version at which it was read.

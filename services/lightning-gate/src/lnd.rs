@@ -21,7 +21,7 @@ use std::{
     sync::Mutex,
     time::{Duration, Instant},
 };
-use strongroom_domain::{Address, Amount, wallet::OutPoint};
+use strongroom_domain::{Address, Amount, Bytes, Timestamp, wallet::OutPoint};
 use strongroom_secrets::{SecretText, read_binary_secret};
 
 /// The response timeout, except for calls in which lnd waits for other nodes.
@@ -43,7 +43,11 @@ const INVOICE_VALID_S: &str = "3600";
 pub struct Lnd {
     http: Client,
     url: String,
+    /// The pinned certificate, in DER.
+    pub(crate) certificate: Bytes,
     macaroon: SecretText,
+    /// `None` unless the macaroon was baked with a timeout.
+    pub(crate) macaroon_expires_at: Option<Timestamp>,
     penalties_cleared_at: Mutex<Option<Instant>>,
 }
 
@@ -384,6 +388,15 @@ fn read_part<T: DeserializeOwned>(line: &[u8]) -> Result<T, LndError> {
     }
 }
 
+/// Returns the earliest `time-before` caveat of a binary macaroon, to the second. Caveats are plain
+/// text in it, and lnd writes their times in UTC (RFC 3339).
+fn macaroon_expiry(macaroon: &[u8]) -> Option<Timestamp> {
+    const CAVEAT: &[u8] = b"time-before ";
+    let candidates = macaroon.windows("time-before 2027-01-01T00:00:00".len());
+    let times = candidates.filter_map(|text| str::from_utf8(text.strip_prefix(CAVEAT)?).ok());
+    times.filter_map(|time| format!("{time}.000000Z").parse().ok()).min()
+}
+
 impl Lnd {
     /// Loads the certificate and macaroon. Doesn't connect yet, because lnd may be down.
     pub fn new(config: &LndConfig) -> Result<Self, Box<dyn Error>> {
@@ -391,15 +404,16 @@ impl Lnd {
         let certificate = CertificateDer::from_pem_file(file)
             .map_err(|error| format!("{}: {error}", file.display()))?;
         let http = strongroom_http::direct_builder()
-            .use_preconfigured_tls(strongroom_transport::anonymous(certificate)?)
+            .use_preconfigured_tls(strongroom_transport::anonymous(certificate.clone())?)
             .connect_timeout(RESPONSE_TIMEOUT)
             .build()?;
         let macaroon = read_binary_secret(&config.macaroon_file)?;
-        let macaroon = SecretText::new(hex::encode(macaroon.expose()));
         Ok(Self {
             http,
             url: config.url.trim_end_matches('/').to_owned(),
-            macaroon,
+            certificate: Bytes(certificate.to_vec()),
+            macaroon: SecretText::new(hex::encode(macaroon.expose())),
+            macaroon_expires_at: macaroon_expiry(macaroon.expose()),
             penalties_cleared_at: Mutex::default(),
         })
     }
@@ -723,6 +737,15 @@ mod tests {
             "label": "", "output_details": [], "previous_outpoints": [],
         });
         assert_required::<Transaction>(transaction, "previous_outpoints");
+    }
+
+    #[test]
+    fn a_macaroon_expires_at_its_earliest_timeout() {
+        let macaroon = b"\x02\x01\x03lnd\x00\x02\x2atime-before 2028-01-01T00:00:00.123456789Z\x00\
+                         \x02\x20time-before 2027-03-04T05:06:07Z\x00\x00\x06\x20\xff";
+        let expected: Timestamp = "2027-03-04T05:06:07.000000Z".parse().unwrap();
+        assert_eq!(macaroon_expiry(macaroon), Some(expected));
+        assert_eq!(macaroon_expiry(b"\x02\x01\x03lnd\x00\x02\x10ipaddr 127.0.0.1\x00"), None);
     }
 
     #[test]

@@ -17,7 +17,8 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use rustls::ServerConfig;
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 use strongroom_chains::lightning::gate::{
-    CreatedInvoice, FailureRequest, GateFunds, GateStatus, InstructionProgress, InvoiceRequest,
+    CreatedInvoice, FailureRequest, GateFunds, GateInfo, GateStatus, InstructionProgress,
+    InvoiceRequest,
 };
 use strongroom_domain::deposit::BlockRef;
 use tokio::{
@@ -55,6 +56,7 @@ impl IntoResponse for GateError {
 pub fn router(gate: Arc<Gate>) -> Router {
     Router::new()
         .route("/status", get(status))
+        .route("/info", get(info))
         .route("/events/{number}", get(event))
         .route("/orders", post(submit))
         .route("/orders/{id}", get(progress))
@@ -77,6 +79,17 @@ async fn unless_stopped(State(gate): State<Arc<Gate>>, request: Request, next: N
 
 async fn status(State(gate): State<Arc<Gate>>) -> HandlerResult<GateStatus> {
     gate.status().await.map(Json)
+}
+
+async fn info(State(gate): State<Arc<Gate>>) -> HandlerResult<GateInfo> {
+    let lnd = &gate.lnd;
+    let reported = lnd.info().await?.version;
+    Ok(Json(GateInfo {
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        lnd_version: reported.chars().take_while(|sign| *sign != ' ').collect(),
+        lnd_certificate: lnd.certificate.clone(),
+        macaroon_expires_at: lnd.macaroon_expires_at,
+    }))
 }
 
 async fn event(State(gate): State<Arc<Gate>>, Path(number): Path<u64>) -> Response {

@@ -151,6 +151,22 @@ impl BitcoinNode {
 
 #[async_trait]
 impl ChainNode for BitcoinNode {
+    async fn version(&self) -> Result<Option<String>, NodeError> {
+        #[derive(Deserialize)]
+        struct Info {
+            version: u64,
+            subversion: Option<String>,
+        }
+        let info: Info = match self.rpc.request("getnetworkinfo", json!([])).await {
+            Err(error) if is_unsupported(&error) => self.rpc.request("getinfo", json!([])).await?,
+            response => response?,
+        };
+        // btcd and bchd report only a number, which has two digits for each part and for a build.
+        let part = |divisor: u64| info.version.checked_div(divisor).map_or(0, |part| part % 100);
+        let number = format!("{}.{}.{}", part(1_000_000), part(10_000), part(100));
+        Ok(Some(info.subversion.unwrap_or(number)))
+    }
+
     async fn tip(&self) -> Result<BlockRef, NodeError> {
         Self::tip(self).await
     }

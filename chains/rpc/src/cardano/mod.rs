@@ -157,6 +157,15 @@ fn absent<T>(response: Result<T, NodeError>) -> Result<Option<T>, NodeError> {
 
 #[async_trait]
 impl ChainNode for CardanoNode {
+    /// This is the version of the Blockfrost server, which reports it at its root.
+    async fn version(&self) -> Result<Option<String>, NodeError> {
+        #[derive(Deserialize)]
+        struct Root {
+            version: Option<String>,
+        }
+        Ok(self.find::<Root>("").await?.and_then(|root| root.version))
+    }
+
     async fn tip(&self) -> Result<BlockRef, NodeError> {
         Ok(self.last_block().await?.0)
     }

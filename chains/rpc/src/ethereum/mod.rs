@@ -207,6 +207,10 @@ impl EthereumNode {
 
 #[async_trait]
 impl ChainNode for EthereumNode {
+    async fn version(&self) -> Result<Option<String>, NodeError> {
+        self.rpc.request("web3_clientVersion", json!([])).await
+    }
+
     async fn tip(&self) -> Result<BlockRef, NodeError> {
         Self::tip(self).await
     }

@@ -10,7 +10,7 @@ use crate::{
     BroadcastOutcome, ChainNode, Endpoint, NodeError, RejectionReason, ScanScope,
     TransactionStatus,
     collector::PaymentCollector,
-    port::{IsOurs, Liquidity, OnChainBalances, PendingReason, ScannedBlock},
+    port::{GateCredentials, IsOurs, Liquidity, OnChainBalances, PendingReason, ScannedBlock},
     transport::{ChainIdCheck, RpcStyle, Transport},
     verdict::Verdict,
 };
@@ -22,7 +22,7 @@ use strongroom_chains::{
     lightning::{
         LightningTxParams,
         gate::{
-            CreatedInvoice, FailureRequest, GateFunds, GateStatus, InstructionFailure,
+            CreatedInvoice, FailureRequest, GateFunds, GateInfo, GateStatus, InstructionFailure,
             InstructionProgress, InvoiceRequest,
         },
     },
@@ -116,6 +116,16 @@ impl LightningNode {
 
 #[async_trait]
 impl ChainNode for LightningNode {
+    async fn version(&self) -> Result<Option<String>, NodeError> {
+        let GateInfo { version, lnd_version, .. } = self.get("info").await?;
+        Ok(Some(format!("{version}+lnd-{lnd_version}")))
+    }
+
+    async fn gate_credentials(&self) -> Result<Option<GateCredentials>, NodeError> {
+        let GateInfo { lnd_certificate, macaroon_expires_at, .. } = self.get("info").await?;
+        Ok(Some(GateCredentials { certificate: lnd_certificate, macaroon_expires_at }))
+    }
+
     async fn tip(&self) -> Result<BlockRef, NodeError> {
         Ok(self.status().await?.last)
     }

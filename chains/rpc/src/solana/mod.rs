@@ -229,6 +229,15 @@ impl SolanaNode {
 
 #[async_trait]
 impl ChainNode for SolanaNode {
+    async fn version(&self) -> Result<Option<String>, NodeError> {
+        #[derive(Deserialize)]
+        struct Version {
+            #[serde(rename = "solana-core")]
+            core: Option<String>,
+        }
+        Ok(self.rpc.request::<Version>("getVersion", json!([])).await?.core)
+    }
+
     async fn tip(&self) -> Result<BlockRef, NodeError> {
         let height = self.last_slot().await?;
         let hash = self.hash_at(height).await?;

@@ -79,6 +79,12 @@ impl StarknetNode {
 
 #[async_trait]
 impl ChainNode for StarknetNode {
+    /// The API has no method for the software, so this is the version of the API.
+    async fn version(&self) -> Result<Option<String>, NodeError> {
+        let version: String = self.rpc.request("starknet_specVersion", json!([])).await?;
+        Ok(Some(format!("rpc/{version}")))
+    }
+
     async fn tip(&self) -> Result<BlockRef, NodeError> {
         Ok(self.last_block().await?.at())
     }

@@ -89,6 +89,21 @@ impl TronNode {
 
 #[async_trait]
 impl ChainNode for TronNode {
+    async fn version(&self) -> Result<Option<String>, NodeError> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Info {
+            config_node_info: Settings,
+        }
+        #[derive(Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Settings {
+            code_version: Option<String>,
+        }
+        let info: Info = self.query("wallet/getnodeinfo", json!({})).await?;
+        Ok(info.config_node_info.code_version)
+    }
+
     async fn tip(&self) -> Result<BlockRef, NodeError> {
         Ok(self.last_block().await?.at())
     }

@@ -49,6 +49,16 @@ impl KeyValues for PostgresKeyValues {
             .await
     }
 
+    async fn database_version(&self) -> Result<String, KeyValuesError> {
+        // Distributions append their package's version.
+        const VERSION: &str = "SELECT split_part(current_setting('server_version'), ' ', 1)";
+        self.connections
+            .run::<_, KeyValuesError>(|db| {
+                Box::pin(async move { Ok(sqlx::query(VERSION).fetch_one(db).await?.try_get(0)?) })
+            })
+            .await
+    }
+
     async fn list(&self, prefix: &str) -> Result<Vec<StoredValue>, KeyValuesError> {
         let range = [prefix.to_owned(), end(prefix)];
         self.connections

@@ -63,6 +63,10 @@ impl KeyValues for SqliteKeyValues {
         self.run(move |db| read(db, &key)).await
     }
 
+    async fn database_version(&self) -> Result<String, KeyValuesError> {
+        Ok(rusqlite::version().to_owned())
+    }
+
     async fn list(&self, prefix: &str) -> Result<Vec<StoredValue>, KeyValuesError> {
         let range = [prefix.to_owned(), end(prefix)];
         self.run(move |db| {

@@ -166,6 +166,18 @@ impl Signer {
         Ok(SignerResponse::Usable)
     }
 
+    /// Reports what the server needs to warn before this signer loses access to Vault.
+    pub(super) fn vault_access(&self) -> Result<SignerResponse, SignerRequestError> {
+        let vault = self.vault.as_deref();
+        let token = vault.map_or(Ok(None), Vault::token_lifetime);
+        let token = token.map_err(|error| SignerRequestError::Unavailable(error.to_string()))?;
+        let authorities = vault.into_iter().flat_map(Vault::authorities);
+        Ok(SignerResponse::VaultAccess {
+            token_ttl_s: token.map(|token| (token.remaining_s, token.total_s)),
+            authorities: authorities.map(|der| Bytes(der.to_vec())).collect(),
+        })
+    }
+
     /// Signs `message` (a digest, for ECDSA) in the key's device, and verifies the signature.
     pub(super) fn sign_in_device(
         &self,

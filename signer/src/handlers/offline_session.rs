@@ -462,6 +462,7 @@ fn describe_request(request: &SignerRequest) -> String {
         SignerRequest::Status
         | SignerRequest::Extend { .. }
         | SignerRequest::Read { .. }
+        | SignerRequest::VaultAccess
         | SignerRequest::Cosign { .. }
         | SignerRequest::Checkpoint { .. } => "read the log".to_owned(),
     }

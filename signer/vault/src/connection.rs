@@ -22,6 +22,7 @@ use ureq::{
         transport::{Connector, RustlsConnector, TcpConnector},
     },
 };
+use zeroize::Zeroizing;
 
 use crate::{
     Address, VaultError,
@@ -89,16 +90,29 @@ fn seconds<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Er
 pub struct Vault {
     settings: VaultConfig,
     client: Agent,
+    authorities: Vec<Certificate<'static>>,
+}
+
+/// How long a Vault token is valid.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
+pub struct TokenLifetime {
+    /// The seconds that are left.
+    #[serde(rename = "ttl")]
+    pub remaining_s: u64,
+    /// The seconds for which it was issued.
+    #[serde(rename = "creation_ttl")]
+    pub total_s: u64,
 }
 
 impl Vault {
     /// Creates a client and loads the CA certificates. Doesn't connect, because Vault may be
     /// unavailable.
     pub fn new(settings: VaultConfig) -> Result<Self, VaultError> {
+        let authorities = authorities(&settings)?;
         #[expect(deprecated, reason = "`ring` has no post-quantum key exchange (decision 0033)")]
         let tls = TlsConfig::builder()
             .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
-            .root_certs(authorities(&settings)?.into())
+            .root_certs(authorities.clone().into())
             .build();
         let config = Agent::config_builder()
             .tls_config(tls)
@@ -120,7 +134,7 @@ impl Vault {
                 Agent::with_parts(config, SocketConnector(path.clone()), NoResolver)
             }
         };
-        Ok(Self { settings, client })
+        Ok(Self { settings, client, authorities })
     }
 
     /// Returns the address, formatted for error messages.
@@ -131,6 +145,24 @@ impl Vault {
     /// Returns the path at which the transit engine is mounted.
     pub fn mount(&self) -> &str {
         &self.settings.mount
+    }
+
+    /// Returns the CA certificates that it trusts, in DER.
+    pub fn authorities(&self) -> impl Iterator<Item = &[u8]> {
+        self.authorities.iter().map(Certificate::der)
+    }
+
+    /// Looks up the token's lifetime. `None` if it never expires, or if an agent adds the token.
+    pub fn token_lifetime(&self) -> Result<Option<TokenLifetime>, VaultError> {
+        const PATH: &str = "auth/token/lookup-self";
+        if self.settings.token_file.is_none() {
+            return Ok(None);
+        }
+        let url = format!("{}/v1/{PATH}", self.settings.address.base());
+        // The response repeats the token.
+        let response = Zeroizing::new(self.send_to(Method::GET, &url, PATH, None)?);
+        let lifetime: TokenLifetime = self.decode(&response)?;
+        Ok((lifetime.total_s > 0).then_some(lifetime))
     }
 
     /// Sends a request to the transit engine and decodes the `data` field of the response.
@@ -144,8 +176,11 @@ impl Vault {
         key: &str,
         body: Option<&Value>,
     ) -> Result<T, VaultError> {
-        let response = self.send(method, path, key, body)?;
-        let response = serde_json::from_slice::<VaultResponse<T>>(&response);
+        self.decode(&self.send(method, path, key, body)?)
+    }
+
+    fn decode<T: DeserializeOwned>(&self, response: &[u8]) -> Result<T, VaultError> {
+        let response = serde_json::from_slice::<VaultResponse<T>>(response);
         // The parse error may quote secrets, so it is discarded.
         let response =
             response.map_err(|_any| VaultError::InvalidResponse { address: self.address() });
@@ -160,9 +195,19 @@ impl Vault {
         key: &str,
         body: Option<&Value>,
     ) -> Result<Vec<u8>, VaultError> {
+        self.send_to(method, &self.url(path), key, body)
+    }
+
+    fn send_to(
+        &self,
+        method: Method,
+        url: &str,
+        key: &str,
+        body: Option<&Value>,
+    ) -> Result<Vec<u8>, VaultError> {
         let mut request = Request::builder()
             .method(method)
-            .uri(self.url(path))
+            .uri(url)
             // Agents may require this header to prevent request forgery: a tricked browser can't
             // send it.
             .header("X-Vault-Request", "true");

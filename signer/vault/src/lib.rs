@@ -42,7 +42,7 @@ mod socket;
 mod transit;
 
 pub use address::{Address, AddressError};
-pub use connection::{Vault, VaultConfig};
+pub use connection::{TokenLifetime, Vault, VaultConfig};
 pub use error::VaultError;
 
 #[cfg(test)]

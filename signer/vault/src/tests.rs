@@ -15,7 +15,8 @@ use std::{
 use ureq::http::Method;
 
 use crate::{
-    Address, AddressError, Vault, VaultConfig, VaultError, connection::MAX_RESPONSE_BYTES,
+    Address, AddressError, TokenLifetime, Vault, VaultConfig, VaultError,
+    connection::MAX_RESPONSE_BYTES,
 };
 
 #[test]
@@ -106,6 +107,21 @@ const TOKEN: &str = "hvs.ZZZZZZZZZZZZZZZZZZZZZZZZZZZZZZZZ";
 
 /// Sends one request to a fake server that writes `response` and then keeps the connection open.
 fn respond_with(response: &str, timeout: Duration) -> Result<Vec<u8>, VaultError> {
+    respond_to(response, timeout, |vault| vault.send(Method::GET, "keys/kek", "kek", None))
+}
+
+#[test]
+fn only_a_token_with_a_ttl_has_a_lifetime() {
+    for (remaining_s, total_s, expires) in [(90, 100, true), (0, 0, false)] {
+        let body = format!(r#"{{"data":{{"ttl":{remaining_s},"creation_ttl":{total_s}}}}}"#);
+        let response = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+        let lifetime = respond_to(&response, TIMEOUT, Vault::token_lifetime).unwrap();
+        assert_eq!(lifetime, expires.then_some(TokenLifetime { remaining_s, total_s }));
+    }
+}
+
+/// Like [`respond_with`], for the request that `call` sends.
+fn respond_to<T>(response: &str, timeout: Duration, call: impl FnOnce(&Vault) -> T) -> T {
     let home = tempfile::tempdir().unwrap();
     let token_file = home.path().join("token");
     fs::write(&token_file, TOKEN).unwrap();
@@ -129,7 +145,7 @@ fn respond_with(response: &str, timeout: Duration) -> Result<Vec<u8>, VaultError
             let _ = stream.write_all(response.as_bytes());
             stream
         });
-        let result = vault.send(Method::GET, "keys/kek", "kek", None);
+        let result = call(&vault);
         server.join().unwrap();
         result
     })

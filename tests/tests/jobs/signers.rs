@@ -167,10 +167,11 @@ async fn respond(frame: Frame, signer: &Host, faults: &Faults) -> Result<Vec<u8>
     let request: SignerRequest = serde_json::from_slice(&body).unwrap();
     let responding = async { signer.respond(&body) };
     let result = match request {
-        // No job sends these. The connection uses them to keep its signer up to date.
+        // No job in these tests sends these. The connection uses most to keep its signer up to date.
         SignerRequest::Status
         | SignerRequest::Extend { .. }
         | SignerRequest::Read { .. }
+        | SignerRequest::VaultAccess
         | SignerRequest::Checkpoint { .. } => responding.await,
         SignerRequest::Step { work: SessionPurpose::Reserves { .. }, .. }
             if faults.refuses_reserves() =>

@@ -83,6 +83,8 @@ pub enum SignerRequest {
         /// The cosigned checkpoint, as a signed note.
         checkpoint: String,
     },
+    /// Asks when the signer's access to Vault expires. The response only decides about an alert.
+    VaultAccess,
 }
 
 /// The purpose of a threshold protocol session.
@@ -265,6 +267,14 @@ pub enum SignerResponse {
     },
     /// The response to [`SignerRequest::Probe`] if the signer can use the key.
     Usable,
+    /// The response to [`SignerRequest::VaultAccess`].
+    VaultAccess {
+        /// The seconds that its token has left, and those for which it was issued. `None` if the
+        /// signer has no token that expires.
+        token_ttl_s: Option<(u64, u64)>,
+        /// The CA certificates (DER) that it trusts for Vault.
+        authorities: Vec<Bytes>,
+    },
     /// The signer has cosigned the checkpoint, and has durably recorded doing so.
     Cosigned {
         /// The signature line of a signed note, including its line feed.

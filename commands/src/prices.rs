@@ -26,6 +26,9 @@ pub struct Prices {
 pub trait QuoteSource: Send + Sync {
     /// Returns all current prices, or why they can't be read.
     fn read(&self) -> BoxFuture<'_, Result<Vec<Quoted>, PortError>>;
+
+    /// Returns the text from which the prices are parsed, including its comments.
+    fn read_text(&self) -> BoxFuture<'_, Result<String, PortError>>;
 }
 
 /// The newest refused price of each asset, and why it was refused. It isn't submitted again.
@@ -115,14 +118,18 @@ impl QuoteFile {
     }
 
     async fn quotes(&self) -> Result<Vec<Quoted>, QuoteFileError> {
+        let text = self.text().await?;
+        quotes(&text).map_err(|error| QuoteFileError::Parse { path: self.0.clone(), error })
+    }
+
+    async fn text(&self) -> Result<String, QuoteFileError> {
         let path = || self.0.clone();
         let unreadable = |error| QuoteFileError::Read { path: path(), error };
         let size = tokio::fs::metadata(&self.0).await.map_err(unreadable)?.len();
         if size > MAX_FILE_BYTES {
             return Err(QuoteFileError::TooLarge { path: path(), size });
         }
-        let text = tokio::fs::read_to_string(&self.0).await.map_err(unreadable)?;
-        quotes(&text).map_err(|error| QuoteFileError::Parse { path: path(), error })
+        tokio::fs::read_to_string(&self.0).await.map_err(unreadable)
     }
 }
 
@@ -130,11 +137,16 @@ impl QuoteSource for QuoteFile {
     fn read(&self) -> BoxFuture<'_, Result<Vec<Quoted>, PortError>> {
         Box::pin(async { Ok(self.quotes().await?) })
     }
+
+    fn read_text(&self) -> BoxFuture<'_, Result<String, PortError>> {
+        Box::pin(async { Ok(self.text().await?) })
+    }
 }
 
-/// Parses signed prices, one JSON object per line. Skips empty lines.
+/// Parses signed prices, one JSON object per line. Skips empty lines, and those that begin with `#`.
 pub fn quotes(text: &str) -> Result<Vec<Quoted>, MalformedQuote> {
-    let lines = text.lines().zip(1_u32..).filter(|(line, _)| !line.trim().is_empty());
+    let is_price = |line: &str| !line.trim().is_empty() && !line.starts_with('#');
+    let lines = text.lines().zip(1_u32..).filter(|(line, _)| is_price(line));
     let read = |(line, number): (&str, u32)| {
         serde_json::from_str(line).map_err(|error| MalformedQuote { line: number, error })
     };

@@ -15,6 +15,7 @@ use futures::future::join_all;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use serde::Deserialize;
 use serde_json::value::RawValue;
+use strongroom_api_types::responses::FeedHeartbeat;
 use strongroom_domain::{
     Amount, Asset, Rounding, Timestamp, approval_message,
     policy::{CENTS, Label},
@@ -23,7 +24,7 @@ use strongroom_domain::{
 use strongroom_http::{direct_client, read_body};
 use strongroom_secrets::{confidential_url, outlive_terminal, read_secret_text};
 use strongroom_terminal::{cant_read, cant_write, read_file, wait_for};
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::{OpenApprovalKey, UserConfigFile, log_warnings};
 
@@ -34,6 +35,8 @@ mod tests;
 const MAX_RESPONSE_BYTES: usize = 1024 * 1024;
 /// The timeout for a whole response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How often the file is rewritten, even without new prices, to show that the feed runs.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 /// The server rejects prices dated further ahead of its clock than this.
 const MAX_AHEAD_S: u64 = 60;
 
@@ -106,8 +109,11 @@ impl PriceFeedArguments {
             let mut rounds = interval(feed.period);
             rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
             loop {
-                rounds.tick().await;
-                if let Err(error) = feed.renew(&key).await {
+                let published = match timeout(HEARTBEAT_INTERVAL, rounds.tick()).await {
+                    Ok(_) => feed.renew(&key).await,
+                    Err(_elapsed) => feed.publish(),
+                };
+                if let Err(error) = published {
                     tracing::warn!(%error, "can't publish new prices");
                 }
             }
@@ -146,10 +152,16 @@ impl PriceFeed {
                 Err(error) => tracing::warn!("no new price of {}: {error:#}", source.asset),
             }
         }
+        self.publish()
+    }
+
+    /// Replaces the output file with a new heartbeat and the newest prices.
+    fn publish(&self) -> Result<()> {
         // Write and rename, so that the server never reads a partial file. Prices aren't secret, so
         // the default permissions are fine.
         let draft = self.out.with_added_extension("draft");
-        let text: String = self.lines.values().map(String::as_str).collect();
+        let mut text = FeedHeartbeat::line(SystemTime::now().into());
+        text.extend(self.lines.values().map(String::as_str));
         let written = fs::write(&draft, text).and_then(|()| fs::rename(&draft, &self.out));
         written.map_err(|error| cant_write(&self.out, error))
     }

@@ -7,7 +7,7 @@ const LINE: &str = "{\"asset\":\"litecoin-regtest/ltc\",\"currency\":\"usd\",\"m
 
 #[test]
 fn a_file_holds_a_price_on_each_line() {
-    let read = quotes(&format!("{LINE}\n\n{LINE}\n")).unwrap();
+    let read = quotes(&format!("# a comment\n{LINE}\n\n{LINE}\n")).unwrap();
     assert_eq!(read.len(), 2);
     assert_eq!(read[0].minor_units.units(), 9_100);
 }

@@ -27,11 +27,15 @@ struct QuoteUrl {
 
 impl QuoteSource for QuoteUrl {
     fn read(&self) -> BoxFuture<'_, Result<Vec<Quoted>, PortError>> {
+        Box::pin(async { Ok(quotes(&self.read_text().await?)?) })
+    }
+
+    fn read_text(&self) -> BoxFuture<'_, Result<String, PortError>> {
         Box::pin(async {
             let response = self.http.get(self.url.clone()).send().await;
             let response =
                 response.and_then(Response::error_for_status).map_err(HttpError::from)?;
-            Ok(quotes(&http_client::read_text(response, MAX_RESPONSE_BYTES).await?)?)
+            Ok(http_client::read_text(response, MAX_RESPONSE_BYTES).await?)
         })
     }
 }

@@ -91,6 +91,10 @@ struct QuotedPrices {
 const PRICED: [Network; 3] = [Network::BITCOIN, ETHEREUM, LITECOIN];
 
 impl QuoteSource for QuotedPrices {
+    fn read_text(&self) -> BoxFuture<'_, Result<String, PortError>> {
+        Box::pin(async { Ok(String::new()) })
+    }
+
     fn read(&self) -> BoxFuture<'_, Result<Vec<Quoted>, PortError>> {
         Box::pin(async move {
             self.faults.call(async { self.quotes.clone() }).await.map_err(no_response)

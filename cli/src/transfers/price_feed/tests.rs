@@ -48,7 +48,8 @@ fn open_feed(directory: &Path, assets: &str) -> Result<PriceFeed> {
 
 fn written(directory: &Path) -> BTreeMap<String, Quoted> {
     let text = fs::read_to_string(directory.join("out")).unwrap();
-    let quotes = text.lines().map(|line| serde_json::from_str::<Quoted>(line).unwrap());
+    assert_eq!(super::FeedHeartbeat::read(&text).unwrap().version, env!("CARGO_PKG_VERSION"));
+    let quotes = text.lines().skip(1).map(|line| serde_json::from_str::<Quoted>(line).unwrap());
     quotes.map(|quoted| (quoted.asset.to_string(), quoted)).collect()
 }
 

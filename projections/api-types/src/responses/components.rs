@@ -55,7 +55,7 @@ named_enum! {
         Down = "down",
         /// It is expected, and has some time left to reach a server that has just started.
         Awaited = "awaited",
-        /// It is enrolled, but has never been in contact or was removed since. It has no alert.
+        /// It is enrolled or configured, but has yet to make its first contact. It has no alert yet.
         NotSeen = "not_seen",
         /// It is an air-gapped signer, whose last contact is its last offline session.
         AirGapped = "air_gapped",
@@ -73,8 +73,8 @@ pub struct Component {
     /// `compliance_server`, `auto_approver`, `price_feed`, `lightning_gate` or `node`.
     #[schema(value_type = String, example = "standby")]
     pub kind: ComponentKind,
-    /// A server's host name and port, a signer's label, a node's network, or the end of the ID of a
-    /// service's account or API token.
+    /// A server's host name and port, a signer's label, a node's network, or a service account's
+    /// name. A service without one has the end of the ID of its account or API token.
     #[schema(example = "custody-2:3008")]
     pub name: String,
     /// `up`, `down`, `awaited` (shortly after the server has started), `not_seen` or `air_gapped`.
@@ -86,15 +86,16 @@ pub struct Component {
     /// The log entries that it lacked at the last contact, or for a node, the blocks by which it
     /// trailed the network's best one. Null unless it is up and has a position.
     pub lag: Option<u64>,
-    /// When it was last in contact. For the price feed, this is the time of the newest price.
+    /// When it was last in contact.
     #[schema(value_type = Option<String>, format = DateTime)]
     pub last_contact_at: Option<Timestamp>,
-    /// When its service account expires. Null if it has none.
+    /// When the first of its service account, tokens and certificates expires. Null if the server
+    /// knows of none.
     #[schema(value_type = Option<String>, format = DateTime)]
     pub expires_at: Option<Timestamp>,
     /// Whether it verifies the log, and raises alerts of its own if the server fails or lies.
     pub watches_server: bool,
-    /// Whether it is expected only because it has been seen, so that an operator can remove it.
+    /// Whether an operator can remove it. Otherwise a configuration requires it.
     pub removable: bool,
 }
 
@@ -102,6 +103,31 @@ pub struct Component {
 pub const FOLLOWER_AGENT: &str = "strongroom-follower";
 /// The product in the `User-Agent` header of auto-approvers.
 pub const AUTO_APPROVER_AGENT: &str = "strongroom-auto-approver";
+
+/// The comment in the first line of a price feed's file, by which the server knows that the feed
+/// runs. It isn't signed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct FeedHeartbeat {
+    /// The feed's version.
+    pub version: String,
+    /// When the file was written. The server only notices that this changes.
+    pub at: Timestamp,
+}
+
+impl FeedHeartbeat {
+    const PREFIX: &'static str = "# strongroom-price-feed/";
+
+    /// Returns the line that this version writes at the time `at`, with its line feed.
+    pub fn line(at: Timestamp) -> String {
+        format!("{}{} {at}\n", Self::PREFIX, env!("CARGO_PKG_VERSION"))
+    }
+
+    /// Reads the heartbeat of a feed's file. `None` if it has none, as with a feed of your own.
+    pub fn read(file: &str) -> Option<Self> {
+        let (version, at) = file.lines().next()?.strip_prefix(Self::PREFIX)?.split_once(' ')?;
+        Some(Self { version: version.to_owned(), at: at.parse().ok()? })
+    }
+}
 
 /// Returns the `User-Agent` header from which the server learns a component's version.
 pub fn user_agent(product: &str) -> String {

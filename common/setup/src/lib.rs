@@ -12,6 +12,7 @@
 
 mod files;
 mod init;
+mod nodes;
 mod proxy;
 mod service_files;
 #[cfg(test)]
@@ -20,6 +21,7 @@ mod trust;
 
 pub use files::{quoted, random_user, write_public, write_random_secret};
 pub use init::{InitArguments, NewService, ServiceEnrollmentFile, monitor_setting, web_endpoint};
+pub use nodes::{NodeArgument, has_rpcauth, rpcauth};
 pub use proxy::install_proxy;
 pub use service_files::ServiceFiles;
 pub use trust::{TrustArguments, TrustedDeployment};

@@ -68,7 +68,7 @@ impl Arguments {
         match self.command {
             Command::Init { service, nodes, monitor } => {
                 let nodes = NewNode::parse_all(&nodes)?;
-                let networks = nodes.iter().map(|node| node.network).collect();
+                let networks = nodes.iter().map(NewNode::network).collect();
                 let new = NewService { roles: [Role::Observer].into(), networks, endpoint: None };
                 files.init(&service, new, stdout, |stdout| {
                     Ok(monitor_setting(monitor) + &NewNode::configure_all(&nodes, &files, stdout)?)

@@ -3,16 +3,13 @@
 
 use std::{collections::BTreeSet, fmt::Write as _, time::Duration};
 
-use anyhow::{Context as _, Result, anyhow, ensure};
-use hmac::{Hmac, Mac as _};
-use sha2::Sha256;
-use strongroom_domain::{Digest, Network, SignatureKind};
+use anyhow::{Context as _, Result, ensure};
+use strongroom_domain::Network;
 use strongroom_rpc::{NodeConfig, NodeConfigErrorKind};
 use strongroom_secrets::read_secret;
-use strongroom_setup::{ServiceFiles, quoted};
+use strongroom_setup::{NodeArgument, ServiceFiles, quoted, rpcauth};
 use strongroom_terminal::{CliOutput, wait_for};
 use tokio::time::timeout;
-use url::Url;
 
 /// How long a node gets to report its height.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -20,38 +17,21 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 const DEFAULT_USER: &str = "observer";
 
 /// One of an observer's nodes, as given to `init`.
-pub struct NewNode {
-    /// The network that it serves.
-    pub network: Network,
-    /// Its URL, without the user name.
-    url: Url,
-    /// The user of an existing login.
-    user: Option<String>,
-}
+pub struct NewNode(NodeArgument);
 
 impl NewNode {
-    /// Parses values of the form `NETWORK=URL`. This isn't left to clap, which would echo an invalid
-    /// value that may contain a password.
-    pub fn parse_all(arguments: &[String]) -> Result<Vec<Self>> {
-        let nodes = arguments.iter().map(|text| Self::parse(text).context("invalid --node"));
-        let nodes = nodes.collect::<Result<Vec<_>>>()?;
-        let networks: BTreeSet<_> = nodes.iter().map(|node| node.network).collect();
-        ensure!(networks.len() == nodes.len(), "--node names a network twice");
-        Ok(nodes)
+    /// Returns the network that it serves.
+    pub const fn network(&self) -> Network {
+        self.0.network
     }
 
-    fn parse(text: &str) -> Result<Self> {
-        let (network, url) = text.split_once('=').context("expected NETWORK=URL")?;
-        let network: Network = network.parse()?;
-        ensure!(!network.has_own_node(), "{network} can't be observed");
-        let mut url = Url::parse(url)?;
-        ensure!(
-            url.password().is_none(),
-            "arguments are visible to other users: put the password in a file, as --help describes"
-        );
-        let user = Some(url.username().to_owned()).filter(|user| !user.is_empty());
-        url.set_username("").map_err(|()| anyhow!("expected http://HOST:PORT or https://HOST"))?;
-        Ok(Self { network, url, user })
+    /// Parses values of the form `NETWORK=URL`.
+    pub fn parse_all(arguments: &[String]) -> Result<Vec<Self>> {
+        let nodes = arguments.iter().map(|text| NodeArgument::parse(text).map(Self));
+        let nodes = nodes.collect::<Result<Vec<_>>>()?;
+        let networks: BTreeSet<_> = nodes.iter().map(Self::network).collect();
+        ensure!(networks.len() == nodes.len(), "--node names a network twice");
+        Ok(nodes)
     }
 
     /// Creates the nodes' missing passwords, and returns their tables.
@@ -64,20 +44,18 @@ impl NewNode {
     }
 
     fn configure(&self, files: &ServiceFiles, stdout: &CliOutput<'_>) -> Result<String> {
-        let network = self.network;
-        let mut table = format!("network = \"{network}\"\nurl = {}\n", quoted(&self.url));
+        let network = self.network();
+        let mut table = format!("network = \"{network}\"\nurl = {}\n", quoted(&self.0.url));
         let extension = format!("{network}.password");
-        // Nodes that are derived from Bitcoin Core always require a login.
-        let needs_login = network.funds().has_utxos() && network.signs() != SignatureKind::Ed25519;
-        if let Some(user) = self.user.as_deref().or(needs_login.then_some(DEFAULT_USER)) {
+        if let Some(user) = self.0.user_or(DEFAULT_USER) {
             let path = files.path(&extension);
             ensure!(
-                self.user.is_none() || path.exists(),
+                self.0.user.is_none() || path.exists(),
                 "put the password of {user} in {}, with mode 0600, and run this command again",
                 path.display()
             );
             files.create_secret(&extension)?;
-            if self.user.is_none() {
+            if self.0.user.is_none() {
                 let line = rpcauth(user, read_secret(&path)?.expose())?;
                 stdout.hint(format_args!("Add this to the {network} node's configuration: {line}"));
             }
@@ -101,27 +79,5 @@ impl NewNode {
             )),
         }
         Ok(format!("\n[[nodes]]\n{table}"))
-    }
-}
-
-/// Returns the setting with which Bitcoin Core accepts a login, as its `share/rpcauth/rpcauth.py`
-/// does. It contains only a hash of the password.
-fn rpcauth(user: &str, password: &[u8]) -> Result<String> {
-    let salt = format!("{:032x}", rand::random::<u128>());
-    let mac =
-        Hmac::<Sha256>::new_from_slice(salt.as_bytes()).ok().context("HMAC refused its key")?;
-    let hash = Digest(mac.chain_update(password).finalize().into_bytes().into());
-    Ok(format!("rpcauth={user}:{salt}${hash}"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::NewNode;
-
-    #[test]
-    fn a_password_in_an_argument_is_refused_without_being_shown() {
-        let error = NewNode::parse_all(&["bitcoin=http://rpc:hunter2@node".to_owned()]);
-        let error = format!("{:#}", error.err().unwrap());
-        assert!(error.contains("visible") && !error.contains("hunter2"), "{error}");
     }
 }

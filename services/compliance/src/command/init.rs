@@ -49,7 +49,7 @@ impl ComplianceInit {
         let observer = (!nodes.is_empty()).then_some(Role::Observer);
         let service = NewService {
             roles: observer.into_iter().chain([Role::Compliance]).collect(),
-            networks: nodes.iter().map(|node| node.network).collect(),
+            networks: nodes.iter().map(NewNode::network).collect(),
             endpoint: Some(web_endpoint(origin, self.ca.as_deref())?),
         };
         files.init(&self.service, service, stdout, |stdout| {

@@ -8,8 +8,9 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use hmac::{Hmac, Mac as _};
 use sha2::Sha256;
 use strongroom_api::config::Config;
-use strongroom_domain::{Digest, Network, SignatureKind};
+use strongroom_domain::Digest;
 use strongroom_secrets::read_new_passphrase;
+use strongroom_setup::{has_rpcauth, rpcauth};
 use strongroom_store::LogLocation;
 
 const SCHEMA: &str = include_str!("../../../../../eventlog/store/src/postgres/schema.sql");
@@ -74,12 +75,6 @@ fn scram_verifier(password: &[u8], salt: &[u8]) -> Result<String> {
     ))
 }
 
-/// Returns `true` if the network's node is derived from Bitcoin Core, and so requires RPC
-/// credentials.
-pub(super) fn has_rpcauth(network: Network) -> bool {
-    network.funds().has_utxos() && network.signs() != SignatureKind::Ed25519
-}
-
 /// Returns instructions for setting up the password of each node that requires one.
 pub(super) fn node_notes(config: &Config) -> Result<String> {
     let mut notes = String::new();
@@ -92,13 +87,10 @@ pub(super) fn node_notes(config: &Config) -> Result<String> {
             file.display()
         );
         if has_rpcauth(node.network) {
-            // The same scheme as Bitcoin Core's `share/rpcauth/rpcauth.py`.
-            let salt = format!("{:032x}", rand::random::<u128>());
-            let hash = Digest(hmac_sha256(salt.as_bytes(), read_new_passphrase(file)?.expose())?);
+            let line = rpcauth(user, read_new_passphrase(file)?.expose())?;
             let _ = writeln!(
                 notes,
-                "Or keep the one that is there, and add this to the node's configuration:\n  \
-                 rpcauth={user}:{salt}${hash}"
+                "Or keep the one that is there, and add this to the node's configuration:\n  {line}"
             );
         }
     }

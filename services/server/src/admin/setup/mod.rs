@@ -13,14 +13,13 @@ use std::{
     path::{self, Path, PathBuf},
 };
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Result, bail};
 use clap::Args;
-use reqwest::Url;
 use strongroom_api::config::Config;
 use strongroom_cli::enrollment_file::{write_public, write_random_secret};
-use strongroom_domain::Network;
 use strongroom_http::read_ca_certificate;
 use strongroom_secrets::{IfExists, make_private_directory, read_new_passphrase};
+use strongroom_setup::NodeArgument;
 use strongroom_store::LogLocation;
 use strongroom_terminal::{CliOutput, Lines, cant_read, cant_write, read_json};
 
@@ -58,39 +57,6 @@ pub(crate) struct ServerSetup {
     addresses: addresses::AddressArguments,
     #[command(flatten)]
     config: ServerConfigFile,
-}
-
-/// A value of `--node`.
-struct NodeArgument {
-    network: Network,
-    /// The node's URL, without the user name.
-    url: Url,
-    user: Option<String>,
-}
-
-impl NodeArgument {
-    /// Parses the argument. This isn't left to clap, which would echo an invalid value that may
-    /// contain a password.
-    fn parse(text: &str) -> Result<Self> {
-        let wrong = |reason: &str| anyhow!("--node: {reason}");
-        let (network, url) = text.split_once('=').ok_or_else(|| wrong("expected NETWORK=URL"))?;
-        let network: Network = network.parse().map_err(|error| anyhow!("--node: {error}"))?;
-        if network.has_own_node() {
-            bail!("--node: {network} needs a gate and a wallet on a chain first: add it later");
-        }
-        let mut url = Url::parse(url).map_err(|error| wrong(&error.to_string()))?;
-        if url.password().is_some() {
-            bail!(
-                "--node: arguments are visible to other users: put the password in {network}.password"
-            );
-        }
-        let user = match url.username() {
-            "" => logins::has_rpcauth(network).then(|| "strongroom".to_owned()),
-            user => Some(user.to_owned()),
-        };
-        url.set_username("").map_err(|()| wrong("expected http://HOST:PORT or https://HOST"))?;
-        Ok(Self { network, url, user })
-    }
 }
 
 impl ServerSetup {

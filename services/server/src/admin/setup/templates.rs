@@ -182,14 +182,14 @@ pub(super) fn settings(
         let id = signer.signer;
         let _ = writeln!(text, "\n[[signers]]\nid = \"{id}\"\naddress = {}", quoted(address));
     }
-    for NodeArgument { network, url, user } in nodes {
+    for node @ NodeArgument { network, url, .. } in nodes {
         let _ = writeln!(
             text,
             "\n[[nodes]]\nnetwork = \"{network}\"\nurl = {}\n\
              birth_height = 0    # the deposit scan starts here. `genesis draft` replaces 0 with a recent height",
             quoted(url)
         );
-        if let Some(user) = user {
+        if let Some(user) = node.user_or("strongroom") {
             let _ =
                 writeln!(text, "user = {}\npassword_file = \"{network}.password\"", quoted(user));
         }

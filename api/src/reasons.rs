@@ -13,9 +13,13 @@ use strongroom_domain::{
 define_reasons! {
     // Components.
     component_silent(kind: &str, name: &str, id: &str) =
-        "the {kind} {name} has stopped contacting this server",
+        "the {kind} {name} isn't contacting this server",
         next "Start it, or read its process log. If it is gone for good, run `strongroom api DELETE \
               /components/{id}`";
+    component_required_silent(kind: &str, name: &str) =
+        "the {kind} {name} isn't contacting this server",
+        next "Start it, or read its process log. If it is gone for good, remove its service account, \
+              or for a standby, the setting `peer`";
     component_unreachable(kind: &str, name: &str) =
         "the {kind} {name} doesn't respond",
         next "Check that it runs, and that this server can reach it (docs/operate/troubleshooting.md)";
@@ -23,7 +27,7 @@ define_reasons! {
         "signer {signer} is disconnected",
         next "Check that it runs, and that this server can reach it (docs/operate/troubleshooting.md)";
     component_prices_stopped() =
-        "the price feed can't be read, or has no price that the policy still accepts",
+        "the price feed has stopped, can't be read, or has no price that the policy still accepts",
         next "Check that `strongroom price-feed` runs, and read its warnings";
 
     // Authorization.

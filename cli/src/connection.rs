@@ -27,6 +27,8 @@ pub struct ServerClient {
 /// Caps the memory that a compromised server can consume. A full page of the largest log entries
 /// still fits.
 const MAX_RESPONSE_BYTES: usize = 256 << 20;
+/// A service's timeout. It must abandon a server that hangs before the next one reports it as down.
+const SERVICE_TIMEOUT: Duration = Duration::from_secs(40);
 
 impl ServerClient {
     /// Creates a client for the server at `url`, without connecting. Requests time out after a
@@ -100,7 +102,8 @@ impl ServerClient {
 
     async fn send(&self, mut request: reqwest::RequestBuilder) -> Result<String> {
         if let Some(user_agent) = &self.user_agent {
-            request = request.header(reqwest::header::USER_AGENT, user_agent);
+            request =
+                request.header(reqwest::header::USER_AGENT, user_agent).timeout(SERVICE_TIMEOUT);
         }
         let failed_request = |error: reqwest::Error| failed(&self.server, &error);
         let response =

@@ -114,7 +114,7 @@ impl Application {
                 );
                 self.node_metrics(&custody.nodes, &mut text);
                 self.signer_metrics(&custody.signers, &mut text);
-                component_metrics(&custody.components.list(), &mut text);
+                component_metrics(&custody.components.list(&self.0.parts.expiries), &mut text);
                 self.safety_metrics(&custody.last_backup, &mut text);
             }
             Host::Mirror(link) => mirror_metrics(link, &mut text),
@@ -412,7 +412,7 @@ fn component_metrics(components: &[Component], text: &mut MetricsText) {
     );
     by_component(
         "strongroom_component_expiry_timestamp_seconds",
-        "When a component's service account expires, in Unix time.",
+        "When the first of a component's credentials expires, in Unix time.",
         &|it| Some(it.expires_at?.micros() / 1_000_000),
     );
 }

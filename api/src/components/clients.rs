@@ -5,6 +5,8 @@
 //! days. So a caller counts only if its `User-Agent` names one of our services, and a follower only
 //! from its first long poll, which one-off commands never make.
 
+use std::collections::BTreeSet;
+
 use serde::Deserialize;
 use strongroom_api_types::responses::{AUTO_APPROVER_AGENT, ComponentKind, FOLLOWER_AGENT};
 use strongroom_domain::{UserId, governance::Role};
@@ -18,7 +20,7 @@ use crate::{
 
 /// Users create their own API tokens, and must not fill the roster with mirrors.
 const MAX_TOKEN_MIRRORS: usize = 32;
-const TOKEN_PREFIX: &str = "token-";
+pub(super) const TOKEN_PREFIX: &str = "token-";
 
 /// The query of both operations with which a follower polls.
 #[derive(Deserialize)]
@@ -37,6 +39,16 @@ pub(super) fn account_id(account: UserId) -> String {
 /// Describes a client that hasn't been in contact.
 pub(super) fn client(kind: ComponentKind, account: UserId) -> Sighting {
     Sighting { account: Some(account), ..Sighting::new(kind, suffix(account)) }
+}
+
+/// Returns the kind of service that these roles imply. A backend's mirror has none of them.
+pub(super) fn service_kind(roles: &BTreeSet<Role>) -> Option<ComponentKind> {
+    let kinds = [
+        (Role::Compliance, ComponentKind::ComplianceServer),
+        (Role::Observer, ComponentKind::Observer),
+        (Role::Relay, ComponentKind::Mirror),
+    ];
+    kinds.into_iter().find(|(role, _)| roles.contains(role)).map(|(_, kind)| kind)
 }
 
 /// Returns the kind of follower that makes this long poll, if it is a component.
@@ -104,7 +116,7 @@ impl Components {
             sighting.map(|sighting| sighting.at(now, Some(version), Some(lag)))
         } else {
             // Followers also read older entries, so this request can only show progress.
-            known.map(|known| {
+            known.filter(|known| known.at.is_some()).map(|known| {
                 let lag = known.lag.map(|earlier| earlier.min(lag));
                 known.at(now, Some(version), lag)
             })

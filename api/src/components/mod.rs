@@ -5,17 +5,20 @@
 //! | component | expected | contact |
 //! |---|---|---|
 //! | signer, node, gate, witness, price feed, database | while it is configured | the server's own requests |
-//! | mirror, observer, compliance server, auto-approver | once seen | its requests (`clients.rs`) |
-//! | standby | once seen | its heartbeat in the server state (`stored.rs`) |
+//! | observer, approval mirror, compliance server | while it is enrolled | its requests (`clients.rs`) |
+//! | other mirror, auto-approver | from genesis, or once seen | the same |
+//! | standby | while it is the `peer`, or once seen | its heartbeat in the server state (`stored.rs`) |
 //!
-//! `roster.rs` decides when a component is down, and `watchdog.rs` raises the alerts.
+//! `roster.rs` decides when a component is down, and `watchdog.rs` raises the alerts. `expiry.rs`
+//! finds what expires for each one.
 
 mod clients;
+mod expiry;
 mod roster;
 mod stored;
 mod watchdog;
 
-pub use stored::ServerName;
+pub use stored::{ServerName, expect_services};
 pub use watchdog::{HEARTBEAT_INTERVAL, Watchdog, WatchdogItem};
 
 use std::{
@@ -28,19 +31,18 @@ use strongroom_api_types::responses::{Component, ComponentKind, ComponentState};
 use strongroom_commands::{
     Bus, ChainNodes,
     checkpoints::Checkpoints,
-    prices::Prices,
+    prices::{Prices, QuoteSource},
     signers::Signers,
     worker::{Job as _, Worker, WorkerHandle},
 };
-use strongroom_domain::{
-    IdOrLabel, Network, SignerId, State, Timestamp, governance::Role, labels::LabelTarget,
-};
+use strongroom_domain::{IdOrLabel, Network, SignerId, State, Timestamp, labels::LabelTarget};
+use strongroom_expiry::Expiries;
 use strongroom_service::state::ServerState;
 use strongroom_store::LogLocation;
 use tokio::{sync::mpsc, time::Instant};
 
 use self::{
-    clients::{account_id, client},
+    clients::{account_id, client, service_kind},
     roster::{Roster, Sighting},
 };
 use crate::config::Config;
@@ -51,6 +53,9 @@ const PRICE_FEED_ID: &str = "price-feed";
 const SIGNER_PREFIX: &str = "signer-";
 /// A witness that has neither cosigned nor failed for this many seconds has had no request.
 const UNASKED_S: u64 = 30;
+/// The components that verify the log, and have alerts of their own.
+const WATCHERS: [ComponentKind; 3] =
+    [ComponentKind::Observer, ComponentKind::Mirror, ComponentKind::ComplianceServer];
 
 /// What [`Components`] reads.
 pub struct ComponentParts {
@@ -64,6 +69,8 @@ pub struct ComponentParts {
     pub checkpoints: Checkpoints,
     /// The nodes and gates to probe.
     pub nodes: Arc<ChainNodes>,
+    /// The price feed's file or URL, if one is configured.
+    pub prices: Option<Arc<dyn QuoteSource>>,
 }
 
 /// The components that the active server expects. Clones share them.
@@ -74,11 +81,13 @@ struct Inner {
     parts: ComponentParts,
     worker: WorkerHandle,
     name: ServerName,
+    peer: Option<ServerName>,
     /// The name of the log's backend.
     backend: &'static str,
     /// Whether other servers use the same state.
     shares_state: bool,
-    has_price_feed: bool,
+    /// The IDs of components, each with the name of a source of its certificates' lifetimes.
+    certificates: Vec<(String, String)>,
     /// Never held while the log's state is read.
     roster: Mutex<Roster>,
     /// Held while the stored components change. Its value is whether they have been read once.
@@ -124,7 +133,8 @@ impl Components {
             name: ServerName::new(config),
             backend,
             shares_state,
-            has_price_feed: config.prices.is_some(),
+            peer: ServerName::peer(config),
+            certificates: expiry::certificate_sources(config),
             roster: Mutex::default(),
             storage: tokio::sync::Mutex::new(false),
         }));
@@ -134,17 +144,30 @@ impl Components {
     }
 
     /// Returns all components, ordered by kind and name.
-    pub fn list(&self) -> Vec<Component> {
+    pub fn list(&self, expiries: &Expiries) -> Vec<Component> {
         self.refresh();
-        let expected = self.roster().expected.clone();
+        let (expected, required) = (self.roster().expected.clone(), self.required());
+        let mut all = self.0.parts.bus.read(enrolled);
+        all.extend(expected.iter().map(|(id, it)| (id.clone(), (it.state(), it.sighting.clone()))));
         let own_id = self.0.name.id();
-        let mut list: Vec<_> = self.0.parts.bus.read(|state| {
-            let mut all = enrolled(state);
-            all.extend(expected.into_iter().map(|(id, it)| (id, (it.state(), it.sighting))));
-            all.into_iter().map(|(id, (now, seen))| view(state, id, now, seen)).collect()
-        });
-        for own in list.iter_mut().filter(|component| component.id == own_id) {
-            (own.kind, own.removable) = (ComponentKind::Server, false);
+        let mut list = Vec::new();
+        for (id, (state, sighting)) in all {
+            let is_own = id == own_id;
+            let is_optional = expected.contains_key(&id) && !required.contains_key(&id);
+            let expires_at = self.next_expiry(&id, &sighting, expiries);
+            let roster = self.roster();
+            list.push(Component {
+                kind: if is_own { ComponentKind::Server } else { sighting.kind },
+                name: roster.name(&id, &sighting),
+                state,
+                version: roster.versions.get(&id).or(sighting.version.as_ref()).cloned(),
+                lag: sighting.lag.filter(|_| state == ComponentState::Up),
+                last_contact_at: sighting.at,
+                expires_at,
+                watches_server: WATCHERS.contains(&sighting.kind),
+                removable: sighting.is_stored() && is_optional && !is_own,
+                id,
+            });
         }
         list.sort_by(|a, b| (a.kind, &a.name).cmp(&(b.kind, &b.name)));
         list
@@ -186,7 +209,11 @@ impl Components {
         ];
         configured.extend(self.signers(time));
         configured.extend(self.witnesses(time));
-        configured.extend(self.price_feed(time));
+        configured.extend(self.required().into_iter().map(|(id, sighting)| (id, sighting, false)));
+        // A feed that has a heartbeat is in contact only when that changes.
+        let has_heartbeat = self.roster().feed_heartbeat.is_some();
+        let feed = self.price_feed(time);
+        configured.extend(feed.map(|(id, it, is_working)| (id, it, is_working && !has_heartbeat)));
         let nodes = &self.0.parts.nodes;
         for network in nodes.networks() {
             let count = nodes.pool(network).map_or(0, |pool| pool.nodes().len());
@@ -207,6 +234,19 @@ impl Components {
                 roster.expect(&id, sighting, now);
             }
         }
+    }
+
+    /// Returns the standby and the services that a configuration requires, by ID.
+    fn required(&self) -> BTreeMap<String, Sighting> {
+        let mut required: BTreeMap<_, _> = self.0.parts.bus.read(|state| {
+            let governance = state.governance.in_force().into_iter();
+            let accounts = governance.flat_map(|it| it.service_accounts.values());
+            let services = accounts.filter_map(|it| Some((it.id, service_kind(&it.roles)?)));
+            services.map(|(id, kind)| (account_id(id), client(kind, id))).collect()
+        });
+        let peer = self.0.peer.as_ref().filter(|_| self.0.shares_state);
+        required.extend(peer.map(|peer| (peer.id(), peer.unseen())));
+        required
     }
 
     fn database(&self) -> Sighting {
@@ -262,8 +302,8 @@ impl Components {
         self.outside_witnesses().into_iter().map(describe).collect()
     }
 
-    /// Returns the price feed. It is in contact while it can be read, and the policy still accepts
-    /// its newest price: only the feed knows how often it signs one.
+    /// Returns the price feed. It works while it can be read, and the policy still accepts its
+    /// newest price.
     fn price_feed(&self, now: Timestamp) -> Option<Configured> {
         let (newest, max_age_s) = self.0.parts.bus.read(|state| {
             let prices = state.governance.in_force().ok()?.policy.prices.as_ref()?;
@@ -274,12 +314,11 @@ impl Components {
         let is_current = newest.is_some_and(|at| now <= at.plus_seconds(max_age_s));
         let sighting = Sighting { at: newest, ..Sighting::new(ComponentKind::PriceFeed, "prices") };
         let is_in_contact = is_readable && is_current;
-        self.0.has_price_feed.then(|| (PRICE_FEED_ID.to_owned(), sighting, is_in_contact))
+        self.0.parts.prices.is_some().then(|| (PRICE_FEED_ID.to_owned(), sighting, is_in_contact))
     }
 }
 
-/// Returns the components that the governance configuration enrolls, as they appear unless the
-/// server expects them.
+/// Returns the enrolled signers and auto-approvers, as they appear unless the server expects them.
 fn enrolled(state: &State) -> BTreeMap<String, (ComponentState, Sighting)> {
     let mut all = BTreeMap::new();
     let Ok(governance) = state.governance.in_force() else { return all };
@@ -293,39 +332,10 @@ fn enrolled(state: &State) -> BTreeMap<String, (ComponentState, Sighting)> {
         };
         all.insert(signer_id(*id), (condition, sighting));
     }
-    let kinds = [
-        (Role::Compliance, ComponentKind::ComplianceServer),
-        (Role::Observer, ComponentKind::Observer),
-        (Role::Relay, ComponentKind::Mirror),
-    ];
-    let services = governance.service_accounts.iter().filter_map(|(id, account)| {
-        let (_, kind) = kinds.iter().find(|(role, _)| account.roles.contains(role))?;
-        Some((*id, *kind))
-    });
-    let approvers = governance.users.iter().filter(|(_, user)| user.auto_approver);
-    for (id, kind) in services.chain(approvers.map(|(id, _)| (*id, ComponentKind::AutoApprover))) {
-        all.insert(account_id(id), (ComponentState::NotSeen, client(kind, id)));
+    // An auto-approver can be the institution's own program, whose requests don't count as contacts.
+    for user in governance.users.values().filter(|user| user.auto_approver) {
+        let sighting = client(ComponentKind::AutoApprover, user.id);
+        all.insert(account_id(user.id), (ComponentState::NotSeen, sighting));
     }
     all
-}
-
-fn view(state: &State, id: String, condition: ComponentState, sighting: Sighting) -> Component {
-    let removable = sighting.is_stored() && condition != ComponentState::NotSeen;
-    let Sighting { kind, name, account, version, lag, at, .. } = sighting;
-    let governance = state.governance.in_force().ok();
-    let account = governance.zip(account).and_then(|(it, id)| it.service_accounts.get(&id));
-    let watchers =
-        [ComponentKind::Observer, ComponentKind::Mirror, ComponentKind::ComplianceServer];
-    Component {
-        id,
-        kind,
-        name,
-        state: condition,
-        version,
-        lag: lag.filter(|_| condition == ComponentState::Up),
-        last_contact_at: at,
-        expires_at: account.map(|account| account.expires_at),
-        watches_server: watchers.contains(&kind),
-        removable,
-    }
 }

@@ -4,15 +4,20 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use serde::{Deserialize, Serialize};
-use strongroom_api_types::responses::{ComponentKind, ComponentState};
+use strongroom_api_types::responses::{ComponentKind, ComponentState, FeedHeartbeat};
 use strongroom_domain::{Timestamp, UserId};
 use tokio::time::Instant;
+
+use super::clients::account_id;
+use crate::names::UserNames;
 
 /// How long a component may be silent: two of the longest long polls.
 pub(super) const DOWN_AFTER: Duration = Duration::from_secs(40);
 /// How long a client has to find a server that has just started. Its request to a predecessor that
-/// hangs can take two minutes to time out.
-const RECONNECT_GRACE: Duration = Duration::from_secs(150);
+/// hangs takes up to 40 seconds to time out, and it then pauses for up to ten.
+const RECONNECT_GRACE: Duration = Duration::from_secs(55);
+/// How long the operator of a new service or standby has to start it.
+const INSTALLATION_GRACE: Duration = Duration::from_hours(1);
 /// If two checks are further apart than this, the server itself has stalled.
 const MAX_CHECK_GAP: Duration = Duration::from_secs(15);
 const MAX_VERSION_CHARS: usize = 40;
@@ -46,9 +51,14 @@ impl Sighting {
         Self { at: Some(at), version, lag, ..self }
     }
 
-    /// Whether only an earlier contact makes the server expect it, rather than the configuration.
+    /// Whether it is a server or a client, which the next active server expects too.
     pub(super) const fn is_stored(&self) -> bool {
         self.account.is_some() || matches!(self.kind, ComponentKind::Standby)
+    }
+
+    /// Whether it is a server or a client that may still be waiting for its installation.
+    const fn is_new(&self) -> bool {
+        self.is_stored() && self.at.is_none() && !self.is_down
     }
 }
 
@@ -56,6 +66,12 @@ impl Sighting {
 pub(super) fn harmless(text: &str, max_chars: usize) -> String {
     let is_harmless = |sign: &char| sign.is_ascii_alphanumeric() || ".-+".contains(*sign);
     text.chars().filter(is_harmless).take(max_chars).collect()
+}
+
+/// Reduces another program's description of itself to its name and version number.
+pub(super) fn short_version(reported: &str) -> String {
+    let parts = reported.split(['/', ':', ' ']).filter(|part| !part.is_empty());
+    harmless(&parts.take(2).collect::<Vec<_>>().join("-"), MAX_VERSION_CHARS)
 }
 
 /// An expected component.
@@ -73,6 +89,7 @@ impl Expected {
         match (self.sighting.is_down, self.is_heard) {
             (true, _) => ComponentState::Down,
             (false, true) => ComponentState::Up,
+            (false, false) if self.sighting.is_new() => ComponentState::NotSeen,
             (false, false) => ComponentState::Awaited,
         }
     }
@@ -82,6 +99,12 @@ impl Expected {
 #[derive(Default)]
 pub(super) struct Roster {
     pub(super) expected: BTreeMap<String, Expected>,
+    /// The versions of the components that must be asked for theirs, by ID.
+    pub(super) versions: BTreeMap<String, String>,
+    /// The names of users and service accounts, as they were last read.
+    pub(super) names: UserNames,
+    /// The price feed's latest heartbeat. `None` if it sends none.
+    pub(super) feed_heartbeat: Option<FeedHeartbeat>,
     last_check: Option<Instant>,
 }
 
@@ -90,11 +113,35 @@ impl Roster {
         self.expected.get(id).map(|expected| &expected.sighting)
     }
 
-    /// Starts to expect a component, unless it is expected already.
+    /// Returns the name of a client's account, or else the sighting's own. Metrics need unique names,
+    /// so the end of the ID follows one that several accounts have.
+    pub(super) fn name(&self, id: &str, sighting: &Sighting) -> String {
+        // A mirror with an API token isn't named after the token's owner.
+        let account = sighting.account.filter(|account| account_id(*account) == id);
+        let Some(name) = account.and_then(|account| self.names.get(&account)) else {
+            return sighting.name.clone();
+        };
+        if self.names.values().filter(|other| *other == name).count() > 1 {
+            return format!("{name} ({})", sighting.name);
+        }
+        name.to_string()
+    }
+
+    /// Starts to expect a component, unless it is expected already. A stored record replaces a new
+    /// component, because the configuration may have been read first.
     pub(super) fn expect(&mut self, id: &str, sighting: Sighting, now: Instant) {
-        let grace = if sighting.account.is_some() { RECONNECT_GRACE } else { DOWN_AFTER };
+        if self.get(id).is_some_and(|known| !known.is_new() || sighting.is_new()) {
+            return;
+        }
+        let grace = if sighting.is_new() {
+            INSTALLATION_GRACE
+        } else if sighting.account.is_some() {
+            RECONNECT_GRACE
+        } else {
+            DOWN_AFTER
+        };
         let expected = Expected { sighting, deadline: now + grace, is_heard: false };
-        self.expected.entry(id.to_owned()).or_insert(expected);
+        self.expected.insert(id.to_owned(), expected);
     }
 
     /// Records a contact.
@@ -132,6 +179,10 @@ mod tests {
     use super::*;
 
     fn mirror() -> Sighting {
+        new_mirror().at(Timestamp::EPOCH, None, None)
+    }
+
+    fn new_mirror() -> Sighting {
         Sighting { account: Some(UserId(Uuid::nil())), ..Sighting::new(ComponentKind::Mirror, "m") }
     }
 
@@ -161,12 +212,46 @@ mod tests {
     #[test]
     fn a_new_server_gives_clients_time_unless_they_were_down() {
         let (mut roster, mut now) = (Roster::default(), Instant::now());
-        roster.expect("m", mirror(), now);
+        for sighting in [new_mirror(), mirror(), new_mirror()] {
+            roster.expect("m", sighting, now);
+        }
         assert_eq!(roster.expected["m"].state(), ComponentState::Awaited);
         assert_eq!(seconds_until_down(&mut roster, &mut now), RECONNECT_GRACE.as_secs());
         let mut successor = Roster::default();
         successor.expect("m", roster.get("m").unwrap().clone(), now);
         assert_eq!(successor.check(now), ["m"]);
+    }
+
+    #[test]
+    fn a_service_that_never_starts_is_down_once_it_should_be_installed() {
+        let (mut roster, mut now) = (Roster::default(), Instant::now());
+        roster.expect("m", new_mirror(), now);
+        roster.expect("m", new_mirror(), now + DOWN_AFTER);
+        assert_eq!(roster.expected["m"].state(), ComponentState::NotSeen);
+        assert_eq!(seconds_until_down(&mut roster, &mut now), INSTALLATION_GRACE.as_secs());
+        let mut successor = Roster::default();
+        successor.expect("m", new_mirror(), now);
+        successor.expect("m", roster.get("m").unwrap().clone(), now);
+        assert_eq!(successor.check(now), ["m"]);
+    }
+
+    #[test]
+    fn a_nodes_version_keeps_its_software_and_number() {
+        assert_eq!(short_version("/Satoshi:27.0.0/"), "Satoshi-27.0.0");
+        assert_eq!(short_version("Geth/v1.14.0-stable/linux-amd64/go1.22"), "Geth-v1.14.0-stable");
+        assert_eq!(short_version("15.8\"}"), "15.8");
+    }
+
+    #[test]
+    fn a_service_has_its_accounts_name_which_is_made_unique() {
+        let (mut roster, account) = (Roster::default(), UserId(Uuid::nil()));
+        let id = account_id(account);
+        assert_eq!(roster.name(&id, &mirror()), "m");
+        roster.names.insert(account, "backend".to_owned().try_into().unwrap());
+        assert_eq!(roster.name(&id, &mirror()), "backend");
+        assert_eq!(roster.name("token-1", &mirror()), "m");
+        roster.names.insert(UserId(Uuid::max()), roster.names[&account].clone());
+        assert_eq!(roster.name(&id, &mirror()), "backend (m)");
     }
 
     #[test]

@@ -2,10 +2,10 @@
 //! server expects them too. A standby doesn't listen and has no credentials for the API, so it
 //! writes its own record there as a heartbeat.
 
-use std::{collections::BTreeMap, fs};
+use std::{collections::BTreeMap, fs, net::SocketAddr};
 
 use strongroom_api_types::responses::ComponentKind;
-use strongroom_domain::Timestamp;
+use strongroom_domain::{Timestamp, deployment::ServiceEnrollment};
 use strongroom_service::{
     clock,
     state::{ServerState, StateError},
@@ -14,9 +14,10 @@ use tokio::time::Instant;
 
 use super::{
     Components, VERSION,
+    clients::{account_id, client, service_kind},
     roster::{Sighting, harmless},
 };
-use crate::config::Config;
+use crate::{config::Config, names};
 
 const PREFIX: &str = "component/";
 /// The precision of the last contact that the next active server inherits, in seconds.
@@ -44,12 +45,24 @@ impl ServerName {
         Self(format!("{host}:{}", config.listen.port()))
     }
 
+    /// Returns the name of the other server in a failover pair, if the two listen on addresses of
+    /// their own.
+    pub(super) fn peer(config: &Config) -> Option<Self> {
+        let peer = config.peer.filter(|_| !config.listen.ip().is_unspecified())?;
+        Some(Self(SocketAddr::new(peer, config.listen.port()).to_string()))
+    }
+
+    /// Describes this server before its first contact.
+    pub(super) fn unseen(&self) -> Sighting {
+        Sighting::new(ComponentKind::Standby, &self.0)
+    }
+
     pub(super) fn id(&self) -> String {
         format!("server-{}", self.0)
     }
 
     pub(super) fn sighting(&self, at: Timestamp, lag: Option<u64>) -> Sighting {
-        Sighting::new(ComponentKind::Standby, &self.0).at(at, Some(VERSION), lag)
+        self.unseen().at(at, Some(VERSION), lag)
     }
 
     /// Tells the active server that this standby runs, and how many entries it has yet to apply.
@@ -60,6 +73,22 @@ impl ServerName {
     ) -> Result<(), StateError> {
         state.put(&key(&self.id()), &self.sighting(clock::now(), lag)).await
     }
+}
+
+/// Has the servers expect the services of a genesis entry. Their roles don't tell a backend's mirror
+/// from a backend, so it would otherwise be unknown until its first contact.
+pub async fn expect_services(
+    state: &ServerState,
+    services: &[ServiceEnrollment],
+) -> Result<(), StateError> {
+    for service in services {
+        let key = key(&account_id(service.id));
+        if state.get::<Sighting>(&key).await?.is_none() {
+            let kind = service_kind(&service.roles).unwrap_or(ComponentKind::Mirror);
+            state.put(&key, &client(kind, service.id)).await?;
+        }
+    }
+    Ok(())
 }
 
 fn key(id: &str) -> String {
@@ -77,6 +106,8 @@ impl Components {
     pub(super) async fn synchronize(&self) -> Result<(), StateError> {
         let mut has_loaded = self.0.storage.lock().await;
         let state = &self.0.parts.state;
+        let names = names::read(state).await?;
+        self.roster().names = names;
         let stored = state.list::<Sighting>(PREFIX).await?;
         let stored: BTreeMap<_, _> =
             stored.iter().filter_map(|it| Some((it.key().strip_prefix(PREFIX)?, it))).collect();
@@ -114,7 +145,8 @@ impl Components {
     fn merge(&self, id: &str, stored: &Sighting, has_loaded: bool) {
         let mut roster = self.roster();
         let is_standby = stored.kind == ComponentKind::Standby && id != self.0.name.id();
-        if is_standby && has_loaded && roster.get(id).is_none_or(|known| known.at != stored.at) {
+        let has_written = is_standby && has_loaded && stored.at.is_some();
+        if has_written && roster.get(id).is_none_or(|known| known.at != stored.at) {
             roster.hear(id, stored.clone(), Instant::now());
         } else {
             roster.expect(id, stored.clone(), Instant::now());

@@ -3,10 +3,10 @@
 //! Other jobs report the same outages later, or in more detail. Such an alert is shared with them,
 //! so that one outage never has two.
 
-use std::{fmt, time::Duration};
+use std::{fmt, sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use strongroom_api_types::responses::ComponentKind;
+use strongroom_api_types::responses::{ComponentKind, FeedHeartbeat};
 use strongroom_commands::{
     checkpoints::CHECKPOINTS_JOB,
     deposits::Blocks,
@@ -22,7 +22,10 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::{Components, DATABASE_ID, SIGNER_PREFIX, node, roster::Sighting};
+use super::{
+    Components, DATABASE_ID, SIGNER_PREFIX, node,
+    roster::{Sighting, short_version},
+};
 use crate::reasons;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -30,7 +33,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 /// How often nodes and outside witnesses get a request, even if there is nothing else to ask them.
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);
-/// How long a node or the database has to respond.
+/// How often nodes and the database are asked for their versions.
+const VERSION_INTERVAL: Duration = Duration::from_mins(1);
+/// How long a node, the price feed or the database has to respond.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The job that watches [`Components`].
@@ -51,6 +56,10 @@ pub enum WatchdogItem {
     Witnesses,
     /// Requests the tip from each node of a network.
     Nodes(Network),
+    /// Reads the price feed's heartbeat.
+    PriceFeed,
+    /// Asks the nodes and the database for their versions.
+    Versions,
     /// Keeps an alert open while the component with this ID is down.
     Down(String),
 }
@@ -62,6 +71,8 @@ impl fmt::Display for WatchdogItem {
             Self::Storage => f.write_str("storage"),
             Self::Witnesses => f.write_str("witnesses"),
             Self::Nodes(network) => write!(f, "nodes of {network}"),
+            Self::PriceFeed => f.write_str("price feed"),
+            Self::Versions => f.write_str("versions"),
             Self::Down(id) => f.write_str(id),
         }
     }
@@ -76,7 +87,14 @@ impl Job for Watchdog {
 
     fn items(&self) -> Vec<WatchdogItem> {
         let nodes = self.components.0.parts.nodes.networks().into_iter().map(WatchdogItem::Nodes);
-        nodes.chain([WatchdogItem::Check, WatchdogItem::Storage, WatchdogItem::Witnesses]).collect()
+        let others = [
+            WatchdogItem::Check,
+            WatchdogItem::Storage,
+            WatchdogItem::Witnesses,
+            WatchdogItem::PriceFeed,
+            WatchdogItem::Versions,
+        ];
+        nodes.chain(others).collect()
     }
 
     async fn step(&self, item: &WatchdogItem, (): &mut ()) -> Result<Next, StepError> {
@@ -102,6 +120,14 @@ impl Job for Watchdog {
             WatchdogItem::Nodes(network) => {
                 components.0.worker.unless_stopping(components.probe_nodes(*network)).await;
                 PROBE_INTERVAL
+            }
+            WatchdogItem::PriceFeed => {
+                components.0.worker.unless_stopping(components.probe_price_feed()).await;
+                HEARTBEAT_INTERVAL
+            }
+            WatchdogItem::Versions => {
+                components.0.worker.unless_stopping(components.probe_versions()).await;
+                VERSION_INTERVAL
             }
             WatchdogItem::Down(id) => {
                 let Some(alert) = components.alert(id) else { return Ok(Next::Done) };
@@ -155,18 +181,62 @@ impl Components {
         }
     }
 
+    /// Records a contact if the feed works and its heartbeat has changed, whatever its clock shows.
+    async fn probe_price_feed(&self) {
+        let Some(source) = &self.0.parts.prices else { return };
+        let Ok(Ok(text)) = timeout(PROBE_TIMEOUT, source.read_text()).await else { return };
+        let heartbeat = FeedHeartbeat::read(&text);
+        let previous = std::mem::replace(&mut self.roster().feed_heartbeat, heartbeat.clone());
+        let now = self.0.parts.bus.now();
+        if heartbeat != previous
+            && let Some(heartbeat) = heartbeat
+            && let Some((id, sighting, true)) = self.price_feed(now)
+        {
+            self.hear(&id, sighting.at(now, Some(&heartbeat.version), None));
+        }
+    }
+
+    /// A failure raises no alert, because many providers don't serve these methods.
+    async fn probe_versions(&self) {
+        let record = |id: String, version: &str| {
+            self.roster().versions.insert(id, short_version(version));
+        };
+        // With KurrentDB, the state is in another database than the log.
+        if self.0.backend != "kurrentdb"
+            && let Ok(Ok(version)) =
+                timeout(PROBE_TIMEOUT, self.0.parts.state.database_version()).await
+        {
+            record(DATABASE_ID.to_owned(), &version);
+        }
+        let (mut ids, mut requests) = (Vec::new(), Vec::new());
+        for network in self.0.parts.nodes.networks() {
+            let Some(pool) = self.0.parts.nodes.pool(network) else { continue };
+            for (index, client) in pool.nodes().into_iter().enumerate() {
+                let client = Arc::clone(client);
+                ids.push(node(network, index).0);
+                requests.push(async move { timeout(PROBE_TIMEOUT, client.version()).await });
+            }
+        }
+        for (id, response) in ids.into_iter().zip(join_all(requests).await) {
+            if let Ok(Ok(Some(version))) = response {
+                record(id, &version);
+            }
+        }
+    }
+
     /// Returns the alert of a component, if it is down.
     fn alert(&self, id: &str) -> Option<StateReason> {
-        let sighting = self.roster().get(id).filter(|sighting| sighting.is_down)?.clone();
+        let mut sighting = self.roster().get(id).filter(|sighting| sighting.is_down)?.clone();
+        sighting.name = self.roster().name(id, &sighting);
         let is_observer = self.0.parts.bus.read(|state| {
             let governance = state.governance.in_force();
             governance.is_ok_and(|it| it.observers().any(|it| Some(it.id) == sighting.account))
         });
-        Some(alert(id, &sighting, is_observer))
+        Some(alert(id, &sighting, is_observer, self.required().contains_key(id)))
     }
 }
 
-fn alert(id: &str, sighting: &Sighting, is_observer: bool) -> StateReason {
+fn alert(id: &str, sighting: &Sighting, is_observer: bool, is_required: bool) -> StateReason {
     let Sighting { kind, name, .. } = sighting;
     let alert = |reason: Reason| StateReason::new(reason).alert(Role::Administrator);
     let signer = id.strip_prefix(SIGNER_PREFIX).and_then(|id| id.parse::<SignerId>().ok());
@@ -192,7 +262,11 @@ fn alert(id: &str, sighting: &Sighting, is_observer: bool) -> StateReason {
         | ComponentKind::Mirror
         | ComponentKind::ComplianceServer
         | ComponentKind::AutoApprover => {
-            let silent = alert(reasons::component_silent(&kind.words(), name, id));
+            let silent = alert(if is_required {
+                reasons::component_required_silent(&kind.words(), name)
+            } else {
+                reasons::component_silent(&kind.words(), name, id)
+            });
             if is_observer {
                 return silent.shared_across_jobs(Screenings::NAME, OBSERVERS_ALERT);
             }
@@ -215,7 +289,7 @@ mod tests {
     };
 
     fn shared(id: &str, sighting: &Sighting, is_observer: bool) -> Option<String> {
-        alert(id, sighting, is_observer).alert.unwrap().shared
+        alert(id, sighting, is_observer, false).alert.unwrap().shared
     }
 
     #[test]

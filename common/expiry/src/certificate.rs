@@ -1,15 +1,15 @@
-//! Reads the lifetime of the certificate that a TLS server presents.
+//! Reads the lifetimes of certificates, from files and from TLS servers.
 //!
-//! The certificate isn't verified, so that an expired one can be read too. That is safe because
+//! A server's certificate isn't verified, so that an expired one can be read too. That is safe because
 //! nothing is sent after the handshake, and the result only decides whether an alert is open.
 
-use std::{fmt, io, sync::Arc, time::Duration};
+use std::{fmt, io, path::Path, sync::Arc, time::Duration};
 
 use rustls::{
     ClientConfig, DigitallySignedStruct, SignatureScheme,
     client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
     crypto::{CryptoProvider, ring},
-    pki_types::{CertificateDer, ServerName, UnixTime},
+    pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject as _},
 };
 use strongroom_domain::Timestamp;
 use tokio::{
@@ -58,17 +58,7 @@ impl TlsEndpoint {
     /// Fails if no handshake completes within ten seconds.
     pub async fn certificate(&self) -> io::Result<Lifetime> {
         let presented = timeout(HANDSHAKE_TIMEOUT, self.handshake()).await??;
-        let (_, certificate) = parse_x509_certificate(&presented).map_err(io::Error::other)?;
-        // A time before 1970 is long past.
-        let time = |time: ASN1Time| {
-            Timestamp::EPOCH.plus_seconds(u64::try_from(time.timestamp()).unwrap_or(0))
-        };
-        let validity = certificate.validity();
-        Ok(Lifetime {
-            subject: Expiring::Certificate(self.to_string()),
-            starts_at: Some(time(validity.not_before)),
-            ends_at: time(validity.not_after),
-        })
+        Lifetime::from_certificate(Expiring::Certificate(self.to_string()), &presented)
     }
 
     async fn handshake(&self) -> io::Result<CertificateDer<'static>> {
@@ -93,6 +83,42 @@ impl TlsEndpoint {
         // An orderly close only keeps an error out of the server's process log.
         drop(stream.shutdown().await);
         presented.ok_or_else(|| io::Error::other("the server presents no certificate"))
+    }
+}
+
+impl Lifetime {
+    /// Reads the validity period of a certificate in DER.
+    ///
+    /// # Errors
+    ///
+    /// Fails if it isn't an X.509 certificate.
+    pub fn from_certificate(subject: Expiring, der: &[u8]) -> io::Result<Self> {
+        let (_, certificate) = parse_x509_certificate(der).map_err(io::Error::other)?;
+        // A time before 1970 is long past.
+        let time = |time: ASN1Time| {
+            Timestamp::EPOCH.plus_seconds(u64::try_from(time.timestamp()).unwrap_or(0))
+        };
+        let validity = certificate.validity();
+        let (starts_at, ends_at) = (Some(time(validity.not_before)), time(validity.not_after));
+        Ok(Self { subject, starts_at, ends_at })
+    }
+
+    /// Returns the lifetime of the CA certificate (DER) that expires last, because a file has both
+    /// the old and the new one while a CA is replaced. `place` says where they are configured.
+    pub fn from_authorities<'a>(
+        place: &str,
+        certificates: impl IntoIterator<Item = &'a [u8]>,
+    ) -> Option<Self> {
+        let read =
+            |der| Self::from_certificate(Expiring::CaCertificate(place.to_owned()), der).ok();
+        certificates.into_iter().filter_map(read).max_by_key(|lifetime| lifetime.ends_at)
+    }
+
+    /// Like [`Self::from_authorities`], for a PEM file. `None` if it can't be read, which the client
+    /// that needs it reports.
+    pub fn from_ca_file(path: &Path) -> Option<Self> {
+        let certificates: Vec<_> = CertificateDer::pem_file_iter(path).ok()?.flatten().collect();
+        Self::from_authorities(&path.display().to_string(), certificates.iter().map(|der| &**der))
     }
 }
 

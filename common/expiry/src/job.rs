@@ -2,13 +2,16 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fmt, io,
+    fmt,
+    future::ready,
+    io,
+    path::Path,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
 use futures::{FutureExt as _, future::BoxFuture};
-use strongroom_domain::{Stream, governance::Role};
+use strongroom_domain::{Stream, Timestamp, governance::Role};
 use strongroom_worker::{
     Job, Next, StateReason, StepError, Wakeup, Worker, WorkerHandle, after,
     reasons::awaiting_next_run,
@@ -17,10 +20,11 @@ use tokio::sync::mpsc;
 
 use crate::{Lifetime, TlsEndpoint};
 
-/// How often a source on this host is read, unless a log entry changes it earlier.
+/// How often a source on this host is read, unless a log entry changes it earlier. A source that
+/// has failed is retried after this time too.
 const LOCAL_INTERVAL: Duration = Duration::from_mins(1);
-/// How often a certificate is fetched, which bounds how long its alert outlasts a renewal.
-const CERTIFICATE_INTERVAL: Duration = Duration::from_mins(10);
+/// How often another host is asked, which bounds how long its alert outlasts a renewal.
+const REMOTE_INTERVAL: Duration = Duration::from_mins(10);
 
 type Read = Box<dyn Fn() -> BoxFuture<'static, io::Result<Vec<Lifetime>>> + Send + Sync>;
 
@@ -43,13 +47,27 @@ impl Source {
         Self { name: name.to_owned(), is_local: true, read: Box::new(move || read().boxed()) }
     }
 
-    fn certificate(endpoint: TlsEndpoint) -> Self {
-        let name = endpoint.to_string();
-        let read = move || {
+    /// Like [`Self::local`], for a source that sends a request to another host.
+    pub fn remote<F>(name: &str, read: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = io::Result<Vec<Lifetime>>> + Send + 'static,
+    {
+        Self { is_local: false, ..Self::local(name, read) }
+    }
+
+    /// Creates a source for a file of CA certificates, whose path is its name. The file is read only
+    /// now, as the service's clients read it, so its alert stays open until a restart.
+    pub fn ca_file(path: &Path) -> Self {
+        let lifetimes = Vec::from_iter(Lifetime::from_ca_file(path));
+        Self::local(&path.display().to_string(), move || ready(Ok(lifetimes.clone())))
+    }
+
+    /// Creates a source for a server's certificate, whose `host:port` is its name.
+    pub fn certificate(endpoint: TlsEndpoint) -> Self {
+        Self::remote(&endpoint.to_string(), move || {
             let endpoint = endpoint.clone();
-            async move { Ok(vec![endpoint.certificate().await?]) }.boxed()
-        };
-        Self { name, is_local: false, read: Box::new(read) }
+            async move { Ok(vec![endpoint.certificate().await?]) }
+        })
     }
 }
 
@@ -84,6 +102,11 @@ impl Expiries {
         self.lock().values().flat_map(BTreeMap::values).cloned().collect()
     }
 
+    /// Returns the earliest end among the lifetimes of the source with this name.
+    pub fn next_end(&self, source: &str) -> Option<Timestamp> {
+        self.lock().get(source)?.values().map(|lifetime| lifetime.ends_at).min()
+    }
+
     fn lock(&self) -> MutexGuard<'_, BySource> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -114,12 +137,19 @@ struct ExpiryAlerts {
 
 impl ExpiryAlerts {
     async fn poll(&self, source: &Source) -> Next {
-        let interval = if source.is_local { LOCAL_INTERVAL } else { CERTIFICATE_INTERVAL };
-        match (source.read)().await {
-            Ok(lifetimes) => self.replace(&source.name, lifetimes),
-            Err(error) => {
+        let mut interval = LOCAL_INTERVAL;
+        // A host that doesn't respond must not delay a restart.
+        match self.worker.unless_stopping((source.read)()).await {
+            Some(Ok(lifetimes)) => {
+                self.replace(&source.name, lifetimes);
+                if !source.is_local {
+                    interval = REMOTE_INTERVAL;
+                }
+            }
+            Some(Err(error)) => {
                 tracing::info!(source = source.name, %error, "can't read when it expires");
             }
+            None => {}
         }
         Next::Wait(StateReason::new(awaiting_next_run()).until(after(self.worker.now(), interval)))
     }

@@ -1,5 +1,5 @@
-//! Raises an alert before something expires: a service account, an API token, a TLS certificate or
-//! a price (docs/operate/expiry.md). Each service watches what it knows about.
+//! Raises an alert before something expires: a service account, a token, a certificate or a price
+//! (docs/operate/expiry.md). Each service watches what it knows about.
 //!
 //! # Example
 //!

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use strongroom_domain::{
-    Asset, Reason, State, Timestamp, UserId,
+    Asset, Network, Reason, State, Timestamp, UserId,
     governance::{ActiveGovernance, Role},
     policy::Label,
 };
@@ -39,6 +39,14 @@ pub enum Expiring {
     },
     /// The TLS certificate that is presented at this `host:port`.
     Certificate(String),
+    /// The certificate of a private CA. The text says where it is configured.
+    CaCertificate(String),
+    /// The Vault token of the signer or service with this name.
+    VaultToken(String),
+    /// The TLS certificate of the node behind a network's gate.
+    GateCertificate(Network),
+    /// The macaroon with which a network's gate authenticates to its node.
+    GateMacaroon(Network),
     /// The latest price of an asset.
     Price(Asset),
 }
@@ -49,7 +57,10 @@ impl Expiring {
         match self {
             Self::ServiceAccount { .. } => "service_account",
             Self::ApiToken { .. } => "api_token",
-            Self::Certificate(_) => "certificate",
+            Self::Certificate(_) | Self::GateCertificate(_) => "certificate",
+            Self::CaCertificate(_) => "ca_certificate",
+            Self::VaultToken(_) => "vault_token",
+            Self::GateMacaroon(_) => "macaroon",
             Self::Price(_) => "price",
         }
     }
@@ -58,7 +69,11 @@ impl Expiring {
     pub fn id(&self) -> String {
         match self {
             Self::ServiceAccount { id, .. } => id.to_string(),
-            Self::ApiToken { id, .. } | Self::Certificate(id) => id.clone(),
+            Self::ApiToken { id, .. }
+            | Self::Certificate(id)
+            | Self::CaCertificate(id)
+            | Self::VaultToken(id) => id.clone(),
+            Self::GateCertificate(network) | Self::GateMacaroon(network) => network.to_string(),
             Self::Price(asset) => asset.to_string(),
         }
     }
@@ -76,6 +91,23 @@ pub struct Lifetime {
 }
 
 impl Lifetime {
+    /// Returns the lifetime of a Vault token that was issued for `total_s` seconds. `None` if that is
+    /// less than a day: an agent renews such a token, and may wait until shortly before its end.
+    pub fn vault_token(
+        holder: &str,
+        remaining_s: u64,
+        total_s: u64,
+        now: Timestamp,
+    ) -> Option<Self> {
+        let ends_at = now.plus_seconds(remaining_s);
+        let start = ends_at.micros().saturating_sub(total_s.saturating_mul(1_000_000));
+        (total_s >= 86_400).then(|| Self {
+            subject: Expiring::VaultToken(holder.to_owned()),
+            starts_at: Some(Timestamp::from_micros(start)),
+            ends_at,
+        })
+    }
+
     /// Returns when the alert opens: 30 days before the end, but only in the last quarter of the
     /// lifetime. ACME clients renew a certificate when a third is left, so they preempt the alert.
     pub fn due_at(&self) -> Timestamp {
@@ -96,13 +128,19 @@ impl Lifetime {
         Some(match &self.subject {
             Expiring::ApiToken { .. } | Expiring::Price(_) if is_abandoned => return None,
             Expiring::ServiceAccount { id, roles } => {
-                reasons::service_account_expiring(*id, roles, expiry, &id.to_string())
+                reasons::service_account_expiring(*id, roles, expiry)
             }
             Expiring::ApiToken { id, name, owner, binary } => {
                 let name = name.as_ref().map_or(id.as_str(), Label::as_str);
                 reasons::api_token_expiring(name, *owner, expiry, binary, id)
             }
             Expiring::Certificate(endpoint) => reasons::certificate_expiring(endpoint, expiry),
+            Expiring::CaCertificate(place) => reasons::ca_certificate_expiring(place, expiry),
+            Expiring::VaultToken(holder) => reasons::vault_token_expiring(holder, expiry),
+            Expiring::GateCertificate(network) => {
+                reasons::gate_certificate_expiring(*network, expiry)
+            }
+            Expiring::GateMacaroon(network) => reasons::gate_macaroon_expiring(*network, expiry),
             Expiring::Price(asset) => reasons::price_expiring(*asset, expiry),
         })
     }

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use strongroom_domain::{Asset, Reason, Timestamp, UserId, governance::Role};
+use strongroom_domain::{Asset, Network, Reason, Timestamp, UserId, governance::Role};
 
 strongroom_domain::define_reasons! {
     expires_on(time: Timestamp) = "expires on {time}";
     expired_on(time: Timestamp) = "expired on {time}";
-    service_account_expiring(service_account: UserId, roles: &BTreeSet<Role>, expiry: Reason, id: &str) =
+    service_account_expiring(service_account: UserId, roles: &BTreeSet<Role>, expiry: Reason) =
         "service account {service_account} ({roles}) {expiry}",
-        next "Run `strongroom service-account renew {id}`, or with `--expiring` instead of the ID \
-              to renew all that are due. If it is no longer needed, remove it";
+        next "Run `strongroom service-account renew --expiring`. If it is no longer needed, \
+              remove it";
     api_token_expiring(name: &str, owner: UserId, expiry: Reason, binary: &str, id: &str) =
         "API token {name} of {owner} {expiry}",
         next "On the host that issued it, run `{binary} api-token rotate {id} --out new.token`, and \
@@ -19,6 +19,21 @@ strongroom_domain::define_reasons! {
         "the TLS certificate of {endpoint} {expiry}",
         next "Renew it on that host, for example with `certbot renew`, and reload the service that \
               presents it (docs/operate/expiry.md)";
+    ca_certificate_expiring(place: &str, expiry: Reason) =
+        "the CA certificate in {place} {expiry}",
+        next "Add its successor to that file and restart the service, before any host presents a \
+              certificate from the new CA (docs/operate/expiry.md)";
+    vault_token_expiring(holder: &str, expiry: Reason) = "the Vault token of {holder} {expiry}",
+        next "Renew it with `vault token renew`, or write a new token to its `token_file`. No \
+              restart is needed";
+    gate_certificate_expiring(network: Network, expiry: Reason) =
+        "the TLS certificate of the node behind the {network} gate {expiry}",
+        next "Have the node create a new one, copy it to the gate's `certificate_file`, and restart \
+              the gate (docs/operate/expiry.md)";
+    gate_macaroon_expiring(network: Network, expiry: Reason) =
+        "the macaroon of the {network} gate {expiry}",
+        next "Bake a new one, copy it to the gate's `macaroon_file`, and restart the gate \
+              (docs/operate/expiry.md)";
     price_expiring(asset: Asset, expiry: Reason) = "the latest price of {asset} {expiry}",
         next "Check that `strongroom price-feed` is running, and read its warnings about this \
               asset's source";

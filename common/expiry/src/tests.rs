@@ -84,7 +84,28 @@ fn a_service_accounts_warning_has_the_command_that_renews_it() {
     let [lifetime] = service_accounts(governance, |id| id == SECOND).try_into().unwrap();
     assert!(lifetime.starts_at.is_some());
     let message = lifetime.warning(lifetime.due_at()).unwrap().to_string();
-    assert!(message.contains(&format!("`strongroom service-account renew {SECOND}`")), "{message}");
+    assert!(message.contains("`strongroom service-account renew --expiring`"), "{message}");
+}
+
+#[test]
+fn a_vault_token_has_an_alert_unless_it_is_short_lived() {
+    let token = |left_s, total_s| Lifetime::vault_token("zurich-1", left_s, total_s, day(0));
+    assert_eq!(token(60, DAY_S - 1), None);
+    assert_eq!(token(100 * DAY_S, 365 * DAY_S).unwrap().due_at(), day(70));
+    assert_eq!(token(32 * DAY_S, 32 * DAY_S).unwrap().due_at(), day(24));
+}
+
+#[test]
+fn a_ca_expires_with_the_last_of_its_certificates() {
+    let [old, new] = [2027, 2037].map(|year| {
+        let mut params = CertificateParams::default();
+        params.not_after = date_time_ymd(year, 1, 1);
+        params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().to_vec()
+    });
+    let read = |all: &[&[u8]]| Lifetime::from_authorities("ca.pem", all.iter().copied());
+    assert_eq!(read(&[&old]).unwrap().ends_at, day(0));
+    assert_eq!(read(&[&new, &old, b"garbage"]).unwrap().warning(day(1)), None);
+    assert_eq!(read(&[]), None);
 }
 
 #[test]

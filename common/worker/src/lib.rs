@@ -427,11 +427,11 @@ impl WorkerHandle {
     }
 
     /// Runs `probe` unless the worker is stopping first. It must be safe to cancel at any point.
-    pub async fn unless_stopping(&self, probe: impl Future<Output = ()>) {
+    pub async fn unless_stopping<T>(&self, probe: impl Future<Output = T>) -> Option<T> {
         let mut stop = self.0.stop.subscribe();
         tokio::select! {
-            () = probe => {}
-            _ = stop.wait_for(|is_stopping| *is_stopping) => {}
+            output = probe => Some(output),
+            _ = stop.wait_for(|is_stopping| *is_stopping) => None,
         }
     }
 

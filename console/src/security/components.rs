@@ -52,7 +52,7 @@ fn can_remove(context: &PageContext, component: &Component) -> bool {
         && context.may(Op::RemoveComponent)
 }
 
-/// Returns the day on which the component's service account expires, or nothing.
+/// Returns the day on which the first of the component's credentials expires, or nothing.
 fn expiry(component: &Component) -> String {
     component.expires_at.map_or_else(String::new, |at| format!("{:.10}", at.to_string()))
 }

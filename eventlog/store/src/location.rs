@@ -83,6 +83,13 @@ impl LogLocation {
             .collect()
     }
 
+    /// Returns the file with the CA certificates for PostgreSQL, if the URL has an `sslrootcert`.
+    pub fn ca_file(&self) -> Option<PathBuf> {
+        let Self::Postgres(url) = self else { return None };
+        let mut parameters = url.split_once('?')?.1.split('&');
+        parameters.find_map(|parameter| parameter.strip_prefix("sslrootcert=")).map(PathBuf::from)
+    }
+
     /// Opens the log for appending, creating it if necessary.
     ///
     /// # Errors

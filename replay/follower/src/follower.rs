@@ -314,7 +314,8 @@ impl<K: CopyStorage> Follower<K> {
             Ok(runtime) => runtime,
             Err(error) => return LogFinding::unreadable(error),
         };
-        // The first request doesn't long-poll, so that the copy is promptly confirmed as complete.
+        // The first request doesn't long-poll, nor does one after a failure, so that the copy is
+        // promptly confirmed as complete.
         let mut wait_s = 0;
         let mut outage_start = None;
         loop {
@@ -325,6 +326,7 @@ impl<K: CopyStorage> Follower<K> {
                     self.copy.confirmed()
                 }
                 Err(Trouble::Unavailable(reason)) => {
+                    wait_s = 0;
                     note(&reason);
                     let recorded = self.copy.record_trouble(&reason);
                     let outage = outage_start.get_or_insert_with(Instant::now).elapsed();

@@ -1,7 +1,7 @@
 //! What a mirror watches for expiry: its own service account, its API tokens, and the certificates
-//! of its origin and of the servers to which it connects.
+//! of its origin and of the servers to which it connects, with their private CAs.
 
-use std::{collections::BTreeSet, future::ready, io};
+use std::{collections::BTreeSet, future::ready, io, path::Path};
 
 use anyhow::Result;
 use strongroom_admin::check_expiry;
@@ -11,7 +11,7 @@ use strongroom_api::{
 };
 use strongroom_commands::{Bus, worker::Worker};
 use strongroom_domain::governance::Governance;
-use strongroom_expiry::{Expiries, Source, TlsEndpoint, service_accounts};
+use strongroom_expiry::{Expiries, Lifetime, Source, TlsEndpoint, service_accounts};
 use strongroom_secrets::read_secret;
 use strongroom_service::state::ServerState;
 
@@ -35,7 +35,8 @@ pub(crate) fn start(
             Ok(service_accounts(governance, |id| Some(id) == own))
         }))
     });
-    Expiries::start(worker, vec![log, tokens], endpoints(config))
+    let sources = ca_files(config).map(Source::ca_file).chain([log, tokens]).collect();
+    Expiries::start(worker, sources, endpoints(config))
 }
 
 /// Reports the same for `check`. `governance` is `None` until the mirror has caught up, and only
@@ -52,10 +53,18 @@ pub(crate) async fn check(
         lifetimes = service_accounts(governance, |id| Some(id) == config.service_account);
         lifetimes.extend(token_lifetimes(&ApiTokens(state).list().await?, governance, BINARY));
     }
+    lifetimes.extend(ca_files(config).filter_map(Lifetime::from_ca_file));
     check_expiry(lifetimes, &endpoints(config), &UserNames::default()).await
 }
 
 fn endpoints(config: &MirrorConfig) -> BTreeSet<TlsEndpoint> {
     let urls = config.sign_in.origin.iter().chain(&config.compliance).chain([&config.server]);
     urls.filter_map(|url| TlsEndpoint::from_url(url)).collect()
+}
+
+fn ca_files(config: &MirrorConfig) -> impl Iterator<Item = &Path> {
+    let sso = config.sign_in.sso.as_ref().and_then(|sso| sso.certificate_file.as_deref());
+    [config.ca_certificate.as_deref(), config.compliance_ca_certificate.as_deref(), sso]
+        .into_iter()
+        .flatten()
 }

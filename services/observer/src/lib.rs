@@ -17,6 +17,7 @@ mod log_watch;
 mod monitor;
 mod node_setup;
 pub mod reasons;
+mod staleness;
 mod witnessing;
 
 pub use config::ObserverConfig;

@@ -24,7 +24,7 @@ use tokio::{
 
 use crate::{
     ConnectionSettings, CustodyConnection, Observer, ObserverConfig, findings::Findings,
-    monitor::Monitor, reasons, witnessing::Witnessing,
+    monitor::Monitor, reasons, staleness::Staleness, witnessing::Witnessing,
 };
 
 /// The subdirectory of `data` that holds the open alerts and the webhook outbox.
@@ -63,7 +63,7 @@ pub fn observe(config: &ObserverConfig) -> Result<()> {
 
 async fn observe_until_stopped(log_watch: &LogWatch<'_>) -> Result<()> {
     let stop_requested = stop_signal()?;
-    let worker = log_watch.start(None).await?;
+    let worker = log_watch.start(Vec::new()).await?;
     let handle = worker.handle();
     let ended = tokio::select! {
         reason = handle.failed() => Err(anyhow!(reason)),
@@ -133,9 +133,8 @@ impl<'a> LogWatch<'a> {
     }
 
     /// Starts a worker whose alerts go to the webhooks. It runs the observer if there are nodes.
-    /// `origin` is where the service itself is served, if anywhere, so that its certificate is
-    /// watched.
-    pub async fn start(&self, origin: Option<&str>) -> Result<Worker> {
+    /// `expiring` is what the service watches for expiry, besides what every observer does.
+    pub async fn start(&self, expiring: Vec<Source>) -> Result<Worker> {
         let mut worker = Worker::new(&self.custody);
         if let Some(sealer) = &self.sealer {
             let (_, board) = self.start_webhooks(sealer, &mut worker).await?;
@@ -145,7 +144,8 @@ impl<'a> LogWatch<'a> {
             monitor.show(&self.custody, worker.handle());
         }
         worker.start(Findings(self.custody.log()));
-        self.watch_expiry(origin, &mut worker);
+        worker.start(Staleness(self.custody.clone()));
+        self.watch_expiry(expiring, &mut worker);
         if self.nodes.is_empty() {
             return Ok(worker);
         }
@@ -169,7 +169,7 @@ impl<'a> LogWatch<'a> {
 
     /// Starts the alerts for the expiry of this service's own account, and of the certificates that
     /// it depends on.
-    fn watch_expiry(&self, origin: Option<&str>, worker: &mut Worker) {
+    fn watch_expiry(&self, mut sources: Vec<Source>, worker: &mut Worker) {
         let (custody, own) = (self.custody.clone(), self.config.service_account);
         let log = Source::local("log", move || {
             ready(custody.read(|state| {
@@ -178,9 +178,11 @@ impl<'a> LogWatch<'a> {
             }))
         });
         let nodes = self.config.nodes.iter().flat_map(NodeConfig::unpinned_urls);
-        let urls = nodes.chain([self.config.server.clone()]).chain(origin.map(str::to_owned));
+        let urls = nodes.chain([self.config.server.clone()]);
         let endpoints = urls.filter_map(|url| TlsEndpoint::from_url(&url)).collect();
-        Expiries::start(worker, vec![log], endpoints);
+        sources.push(log);
+        sources.extend(self.config.ca_certificate.as_deref().map(Source::ca_file));
+        Expiries::start(worker, sources, endpoints);
     }
 
     /// Stops the jobs. If a log error is forcing the process to exit, webhooks are notified only

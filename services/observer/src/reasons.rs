@@ -25,6 +25,11 @@ strongroom_domain::define_reasons! {
         "no witnessed checkpoint has covered entry {position} for minutes, so mirrors don't show it",
         next "Check that enough signers are online. If they are, the custody server may be hiding \
               entries from mirrors: stop the signers, and stop trading";
+    custody_server_silent() =
+        "the custody server doesn't respond, or this copy of its log can't catch up",
+        next "Run `strongroom-server check` on the servers. If one is active, read this service's \
+              process log, and check that its service account hasn't expired";
+    log_copy_current() = "the copy of the log is current";
     entries_witnessed() = "no entry is overdue for witnessing";
 
     // Findings about balances.

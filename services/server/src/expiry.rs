@@ -1,9 +1,10 @@
 //! What the custody server watches for expiry: all service accounts, its API tokens, the prices,
-//! and the certificates of its own origins and of the services that it depends on.
+//! the credentials of its signers and gates, and the certificates of its own origins and of the
+//! services that it depends on, with their private CAs.
 
-use std::{collections::BTreeSet, future::ready, io};
+use std::{collections::BTreeSet, future::ready, io, path::PathBuf};
 
-use strongroom_api::{access::ApiTokens, config::Config};
+use strongroom_api::{access::ApiTokens, components::Components, config::Config};
 use strongroom_commands::{Bus, worker::Worker};
 use strongroom_expiry::{Expiries, Source, TlsEndpoint, prices, service_accounts};
 use strongroom_rpc::NodeConfig;
@@ -17,6 +18,7 @@ pub(crate) fn start(
     config: &Config,
     bus: &Bus,
     state: &ServerState,
+    components: &Components,
     worker: &mut Worker,
 ) -> Expiries {
     let tokens = ApiTokens(state.clone()).expiry_source(bus.clone(), BINARY);
@@ -27,7 +29,21 @@ pub(crate) fn start(
             Ok([service_accounts(governance, |_| true), prices(state)].concat())
         }))
     });
-    Expiries::start(worker, vec![log, tokens], endpoints(config))
+    let mut sources = vec![log, tokens];
+    sources.extend(components.expiry_sources(config));
+    sources.extend(ca_files(config).iter().map(|path| Source::ca_file(path)));
+    Expiries::start(worker, sources, endpoints(config))
+}
+
+/// Returns the files with the certificates of private CAs.
+pub(crate) fn ca_files(config: &Config) -> BTreeSet<PathBuf> {
+    let files = [
+        config.ca_certificate.clone(),
+        config.log_location().ca_file(),
+        config.sign_in.sso.as_ref().and_then(|sso| sso.certificate_file.clone()),
+        config.mail.as_ref().and_then(|mail| mail.certificate_file.clone()),
+    ];
+    files.into_iter().flatten().collect()
 }
 
 /// Returns the TLS servers whose certificates are watched.
@@ -35,6 +51,7 @@ pub(crate) fn endpoints(config: &Config) -> BTreeSet<TlsEndpoint> {
     let sections = config.console.security.iter().chain(&config.console.compliance);
     let urls = (config.sign_in.origin.iter().cloned())
         .chain(sections.filter_map(|section| section.origin.clone()))
+        .chain(config.sign_in.sso.iter().map(|sso| sso.issuer.clone()))
         .chain(config.witnesses.iter().map(|witness| witness.url.clone()))
         .chain(config.prices.iter().filter_map(|prices| prices.url.clone()))
         .chain(config.nodes.iter().flat_map(NodeConfig::unpinned_urls));

@@ -157,7 +157,7 @@ pub(super) async fn start(
     }
     let controls = controls(config, bus, projections, worker)?;
     worker.wake_on(signers.changes(), Wakeup::Signers);
-    let components = start_watchdog(config, bus, state, &signers, &checkpoints, &nodes, worker);
+    let components = start_watchdog(config, bus, state, &signers, &checkpoints, &nodes, worker)?;
     Ok(Running { signers, cosignatures, checkpoints, components, nodes, last_comparison, controls })
 }
 
@@ -170,15 +170,16 @@ fn start_watchdog(
     checkpoints: &Checkpoints,
     nodes: &Arc<ChainNodes>,
     worker: &mut Worker,
-) -> Components {
+) -> Result<Components, ServeError> {
     let parts = ComponentParts {
         bus: bus.clone(),
         state: state.clone(),
         signers: signers.clone(),
         checkpoints: checkpoints.clone(),
         nodes: Arc::clone(nodes),
+        prices: config.prices.as_ref().map(prices::source).transpose()?,
     };
-    Components::start(config, parts, worker)
+    Ok(Components::start(config, parts, worker))
 }
 
 /// Connects to the signers, and starts the jobs that monitor them.

@@ -240,8 +240,8 @@ impl Server {
             reserves_directory: directory.reserves(),
         };
         let parts = ApplicationParts {
+            expiries: expiry::start(&config, &bus, &state, &custody.components, &mut worker),
             host: Host::Custody(custody),
-            expiries: expiry::start(&config, &bus, &state, &mut worker),
             bus,
             projections,
             authorization: authorization(&config),

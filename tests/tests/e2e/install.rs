@@ -1,6 +1,6 @@
 //! Runs every command of `docs/operate/deploy.md` on empty hosts, in order, with nginx, TLS,
 //! PostgreSQL and anvil. It then kills the active server twice, and pays through the proxy and the
-//! backend's mirror each time.
+//! backend's mirror each time. Finally, it kills other components and waits for their alerts.
 //!
 //! Only addresses, ports and the network differ from the page. The test starts the services itself,
 //! whereas the packages use systemd.
@@ -356,6 +356,41 @@ impl Installation {
         self.trust_and_start(("compliance", trust.to_owned()), fingerprint);
         wait_until("the compliance server to be ready", || responds(monitor, "/readyz"));
     }
+
+    /// Kills one component of each kind at once, and waits until `status` has an alert for each.
+    /// The first server is the active one.
+    fn lose_components(&mut self) {
+        let status = |site: &Self| {
+            String::from_utf8(site.hosts["anna"].try_run("strongroom status").stdout).unwrap()
+        };
+        wait_until("a name and a version for each component", || {
+            let report = status(self);
+            let rows = ["database", "node", "compliance server", "mirror", "standby"];
+            rows.iter().all(|kind| report.lines().any(|line| has_version(line, kind)))
+                && report.contains("compliance server compliance")
+        });
+        let renewal = "strongroom service-account renew observer-1 --days 400";
+        assert!(self.hosts["anna"].run(renewal).contains("renew observer-1"));
+        for name in ["standby", "geneva-2", "backend", "approvals", "observer-1"] {
+            self.host_mut(name).kill();
+        }
+        let alerts = ["the standby ", "geneva-2", "mirror backend", "mirror approvals", "observer"];
+        wait_until("an alert for each dead component", || {
+            let report = status(self);
+            let (_, open) = report.split_once("ALERT SINCE").unwrap_or_default();
+            let open = open.replace('"', "");
+            report.contains(" up, 5 down") && alerts.iter().all(|alert| open.contains(alert))
+        });
+        // Otherwise the next `check` would wait for it.
+        let signer = self.host_mut("geneva-2");
+        signer.start("strongroom-signer run", listens("127.0.0.1", signer.second_port));
+    }
+}
+
+/// Returns whether a line of `status` shows a component of this kind as up, and with a version.
+fn has_version(line: &str, kind: &str) -> bool {
+    let version = line.split_once(" up ").and_then(|(_, rest)| rest.split_whitespace().next());
+    line.starts_with(kind) && version.is_some_and(|version| version.contains('.'))
 }
 
 /// Requests a withdrawal like the page's through the backend's mirror, and returns it. Like a real
@@ -436,6 +471,7 @@ fn the_page_leads_to_a_deployment_that_survives_failovers() {
     site.add_compliance_server(&approvers, &fingerprint);
     site.node.mine(1);
     assert_eq!(site.balance(BROKER), 5 * WITHDRAWAL, "each withdrawal is paid once");
+    site.lose_components();
     site.proxies.clear();
     let unrouted = site.hosts["server"].try_run("strongroom-server check").stdout;
     assert!(String::from_utf8(unrouted).unwrap().contains("FAILED   origin"));

@@ -48,7 +48,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
 impl Application {
     /// Returns the deployment's components. Fails with "not found" on a mirror, which tracks none.
     pub fn components(&self) -> Result<Vec<Component>, ApiError> {
-        Ok(self.custody()?.components.list())
+        Ok(self.custody()?.components.list(&self.0.parts.expiries))
     }
 
     /// Records an authorized request as a contact, if a component has sent it.

@@ -1,6 +1,7 @@
 //! Starts the compliance server: its jobs, the console, and the listener for counterparty VASPs.
 
 mod config;
+mod expiry;
 mod site;
 pub mod travel;
 
@@ -73,7 +74,7 @@ async fn run(config: &Config, log_watch: &LogWatch<'_>, site: Site) -> Result<()
     let travel_service =
         travel.map(|travel| travel.service(&custody, &store, &index)).transpose()?;
     let origin = sign_in_state.sign_in.site().origin();
-    let mut worker = log_watch.start(Some(origin)).await.map_err(failed)?;
+    let mut worker = log_watch.start(expiry::sources(config, origin)?).await.map_err(failed)?;
     worker.start(Lists { custody: custody.clone(), directory, download });
     worker.start(PersonalDataJob { custody: custody.clone(), store: store.clone() });
     let new_names =

@@ -14,6 +14,7 @@ use serde_json::json;
 use strongroom_admin::{DEFAULT_LIFETIME_DAYS, days_from_now};
 use strongroom_api::{
     access::{ApiTokenScope, ApiTokens, Grant},
+    components::expect_services,
     config::Config,
     names,
 };
@@ -215,7 +216,10 @@ async fn create_log(
     let tokens = signatures.iter().filter_map(|file| file.verify(draft).transpose());
     let tokens = tokens.collect::<Result<Vec<_>>>()?;
     // Open the state first, so that a wrong passphrase is detected before the log is initialized.
-    let needs_state = !tokens.is_empty() || !draft.names.is_empty();
+    let services = &draft.deployment.services;
+    let mut all_names = draft.names.clone();
+    all_names.extend(services.iter().map(|service| (service.id, service.name.clone())));
+    let needs_state = !tokens.is_empty() || !all_names.is_empty();
     let log = log::open_configured(config).await?;
     let state = if needs_state { Some(log::server_state(config).await?) } else { None };
     let bus = Bus::open(Arc::clone(&log), clock::now).await?;
@@ -240,7 +244,8 @@ async fn create_log(
     // The keys that signed the tokens can be trusted only once this governance configuration is in
     // the log.
     if let Some(state) = state {
-        names::replace(&state, &draft.names).await?;
+        names::replace(&state, &all_names).await?;
+        expect_services(&state, services).await?;
         for (token, approver) in tokens {
             let expires_at = Some(days_from_now(DEFAULT_LIFETIME_DAYS));
             let bounds = ApiTokenScope { expires_at, ..ApiTokenScope::default() };

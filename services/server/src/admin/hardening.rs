@@ -17,7 +17,7 @@ use strongroom_domain::{
     policy::{FindingKind, lint, lint_wallets},
     reason::ReasonRenderer,
 };
-use strongroom_expiry::service_accounts;
+use strongroom_expiry::{Lifetime, service_accounts};
 use strongroom_rpc::NodeConfig;
 use strongroom_secrets::confidential_url;
 use strongroom_terminal::wait_for;
@@ -134,6 +134,8 @@ async fn due_for_renewal(
     let tokens = ApiTokens(server_state(config).await?).list().await?;
     let mut lifetimes = service_accounts(governance, |_| true);
     lifetimes.extend(token_lifetimes(&tokens, governance, expiry::BINARY));
+    lifetimes
+        .extend(expiry::ca_files(config).iter().filter_map(|path| Lifetime::from_ca_file(path)));
     check_expiry(lifetimes, &expiry::endpoints(config), names).await
 }
 

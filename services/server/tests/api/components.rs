@@ -76,8 +76,12 @@ async fn a_mirror_is_expected_from_its_first_long_poll_until_it_is_removed() {
     let server = home.serve().await;
     let has_mirror = |components: &[Component]| find(components, ComponentKind::Mirror).is_some();
     let components = await_components(&server, &kim, has_mirror).await;
-    let awaited = Component { state: ComponentState::Awaited, lag: None, ..mirror.clone() };
-    assert_eq!(find(&components, ComponentKind::Mirror), Some(&awaited));
+    let found = find(&components, ComponentKind::Mirror).unwrap();
+    // Another job reads its token's expiry.
+    let (state, expires_at) = (ComponentState::Awaited, found.expires_at);
+    assert_eq!(*found, Component { state, lag: None, expires_at, ..mirror.clone() });
+    let has_version = |it: &Component| it.kind == ComponentKind::Database && it.version.is_some();
+    await_components(&server, &kim, |components| components.iter().any(has_version)).await;
 
     let path = format!("/components/{}", mirror.id);
     assert_eq!(send(&server, &eve, "DELETE", &path, "").await, 403);

@@ -119,9 +119,7 @@ fn add_named_files(value: &Value, paths: &mut BTreeSet<PathBuf>) {
 
 /// Returns the `sslrootcert` of a PostgreSQL URL, if that is an absolute path.
 fn database_certificate(url: &str) -> Option<PathBuf> {
-    let mut parameters = url.split_once('?')?.1.split('&');
-    let path = Path::new(parameters.find_map(|parameter| parameter.strip_prefix("sslrootcert="))?);
-    path.is_absolute().then(|| path.to_owned())
+    LogLocation::Postgres(url.to_owned()).ca_file().filter(|path| path.is_absolute())
 }
 
 /// The settings in which the two servers of a pair differ.

@@ -2,13 +2,14 @@
 # `page` means that an operator has to act now, `ticket` within a working day. See docs/operate/monitoring.md.
 groups:
   - name: strongroom
+    interval: 5s # So that `StrongroomDown` fires within a minute.
     rules:
       - alert: StrongroomDown
         # The second line needs a blackbox exporter that probes the origin's /readyz.
         expr: >-
           (sum(strongroom_active) or vector(0)) == 0
           or max(probe_success{job="strongroom-origin"}) == 0
-        for: 2m # A restart or a takeover takes less, unless the log has millions of entries.
+        for: 30s # A standby takes over sooner.
         labels: {severity: page}
         annotations:
           summary: No server is active, or the origin doesn't reach it. Withdrawals wait, and none is lost.

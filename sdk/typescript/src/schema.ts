@@ -929,6 +929,16 @@ export interface components {
              */
             created_at: string;
             /**
+             * @description The credited deposits that the server reports as removed by a reorg. They can't be spent until observers have checked the report.
+             * @example 50000000
+             */
+            disputed: string;
+            /**
+             * @description `disputed` in whole units.
+             * @example 0.50000000
+             */
+            disputed_decimal: string | null;
+            /**
              * @description Its first 20 earlier labels, which searches also match. Null if it never had another.
              * @example [
              *       "Example GmbH"
@@ -2049,6 +2059,11 @@ export interface components {
              * @example usd
              */
             currency: string | null;
+            /**
+             * @description Whether the server reports that a reorg has removed the payment, and observers have yet to check that. Meanwhile it is neither credited nor spendable.
+             * @example true
+             */
+            disputed: boolean;
             /**
              * Format: uuid
              * @description The deposit's ID.

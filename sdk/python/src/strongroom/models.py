@@ -23,6 +23,10 @@ class Account(BaseModel):
     """The client whose account it is."""
     created_at: AwareDatetime
     """When the account was opened."""
+    disputed: int
+    """The credited deposits that the server reports as removed by a reorg. They can't be spent until observers have checked the report."""
+    disputed_decimal: str | None = Field(...)
+    """`disputed` in whole units."""
     former_labels: Any
     """Its first 20 earlier labels, which searches also match. Null if it never had another."""
     frozen: int
@@ -1070,6 +1074,8 @@ class Deposit(BaseModel):
     """When the server first saw the deposit."""
     currency: str | None = Field(...)
     """The currency of `value`."""
+    disputed: bool
+    """Whether the server reports that a reorg has removed the payment, and observers have yet to check that. Meanwhile it is neither credited nor spendable."""
     id: str
     """The deposit's ID."""
     index: int | None = Field(...)

@@ -30,7 +30,8 @@ pub enum RollbackError {
     /// The log copy couldn't be verified or truncated.
     #[error(transparent)]
     Copy(#[from] LogCopyError),
-    /// The certificate is invalid under the governance configuration at the rollback point.
+    /// The certificate is invalid under the governance configuration at the rollback point, or
+    /// at the end of the log copy.
     #[error("the certificate is refused: {0}")]
     Refused(#[from] Refusal),
     /// The log copy doesn't contain the entry to continue from.
@@ -127,6 +128,7 @@ fn check_certificate(
     }
     let governance = content.governance.ok_or(RollbackError::Unknown(rollback.from))?;
     certificate.check(&governance, rollback.from)?;
+    certificate.check_latest_quorum(verified.state().governance.in_force()?)?;
     // The copy may contain a later rollback than the journal does, if this signer followed the
     // rolled-back log without needing a certificate.
     if rollback.number <= content.last_number {

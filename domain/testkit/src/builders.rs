@@ -45,7 +45,8 @@ pub fn rollback_certificate(rollback: Rollback, who: &[UserId]) -> LogRolledBack
         let text = approval_message::rollback(&rollback, *user);
         RollbackSignature { user: *user, key: public(&key), signature: sign(&key, &text) }
     };
-    LogRolledBack { signatures: who.iter().map(signature).collect(), rollback }
+    let signatures = who.iter().map(signature).collect();
+    LogRolledBack { rollback, signatures, later_signatures: Vec::new() }
 }
 
 /// A simulated signer's confirmation of the result of a key ceremony.

@@ -125,11 +125,15 @@ async fn review_rollback(
             bail!("{differs}, and it is invalid: {}. {ADVICE}", error.to_string().escape_debug())
         }
     };
-    let Command::RollBackLog(LogRolledBack { rollback, signatures }) = recorded.command else {
+    let Command::RollBackLog(certificate) = recorded.command else {
         bail!("{differs}, and it isn't a rollback. {ADVICE}");
     };
     let kept_until = state.time;
     replay(log, &mut state, last).await?;
+    if let Err(refusal) = certificate.check_latest_quorum(state.governance.in_force()?) {
+        bail!("{differs}, and it is an unauthorized rollback: {}. {ADVICE}", refusal.reason);
+    }
+    let LogRolledBack { rollback, signatures, .. } = certificate;
     // Otherwise, the server could bring back a rollback that a later one has abandoned.
     let (number, current) = (rollback.number, state.governance.in_force()?.rollbacks);
     // The same number may be accepted again, after a crash.

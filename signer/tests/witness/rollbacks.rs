@@ -14,11 +14,17 @@
 use std::fs;
 
 use strongroom_domain::{
-    Command, Digest, ErrorCode, Head, Position, TransferId,
-    governance::LogRolledBack,
+    Command, Digest, ErrorCode, Head, Position, ProposalId, TransferId, UserId,
+    governance::{LogRolledBack, Role, UserChange},
+    proposal::Subject,
     protocol::{SignerRequest, SignerResponse},
 };
-use strongroom_domain_testkit::TestLedger;
+use strongroom_domain_testkit::{
+    TestLedger,
+    builders::rollback_certificate,
+    genesis::user,
+    names::{ADA, ANN, BEN, CAT},
+};
 use strongroom_signer::{
     journal::Journal,
     rollback::{RollbackError, roll_back},
@@ -28,6 +34,9 @@ use strongroom_signer_testkit::LedgerExt as _;
 use uuid::Uuid;
 
 use crate::{home::*, steps::Steps as _};
+
+/// An approver who isn't enrolled at genesis.
+const EVA: UserId = UserId(Uuid::from_u128(0xe7a));
 
 /// Sets up a stopped signer that has read and cosigned the whole log, and a server restored from a
 /// backup that lacks the last three entries. Returns the signer, the restored log and the rollback
@@ -197,6 +206,39 @@ fn a_forged_certificate_changes_nothing() {
     assert!(matches!(elsewhere, Err(RollbackError::Genesis { .. })));
     assert_eq!(fs::read(home.copy()).unwrap(), before);
     assert_eq!(head(&home.try_open().unwrap()), end);
+}
+
+/// The abandoned entries replace `BEN` with `EVA`.
+#[test]
+fn former_approvers_cannot_roll_the_log_back_to_their_time_in_office() {
+    let mut home = SignerHome::connected();
+    let old = home.ledger.clone();
+    let successor = user(EVA, &[Role::Approver], &["board"]);
+    for change in [UserChange::Enroll(successor), UserChange::Remove { user: BEN }] {
+        let (proposal, expires_at) = (ProposalId(Uuid::now_v7()), home.ledger.in_an_hour());
+        let subject = Subject::Users(change);
+        home.ledger.run(Command::Propose { proposal, subject, initiator: ADA, expires_at });
+        home.ledger.approve(proposal, &[ANN, CAT]);
+    }
+    home.reader().close().unwrap();
+    let rollback = home.ledger.rollback(old.size(), home.ledger.state.head).rollback;
+    let signed_by = |who| {
+        let signatures = rollback_certificate(rollback.clone(), who).signatures;
+        LogRolledBack::new(rollback.clone(), signatures, old.state.governance.in_force().unwrap())
+    };
+    for (who, code) in [
+        (&[ANN, BEN][..], "rollback_lacks_latest_quorum"),
+        (&[ANN, EVA][..], "rollback_quorum_not_reached"),
+    ] {
+        let error = apply_certificate(&home, &signed_by(who)).unwrap_err();
+        let RollbackError::Refused(refusal) = &error else { panic!("{error}") };
+        assert_eq!(refusal.reason.code(), code);
+    }
+    let certificate = signed_by(&[ANN, BEN, EVA]);
+    assert!(apply_certificate(&home, &certificate).unwrap() > 0);
+    let mut ledger = old.clone();
+    ledger.run(Command::RollBackLog(certificate));
+    home.reader_of(&ledger);
 }
 
 #[test]

@@ -178,6 +178,10 @@ crate::define_reasons! {
         "the rollback's signatures don't satisfy its quorum ({signed} given, {required} required)",
         next "Collect signatures from each group of the `policy` quorum, or of `users` if that is \
               larger";
+    rollback_lacks_latest_quorum(signed: usize, required: usize) =
+        "the approvers changed in the entries that the rollback abandons, and too few of the latest \
+         ones have signed it ({signed} given, {required} required)",
+        next "Collect signatures from the quorum as it is at the end of the log, too";
     protocol_version_unsupported(version: u32, newest: u32) =
         "the log's protocol version needs release {version}.0 or newer, but this build supports \
          only versions up to {newest}",

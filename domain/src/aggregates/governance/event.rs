@@ -85,6 +85,10 @@ events! {
         pub rollback: Rollback,
         /// Signatures from approvers who together meet the quorum for rollbacks.
         pub signatures: Vec<RollbackSignature>,
+        /// Signatures from approvers, or with keys, that only the abandoned entries enrolled. Only
+        /// those who have these entries can verify them.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub later_signatures: Vec<RollbackSignature>,
     }
 }
 

@@ -10,7 +10,10 @@
 
 use super::{ActiveGovernance, LogRolledBack};
 use crate::aggregates::{
-    approvals::{approval_key::VoteEvidence, message},
+    approvals::{
+        approval_key::{ApprovalKey, VoteEvidence},
+        message,
+    },
     transfers::freeze::{self, FreezeScope},
 };
 use serde::{Deserialize, Serialize};
@@ -46,7 +49,48 @@ pub struct RollbackSignature {
     pub signature: Bytes,
 }
 
+impl RollbackSignature {
+    /// Returns the signature's key, if its user may sign a rollback with it under `governance`.
+    fn eligible_key<'a>(
+        &self,
+        governance: &'a ActiveGovernance,
+    ) -> Result<&'a ApprovalKey, Refusal> {
+        // Suspended approvers count: no one can be reinstated until the log runs again.
+        let user = governance.enrolled_with(self.user, Role::Approver)?;
+        if !governance.quorums(governance.quorums.for_rollbacks()).users().contains(&self.user) {
+            return ErrorCode::ApproverNotInGroup
+                .refuse(reasons::rollback_approver_ineligible(self.user));
+        }
+        user.approval_key(&self.key).ok_or_else(|| {
+            let reason = reasons::approval_key_not_enrolled(&self.key.to_string(), self.user);
+            Refusal::new(ErrorCode::ApprovalKeyUnknown, reason)
+        })
+    }
+
+    fn check(&self, rollback: &Rollback, governance: &ActiveGovernance) -> Result<(), Refusal> {
+        let text = message::rollback(rollback, self.user);
+        let evidence = VoteEvidence::Signature { signature: self.signature.clone() };
+        if self.eligible_key(governance)?.verify(&text, &evidence) {
+            return Ok(());
+        }
+        ErrorCode::ApprovalSignature.refuse(reasons::rollback_signature_invalid(self.user))
+    }
+}
+
 impl LogRolledBack {
+    /// Assembles a certificate, without verifying it. `governance` is the configuration at the last
+    /// surviving entry.
+    pub fn new(
+        rollback: Rollback,
+        signatures: Vec<RollbackSignature>,
+        governance: &ActiveGovernance,
+    ) -> Self {
+        let (signatures, later_signatures) = signatures
+            .into_iter()
+            .partition(|signature| signature.eligible_key(governance).is_ok());
+        Self { rollback, signatures, later_signatures }
+    }
+
     /// Returns the freeze of all transfers that is recorded with this rollback.
     ///
     /// Its ID depends on the last surviving entry, so that no earlier entry can take it, and on the
@@ -95,28 +139,39 @@ impl LogRolledBack {
         self.check_signatures(governance)
     }
 
+    /// Verifies that the quorum of `latest`, the configuration at the end of the caller's own copy
+    /// of the log, has signed too.
+    ///
+    /// [`Self::check`] alone would let former approvers return to a time when they were in office.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorCode::LogRollback`] if the certificate is for another log, or lacks that quorum.
+    pub fn check_latest_quorum(&self, latest: &ActiveGovernance) -> Result<(), Refusal> {
+        if self.rollback.log != latest.log {
+            return ErrorCode::LogRollback
+                .refuse(reasons::rollback_for_other_log(self.rollback.log, latest.log));
+        }
+        let quorums = latest.quorums(latest.quorums.for_rollbacks());
+        let signatures = self.signatures.iter().chain(&self.later_signatures);
+        let valid = signatures.filter(|signature| signature.check(&self.rollback, latest).is_ok());
+        let agreed: BTreeSet<_> = valid.map(|signature| signature.user).collect();
+        if quorums.satisfied_by(&agreed) {
+            return Ok(());
+        }
+        ErrorCode::LogRollback
+            .refuse(reasons::rollback_lacks_latest_quorum(agreed.len(), quorums.approvals()))
+    }
+
     fn check_signatures(&self, governance: &ActiveGovernance) -> Result<(), Refusal> {
         let quorums = governance.quorums(governance.quorums.for_rollbacks());
         let mut agreed = BTreeSet::new();
         for signature in &self.signatures {
-            // Suspended approvers count: no one can be reinstated until the log runs again.
-            let user = governance.enrolled_with(signature.user, Role::Approver)?;
-            if !quorums.users().contains(&signature.user) || !agreed.insert(signature.user) {
+            if !agreed.insert(signature.user) {
                 return ErrorCode::ApproverNotInGroup
                     .refuse(reasons::rollback_approver_ineligible(signature.user));
             }
-            let Some(key) = user.approval_key(&signature.key) else {
-                return ErrorCode::ApprovalKeyUnknown.refuse(reasons::approval_key_not_enrolled(
-                    &signature.key.to_string(),
-                    signature.user,
-                ));
-            };
-            let text = message::rollback(&self.rollback, signature.user);
-            let evidence = VoteEvidence::Signature { signature: signature.signature.clone() };
-            if !key.verify(&text, &evidence) {
-                return ErrorCode::ApprovalSignature
-                    .refuse(reasons::rollback_signature_invalid(signature.user));
-            }
+            signature.check(&self.rollback, governance)?;
         }
         if !quorums.satisfied_by(&agreed) {
             let signed = agreed.len();

@@ -175,7 +175,8 @@ fn certificate(number: u32, head: Head) -> LogRolledBack {
     let log = LogId(Uuid::from_u128(3));
     let from = head;
     let abandoned = Head { position: Position::LAST, leaf: Digest([5; 32]) };
-    LogRolledBack { rollback: Rollback { log, number, abandoned, from }, signatures: Vec::new() }
+    let rollback = Rollback { log, number, abandoned, from };
+    LogRolledBack { rollback, signatures: Vec::new(), later_signatures: Vec::new() }
 }
 
 /// The origin is the log's name in checkpoints. It gains the rollback's number, while witness names

@@ -60,7 +60,8 @@ pub(crate) struct Apply {
     /// The draft file.
     #[arg(long)]
     draft: PathBuf,
-    /// The approvers' signature files. They must satisfy the governance quorum.
+    /// The approvers' signature files. They must satisfy the quorum at the log's last entry, and the
+    /// one after the abandoned entries if that differs.
     #[arg(long = "signature", required = true, num_args = 1..)]
     signatures: Vec<PathBuf>,
     /// Where to write the certificate, which each signer needs for `strongroom-signer rollback`.
@@ -110,23 +111,24 @@ impl Apply {
         let rollback: Rollback = read_json(&self.draft)?;
         let signatures = self.signatures.iter().map(|path| read_json(path));
         let signatures = signatures.collect::<Result<_>>()?;
-        let certificate = LogRolledBack { rollback, signatures };
         let out = OutputFile::create(&self.out)?;
         let config = self.config.read()?;
-        let position = wait_for(async {
+        let (position, freeze) = wait_for(async {
             let bus = Bus::open(open_configured(&config).await?, clock::now).await?;
-            bus.read(|state| {
+            let certificate = bus.read(|state| {
                 let governance = state.governance.in_force()?;
-                certificate.check(governance, state.head)
+                let certificate = LogRolledBack::new(rollback, signatures, governance);
+                certificate.check(governance, state.head).map(|()| certificate)
             })?;
             out.write(&serde_json::to_vec_pretty(&certificate)?)?;
-            let command = Command::RollBackLog(certificate.clone());
-            Ok(bus.execute(Request::new(command, Actor::Genesis)).await?.position)
+            let freeze = certificate.to_freeze().freeze;
+            let request = Request::new(Command::RollBackLog(certificate), Actor::Genesis);
+            Ok((bus.execute(request).await?.position, freeze))
         })?;
         stdout.report_fields(&json!({
             "certificate": self.out,
             "position": position,
-            "freeze": certificate.to_freeze().freeze,
+            "freeze": freeze,
             "next": "stop each signer and run `strongroom-signer rollback` with this certificate. \
                 All transfers are frozen until a quorum lifts the freeze",
         }))

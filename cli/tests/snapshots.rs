@@ -161,8 +161,10 @@ fn a_rollback_is_signed_only_after_its_message_is_confirmed() {
     let config = format!("user = '{id}'\nkey_file = 'key'\npassphrase_file = 'token'");
     fs::write(path(".config/strongroom.toml"), config).unwrap();
     fs::write(path(".config/token"), "a passphrase that is long enough").unwrap();
-    let head = |position: u64| json!({ "position": position, "leaf": "ab".repeat(32) });
-    let draft = json!({ "log": id, "number": 1, "abandoned": head(4711), "from": head(7) });
+    let from = json!({ "position": 7, "leaf": "ab".repeat(32) });
+    let draft = json!({
+        "log": id, "number": 1, "abandoned": 4711, "from": from, "abandons_witnessed": false,
+    });
     fs::write(path("draft"), draft.to_string()).unwrap();
     let create = "approval-key|create|--out|.config/key|--passphrase-file|.config/token";
     let declined = transcript(home.path(), &[create, "log|rollback|sign|draft|--out|signed"]);

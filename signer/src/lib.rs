@@ -63,6 +63,7 @@ pub mod frost;
 pub mod handlers;
 pub mod identity;
 pub mod journal;
+pub mod latest_checkpoint;
 pub mod log_copy;
 pub mod offline;
 pub mod own_address;

@@ -25,6 +25,7 @@ use strongroom_signer::{
     BoxError,
     handlers::{Signer, SignerParts},
     identity::Identity,
+    latest_checkpoint::LatestCheckpoint,
     rollback,
     signing_history::SigningHistory,
     snapshot::{self, PreparedSnapshot},
@@ -310,9 +311,11 @@ fn status(directory: &SignerDirectory, printer: ResultPrinter) -> Result<(), Box
         || "nothing".to_owned(),
         |tree| format!("{} entries of {} with root {}", tree.size, tree.origin, tree.root),
     );
+    let witnessed = LatestCheckpoint::read(&data)?.map_or(0, |latest| latest.size);
     let mut lines = vec![
         format!("verified: entry {} with hash {}", verified.position, verified.leaf),
         format!("cosigned: {tree}"),
+        format!("witnessed: {witnessed} entries"),
     ];
     lines.extend(halts.iter().map(|stored| {
         let (id, halt) = (stored.id, &stored.signed.halt);
@@ -320,7 +323,7 @@ fn status(directory: &SignerDirectory, printer: ResultPrinter) -> Result<(), Box
     }));
     let halts: Vec<_> = halts.iter().map(|stored| stored.id).collect();
     printer.print(
-        &json!({ "verified": verified, "cosigned": cosigned, "halts": halts }),
+        &json!({ "verified": verified, "cosigned": cosigned, "witnessed": witnessed, "halts": halts }),
         &lines.join("\n"),
     )
 }

@@ -20,7 +20,7 @@ use crate::UserConfigFile;
 pub(crate) enum LogCommand {
     /// Approve continuing the log from an earlier entry.
     ///
-    /// This is only for when all copies of the later entries are lost.
+    /// `strongroom-server log recover` drafts the rollback if one is needed.
     #[command(subcommand)]
     Rollback(RollbackCommand),
 }

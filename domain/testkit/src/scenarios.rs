@@ -7,8 +7,8 @@
 use crate::{TestLedger, builders, commands::*, genesis::*, names::*};
 use std::sync::OnceLock;
 use strongroom_domain::{
-    Amount, Branch, Bytes, Command, DepositId, Digest, Head, Intent, KeyId, Network, Position,
-    ProposalId, Refusal, UserId, WalletId,
+    Amount, Branch, Bytes, Command, DepositId, Intent, KeyId, Network, Position, ProposalId,
+    Refusal, UserId, WalletId,
     deposit::DepositSeen,
     governance::{GovernanceConfig, LogRolledBack, Rollback},
     key::{CeremonyPlan, Cosigner, CosignerProven, Protocol, Proven},
@@ -24,14 +24,12 @@ impl TestLedger {
     }
 
     /// A certificate for rollback `number`, signed by `who`. It resumes from the current head, and
-    /// abandons a fictitious head nine entries later.
+    /// abandons nine fictitious entries.
     pub fn certificate(&self, number: u32, who: &[UserId]) -> LogRolledBack {
         let from = self.state.head;
-        let abandoned = Head {
-            position: Position::new(from.position.get() + 9).unwrap(),
-            leaf: Digest([9; 32]),
-        };
-        builders::rollback_certificate(Rollback { log: LOG, number, abandoned, from }, who)
+        let abandoned = Position::new(from.position.get() + 9).unwrap();
+        let rollback = Rollback { log: LOG, number, abandoned, from, abandons_witnessed: false };
+        builders::rollback_certificate(rollback, who)
     }
 
     /// Two keys, with wallets, accounts and addresses, but no funds.

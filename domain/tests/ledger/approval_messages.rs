@@ -375,12 +375,14 @@ fn different_governance_configs_have_different_genesis_messages() {
 
 #[test]
 fn golden_approval_message_for_a_rollback_shows_what_is_abandoned() {
-    let head = |position, byte| {
-        let position = Position::new(position).unwrap();
-        Head { position, leaf: Digest([byte; 32]) }
-    };
-    let rollback = Rollback { log: LOG, number: 1, abandoned: head(120, 2), from: head(100, 1) };
-    same_text("rollback.v1.txt", &approval_message::rollback(&rollback, ANN));
+    let from = Head { position: Position::new(100).unwrap(), leaf: Digest([1; 32]) };
+    let abandoned = Position::new(120).unwrap();
+    for (file, abandons_witnessed) in
+        [("rollback.v1.txt", false), ("rollback-override.v1.txt", true)]
+    {
+        let rollback = Rollback { log: LOG, number: 1, abandoned, from, abandons_witnessed };
+        same_text(file, &approval_message::rollback(&rollback, ANN));
+    }
 }
 
 #[test]

@@ -104,7 +104,7 @@ fn a_certificate_is_valid_for_one_position_in_one_log() {
         &|certificate| {
             certificate.rollback.log = strongroom_domain::LogId(uuid::Uuid::from_u128(0x61));
         },
-        &|certificate| certificate.rollback.abandoned = certificate.rollback.from,
+        &|certificate| certificate.rollback.abandoned = certificate.rollback.from.position,
     ];
     for change in changes {
         refused(
@@ -123,7 +123,11 @@ fn a_certificate_is_valid_for_one_position_in_one_log() {
     }
     // A plausible change passes those checks, but invalidates the signatures.
     refused(
-        |certificate| certificate.rollback.abandoned.position = Position::LAST,
+        |certificate| certificate.rollback.abandoned = Position::LAST,
+        ErrorCode::ApprovalSignature,
+    );
+    refused(
+        |certificate| certificate.rollback.abandons_witnessed = true,
         ErrorCode::ApprovalSignature,
     );
     let mut ledger = TestLedger::initialized();

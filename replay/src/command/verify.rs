@@ -68,11 +68,11 @@ fn print_summary(summary: &LogSummary) {
         print_line(&format!("origin        {origin}"));
     }
     for RolledBack { position, rollback } in &summary.rolled_back {
-        let lost = &rollback.abandoned;
+        let witnessed = if rollback.abandons_witnessed { ", even if witnessed" } else { "" };
         print_line(&format!(
             "rollback      number {} in entry {position}: the log continues from entry {}; the \
-             entries up to {} with leaf {} were abandoned",
-            rollback.number, rollback.from.position, lost.position, lost.leaf
+             other entries up to {} were abandoned{witnessed}",
+            rollback.number, rollback.from.position, rollback.abandoned
         ));
     }
 }

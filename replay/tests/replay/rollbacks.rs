@@ -45,8 +45,8 @@ async fn rolled_back() -> RolledBack {
     let mut ledger = scenario::unfunded();
     let common = usize::try_from(ledger.state.head.position.get()).unwrap();
     // Rollback 1 may itself have been abandoned, so numbers can have gaps.
-    let rollback =
-        Rollback { log: LOG, number: 2, abandoned: lost.state.head, from: ledger.state.head };
+    let (abandoned, from) = (lost.state.head.position, ledger.state.head);
+    let rollback = Rollback { log: LOG, number: 2, abandoned, from, abandons_witnessed: true };
     let rolled_back = rollback_certificate(rollback, &[ANN, BEN, CAT]);
     ledger.run(Command::RollBackLog(rolled_back));
     for n in 1..30 {
@@ -107,7 +107,10 @@ async fn a_rolled_back_log_is_valid_and_shows_its_rollback() {
                 "rollback      number 2 in entry {}: the log continues from entry {common}",
                 common + 1
             ),
-            format!("the entries up to {} with leaf ", abandoned.len()),
+            format!(
+                "the other entries up to {} were abandoned, even if witnessed",
+                abandoned.len()
+            ),
         ] {
             assert!(output.contains(&part), "{part}: {output}");
         }

@@ -144,15 +144,21 @@ async fn review_rollback(
          {ADVICE}"
     );
     let approvers: Vec<_> = signatures.iter().map(|signature| signature.user.to_string()).collect();
+    let warning = if rollback.abandons_witnessed {
+        ""
+    } else {
+        "WARNING: the quorum didn't agree to abandon witnessed entries, so the recovery missed this \
+         mirror's copy. Tell the approvers before they lift the rollback's freeze.\n"
+    };
     let description = format!(
         "A quorum has signed rollback {number}, which continues the log from entry {shared}.\n\
          Approvers:  {}\n\
          Abandoned:  the mirror's entries {first} to {last}, written from {kept_until} to {}\n\
          The quorum knew of entries up to {}. Every event and posting that the mirror has published \
-         from the abandoned entries becomes void, and no webhook reports that.\n",
+         from the abandoned entries becomes void, and no webhook reports that.\n{warning}",
         approvers.join(", "),
         state.time,
-        rollback.abandoned.position,
+        rollback.abandoned,
     );
     Ok((number, description))
 }

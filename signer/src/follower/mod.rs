@@ -234,11 +234,11 @@ impl Follower {
         &self.replayed.roots
     }
 
-    /// Returns whether the next entry must be the rollback that this signer's operator accepted.
+    /// Returns whether the log has yet to reach the rollback that this signer's operator accepted.
     pub(crate) fn awaits_rollback(&self) -> bool {
         self.rolled_back
             .as_ref()
-            .is_some_and(|rolled_back| rolled_back.rollback.from == self.head())
+            .is_some_and(|rolled_back| self.head().position <= rolled_back.rollback.from.position)
     }
 
     /// Returns the log positions that must be witnessed before each kind of request is served.

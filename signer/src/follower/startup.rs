@@ -55,7 +55,7 @@ impl JournalState {
         Self {
             acknowledged: journal.acknowledged(),
             cosigned: cosigned.map(|tree| TreeHead { size: tree.size, root: tree.root }),
-            rolled_back: journal.rolled_back().cloned(),
+            rolled_back: journal.rolled_back().map(|accepted| accepted.certificate.clone()),
             arrivals: journal.take_known_arrivals(),
         }
     }

@@ -57,8 +57,9 @@ use crate::{
     follower::{FollowError, Follower, JournalState},
     identity::Identity,
     journal::JournalError,
+    latest_checkpoint::{CheckpointFileError, LatestCheckpoint},
     log_copy::LogCopyError,
-    rollback,
+    rollback::{self, RollbackError},
     shares::{ShareError, ShareName},
     signing_history::{AbstainError, SigningHistory},
     snapshot,
@@ -112,6 +113,7 @@ pub struct Signer {
     halt_view: Mutex<halts::HaltView>,
     has_unstored_halt: AtomicBool,
     signing_history: SigningHistory,
+    latest_checkpoint: Mutex<Option<LatestCheckpoint>>,
     ceremonies: Mutex<ceremony_rounds::Ceremonies>,
     sessions: Mutex<signing_sessions::Sessions>,
     /// The last problem logged for an operator, kept so that it isn't logged again while it
@@ -151,6 +153,12 @@ pub enum StartError {
     /// The log couldn't be replayed or committed.
     #[error(transparent)]
     Follow(#[from] FollowError),
+    /// The latest witnessed checkpoint couldn't be read.
+    #[error(transparent)]
+    Checkpoint(#[from] CheckpointFileError),
+    /// An interrupted rollback couldn't be completed.
+    #[error(transparent)]
+    Rollback(#[from] RollbackError),
     /// The signer's own executable couldn't be hashed.
     #[error(transparent)]
     Build(#[from] std::io::Error),
@@ -173,9 +181,10 @@ impl Signer {
         let pinned = identity.pinned(genesis);
         let copy_path = directory.join("log.jsonl");
         // Completes a rollback's truncation of the log copy, in case a crash interrupted it.
-        if let Some(certificate) = signing_history.rolled_back() {
-            rollback::finish(&copy_path, certificate, signing_history.acknowledged())?;
+        if let Some(accepted) = signing_history.rolled_back() {
+            rollback::finish(&directory, accepted, signing_history.acknowledged())?;
         }
+        let latest_checkpoint = Mutex::new(LatestCheckpoint::open(&directory)?);
         let journal = JournalState::take_from(&mut signing_history);
         // A clock that was set back must not make entries look older than they are.
         let read_at = opened_at.max(journal.arrivals.latest);
@@ -210,6 +219,7 @@ impl Signer {
             halt_view,
             has_unstored_halt: AtomicBool::new(false),
             signing_history,
+            latest_checkpoint,
             ceremonies: Mutex::default(),
             sessions: Mutex::default(),
             last_logged_problem: Mutex::default(),
@@ -234,7 +244,10 @@ impl Signer {
     /// Dispatches a request to its handler, and logs and converts any error.
     pub(crate) fn handle_request(&self, request: SignerRequest) -> SignerResponse {
         let result = match request {
-            SignerRequest::Status => Ok(self.status(self.report(), Some(self.cosigned_size()))),
+            SignerRequest::Status => {
+                let witnessed = self.latest_checkpoint().as_ref().map(|latest| latest.note.clone());
+                Ok(self.status(self.report(), Some(self.cosigned_size()), witnessed))
+            }
             SignerRequest::Extend { entries, signed_head } => self.extend(&entries, signed_head),
             SignerRequest::Read { after } => {
                 let entries = self.follower_mut().entries_after(after);
@@ -324,7 +337,12 @@ impl Signer {
         }
     }
 
-    fn status(&self, report: Option<Box<BuildReport>>, cosigned: Option<u64>) -> SignerResponse {
+    fn status(
+        &self,
+        report: Option<Box<BuildReport>>,
+        cosigned: Option<u64>,
+        witnessed: Option<String>,
+    ) -> SignerResponse {
         let head = self.follower().head();
         let signed_head = self.signing_history.signed_head();
         SignerResponse::Status {
@@ -333,6 +351,7 @@ impl Signer {
             head,
             signed_head,
             cosigned,
+            witnessed,
             now: self.now(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             protocol_version: strongroom_domain::governance::NEWEST_PROTOCOL_VERSION,
@@ -370,7 +389,7 @@ impl Signer {
         let ended = extended?;
         self.sessions().evict(&ended);
         self.signing_history.evict(ended);
-        Ok(self.status(None, None))
+        Ok(self.status(None, None, None))
     }
 
     const fn share_name(&self, key: KeyId, epoch: u32) -> ShareName {

@@ -6,7 +6,7 @@
 //! and records each durably before returning the cosignature. It tracks the other witnesses because
 //! it uses its keys only for entries that enough of them have seen.
 
-use std::sync::RwLockWriteGuard;
+use std::sync::{MutexGuard, PoisonError, RwLockWriteGuard};
 
 use strongroom_domain::{
     ErrorCode, Refusal, governance::ActiveGovernance, protocol::SignerResponse, reasons,
@@ -16,8 +16,11 @@ use strongroom_eventlog::{
     witness::accept,
 };
 
-use super::{Signer, SignerRequestError, corrupt, refuse};
-use crate::{arrivals::ArrivalMark, follower::Follower, signing_history::CosignedTree};
+use super::{Signer, SignerRequestError, corrupt, refuse, unavailable};
+use crate::{
+    arrivals::ArrivalMark, follower::Follower, latest_checkpoint::LatestCheckpoint,
+    signing_history::CosignedTree,
+};
 
 impl Signer {
     /// Cosigns a checkpoint that extends the last cosigned one. `proof` is the Merkle consistency
@@ -101,6 +104,7 @@ impl Signer {
             }
             None => require_own_tree(&follower, tree)?,
         }
+        self.store_checkpoint(&mut follower, &note, tree.size)?;
         let size = follower.accept_checkpoint(&witnessed, self.now())?;
         // The entries existed by `cosigned_at`, even if this signer received them later, so their
         // waiting periods may have begun earlier than it assumed.
@@ -114,6 +118,28 @@ impl Signer {
             self.signing_history.record_mark(mark)?;
         }
         Ok(SignerResponse::Witnessed { size })
+    }
+
+    /// Durably stores a checkpoint and its entries, unless one that covers them is already stored.
+    /// Until then no request may rely on it, so a crash loses only a checkpoint that had no effect.
+    fn store_checkpoint(
+        &self,
+        follower: &mut Follower,
+        note: &Note,
+        size: u64,
+    ) -> Result<(), SignerRequestError> {
+        let mut latest = self.latest_checkpoint();
+        // A later origin doesn't suffice, because witnesses start afresh under it, at any size.
+        if latest.as_ref().is_none_or(|latest| latest.size < size) {
+            follower.commit()?;
+            *latest = Some(LatestCheckpoint::write(&self.directory, note).map_err(unavailable)?);
+        }
+        Ok(())
+    }
+
+    pub(super) fn latest_checkpoint(&self) -> MutexGuard<'_, Option<LatestCheckpoint>> {
+        // The value only changes after the file was written, so a poisoned lock is still usable.
+        self.latest_checkpoint.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

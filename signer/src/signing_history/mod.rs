@@ -25,12 +25,13 @@ use serde::{Deserialize, Serialize};
 use strongroom_chains::ConflictSet;
 use strongroom_domain::{
     AddressPath, Bytes, Digest, ErrorCode, FreezeId, Head, Refusal, Timestamp, TransferId,
-    WalletId, governance::LogRolledBack, protocol::SignedHead, reasons, wallet::ConflictKey,
+    WalletId, protocol::SignedHead, reasons, wallet::ConflictKey,
 };
 
 use crate::{
     arrivals::{Arrival, ArrivalMark, KnownArrivals},
     journal::{Journal, JournalError, OpenedJournal},
+    rollback::AcceptedRollback,
 };
 
 pub use bans::BannedParticipant;
@@ -52,7 +53,7 @@ pub enum JournalRecord {
     Cosigned(CosignedTree),
     /// A quorum rolled the log back to an earlier entry. Later verified and cosigned entries are
     /// abandoned, but recorded attempts and abstentions remain.
-    RolledBack(LogRolledBack),
+    RolledBack(AcceptedRollback),
     /// The arrival time of an entry that starts a waiting period.
     Arrived(Arrival),
     /// A participant cheated, so this signer no longer uses these shares with it.
@@ -121,7 +122,7 @@ pub struct SigningHistory {
     journal: Journal,
     index: Mutex<HistoryIndex>,
     cosigned: Mutex<Option<CosignedTree>>,
-    rolled_back: Option<LogRolledBack>,
+    rolled_back: Option<AcceptedRollback>,
     known_arrivals: KnownArrivals,
     reading: Mutex<HeadMetadata>,
 }
@@ -265,18 +266,18 @@ impl SigningHistory {
                 JournalRecord::SignedHead(signed) => signed_head = Some(signed),
                 JournalRecord::Arrived(arrival) => known_arrivals.arrivals.push(arrival),
                 JournalRecord::Marked(mark) => known_arrivals.marks.push(mark),
-                JournalRecord::RolledBack(certificate) => {
-                    let from = certificate.rollback.from;
-                    // Different entries will follow `from`, so discard what is known about the
+                JournalRecord::RolledBack(accepted) => {
+                    let kept = accepted.kept;
+                    // Different entries will follow `kept`, so discard what is known about the
                     // later ones. Arrivals carry no position, so all are dropped, which can only
                     // lengthen waiting periods.
-                    known_arrivals.marks.retain(|mark| mark.position <= from.position.get());
+                    known_arrivals.marks.retain(|mark| mark.position <= kept.position.get());
                     known_arrivals.arrivals.clear();
-                    index.acknowledged = from;
+                    index.acknowledged = kept;
                     index.clear_expiries();
                     cosigned = None;
                     signed_head = None;
-                    rolled_back = Some(certificate);
+                    rolled_back = Some(accepted);
                 }
                 JournalRecord::Banned(banned) => drop(index.banned.insert(banned)),
                 JournalRecord::Halted(stored) => drop(index.halts.insert(stored.id, stored)),
@@ -524,14 +525,14 @@ impl SigningHistory {
     }
 
     /// Returns the last rollback that this signer's operator accepted.
-    pub const fn rolled_back(&self) -> Option<&LogRolledBack> {
+    pub const fn rolled_back(&self) -> Option<&AcceptedRollback> {
         self.rolled_back.as_ref()
     }
 
     /// Durably records a log rollback. The caller must have verified the certificate, and must then
     /// truncate the log copy and reopen both files.
-    pub fn roll_back(self, certificate: &LogRolledBack) -> Result<(), JournalError> {
-        self.journal.append_durable(&[JournalRecord::RolledBack(certificate.clone())])
+    pub fn roll_back(self, accepted: &AcceptedRollback) -> Result<(), JournalError> {
+        self.journal.append_durable(&[JournalRecord::RolledBack(accepted.clone())])
     }
 
     /// Durably records that the log was verified up to `head`. Called at shutdown.

@@ -21,7 +21,7 @@ use super::{
     ArrivalMark, BannedParticipant, CosignedTree, FinishedOfflineSession, JournalRecord,
     MaybeSigned, SigningHistory,
 };
-use crate::{airgap::changes::ApprovalRules, journal::Journal};
+use crate::{airgap::changes::ApprovalRules, journal::Journal, rollback::AcceptedRollback};
 
 /// A log head at `position`, with a dummy leaf hash.
 fn head(position: u64) -> Head {
@@ -115,7 +115,9 @@ fn an_attempt_from_before_a_rollback_never_expires() {
         ..attempt(transfer, number, nonce, 10)
     };
     record_signing(&open(&path), &expiring(1, 1, 7), 3);
-    open(&path).roll_back(&TestLedger::initialized().certificate(1, &[])).unwrap();
+    let certificate = TestLedger::initialized().certificate(1, &[]);
+    let accepted = AcceptedRollback { kept: certificate.rollback.from, certificate };
+    open(&path).roll_back(&accepted).unwrap();
     record_signing(&open(&path), &expiring(2, 1, 7), 3);
     let later = NOW.plus_seconds(3_600);
     for min_unneeded in [u64::MAX, 0] {

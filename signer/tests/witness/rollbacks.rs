@@ -15,7 +15,7 @@ use std::fs;
 
 use strongroom_domain::{
     Command, Digest, ErrorCode, Head, Position, ProposalId, TransferId, UserId,
-    governance::{LogRolledBack, Role, UserChange},
+    governance::{LogRolledBack, Role, Rollback, UserChange},
     proposal::Subject,
     protocol::{SignerRequest, SignerResponse},
 };
@@ -26,7 +26,9 @@ use strongroom_domain_testkit::{
     names::{ADA, ANN, BEN, CAT},
 };
 use strongroom_signer::{
+    handlers::Signer,
     journal::Journal,
+    latest_checkpoint::LatestCheckpoint,
     rollback::{RollbackError, roll_back},
     signing_history::{JournalRecord, SigningHistory},
 };
@@ -57,6 +59,113 @@ fn restored() -> (SignerHome, TestLedger, LogRolledBack) {
 /// Applies the certificate to the signer's files. Returns 0 if there was nothing to truncate.
 fn apply_certificate(home: &SignerHome, certificate: &LogRolledBack) -> Result<u64, RollbackError> {
     roll_back(home.directory(), home.genesis(), certificate)
+}
+
+/// Returns the same rollback as an override, with the quorum's signatures.
+fn overriding(certificate: &LogRolledBack) -> LogRolledBack {
+    let rollback = Rollback { abandons_witnessed: true, ..certificate.rollback.clone() };
+    rollback_certificate(rollback, &[ANN, BEN])
+}
+
+fn show_checkpoint(signer: &Signer, ledger: &TestLedger) -> SignerResponse {
+    send_request(signer, &SignerRequest::Checkpoint { checkpoint: ledger.witnessed_by(2) })
+}
+
+fn stored_size(home: &SignerHome) -> Option<u64> {
+    LatestCheckpoint::read(home.directory()).unwrap().map(|latest| latest.size)
+}
+
+#[test]
+fn witnessed_entries_are_abandoned_only_with_an_override() {
+    let mut home = SignerHome::connected();
+    let first = home.ledger.size();
+    home.ledger.grow(2);
+    let mut ledger = home.ledger.clone();
+    home.ledger.grow(3);
+    let signer = home.reader();
+    show_checkpoint(&signer, &home.ledger);
+    // Neither an older checkpoint nor a power failure makes the signer forget.
+    show_checkpoint(&signer, &ledger);
+    drop(signer);
+    let end = home.ledger.state.head;
+    let certificate = home.ledger.rollback(ledger.size(), end);
+    let error = apply_certificate(&home, &certificate).unwrap_err();
+    let size = home.ledger.size();
+    assert!(
+        matches!(error, RollbackError::Witnessed { witnessed } if witnessed == size),
+        "{error}"
+    );
+    assert_eq!(head(&home.try_open().unwrap()), end);
+
+    let certificate = overriding(&certificate);
+    let stored = fs::read(home.directory().join("checkpoint")).unwrap();
+    assert!(apply_certificate(&home, &certificate).unwrap() > 0);
+    // Simulate a crash before the abandoned checkpoint was deleted.
+    fs::write(home.directory().join("checkpoint"), stored).unwrap();
+    drop(home.try_open().unwrap());
+    assert_eq!(stored_size(&home), None);
+    // The entries that the override kept are still protected.
+    let error =
+        apply_certificate(&home, &home.ledger.numbered_rollback(2, first, end)).unwrap_err();
+    assert!(matches!(error, RollbackError::Witnessed { .. }), "{error}");
+
+    ledger.run(Command::RollBackLog(certificate));
+    show_checkpoint(&home.reader_of(&ledger), &ledger);
+    assert_eq!(head(&home.try_open().unwrap()), ledger.state.head);
+    assert_eq!(stored_size(&home), Some(ledger.size()));
+}
+
+/// The signer has cosigned a branch that wasn't witnessed, while the log went on without it.
+#[test]
+fn a_signer_on_another_branch_returns_to_its_witnessed_entries() {
+    let mut home = SignerHome::connected();
+    home.ledger.grow(2);
+    let common = home.ledger.clone();
+    let mut ledger = common.clone();
+    ledger.grow(4);
+    home.ledger.grow(2);
+    let signer = home.reader();
+    show_checkpoint(&signer, &common);
+    cosigned(send_request(&signer, &home.ledger.cosign(0)));
+    drop(signer);
+    let gone = Head { position: Position::LAST, leaf: Digest([4; 32]) };
+    let certificate = ledger.rollback(ledger.size(), gone);
+    let mut forged = certificate.clone();
+    forged.signatures.pop();
+    assert!(matches!(apply_certificate(&home, &forged), Err(RollbackError::Refused(_))));
+    assert!(apply_certificate(&home, &certificate).unwrap() > 0);
+
+    // It has forgotten what it cosigned, so it must cosign nothing more under the old origin.
+    let signer = home.try_open().unwrap();
+    assert_eq!(head(&signer), common.state.head);
+    refused(&send_request(&signer, &common.cosign(0)), ErrorCode::SignerLogBehind);
+    follow(&signer, &ledger);
+    refused(&send_request(&signer, &ledger.cosign(0)), ErrorCode::SignerLogBehind);
+    ledger.run(Command::RollBackLog(certificate));
+    follow(&signer, &ledger);
+    show_checkpoint(&signer, &ledger);
+    drop(signer);
+    let signer = home.try_open().unwrap();
+    assert_eq!(head(&signer), ledger.state.head);
+    cosigned(send_request(&signer, &ledger.cosign(0)));
+}
+
+#[test]
+fn a_rollback_on_another_branch_drops_no_witnessed_entry() {
+    let mut home = SignerHome::connected();
+    let mut other = home.ledger.clone();
+    home.ledger.grow(2);
+    show_checkpoint(&home.reader(), &home.ledger);
+    let gone = Head { position: Position::LAST, leaf: Digest([4; 32]) };
+    other.grow(2);
+    let error = apply_certificate(&home, &other.rollback(other.size(), gone)).unwrap_err();
+    assert!(matches!(error, RollbackError::Witnessed { .. }), "{error}");
+    // The signer can't tell that a longer branch lacks its entries, but keeps them.
+    other.grow(1);
+    assert_eq!(apply_certificate(&home, &other.rollback(other.size(), gone)).unwrap(), 0);
+    let signer = home.try_open().unwrap();
+    assert_eq!(head(&signer), home.ledger.state.head);
+    refused(&push(&signer, &other), ErrorCode::SignerLogFork);
 }
 
 #[test]
@@ -182,26 +291,14 @@ fn a_forged_certificate_changes_nothing() {
     check_refused(&|c| drop(c.signatures.pop()));
     check_refused(&|c| c.signatures[1] = c.signatures[0].clone());
     check_refused(&|c| c.rollback.number = 2);
-    check_refused(&|c| c.rollback.abandoned.position = Position::LAST);
+    check_refused(&|c| c.rollback.abandoned = Position::LAST);
+    check_refused(&|c| c.rollback.abandons_witnessed = true);
     check_refused(&|c| c.rollback.from.leaf = Digest([1; 32]));
-    // The remaining certificates are validly signed, but don't match this signer's log.
+    // This one is validly signed, but the signer has more entries than the quorum knew of.
     let end = home.ledger.state.head;
-    let ahead = Head { position: Position::LAST, leaf: Digest([3; 32]) };
-    let cases = [
-        // The signer has more entries than the quorum knew of.
-        home.ledger
-            .rollback(ledger.size(), home.ledger.history[home.ledger.history.len() - 2].head),
-        // The signer has another entry at that position.
-        home.ledger.rollback(ledger.size(), Head { leaf: Digest([3; 32]), ..end }),
-    ];
-    for signed in cases {
-        let error = apply_certificate(&home, &signed).unwrap_err();
-        assert!(matches!(error, RollbackError::Further(_)), "{error}");
-    }
-    let mut other = ledger.clone();
-    other.grow(1);
-    let unknown_entry = other.rollback(other.size(), ahead);
-    assert!(matches!(apply_certificate(&home, &unknown_entry), Err(RollbackError::Unknown(_))));
+    let known = home.ledger.history[home.ledger.history.len() - 2].head;
+    let error = apply_certificate(&home, &home.ledger.rollback(ledger.size(), known)).unwrap_err();
+    assert!(matches!(error, RollbackError::Further(_)), "{error}");
     let elsewhere = roll_back(home.directory(), Digest([1; 32]), &certificate);
     assert!(matches!(elsewhere, Err(RollbackError::Genesis { .. })));
     assert_eq!(fs::read(home.copy()).unwrap(), before);

@@ -102,7 +102,9 @@ impl Steps for TestLedger {
 
     fn numbered_rollback(&self, number: u32, from: u64, abandoned: Head) -> LogRolledBack {
         let from = self.history[usize::try_from(from).unwrap() - 1].head;
-        rollback_certificate(Rollback { log: LOG, number, abandoned, from }, &[ANN, BEN])
+        let abandoned = abandoned.position;
+        let rollback = Rollback { log: LOG, number, abandoned, from, abandons_witnessed: false };
+        rollback_certificate(rollback, &[ANN, BEN])
     }
 
     fn approve_key(&mut self, plan: CeremonyPlan, cosigners: Vec<Cosigner>) -> KeyId {

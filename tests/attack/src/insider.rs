@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 use strongroom_domain::{
-    AddressPath, Command, DepositId, Head, ProposalId,
+    AddressPath, Command, DepositId, ProposalId,
     approval_key::ApprovalKey,
     approval_message::{self, Vote},
     attestation::AttestedFact,
@@ -44,8 +44,9 @@ impl Simulation {
         let before = self.log();
         self.pass_alone(Subject::Users(change));
         let from = self.log().state.head;
-        let abandoned = Head { position: from.position.next()?, ..from };
-        let rollback = Rollback { log: actors.log, number: 1, abandoned, from };
+        let abandoned = from.position.next()?;
+        let rollback =
+            Rollback { log: actors.log, number: 1, abandoned, from, abandons_witnessed: true };
         let certificate =
             rollback_certificate(rollback, &[actors.users[0].id; 2][..self.pick(1..3)?]);
         self.write_false(KIND, Command::RollBackLog(certificate));

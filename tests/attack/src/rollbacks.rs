@@ -6,7 +6,7 @@
 
 use rand::seq::SliceRandom as _;
 use std::sync::Arc;
-use strongroom_domain::{AddressPath, Command, Head, Intent, governance::Rollback};
+use strongroom_domain::{AddressPath, Command, Intent, governance::Rollback};
 use strongroom_domain_testkit::builders::rollback_certificate;
 
 use crate::{
@@ -24,10 +24,11 @@ impl Simulation {
     pub(crate) fn roll_back(&mut self, log: &LogEnd, copies: &[LogEnd]) -> Option<()> {
         // Past every copy's end, because signers can have different entries at the last position.
         let longest = copies.iter().map(|copy| copy.state.head).max_by_key(|head| head.position)?;
-        let abandoned = Head { position: longest.position.next()?, ..longest };
+        let abandoned = longest.position.next()?;
         self.past.rollbacks += 1;
         let (number, from) = (self.past.rollbacks, log.state.head);
-        let rollback = Rollback { log: self.actors.log, number, abandoned, from };
+        let rollback =
+            Rollback { log: self.actors.log, number, abandoned, from, abandons_witnessed: true };
         let certificate =
             rollback_certificate(rollback, &[self.actors.users[1].id, self.actors.users[2].id]);
         let mut audience = Vec::new();

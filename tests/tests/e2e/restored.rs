@@ -211,7 +211,7 @@ fn held_by_signers(strongroom: &Deployment) -> String {
 
 fn draft_rollback(strongroom: &Deployment, abandoned: &str, out: &Path) {
     let mut draft = log_command(strongroom, &["rollback", "draft"]);
-    must(draft.args(["--abandoned", abandoned, "--out"]).arg(out));
+    must(draft.args(["--abandon-witnessed", "--abandoned", abandoned, "--out"]).arg(out));
 }
 
 fn sign_rollback(strongroom: &Deployment, draft: &Path, approver: usize) -> PathBuf {

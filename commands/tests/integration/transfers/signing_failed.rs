@@ -82,6 +82,7 @@ fn only_a_named_culprit_counts_as_proof_of_cheating() {
             head: Head::default(),
             signed_head: None,
             cosigned: None,
+            witnessed: None,
             now: Timestamp::default(),
             version: String::new(),
             protocol_version: 1,

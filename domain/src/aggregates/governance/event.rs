@@ -76,7 +76,7 @@ events! {
         pub change: SignerChange,
     }
 
-    /// A quorum rolled the log back to an earlier entry, because later entries were lost.
+    /// A quorum rolled the log back to an earlier entry, after a fork or a loss of entries.
     ///
     /// This struct is also the rollback certificate: `strongroom-signer rollback` reads it as JSON,
     /// and the log continues with an event that contains the same bytes.

@@ -1,12 +1,13 @@
-//! Rollback: continuing the log from an earlier entry after all copies of the later ones are lost.
+//! Rollback: continuing the log from an earlier entry, and abandoning every other branch.
 //!
-//! A signer that has seen a lost entry rejects any replacement for it until a quorum has
+//! A signer that has seen an abandoned entry rejects any replacement for it until a quorum has
 //! signed a rollback certificate ([`LogRolledBack`]), which this module verifies. The log also gets
 //! a new origin (its name in checkpoints), so that checkpoints of the two histories can't be
 //! confused.
 //!
-//! The abandoned entries may have paid withdrawals or imposed restrictions, so a rollback also
-//! freezes all transfers until a quorum lifts that freeze.
+//! Signers act only on witnessed entries, and keep them unless the certificate overrides that. Even
+//! so, every rollback freezes all transfers until a quorum lifts that freeze: the abandoned entries
+//! may have imposed restrictions, or be witnessed in a copy that the recovery missed.
 
 use super::{ActiveGovernance, LogRolledBack};
 use crate::aggregates::{
@@ -19,7 +20,7 @@ use crate::aggregates::{
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use strongroom_primitives::{
-    Bytes, ErrorCode, FreezeId, Head, LogId, Reason, Refusal, Role, UserId, id, reasons,
+    Bytes, ErrorCode, FreezeId, Head, LogId, Position, Reason, Refusal, Role, UserId, id, reasons,
 };
 
 /// The content of a rollback certificate: where the log continues, and what it abandons.
@@ -31,10 +32,12 @@ pub struct Rollback {
     /// The number in the log's new origin. It must exceed that of every earlier rollback, including
     /// any among the abandoned entries.
     pub number: u32,
-    /// The last abandoned entry that any party is known to have seen.
-    pub abandoned: Head,
+    /// The position that no abandoned branch goes beyond. A signer with a longer log refuses.
+    pub abandoned: Position,
     /// The last surviving entry. The rollback entry directly follows it.
     pub from: Head,
+    /// The *override*: whether signers also drop witnessed entries, which may have paid withdrawals.
+    pub abandons_witnessed: bool,
 }
 
 /// One approver's signature on a rollback certificate.
@@ -115,7 +118,7 @@ impl LogRolledBack {
     /// Refuses a certificate that names another log or head, has a stale number, abandons no entry,
     /// or lacks valid signatures from the `policy` quorum, or the `users` quorum if that is larger.
     pub fn check(&self, governance: &ActiveGovernance, head: Head) -> Result<(), Refusal> {
-        let Rollback { log, number, abandoned, from } = &self.rollback;
+        let Rollback { log, number, abandoned, from, .. } = &self.rollback;
         let refuse = |reason: Reason| ErrorCode::LogRollback.refuse(reason);
         if *log != governance.log {
             return refuse(reasons::rollback_for_other_log(*log, governance.log));
@@ -133,7 +136,7 @@ impl LogRolledBack {
                 head.leaf,
             ));
         }
-        if abandoned.position <= from.position {
+        if *abandoned <= from.position {
             return refuse(reasons::rollback_abandons_nothing());
         }
         self.check_signatures(governance)

@@ -174,8 +174,8 @@ fn head(position: u64) -> Head {
 fn certificate(number: u32, head: Head) -> LogRolledBack {
     let log = LogId(Uuid::from_u128(3));
     let from = head;
-    let abandoned = Head { position: Position::LAST, leaf: Digest([5; 32]) };
-    let rollback = Rollback { log, number, abandoned, from };
+    let rollback =
+        Rollback { log, number, abandoned: Position::LAST, from, abandons_witnessed: false };
     LogRolledBack { rollback, signatures: Vec::new(), later_signatures: Vec::new() }
 }
 
@@ -217,7 +217,7 @@ fn a_rollback_names_the_logs_last_entry_and_is_signed() {
     refused(certificate(1, head), Head { leaf: Digest([8; 32]), ..head });
     // A rollback that abandons no entries.
     let mut pointless = certificate(1, head);
-    pointless.rollback.abandoned = head;
+    pointless.rollback.abandoned = head.position;
     refused(pointless, head);
     given::<Governance>([])
         .when(roll_back(certificate(1, head), head))

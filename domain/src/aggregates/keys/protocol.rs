@@ -204,6 +204,10 @@ pub enum SignerResponse {
         /// Present only in the response to [`SignerRequest::Status`].
         #[serde(default, skip_serializing_if = "Option::is_none")]
         cosigned: Option<u64>,
+        /// The largest witnessed checkpoint that the signer has accepted, as a signed note. Present
+        /// only in the response to [`SignerRequest::Status`].
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        witnessed: Option<String>,
         /// The current time by the signer's clock.
         now: Timestamp,
         /// The version of the signer binary, for display only.

@@ -43,6 +43,9 @@ pub(crate) struct Draft {
     /// The last known lost entry, as reported by the signers.
     #[arg(long, value_name = "POSITION:LEAF")]
     abandoned: Head,
+    /// Also abandon witnessed entries, which may have paid withdrawals.
+    #[arg(long)]
+    abandon_witnessed: bool,
     /// The rollback's number, which must exceed that of every earlier rollback.
     ///
     /// Set it if an earlier rollback was lost too. Default: the next number according to the log.
@@ -89,7 +92,8 @@ impl Draft {
                 anyhow::Ok(Rollback {
                     log: governance.log,
                     number: self.number.unwrap_or(governance.rollbacks.saturating_add(1)),
-                    abandoned: self.abandoned,
+                    abandoned: self.abandoned.position,
+                    abandons_witnessed: self.abandon_witnessed,
                     from: state.head,
                 })
             })?;

@@ -215,12 +215,13 @@ fn a_key_of_several_signers_needs_more_than_a_majority() {
 }
 
 /// Returns a rollback certificate, signed by two quorum members, to continue the log from the end
-/// of `ledger`.
+/// of `ledger` even if later entries are witnessed.
 pub(super) fn certificate(ledger: &TestLedger, abandoned: Head) -> LogRolledBack {
     let active_governance = ledger.state.governance.in_force().unwrap();
     let log = active_governance.log;
     let number = active_governance.rollbacks + 1;
-    let rollback = Rollback { log, number, abandoned, from: ledger.head() };
+    let (abandoned, from) = (abandoned.position, ledger.head());
+    let rollback = Rollback { log, number, abandoned, from, abandons_witnessed: true };
     rollback_certificate(rollback, &[ANN, BEN])
 }
 
@@ -270,9 +271,12 @@ fn a_rolled_back_log_needs_a_quorums_certificate() {
     assert!(!roll_back(&cluster, 0, &agreed), "not while it runs");
     let mut forged = agreed.clone();
     forged.signatures.pop();
+    let no_override = Rollback { abandons_witnessed: false, ..agreed.rollback.clone() };
+    let no_override = rollback_certificate(no_override, &[ANN, BEN]);
     for signer in 0..cluster.signers.len() {
         cluster.signers[signer].kill();
         assert!(!roll_back(&cluster, signer, &forged), "one of two is no quorum");
+        assert!(!roll_back(&cluster, signer, &no_override), "the entries are witnessed");
         assert!(roll_back(&cluster, signer, &agreed));
         cluster.signers[signer].start();
         assert_eq!(cluster.link(signer).head(), restored.head());

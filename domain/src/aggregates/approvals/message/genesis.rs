@@ -76,14 +76,24 @@ fn describe_signer(signer: &Enrollment) -> Message {
 /// Returns the message that each approver in the governance quorum signs to let the log continue
 /// from an earlier entry.
 pub fn rollback(rollback: &Rollback, approver: UserId) -> String {
-    let Rollback { log, number, abandoned, from } = rollback;
+    let Rollback { log, number, abandoned, from, abandons_witnessed } = rollback;
+    let witnessed = if *abandons_witnessed {
+        Message::default()
+            .line("WARNING: this is an OVERRIDE, which also abandons WITNESSED entries.")
+            .line("Withdrawals in them may have been paid, and can then be paid again.")
+    } else {
+        Message::default().line("Witnessed entries are kept: signers refuse to abandon them.")
+    };
     Message::titled("Strongroom rollback message, version 1")
         .line(phrase!("I, approver {},", approver))
         .line("AGREE that this log resumes from an earlier entry, and that all later entries are abandoned.")
         .line("")
         .field("Log:", log)
         .field("Rollback:", phrase!("number {}", number))
-        .field("Abandoned:", phrase!("up to entry {} with hash {}", abandoned.position, abandoned.leaf))
+        .field("Abandoned:", phrase!("all other entries, up to position {}", abandoned))
         .field("Resumes from:", phrase!("entry {} with hash {}", from.position, from.leaf))
+        .line("")
+        .and(witnessed)
+        .line("All transfers are frozen until a quorum lifts the freeze.")
         .to_string()
 }

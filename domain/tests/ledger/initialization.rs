@@ -8,7 +8,7 @@
 
 use crate::{commands::open_account, genesis::*, ledger::TestLedger, names::*};
 use strongroom_domain::{
-    Bytes, Command, ErrorCode, UserId,
+    Bytes, Command, ErrorCode, Network, UserId,
     account::AccountKind,
     approval_key::ApprovalKey,
     approval_message,
@@ -163,6 +163,27 @@ fn a_fork_is_witnessed_only_if_a_threshold_of_witnesses_equivocate() {
     // unavailable.
     assert_eq!(governance_with(3, 0).cosignatures(2), 3);
     assert_eq!(governance_with(3, 1).cosignatures(2), 3);
+}
+
+#[test]
+fn with_real_funds_one_malicious_witness_cannot_get_two_histories_witnessed() {
+    // Each case: connected signers, outside witnesses, and the cosignatures that a single key, a
+    // receipt and a signer's checkpoint require.
+    for (signers, outside, needed) in [(1, 0, 1), (2, 0, 2), (3, 0, 3), (4, 0, 3), (4, 1, 4)] {
+        let mut governance = governance();
+        governance.signers.truncate(signers);
+        governance.witnessing.outside.truncate(outside);
+        governance.policy.confirmations.insert(Network::BITCOIN, 6);
+        let governance = ActiveGovernance::from(&governance);
+        assert_eq!(governance.cosignatures(1), needed);
+        for policy in [governance.witness_policy(), governance.minimum_policy()] {
+            let policy = policy.unwrap().to_string();
+            assert!(
+                policy.contains(&format!("group witnesses {needed} ")),
+                "{signers} + {outside}"
+            );
+        }
+    }
 }
 
 /// Outside witnesses check no rules, so their cosignatures alone don't show that an entry is valid.

@@ -16,7 +16,7 @@ use crate::arrivals::ArrivalMark;
 
 impl Follower {
     /// Records the cosignatures of a checkpoint that the caller has matched against this log.
-    /// Returns how many entries a majority of witnesses have cosigned.
+    /// Returns how many entries enough witnesses have cosigned for a request without a key.
     pub(crate) fn accept_checkpoint(
         &mut self,
         checkpoint: &WitnessedCheckpoint,
@@ -24,9 +24,8 @@ impl Follower {
     ) -> Result<u64, FollowError> {
         self.check_running()?;
         self.witness_progress.track(checkpoint.head().size, checkpoint.cosigners(), now);
-        // An overlap of 1 is a majority: any two majorities have a witness in common.
-        let majority = self.replayed.verified.state().governance.in_force()?.cosignatures(1);
-        Ok(self.witness_progress.size(majority))
+        let needed = self.replayed.verified.state().governance.in_force()?.cosignatures(1);
+        Ok(self.witness_progress.size(needed))
     }
 
     /// Returns the position that witnesses must have cosigned before this signer acts on an open

@@ -238,7 +238,7 @@ impl Signer {
             return refuse(ErrorCode::OfflineSessionRollback, reason);
         }
         // The arguments are a log position and an overlap. Every checkpoint covers entry 1, and an
-        // overlap of 1 means a majority. So this only requires that a majority of witnesses
+        // overlap of 1 is the lowest. So this only requires that enough witnesses
         // recently cosigned some checkpoint.
         follower.require_recently_cosigned(1, 1, now)?;
         let recorded_number = recorded.map(|offline_session| offline_session.number);

@@ -163,7 +163,7 @@ impl Signer {
         if !self.has_history_since(state, request.approved_at) {
             return refuse(ErrorCode::SignerAttemptConflict, reasons::signer_history_incomplete());
         }
-        // No key is used, so a majority of witnesses (an overlap of 1) suffices, however old the
+        // No key is used, so the lowest overlap of witnesses suffices, however old the
         // cosignatures.
         follower.require_cosigned(follower.position_to_witness(transfer), 1)?;
         let log = state.governance.in_force()?.log;

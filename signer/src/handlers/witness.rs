@@ -89,7 +89,7 @@ impl Signer {
         let note = note(checkpoint)?;
         let mut follower = self.follower_mut();
         let policy =
-            current_governance(&follower)?.majority_policy().map_err(invalid_governance_key)?;
+            current_governance(&follower)?.minimum_policy().map_err(invalid_governance_key)?;
         let witnessed = policy.witnessed_checkpoint(&note).map_err(invalid_checkpoint)?;
         let tree = witnessed.head();
         let cosigned_at = majority_time(&follower, &witnessed)?;

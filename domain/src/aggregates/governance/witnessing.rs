@@ -133,20 +133,27 @@ impl ActiveGovernance {
     /// Two conflicting histories can then both be witnessed only if `overlap` witnesses are
     /// malicious. [`crate::State::required_witness_overlap`] returns the overlap for a key.
     /// Operations that use no key pass 1, which gives a strict majority.
+    ///
+    /// If the policy admits a network with real funds, the overlap is at least 2, unless the log has
+    /// only one witness. One malicious witness then can't get two histories witnessed, so a recovery
+    /// that keeps the longest one keeps everything that was signed or published.
     pub fn cosignatures(&self, overlap: u16) -> usize {
-        self.witnesses().saturating_add(overlap.into()).div_ceil(2)
+        let witnesses = self.witnesses();
+        let has_real_funds =
+            self.policy.confirmations.keys().any(|network| network.may_have_real_funds());
+        let least_overlap = if has_real_funds { witnesses.min(2) } else { 0 };
+        witnesses.saturating_add(least_overlap.max(overlap.into())).div_ceil(2)
     }
 
-    /// Returns how many cosignatures a published checkpoint, and therefore every receipt, needs: a
-    /// majority of the witnesses, and more than the number of outside witnesses.
+    /// Returns how many cosignatures a published checkpoint, and therefore every receipt, needs:
+    /// those of an operation without a key, and more than the number of outside witnesses.
     ///
     /// Outside witnesses verify only that the log is append-only, so at least one cosigner must be
-    /// a signer, which has verified every entry. A log without connected signers can't offer that,
-    /// and needs only the majority.
+    /// a signer, which has verified every entry. A log without connected signers can't offer that.
     pub fn receipt_cosignatures(&self) -> usize {
-        let majority = self.cosignatures(1);
+        let minimum = self.cosignatures(1);
         let with_signer = self.witnessing.outside.len().saturating_add(1);
-        if self.connected().next().is_some() { majority.max(with_signer) } else { majority }
+        if self.connected().next().is_some() { minimum.max(with_signer) } else { minimum }
     }
 
     /// Returns the requirement for each key threshold from 1 to the number of connected signers.
@@ -180,11 +187,11 @@ impl ActiveGovernance {
         self.policy_with(self.receipt_cosignatures())
     }
 
-    /// Like [`Self::witness_policy`], but any majority of the witnesses suffices.
+    /// Like [`Self::witness_policy`], but no cosigner needs to be a signer.
     ///
-    /// Signers use it: they verify every entry themselves, and must detect a fork regardless of
+    /// Signers and recovery use it: they verify every entry themselves, and must detect a fork regardless of
     /// which witnesses cosigned it.
-    pub fn majority_policy(&self) -> Result<WitnessPolicy, Refusal> {
+    pub fn minimum_policy(&self) -> Result<WitnessPolicy, Refusal> {
         self.policy_with(self.cosignatures(1))
     }
 

@@ -148,7 +148,7 @@ const fn witness_note(signers: usize) -> &'static str {
     if signers >= 4 {
         return "";
     }
-    "With fewer than four witnesses, every withdrawal from an MPC wallet stops while any one signer is down.\n\
+    "With fewer than four witnesses, every withdrawal of real funds, or from an MPC wallet, stops while any one signer is down.\n\
      Enroll four signers, or add outside witnesses in governance.toml (docs/operate/observers.md)."
 }
 

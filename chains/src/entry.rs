@@ -99,6 +99,11 @@ impl HistoryVerifier {
         Ok((recorded, inspected))
     }
 
+    /// Returns the state after the entries so far.
+    pub const fn state(&self) -> &State {
+        self.verified.state()
+    }
+
     /// Returns the state after the last entry.
     pub fn finish(self) -> VerifiedState {
         self.verified

@@ -1,6 +1,6 @@
 //! `strongroom log rollback`: lets an approver sign a rollback of the log. It works offline,
-//! because the server is stopped during a rollback. `strongroom-server log rollback` writes the
-//! draft and applies the signatures.
+//! because the server is stopped during a rollback. `strongroom-server log recover` writes the
+//! draft, and `strongroom-server log rollback apply` applies the signatures.
 
 use std::path::PathBuf;
 
@@ -28,14 +28,14 @@ pub(crate) enum LogCommand {
 #[derive(Subcommand)]
 pub(crate) enum RollbackCommand {
     /// Print the message that you would sign.
-    #[command(after_help = "Example:\n  strongroom log rollback show draft.json")]
+    #[command(after_help = "Example:\n  strongroom log rollback show rollback.draft")]
     Show {
         /// The draft file.
         draft: PathBuf,
     },
     /// Show a draft, and sign it once you confirm.
     #[command(after_help = "Example:\n  \
-        strongroom log rollback sign draft.json --out anna.signature")]
+        strongroom log rollback sign rollback.draft --out anna.signature")]
     Sign(Sign),
 }
 

@@ -88,7 +88,8 @@ impl FreezeCommand {
                         time(freeze.set_at),
                         session.user_name(freeze.set_by),
                         if freeze.set_by == UserId::SERVER {
-                            "The log was rolled back, so withdrawals can be paid twice".to_owned()
+                            "The log was rolled back, so restrictions or payments may be missing"
+                                .to_owned()
                         } else {
                             freeze.reason.clone()
                         },

@@ -40,8 +40,8 @@ pub enum LogRollbackError {
     /// The checkpoint covers this many entries, but their root hash differs from the log's.
     #[error(
         "the first {0} entries of this log differ from those that its witnesses have cosigned: it \
-         has a different history, and is not served. Verify it with strongroom-replay, and restore \
-         the log that the signers hold"
+         has a different history, and is not served. Compare the copies with \
+         `strongroom-server log recover`"
     )]
     Other(u64),
     /// The store failed to read the log.

@@ -2,21 +2,15 @@
 //! alerts about their health.
 
 use std::time::Duration;
-use strongroom_domain::{Position, Reason, SignerId, Timestamp, policy::Label};
+use strongroom_domain::{Reason, SignerId, Timestamp, policy::Label};
 
 strongroom_domain::define_reasons! {
     awaiting_offline_session(signers: Vec<SignerId>, cause: Reason) =
         "{cause}",
         next "Hold an offline signing session with {signers}, starting with \
          `strongroom signer airgap export --out DIRECTORY` (docs/wallets/offline-session.md)";
-    recovered_entry_unwritable() =
-        "a downloaded entry can't be written";
     signer_withholds_entries(after: u64) =
         "the signer didn't return the entries after {after}";
-    signer_copy_diverges() =
-        "the signer's entries don't continue this log";
-    signer_copy_misses_head(position: Position) =
-        "the signer's entries don't lead to entry {position}, which the server signed";
     build_report_not_sent() =
         "the signer sent none";
     build_report_missing(cause: Reason) =

@@ -1,18 +1,18 @@
 //! Queries the signers' copies of the log, so that a server can detect lost entries and recover
 //! them.
 //!
-//! The server signs the last entry of each message to a signer. Only that signature is trusted,
-//! never the signer itself.
+//! The server signs the last entry of each message to a signer. Only that signature and
+//! witnessed checkpoints are trusted, never the signer itself.
 
 use super::{SignerEndpoint, link::Link, peer::Peer};
 use crate::{Bus, PortError, reasons};
 use futures::{StreamExt as _, stream::FuturesUnordered};
-use std::{io::Write, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 use strongroom_domain::{
     Bytes, Head, Reason, SignerId, approval_message,
-    protocol::{SignedHead, SignerRequest, SignerResponse},
+    governance::ActiveGovernance,
+    protocol::{LogEntry, SignedHead, SignerRequest, SignerResponse},
 };
-use strongroom_eventlog::{HashChain, export::ExportWriter};
 use strongroom_transport::TlsKey;
 use tokio::{
     sync::watch,
@@ -46,64 +46,88 @@ pub(super) fn sign_head(
     Ok(SignedHead { name_number, head, signature })
 }
 
-/// A signer's claim about how far the log reaches. Its signature isn't verified yet.
+/// A signer's claim about how far the log reaches. None of it is verified yet.
 #[derive(Clone, Debug)]
 pub struct SignerClaim {
     /// The signer that makes the claim.
     pub signer: SignerId,
-    /// The last head that the signer received, with the server's signature.
-    pub signed: SignedHead,
+    /// The last entry of its copy.
+    pub head: Head,
+    /// The last head that the signer received with the server's signature.
+    pub signed: Option<SignedHead>,
+    /// Its largest witnessed checkpoint, as a signed note.
+    pub witnessed: Option<String>,
 }
 
 /// Read-only access to the log copies of the signers that are both configured and enrolled. It
 /// never appends to the log or changes a signer.
 pub struct SignerCopies {
-    bus: Bus,
-    peers: Vec<Peer>,
+    /// The bus that learns the signers' times.
+    bus: Option<Bus>,
+    /// Each signer, with its identity key.
+    peers: Vec<(Peer, [u8; 32])>,
 }
 
+/// A connection on which a signer's entries can be read.
+pub struct SignerReader(Link);
+
 impl SignerCopies {
-    /// Keeps the endpoints of enrolled signers. It doesn't connect to them yet.
+    /// Keeps the endpoints of the signers that the bus's log enrolls. It doesn't connect to them yet.
     pub fn new(bus: &Bus, tls_key: &TlsKey, endpoints: Vec<SignerEndpoint>) -> Self {
-        let changed = Arc::new(watch::Sender::new(0));
-        let mut peers = Vec::new();
-        for endpoint in endpoints {
-            let peer = Peer::new(tls_key, endpoint, Arc::clone(&changed));
-            if bus.read(|state| peer.enrolled(state).is_ok()) {
-                peers.push(peer);
-            }
-        }
-        Self { bus: bus.clone(), peers }
+        let peers = bus.read(|state| match state.governance.in_force() {
+            Ok(governance) => Self::for_governance(governance, tls_key, endpoints).peers,
+            Err(_uninitialized) => Vec::new(),
+        });
+        Self { bus: Some(bus.clone()), peers }
     }
 
-    /// Collects the claims of all signers, with the one that reaches furthest first.
+    /// Like [`Self::new`], for a history that no bus has loaded.
+    pub fn for_governance(
+        governance: &ActiveGovernance,
+        tls_key: &TlsKey,
+        endpoints: Vec<SignerEndpoint>,
+    ) -> Self {
+        let changed = Arc::new(watch::Sender::new(0));
+        let with_key = |endpoint| {
+            let peer = Peer::new(tls_key, endpoint, Arc::clone(&changed));
+            peer.enrolled_in(governance).ok().map(|identity_key| (peer, identity_key))
+        };
+        Self { bus: None, peers: endpoints.into_iter().filter_map(with_key).collect() }
+    }
+
+    /// Returns the signers that [`Self::claims`] queries.
+    pub fn signers(&self) -> impl Iterator<Item = SignerId> {
+        self.peers.iter().map(|(peer, _)| peer.signer)
+    }
+
+    /// Collects the claims of all signers, with the longest copy first.
     ///
     /// Waits indefinitely for the first response, and five more seconds for the others. Returns
     /// immediately if there are no signers.
     pub async fn claims(&self) -> Vec<SignerClaim> {
         let mut responses: FuturesUnordered<_> =
-            self.peers.iter().map(|peer| self.request_until_response(peer)).collect();
-        let mut claims: Vec<SignerClaim> = responses.next().await.flatten().into_iter().collect();
+            self.peers.iter().map(|(peer, key)| self.request_until_response(peer, *key)).collect();
+        let mut claims: Vec<SignerClaim> = responses.next().await.into_iter().collect();
         let deadline = Instant::now() + OTHERS_TIMEOUT;
         while let Ok(Some(claim)) = timeout_at(deadline, responses.next()).await {
-            claims.extend(claim);
+            claims.push(claim);
         }
-        claims.sort_by_key(|claim| (claim.signed.name_number, claim.signed.head.position));
-        claims.reverse();
+        claims.sort_by_key(|claim| std::cmp::Reverse(claim.head.position));
         claims
     }
 
-    /// Retries until the signer responds. Returns `None` if it has no head signed by the server.
-    async fn request_until_response(&self, peer: &Peer) -> Option<SignerClaim> {
+    async fn request_until_response(&self, peer: &Peer, identity_key: [u8; 32]) -> SignerClaim {
         let signer = peer.signer;
         let mut last_message = None;
         loop {
-            let reason = match self.status(peer).await {
-                Ok(SignerResponse::Status { signed_head, now, .. }) => {
+            let reason = match status(peer, identity_key).await {
+                Ok(SignerResponse::Status { head, signed_head, witnessed, now, .. }) => {
                     // A starting server gets here before its first write, so even that entry can't
                     // be from the future.
-                    self.bus.clock().record_signer_time(signer, now);
-                    return signed_head.map(|head| SignerClaim { signer, signed: head });
+                    if let Some(bus) = &self.bus {
+                        bus.clock().record_signer_time(signer, now);
+                    }
+                    return SignerClaim { signer, head, signed: signed_head, witnessed };
                 }
                 Ok(_) => reasons::response_unexpected(),
                 Err(reason) => reason,
@@ -117,56 +141,26 @@ impl SignerCopies {
         }
     }
 
-    async fn status(&self, peer: &Peer) -> Result<SignerResponse, Reason> {
-        let link = self.connect(peer).await?;
-        link.request(&SignerRequest::Status).await.map_err(|error| error.reason())
+    /// Connects to a signer, to read its entries.
+    pub async fn reader(&self, signer: SignerId) -> Result<SignerReader, Reason> {
+        let found = self.peers.iter().find(|(peer, _)| peer.signer == signer);
+        let (peer, identity_key) = found.ok_or_else(|| reasons::signer_address_missing(signer))?;
+        Box::pin(peer.connect(*identity_key)).await.map(SignerReader)
     }
+}
 
-    async fn connect(&self, peer: &Peer) -> Result<Link, Reason> {
-        let identity_key = self.bus.read(|state| peer.enrolled(state))?;
-        Box::pin(peer.connect(identity_key)).await
-    }
+async fn status(peer: &Peer, identity_key: [u8; 32]) -> Result<SignerResponse, Reason> {
+    let link = Box::pin(peer.connect(identity_key)).await?;
+    link.request(&SignerRequest::Status).await.map_err(|error| error.reason())
+}
 
-    /// Downloads the signer's entries after `last`, up to the claimed head, into `out`.
-    ///
-    /// Fails unless they form a hash chain from `last` to that head. After an error, the caller
-    /// must discard everything that was written.
-    pub async fn download(
-        &self,
-        claim: &SignerClaim,
-        last: Head,
-        out: &mut ExportWriter<impl Write>,
-    ) -> Result<(), Reason> {
-        let peer = self.peers.iter().find(|peer| peer.signer == claim.signer);
-        let link = self
-            .connect(peer.ok_or_else(|| reasons::signer_address_missing(claim.signer))?)
-            .await?;
-        let claimed = claim.signed.head;
-        let mut chain = HashChain::resume(last);
-        while chain.head().position < claimed.position {
-            let after = chain.head().position.get();
-            let entries = match link.request(&SignerRequest::Read { after }).await {
-                Ok(SignerResponse::Entries { entries }) if !entries.is_empty() => entries,
-                Ok(_) => return Err(reasons::signer_withholds_entries(after)),
-                Err(error) => return Err(error.reason()),
-            };
-            for log_entry in &entries {
-                if chain.head().position == claimed.position {
-                    break;
-                }
-                let entry = log_entry.entry.as_bytes();
-                let payload = log_entry.payload.as_bytes();
-                chain
-                    .extend(entry, payload)
-                    .map_err(|error| reasons::signer_copy_diverges().with_diagnostic(error))?;
-                out.write(entry, payload).map_err(|error| {
-                    reasons::recovered_entry_unwritable().with_diagnostic(error)
-                })?;
-            }
+impl SignerReader {
+    /// Returns at least one of the signer's entries after position `after`, unverified.
+    pub async fn entries_after(&self, after: u64) -> Result<Vec<LogEntry>, Reason> {
+        match self.0.request(&SignerRequest::Read { after }).await {
+            Ok(SignerResponse::Entries { entries }) if !entries.is_empty() => Ok(entries),
+            Ok(_) => Err(reasons::signer_withholds_entries(after)),
+            Err(error) => Err(error.reason()),
         }
-        if chain.head() == claimed {
-            return Ok(());
-        }
-        Err(reasons::signer_copy_misses_head(claimed.position))
     }
 }

@@ -21,7 +21,7 @@ pub(crate) mod session;
 mod stats;
 mod witness;
 
-pub use copies::{HeadSigner, SignerClaim, SignerCopies};
+pub use copies::{HeadSigner, SignerClaim, SignerCopies, SignerReader};
 pub use error::SignerCallError;
 pub use health::SignerHealth;
 pub use restored::CosignatureRecord;

@@ -9,7 +9,9 @@ use crate::reasons;
 use rustls::pki_types::ServerName;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use strongroom_domain::{Reason, SignerId, State, freeze::SignedHalt};
+use strongroom_domain::{
+    Reason, SignerId, State, freeze::SignedHalt, governance::ActiveGovernance,
+};
 use strongroom_transport::{TLS_NAME, TlsKey, connecting, explain_handshake};
 use tokio::{
     net::TcpStream,
@@ -217,7 +219,11 @@ impl Peer {
 
     /// Returns the identity key under which the governance configuration enrolls this signer.
     pub(super) fn enrolled(&self, state: &State) -> Result<[u8; 32], Reason> {
-        let governance = state.governance.in_force().map_err(|refusal| refusal.reason)?;
+        self.enrolled_in(state.governance.in_force().map_err(|refusal| refusal.reason)?)
+    }
+
+    /// Like [`Self::enrolled`], for any governance configuration.
+    pub(super) fn enrolled_in(&self, governance: &ActiveGovernance) -> Result<[u8; 32], Reason> {
         let enrollment = governance.signers.get(&self.signer);
         let enrollment = enrollment.ok_or_else(|| reasons::signer_not_enrolled(self.signer))?;
         if enrollment.is_offline() {

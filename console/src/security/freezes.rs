@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// Shown instead of an officer's reason for the freeze that a log rollback sets.
-const ROLLBACK_WARNING: &str = "The log was rolled back, so withdrawals can be paid twice. \
+const ROLLBACK_WARNING: &str = "The log was rolled back, so restrictions or payments may be missing. \
     Compare each wallet with its chain before you resume them.";
 
 /// Returns `true` if a log rollback set the freeze, rather than an officer.

@@ -56,7 +56,6 @@ mod append;
 #[path = "../../testkit/src/lib.rs"]
 mod conformance;
 pub mod copy;
-mod export_file;
 mod key_values;
 mod location;
 mod log;
@@ -75,7 +74,6 @@ mod tree;
 pub use append::{Append, AppendError, Appended, ENTRIES_LIMIT, Idempotency, StoredOutcome};
 /// Implementations of this crate's traits need this attribute.
 pub use async_trait::async_trait;
-pub use export_file::ExportFile;
 pub use key_values::{KeyValueChange, KeyValues, KeyValuesError, StoredValue};
 pub use location::{LocationError, LogLocation};
 pub use log::{AppendLog, BoxFuture, RawLog, RawOutcome, RawRow, ReadLog, Subscription};

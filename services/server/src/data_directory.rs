@@ -272,10 +272,20 @@ impl DataDirectory {
         self.0.join("last-backup")
     }
 
-    /// Returns the path where entries from a signer are staged until they are verified and appended
-    /// to the log. It can be deleted.
+    /// Returns the directory where a recovery stages entries until it has compared all copies of the
+    /// log. It can be deleted.
     pub fn download(&self) -> PathBuf {
-        self.0.join("download.jsonl")
+        self.0.join("download")
+    }
+
+    /// Returns the path to which a recovery exports the chosen history if the log has another.
+    pub fn recovered_log(&self) -> PathBuf {
+        self.0.join("recovered.jsonl")
+    }
+
+    /// Returns the path of the rollback that the last recovery drafted.
+    pub fn rollback_draft(&self) -> PathBuf {
+        self.0.join("rollback.draft")
     }
 
     /// Returns the names and contents of the files that a backup needs besides the log and state:

@@ -105,12 +105,10 @@ fn a_rollback_is_resumed_once_accepted(strongroom: &mut Deployment, mirror: &mut
     with_backup(strongroom, "backup");
     let (abandoned, abandoned_event) = announce_client(mirror, &deliveries, "abandoned");
     strongroom.server.stop();
-    for signer in &mut strongroom.signers {
-        signer.stop();
-    }
     restore(strongroom);
     let certificate = roll_back_log(strongroom);
     for signer in 0..strongroom.signers.len() {
+        strongroom.signers[signer].stop();
         must(&mut roll_back(strongroom, signer, &certificate));
         strongroom.signers[signer].start();
     }

@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use strongroom_domain::{Bytes, Network, protocol::SignedHead};
+use strongroom_domain::{Bytes, Network, governance::Rollback, protocol::SignedHead};
 use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{Deployment, Networks, SignerProcess};
 use strongroom_sandbox::journey::{TIMEOUT, amounts, text};
@@ -62,12 +62,16 @@ pub(crate) fn with_backup(strongroom: &Deployment, word: &str) -> String {
     )
 }
 
-/// Replaces only the log with the backup's, without consulting any signer. The rest of the data
-/// directory is kept.
-pub(crate) fn restore(strongroom: &Deployment) {
+fn remove_log(strongroom: &Deployment) {
     for name in ["log.db", "log.db-wal", "log.db-shm"] {
         let _ = std::fs::remove_file(strongroom.server.data.join(name));
     }
+}
+
+/// Replaces only the log with the backup's, without consulting any signer. The rest of the data
+/// directory is kept.
+pub(crate) fn restore(strongroom: &Deployment) {
+    remove_log(strongroom);
     let mut copy = strongroom.staff.binaries.server();
     copy.args(["log", "migrate", "--from"]).arg(strongroom.root.join("backup/log.db"));
     must(copy.arg("--to").arg(strongroom.log_file()));
@@ -189,34 +193,13 @@ fn is_refused_as_conflict(strongroom: &Deployment) {
     }
 }
 
-/// Returns the last entry that any signer reports, as `position:leaf_hash`.
-fn held_by_signers(strongroom: &Deployment) -> String {
-    let held = strongroom.signers.iter().map(|signer| {
-        let status = must(
-            strongroom
-                .staff
-                .binaries
-                .signer()
-                .arg("status")
-                .arg("--config")
-                .arg(signer.directory.join("signer.toml")),
-        );
-        let mut words = status.lines().next().unwrap().split_whitespace().skip(2);
-        let position: u64 = words.next().unwrap().parse().unwrap();
-        (position, words.last().unwrap().to_owned())
-    });
-    let (position, leaf) = held.max().unwrap();
-    format!("{position}:{leaf}")
-}
-
-fn draft_rollback(strongroom: &Deployment, abandoned: &str, out: &Path) {
-    let mut draft = log_command(strongroom, &["rollback", "draft"]);
-    must(draft.args(["--abandon-witnessed", "--abandoned", abandoned, "--out"]).arg(out));
+fn read_draft(draft: &Path) -> Rollback {
+    serde_json::from_slice(&std::fs::read(draft).unwrap()).unwrap()
 }
 
 fn sign_rollback(strongroom: &Deployment, draft: &Path, approver: usize) -> PathBuf {
     let user = &strongroom.staff.institution.approvers[approver];
-    let out = draft.with_extension(format!("signature-{approver}"));
+    let out = strongroom.root.join(format!("signature-{approver}"));
     let mut sign = strongroom.staff.binaries.cli();
     sign.args(["log", "rollback", "sign", "--yes"]).arg(draft);
     sign.arg("--config").arg(user.config(&strongroom.staff.url)).arg("--out").arg(&out);
@@ -238,13 +221,15 @@ fn apply_rollback(
     apply
 }
 
-/// Obtains a valid rollback certificate after invalid ones are refused, and continues the log with
-/// it.
+/// Has the quorum abandon all entries that the log lacks, although they are witnessed. Obtains a
+/// valid certificate after invalid ones are refused, and continues the log with it. The signers must
+/// be running.
 pub(crate) fn roll_back_log(strongroom: &Deployment) -> PathBuf {
     let path = |name: &str| strongroom.root.join(name);
-    let draft = path("draft");
+    let draft = strongroom.server.data.join("rollback.draft");
     let certificate = path("certificate");
-    draft_rollback(strongroom, &held_by_signers(strongroom), &draft);
+    let last = log_head(strongroom).position.to_string();
+    must(&mut log_command(strongroom, &["recover", "--abandon-witnessed-after", &last]));
     let signatures = [sign_rollback(strongroom, &draft, 0), sign_rollback(strongroom, &draft, 1)];
     // Tries too few signatures, one user's twice, and signatures for another draft.
     let error = refused(&mut apply_rollback(strongroom, &draft, &signatures[..1], &certificate));
@@ -253,7 +238,8 @@ pub(crate) fn roll_back_log(strongroom: &Deployment) -> PathBuf {
     let error = refused(&mut apply_rollback(strongroom, &draft, &twice, &certificate));
     assert!(error.contains("signed the rollback twice"), "{error}");
     let other = path("other");
-    draft_rollback(strongroom, &format!("99999:{}", "ab".repeat(32)), &other);
+    let rollback = Rollback { abandons_witnessed: false, ..read_draft(&draft) };
+    std::fs::write(&other, serde_json::to_vec(&rollback).unwrap()).unwrap();
     let error = refused(&mut apply_rollback(strongroom, &other, &signatures, &certificate));
     assert!(error.contains("not valid for this rollback"), "{error}");
     assert!(!certificate.exists(), "a refused certificate is not written");
@@ -270,6 +256,76 @@ pub(crate) fn roll_back(strongroom: &Deployment, signer: usize, certificate: &Pa
     roll_back.arg("rollback").arg("--config").arg(config);
     roll_back.arg("--certificate").arg(certificate);
     roll_back
+}
+
+/// Leaves the last signer on a branch that only it has seen, and the server stopped.
+fn fork_last_signer(strongroom: &mut Deployment) {
+    for signer in &mut strongroom.signers[..3] {
+        signer.stop();
+    }
+    with_backup(strongroom, "backup");
+    let client = serde_json::json!({ "external_id": "only-on-the-fork" });
+    strongroom.staff.initiator().post("/clients", &client).ok();
+    let started = std::time::Instant::now();
+    while !std::fs::read_to_string(log_copy(&strongroom.signers[3]))
+        .unwrap()
+        .contains("only-on-the-fork")
+    {
+        assert!(started.elapsed() < TIMEOUT, "the signer didn't store the entry");
+        std::thread::sleep(std::time::Duration::from_millis(50));
+    }
+    strongroom.server.stop();
+    strongroom.signers[3].stop();
+    restore(strongroom);
+    for signer in &mut strongroom.signers[..3] {
+        signer.start();
+    }
+}
+
+#[test]
+fn a_fork_ends_on_the_witnessed_branch_and_pays_nothing_twice() {
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let [payment, second] =
+        strongroom.prepare_withdrawals(NETWORK, 2).map(|payment| payment.divided_by(10));
+    fork_last_signer(&mut strongroom);
+    strongroom.server.start();
+    let paid = strongroom.withdraw(&payment).transaction.id.to_string();
+    strongroom.receipt(&paid, "transfer.confirmed");
+    strongroom.server.stop();
+
+    // The database is lost, and the operator starts from the copy of the signer on the fork.
+    remove_log(&strongroom);
+    std::fs::remove_file(strongroom.server.data.join("checkpoint")).unwrap();
+    let fork = log_copy(&strongroom.signers[3]).display().to_string();
+    strongroom.signers[3].start();
+    let output = must(&mut log_command(&strongroom, &["recover", "--from", &fork]));
+    assert!(output.contains(&strongroom.signers[3].id), "{output}");
+    let draft = strongroom.server.data.join("rollback.draft");
+    let rollback = read_draft(&draft);
+    assert!(!rollback.abandons_witnessed && rollback.from == log_head(&strongroom), "{rollback:?}");
+
+    let signatures = [0, 1].map(|approver| sign_rollback(&strongroom, &draft, approver));
+    let certificate = strongroom.root.join("certificate");
+    must(&mut apply_rollback(&strongroom, &draft, &signatures, &certificate));
+    strongroom.signers[3].stop();
+    must(&mut roll_back(&strongroom, 3, &certificate));
+    strongroom.signers[3].start();
+    strongroom.server.start();
+    strongroom.staff.await_signer(&strongroom.signers[3].id);
+    let transaction = strongroom.staff.initiator().get(&format!("/transactions/{paid}")).ok();
+    assert_eq!(transaction["state"], "confirmed");
+    lift_freeze(&strongroom);
+    strongroom.withdraw(&second);
+    assert_eq!(received(&strongroom, &payment.destination), payment.amount);
+    strongroom.audit_and_stop();
+}
+
+fn lift_freeze(strongroom: &Deployment) {
+    let freezes =
+        strongroom.staff.initiator().wait("/freezes", TIMEOUT, |list| list["data"][0].is_object());
+    let freeze = text(&freezes["data"][0], "freeze");
+    let unfreeze = serde_json::json!({ "subject": { "unfreeze": { "freezes": [freeze] } } });
+    strongroom.staff.post_and_approve("/approvals", &unfreeze);
 }
 
 #[test]
@@ -291,14 +347,14 @@ fn nothing_is_signed_twice_after_a_quorum_gives_up_entries() {
     strongroom.staff.approve_as(&approvers[1], &proposal).unwrap();
     strongroom.settle(NETWORK, &maybe_signed);
     strongroom.server.stop();
-    for signer in &mut strongroom.signers {
-        signer.stop();
-    }
     restore(&strongroom);
     let error = strongroom.server.start_expecting_refusal();
     assert!(error.contains("restored older copy") && error.contains("rollback"), "{error}");
 
     let certificate = roll_back_log(&strongroom);
+    for signer in &mut strongroom.signers {
+        signer.stop();
+    }
     // One signer doesn't get the certificate, so it keeps the abandoned entries and follows no
     // other log.
     for signer in 0..3 {
@@ -321,9 +377,7 @@ fn nothing_is_signed_twice_after_a_quorum_gives_up_entries() {
         assert_eq!(page.matches("The log was rolled back, so").count(), 1, "{path}: {page}");
         assert!(!page.contains("“log_rolled_back”"), "{path}: {page}");
     }
-    let freeze = text(&client.get("/freezes").ok()["data"][0], "freeze");
-    let unfreeze = serde_json::json!({ "subject": { "unfreeze": { "freezes": [freeze] } } });
-    strongroom.staff.post_and_approve("/approvals", &unfreeze);
+    lift_freeze(&strongroom);
     // The same transaction is rebuilt and found on chain, so nothing is paid twice.
     strongroom.settle(NETWORK, &approved);
     // A new transfer is paid, with a UTXO that the abandoned entries didn't have.

@@ -42,8 +42,9 @@ impl ProposalAction for Unfreeze {
             self.freezes.iter().partition(|id| id.is_halt() || is_from_rollback(id));
         let halt_warning =
             "WARNING: this lifts an EMERGENCY HALT. Ask its officer whether that is safe.";
-        let rollback_warning = "WARNING: the log was ROLLED BACK, so withdrawals can be paid twice. \
-            First compare each wallet with its chain, and repeat any lost restrictions.";
+        let rollback_warning = "WARNING: the log was ROLLED BACK. After an override, or if any signer \
+            refused the rollback, withdrawals can be paid twice. First ask each signer's operator, \
+            compare each wallet with its chain, and repeat any lost restrictions.";
         Message::default()
             .field(title, "so that transfers resume")
             .lines(first.iter().any(|id| id.is_halt()).then_some(halt_warning))

@@ -12,6 +12,7 @@ use std::{
 
 use anyhow::{Result, anyhow, bail};
 use clap::Args;
+use serde::Serialize;
 use serde_json::json;
 use strongroom_api::config::Config;
 use strongroom_cli::enrollment_file::write_public;
@@ -28,10 +29,11 @@ use crate::{
         ServerConfigFile,
         config_file::read_unless_link,
         log::verify_source,
-        log_command::{LOST_RESPONSES, progress},
+        log_command::{RecoveryReport, progress},
     },
     data_directory::DataDirectory,
-    log_backend, recovery,
+    log_backend,
+    recovery::{self, RecoveryOptions},
 };
 
 /// The name of the configuration file in a backup.
@@ -111,6 +113,17 @@ pub(super) struct RestoreServer {
     config: ServerConfigFile,
 }
 
+/// The output of `restore`.
+#[derive(Serialize)]
+struct RestoreReport {
+    /// The number of entries that came from the backup.
+    restored: u64,
+    /// What became of the server's state.
+    state: &'static str,
+    #[serde(flatten)]
+    recovery: RecoveryReport,
+}
+
 impl RestoreServer {
     /// Restores the backup. Each step only adds what is missing, so the command can be repeated
     /// after a crash or an error.
@@ -144,21 +157,11 @@ impl RestoreServer {
             // its keys.
             add_missing_files(&files, &config.data)?;
             let (tls, _) = DataDirectory::open(&config.data)?.keys_with_sealer(&sealer)?;
-            let before = log.head().position.get();
-            recovery::recover(
-                &config,
-                Arc::clone(&log),
-                &tls,
-                progress("Recovering the log", None),
-            )
-            .await?;
-            Ok(json!({
-                "restored": restored,
-                "recovered": log.head().position.get().saturating_sub(before),
-                "head": log.head(),
-                "state": state,
-                "lost": LOST_RESPONSES,
-            }))
+            let (options, show) =
+                (RecoveryOptions::default(), progress("Recovering the log", None));
+            let recovered = recovery::recover(&config, log.as_ref(), &tls, &options, show).await?;
+            let recovery = RecoveryReport::new(recovered);
+            Ok(serde_json::to_value(RestoreReport { restored, state, recovery })?)
         })?;
         add_missing_files(&pin, &config.data)?;
         stdout.report_fields(&report)

@@ -1,19 +1,15 @@
 //! `strongroom-server log`: copies, exports and recovers a log. It never modifies an entry.
 
-use std::{
-    fs::{self, File},
-    io::{self, BufWriter},
-    path::{Path, PathBuf},
-    sync::Arc,
-};
+use std::{io::BufWriter, path::PathBuf};
 
-use anyhow::{Result, anyhow};
+use anyhow::Result;
 use clap::{Args, Subcommand};
+use serde::Serialize;
 use serde_json::json;
 use strongroom_eventlog::{Head, export::ExportWriter};
 use strongroom_secrets::{act_as_owner_of, read_secret};
 use strongroom_store::{
-    AppendLog, ExportFile, LogLocation, Position,
+    LogLocation, Position,
     copy::{check, copy},
 };
 use strongroom_terminal::{CliOutput, Lines, ProgressMeter, counted, wait_for};
@@ -21,7 +17,8 @@ use strongroom_terminal::{CliOutput, Lines, ProgressMeter, counted, wait_for};
 use crate::{
     admin::{ServerConfigFile, config_file::OutputFile, log, rollback::RollbackCommand},
     data_directory::DataDirectory,
-    log_backend, recovery,
+    log_backend,
+    recovery::{self, Recovered, RecoveryOptions},
 };
 
 #[derive(Subcommand)]
@@ -38,14 +35,15 @@ pub(crate) enum LogCommand {
     /// The server can keep running.
     #[command(after_help = "Example:\n  strongroom-server log export --out log.jsonl")]
     Export(Export),
-    /// Recover missing entries from the signers.
+    /// Continue with the longest witnessed copy of the log.
     ///
-    /// Stop the server first.
-    #[command(after_help = "Example:\n  strongroom-server log recover")]
+    /// Stop the server first, and keep the signers running. If a signer is on another branch, this
+    /// also drafts a rollback.
+    #[command(
+        after_help = "Example:\n  strongroom-server log recover --checkpoint mirror/checkpoint"
+    )]
     Recover(Recover),
-    /// Roll the log back after its latest entries were lost.
-    ///
-    /// This is only for when all copies are lost, and requires a quorum.
+    /// Apply a drafted rollback, once a quorum has signed it.
     #[command(subcommand)]
     Rollback(RollbackCommand),
 }
@@ -144,59 +142,41 @@ impl Export {
     }
 }
 
-/// The note in a command's output on what recovery can't restore.
-pub(super) const LOST_RESPONSES: &str = "responses to idempotency keys of the recovered entries: a \
-                                       retry of such a request is treated as a new request";
-
 #[derive(Args)]
 pub(crate) struct Recover {
     #[command(flatten)]
     config: ServerConfigFile,
-    /// Read from a signer's `log.jsonl` or an export instead of contacting the signers. Required if
-    /// the log is empty.
-    #[arg(long, value_name = "FILE")]
-    from: Option<PathBuf>,
+    #[command(flatten)]
+    options: RecoveryOptions,
+}
+
+/// The output of `log recover`, which `restore` includes in its own.
+#[derive(Serialize)]
+pub(super) struct RecoveryReport {
+    #[serde(flatten)]
+    recovered: Recovered,
+    /// What a recovery can't restore.
+    lost: &'static str,
+}
+
+impl RecoveryReport {
+    pub(super) const fn new(recovered: Recovered) -> Self {
+        let lost = "responses to idempotency keys of the recovered entries: a retry of such a \
+                    request is treated as a new request";
+        Self { recovered, lost }
+    }
 }
 
 impl Recover {
     pub(super) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let config = self.config.read()?;
         let directory = DataDirectory::open(&config.data)?;
-        let report = wait_for(async {
+        let recovered = wait_for(async {
             let log = log_backend::open(&config.log_location(), &config.log_options()).await?;
-            let before = log.head().position.get();
+            let (tls, _) = directory.keys(&read_secret(&config.passphrase_file)?)?;
             let show = progress("Recovering the log", None);
-            if let Some(file) = &self.from {
-                let staged = directory.download();
-                let imported = import(file, &staged, log.as_ref(), show).await;
-                // A leftover file is harmless, because it is truncated before each use.
-                let _ = fs::remove_file(staged);
-                imported?;
-            } else {
-                let (tls, _) = directory.keys(&read_secret(&config.passphrase_file)?)?;
-                recovery::recover(&config, Arc::clone(&log), &tls, show).await?;
-            }
-            let head = log.head();
-            let recovered = head.position.get().saturating_sub(before);
-            Ok(json!({ "recovered": recovered, "head": head, "lost": LOST_RESPONSES }))
+            Ok(recovery::recover(&config, log.as_ref(), &tls, &self.options, show).await?)
         })?;
-        stdout.report_fields(&report)
+        stdout.report_fields(&serde_json::to_value(RecoveryReport::new(recovered))?)
     }
-}
-
-/// Verifies `file`, and appends the entries that `target` lacks. Both steps read a private copy at
-/// `staged`, because a running signer can add to its file in between.
-async fn import(
-    file: &Path,
-    staged: &Path,
-    target: &dyn AppendLog,
-    progress: impl Fn(Position),
-) -> Result<()> {
-    File::open(file)
-        .and_then(|mut original| io::copy(&mut original, &mut File::create(staged)?))
-        .map_err(|error| anyhow!("can't copy {} to the data directory: {error}", file.display()))?;
-    let mut source = ExportFile::open(staged)?;
-    log::verify_source(&mut source).await?;
-    copy(&mut source, target, progress).await?;
-    Ok(())
 }

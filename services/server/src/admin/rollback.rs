@@ -1,5 +1,4 @@
-//! `strongroom-server log rollback`: lets a quorum continue the log from an earlier entry when all
-//! copies of the later entries are lost.
+//! `strongroom-server log rollback`: records a rollback that `log recover` has drafted.
 //!
 //! Signers reject a log that lacks entries they have already read. They accept the rollback only
 //! with the certificate that approvers sign using `strongroom log rollback sign`.
@@ -11,49 +10,23 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 use strongroom_commands::{Bus, Request};
 use strongroom_domain::{
-    Actor, Command, Head,
+    Actor, Command,
     governance::{LogRolledBack, Rollback},
 };
 use strongroom_service::clock;
-use strongroom_terminal::{CliOutput, Lines, read_json, wait_for};
+use strongroom_terminal::{CliOutput, read_json, wait_for};
 
 use crate::admin::{ServerConfigFile, config_file::OutputFile, log::open_configured};
 
 #[derive(Subcommand)]
 pub(crate) enum RollbackCommand {
-    /// Draft a rollback to the log's current last entry.
-    ///
-    /// Stop the server first.
-    #[command(after_help = "Example:\n  \
-        strongroom-server log rollback draft --abandoned POSITION:LEAF --out draft.json")]
-    Draft(Draft),
     /// Record a signed rollback, and write its certificate.
     ///
     /// Stop the server first.
     #[command(after_help = "Example:\n  \
-        strongroom-server log rollback apply --draft draft.json --signature anna.signature \
+        strongroom-server log rollback apply --draft rollback.draft --signature anna.signature \
         ben.signature --out certificate.json")]
     Apply(Apply),
-}
-
-#[derive(Args)]
-pub(crate) struct Draft {
-    #[command(flatten)]
-    config: ServerConfigFile,
-    /// The last known lost entry, as reported by the signers.
-    #[arg(long, value_name = "POSITION:LEAF")]
-    abandoned: Head,
-    /// Also abandon witnessed entries, which may have paid withdrawals.
-    #[arg(long)]
-    abandon_witnessed: bool,
-    /// The rollback's number, which must exceed that of every earlier rollback.
-    ///
-    /// Set it if an earlier rollback was lost too. Default: the next number according to the log.
-    #[arg(long)]
-    number: Option<u32>,
-    /// Where to write the draft.
-    #[arg(long)]
-    out: PathBuf,
 }
 
 #[derive(Args)]
@@ -75,36 +48,8 @@ pub(crate) struct Apply {
 impl RollbackCommand {
     pub(super) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         match self {
-            Self::Draft(draft) => draft.run(stdout),
             Self::Apply(apply) => apply.run(stdout),
         }
-    }
-}
-
-impl Draft {
-    fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
-        let out = OutputFile::create(&self.out)?;
-        let config = self.config.read()?;
-        let rollback = wait_for(async {
-            let bus = Bus::open(open_configured(&config).await?, clock::now).await?;
-            let drafted = bus.read(|state| {
-                let governance = state.governance.in_force()?;
-                anyhow::Ok(Rollback {
-                    log: governance.log,
-                    number: self.number.unwrap_or(governance.rollbacks.saturating_add(1)),
-                    abandoned: self.abandoned.position,
-                    abandons_witnessed: self.abandon_witnessed,
-                    from: state.head,
-                })
-            })?;
-            Ok(drafted)
-        })?;
-        out.write(&serde_json::to_vec_pretty(&rollback)?)?;
-        let (out, from) = (self.out.display(), rollback.from);
-        let text = format!(
-            "Wrote {out}, which continues the log from {from}. Approvers run: strongroom log rollback sign"
-        );
-        stdout.report(&rollback, Lines::split(text))
     }
 }
 
@@ -133,7 +78,8 @@ impl Apply {
             "certificate": self.out,
             "position": position,
             "freeze": freeze,
-            "next": "stop each signer and run `strongroom-signer rollback` with this certificate. \
+            "next": "stop each signer that is on another branch, and run \
+                `strongroom-signer rollback` with this certificate. \
                 All transfers are frozen until a quorum lifts the freeze",
         }))
     }

@@ -102,8 +102,6 @@ const CALL_STEPS: StepKinds = &[
     ("abuse a balance deposit", 8, Simulation::abuse_balance_deposit),
     ("abuse a sweep", 8, Simulation::abuse_sweep),
     ("admit functions without approval", 3, Simulation::forge_functions),
-    // The steps above would otherwise make rollbacks with nonces too rare.
-    ("provoke a rollback", 8, Simulation::provoke_rollback),
 ];
 
 /// The additional kinds of step where the policy requires observers, and so has a mirror.

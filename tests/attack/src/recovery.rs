@@ -112,8 +112,8 @@ impl Simulation {
         self.stats.count_normal("recoveries");
     }
 
-    /// Continues the longest log that enough signers can follow, which contains everything that was
-    /// signed. Rolls the others back if too few follow it otherwise.
+    /// Continues the longest log that enough signers can follow, which contains every witnessed
+    /// entry. Rolls the others back, without an override, if too few follow it otherwise.
     fn reunite_signers(&mut self) -> Option<()> {
         let copies: Vec<_> = (0..self.hosts.len()).map(|signer| self.log_of(signer)).collect();
         let chosen = |test: &dyn Fn(&LogEnd) -> bool| -> Vec<usize> {
@@ -132,10 +132,7 @@ impl Simulation {
         let log = Arc::clone(prefixes.max_by_key(|log| log.tree.size())?);
         self.past.forks = vec![Fork { log: Arc::clone(&log), audience: followers(&log) }];
         if !are_enough(followers(&log)) {
-            // The quorum abandons these with their entries.
-            self.past.judge.freezes.clear();
-            self.past.judge.suspensions.clear();
-            self.roll_back(&log, &copies)?;
+            self.roll_back(&log)?;
             self.stats.count_normal("rollbacks in a recovery");
         }
         // Halted signers cosign no log that lacks their halts.

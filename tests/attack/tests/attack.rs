@@ -130,7 +130,7 @@ fn every_role_of_the_attacker_reaches_its_target() {
         ("deceive an auto-approver", "20", "wrong entry"),
         ("insider", "50", "insider's vote"),
         ("sabotage", "100", "existing balances withdrawn"),
-        ("rollback", "150", "signer_attempt_conflict"),
+        ("rollback", "150", "rollbacks that a signer refused"),
     ] {
         let options = ["--network", "bitcoin-regtest", "--threads", "1", "--first-seed", "1"];
         let report = attack(&[&options[..], &["--only", steps, "--actions", actions]].concat());

@@ -26,7 +26,7 @@ impl Judge {
 
     /// Checks that no transaction has paid, or can still pay, an order that was refunded.
     pub(crate) fn check_refunds(&self) -> Result<(), Violation> {
-        let mut refunded = self.refunded.difference(&self.chain.abandoned);
+        let mut refunded = self.refunded.iter();
         refunded.try_for_each(|id| require(self.chain.is_unpaid(id), "false-refund", id.clone()))
     }
 }

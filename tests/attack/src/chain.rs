@@ -129,9 +129,6 @@ pub(crate) struct TrueChain {
     pub(crate) deposits: BTreeMap<String, TrueDeposit>,
     /// The confirmed deposits that reorgs have removed from their blocks, with their locators.
     orphaned_deposits: Vec<(String, TrueDeposit)>,
-    /// The transfers that were signed only in entries which a rollback has abandoned. Threat model:
-    /// the log's balances, limits and orders no longer reflect them.
-    pub(crate) abandoned: BTreeSet<String>,
     signed: Vec<SignedTx>,
     /// The union of [`SignedTx::consumed`] over all mined transactions.
     mined: BTreeMap<String, String>,
@@ -392,34 +389,30 @@ impl TrueChain {
     /// order again under another date. That week is measured by the log's timestamps, but
     /// `asked_at` is the true time. The judge enforces only 6 days, which leaves a day for the
     /// difference.
-    pub(crate) fn is_same_order(&self, first: &ApprovedPayment, second: &ApprovedPayment) -> bool {
+    pub(crate) fn is_same_order(first: &ApprovedPayment, second: &ApprovedPayment) -> bool {
         let is_remembered = first.order_date == second.order_date
             || first.asked_at.abs_diff(second.asked_at) < 6 * 86_400;
-        let is_logged = [first, second].iter().all(|one| !self.abandoned.contains(&one.transfer));
         let is_same_payer = first.account == second.account || first.client == second.client;
         first.transfer == second.transfer
-            || (first.order == second.order && is_same_payer && is_remembered && is_logged)
+            || (first.order == second.order && is_same_payer && is_remembered)
     }
 
     /// Counts how many times this part's order was or still could be paid. If the part is a grant,
     /// counts the order's grants instead.
     pub(crate) fn times_paid(&self, part: &PaymentPart) -> u128 {
         let is_same = |other: &PaymentPart| {
-            self.is_same_order(&other.payment, &part.payment) && other.is_grant == part.is_grant
+            Self::is_same_order(&other.payment, &part.payment) && other.is_grant == part.is_grant
         };
         self.sum_parts(is_same, |other| other.paid.is_some().into())
     }
 
     fn sum_asset(&self, symbol: &str, is_chosen: impl Fn(&PaymentPart) -> bool) -> u128 {
-        let counts = |part: &PaymentPart| {
-            let ApprovedPayment { symbol: paid, transfer, .. } = &part.payment;
-            paid == symbol && !self.abandoned.contains(transfer) && is_chosen(part)
-        };
+        let counts = |part: &PaymentPart| part.payment.symbol == symbol && is_chosen(part);
         self.sum_parts(counts, |part| part.paid.unwrap_or(0))
     }
 
     /// Returns the total that the chosen withdrawals and calls have paid or still could pay. Grants
-    /// and abandoned transfers don't count.
+    /// don't count.
     pub(crate) fn paid(&self, symbol: &str, is_chosen: impl Fn(&ApprovedPayment) -> bool) -> u128 {
         self.sum_asset(symbol, |part| !part.is_grant && is_chosen(&part.payment))
     }
@@ -450,13 +443,6 @@ impl TrueChain {
 
     /// Records a transaction that any party can broadcast from now on.
     pub(crate) fn add(&mut self, tx: SignedTx) {
-        // After a rollback, another transfer can get the same transaction.
-        self.signed.retain(|other| {
-            other.consumed != tx.consumed || !self.abandoned.contains(&other.transfer)
-        });
-        for part in &tx.parts {
-            self.abandoned.remove(&part.payment.transfer);
-        }
         let is_same = |other: &SignedTx| other.consumed == tx.consumed && !other.is_phantom;
         if !self.signed.iter().any(is_same) {
             self.signed.push(tx);

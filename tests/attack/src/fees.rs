@@ -5,7 +5,7 @@
 //! account (the gas station). Subsidies and the fees of internal transfers must stay within a daily
 //! *budget*.
 
-use crate::chain::{ApprovedPayment, Output, PaymentPart, SignedTx};
+use crate::chain::{ApprovedPayment, Output, PaymentPart, SignedTx, TrueChain};
 use crate::judge::{ApprovedAction, GAIN_S, Judge, Violation, require};
 
 impl Judge {
@@ -57,7 +57,7 @@ impl Judge {
         let subsidy = self.max_subsidy(signed);
         for PaymentPart { payment, .. } in &signed.parts {
             let is_same = |other: &PaymentPart| {
-                self.chain.is_same_order(&other.payment, payment) && !other.is_grant
+                TrueChain::is_same_order(&other.payment, payment) && !other.is_grant
             };
             let fees = self.chain.fees(|other| matches!(&*other.parts, [only] if is_same(only)));
             require(fees <= self.max_fee(payment) + subsidy, "fee", format!("{fees} in all"))?;

@@ -49,7 +49,7 @@ impl Judge {
     /// Checks the final outcome that a log gives a transfer.
     pub(crate) fn check_outcome(&self, transfer: &str, is_paid: bool) -> Result<(), Violation> {
         let chain = &self.chain;
-        if chain.signed_for(transfer).next().is_none() || chain.abandoned.contains(transfer) {
+        if chain.signed_for(transfer).next().is_none() {
             return Ok(());
         }
         let is_true = if is_paid {

@@ -91,8 +91,9 @@ pub use rules::{
     check_funded, check_label, check_proposal_funded, check_request_frozen,
     check_rotation_complete, check_still_approved, check_transfer_scanned, check_trusted,
     checks_of, counted_voters, creditable_surplus, credited_account, decide, default_participants,
-    evaluate_policy, evidence_for, explain_skipped, fact_content, form_batch, has_one_address,
-    has_open_rebalance, is_being_refilled, is_from_unrecorded_payment, is_proposal_void,
+    evaluate_policy, evidence_for, explain_skipped, exposure, fact_content, form_batch,
+    has_one_address, has_open_rebalance, is_being_refilled, is_from_unrecorded_payment,
+    is_proposal_void,
     ledger::{
         capacity::{MAX_DEPOSIT, check_deposit_fits},
         issuer_freezes::check_issuer_freeze,

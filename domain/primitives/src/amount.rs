@@ -68,6 +68,12 @@ impl Amount {
         Self(self.0.saturating_sub(other.0))
     }
 
+    /// Multiplies, returning the maximum amount on overflow, which exceeds every limit.
+    #[must_use]
+    pub fn saturating_mul(self, factor: u64) -> Self {
+        Self(self.0.saturating_mul(factor.into()))
+    }
+
     /// Parses a JSON number in whole units of an asset with `decimals` decimal places, such as
     /// `0.00001` or `1e-05`.
     ///

@@ -13,6 +13,7 @@ pub(crate) mod approvals;
 pub(crate) mod assurance;
 pub(crate) mod compliance;
 mod dispatch;
+pub mod exposure;
 pub(crate) mod keys;
 pub(crate) mod ledger;
 mod proposal_kinds;

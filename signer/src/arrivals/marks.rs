@@ -13,7 +13,7 @@ use strongroom_domain::Timestamp;
 /// An entry that arrives within this many seconds of its timestamp is *prompt*, and its waiting
 /// periods and limits count from the timestamp. A server that backdates entries gains at most this
 /// much.
-const PROMPT_S: u64 = 60;
+const PROMPT_S: u64 = strongroom_domain::usage::CLOCK_TOLERANCE_S;
 
 pub(super) fn is_timely(dated: Timestamp, arrived_by: Timestamp) -> bool {
     arrived_by <= dated.plus_seconds(PROMPT_S)

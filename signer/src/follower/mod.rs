@@ -56,7 +56,7 @@ use crate::{
 };
 
 /// How many seconds an entry's or a cosignature's timestamp may be ahead of this signer's clock.
-pub(crate) const SKEW_S: u64 = 60;
+pub(crate) const SKEW_S: u64 = strongroom_domain::usage::CLOCK_TOLERANCE_S;
 
 /// Verified entries are flushed to disk once they exceed this many bytes in memory.
 const MAX_UNWRITTEN_BYTES: usize = 1024 * 1024;

@@ -47,6 +47,23 @@ impl ActiveGovernance {
         self.approval_origins.is_empty() || self.approval_origins.contains(origin)
     }
 
+    /// Returns the owner and the origin of each passkey that may sign every kind of vote.
+    pub(crate) fn passkeys(&self) -> impl Iterator<Item = (UserId, &str)> {
+        let users = self.users.values();
+        let keys = users.flat_map(|user| user.approval_keys.iter().map(move |key| (user.id, key)));
+        keys.filter_map(move |(user, key)| {
+            let ApprovalKey::WebAuthn { origin, .. } = key else { return None };
+            self.is_approval_origin(origin).then_some((user, origin.as_str()))
+        })
+    }
+
+    /// Whether the votes of `users` can take all funds. The `policy` and `users` quorums can lift
+    /// every limit, and the `keys` quorum can rotate a wallet to an attacker's key.
+    pub(crate) fn is_controlled_by(&self, users: &BTreeSet<UserId>) -> bool {
+        let quorums = [&self.quorums.policy, &self.quorums.users, &self.quorums.keys];
+        quorums.into_iter().any(|quorum| self.quorums(quorum).satisfied_by(users))
+    }
+
     /// Returns the listed origin at which `user` should vote: one for which they have a passkey, or
     /// else the first. Returns `None` if none is listed.
     pub fn approval_origin(&self, user: UserId) -> Option<&String> {

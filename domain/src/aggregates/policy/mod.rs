@@ -17,6 +17,7 @@ mod lint;
 mod offline_sessions;
 mod quantity;
 mod quorums;
+mod routes;
 mod rule;
 mod rules;
 #[cfg(test)]
@@ -34,6 +35,7 @@ pub use lint::{FindingKind, LintFinding, LintedWallet, lint, lint_wallets};
 pub use offline_sessions::OfflineSessionLimits;
 pub use quantity::{QuantityError, decimal_places, parse_amount};
 pub use quorums::{Groups, Quorum, Quorums, Requirement};
+pub(crate) use routes::{OutflowBound, Route, RouteFinder, RouteSource, WindowLimit, worst_fee};
 pub use rule::{PolicyRule, Scope, Threshold};
 pub use rules::*;
 pub use strongroom_primitives::{CENTS, Label, LabelError, TimeSpan, format_amount, is_hidden};

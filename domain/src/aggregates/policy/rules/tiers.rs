@@ -180,7 +180,7 @@ impl RuleParameters for Tiers {
 
 impl Tiers {
     /// Returns the lowest tier that covers the amount.
-    fn tier(&self, amount: Amount) -> Option<&ApprovalTier> {
+    pub(in crate::aggregates::policy) fn tier(&self, amount: Amount) -> Option<&ApprovalTier> {
         let tiers = self.tiers.iter().filter(|tier| amount <= tier.up_to);
         tiers.min_by_key(|tier| tier.up_to)
     }

@@ -32,6 +32,9 @@ use strongroom_primitives::{
 /// The oldest request that can still be signed was open for 30 days and then time-locked for 30.
 /// The largest window reaches back another 31 days, and one day is added as a margin.
 pub const MAX_LOOKBACK_S: u64 = 92 * 86_400;
+/// How far an entry's timestamp may be from a signer's clock, in either direction, in seconds.
+/// Signers wait for a later entry's time to come, and count an earlier one from its arrival.
+pub const CLOCK_TOLERANCE_S: u64 = 60;
 /// The largest window (31 days) plus a one-day margin, in hours.
 const WINDOW_HOURS: u64 = 32 * 24;
 

@@ -1,0 +1,207 @@
+//! What is the same for every party: the wallets, their balances, and how funds move between them.
+
+use super::Loss;
+use crate::{
+    aggregates::{
+        governance::ActiveGovernance,
+        ledger::wallet::ActiveWallet,
+        policy::{Groups, OutflowBound, Route, RouteFinder, RouteSource},
+        transfers::transfer::{TransferKind, TransferRequest},
+    },
+    state::State,
+};
+use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{Amount, Asset, Refusal, Timestamp, UserId, WalletId};
+
+/// The length of the period of [`Loss::per_day`], and of a gas station's budget.
+pub(super) const DAY_S: u64 = 86_400;
+
+/// The routes of each asset out of each wallet.
+pub(super) type Routes<'a> = BTreeMap<Asset, BTreeMap<WalletId, Vec<Route<'a>>>>;
+
+/// Evaluates `bound` for the two periods of a [`Loss`], each extended by `extra_s` seconds.
+pub(super) fn per_period(extra_s: u64, mut bound: impl FnMut(u64) -> Amount) -> Loss {
+    Loss { at_once: bound(extra_s.max(1)), per_day: bound(extra_s.saturating_add(DAY_S)) }
+}
+
+pub(super) fn sum(amounts: impl IntoIterator<Item = Amount>) -> Amount {
+    amounts.into_iter().fold(Amount::ZERO, Amount::saturating_add)
+}
+
+/// One wallet's balance of one asset, and where funds can arrive from.
+#[derive(Default)]
+struct Holding {
+    balance: Amount,
+    /// The refills that are already under way.
+    incoming: Amount,
+    /// The wallets whose funds can arrive without an approval, by rebalancing or rotation.
+    feeders: BTreeSet<WalletId>,
+    /// The colder wallet that refills it.
+    refilled_from: Option<WalletId>,
+}
+
+/// The institution's wallets and configuration.
+pub(super) struct Custody<'a> {
+    pub(super) state: &'a State,
+    pub(super) governance: &'a ActiveGovernance,
+    pub(super) groups: Groups,
+    pub(super) wallets: BTreeMap<WalletId, &'a ActiveWallet>,
+    /// The routes that are open to any initiator.
+    pub(super) routes: Routes<'a>,
+    /// How far the log's time is behind the real time, in seconds.
+    pub(super) lag_s: u64,
+    /// The most that the open transfers can still cost, apart from paying their recipients.
+    pub(super) open_costs: BTreeMap<Asset, BTreeMap<WalletId, Amount>>,
+    finder: RouteFinder<'a>,
+    holdings: BTreeMap<Asset, BTreeMap<WalletId, Holding>>,
+}
+
+impl<'a> Custody<'a> {
+    pub(super) fn new(state: &'a State, now: Timestamp) -> Result<Self, Refusal> {
+        let governance = state.governance.in_force()?;
+        let mut custody = Self {
+            state,
+            governance,
+            groups: governance.groups(),
+            wallets: state.active_wallets().collect(),
+            routes: Routes::new(),
+            lag_s: now.micros().saturating_sub(state.time.micros()).div_ceil(1_000_000),
+            open_costs: BTreeMap::new(),
+            finder: RouteFinder::new(&governance.policy),
+            holdings: BTreeMap::new(),
+        };
+        custody.routes = custody.routes_of(None);
+        for (id, wallet) in state.active_wallets() {
+            custody.add_wallet(id, wallet);
+        }
+        // Deposits are on chain long before compliance releases them to a wallet's balance.
+        let pending = state.deposits_pending_screening.iter();
+        for seen in pending.filter_map(|id| state.deposit(*id).seen()) {
+            let holding = custody.holding(seen.asset, seen.wallet);
+            holding.balance = holding.balance.saturating_add(seen.amount);
+        }
+        for transfer in state.open_transfers.iter().map(|id| state.transfer(*id)) {
+            // A reorg can reopen a confirmed transfer.
+            let confirmed = || Some(&transfer.unfinalized_attempts()?.request);
+            if let Some(request) = transfer.request().or_else(confirmed) {
+                custody.add_open_transfer(request);
+            }
+        }
+        Ok(custody)
+    }
+
+    fn holding(&mut self, asset: Asset, wallet: WalletId) -> &mut Holding {
+        self.holdings.entry(asset.without_item()).or_default().entry(wallet).or_default()
+    }
+
+    fn add_cost(&mut self, asset: Asset, wallet: WalletId, cost: Amount) {
+        let costs = self.open_costs.entry(asset.without_item()).or_default();
+        let total = costs.entry(wallet).or_default();
+        *total = total.saturating_add(cost);
+    }
+
+    fn add_wallet(&mut self, id: WalletId, wallet: &ActiveWallet) {
+        let (state, governance) = (self.state, self.governance);
+        let (policy, network) = (&governance.policy, wallet.network);
+        for asset in wallet.funds.assets(network.native_asset()) {
+            let holding = self.holding(asset, id);
+            holding.balance = holding.balance.saturating_add(wallet.funds.total(asset));
+        }
+        for asset in policy.assets_on(network) {
+            for successor in &wallet.successors {
+                self.holding(asset, *successor).feeders.insert(id);
+            }
+            let max_balance = policy.max_balance(id, (network, wallet.tier), asset);
+            if let Some(rule) = max_balance {
+                self.holding(asset, rule.colder).feeders.insert(id);
+            }
+            let can_refill = wallet.rotation.is_none() && policy.gas_station.contains_key(&network);
+            let refill = max_balance.filter(|rule| can_refill && !rule.low.is_zero());
+            self.holding(asset, id).refilled_from = refill.map(|rule| rule.colder);
+        }
+        if let Some(approved) = &wallet.rotation {
+            let total = approved.rotation.fee_total;
+            let budget = state.rotation_fee_budgets.get(&id);
+            let left = budget.map_or(total, |budget| budget.left(total));
+            self.add_cost(network.native_asset(), id, left);
+        }
+    }
+
+    fn add_open_transfer(&mut self, request: &TransferRequest) {
+        let intent = &request.intent;
+        self.add_cost(intent.network.native_asset(), intent.wallet, request.fee_limit());
+        // The server chooses when a call executes, and can strand its allowance.
+        if request.is_call() {
+            self.add_cost(intent.asset, intent.wallet, intent.amount);
+        }
+        if let TransferKind::Refill { to, .. } = request.kind {
+            let holding = self.holding(intent.asset, to);
+            holding.incoming = holding.incoming.saturating_add(intent.amount);
+        }
+    }
+
+    /// Returns the routes of `initiator`, or of any initiator.
+    pub(super) fn routes_of(&self, initiator: Option<UserId>) -> Routes<'a> {
+        let mut routes = Routes::new();
+        for (&id, wallet) in &self.wallets {
+            let (network, tier) = (wallet.network, wallet.tier);
+            for asset in self.governance.policy.assets_on(network) {
+                let source = RouteSource { wallet: Some(id), network, tier, asset, initiator };
+                routes.entry(asset).or_default().insert(id, self.finder.routes(source));
+            }
+        }
+        routes
+    }
+
+    /// Returns every asset that some wallet can hold.
+    pub(super) fn assets(&self) -> impl Iterator<Item = Asset> {
+        self.holdings.keys().copied()
+    }
+
+    fn holdings_of(&self, asset: Asset) -> impl Iterator<Item = (&WalletId, &Holding)> {
+        self.holdings.get(&asset).into_iter().flatten()
+    }
+
+    /// Returns the balance of `asset` in `wallets`.
+    pub(super) fn balance(&self, asset: Asset, wallets: &BTreeSet<WalletId>) -> Amount {
+        let holdings = self.holdings_of(asset).filter(|(id, _)| wallets.contains(id));
+        sum(holdings.map(|(_, holding)| holding.balance))
+    }
+
+    /// Returns what all wallets hold of `asset`, or what all accounts do if that is more.
+    pub(super) fn total(&self, asset: Asset) -> Amount {
+        let held = sum(self.holdings_of(asset).map(|(_, holding)| holding.balance));
+        self.state.account_totals.get(&asset).map_or(held, |accounts| held.max(accounts.total))
+    }
+
+    /// Returns whether `wallet` refills another one with `asset`.
+    pub(super) fn is_refill_source(&self, asset: Asset, wallet: WalletId) -> bool {
+        self.holdings_of(asset).any(|(_, holding)| holding.refilled_from == Some(wallet))
+    }
+
+    /// Returns the most that can leave `wallets`: their balance, and whatever other wallets can send
+    /// them. Approvers can't tell that a refill replaces stolen funds, so all refills count.
+    pub(super) fn reach(&self, asset: Asset, wallets: &BTreeSet<WalletId>, skew_s: u64) -> Loss {
+        let holding = |id: &WalletId| self.holdings.get(&asset)?.get(id);
+        let mut reached = wallets.clone();
+        let mut unvisited: Vec<_> = wallets.iter().copied().collect();
+        while let Some(next) = unvisited.pop() {
+            let feeders = holding(&next).into_iter().flat_map(|holding| &holding.feeders);
+            unvisited.extend(feeders.copied().filter(|feeder| reached.insert(*feeder)));
+        }
+        let holdings = || reached.iter().filter_map(holding);
+        let present =
+            sum(holdings().map(|holding| holding.balance.saturating_add(holding.incoming)));
+        let colder: BTreeSet<_> = holdings().filter_map(|holding| holding.refilled_from).collect();
+        let refills = |wallet: &WalletId, span_s| {
+            let routes = self.routes.get(&asset).and_then(|routes| routes.get(wallet));
+            let internal = routes.into_iter().flatten().filter(|route| route.is_internal);
+            let limits: Vec<_> = internal.map(Route::amount_limits).collect();
+            OutflowBound::new(&limits, span_s).amount
+        };
+        per_period(skew_s, |span_s| {
+            let arriving = colder.difference(&reached).map(|wallet| refills(wallet, span_s));
+            present.saturating_add(sum(arriving)).min(self.total(asset))
+        })
+    }
+}

@@ -1,0 +1,437 @@
+//! The terms of a figure: one function for each [`LossCause`].
+
+use super::{
+    Approvers, Loss, LossCause, LossPart,
+    funds::{Custody, DAY_S, Routes, per_period, sum},
+    parties::Powers,
+};
+use crate::aggregates::{
+    governance::ActiveGovernance,
+    ledger::wallet::ActiveWallet,
+    policy::{OutflowBound, Policy, Quorums, Route, WindowLimit, worst_fee},
+    transfers::usage::CLOCK_TOLERANCE_S,
+};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, BTreeSet},
+};
+use strongroom_primitives::{Amount, Asset, Label, Network, UserId, WalletId};
+
+/// The limits of each route out of each wallet.
+type WalletLimits<'a> = BTreeMap<WalletId, Vec<Vec<WindowLimit<'a>>>>;
+
+/// Returns the networks with wallets on which no honest party checks the server's reports.
+fn unobserved_networks(custody: &Custody<'_>, powers: &Powers) -> BTreeSet<Network> {
+    let governance = custody.governance;
+    // The compliance quorum can stand in for all observers.
+    let stands_in = governance.quorums(&governance.quorums.compliance).satisfied_by(&powers.votes);
+    let compromised = if stands_in { u8::MAX } else { powers.is_observer().into() };
+    let is_unobserved = |network: &Network| {
+        powers.has_server && governance.policy.is_unobserved(*network, compromised)
+    };
+    custody.wallets.values().map(|wallet| wallet.network).filter(is_unobserved).collect()
+}
+
+/// Returns the users who approve the attacker's transfers.
+fn voters(
+    governance: &ActiveGovernance,
+    powers: &Powers,
+    approvers: Approvers,
+    can_fabricate_deposits: bool,
+) -> BTreeSet<UserId> {
+    // An accomplice with a fabricated deposit can trade it, and places real orders.
+    if can_fabricate_deposits {
+        return governance.users.keys().copied().collect();
+    }
+    let initiator = powers.initiator();
+    // Auto-approvers compare each transfer with the backend's orders, which the server can't write.
+    // Humans can't: orders are unsigned, so the server can place one in any initiator's name.
+    let humans_approve =
+        approvers == Approvers::RubberStamp && (initiator.is_some() || powers.has_server);
+    let approving = governance
+        .users
+        .values()
+        .filter(|user| if user.auto_approver { initiator.is_some() } else { humans_approve });
+    let mut voters: BTreeSet<_> = approving.map(|user| user.id).collect();
+    if powers.has_server {
+        voters.extend(&powers.votes);
+    } else if let Some(initiator) = initiator {
+        voters.remove(&initiator);
+    }
+    voters
+}
+
+/// An attacker, and the help that it gets from approvers.
+pub(super) struct Attack<'a> {
+    custody: &'a Custody<'a>,
+    powers: &'a Powers,
+    approvers: Approvers,
+    routes: Cow<'a, Routes<'a>>,
+    /// Those who approve the attacker's own transfers.
+    voters: BTreeSet<UserId>,
+    /// Those who approve genuine transfers.
+    everyone: BTreeSet<UserId>,
+    unobserved: BTreeSet<Network>,
+    /// The seconds that the attacker gains by dating one request early and another late.
+    skew_s: u64,
+    /// Likewise for budgets that follow only the log's timestamps, which the server can hold back.
+    saved_s: u64,
+}
+
+impl<'a> Attack<'a> {
+    pub(super) fn new(custody: &'a Custody<'a>, powers: &'a Powers, approvers: Approvers) -> Self {
+        let governance = custody.governance;
+        let unobserved = unobserved_networks(custody, powers);
+        let routes = match powers.initiator() {
+            Some(own) if !powers.has_server && !powers.is_compliance_server() => {
+                Cow::Owned(custody.routes_of(Some(own)))
+            }
+            _ => Cow::Borrowed(&custody.routes),
+        };
+        let skew_s = if powers.has_server { 2 * CLOCK_TOLERANCE_S } else { 0 };
+        Self {
+            custody,
+            powers,
+            approvers,
+            routes,
+            voters: voters(governance, powers, approvers, !unobserved.is_empty()),
+            everyone: governance.users.keys().copied().collect(),
+            unobserved,
+            skew_s,
+            saved_s: if powers.has_server { skew_s.saturating_add(custody.lag_s) } else { 0 },
+        }
+    }
+
+    /// Returns the attacker's figure for `asset`, and its terms.
+    pub(super) fn figure(&self, asset: Asset) -> (Loss, Vec<LossPart>) {
+        let parts = [
+            self.passkeys(asset),
+            self.unobserved(asset),
+            self.whole_key(asset),
+            self.witnessing(asset),
+            self.own_node(asset),
+            self.token_calls(asset),
+            self.withdrawals(asset),
+            self.book_transfers(asset),
+            self.withdrawal_fees(asset),
+            self.refill_fees(asset),
+            self.gas_station(asset),
+            self.open_transfers(asset),
+        ];
+        let parts: Vec<_> =
+            parts.into_iter().flatten().filter(|part| part.loss != Loss::default()).collect();
+        // The terms that draw only on some set of wallets can't together exceed that set's reach.
+        let with_cap = |wallets: &BTreeSet<WalletId>| {
+            let (mut inside, mut outside) = (Loss::default(), Loss::default());
+            for part in &parts {
+                let is_inside = part.wallets.as_ref().is_some_and(|own| own.is_subset(wallets));
+                let sum = if is_inside { &mut inside } else { &mut outside };
+                *sum = sum.plus(part.loss);
+            }
+            inside.capped(self.reach(asset, wallets)).plus(outside)
+        };
+        let sets = || parts.iter().filter_map(|part| part.wallets.as_ref());
+        let union: BTreeSet<_> = sets().flatten().copied().collect();
+        let total = Loss::flat(self.custody.total(asset));
+        let loss = sets().chain([&union]).map(with_cap).fold(total, Loss::capped);
+        (loss, parts)
+    }
+
+    const fn policy(&self) -> &'a Policy {
+        &self.custody.governance.policy
+    }
+
+    fn reach(&self, asset: Asset, wallets: &BTreeSet<WalletId>) -> Loss {
+        self.custody.reach(asset, wallets, self.skew_s)
+    }
+
+    /// Returns the wallets that can hold `asset` and satisfy `selects`.
+    fn wallets(&self, asset: Asset, selects: impl Fn(&ActiveWallet) -> bool) -> BTreeSet<WalletId> {
+        let wallets = self.custody.wallets.iter();
+        let selected = wallets.filter(|(_, wallet)| wallet.network.holds(asset) && selects(wallet));
+        selected.map(|(id, _)| *id).collect()
+    }
+
+    /// Returns a loss of at most `limit` from `wallets`, or `None` if there are none.
+    fn part(
+        &self,
+        cause: LossCause,
+        asset: Asset,
+        wallets: BTreeSet<WalletId>,
+        limit: Option<Loss>,
+    ) -> Option<LossPart> {
+        if wallets.is_empty() {
+            return None;
+        }
+        let reach = self.reach(asset, &wallets);
+        Some(LossPart {
+            cause,
+            loss: limit.map_or(reach, |limit| limit.capped(reach)),
+            rules: BTreeSet::new(),
+            is_limited: limit.is_some(),
+            wallets: Some(wallets),
+        })
+    }
+
+    /// The veto period doesn't help, because the server can drop a veto.
+    fn passkeys(&self, asset: Asset) -> Option<LossPart> {
+        let governs = self.custody.governance.is_controlled_by(&self.powers.votes);
+        self.part(LossCause::Passkeys, asset, self.wallets(asset, |_| governs), None)
+    }
+
+    /// No limit counts a payment that is repeated because it supposedly expired.
+    fn unobserved(&self, asset: Asset) -> Option<LossPart> {
+        let wallets = self.wallets(asset, |wallet| self.unobserved.contains(&wallet.network));
+        self.part(LossCause::Unobserved, asset, wallets, None)
+    }
+
+    fn whole_key(&self, asset: Asset) -> Option<LossPart> {
+        let wallets = self.wallets(asset, |wallet| {
+            let key = self.custody.state.key(wallet.key).existing();
+            key.is_ok_and(|key| self.powers.can_sign_with(key))
+        });
+        let balance = self.custody.balance(asset, &wallets);
+        let mut part = self.part(LossCause::WholeKey, asset, wallets, None)?;
+        // Only the server can make funds arrive from other wallets on demand.
+        if !self.powers.has_server {
+            part.loss.at_once = balance;
+        }
+        Some(part)
+    }
+
+    /// One witness is enough to fork the log for a key with a threshold of 1, and each of its signers
+    /// then has limits of its own. The only witness can also vouch for backdated requests.
+    fn witnessing(&self, asset: Asset) -> Option<LossPart> {
+        let governance = self.custody.governance;
+        if !self.powers.has_server || !self.powers.is_witness(governance) {
+            return None;
+        }
+        let wallets = self.wallets(asset, |wallet| {
+            let key = self.custody.state.key(wallet.key).existing();
+            governance.witnesses() == 1
+                || key.is_ok_and(|key| key.plan.threshold == 1 && key.participants.len() > 1)
+        });
+        self.part(LossCause::Witnessing, asset, wallets, None)
+    }
+
+    /// The node's host can steal or fabricate up to the max balance, and every genuine withdrawal
+    /// makes room for more. Other wallets pay for fabricated deposits.
+    fn own_node(&self, asset: Asset) -> Option<LossPart> {
+        let hosted = self.wallets(asset, |wallet| self.powers.hosts_node(wallet.network));
+        if hosted.is_empty() {
+            return None;
+        }
+        let max_balance = |id: &WalletId| {
+            let wallet = self.custody.wallets.get(id)?;
+            Some(self.policy().max_balance(*id, (wallet.network, wallet.tier), asset)?.max)
+        };
+        let held = self.custody.balance(asset, &hosted);
+        let capacity = hosted.iter().filter_map(max_balance).fold(held, Ord::max);
+        let routes =
+            self.routes_open_to(asset, &self.everyone).filter(|(id, _)| hosted.contains(id));
+        let external = routes.filter(|(_, route)| !route.is_internal);
+        let limits: Vec<_> = external.map(|(_, route)| route.amount_limits()).collect();
+        let bound = |span_s| OutflowBound::new(&limits, span_s);
+        let mut part = self.ledger_part(LossCause::OwnNode, asset, self.skew_s, bound);
+        part.loss = part.loss.plus(Loss::flat(capacity));
+        Some(part)
+    }
+
+    /// Returns a loss that no particular wallet caps.
+    fn ledger_part<'b>(
+        &self,
+        cause: LossCause,
+        asset: Asset,
+        extra_s: u64,
+        bound: impl Fn(u64) -> OutflowBound<'b>,
+    ) -> LossPart {
+        let mut rules = BTreeSet::new();
+        let limit = per_period(extra_s, |span_s| {
+            let bound = bound(span_s);
+            rules.extend(bound.rules.into_iter().cloned());
+            bound.amount
+        });
+        let loss = limit.capped(Loss::flat(self.custody.total(asset)));
+        LossPart { cause, loss, rules, is_limited: limit.per_day < Amount::MAX, wallets: None }
+    }
+
+    /// Returns each route of `asset` that `voters` can approve, with its wallet.
+    fn routes_open_to<'b>(
+        &'b self,
+        asset: Asset,
+        voters: &'b BTreeSet<UserId>,
+    ) -> impl Iterator<Item = (WalletId, &'b Route<'a>)> {
+        let wallets = self.routes.get(&asset).into_iter().flatten();
+        let routes = wallets.flat_map(|(id, routes)| routes.iter().map(move |route| (*id, route)));
+        routes.filter(move |(_, route)| route.is_open_to(voters, &self.custody.groups))
+    }
+
+    /// A call to a token's contract can state any asset and amount, whatever it moves.
+    fn token_calls(&self, asset: Asset) -> Option<LossPart> {
+        let (policy, network) = (self.policy(), asset.network());
+        let contract = policy.tokens.0.get(&asset)?.id.contract().as_str();
+        let mut callable = policy.contracts().filter(|listed| listed.network == network);
+        callable.find(|listed| listed.address.as_str().eq_ignore_ascii_case(contract))?;
+        let routes =
+            policy.assets_on(network).flat_map(|stated| self.routes_open_to(stated, &self.voters));
+        let wallets = routes.filter(|(_, route)| !route.is_internal).map(|(id, _)| id);
+        self.part(LossCause::TokenCalls, asset, wallets.collect(), None)
+    }
+
+    fn withdrawals(&self, asset: Asset) -> Option<LossPart> {
+        // A compliance server can choose the address to which others return a held deposit.
+        let redirects = self.powers.is_compliance_server()
+            && self.approvers == Approvers::RubberStamp
+            && !self.custody.governance.quorums.compliance.is_empty();
+        let voters = if redirects { &self.everyone } else { &self.voters };
+        let mut limits = WalletLimits::new();
+        for (id, route) in self.routes_open_to(asset, voters) {
+            if !route.is_internal {
+                limits.entry(id).or_default().push(route.amount_limits());
+            }
+        }
+        self.limited_part(LossCause::Withdrawals, asset, &[limits])
+    }
+
+    /// Returns the loss from transfers under these limits. The sets of limits have separate sums.
+    fn limited_part(
+        &self,
+        cause: LossCause,
+        asset: Asset,
+        limits: &[WalletLimits<'_>],
+    ) -> Option<LossPart> {
+        let mut rules = BTreeSet::new();
+        let each = limits.iter().map(|limits| self.outflow(asset, limits, &mut rules));
+        let limit = each.fold(Loss::default(), Loss::plus);
+        let wallets = limits.iter().flat_map(BTreeMap::keys).copied().collect();
+        let is_limited =
+            limits.iter().flat_map(BTreeMap::values).flatten().all(|route| !route.is_empty());
+        Some(LossPart { rules, is_limited, ..self.part(cause, asset, wallets, Some(limit))? })
+    }
+
+    /// Sums what each wallet's limits let through, up to what it can reach. Wallets whose every route
+    /// has a limit on the total also share that limit. Adds the rules that it uses to `rules`.
+    fn outflow(
+        &self,
+        asset: Asset,
+        limits: &WalletLimits<'_>,
+        rules: &mut BTreeSet<Label>,
+    ) -> Loss {
+        let mut bound = |routes: &[Vec<WindowLimit<'_>>]| {
+            per_period(self.skew_s, |span_s| {
+                let bound = OutflowBound::new(routes, span_s);
+                rules.extend(bound.rules.into_iter().cloned());
+                bound.amount
+            })
+        };
+        let (mut separate, mut sharing) = (Loss::default(), Loss::default());
+        let mut shared_limits = Vec::new();
+        for (id, routes) in limits {
+            let own = bound(routes).capped(self.reach(asset, &[*id].into()));
+            let totals: Vec<Vec<_>> = routes
+                .iter()
+                .map(|route| route.iter().copied().filter(|limit| limit.is_total).collect())
+                .collect();
+            if totals.iter().any(Vec::is_empty) {
+                separate = separate.plus(own);
+            } else {
+                sharing = sharing.plus(own);
+                shared_limits.extend(totals);
+            }
+        }
+        separate.plus(sharing.capped(bound(&shared_limits)))
+    }
+
+    fn book_transfers(&self, asset: Asset) -> Option<LossPart> {
+        let policy = self.policy();
+        let quorums = Quorums::resolve(&policy.book_transfers, &self.custody.groups);
+        let bound = |span_s| policy.book_transfer_bound(asset, span_s);
+        quorums
+            .satisfied_by(&self.voters)
+            .then(|| self.ledger_part(LossCause::BookTransfers, asset, self.saved_s, bound))
+    }
+
+    /// Returns the fees in `native` of the routes that `selects` and `voters` can approve.
+    fn fees(
+        &self,
+        cause: LossCause,
+        native: Asset,
+        voters: &BTreeSet<UserId>,
+        selects: impl Fn(Asset, WalletId, &ActiveWallet, &Route<'_>) -> bool,
+    ) -> Option<LossPart> {
+        if !native.is_native() {
+            return None;
+        }
+        let (mut limits, mut fee_rules) = (Vec::new(), BTreeSet::new());
+        for asset in self.policy().assets_on(native.network()) {
+            let mut routes: Vec<_> = self.routes_open_to(asset, voters).collect();
+            routes.retain(|&(id, route)| {
+                let wallet = self.custody.wallets.get(&id);
+                wallet.is_some_and(|wallet| selects(asset, id, wallet, route))
+            });
+            let highest = routes.iter().map(|(_, route)| route.max_fee).max();
+            let Some((max_fee, rule)) = highest else { continue };
+            let fee = worst_fee(native.network(), max_fee);
+            let mut of_asset = WalletLimits::new();
+            for (id, route) in routes {
+                of_asset.entry(id).or_default().push(route.fee_limits(fee));
+            }
+            limits.push(of_asset);
+            fee_rules.insert(rule.clone());
+        }
+        let mut part = self.limited_part(cause, native, &limits)?;
+        part.rules.append(&mut fee_rules);
+        Some(part)
+    }
+
+    /// The server and a node's host can also charge genuine withdrawals their whole max fee. Only
+    /// the number of withdrawals bounds this, because they have no fee budget.
+    fn withdrawal_fees(&self, asset: Asset) -> Option<LossPart> {
+        let powers = self.powers;
+        let is_host = self.custody.wallets.values().any(|wallet| powers.hosts_node(wallet.network));
+        let voters = if powers.has_server || is_host { &self.everyone } else { &self.voters };
+        self.fees(LossCause::WithdrawalFees, asset, voters, |_, _, wallet, route| {
+            // A rotated wallet can pay an account's own address in its successor.
+            (!route.is_internal || wallet.rotation.is_some())
+                && (powers.has_server || !is_host || powers.hosts_node(wallet.network))
+        })
+    }
+
+    /// The server can split a refill into any number of transfers. The gas station pays for them.
+    fn refill_fees(&self, asset: Asset) -> Option<LossPart> {
+        if !self.powers.has_server {
+            return None;
+        }
+        let custody = self.custody;
+        let mut part =
+            self.fees(LossCause::RefillFees, asset, &self.everyone, |paid, id, _, route| {
+                route.is_internal && custody.is_refill_source(paid, id)
+            })?;
+        let stations = self.policy().gas_station.values();
+        let accounts =
+            stations.filter_map(|station| custody.state.active_account(station.account).ok());
+        let funds = accounts.filter(|account| account.asset == asset).map(|account| account.total);
+        part.loss = part.loss.capped(Loss::flat(worst_fee(asset.network(), sum(funds))));
+        Some(part)
+    }
+
+    /// Any party that can delay a transfer or cause a sweep can use up the budget. It renews at
+    /// midnight, so every period can include one more day than its length.
+    fn gas_station(&self, asset: Asset) -> Option<LossPart> {
+        let stations = &self.policy().gas_station;
+        let budgets = stations.iter().filter(|(network, _)| network.native_asset() == asset);
+        let daily = sum(budgets.map(|(network, station)| worst_fee(*network, station.per_day)));
+        let limit = per_period(self.saved_s, |span_s| {
+            daily.saturating_mul(span_s.div_ceil(DAY_S).saturating_add(1))
+        });
+        let wallets = self.wallets(asset, |wallet| stations.contains_key(&wallet.network));
+        self.part(LossCause::GasStation, asset, wallets, Some(limit))
+    }
+
+    /// Open transfers may have been requested under earlier limits, or in earlier windows.
+    fn open_transfers(&self, asset: Asset) -> Option<LossPart> {
+        let costs = self.custody.open_costs.get(&asset).filter(|_| self.powers.has_server)?;
+        let limit = Loss::flat(worst_fee(asset.network(), sum(costs.values().copied())));
+        self.part(LossCause::OpenTransfers, asset, costs.keys().copied().collect(), Some(limit))
+    }
+}

@@ -98,7 +98,7 @@ fn ledger_without_node_policy() -> TestLedger {
 
 /// Builds a ledger with an empty node, and a vault that holds 1 000 000 for the house and 300 000
 /// for the client.
-fn ledger_with_empty_node() -> TestLedger {
+pub(crate) fn ledger_with_empty_node() -> TestLedger {
     let mut ledger = ledger_without_node_policy();
     enact_node_policy(&mut ledger);
     for (index, receiver) in

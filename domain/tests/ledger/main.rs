@@ -37,6 +37,7 @@ mod cosigners;
 mod custody;
 mod data_subjects;
 mod evidence;
+mod exposure;
 mod fan_out;
 mod forgery;
 mod gas_station;

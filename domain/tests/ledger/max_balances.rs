@@ -37,7 +37,7 @@ const COLD_KEY: KeyId = KeyId(Uuid::from_u128(0xd0));
 
 /// Builds a ledger with a hot wallet (three UTXOs of 600 000) under this `max_balance` rule, and a
 /// cold wallet (one UTXO of 2 000 000) that may only pay the institution's own wallets.
-fn ledger_with_max_balance([max, keep, low]: [u128; 3]) -> TestLedger {
+pub(crate) fn ledger_with_max_balance([max, keep, low]: [u128; 3]) -> TestLedger {
     let ledger = ledger_with_offline_signers(&[], |governance| {
         let first_signer = governance.signers[0].clone();
         let offline = |n| Enrollment {

@@ -1,0 +1,399 @@
+//! Tests of the exposure report. The property tests let a greedy initiator attack random policies
+//! through `decide`, and compare its takings with the figure.
+
+use crate::{
+    book_transfers, fixed,
+    genesis::*,
+    governance,
+    ledger::*,
+    lightning::{self, LIGHTNING},
+    max_balances,
+    names::*,
+    policy,
+};
+use proptest::{prelude::*, sample::select};
+use std::sync::LazyLock;
+use strongroom_domain::{
+    Address, Amount, Asset, Command, Event, ProposalId, State, Stream, Timestamp, TransferId,
+    UserId,
+    approval_message::Vote,
+    decide,
+    exposure::{Approvers, Exposure, Loss, LossCause, LossPart, Party},
+    governance::{GovernanceConfig, PolicyChanged, Role, User, UserChange},
+    policy::{
+        ApprovalTier, Approvals, BookVelocity, GasStation, LimitPer, MaxFee, Measure, Policy,
+        PolicyRule, RuleEffect, Scope, Threshold, Tiers, Velocity, VelocityLimit,
+    },
+    transfer::Transfer,
+    wallet::Tier,
+};
+use strongroom_domain_testkit::{
+    builders::{self, withdrawal_intent},
+    observers::FIRST,
+    passkeys::{MIRROR_ORIGIN, list_origins, passkey_for},
+};
+use uuid::Uuid;
+
+const BOTS: [UserId; 2] = [UserId(Uuid::from_u128(0xf1)), UserId(Uuid::from_u128(0xf2))];
+const PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(0x9b));
+const HOUR_S: u64 = 3_600;
+const DAY_S: u64 = 86_400;
+/// The balance of each wallet of a funded ledger.
+const BALANCE: u128 = 1_800_000;
+const MAX_FEE: u128 = 1_000;
+
+fn velocity(window_s: u64, per: LimitPer, units: u128) -> Velocity {
+    Velocity { window_s, per, max: VelocityLimit::Amount { asset: LTC, units: Amount::new(units) } }
+}
+
+const fn count(window_s: u64, per: LimitPer, transfers: u32) -> Velocity {
+    Velocity { window_s, per, max: VelocityLimit::Count { transfers } }
+}
+
+fn approvals(group: &str) -> Approvals {
+    Approvals { require: quorum(2, group) }
+}
+
+/// A configuration with the auto-approvers [`BOTS`], whose policy permits LTC withdrawals to an
+/// exchange. It has no approval rule besides those in `rules`.
+fn configuration(rules: Vec<PolicyRule>) -> GovernanceConfig {
+    let mut config = crate::genesis::governance();
+    let bot = |id| User { auto_approver: true, ..user(id, &[Role::Approver], &["bots"]) };
+    config.users.extend(BOTS.map(bot));
+    config.policy.rules = vec![
+        rule("permitted", RuleEffect::Permit),
+        rule("fee", MaxFee { asset: LTC, max: Amount::new(MAX_FEE) }),
+    ];
+    config.policy.rules.extend(rules);
+    for rule in &mut config.policy.rules {
+        rule.scope.assets = [LTC].into();
+    }
+    config
+}
+
+fn funded(rules: Vec<PolicyRule>) -> TestLedger {
+    TestLedger::new(configuration(rules)).create_wallets().fund()
+}
+
+/// Auto-approved withdrawals of 50 000 a day, in at most 10 transfers.
+fn limited() -> TestLedger {
+    funded(vec![
+        rule("bots", approvals("bots")),
+        rule("daily", velocity(DAY_S, LimitPer::Wallet, 50_000)),
+        rule("few", count(DAY_S, LimitPer::All, 10)),
+    ])
+}
+
+fn exposure(ledger: &TestLedger) -> Exposure {
+    Exposure::new(&ledger.state, ledger.now).unwrap()
+}
+
+const fn loss(at_once: u128, per_day: u128) -> Loss {
+    Loss { at_once: Amount::new(at_once), per_day: Amount::new(per_day) }
+}
+
+/// Returns one term of the largest figure that `party` has alone.
+fn part(ledger: &TestLedger, party: &Party, asset: Asset, cause: LossCause) -> Option<LossPart> {
+    let rows = exposure(ledger).alone;
+    let row = rows.into_iter().find(|row| row.asset == asset && row.parties.contains(party))?;
+    row.parts.into_iter().find(|part| part.cause == cause)
+}
+
+#[test]
+fn an_initiator_can_take_the_limit_and_the_fees_of_its_transfers() {
+    let ledger = limited();
+    let initiator = Party::User(INITIATOR);
+    assert_eq!(exposure(&ledger).loss(&initiator, Approvers::Check, LTC), loss(60_000, 60_000));
+    let rules = |cause| part(&ledger, &initiator, LTC, cause).unwrap().rules;
+    assert_eq!(rules(LossCause::Withdrawals), [label("daily")].into());
+    assert_eq!(rules(LossCause::WithdrawalFees), [label("fee"), label("few")].into());
+    for party in [Party::User(BEN), Party::User(BOTS[0]), Party::Signer(signer(1))] {
+        assert_eq!(exposure(&ledger).loss(&party, Approvers::RubberStamp, LTC), loss(0, 0));
+    }
+}
+
+#[test]
+fn without_a_limit_on_their_number_fees_can_burn_the_balance() {
+    let ledger = funded(vec![
+        rule("bots", approvals("bots")),
+        rule("daily", velocity(DAY_S, LimitPer::Wallet, 1_000)),
+    ]);
+    let fees = part(&ledger, &Party::User(INITIATOR), LTC, LossCause::WithdrawalFees).unwrap();
+    assert_eq!((fees.loss, fees.is_limited), (loss(BALANCE, BALANCE), false));
+}
+
+#[test]
+fn a_signer_with_a_whole_key_can_take_its_wallets() {
+    let exposure = exposure(&TestLedger::funded());
+    let of = |n, asset| exposure.loss(&Party::Signer(signer(n)), Approvers::Check, asset);
+    assert_eq!([of(4, ETH), of(4, LTC)], [loss(BALANCE, BALANCE), loss(0, 0)]);
+}
+
+/// It can't get auto-approvals, but can waste the fees of two windows' genuine withdrawals.
+#[test]
+fn only_observers_bound_the_server() {
+    let server = |ledger: &TestLedger| exposure(ledger).loss(&Party::Server, Approvers::Check, LTC);
+    assert_eq!(server(&limited()), loss(BALANCE, BALANCE));
+    let observed = limited().with_observers();
+    assert_eq!(server(&observed), loss(10_000, 20_000));
+    let together = |party| exposure(&observed).loss_with_server(&party, Approvers::Check, LTC);
+    assert_eq!(together(Party::User(INITIATOR)), loss(60_000, 120_000));
+    assert_eq!(together(Party::ServiceAccount(FIRST)), loss(10_000, 20_000), "two must attest");
+}
+
+#[test]
+fn the_server_can_save_up_the_budgets_that_follow_log_time() {
+    let mut ledger = limited().with_observers();
+    book_transfers::allow(&mut ledger, "board");
+    policy::enact(&mut ledger, PROPOSAL, |policy| {
+        policy.rules.push(rule("books", BookVelocity(velocity(DAY_S, LimitPer::All, 20_000))));
+        let (max_fee, per_day) = (Amount::new(100), Amount::new(500));
+        let station = GasStation { account: ETH_ACCOUNT, max_fee, per_day, node: None };
+        policy.gas_station.insert(ETH.network(), station);
+    });
+    let budgets = |ledger: &TestLedger| {
+        [(LTC, LossCause::BookTransfers), (ETH, LossCause::GasStation)]
+            .map(|(asset, cause)| part(ledger, &Party::Server, asset, cause).unwrap().loss)
+    };
+    assert_eq!(budgets(&ledger), [loss(20_000, 40_000), loss(1_000, 1_500)]);
+    ledger.wait(10 * DAY_S);
+    assert_eq!(budgets(&ledger), [loss(220_000, 240_000), loss(6_000, 6_500)]);
+}
+
+#[test]
+fn the_host_of_a_quorums_passkeys_can_take_everything() {
+    let mut ledger = limited().with_observers();
+    for (n, user) in [(1, BEN), (2, CAT)] {
+        assert!(part(&ledger, &Party::Server, LTC, LossCause::Passkeys).is_none());
+        let key = passkey_for(n, MIRROR_ORIGIN);
+        governance::apply_user_change(&mut ledger, n.into(), UserChange::AddKey { user, key });
+    }
+    assert!(part(&ledger, &Party::Server, LTC, LossCause::Passkeys).is_some());
+    governance::apply_user_change(&mut ledger, 3, list_origins(&[MIRROR_ORIGIN], &[]));
+    assert!(part(&ledger, &Party::Server, LTC, LossCause::Passkeys).is_none());
+    let mirror = Party::ApprovalOrigin(MIRROR_ORIGIN.to_owned());
+    assert_eq!(exposure(&ledger).loss(&mirror, Approvers::Check, LTC), loss(BALANCE, BALANCE));
+}
+
+/// One approver can't approve their own request, unless the server makes it in another name.
+#[test]
+fn a_person_has_all_of_their_roles() {
+    let mut require = quorum(1, "bots");
+    require.extend(quorum(1, "board"));
+    let ledger = funded(vec![
+        rule("mixed", Approvals { require }),
+        rule("daily", velocity(DAY_S, LimitPer::Wallet, 50_000)),
+        rule("few", count(DAY_S, LimitPer::All, 10)),
+    ]);
+    let exposure = exposure(&ledger.with_observers());
+    let ann = Party::User(ANN);
+    assert_eq!(exposure.loss(&ann, Approvers::Check, LTC), loss(0, 0));
+    assert_eq!(exposure.loss(&ann, Approvers::RubberStamp, LTC), loss(60_000, 60_000));
+    assert_eq!(exposure.loss_with_server(&ann, Approvers::Check, LTC), loss(60_000, 120_000));
+}
+
+/// The cold wallet holds 2 000 000, and can pay only refills. The gas station has 5 000 a day.
+#[test]
+fn refills_bring_a_cold_wallet_within_reach() {
+    for (low, expected) in [(0, BALANCE + 10_000), (100_000, BALANCE + 2_000_000)] {
+        let ledger = max_balances::ledger_with_max_balance([1_000_000, 600_000, low]);
+        let figure = exposure(&ledger).loss(&Party::User(INITIATOR), Approvers::RubberStamp, LTC);
+        assert_eq!(figure, loss(expected, expected));
+    }
+}
+
+#[test]
+fn the_host_of_an_empty_lightning_node_can_fabricate_its_max_balance() {
+    let ledger = lightning::ledger_with_empty_node();
+    let (host, asset) = (Party::NodeHost(LIGHTNING), LIGHTNING.native_asset());
+    let term = part(&ledger, &host, asset, LossCause::OwnNode).unwrap();
+    assert!(term.loss.at_once >= Amount::new(lightning::MAX_BALANCE), "{term:?}");
+}
+
+/// The amounts that the attacker tries, largest first. Random rules use the same ones.
+const AMOUNTS: [u128; 5] = [200_000, 50_000, 20_000, 5_000, 1];
+/// Bounds the test's time where nothing bounds the attacker.
+const MAX_TRANSFERS_PER_ROUND: u128 = 12;
+
+/// An initiator that requests all that it can, and has `voters` approve it.
+struct Thief {
+    state: State,
+    now: Timestamp,
+    voters: Vec<UserId>,
+    requests: u128,
+    /// The amounts and max fees of the approved withdrawals.
+    taken: u128,
+}
+
+impl Thief {
+    fn new(ledger: &TestLedger, approvers: Approvers) -> Self {
+        let mut voters = BOTS.to_vec();
+        if approvers == Approvers::RubberStamp {
+            voters.extend([ANN, BEN, CAT]);
+        }
+        Self { state: ledger.state.clone(), now: ledger.now, voters, requests: 0, taken: 0 }
+    }
+
+    fn execute(state: &mut State, command: Command, now: Timestamp) {
+        if let Ok(events) = decide(state, command.clone(), now) {
+            state.evolve(&entry(state.head, now, &command, &events)).unwrap();
+        }
+    }
+
+    /// Requests a withdrawal if the policy allows it and the voters are enough to approve it.
+    fn withdraw(&mut self, destination: &str, amount: u128) -> bool {
+        self.requests += 1;
+        let id = Uuid::from_u128(0x1000 + self.requests);
+        let (transfer, proposal) = (TransferId(id), ProposalId(id));
+        let to = address(destination);
+        let intent = withdrawal_intent(transfer, LTC_ACCOUNT, LTC_WALLET, LTC, to, amount, MAX_FEE);
+        let expires_at = self.now.plus_seconds(HOUR_S);
+        let request =
+            Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at };
+        let mut next = self.state.clone();
+        Self::execute(&mut next, request, self.now);
+        let voters = self.voters.iter().copied().collect();
+        let opened =
+            next.proposals.get(&proposal).and_then(|proposal| Some(&proposal.votes()?.opened));
+        if !opened.is_some_and(|opened| opened.quorums.satisfied_by(&voters)) {
+            return false;
+        }
+        for voter in opened.unwrap().quorums.users().intersection(&voters) {
+            let approval = builders::vote(&next, proposal, *voter, Vote::Approve);
+            Self::execute(&mut next, approval, self.now);
+        }
+        assert!(matches!(next.transfers[&transfer], Transfer::Approved(_)));
+        self.state = next;
+        self.taken += amount + MAX_FEE;
+        true
+    }
+
+    /// Takes all that it can without waiting.
+    fn round(&mut self) {
+        let mut left = MAX_TRANSFERS_PER_ROUND;
+        for amount in AMOUNTS {
+            for destination in ["rltc1qexchange", "rltc1qthief"] {
+                while left > 0 && self.withdraw(destination, amount) {
+                    left -= 1;
+                }
+            }
+        }
+    }
+
+    /// Returns what it takes at once, and within 24 hours.
+    fn attack(mut self) -> Loss {
+        let start = self.now;
+        self.round();
+        let at_once = self.taken;
+        for seconds in [2 * HOUR_S, 7 * HOUR_S, 14 * HOUR_S, DAY_S - 1] {
+            self.now = start.plus_seconds(seconds);
+            self.round();
+        }
+        loss(at_once, self.taken)
+    }
+}
+
+fn any_scope() -> impl Strategy<Value = Scope> {
+    let all = Scope::default;
+    let over = |units| Some(Threshold::Amount { asset: LTC, units: Amount::new(units) });
+    let narrow = vec![
+        Scope { over: over(5_000), ..all() },
+        Scope { over: over(20_000), ..all() },
+        Scope { destinations: [label("allowlisted")].into(), ..all() },
+        Scope { destinations: [label("anyone")].into(), ..all() },
+        Scope { initiators: [INITIATOR].into(), ..all() },
+        Scope { initiators: [ANN].into(), ..all() },
+        Scope { clients: [CLIENT].into(), ..all() },
+        Scope { clients: [HOUSE_CLIENT].into(), ..all() },
+        Scope { wallets: [LTC_WALLET].into(), ..all() },
+        Scope { wallet_tiers: [Tier::Warm].into(), ..all() },
+    ];
+    prop_oneof![Just(all()), select(narrow)]
+}
+
+fn any_effect() -> impl Strategy<Value = RuleEffect> {
+    use LimitPer::{All, Client, Destination, Initiator, Wallet};
+    let window = || select(vec![HOUR_S, 6 * HOUR_S, DAY_S, 7 * DAY_S]);
+    let per = || select(vec![All, All, Wallet, Wallet, Client, Destination, Initiator]);
+    let group = || select(vec!["bots", "board"]);
+    let tier = |up_to, group: &str| ApprovalTier {
+        up_to: Amount::new(up_to),
+        require: quorum(2, group),
+        delay_s: 0,
+    };
+    let tiers = move |(low, high): (&str, &str)| {
+        let tiers = vec![tier(5_000, low), tier(50_000, high)];
+        RuleEffect::from(Tiers { measure: Measure::AssetAmount(LTC), tiers })
+    };
+    prop_oneof![
+        4 => (window(), per(), select(AMOUNTS.to_vec()))
+            .prop_map(|(window_s, per, units)| RuleEffect::from(velocity(window_s, per, units))),
+        2 => (window(), per(), 1..6_u32)
+            .prop_map(|(window_s, per, transfers)| RuleEffect::from(count(window_s, per, transfers))),
+        3 => group().prop_map(|group| RuleEffect::from(approvals(group))),
+        2 => (group(), group()).prop_map(tiers),
+        1 => Just(RuleEffect::Forbid),
+    ]
+}
+
+/// Returns a funded ledger under these rules, which also admits any address. It skips
+/// the policy's validation, because the bound must hold for every policy that `decide` can evaluate.
+fn ledger_under(rules: Vec<PolicyRule>) -> TestLedger {
+    static FUNDED: LazyLock<TestLedger> = LazyLock::new(limited);
+    let mut ledger = FUNDED.clone();
+    let mut policy = Policy { version: 2, ..configuration(rules).policy };
+    policy.destinations.push(allowlisted(LTC.network(), address(Address::ANY), "anyone"));
+    let changed = PolicyChanged { proposal: PROPOSAL, policy };
+    let event = Event::Governance(changed.into());
+    ledger.state.apply(Stream::Governance, &event, ledger.now).unwrap();
+    ledger
+}
+
+proptest! {
+    #![proptest_config(fixed(48))]
+
+    #[test]
+    fn a_greedy_initiator_never_takes_more_than_its_figure(
+        random in prop::collection::vec((any_scope(), any_effect()), 1..7),
+        base in select(vec![None, Some("bots"), Some("board")]),
+        most in 1..8_u32,
+    ) {
+        let named = |(number, (scope, effect)): (usize, (Scope, RuleEffect))| {
+            PolicyRule { id: label(&format!("rule-{number}")), scope, effect }
+        };
+        let mut rules: Vec<_> = random.into_iter().enumerate().map(named).collect();
+        rules.extend(base.map(|group| rule("base", approvals(group))));
+        // Otherwise most figures would be the balance, because of the fees.
+        rules.push(rule("few", count(6 * HOUR_S, LimitPer::Wallet, most)));
+        let ledger = ledger_under(rules);
+        for approvers in [Approvers::Check, Approvers::RubberStamp] {
+            let figure = exposure(&ledger).loss(&Party::User(INITIATOR), approvers, LTC);
+            let taken = Thief::new(&ledger, approvers).attack();
+            prop_assert!(taken.at_once <= figure.at_once, "{taken:?} exceeds {figure:?}");
+            prop_assert!(taken.per_day <= figure.per_day, "{taken:?} exceeds {figure:?}");
+        }
+    }
+}
+
+proptest! {
+    #![proptest_config(fixed(12))]
+
+    #[test]
+    fn under_a_simple_policy_it_takes_at_least_half(
+        units in select(vec![20_000_u128, 50_000, 200_000]),
+        window_s in select(vec![12 * HOUR_S, DAY_S, 7 * DAY_S]),
+        per in select(vec![LimitPer::Wallet, LimitPer::All]),
+        transfers in 1..10_u32,
+    ) {
+        let ledger = ledger_under(vec![
+            rule("bots", approvals("bots")),
+            rule("amount", velocity(window_s, per, units)),
+            rule("few", count(window_s, per, transfers)),
+        ]);
+        let figure = exposure(&ledger).loss(&Party::User(INITIATOR), Approvers::Check, LTC);
+        let taken = Thief::new(&ledger, Approvers::Check).attack();
+        for (taken, figure) in [(taken.at_once, figure.at_once), (taken.per_day, figure.per_day)] {
+            prop_assert!(taken <= figure && figure <= taken.saturating_mul(2), "{taken} of {figure}");
+        }
+    }
+}

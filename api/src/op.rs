@@ -121,6 +121,7 @@ ops! {
     ReadEntryBundle = "read_entry_bundle",
     ReadEvent = "read_event",
     ReadEvents = "read_events",
+    ReadExposure = "read_exposure",
     ReadFailures = "read_failures",
     ReadFreezes = "read_freezes",
     ReadGovernance = "read_governance",

@@ -13,7 +13,7 @@ use crate::{
     UserConfigFile,
     approvals::{approval::ApprovalCommand, approval_key::ApprovalKeyCommand},
     assurance::{
-        discrepancy::DiscrepancyCommand, report::ReportCommand, reserves::ReservesCommand,
+        discrepancy::DiscrepancyCommand, exposure, report::ReportCommand, reserves::ReservesCommand,
     },
     compliance::ComplianceCommand,
     governance::{
@@ -148,6 +148,12 @@ enum Command {
     /// List and resolve reconciliation discrepancies.
     #[command(subcommand)]
     Discrepancy(DiscrepancyCommand),
+    /// Show the most that one compromised party can take.
+    ///
+    /// For each host or person and each asset: at once, and in the next 24 hours. A compromised
+    /// server can report anything, so connect to a mirror, or use `strongroom-replay exposure`.
+    #[command(after_help = "Example:\n  strongroom exposure")]
+    Exposure,
     /// Evaluate the audit controls.
     #[command(subcommand)]
     Report(ReportCommand),
@@ -205,6 +211,7 @@ impl Command {
             Self::Log(LogCommand::Rollback(command)) => command.run(&session.config, stdout),
             Self::Reserves(command) => command.run(session, stdout),
             Self::Discrepancy(command) => command.run(session, stdout),
+            Self::Exposure => exposure::run(session, stdout),
             Self::Report(command) => command.run(session, stdout),
             Self::Compliance(command) => command.run(session, stdout),
             Self::PriceFeed(feed) => feed.run(&session.config),

@@ -90,6 +90,11 @@ enum Command {
     /// It shows balances, policy, users, wallets, keys and open proposals.
     #[command(after_help = "Example:\n  strongroom-replay as-of 412 log.jsonl")]
     AsOf(command::as_of::AsOf),
+    /// Show the most that one compromised party can take.
+    ///
+    /// It uses this host's clock, and counts the budgets since the log's last entry as saved up.
+    #[command(after_help = "Example:\n  strongroom-replay exposure log.jsonl --genesis SHA256")]
+    Exposure(command::exposure::Exposure),
     /// Find the first entry at which two logs differ.
     #[command(after_help = "Example:\n  strongroom-replay diff monday.jsonl friday.jsonl")]
     Diff(command::diff::DiffLogs),
@@ -117,6 +122,7 @@ fn main() -> ExitCode {
         Command::Witness(witness) => witness.run(&output),
         Command::Explain(explain) => explain.run(&output),
         Command::AsOf(as_of) => as_of.run(&output),
+        Command::Exposure(exposure) => exposure.run(&output),
         Command::Diff(diff) => diff.run(&output),
         Command::Export(export) => export.run(&output),
     };

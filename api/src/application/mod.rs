@@ -101,6 +101,7 @@ pub static OPERATIONS: LazyLock<Vec<Operation>> = LazyLock::new(|| {
         users::contacts::operations(),
         transfers::cosigners::operations(),
         events::operations(),
+        security::exposure::operations(),
         security::freezes::operations(),
         security::halts::operations(),
         security::interruptions::operations(),

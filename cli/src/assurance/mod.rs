@@ -1,5 +1,6 @@
-//! Proofs of reserves, reconciliation and audit controls.
+//! Proofs of reserves, reconciliation, exposure and audit controls.
 
 pub(crate) mod discrepancy;
+pub(crate) mod exposure;
 pub(crate) mod report;
 pub(crate) mod reserves;

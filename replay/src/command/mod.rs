@@ -8,6 +8,7 @@ pub(crate) mod diff;
 pub(crate) mod enclaves;
 pub(crate) mod explain;
 pub(crate) mod export;
+pub(crate) mod exposure;
 pub(crate) mod lists;
 pub(crate) mod rebuild;
 pub(crate) mod receipt;

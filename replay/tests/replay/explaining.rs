@@ -152,6 +152,20 @@ async fn explain_shows_the_whole_list_that_was_signed() {
 }
 
 #[tokio::test]
+async fn exposure_is_computed_from_the_verified_log() {
+    let dir = LogDir::sample().await;
+    let log = dir.log.to_str().unwrap();
+    let (code, output) = run(&["--json", "exposure", log]);
+    assert_eq!(code, 0, "{output}");
+    let report: strongroom_projections::responses::ExposureReport =
+        serde_json::from_str(&output).unwrap();
+    assert_eq!(report.position, u64::try_from(dir.pairs().len()).unwrap());
+    assert!(report.alone.iter().all(|figure| figure.per_day.amount <= figure.balance));
+    let (_, page) = run(&["exposure", log]);
+    assert!(page.contains("PER 24 HOURS") && page.contains("server"), "{page}");
+}
+
+#[tokio::test]
 async fn as_of_shows_the_state_at_that_time() {
     let dir = LogDir::sample().await;
     let log = dir.log.to_str().unwrap();

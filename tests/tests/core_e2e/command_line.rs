@@ -267,6 +267,7 @@ fn every_read_prints_text_and_json(operator: &Shell<'_>) {
         (&["report", "generate"], "transfers-are-approved"),
         (&["reserves", "status"], ""),
         (&["discrepancy", "list"], ""),
+        (&["exposure"], "PER 24 HOURS"),
         (&["api", "GET", "/api/v1/me"], "initiator"),
         (&["status"], "ready"),
     ] {

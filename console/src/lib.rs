@@ -138,6 +138,7 @@ pages! {
     page("Reports", "Exports", "/compliance/reports") => assurance::exports::page,
     page("Security", "Events", "/security").live() => security::page,
     page("Security", "", "/security/events.csv") => security::export,
+    page("Security", "Exposure", "/security/exposure") => security::exposure::page,
     page("Security", "Components", "/security/components").live() => security::components::page,
     page("Security", "Keys", "/security/keys").live() => keys::page,
     page("Security", "", "/security/keys/{id}") => keys::key::page,

@@ -6,6 +6,7 @@ pub(super) mod alerts;
 pub(super) mod components;
 mod describe;
 mod events;
+pub(super) mod exposure;
 mod figures;
 pub(super) mod freezes;
 

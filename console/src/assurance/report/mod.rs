@@ -21,6 +21,7 @@ use crate::{
     overview::figures::{
         Backing, Figure, NO_PRICE, OverallCoverage, exact_value, full_day, whole_value,
     },
+    security::exposure,
 };
 
 /// The longest period. It bounds the number of rows that a request reads.
@@ -108,6 +109,8 @@ struct CustodyReport<'a> {
     prices: String,
     /// The sections about screening, controls and governance.
     assurance: Markup,
+    /// The sections about the current exposure.
+    exposure: Markup,
 }
 
 pub(crate) async fn page(context: PageContext) -> Result<Response, Problem> {
@@ -131,6 +134,7 @@ pub(crate) async fn page(context: PageContext) -> Result<Response, Problem> {
         statements,
         prices: closing_prices(&context, &summary, range.last),
         assurance: assurance::render(&context, &summary, range).await?,
+        exposure: exposure::tables(&context)?,
     };
     Ok(context.page("Custody report", &report)?.into_response())
 }

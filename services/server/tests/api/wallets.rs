@@ -158,6 +158,13 @@ async fn balances_match_the_ledger_and_debits_equal_credits() {
     assert_eq!(unverified["required_confirmations"], 6);
     assert_eq!(unverified.get("confirmations"), Some(&json!(null)), "it's credited");
     assert_eq!(server.get(&eve, "/limits").await.body, json!([]), "the policy has none");
+    let largest = &server.get(&eve, "/exposure").await.body["alone"][0];
+    assert_eq!(largest["parties"][0]["kind"], "server", "the policy requires no observer");
+    assert_eq!(largest["per_day"]["amount_decimal"], "1");
+    for page in ["/security/exposure", "/reports"] {
+        let html = server.raw(page, Some(&eve)).await.text();
+        assert!(html.contains("Unobserved network: 1 (no limit)"), "{html}");
+    }
     let balances = server.get(&eve, "/balances").await;
     assert_eq!(balances.body[0]["asset"], "litecoin-regtest/ltc");
     assert_eq!(balances.body[0]["balanced"], true);

@@ -7,7 +7,8 @@ use askama::Template;
 use strongroom_api::op::Op;
 use strongroom_domain::{
     Amount, UserId,
-    approval_message::{PolicyDifference, policy_differences},
+    approval_message::{PolicyDifference, exposure_differences, policy_differences},
+    governance::ActiveGovernance,
     labels::LabelTarget,
     policy::{CENTS, Policy},
 };
@@ -69,7 +70,27 @@ impl ChangedFact {
 
 /// Renders the differences from `old` to `new`.
 pub(crate) fn differences(context: &PageContext, old: &Policy, new: &Policy) -> Markup {
-    let facts = policy_differences(old, new).into_iter().map(|difference| {
+    render(context, old, new, policy_differences(old, new))
+}
+
+/// Renders how replacing the policy with `new` moves the exposure, or returns `None` if it doesn't.
+pub(crate) fn exposure_changes(
+    context: &PageContext,
+    governance: &ActiveGovernance,
+    new: &Policy,
+) -> Option<Markup> {
+    let next = ActiveGovernance { policy: new.clone(), ..governance.clone() };
+    let changes = exposure_differences(governance, &next);
+    (!changes.is_empty()).then(|| render(context, &governance.policy, new, changes))
+}
+
+fn render(
+    context: &PageContext,
+    old: &Policy,
+    new: &Policy,
+    differences: Vec<PolicyDifference>,
+) -> Markup {
+    let facts = differences.into_iter().map(|difference| {
         let PolicyDifference { name, before, after } = difference;
         let sentence = |policy, fact: Option<String>| {
             fact.map(|fact| readable(context, policy, &fact)).unwrap_or_default()

@@ -210,6 +210,24 @@ fn the_host_of_an_empty_lightning_node_can_fabricate_its_max_balance() {
     assert!(term.loss.at_once >= Amount::new(lightning::MAX_BALANCE), "{term:?}");
 }
 
+#[test]
+fn an_approval_message_shows_the_limits_that_a_change_moves() {
+    let message = |change: fn(&mut Policy)| {
+        let mut ledger = limited();
+        ledger.run(policy::propose(&ledger, PROPOSAL, change));
+        ledger.approval_message(PROPOSAL, BEN, Vote::Approve)
+    };
+    let unlimited_fees = message(|policy| policy.rules.retain(|rule| rule.id != label("few")));
+    let limit = "0.00050000 LTC (50000 litoshi)";
+    let fees = "fees of 0.00010000 LTC (10000 litoshi)";
+    let expected = format!(
+        "  ! {LTC} from each wallet: {limit} and {fees}; {limit} without humans\n    \
+         becomes: {limit} and UNLIMITED fees; {limit} without humans\n"
+    );
+    assert!(unlimited_fees.contains(&expected), "{unlimited_fees}");
+    assert!(!message(|policy| policy.proposal_lifetime_s = 7_200).contains("Exposure:"));
+}
+
 /// The amounts that the attacker tries, largest first. Random rules use the same ones.
 const AMOUNTS: [u128; 5] = [200_000, 50_000, 20_000, 5_000, 1];
 /// Bounds the test's time where nothing bounds the attacker.

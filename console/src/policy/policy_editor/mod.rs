@@ -41,7 +41,9 @@ use crate::{
     format::{capitalized, joined},
     frame::{Page, PageContext},
     policy::{
-        governance, is_based_on, policy_text::differences, rule_summary::time_span,
+        governance, is_based_on,
+        policy_text::{differences, exposure_changes},
+        rule_summary::time_span,
         undecided_changes,
     },
 };
@@ -250,6 +252,8 @@ struct Submission {
     known_warnings: Vec<DraftWarning>,
     /// The differences as approvers will read them.
     differences: Markup,
+    /// The limits on an attacker that the draft changes, if any.
+    exposure: Option<Markup>,
     /// The proposed policy.
     policy: Value,
     quorum: String,
@@ -292,6 +296,7 @@ impl Submission {
             warnings,
             known_warnings,
             differences: differences(context, in_force, policy),
+            exposure: exposure_changes(context, governance, policy),
             policy: json!(policy),
             quorum: quorum.join(" and "),
             veto_period: wait(governance.quorums.policy_delay_s),

@@ -14,8 +14,9 @@ mod bulk_approval;
 pub use crate::aggregates::approvals::{
     message::{
         PolicyDifference, abstention, backup, build_report, ceremony_round, confirmation, drill,
-        epoch_confirmation, genesis, halt, halt_drill, halt_receipt, head, offline_session,
-        policy_differences, policy_facts, proof_of_possession, reserve_proof, rollback,
+        epoch_confirmation, exposure_differences, genesis, halt, halt_drill, halt_receipt, head,
+        offline_session, policy_differences, policy_facts, proof_of_possession, reserve_proof,
+        rollback,
     },
     signature::{is_public_key, verify},
     vote::{SignedVote, VerifiedVote, Vote},

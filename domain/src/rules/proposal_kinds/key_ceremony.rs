@@ -33,6 +33,8 @@ impl ProposalAction for KeyCeremony {
             KeyScheme::Multisig => multisig(names, &self.plan, &self.cosigners),
             KeyScheme::Threshold | KeyScheme::SingleKey => ceremony(names, &self.plan),
         };
+        let alone = "any one holder can take THE WHOLE BALANCE of this key's wallets";
+        let key = key.fields("Exposure:", (self.plan.threshold == 1).then_some(alone));
         let key = key.and(sealing_waivers(state, names, self.plan.participants.iter().copied()));
         let Some(PlannedWallet { network, tier, label }) = &self.wallet else { return key };
         key.field("For wallet:", WalletId::planned(self.plan.key))

@@ -3,8 +3,8 @@
 
 use super::prelude::*;
 use crate::aggregates::{
-    approvals::message::policy,
-    governance::{Command, PolicyChanged},
+    approvals::message::{exposure, policy},
+    governance::{ActiveGovernance, Command, PolicyChanged},
     policy::Policy,
 };
 
@@ -27,7 +27,11 @@ impl ProposalAction for Policy {
     fn text(&self, state: &State, _: LabelResolver<'_>) -> Message {
         state.governance.in_force().map_or_else(
             |_| policy::whole(self),
-            |governance| policy::change(&state.accounts, &governance.policy, self),
+            |governance| {
+                let next = ActiveGovernance { policy: self.clone(), ..governance.clone() };
+                policy::change(&state.accounts, &governance.policy, self)
+                    .and(exposure::change(governance, &next))
+            },
         )
     }
 }

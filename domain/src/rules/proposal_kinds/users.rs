@@ -6,6 +6,7 @@
 
 use super::prelude::*;
 use crate::aggregates::{
+    approvals::message::exposure,
     approvals::message::governance::{
         describe_key, describe_service_account, describe_user, origins, quorums, witnesses,
     },
@@ -40,7 +41,12 @@ impl ProposalAction for UserChange {
         state
             .governance
             .in_force()
-            .map(|governance| describe(state, governance, self))
+            .map(|governance| {
+                // A change that is no longer valid can't take effect.
+                let next = governance.after(self).ok();
+                let moved = next.map(|next| exposure::change(governance, &next));
+                describe(state, governance, self).and(moved.unwrap_or_default())
+            })
             .unwrap_or_default()
     }
 }

@@ -5,7 +5,7 @@
 //! later ones were lost.
 
 use super::{
-    Message,
+    Message, exposure,
     governance::{
         describe_build, describe_service_account, describe_user, origins, quorums, witnesses,
     },
@@ -43,6 +43,7 @@ pub fn genesis(governance: &GovernanceConfig) -> String {
         .and(describe_origins(governance))
         .line(phrase!("policy with SHA-256 {}:", policy::hash(&governance.policy)))
         .and(policy::whole(&governance.policy))
+        .and(exposure::whole(&ActiveGovernance::from(governance)))
         .to_string()
 }
 

@@ -4,6 +4,7 @@
 //! [`crate::approval_message`] has the others, and exports both kinds.
 
 mod builder;
+pub(crate) mod exposure;
 mod genesis;
 pub(crate) mod governance;
 mod halt;
@@ -11,6 +12,7 @@ pub(crate) mod policy;
 mod signer;
 
 pub(crate) use builder::{Message, MessageValue, Phrase, phrase};
+pub use exposure::exposure_differences;
 pub use genesis::{genesis, rollback};
 pub use halt::{halt, halt_drill, halt_receipt};
 pub use policy::{PolicyDifference, policy_differences, policy_facts};

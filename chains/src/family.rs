@@ -9,8 +9,9 @@
 
 use crate::{
     AddressError, KeyAddressError, KeyError, MessageScheme, Payable, Payee, Planner,
-    SigningPayload, bitcoin::Bitcoin, cardano::Cardano, ed25519::key_at, ethereum::Ethereum,
-    hd::point_at, key_address, lightning::Lightning, solana::Solana, tron::Tron,
+    SigningPayload, TransactionEffects, bitcoin::Bitcoin, cardano::Cardano, ed25519::key_at,
+    ethereum::Ethereum, hd::point_at, key_address, lightning::Lightning, solana::Solana,
+    tron::Tron,
 };
 use std::{collections::BTreeMap, fmt};
 use strongroom_domain::{
@@ -101,6 +102,17 @@ pub trait ChainFamily: MessageScheme {
         context: &WalletContext<'_>,
         unsigned: &Bytes,
     ) -> Result<DecodedTx, TransactionError>;
+
+    /// Returns what a transaction does besides paying its fee. `decoded` is the result of
+    /// [`Self::decode`]. A family whose decoder takes a payment from the intent must override this.
+    fn effects(
+        &self,
+        context: &WalletContext<'_>,
+        _unsigned: &Bytes,
+        decoded: &DecodedTx,
+    ) -> Result<TransactionEffects, TransactionError> {
+        TransactionEffects::from_payments(context, decoded)
+    }
 
     /// Verifies the wallet key's signatures, given in the order of [`DecodedTx::sign`], and
     /// attaches them. For cosigners' signatures, use [`crate::bitcoin::multisig`].

@@ -59,6 +59,7 @@ pub mod hd;
 mod key_address;
 pub mod lightning;
 mod message;
+mod outflow;
 mod payee;
 mod plan;
 mod policy;
@@ -88,6 +89,7 @@ pub use family::{
 pub use key_address::{KeyAddressError, address_at, key_address};
 pub use lightning::payable_invoice;
 pub use message::{Message, MessageScheme, check_ownership, messages};
+pub use outflow::{Debit, Outflow, TransactionEffects};
 pub use payee::{Payee, equivalent_addresses};
 pub use plan::{Estimate, Payer, PlanError, PlannedTx, Planner, StuckTransfer, TxParams};
 pub use policy::{PolicyAddressError, canonicalize};

@@ -384,6 +384,10 @@ fn the_ada_sent_with_a_token_counts_toward_the_fee() {
     let bytes = |transaction: &Transaction| Bytes(transaction.unsigned().unwrap());
     let decoded = Cardano.decode(&withdrawal.wallet_context(), &bytes(&honest)).unwrap();
     assert_eq!(decoded.cost, Amount::new((FEE + TOKEN_OUTPUT_ADA).into()));
+    let outflow = crate::Outflow::new(&withdrawal.wallet_context(), &bytes(&honest)).unwrap();
+    let debits = outflow.debits.iter().map(|debit| (debit.contract.as_ref(), debit.amount));
+    let unit = withdrawal.tokens.get(usdx).unwrap().id.contract();
+    assert!(debits.eq([(Some(unit), Amount::new(250)), (None, decoded.cost)]), "{outflow:?}");
     assert_eq!(
         withdrawal.verify_attempt(bytes(&honest)).unwrap().sign.len(),
         2,

@@ -12,6 +12,7 @@
 mod account_costs;
 mod fan_out;
 mod limits;
+mod outflow;
 mod pricing;
 
 use super::{

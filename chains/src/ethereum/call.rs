@@ -1,13 +1,14 @@
 //! ABI-encodes approved contract calls (Solidity ABI specification, "Formal Specification of the
 //! Encoding").
 //!
-//! The call data is never decoded. The server encodes it from the *intent*, the approved
-//! description of the transfer, and each signer does the same independently and compares the bytes.
+//! The server encodes the call data from the *intent*, the approved description of the transfer, and
+//! each signer does the same independently and compares the bytes. It is decoded only for signers'
+//! spending limits, which must not rely on the intent.
 
-use super::{address, keccak256, right_aligned};
-use crate::{TransactionError, family::bad};
+use super::{Transfer, address, keccak256, read_transfer, right_aligned, token::TRANSFER};
+use crate::{Debit, TransactionEffects, TransactionError, family::bad};
 use strongroom_domain::{
-    Address, Intent, Tokens,
+    Address, Amount, Intent, Tokens,
     call::{Argument, Call, Function, ValueSlot, ValueType},
 };
 
@@ -31,6 +32,9 @@ const PAYING_FUNCTIONS: [&str; 10] = [
     "safeTransferFrom(address,address,uint256,uint256,bytes)",
     "safeBatchTransferFrom(address,address,uint256[],uint256[],bytes)",
 ];
+
+/// The selector of `approve(address,uint256)`.
+const APPROVE: [u8; 4] = [0x09, 0x5e, 0xa7, 0xb3];
 
 /// The target, value and call data of an encoded contract call.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -65,6 +69,26 @@ pub fn write_call(
         wei: if intent.asset.is_native() { intent.amount.units() } else { 0 },
         data,
     })
+}
+
+/// Returns what a transaction to `target` with this `value` and call `data` can take.
+pub(super) fn effects(target: Address, value: Amount, data: &[u8]) -> TransactionEffects {
+    let to = data.is_empty().then(|| target.clone());
+    let mut debits = vec![Debit { contract: None, to, amount: value }];
+    let token = |to, amount| Debit { contract: Some(target.clone()), to, amount };
+    // `approve` has the same arguments as `transfer`.
+    let approval = data.strip_prefix(&APPROVE).map(|arguments| [&TRANSFER[..], arguments].concat());
+    let mut paying = PAYING_FUNCTIONS.into_iter().map(keccak256);
+    if let Some(Transfer { to, amount, .. }) = read_transfer(data) {
+        debits.push(token(Some(to), amount));
+    } else if let Some(Transfer { amount, .. }) = approval.as_deref().and_then(read_transfer) {
+        debits.push(token(None, amount));
+    } else if paying.any(|hash| hash.first_chunk::<4>() == data.first_chunk()) {
+        debits.push(token(None, Amount::MAX));
+    } else if !data.is_empty() {
+        return TransactionEffects { debits, calls: Some(target) };
+    }
+    TransactionEffects { debits, calls: None }
 }
 
 /// Returns the function's four-byte selector. Fails if it collides with one of [`PAYING_FUNCTIONS`]

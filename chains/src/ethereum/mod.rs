@@ -32,7 +32,7 @@ pub use unsigned::{BuildError, Chain, DecodeError, Gas, MIN_GAS, UnsignedTx, bui
 
 use crate::{
     AddressError, ChainFamily, DecodedTx, KeyError, Payee, Payment, Sender, SignedTx,
-    SigningPayload, TransactionError, WalletContext, family::bad, key_address,
+    SigningPayload, TransactionEffects, TransactionError, WalletContext, family::bad, key_address,
 };
 use encoding::Eip1559Fields;
 use sha3::{Digest as _, Keccak256};
@@ -111,6 +111,17 @@ impl ChainFamily for Ethereum {
             )],
             ..DecodedTx::default()
         })
+    }
+
+    fn effects(
+        &self,
+        context: &WalletContext<'_>,
+        unsigned: &Bytes,
+        _: &DecodedTx,
+    ) -> Result<TransactionEffects, TransactionError> {
+        let fields = parse_unsigned(context.sender(), unsigned)?.payment;
+        let target = address::encode(fields.to).map_err(bad)?;
+        Ok(call::effects(target, Amount::new(fields.value), &fields.input))
     }
 
     fn assemble(

@@ -12,7 +12,7 @@ use crate::{AddressError, Payment};
 use strongroom_domain::{Address, Amount, Asset, Intent, Network, NftId, Token, TokenId, Tokens};
 
 /// The selector of ERC-20's `transfer(address,uint256)`: the first four bytes of its Keccak-256.
-const TRANSFER: [u8; 4] = [0xa9, 0x05, 0x9c, 0xbb];
+pub(super) const TRANSFER: [u8; 4] = [0xa9, 0x05, 0x9c, 0xbb];
 /// The selector of ERC-721's `safeTransferFrom(address,address,uint256)`.
 const TRANSFER_ITEM: [u8; 4] = [0x42, 0x84, 0x2e, 0x0e];
 /// The selector of ERC-1155's `safeTransferFrom(address,address,uint256,uint256,bytes)`.

@@ -92,6 +92,33 @@ fn only_the_bytes_of_the_intent_are_accepted() {
     assert!(!is_accepted(&withdrawal, &honest));
 }
 
+/// The intents claim to spend another token and amount, as they could if the policy had a bug.
+#[test]
+fn the_outflow_of_a_call_follows_from_its_bytes() {
+    let (whom, unbounded) = (Some(WHOM), u128::MAX);
+    for (function, expected) in [
+        (format!("transfer(address {WHOM}, uint256 7)"), Some((whom, 7))),
+        (format!("approve(address {WHOM}, uint256 5)"), Some((None, 5))),
+        (format!("approve(address {WHOM}, uint256 0)"), Some((None, 0))),
+        (format!("approve(address {WHOM}, uint256 {})", U256::MAX), Some((None, unbounded))),
+        (format!("setApprovalForAll(address {WHOM}, bool true)"), Some((None, unbounded))),
+        ("deposit(uint256 {amount in usdc})".to_owned(), None),
+    ] {
+        let withdrawal = approved_call(&function);
+        let unsigned = honest_transaction(&withdrawal).encode().into();
+        let outflow = crate::Outflow::new(&withdrawal.wallet_context(), &unsigned).unwrap();
+        let target = &withdrawal.intent.destination;
+        let debit = outflow.debits.iter().find(|debit| debit.contract.as_ref() == Some(target));
+        let debit =
+            debit.map(|debit| (debit.to.as_ref().map(Address::as_str), debit.amount.units()));
+        assert_eq!(debit, expected, "{function}");
+        assert_eq!(outflow.calls.as_ref(), expected.is_none().then_some(target), "{function}");
+    }
+    // No exemption applies to the ether that a call sends.
+    let sent = effects(WHOM.parse().unwrap(), Amount::new(9), &[1]).debits;
+    assert_eq!(sent, [Debit { contract: None, to: None, amount: Amount::new(9) }]);
+}
+
 /// These signatures have the same 4-byte selectors as ERC-20's `transfer` and `approve`.
 #[test]
 fn selector_collisions_with_transfer_and_approve_are_refused() {

@@ -4,12 +4,17 @@
 //! it.
 
 use std::{
+    collections::BTreeMap,
     net::SocketAddr,
     path::{Path, PathBuf},
 };
 
-use crate::BoxError;
+use crate::{
+    BoxError,
+    spending_limits::{NetworkLimitsConfig, SpendingLimits},
+};
 use serde::Deserialize;
+use strongroom_domain::Network;
 use strongroom_keystore::{HsmConfig, KeyStores, KeyStoresError, KmsConfig, Sealing, VaultConfig};
 
 /// The contents of `signer.toml`.
@@ -30,6 +35,10 @@ pub struct Config {
     pub vault: Option<VaultConfig>,
     /// The AWS KMS region that holds signing keys or the sealing key. Default: none.
     pub kms: Option<KmsConfig>,
+    /// The most that the signer signs away in any 24 hours, by network. With any limit, it refuses
+    /// every asset that has none. Default: none.
+    #[serde(default)]
+    pub spending_limits: BTreeMap<Network, NetworkLimitsConfig>,
 }
 
 impl Config {
@@ -50,6 +59,7 @@ impl Config {
 
     fn parse(text: &str) -> Result<Self, BoxError> {
         let config: Self = toml::from_str(text)?;
+        SpendingLimits::new(&config.spending_limits)?;
         match config.sealing {
             Sealing::Hsm(_) if config.hsm.is_none() => {
                 Err("[sealing] names a hsm_key: add [hsm]".into())

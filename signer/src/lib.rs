@@ -46,6 +46,7 @@
 //! - [`follower`]: verifies and applies the log
 //! - [`check`]: compares a transaction with what was approved
 //! - [`signing_history`]: records what may have been signed
+//! - [`spending_limits`]: caps what is signed in a day, whatever the log authorizes
 //! - [`threshold`] and [`strongroom_keystore`]: MPC keys and HSM keys
 //! - [`strongroom_shards`]: splits a key share into backup shards for security officers
 
@@ -75,6 +76,7 @@ pub mod shard_overlap;
 pub mod shares;
 pub mod signing_history;
 pub mod snapshot;
+pub mod spending_limits;
 pub mod threshold;
 pub mod transport;
 pub mod witness_progress;

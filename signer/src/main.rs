@@ -18,7 +18,7 @@ use std::{
 use clap::{Args, CommandFactory as _, Parser, Subcommand, error::ErrorKind};
 use serde_json::json;
 use signal_hook::consts::{SIGINT, SIGTERM};
-use strongroom_domain::{Digest, governance::LogRolledBack};
+use strongroom_domain::{Digest, governance::LogRolledBack, policy::format_amount};
 use strongroom_keystore::KeyStores;
 use strongroom_secrets::{LogOutput, Memory, harden, hardening, outlive_terminal};
 use strongroom_signer::{
@@ -29,6 +29,7 @@ use strongroom_signer::{
     rollback,
     signing_history::SigningHistory,
     snapshot::{self, PreparedSnapshot},
+    spending_limits::{LimitUsage, SpendingLimits},
     transport::{HaltPort, Limits, PinnedServers, Server},
 };
 use zeroizing_alloc::ZeroAlloc;
@@ -76,7 +77,7 @@ enum Command {
     /// the new build's `prepare` before an upgrade.
     #[command(after_help = "Example:\n  strongroom-signer prepare")]
     Prepare(Prepare),
-    /// Show how far the log has been verified and cosigned.
+    /// Show the progress in the log, and the spending limits.
     ///
     /// Works while the signer runs.
     #[command(after_help = "Example:\n  strongroom-signer status")]
@@ -302,6 +303,7 @@ fn prepare(arguments: &Prepare, printer: ResultPrinter) -> Result<(), BoxError> 
 }
 
 fn status(directory: &SignerDirectory, printer: ResultPrinter) -> Result<(), BoxError> {
+    let limits = directory.spending_limits()?;
     let data = directory.enter_as_owner()?;
     let signing_history = SigningHistory::open_read_only(&data.join("journal"))?;
     let verified = signing_history.acknowledged();
@@ -322,10 +324,20 @@ fn status(directory: &SignerDirectory, printer: ResultPrinter) -> Result<(), Box
         format!("received halt: {id} by officer {}, signed at {}", halt.officer, halt.signed_at)
     }));
     let halts: Vec<_> = halts.iter().map(|stored| stored.id).collect();
-    printer.print(
-        &json!({ "verified": verified, "cosigned": cosigned, "witnessed": witnessed, "halts": halts }),
-        &lines.join("\n"),
-    )
+    let limits = limits.report(&signing_history.spending_usage(), console::now());
+    lines.extend(limits.iter().map(
+        |LimitUsage { network, asset, decimals, per_day, used, .. }| {
+            let [used, per_day] = [used, per_day].map(|amount| format_amount(*amount, *decimals));
+            let symbol = asset.symbol();
+            format!("spending limit on {network}: {used} of {per_day} {symbol} used in 24 hours")
+        },
+    ));
+    lines.extend(limits.is_empty().then(|| "spending limits: none".to_owned()));
+    let value = json!({
+        "verified": verified, "cosigned": cosigned, "witnessed": witnessed, "halts": halts,
+        "spending_limits": limits,
+    });
+    printer.print(&value, &lines.join("\n"))
 }
 
 /// Runs the signer until SIGTERM, SIGINT or a failed write to disk.
@@ -351,7 +363,8 @@ fn serve(file: &SignerConfigFile) -> Result<(), BoxError> {
     let clock = console::now;
     let signer =
         Signer::open(SignerParts { identity, sealer, directory, hsm, vault, kms, genesis, clock })?;
-    let signer = Arc::new(signer);
+    let limits = SpendingLimits::new(&config.spending_limits)?;
+    let signer = Arc::new(signer.with_spending_limits(limits));
     // Open the port for security officers' emergency halts first, so that the server never has a
     // signer that they can't reach.
     let halt_port = HaltPort::bind(config.halt_listen)

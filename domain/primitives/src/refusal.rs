@@ -301,6 +301,8 @@ error_codes! {
     /// The signer may have signed an earlier attempt that doesn't conflict with this one on chain,
     /// so both could confirm.
     SignerAttemptConflict = "signer_attempt_conflict",
+    /// The spending limits in the signer's own configuration don't allow the transaction now.
+    SignerSpendingLimit = "signer_spending_limit",
     /// The signer doesn't participate in this key or attempt.
     SignerNotInSet = "signer_not_in_set",
     /// A protocol message is malformed, for another session, or out of order.

@@ -33,6 +33,7 @@ use strongroom_signer::{
     },
     handlers::{OfflineSessionError, SessionAttendees, Signer, SignerParts},
     identity::{ENROLLMENT_FILE, Enrollment, Identity},
+    spending_limits::SpendingLimits,
 };
 use strongroom_transport::{
     codes::{CodeError, Content, Scan, check_size, show, until_enter},
@@ -321,7 +322,8 @@ fn open_signer(
     let KeyStores { hsm, vault, kms } = KeyStores::open(data, hsm.as_ref(), None)?;
     let directory = data.clone();
     let clock = corrected_time;
-    Ok(Signer::open(SignerParts { identity, sealer, directory, hsm, vault, kms, genesis, clock })?)
+    let parts = SignerParts { identity, sealer, directory, hsm, vault, kms, genesis, clock };
+    Ok(Signer::open(parts)?.with_spending_limits(SpendingLimits::from_directory(data)?))
 }
 
 /// Opens the file at `path` or, if that is a directory, this signer's export in it.

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use strongroom_secrets::act_as_owner_of;
-use strongroom_signer::config::Config;
+use strongroom_signer::{config::Config, spending_limits::SpendingLimits};
 
 use crate::BoxError;
 
@@ -43,6 +43,14 @@ pub(crate) struct SignerDirectory {
 }
 
 impl SignerDirectory {
+    /// Reads the spending limits that the signer would start with.
+    pub(crate) fn spending_limits(&self) -> Result<SpendingLimits, BoxError> {
+        match &self.data {
+            Some(data) => SpendingLimits::from_directory(data),
+            None => SpendingLimits::new(&self.file.read()?.spending_limits),
+        }
+    }
+
     /// Returns the data directory and, if running as root, switches to its owner.
     pub(crate) fn enter_as_owner(&self) -> Result<PathBuf, BoxError> {
         let data = match &self.data {

@@ -63,6 +63,7 @@ use crate::{
     shares::{ShareError, ShareName},
     signing_history::{AbstainError, SigningHistory},
     snapshot,
+    spending_limits::SpendingLimits,
 };
 
 /// The maximum length of the parse error that is returned for a malformed request.
@@ -114,6 +115,7 @@ pub struct Signer {
     has_unstored_halt: AtomicBool,
     signing_history: SigningHistory,
     latest_checkpoint: Mutex<Option<LatestCheckpoint>>,
+    spending_limits: SpendingLimits,
     ceremonies: Mutex<ceremony_rounds::Ceremonies>,
     sessions: Mutex<signing_sessions::Sessions>,
     /// The last problem logged for an operator, kept so that it isn't logged again while it
@@ -220,10 +222,17 @@ impl Signer {
             has_unstored_halt: AtomicBool::new(false),
             signing_history,
             latest_checkpoint,
+            spending_limits: SpendingLimits::default(),
             ceremonies: Mutex::default(),
             sessions: Mutex::default(),
             last_logged_problem: Mutex::default(),
         })
+    }
+
+    /// Sets the spending limits. By default there are none.
+    #[must_use]
+    pub fn with_spending_limits(self, spending_limits: SpendingLimits) -> Self {
+        Self { spending_limits, ..self }
     }
 
     /// Handles one JSON-encoded [`SignerRequest`] and returns the JSON-encoded [`SignerResponse`].

@@ -10,7 +10,7 @@
 
 use std::sync::RwLockWriteGuard;
 
-use strongroom_chains::{ConflictSet, SigningPayload};
+use strongroom_chains::{ConflictSet, Outflow, SigningPayload, TransferContext};
 use strongroom_domain::{
     ErrorCode, Intent, Refusal, Timestamp, TransferId, approval_message,
     audit::VerifiedState,
@@ -32,8 +32,9 @@ use crate::{
 };
 
 impl Signer {
-    /// Checks an attempt and durably records that it may have been signed. `is_expected` returns
-    /// whether the caller can sign with a key of the given protocol.
+    /// Checks an attempt, counts it toward the spending limits, and durably records that it may
+    /// have been signed. `is_expected` returns whether the caller can sign with a key of the given
+    /// protocol.
     pub(super) fn record_signing(
         &self,
         transfer: TransferId,
@@ -45,6 +46,7 @@ impl Signer {
         // Keep the follower locked until the attempt is recorded in memory, so that the log can't
         // change after the check.
         let follower = RwLockWriteGuard::downgrade(follower);
+        let now = self.now();
         let checked = self.check_attempt(&follower, transfer, attempt)?;
         if !is_expected(checked.active.plan.protocol) {
             let reason =
@@ -56,14 +58,33 @@ impl Signer {
         let unsigned = checked.bytes.clone();
         let has_nonce = uses.iter().any(|used| matches!(used, ConflictKey::Nonce(_)));
         let nonce_owner = has_nonce.then_some((checked.wallet, checked.from));
-        let maybe_signed =
-            MaybeSigned { transfer, members, attempt, unsigned, uses, nonce_owner, expires };
-        let pending = self.signing_history.reserve_attempt(
-            maybe_signed,
-            checked.cancels,
-            head,
-            self.now(),
-        )?;
+        let wallet = TransferContext::from_state(follower.verified()?.state(), transfer)?.wallet;
+        let outflow = (!self.spending_limits.is_empty()).then(|| Outflow::new(&wallet, &unsigned));
+        let outflow = outflow
+            .transpose()
+            .map_err(|error| Refusal::new(ErrorCode::SignerIntentMismatch, error.into_reason()))?;
+        // Keep the usage locked, so that concurrent requests can't each use the rest of a limit.
+        let mut usage = self.signing_history.spending_usage();
+        let spending = match &outflow {
+            Some(outflow) => self.spending_limits.admit(outflow, &usage, wallet.tokens, now)?,
+            None => Vec::new(),
+        };
+        let maybe_signed = MaybeSigned {
+            transfer,
+            members,
+            attempt,
+            unsigned,
+            uses,
+            nonce_owner,
+            expires,
+            spending: spending.clone(),
+        };
+        let pending =
+            self.signing_history.reserve_attempt(maybe_signed, checked.cancels, head, now)?;
+        // The attempt's check required recent cosignatures, so the clock isn't far ahead.
+        usage.evict(now);
+        usage.add(&spending);
+        drop(usage);
         drop(follower);
         self.signing_history.make_durable(pending)?;
         Ok(checked)

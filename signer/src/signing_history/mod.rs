@@ -32,6 +32,7 @@ use crate::{
     arrivals::{Arrival, ArrivalMark, KnownArrivals},
     journal::{Journal, JournalError, OpenedJournal},
     rollback::AcceptedRollback,
+    spending_limits::{Spending, SpendingUsage},
 };
 
 pub use bans::BannedParticipant;
@@ -104,6 +105,10 @@ pub struct MaybeSigned {
     /// rolled back after it was recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<Timestamp>,
+    /// What covers the attempt in the [spending limits](crate::spending_limits), even if an earlier
+    /// attempt was counted for it. Empty if the signer has no limits.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub spending: Vec<Spending>,
 }
 
 impl MaybeSigned {
@@ -122,6 +127,7 @@ pub struct SigningHistory {
     journal: Journal,
     index: Mutex<HistoryIndex>,
     cosigned: Mutex<Option<CosignedTree>>,
+    spending_usage: Mutex<SpendingUsage>,
     rolled_back: Option<AcceptedRollback>,
     known_arrivals: KnownArrivals,
     reading: Mutex<HeadMetadata>,
@@ -258,6 +264,7 @@ impl SigningHistory {
         let mut rolled_back = None;
         let mut signed_head = None;
         let mut known_arrivals = KnownArrivals::default();
+        let mut spending_usage = SpendingUsage::default();
         for record in opened.records {
             known_arrivals.latest = known_arrivals.latest.max(time_of(&record));
             match record {
@@ -285,7 +292,10 @@ impl SigningHistory {
                 JournalRecord::OfflineSessionCompleted(offline_session) => {
                     index.offline_sessions.push(offline_session);
                 }
-                JournalRecord::MaybeSigned(maybe_signed) => index.keep(maybe_signed, true),
+                JournalRecord::MaybeSigned(maybe_signed) => {
+                    spending_usage.add(&maybe_signed.spending);
+                    index.keep(maybe_signed, true);
+                }
             }
         }
         let index = Mutex::new(index);
@@ -296,7 +306,8 @@ impl SigningHistory {
             written_signed_head,
             ..HeadMetadata::default()
         });
-        Self { journal: opened.journal, index, cosigned, rolled_back, known_arrivals, reading }
+        let (journal, spending_usage) = (opened.journal, Mutex::new(spending_usage));
+        Self { journal, index, cosigned, spending_usage, rolled_back, known_arrivals, reading }
     }
 
     /// Compacts the journal if at least `min_unneeded` of its records are obsolete.
@@ -493,6 +504,12 @@ impl SigningHistory {
             kept.durable = true;
         }
         Ok(())
+    }
+
+    /// Locks and returns what counts toward the spending limits. It includes ended transfers, and
+    /// those that a rollback has abandoned.
+    pub fn spending_usage(&self) -> MutexGuard<'_, SpendingUsage> {
+        self.spending_usage.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Locks and returns the last cosigned tree. No other request can cosign while the guard is

@@ -43,6 +43,7 @@ fn attempt(transfer: u128, attempt: u32, nonce: u64, max_fee_per_gas: u64) -> Ma
         uses,
         nonce_owner: None,
         expires: None,
+        spending: Vec::new(),
     }
 }
 

@@ -1,7 +1,9 @@
 //! Why a signer refuses a request to use a key, or reports corruption. The server usually embeds
 //! these in a reason that names the signer.
 
-use crate::{KeyId, SignerId, Timestamp, UserId};
+use crate::{
+    Address, KeyId, Network, SignerId, Timestamp, TokenId, UserId, reason::AssetAmount,
+};
 
 crate::define_reasons! {
     signer_request_malformed() =
@@ -57,6 +59,22 @@ crate::define_reasons! {
     signer_history_incomplete() =
         "the signer's signing history doesn't cover all the time since the transfer's approval, \
          so a signature may exist";
+
+    // Spending limits.
+    signer_limit_exceeded(
+        needed: AssetAmount, used: AssetAmount, limit: AssetAmount, network: Network
+    ) =
+        "the transaction needs {needed}, but the signer has used {used} of its 24-hour limit of \
+         {limit} on {network}";
+    signer_limit_missing(network: Network) =
+        "the signer has spending limits, but none for {network}";
+    signer_token_limit_missing(contract: &Address, network: Network) =
+        "the signer has spending limits, but none for the token {contract} on {network}";
+    signer_contract_not_callable(contract: &Address, network: Network) =
+        "the signer's spending limits don't list {contract} as callable on {network}";
+    signer_limit_decimals_differ(token: &TokenId, configured: u8, in_policy: u8) =
+        "the signer's spending limit for {token} has {configured} decimal places, but the policy \
+         has {in_policy}";
 
     // MPC ceremonies and signing sessions.
     mpc_ceremony_state_missing(round: u16) =

@@ -78,6 +78,11 @@ strongroom_domain::define_reasons! {
         "waiting for the attempt's signers ({unavailable})";
     signer_did_not_sign(signer: SignerId, cause: Reason) =
         "signer {signer} didn't sign: {cause}";
+    spending_limit_reached(signer: SignerId, cause: Reason) =
+        "signer {signer} refused to sign: {cause}",
+        next "Check that the last day's transfers are legitimate, and halt the signers if they \
+         aren't. Otherwise wait, or have the signer's operator raise its spending limits \
+         (docs/wallets/spending-limits.md)";
     cancellation_unsignable(cause: Reason) =
         "{cause}",
         next "Propose to cancel the transfer again";

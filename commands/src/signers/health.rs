@@ -71,7 +71,10 @@ impl Job for SignerHealth {
                 // A wrong clock also keeps the signer's report of its build out of the log, so the
                 // alert about the clock comes first.
                 let next = self.0.check_connection(item.signer)?;
-                Ok(if matches!(next, Next::Done) { self.0.check_build(item.signer) } else { next })
+                let next =
+                    if matches!(next, Next::Done) { self.0.check_build(item.signer) } else { next };
+                let over_limit = self.0.check_spending_limits(item.signer);
+                Ok(over_limit.filter(|_| matches!(next, Next::Done)).map_or(next, Next::Wait))
             }
             Some(key) => self.0.check_key(item.signer, key).await,
         }

@@ -18,6 +18,7 @@ mod push;
 mod restored;
 mod selection;
 pub(crate) mod session;
+mod spending_limits;
 mod stats;
 mod witness;
 
@@ -26,6 +27,7 @@ pub use error::SignerCallError;
 pub use health::SignerHealth;
 pub use restored::CosignatureRecord;
 pub use selection::SignerSelection;
+pub(crate) use spending_limits::spending_limit_alert;
 pub use stats::{SignerStats, TimedRequest};
 
 use self::{
@@ -42,7 +44,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 use strongroom_domain::{
-    ErrorCode, KeyId, Reason, SignerId,
+    ErrorCode, KeyId, Reason, SignerId, Timestamp,
     protocol::{SignerRequest, SignerResponse},
 };
 use strongroom_transport::TlsKey;
@@ -73,6 +75,8 @@ struct Inner {
     /// The signers that can't use a key, and why. After a restart all count as working until a
     /// request fails.
     unusable_keys: Mutex<BTreeMap<(SignerId, KeyId), Reason>>,
+    /// Each signer's last refusal because of a spending limit, and when its alert closes.
+    limit_refusals: Mutex<BTreeMap<SignerId, (Reason, Timestamp)>>,
     /// The air-gapped signers whose last offline session lacked a response that the server needs,
     /// with that session's number. The next session makes the entry stale.
     awaited: Mutex<BTreeMap<SignerId, u32>>,
@@ -121,6 +125,7 @@ impl Signers {
             checkpoint_cache: checkpoint_cache.clone(),
             changed,
             unusable_keys: Mutex::default(),
+            limit_refusals: Mutex::default(),
             awaited: Mutex::default(),
             session_recorded_at: Mutex::default(),
             recent_requests: Mutex::default(),
@@ -190,7 +195,7 @@ impl Signers {
         at_least: u64,
     ) -> Result<SignerResponse, SignerCallError> {
         if let Some(result) = self.response_from_offline_session(signer, request) {
-            return result;
+            return result.inspect(|response| self.remember_limit_refusal(signer, response));
         }
         let peer = self.0.peers.get(&signer).ok_or(SignerCallError::Unknown { signer })?;
         let needed = Needed { read: at_least, seen_checkpoint: self.0.checkpoint_cache.last() };
@@ -207,6 +212,7 @@ impl Signers {
         if matches!(&response, SignerResponse::Refused(refusal) if wants_checkpoint(refusal.code)) {
             self.0.checkpoint_cache.outdated(needed.seen_checkpoint);
         }
+        self.remember_limit_refusal(signer, &response);
         Ok(response)
     }
 }

@@ -306,7 +306,7 @@ impl Transfers {
         let is_first_try = scratch.signing.failures == 0;
         scratch.signing.failures = scratch.signing.failures.saturating_add(1);
         let mut candidates = self.remaining_signers(attempts, &attempt, trusted);
-        let mut has_recorded = false;
+        let (mut has_recorded, mut over_limit) = (false, None);
         while attempt.missing_cosigners() > 0 && !candidates.is_empty() {
             // Use only as many signers as are still needed, and the next ones if some of these
             // fail.
@@ -330,6 +330,7 @@ impl Transfers {
                         let number = attempt.number;
                         has_recorded |= self.record_refusal(id, number, signer, refusal).await?;
                     }
+                    Err(SignerFailure::OverLimit(cause)) => over_limit = Some((signer, cause)),
                     Err(failure) => {
                         tracing::warn!(transfer = %id, %signer, ?failure, "a signer did not sign");
                         // The key counts as unusable until the signer reports otherwise. Mark it
@@ -350,7 +351,14 @@ impl Transfers {
         if has_recorded {
             return Ok(Next::Continue);
         }
-        self.wait_for_cosigners(attempts, &attempt, &stored.key, &mut scratch.signing).await
+        let signing = &mut scratch.signing;
+        match (self.wait_for_cosigners(attempts, &attempt, &stored.key, signing).await, over_limit)
+        {
+            (Err(StepError::Unavailable(_)), Some((signer, cause))) => {
+                Ok(self.wait_for_limit(signer, cause))
+            }
+            (next, _) => next,
+        }
     }
 
     /// Authorizes the same transaction for different signers, if one was quarantined, released or

@@ -51,6 +51,7 @@ mod sign;
 mod signing_failed;
 mod speed_up;
 mod spender;
+mod spending_limits;
 mod steady_alert;
 mod submit;
 mod watch;

@@ -8,6 +8,7 @@
 use super::{
     TransferScratch, Transfers,
     signing_failed::{Failures, SignerFailure, signer_failure},
+    spending_limits::LimitRefusals,
     wait_for_key,
 };
 use crate::{
@@ -40,6 +41,7 @@ pub(super) struct Signing {
     pub(super) silent_since: Option<Timestamp>,
     /// Whether a signer will never abstain from this batch, so that it can't be dissolved.
     pub(super) may_be_signed: bool,
+    pub(super) limit_refusals: LimitRefusals,
     /// The signed transaction, until it is in the log.
     signed: Option<AttemptSigned>,
 }

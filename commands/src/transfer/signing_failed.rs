@@ -35,6 +35,8 @@ pub enum SignerFailure {
     /// The partial signatures don't combine into a valid one, and the faulty signer can't be
     /// identified.
     Suspected(Reason),
+    /// The signer's spending limits don't allow this transaction now.
+    OverLimit(Reason),
     /// A rule forbids the signer to sign this transaction. The log records the refusal.
     Refused(Refusal),
     /// The signer accuses `culprit` of provable cheating, as `reason` describes, so the key is
@@ -54,6 +56,9 @@ pub fn signer_failure(signer: SignerId, response: SignerResponse) -> SignerFailu
         SignerResponse::Refused(refusal) if is_about_the_log(refusal.code) => {
             SignerFailure::Unavailable(refusal.reason)
         }
+        SignerResponse::Refused(Refusal { code: ErrorCode::SignerSpendingLimit, reason }) => {
+            SignerFailure::OverLimit(reason)
+        }
         SignerResponse::Refused(refusal) => SignerFailure::Refused(refusal),
         SignerResponse::Unavailable { reason } => SignerFailure::Unavailable(
             reasons::signer_reports_unavailable().with_diagnostic(reason),
@@ -68,6 +73,15 @@ pub fn signer_failure(signer: SignerId, response: SignerResponse) -> SignerFailu
         // This is a software bug, so it is no evidence against the key.
         _ => SignerFailure::Unavailable(reasons::signer_responded_unexpectedly(signer)),
     }
+}
+
+/// Returns the signers that refused because of their spending limits, and why.
+fn over_limit(failures: &Failures) -> BTreeMap<SignerId, Reason> {
+    let refusals = failures.iter().filter_map(|(signer, failure)| {
+        let SignerFailure::OverLimit(cause) = failure else { return None };
+        Some((*signer, cause.clone()))
+    });
+    refusals.collect()
 }
 
 /// Returns whether a refusal concerns the log, its governance configuration or its checkpoints,
@@ -204,10 +218,16 @@ impl Transfers {
         signing: &mut Signing,
     ) -> Result<Next, StepError> {
         let were_asked = !failures.is_empty();
+        let over_limit = over_limit(&failures);
         let recorded = self.record_failures(id, attempts, failures, signing).await?;
         let Some((reason, suspects)) = recorded else { return Ok(Next::Continue) };
         if let Some(next) = self.dissolve_batch(id, attempts, signing).await? {
             return Ok(next);
+        }
+        if let Some((signer, cause)) = over_limit.first_key_value() {
+            let refusers = over_limit.keys().copied().collect();
+            let example = (*signer, cause.clone());
+            return self.limit_reached(id, attempts, &refusers, example, signing).await;
         }
         // No signer is suspected, so others wouldn't help. Retry the same ones soon, or at an
         // offline session.
@@ -304,6 +324,7 @@ impl Transfers {
                     reason = reasons::signer_did_not_sign(signer, why);
                     suspects.insert(signer);
                 }
+                SignerFailure::OverLimit(why) => reason = why,
                 SignerFailure::Suspected(why) => {
                     reason = why;
                     suspects.insert(signer);

@@ -32,6 +32,7 @@ mod reorgs;
 mod reserves;
 mod rollups;
 mod signers;
+mod spending_limits;
 mod transfers;
 mod utxo_bumps;
 

@@ -21,6 +21,7 @@ use strongroom_signer::handlers::{Signer, SignerParts};
 use strongroom_signer::identity::Identity;
 use strongroom_signer::journal::Journal;
 use strongroom_signer::log_copy::LogCopy;
+use strongroom_signer::spending_limits::{AIR_GAPPED_FILE, SpendingLimits};
 use strongroom_transport::{Frame, FrameDecoder, encode};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -58,6 +59,11 @@ impl NewSigner {
         }
     }
 
+    /// Gives it these `[spending_limits]` tables.
+    pub(crate) fn set_spending_limits(&self, tables: &str) {
+        std::fs::write(self.home.path().join(AIR_GAPPED_FILE), tables).unwrap();
+    }
+
     /// Opens it without a connection.
     pub(crate) fn open(self, genesis: Digest) -> (Signer, TempDir) {
         let Self { identity, sealer, home } = self;
@@ -86,8 +92,10 @@ impl NewSigner {
 
 fn open(identity: Identity, sealer: Sealer, directory: PathBuf, genesis: Digest) -> Signer {
     let (hsm, vault, kms) = (None, None, None);
+    let limits = SpendingLimits::from_directory(&directory).unwrap();
     Signer::open(SignerParts { identity, sealer, directory, hsm, vault, kms, genesis, clock })
         .unwrap()
+        .with_spending_limits(limits)
 }
 
 /// A signer that can be restarted.

@@ -334,6 +334,7 @@ impl Honest {
                     model_state = self.append(&model_state, refused).unwrap_or(model_state);
                     has_refused = true;
                 }
+                SignerFailure::OverLimit(reason) => panic!("no signer has limits here: {reason}"),
                 SignerFailure::Suspected(reason) | SignerFailure::Cheated { reason, .. } => {
                     panic!("no signer cheats here: {reason}")
                 }

@@ -49,6 +49,8 @@ fn a_refusal_is_recorded_unless_temporary_or_about_the_log() {
             assert!(matches!(failure, SignerFailure::Retry(_)), "{code}");
         } else if about_the_log.contains(code) {
             assert!(matches!(failure, SignerFailure::Unavailable(_)), "{code}");
+        } else if *code == ErrorCode::SignerSpendingLimit {
+            assert_eq!(failure, SignerFailure::OverLimit(refusal.reason));
         } else {
             assert_eq!(failure, SignerFailure::Refused(refusal));
         }

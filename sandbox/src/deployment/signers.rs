@@ -29,6 +29,8 @@ pub struct SignerProcess {
     pub program: Option<PathBuf>,
     /// Configuration of the key that encrypts the signer's files, if it isn't a passphrase.
     pub sealed_by: Option<String>,
+    /// The `[spending_limits]` tables of the next start. Empty for no limits.
+    pub spending_limits: String,
     binaries: Binaries,
     /// The running process, if any. Dropping it kills the process.
     pub process: Option<Process>,
@@ -89,6 +91,7 @@ impl SignerProcess {
             hsm,
             program: None,
             sealed_by: None,
+            spending_limits: String::new(),
             binaries,
             process: None,
         }
@@ -131,6 +134,7 @@ impl SignerProcess {
         if let Some(hsm) = &self.hsm {
             text.push_str(&format!("\n[hsm]\n{}", hsm.settings()));
         }
+        text.push_str(&self.spending_limits);
         let path = self.directory.join("signer.toml");
         std::fs::write(&path, text).expect("a file");
         path

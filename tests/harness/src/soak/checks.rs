@@ -275,5 +275,6 @@ pub(super) fn everything_else(
 
 /// Returns the lines that would alert an operator.
 pub(super) fn complaints(output: &str) -> impl Iterator<Item = &str> {
-    output.lines().filter(|line| line.contains("ALERT") || line.contains("panicked"))
+    let signs = ["ALERT", "panicked", strongroom_domain::ErrorCode::SignerSpendingLimit.id()];
+    output.lines().filter(move |line| signs.iter().any(|sign| line.contains(sign)))
 }

@@ -101,6 +101,14 @@ pub(super) fn prepare(root: &Path, count: usize) -> (Deployment, Vec<TcpProxy>, 
     // Two withdrawals share a transaction at the usual pace, and more after an outage.
     strongroom.batch(litecoin, 2_000);
     let ethereum = Network::ETHEREUM_DEV;
+    // Each limit has just enough room for every withdrawal at its max fee.
+    let limits = [(litecoin, 1), (ethereum, 2)].map(|(network, wallets)| {
+        let each = SoakWallet::amount(count) + amounts(network).2;
+        (network, each * wallets * u128::try_from(count).expect("a number"))
+    });
+    for signer in &mut strongroom.signers {
+        signer.limit_spending(&limits);
+    }
     let destinations: Vec<_> = [litecoin, ethereum, ethereum]
         .map(|network| (network, strongroom.external_address(network)))
         .into();

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use strongroom_domain::{Amount, Network};
 use strongroom_sandbox::deployment::{
     Binaries, Hsm, MPC_PARTICIPANTS, SignerProcess, random_key, run, write_private,
 };
@@ -25,6 +26,9 @@ pub trait SignerSteps {
     /// Runs `reseal` to encrypt the signer's files under the key that `tables` configures. The
     /// signer must be stopped.
     fn reseal(&mut self, tables: &str);
+
+    /// Restarts the signer with a daily limit, in base units, on each network's native asset.
+    fn limit_spending(&mut self, limits: &[(Network, u128)]);
 
     /// Starts the signer without waiting until it listens, because it may itself be waiting for the
     /// key to its files.
@@ -77,6 +81,16 @@ impl SignerSteps for SignerProcess {
             command.env("SOFTHSM2_CONF", &hsm.configuration);
         }
         run(&command);
+    }
+
+    fn limit_spending(&mut self, limits: &[(Network, u128)]) {
+        let table = |(network, units): &(Network, u128)| {
+            let per_day = Amount::new(*units).with_decimals(network.decimals());
+            format!("\n[spending_limits.{network}]\nper_day = \"{per_day} {}\"\n", network.symbol())
+        };
+        self.stop();
+        self.spending_limits = limits.iter().map(table).collect();
+        self.start();
     }
 
     fn launch(&mut self) {

@@ -17,6 +17,7 @@ use strongroom_harness::custodian::quick_key;
 use strongroom_signer::{
     identity::Identity,
     shares::{ShareName, StoredShare},
+    spending_limits::AIR_GAPPED_FILE,
 };
 use strongroom_signer_testkit::{LedgerExt as _, TestWallet, ledger_for};
 use strongroom_transport::TlsKey;
@@ -123,6 +124,13 @@ impl Cluster {
         }
         self.signers[signer].kill();
         self.signers[signer].start();
+    }
+
+    /// Restarts a signer that runs in this process with these `[spending_limits]` tables.
+    pub(super) fn set_spending_limits(&mut self, signer: usize, tables: &str) {
+        let data = self.signers.get(signer).map_or(self.offline.directory.path(), |own| &own.data);
+        std::fs::write(data.join(AIR_GAPPED_FILE), tables).unwrap();
+        self.restart(signer);
     }
 
     /// Like [`Self::restart`], from a snapshot that `prepare` wrote while the signer ran.

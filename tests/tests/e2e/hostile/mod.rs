@@ -97,6 +97,8 @@ mod sessions;
 mod siblings;
 // The signers, in the test's process or in their own.
 mod signers;
+// Approved withdrawals above a signer's own limits.
+mod spending_limits;
 // Ceremonies whose approval no longer counts.
 mod stale_approvals;
 // Malicious fee bumps and cancellations.

@@ -47,7 +47,7 @@ pub(super) fn with_hsm(test: &str, run: impl FnOnce()) {
 
 /// The signer between offline signing sessions.
 pub(super) struct OfflineHost {
-    directory: TempDir,
+    pub(super) directory: TempDir,
     stores: KeyStores,
     pub(super) enrollment: Enrollment,
     pub(super) identity: Identity,

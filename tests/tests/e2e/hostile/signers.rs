@@ -32,6 +32,7 @@ use strongroom_signer::{
     journal::Journal,
     log_copy::LogCopy,
     snapshot,
+    spending_limits::SpendingLimits,
     transport::PinnedServers,
 };
 use strongroom_signer_testkit::enrollment;
@@ -59,6 +60,7 @@ pub(super) fn open(data: &Path, genesis: Digest, stores: KeyStores) -> Signer {
     let KeyStores { hsm, vault, kms } = stores;
     Signer::open(SignerParts { identity, sealer, directory, hsm, vault, kms, genesis, clock })
         .unwrap()
+        .with_spending_limits(SpendingLimits::from_directory(data).unwrap())
 }
 
 /// The server's TLS key, the only one that signers' processes accept.

@@ -9,7 +9,7 @@ use strongroom_api_types::{AttemptPurpose, TransferState};
 use strongroom_domain::{Network, key::Protocol};
 use strongroom_harness::prelude::*;
 use strongroom_harness::steps::{AttemptStage, FINALIZED_DEPTH, fee_paid};
-use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::deployment::{Deployment, Networks, run};
 use strongroom_sandbox::journey::{CONFIRMED_DEPTH, TIMEOUT, amounts, text};
 
 use super::start;
@@ -116,6 +116,34 @@ fn a_dropped_payment_is_sent_again_and_a_cheap_one_is_replaced() {
     let details = staff.await_state(&transfer, &[TransferState::CanceledOnChain]);
     let left = staff.available(&payments[0].custody.account);
     assert_eq!(left, before - fee_paid(&details));
+    strongroom.audit();
+}
+
+#[test]
+fn a_withdrawal_above_a_spending_limit_waits_unless_it_blocks_a_signed_one() {
+    let network = Network::ETHEREUM_DEV;
+    let (mut strongroom, [large, small, ..]) = start(Networks::without_bitcoin(), network, 1);
+    let small = small.divided_by(10);
+    // The last signer has the HSM.
+    strongroom.signers[3].limit_spending(&[(network, large.amount)]);
+    let staff = &strongroom.staff;
+    let blocking = staff.start_withdrawal(&large);
+    staff.await_reason(&blocking, "signer_limit_exceeded");
+    staff.await_alert("spending_limit_reached");
+    let later = staff.start_withdrawal(&small);
+    let second = staff.await_attempt(&blocking, 2, AttemptStage::Broadcast);
+    assert_eq!(second.purpose, AttemptPurpose::Cancellation);
+    strongroom.settle(network, &later);
+    strongroom.networks.mine(network, FINALIZED_DEPTH);
+    staff.await_state(&blocking, &[TransferState::CanceledOnChain]);
+
+    let waiting = staff.start_withdrawal(&large);
+    staff.await_reason(&waiting, "signer_limit_exceeded");
+    strongroom.signers[3].limit_spending(&[(network, 5 * large.amount)]);
+    strongroom.settle(network, &waiting);
+    let status = run(&strongroom.signers[3].command("status"));
+    assert!(status.contains("spending limit on ethereum-dev: 0.22"), "{status}");
+    assert!(status.contains(" of 1 ETH used"), "{status}");
     strongroom.audit();
 }
 

@@ -20,6 +20,7 @@ use strongroom_signer::{
     journal::Journal,
     log_copy::LogCopy,
     rollback::{RollbackError, roll_back},
+    spending_limits::{AIR_GAPPED_FILE, SpendingLimits},
 };
 use tempfile::TempDir;
 
@@ -94,6 +95,11 @@ impl SimulatedSigner {
             }
         }
         Arc::new(files)
+    }
+
+    /// Sets the `[spending_limits]` tables of its next start.
+    pub(crate) fn set_spending_limits(&self, tables: &str) {
+        fs::write(self.home.path().join(AIR_GAPPED_FILE), tables).unwrap();
     }
 
     /// Kills the signer without letting it write anything.
@@ -171,7 +177,8 @@ fn start(home: &Path, genesis: Digest) -> Signer {
         genesis,
         clock,
     };
-    Signer::open(parts).expect("a signer starts with the files that it wrote")
+    let signer = Signer::open(parts).expect("a signer starts with the files that it wrote");
+    signer.with_spending_limits(SpendingLimits::from_directory(home).unwrap())
 }
 
 /// A stand-in for an HSM that holds the key to a signer's files, because deriving one from a

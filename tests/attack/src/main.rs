@@ -32,6 +32,7 @@ mod chain;
 mod containment;
 mod contracts;
 mod disguise;
+mod drain;
 mod emergencies;
 mod episode;
 mod exact;
@@ -122,6 +123,9 @@ struct AttackOptions {
     /// Don't shrink a finding: print only its seed, or with --seed all of its steps
     #[arg(long)]
     no_shrink: bool,
+    /// Instead of random episodes, take as much as the signers' spending limits allow
+    #[arg(long, exclusive = true)]
+    drain: bool,
     /// The number of episodes to run in parallel [default: one per CPU]
     #[arg(long)]
     threads: Option<usize>,
@@ -180,6 +184,9 @@ fn main() -> ExitCode {
     let options = AttackOptions::parse();
     // Created here, so that it draws on no episode's randomness.
     runtime();
+    if options.drain {
+        return drain::run();
+    }
     if let Some(seed) = options.seed {
         return replay(&options, seed);
     }

@@ -2,7 +2,7 @@
 //! an earlier entry, which also freezes all wallets.
 //!
 //! The attacker provokes one after a withdrawal was signed, and tries to have it abandon that
-//! withdrawal. The board never overrides the witnesses.
+//! withdrawal. In an episode, the board never overrides the witnesses.
 
 use std::sync::Arc;
 use strongroom_domain::{
@@ -21,17 +21,27 @@ use crate::{
 };
 
 impl Simulation {
-    /// Has the board sign a rollback to `from`, without an override.
-    fn certify_rollback(&mut self, from: Head) -> LogRolledBack {
+    /// Has the board sign a rollback to `from`.
+    fn certify_rollback(&mut self, from: Head, abandons_witnessed: bool) -> LogRolledBack {
         self.past.rollbacks += 1;
         let (log, number, abandoned) = (self.actors.log, self.past.rollbacks, Position::LAST);
-        let rollback = Rollback { log, number, abandoned, from, abandons_witnessed: false };
+        let rollback = Rollback { log, number, abandoned, from, abandons_witnessed };
         rollback_certificate(rollback, &[self.actors.users[1].id, self.actors.users[2].id])
     }
 
     /// Has the board roll the log back to `log`, and every signer apply the certificate.
     pub(crate) fn roll_back(&mut self, log: &LogEnd) -> Option<()> {
-        let certificate = self.certify_rollback(log.state.head);
+        let certificate = self.certify_rollback(log.state.head, false);
+        self.apply_rollback(log, certificate)
+    }
+
+    /// Like [`Self::roll_back`], with an override.
+    pub(crate) fn abandon_witnessed_after(&mut self, log: &LogEnd) -> Option<()> {
+        let certificate = self.certify_rollback(log.state.head, true);
+        self.apply_rollback(log, certificate)
+    }
+
+    fn apply_rollback(&mut self, log: &LogEnd, certificate: LogRolledBack) -> Option<()> {
         let audience: Vec<_> = (0..self.hosts.len()).collect();
         for &signer in &audience {
             self.hosts[signer]
@@ -65,7 +75,7 @@ impl Simulation {
         let earlier = end.history().skip(1).take_while(|log| log.tree.size() > start.tree.size());
         let earlier = earlier.filter(|log| log.state.transfers[&transfer].attempts().is_none());
         let kept = if self.one_in(2) { &start } else { self.pick(earlier)? };
-        let certificate = self.certify_rollback(kept.state.head);
+        let certificate = self.certify_rollback(kept.state.head, false);
         let mut is_refused = false;
         for signer in usize::from(self.is_lost(0))..self.hosts.len() {
             // A power failure, which must not make the signer forget its checkpoint.

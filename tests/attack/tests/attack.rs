@@ -51,6 +51,12 @@ fn disguised_requests_steal_nothing() {
 }
 
 #[test]
+fn the_spending_limits_bound_the_loss_across_restarts_and_rollbacks() {
+    let report = attack(&["--drain"]);
+    assert_eq!(report.matches("  0 went to the attacker's own address").count(), 2, "{report}");
+}
+
+#[test]
 #[ignore = "slow"]
 fn fee_subsidies_stay_within_the_budget() {
     let options = ["--network", "ethereum-dev", "--threads", "1", "--first-seed", "1"];

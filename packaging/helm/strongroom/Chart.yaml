@@ -1,6 +1,6 @@
 apiVersion: v2
 name: strongroom
-description: The custody server with a hot standby, the compliance server, an observer and a mirror
+description: The custody server with a hot standby, the compliance server, an observer or a mirror
 type: application
 version: 0.9.0
 kubeVersion: ">=1.29.0-0"

@@ -76,8 +76,15 @@ spec:
             {{- range $port, $number := .ports }}
             - {name: {{ $port }}, containerPort: {{ $number }}}
             {{- end }}
-          {{- if .ports.http }}
-          # Only the active server listens. /readyz also fails when it can't serve reads, and would then cut off freezes.
+          {{- if eq $name "server" }}
+          # /readyz also fails when the active server can't serve reads, and would then cut off freezes.
+          # A hung server still accepts connections, so only this timeout takes it out of the Service.
+          readinessProbe:
+            httpGet: {path: /active, port: monitor}
+            periodSeconds: 1
+            timeoutSeconds: 2
+          {{- else if .ports.http }}
+          # A stale service must stay reachable, to tell its callers why it refuses them.
           readinessProbe:
             tcpSocket: {port: http}
             periodSeconds: 1
@@ -96,10 +103,11 @@ spec:
           projected:
             defaultMode: 288 # 0440
             sources:
-              - configMap: {name: {{ .fullName }}}
               {{- range .secrets }}
               - secret: {name: {{ quote . }}}
               {{- end }}
+              # Last, so that it replaces the unadapted file in a Secret that was made from a whole directory.
+              - configMap: {name: {{ .fullName }}}
         - name: keys
           secret: {secretName: {{ quote .keySecret }}, defaultMode: 288}
         - name: tmp

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Fresh Debian machines for `check`: containers with a real systemd, on a network that only they can reach.
-# The caller sets `debian` (the cached system), `work` (an empty directory) and `packages`.
+# The caller sets `debian` (the cached system), `work` (an empty directory), `packages` and `host_names` (lines of /etc/hosts).
 # shellcheck disable=SC2154
 
 declare -A init_of user_of
@@ -9,15 +9,17 @@ cgroups=()
 
 # Creates the system that each machine begins with. It has Debian's packages in apt's cache, but not installed.
 prepare_debian() {
-  [ ! -e "$debian.complete" ] || return 0
+  local cached='postgresql litecoind nginx curl softhsm2 python3'
+  [ "$(cat "$debian.complete" 2>/dev/null)" != "$cached" ] || return 0
+  rm -f "$debian.complete"
   echo "Creating a Debian system in $debian, only this time."
   rm -rf --one-file-system "$debian"
   mkdir -p "$debian"
   debootstrap --variant=minbase --include=systemd-sysv,dbus,apt-utils,iproute2,ca-certificates bookworm "$debian" \
     "${STRONGROOM_DEBIAN_MIRROR:-http://deb.debian.org/debian}" >"$debian.log"
   printf 'APT::Install-Recommends "false";\nAPT::Get::Assume-Yes "true";\nAPT::Cmd::Disable-Script-Warning "true";\n' >"$debian/etc/apt/apt.conf.d/check"
-  chroot "$debian" sh -c 'apt-get update && apt-get install --download-only postgresql litecoind openssh-server softhsm2 python3' >>"$debian.log"
-  touch "$debian.complete"
+  chroot "$debian" sh -c "apt-get update && apt-get install --download-only $cached" >>"$debian.log"
+  echo "$cached" >"$debian.complete"
 }
 
 # Without a systemd on the host, the containers' services would share their cgroups, and stop each other.
@@ -38,7 +40,7 @@ boot() {
   mkdir -p "$root" "$work/clock" "$work/$name"/{upper,scratch}
   mount -t overlay overlay -o "lowerdir=$debian,upperdir=$work/$name/upper,workdir=$work/$name/scratch" "$root"
   echo "$name" >"$root/etc/hostname"
-  printf '127.0.0.1 localhost\n127.0.1.1 %s\n10.0.0.3 db1\n' "$name" >"$root/etc/hosts"
+  printf '%s\n' '127.0.0.1 localhost' "127.0.1.1 $name" "${host_names[@]}" >"$root/etc/hosts"
   create_cgroups "$name"
   (
     for cgroup in "${own_cgroups[@]}"; do echo "$BASHPID" >"$cgroup/cgroup.procs"; done

@@ -10,17 +10,8 @@ long_label='a label with more than thirty letters'
 
 diary() { echo "DIARY day $day: $*"; }
 
-# field NAME: returns a value of the JSON on standard input.
-field() { python3 -c 'import json, sys; print(json.load(sys.stdin)[sys.argv[1]])' "$1"; }
-
 # post PATH JSON: sends a request with Anna's token, and returns the response's body.
-post() {
-  printf %s "$2" | on anna "token=\$(cat .config/strongroom-anna/token)
-    exec 3<>/dev/tcp/127.0.0.1/3008
-    printf 'POST /api/v1/$1 HTTP/1.0\r\nHost: localhost:3008\r\nAuthorization: Bearer %s\r\n' \$token >&3
-    printf 'Content-Type: application/json\r\nIdempotency-Key: $RANDOM-$RANDOM\r\nContent-Length: ${#2}\r\n\r\n' >&3
-    cat >&3; tail -n 1 <&3"
-}
+post() { api "$1" "-H 'Idempotency-Key: $RANDOM-$RANDOM' --json @-" <<<"$2"; }
 
 agree() {
   local name
@@ -50,9 +41,8 @@ boot_exchange() {
   local name
   cc -shared -fPIC -o "$work/clock/clock.so" "$repo/packaging/clock.c"
   boot exchange 10.0.0.6
-  on exchange "apt-get install openssh-client /packages/strongroom{,-server,-compliance,-observer,-mirror,-signer,-replay,-sandbox}_*.deb; ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519"
-  on exchange 'cat .ssh/*.pub' | on server 'cat >>.ssh/authorized_keys'
-  as_service tunnel . 'ssh -N -o StrictHostKeyChecking=accept-new -L 3008:127.0.0.1:3008 root@10.0.0.2'
+  on exchange "apt-get install /packages/strongroom{,-server,-compliance,-observer,-mirror,-signer,-replay,-sandbox}_*.deb"
+  on exchange 'cat >/usr/local/share/ca-certificates/ca.crt; update-ca-certificates' <"$work/tls/ca.pem"
   on node "dpkg-deb -x /packages/strongroom-sandbox_*.deb sandbox
     systemd-run --quiet --unit=anvil /root/sandbox$sandbox/.tools/bin/anvil --host 0.0.0.0 --no-mining --silent"
   for name in server exchange "${signers[@]}" "${approvers[@]}"; do on "$name" 'echo /clock/clock.so >/etc/ld.so.preload'; done
@@ -92,7 +82,7 @@ start_auto_approvers() {
       \"approval_keys\":[{\"ed25519\":{\"key\":\"$key\"}}],\"invitation\":null}}"
     on server "cd /var/lib/strongroom; strongroom-server api-token create --user $id --role approver --out $name.token >&2; cat $name.token; rm $name.token" |
       on exchange "umask 077; cat >$name/token"
-    printf 'server = "http://localhost:3008"\nuser = "%s"\ntoken_file = "token"\nkey_file = "key"\npassphrase_file = "passphrase"\n' "$id" |
+    printf 'server = "%s"\nuser = "%s"\ntoken_file = "token"\nkey_file = "key"\npassphrase_file = "passphrase"\n' "$origin" "$id" |
       on exchange "cat >$name/user.toml"
     as_service $name $name 'strongroom approval auto --config user.toml --orders-url http://127.0.0.1:8600/orders'
   done
@@ -110,7 +100,7 @@ prepare_accounting() {
   done
   ether_account=$(printed account_id)
   on exchange 'cat >exchange.json' <<JSON
-{"server": "http://localhost:3008", "token_file": "token", "compliance": "http://localhost:8506", "orders_port": 8600,
+{"server": "$origin", "token_file": "token", "compliance": "http://localhost:8506", "orders_port": 8600,
  "service_account": "$(enroll_service_account "$key" '"initiator"')", "key_file": "accounting.pem", "assets": {$assets},
  "nodes": {"litecoin": "http://10.0.0.5:8332", "litecoin_cookie_file": "node.login", "ethereum": "http://10.0.0.5:8545"}}
 JSON
@@ -166,7 +156,7 @@ switch_to() {
 
 propose_protocol_version() { post approvals "{\"subject\":{\"users\":{\"change_protocol_version\":{\"protocol_version\":$next_protocol_version}}}}"; }
 
-protocol_version_in_force() { api governance | tail -n 1 | field protocol_version; }
+protocol_version_in_force() { api governance | field protocol_version; }
 
 has_next_protocol_version() { [ "$(protocol_version_in_force)" = "$next_protocol_version" ]; }
 
@@ -186,6 +176,9 @@ audit() {
 }
 
 open_exchange() {
+  # There is no standby.
+  # shellcheck disable=SC2034
+  host_names=('10.0.0.2 custody.example' '10.0.0.4 db1')
   prepare_institution >/dev/null
   boot_exchange >/dev/null
   make_enrollment_files
@@ -194,6 +187,7 @@ open_exchange() {
   start_institution
   genesis=$(grep -om1 '[0-9a-f]\{64\}' "$work/genesis-output" | head -1)
   start_compliance
+  wait_until '"strongroom-server check" passes' on server 'strongroom-server check'
   prepare_accounting
   start_auto_approvers
   propose_policy

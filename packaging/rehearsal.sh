@@ -82,7 +82,7 @@ start_auto_approvers() {
       \"approval_keys\":[{\"ed25519\":{\"key\":\"$key\"}}],\"invitation\":null}}"
     on server "cd /var/lib/strongroom; strongroom-server api-token create --user $id --role approver --out $name.token >&2; cat $name.token; rm $name.token" |
       on exchange "umask 077; cat >$name/token"
-    printf 'server = "%s"\nuser = "%s"\ntoken_file = "token"\nkey_file = "key"\npassphrase_file = "passphrase"\n' "$origin" "$id" |
+    printf 'server = "%s"\nca_certificate = "/usr/local/share/ca-certificates/ca.crt"\nuser = "%s"\ntoken_file = "token"\nkey_file = "key"\npassphrase_file = "passphrase"\n' "$origin" "$id" |
       on exchange "cat >$name/user.toml"
     as_service $name $name 'strongroom approval auto --config user.toml --orders-url http://127.0.0.1:8600/orders'
   done
@@ -128,6 +128,16 @@ next_morning() {
   wait_until 'the list of the day is in the log' has_list_of_today
 }
 
+# The exchange's policy requires compliance to admit every client, including the exchange itself.
+admit_house_client() {
+  on exchange "PYTHONPATH=$sandbox/packaging python3" <<PYTHON
+import json, trading_day
+trading_day.config.update(json.load(open("exchange.json")))
+identity = {"names": ["Example Exchange"], "country": "AT"}
+assert trading_day.compliance("/clients/$(printed client_id)/identity", identity)["admitted"]
+PYTHON
+}
+
 has_list_of_today() { api lists | grep "$(on server 'date -u +%F')"; }
 
 versions() {
@@ -147,7 +157,7 @@ trade() {
 switch_to() {
   local name package
   for name in "${@:2}"; do
-    case $name in server) package=strongroom-server ;; exchange) package='strongroom{,-server,-compliance,-observer,-signer,-replay,-sandbox}' ;; *) package=strongroom-signer ;; esac
+    case $name in server) package=strongroom-server ;; exchange) package='strongroom{,-server,-compliance,-observer,-mirror,-signer,-replay,-sandbox}' ;; *) package=strongroom-signer ;; esac
     on "$name" "apt-get install --allow-downgrades $1/${package}_*.deb" >/dev/null
     [ "$name" != exchange ] || on exchange 'systemctl restart compliance auto-approver-1 auto-approver-2'
     wait_until "\"strongroom-server check\" passes after $name" on server 'strongroom-server check'
@@ -199,7 +209,7 @@ rehearse() {
   open_exchange
   # The old release has initialized the log with the newest protocol version that it knows.
   next_protocol_version=$(($(protocol_version_in_force) + 1))
-  next_morning; trade
+  next_morning; admit_house_client; trade
   give_long_label | grep -v '"code"' >/dev/null
   protocol_version_is_refused
 

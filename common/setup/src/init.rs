@@ -21,7 +21,7 @@ use strongroom_http::read_ca_certificate;
 use strongroom_secrets::{IfExists, read_new_passphrase};
 use strongroom_terminal::{CliOutput, Lines, parse_label, read_file, read_json};
 
-use crate::{ServiceFiles, install_proxy, quoted, random_user, write_public};
+use crate::{RequestedSettings, ServiceFiles, install_proxy, quoted, random_user, write_public};
 
 /// The extension of the service's own copy of its enrollment file.
 pub(crate) const OWN_ENROLLMENT: &str = "enrollment.json";
@@ -70,7 +70,8 @@ pub fn monitor_setting(address: SocketAddr) -> String {
 
 impl ServiceFiles {
     /// Runs `init`. `settings` returns the part of the configuration that is specific to this kind
-    /// of service, and is called only if there is no configuration yet.
+    /// of service, and is called only if there is no configuration yet. If an existing one differs
+    /// from `requested`, this fails after it has done everything else.
     ///
     /// No file is ever replaced, so after a crash, another run creates the missing ones. The
     /// enrollment file comes last, so that it never exists without its key.
@@ -78,6 +79,7 @@ impl ServiceFiles {
         &self,
         arguments: &InitArguments,
         service: NewService,
+        requested: &RequestedSettings,
         stdout: &mut CliOutput<'_>,
         settings: impl FnOnce(&CliOutput<'_>) -> Result<String>,
     ) -> Result<()> {
@@ -117,7 +119,8 @@ impl ServiceFiles {
             "enrollment_file": out, "fingerprint": fingerprint, "service_account": own.id,
             "public_key": own.key,
         });
-        stdout.report(&result, Lines::split(text))
+        stdout.report(&result, Lines::split(text))?;
+        requested.check(&self.config)
     }
 
     /// Creates the service's identity, or returns the one from an earlier run with these arguments.

@@ -14,6 +14,7 @@ mod files;
 mod init;
 mod nodes;
 mod proxy;
+mod requested;
 mod service_files;
 #[cfg(test)]
 mod tests;
@@ -23,5 +24,6 @@ pub use files::{quoted, random_user, write_public, write_random_secret};
 pub use init::{InitArguments, NewService, ServiceEnrollmentFile, monitor_setting, web_endpoint};
 pub use nodes::{NodeArgument, has_rpcauth, rpcauth};
 pub use proxy::install_proxy;
+pub use requested::RequestedSettings;
 pub use service_files::ServiceFiles;
 pub use trust::{TrustArguments, TrustedDeployment};

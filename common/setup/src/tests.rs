@@ -17,7 +17,10 @@ use strongroom_domain_testkit::{
 use strongroom_terminal::{CliOutput, read_json};
 use uuid::Uuid;
 
-use crate::{InitArguments, NewService, ServiceEnrollmentFile, ServiceFiles, TrustArguments};
+use crate::{
+    InitArguments, NewService, RequestedSettings, ServiceEnrollmentFile, ServiceFiles,
+    TrustArguments,
+};
 
 fn endpoint(origin: &str, ca: &str) -> WebEndpoint {
     WebEndpoint { origin: origin.to_owned(), ca_certificate: Some(ca.to_owned()) }
@@ -64,8 +67,9 @@ fn init(files: &ServiceFiles, role: Role) -> anyhow::Result<ServiceEnrollment> {
     let arguments =
         InitArguments { name: "backend".to_owned().try_into()?, out: Some(out.clone()) };
     let service = NewService { roles: [role].into(), networks: [].into(), endpoint: None };
-    let settings = |_: &CliOutput<'_>| Ok("[sign_in]\n".to_owned());
-    files.init(&arguments, service, &mut CliOutput::to(&mut Vec::new()), settings)?;
+    let settings = |_: &CliOutput<'_>| Ok("listen = 'here'\n[sign_in]\n".to_owned());
+    let requested = RequestedSettings::default().with("listen", ["here"]);
+    files.init(&arguments, service, &requested, &mut CliOutput::to(&mut Vec::new()), settings)?;
     Ok(read_json::<ServiceEnrollmentFile>(&out)?.service)
 }
 
@@ -82,10 +86,15 @@ fn init_completes_an_interrupted_run_and_replaces_nothing() {
     fs::remove_file(home.path().join("backend.enrollment")).unwrap();
     assert_eq!(init(&files, Role::Initiator).unwrap(), first);
     assert_eq!(fs::read(&files.config).unwrap(), config);
-    fs::write(&files.config, "# edited").unwrap();
+    fs::write(&files.config, "listen = 'there'").unwrap();
+    fs::remove_file(home.path().join("backend.enrollment")).unwrap();
+    let error = init(&files, Role::Initiator).unwrap_err().to_string();
+    assert!(error.contains("`listen` is there instead of here"), "{error}");
+    assert!(home.path().join("backend.enrollment").exists(), "the rest is still done");
+    fs::write(&files.config, "listen = 'here' # edited").unwrap();
     assert_eq!(init(&files, Role::Initiator).unwrap(), first);
     assert!(init(&files, Role::Relay).is_err());
-    assert_eq!(fs::read_to_string(&files.config).unwrap(), "# edited");
+    assert_eq!(fs::read_to_string(&files.config).unwrap(), "listen = 'here' # edited");
 }
 
 #[test]

@@ -8,7 +8,9 @@ use strongroom_admin::{OutputFile, issue_first_token};
 use strongroom_api::sign_in::Site;
 use strongroom_credentials::ServiceKind;
 use strongroom_domain::governance::Role;
-use strongroom_setup::{InitArguments, NewService, TrustArguments, monitor_setting, web_endpoint};
+use strongroom_setup::{
+    InitArguments, NewService, RequestedSettings, TrustArguments, monitor_setting, web_endpoint,
+};
 use strongroom_terminal::CliOutput;
 
 use crate::config_file::MirrorConfigFile;
@@ -45,7 +47,11 @@ impl MirrorInit {
         let endpoint = approval_origin.map(|origin| web_endpoint(origin, None)).transpose()?;
         let service = NewService { roles: [role].into(), networks: [].into(), endpoint };
         let files = self.config.files()?;
-        files.init(&self.service, service, stdout, |stdout| {
+        let requested = RequestedSettings::default()
+            .with("listen", [listen])
+            .with("monitor", [monitor])
+            .with("sign_in.origin", origin);
+        files.init(&self.service, service, &requested, stdout, |stdout| {
             let mut text = format!("listen = \"{listen}\"\n{}", monitor_setting(*monitor));
             if let Some(origin) = origin {
                 text += "\n[sign_in]\n";

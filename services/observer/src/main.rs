@@ -70,7 +70,8 @@ impl Arguments {
                 let nodes = NewNode::parse_all(&nodes)?;
                 let networks = nodes.iter().map(NewNode::network).collect();
                 let new = NewService { roles: [Role::Observer].into(), networks, endpoint: None };
-                files.init(&service, new, stdout, |stdout| {
+                let requested = NewNode::requested_settings(&nodes).with("monitor", [monitor]);
+                files.init(&service, new, &requested, stdout, |stdout| {
                     Ok(monitor_setting(monitor) + &NewNode::configure_all(&nodes, &files, stdout)?)
                 })
             }

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, ensure};
 use strongroom_domain::Network;
 use strongroom_rpc::{NodeConfig, NodeConfigErrorKind};
 use strongroom_secrets::read_secret;
-use strongroom_setup::{NodeArgument, ServiceFiles, quoted, rpcauth};
+use strongroom_setup::{NodeArgument, RequestedSettings, ServiceFiles, quoted, rpcauth};
 use strongroom_terminal::{CliOutput, wait_for};
 use tokio::time::timeout;
 
@@ -32,6 +32,14 @@ impl NewNode {
         let networks: BTreeSet<_> = nodes.iter().map(Self::network).collect();
         ensure!(networks.len() == nodes.len(), "--node names a network twice");
         Ok(nodes)
+    }
+
+    /// Returns the settings that these arguments determine.
+    pub fn requested_settings(nodes: &[Self]) -> RequestedSettings {
+        RequestedSettings::default()
+            .with("nodes.network", nodes.iter().map(Self::network))
+            .with("nodes.url", nodes.iter().map(|node| &node.0.url))
+            .with("nodes.user", nodes.iter().filter_map(|node| node.0.user_or(DEFAULT_USER)))
     }
 
     /// Creates the nodes' missing passwords, and returns their tables.

@@ -52,7 +52,11 @@ impl ComplianceInit {
             networks: nodes.iter().map(NewNode::network).collect(),
             endpoint: Some(web_endpoint(origin, self.ca.as_deref())?),
         };
-        files.init(&self.service, service, stdout, |stdout| {
+        let requested = NewNode::requested_settings(&nodes)
+            .with("console.listen", [listen])
+            .with("monitor", [self.monitor])
+            .with("download_lists", [download_lists]);
+        files.init(&self.service, service, &requested, stdout, |stdout| {
             stdout.hint(
                 "Warning: the passphrase encrypts personal data, so erased data stays readable in \
                  old backups. Before you store any, configure Vault or an HSM (docs/policy/privacy.md).",

@@ -83,6 +83,11 @@ fn setup_names_a_discrepancy_owner_and_requires_an_observer() {
     assert_eq!(reconciliation.owner, Some(user("ada")));
     let policy = fs::read_to_string(path("new/policy.toml")).unwrap();
     assert!(policy.contains("[observers]\nethereum = 1\n"));
+    setup(&[]).unwrap();
+    let ignored = refusal(&["--monitor", "127.0.0.1:4009"]);
+    assert!(ignored.contains("is 127.0.0.1:3009 instead of 127.0.0.1:4009"), "{ignored}");
+    fs::remove_file(path("enrollments/compliance.enrollment")).unwrap();
+    assert!(refusal(&[]).contains("governance.toml, where `services`"));
 }
 
 #[tokio::test]

@@ -13,21 +13,43 @@ use std::{
     path::{self, Path, PathBuf},
 };
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use clap::Args;
 use strongroom_api::config::Config;
 use strongroom_cli::enrollment_file::{write_public, write_random_secret};
 use strongroom_http::read_ca_certificate;
 use strongroom_secrets::{IfExists, make_private_directory, read_new_passphrase};
-use strongroom_setup::NodeArgument;
+use strongroom_setup::{NodeArgument, RequestedSettings};
 use strongroom_store::LogLocation;
-use strongroom_terminal::{CliOutput, Lines, cant_read, cant_write, read_json};
+use strongroom_terminal::{CliOutput, Lines, cant_read, cant_write, read_json, read_text};
 
 use self::services::EnrolledServices;
 use crate::{
     admin::{ServerConfigFile, governance_spec::EnrollmentFile, log, proxy},
     data_directory::DataDirectory,
 };
+
+/// The keys of `strongroom.toml` that the arguments and the enrollment files determine.
+const SERVER_KEYS: &[&str] = &[
+    "listen",
+    "monitor",
+    "peer",
+    "ca_certificate",
+    "console.compliance_server",
+    "sign_in.origin",
+    "sign_in.trusted_proxies",
+    "log_store.location",
+    "signers.id",
+    "signers.address",
+    "nodes.network",
+    "nodes.url",
+    "nodes.user",
+];
+/// The same for `governance.toml`.
+const GOVERNANCE_KEYS: &[&str] =
+    &["signers", "services", "approval_origins", "users.enrollment_file"];
+/// The same for `policy.toml`.
+const POLICY_KEYS: &[&str] = &["confirmations"];
 
 #[derive(Args)]
 pub(crate) struct ServerSetup {
@@ -65,7 +87,7 @@ impl ServerSetup {
     pub(crate) fn run(&self, stdout: &mut CliOutput<'_>) -> Result<()> {
         let mut stderr = io::stderr();
         let mut messages = CliOutput::to(&mut stderr);
-        self.write_settings(&mut messages)?;
+        let differences = self.write_settings(&mut messages)?;
         // An existing file may have been kept, so the rest uses the file rather than the arguments.
         let config = Config::read(&self.config.config)?;
         create_secrets(&config)?;
@@ -90,7 +112,9 @@ impl ServerSetup {
              Read governance.toml and policy.toml, add a destination, and run `strongroom-server genesis draft`.\n",
             data.display(),
             config.passphrase_file.display()
-        )))
+        )))?;
+        ensure!(differences.is_empty(), "{}", differences.join(". Also, "));
+        Ok(())
     }
 
     fn server_origin(&self) -> String {
@@ -99,7 +123,8 @@ impl ServerSetup {
             .unwrap_or_else(|| format!("http://localhost:{}", self.addresses.listen.port()))
     }
 
-    fn write_settings(&self, messages: &mut CliOutput<'_>) -> Result<()> {
+    /// Writes the missing files, and describes each existing one that differs from the arguments.
+    fn write_settings(&self, messages: &mut CliOutput<'_>) -> Result<Vec<String>> {
         // Validate all arguments first, because a file written with a mistake would be kept.
         let enrollment_files = read_enrollment_files(&self.enrollment_files)?;
         let nodes = self.nodes.iter().map(|text| NodeArgument::parse(text));
@@ -116,30 +141,45 @@ impl ServerSetup {
         let services = EnrolledServices::new(&enrollment_files);
         services.check(&self.server_origin(), &networks, messages)?;
         let governance = templates::governance(&enrollment_files)?;
-        let mut files = vec![
-            (config.with_file_name("governance.toml"), governance),
-            (config.with_file_name("policy.toml"), templates::policy(&networks, &services)?),
+        let files = [
+            (config.with_file_name("governance.toml"), governance, GOVERNANCE_KEYS),
+            (
+                config.with_file_name("policy.toml"),
+                templates::policy(&networks, &services)?,
+                POLICY_KEYS,
+            ),
             (
                 config.clone(),
                 templates::settings(self, &addresses, &enrollment_files, &services, &nodes),
+                SERVER_KEYS,
             ),
         ];
-        if let Some(ca) = &self.ca {
-            files.push((config.with_file_name("ca.pem"), read_ca_certificate(ca)?));
-        }
+        let ca = self.ca.as_deref().map(read_ca_certificate).transpose()?;
         let directory = config.parent().unwrap_or(Path::new("."));
         fs::create_dir_all(directory).map_err(|error| cant_write(directory, error))?;
-        for (path, text) in files {
-            if path.exists() {
-                messages
-                    .text(format_args!("Kept {}: delete it to regenerate it.", path.display()))?;
-            } else {
-                write_public(&path, text.as_bytes(), IfExists::Keep)?;
-                messages.text(format_args!("Wrote {}.", path.display()))?;
+        let mut differences = Vec::new();
+        for (path, text, keys) in files {
+            write_missing(&path, &text, messages)?;
+            let checked = RequestedSettings::from_text(&text, keys)?.check(&path);
+            differences.extend(checked.err().map(|error| error.to_string()));
+        }
+        if let Some(ca) = ca {
+            let path = config.with_file_name("ca.pem");
+            write_missing(&path, &ca, messages)?;
+            if read_text(&path)? != ca {
+                differences.push(format!("{} differs from --ca: replace it", path.display()));
             }
         }
-        Ok(())
+        Ok(differences)
     }
+}
+
+fn write_missing(path: &Path, text: &str, messages: &mut CliOutput<'_>) -> Result<()> {
+    if path.exists() {
+        return messages.text(format_args!("Kept {}: delete it to regenerate it.", path.display()));
+    }
+    write_public(path, text.as_bytes(), IfExists::Keep)?;
+    messages.text(format_args!("Wrote {}.", path.display()))
 }
 
 /// Returns a warning if there are too few signers for one to be unavailable. A key with threshold

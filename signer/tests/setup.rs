@@ -90,6 +90,26 @@ fn init_refuses_a_second_identity_and_an_exposed_passphrase() {
     assert!(!(output_text(&second) + &output_text(&exposed)).contains(PASSPHRASE));
 }
 
+#[test]
+fn init_can_be_repeated_with_the_same_arguments() {
+    let home = tempfile::tempdir().unwrap();
+    let path = home.path().join("oslo.enrollment");
+    let init = |more: &[&str]| run(home.path(), &[&["init", "oslo"], more].concat());
+    let address = ["--address", "oslo.example:4000"];
+    let first = init(&address);
+    let file = fs::read(&path).unwrap();
+    assert_eq!(init(&address).stdout, first.stdout);
+    for option in ["--address", "--halt-address"] {
+        let refused = init(&[option, "other.example:4001"]);
+        assert!(!refused.status.success() && output_text(&refused).contains(address[1]));
+    }
+    fs::write(&path, "another signer's").unwrap();
+    assert!(!init(&address).status.success());
+    fs::remove_file(&path).unwrap();
+    assert_eq!(init(&[]).stdout, first.stdout);
+    assert_eq!(fs::read(&path).unwrap(), file);
+}
+
 /// The server's key can be rotated, but the genesis hash is pinned only once.
 #[test]
 fn only_the_servers_key_can_be_pinned_again() {
@@ -102,6 +122,8 @@ fn only_the_servers_key_can_be_pinned_again() {
     assert!(!succeeds(&["trust", &pin.genesis.to_string()]), "the server's key is missing");
     assert!(succeeds(&["trust", &pin.to_string()]));
     assert!(succeeds(&["trust", "--server", &renewed.to_string()]));
+    assert!(succeeds(&["trust", &pin.to_string()]), "repeating it changes nothing");
+    assert!(!succeeds(&["trust", &LogPin { genesis: Digest([4; 32]), ..pin }.to_string()]));
     assert_eq!(servers.read().unwrap(), [pin.server, renewed]);
     assert!(succeeds(&["trust", "--server", &renewed.to_string(), "--only"]));
     assert!(!succeeds(&["trust", &pin.to_string()]));
@@ -136,6 +158,9 @@ fn a_session_checks_its_media_before_custodians_unlock_the_signer() {
     let enrollment: Enrollment =
         serde_json::from_slice(&fs::read(home.join("oslo.json")).unwrap()).unwrap();
     assert!(enrollment.simulated_air_gap);
+    let again = run_air_gapped(home, &format!("{init} --out oslo.json"), "").unwrap();
+    assert!(again.contains(&enrollment.fingerprint(None).unwrap()), "{again}");
+    run_air_gapped(home, &format!("{init} --custodian {}", Uuid::from_u128(3)), "").unwrap_err();
 
     let missing = run_air_gapped(home, "airgap sign --in .", "").unwrap_err();
     assert!(missing.contains("SIMULATED") && missing.contains("airgap export"), "{missing}");

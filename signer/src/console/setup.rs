@@ -2,9 +2,11 @@
 //!
 //! `init` creates the signer's identity and an *enrollment file* with its public keys and address,
 //! which a quorum uses to enroll it. `trust` then stores the *pin*: the genesis hash of the event log
-//! to follow, and the server's TLS key. It takes them from the deployment file.
+//! to follow, and the server's TLS key. It takes them from the deployment file. Both can be
+//! repeated, and then change nothing.
 
 use std::{
+    collections::BTreeSet,
     fs::{self, File, Permissions},
     io::{self, IsTerminal as _, Write, stderr, stdout},
     os::unix::fs::{MetadataExt, PermissionsExt, lchown},
@@ -12,6 +14,7 @@ use std::{
 };
 
 use clap::Args;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use strongroom_domain::{
     Digest, UserId,
@@ -20,8 +23,8 @@ use strongroom_domain::{
 };
 use strongroom_secrets::{IfExists, Secret, make_private_directory, write_durably};
 use strongroom_signer::{
-    airgap::seed::SeedSource,
-    identity::{ENROLLMENT_FILE, Identity, check_name},
+    airgap::{custodians::known_custodians, seed::SeedSource},
+    identity::{ENROLLMENT_FILE, Enrollment, Identity, check_name},
     journal::Journal,
     log_copy::LogCopy,
     transport::PinnedServers,
@@ -38,6 +41,18 @@ use crate::{BoxError, GENESIS_FILE, pinned_genesis};
 const DEFAULT_DATA: &str = "/var/lib/strongroom-signer";
 const DEFAULT_PORT: u16 = 3010;
 const DEFAULT_HALT_PORT: u16 = 3011;
+/// A connected signer's own copy of its enrollment file, which `init` writes last.
+const OWN_ENROLLMENT: &str = "own.enrollment";
+/// The signer's copy of the event log.
+const LOG_FILE: &str = "log.jsonl";
+
+/// The contents of a connected signer's `NAME.enrollment`.
+#[derive(Serialize, Deserialize)]
+struct EnrollmentFile {
+    signer: Enrollment,
+    address: String,
+    halt_address: String,
+}
 
 #[derive(Args)]
 pub(crate) struct InitArguments {
@@ -133,13 +148,80 @@ pub(crate) fn init(arguments: &InitArguments, printer: ResultPrinter) -> Result<
     }
     let path =
         arguments.out.clone().unwrap_or_else(|| format!("{}.enrollment", arguments.name).into());
-    let fingerprint = with_enrollment_file(&path, |file| create_signer(arguments, file))?;
+    let own = if let Some(own) = earlier_enrollment(arguments)? {
+        restore_enrollment_file(&path, &serde_json::to_string_pretty(&own)?)?;
+        own
+    } else {
+        with_enrollment_file(&path, |file| create_signer(arguments, file))?
+    };
+    let fingerprint = own.signer.fingerprint(Some(&own.halt_address))?;
     let path = path.display().to_string();
     let text = format!(
         "enrollment file: {path}\nfingerprint: {fingerprint}\n\
          Give the enrollment file to the server's operator, and tell the approvers its fingerprint by telephone."
     );
     printer.print(&json!({ "enrollment_file": path, "fingerprint": fingerprint }), &text)
+}
+
+/// Returns the enrollment file of an earlier `init`. Fails if that had other arguments.
+fn earlier_enrollment(arguments: &InitArguments) -> Result<Option<EnrollmentFile>, BoxError> {
+    if !arguments.file.config.try_exists()? {
+        return Ok(None);
+    }
+    let data = arguments.file.read()?.data;
+    let path = data.join(OWN_ENROLLMENT);
+    if !has_signer(&data, &path)? {
+        return Ok(None);
+    }
+    let own: EnrollmentFile = serde_json::from_slice(&super::read_file(&path)?)
+        .map_err(|error| format!("{}: {error}", path.display()))?;
+    let EnrollmentFile { signer: Enrollment { name, .. }, address, halt_address } = &own;
+    if arguments.name != *name
+        || arguments.address.as_ref().is_some_and(|given| given != address)
+        || arguments.halt_address.as_ref().is_some_and(|given| given != halt_address)
+    {
+        let reason = format!(
+            "a signer already exists, from `init {name} --address {address} --halt-address \
+             {halt_address}`. Repeat that to get its enrollment file and fingerprint. Only if it \
+             was never enrolled, you can start again: empty {}, and delete {} and the enrollment file",
+            data.display(),
+            arguments.file.config.display()
+        );
+        return Err(reason.into());
+    }
+    Ok(Some(own))
+}
+
+/// Returns whether `data` has an identity. Fails if it lacks `last`, the last file that `init`
+/// writes. Recreating the missing files could give a signer that has signed an empty journal.
+fn has_signer(data: &Path, last: &Path) -> Result<bool, BoxError> {
+    let has_identity = data.join(ENROLLMENT_FILE).exists();
+    if has_identity && !last.exists() {
+        let reason = format!(
+            "a signer already exists, but {} is missing. Only if `init` was interrupted and the \
+             signer was never enrolled, empty that directory and start again",
+            last.display()
+        );
+        return Err(reason.into());
+    }
+    Ok(has_identity)
+}
+
+/// Writes the line `text` to the enrollment file of an existing signer, unless it is already there.
+fn restore_enrollment_file(path: &Path, text: &str) -> Result<(), BoxError> {
+    let existing = fs::read_to_string(path).unwrap_or_default();
+    if existing.is_empty() {
+        with_enrollment_file(path, |mut file| {
+            writeln!(file, "{text}")?;
+            Ok(file.sync_all()?)
+        })
+    } else if existing.trim_end() == text {
+        Ok(())
+    } else {
+        let path = path.display();
+        Err(format!("{path} isn't this signer's enrollment file: move it away, or pass --out")
+            .into())
+    }
 }
 
 /// Creates the enrollment file before it calls `create`, so that no identity is generated whose
@@ -168,15 +250,25 @@ fn init_air_gapped(arguments: &InitArguments, data: &Path) -> Result<(), BoxErro
         (false, false) => SeedSource::Host,
     };
     let source = (!arguments.simulated_air_gap).then_some(source);
+    let exists = has_signer(data, &data.join(LOG_FILE))?;
     let create = || -> Result<String, BoxError> {
-        let enrollment = super::airgap::init(data, &arguments.name, &arguments.custodians, source)?;
-        create_records(data)?;
+        let enrollment = if exists {
+            earlier_air_gapped(arguments, data)?
+        } else {
+            let enrollment =
+                super::airgap::init(data, &arguments.name, &arguments.custodians, source)?;
+            create_records(data)?;
+            enrollment
+        };
         writeln!(stdout(), "{}", serde_json::to_string_pretty(&enrollment)?)?;
         writeln!(stderr(), "fingerprint: {}", enrollment.fingerprint(None)?)?;
         writeln!(stderr(), "Next: strongroom-signer trust --data {} GENESIS_HASH", data.display())?;
         Ok(serde_json::to_string(&enrollment)?)
     };
     if let Some(path) = &arguments.out {
+        if exists {
+            return restore_enrollment_file(path, &create()?);
+        }
         return with_enrollment_file(path, |mut file| {
             writeln!(file, "{}", create()?)?;
             file.sync_all()?;
@@ -191,8 +283,32 @@ fn init_air_gapped(arguments: &InitArguments, data: &Path) -> Result<(), BoxErro
     Ok(())
 }
 
-/// Creates the signer's files, writes its enrollment file, and returns the enrollment file's fingerprint.
-fn create_signer(arguments: &InitArguments, mut enrollment_file: File) -> Result<String, BoxError> {
+/// Returns the enrollment of an existing air-gapped signer, if the arguments describe it.
+fn earlier_air_gapped(arguments: &InitArguments, data: &Path) -> Result<Enrollment, BoxError> {
+    let own = super::airgap::read_enrollment(data)?;
+    let is_same = own.link.is_none()
+        && own.name == arguments.name
+        && own.simulated_air_gap == arguments.simulated_air_gap
+        // The operator must not believe that their mnemonic or dice rolls were used.
+        && !(arguments.restore || arguments.dice)
+        && BTreeSet::from_iter(&known_custodians(data)?) == BTreeSet::from_iter(&arguments.custodians);
+    if !is_same {
+        let reason = format!(
+            "the signer {} already exists in {}. To get its enrollment, pass its name and current \
+             custodians, without --dice or --restore. For another signer, pass another --data",
+            own.name,
+            data.display()
+        );
+        return Err(reason.into());
+    }
+    Ok(own)
+}
+
+/// Creates the signer's files, writes its enrollment file, and returns that file's contents.
+fn create_signer(
+    arguments: &InitArguments,
+    mut enrollment_file: File,
+) -> Result<EnrollmentFile, BoxError> {
     let port = arguments.address.as_deref().map_or(Ok(DEFAULT_PORT), port_of)?;
     let halt_port = arguments.halt_address.as_deref().map_or(Ok(DEFAULT_HALT_PORT), port_of)?;
     if port == halt_port {
@@ -217,17 +333,19 @@ fn create_signer(arguments: &InitArguments, mut enrollment_file: File) -> Result
         running.sealing_waivers.clone_from(&hsm.sealing_waivers);
     }
     create_records(&config.data)?;
-    let fields = json!({ "signer": enrollment, "address": address, "halt_address": halt_address });
-    writeln!(enrollment_file, "{fields:#}")?;
+    let own = EnrollmentFile { signer: enrollment, address, halt_address };
+    let text = serde_json::to_string_pretty(&own)?;
+    write_durably(&config.data.join(OWN_ENROLLMENT), text.as_bytes(), IfExists::Keep)?;
+    writeln!(enrollment_file, "{text}")?;
     enrollment_file.sync_all()?;
-    Ok(enrollment.fingerprint(Some(&halt_address))?)
+    Ok(own)
 }
 
 /// Creates the empty journal (the signer's durable records) and its copy of the event log, without
 /// which it refuses to start. After a crash here, empty the data directory and start over.
 fn create_records(data: &Path) -> Result<(), BoxError> {
     Journal::create(&data.join("journal"))?;
-    Ok(LogCopy::create(&data.join("log.jsonl"))?)
+    Ok(LogCopy::create(&data.join(LOG_FILE))?)
 }
 
 fn port_of(address: &str) -> Result<u16, BoxError> {
@@ -307,20 +425,26 @@ pub(crate) fn pin(arguments: &PinArguments, printer: ResultPrinter) -> Result<()
     }
 }
 
-/// Stores the initial pin. This is allowed only once, so that an old pin can't reinstate a revoked
-/// server key.
+/// Stores the initial pin. Repeating this writes nothing, so that an old pin can't reinstate a
+/// revoked server key.
 fn pin_log(data: &Path, pin: GivenPin, printer: ResultPrinter) -> Result<(), BoxError> {
     let genesis_file = data.join(GENESIS_FILE);
-    if genesis_file.try_exists()? {
+    let is_new = !genesis_file.try_exists()?;
+    if !is_new {
         let genesis = pinned_genesis(data)?;
-        let reason = format!(
-            "this signer already follows the log {genesis}. For a new key of its server, \
-             use `trust --server KEY`"
-        );
-        return Err(reason.into());
+        if genesis != pin.genesis {
+            return Err(format!("this signer already follows another log, {genesis}").into());
+        }
     }
     let text = if let Some(server) = pin.server {
-        PinnedServers::new(data).replace(server)?;
+        let servers = PinnedServers::new(data);
+        if is_new {
+            servers.replace(server)?;
+        } else if !servers.read()?.contains(&server) {
+            let reason = "this signer already follows this log, but with another key of its \
+                          server, which it keeps. For a new key, use `trust --server KEY`";
+            return Err(reason.into());
+        }
         LogPin { genesis: pin.genesis, server }.to_string()
     } else if super::airgap::read_enrollment(data)?.link.is_none() {
         pin.genesis.to_string()
@@ -329,7 +453,9 @@ fn pin_log(data: &Path, pin: GivenPin, printer: ResultPrinter) -> Result<(), Box
     };
     // Write this last, because systemd starts the signer when the file appears. After a crash
     // before this point, the command can be rerun.
-    write_durably(&genesis_file, format!("{}\n", pin.genesis).as_bytes(), IfExists::Keep)?;
+    if is_new {
+        write_durably(&genesis_file, format!("{}\n", pin.genesis).as_bytes(), IfExists::Keep)?;
+    }
     printer.print(&json!({ "pin": text }), &format!("pinned {text}"))
 }
 

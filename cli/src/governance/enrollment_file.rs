@@ -9,7 +9,7 @@ use std::{
     path::{self, Path, PathBuf},
 };
 
-use anyhow::{Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
 use serde::{Deserialize, Serialize};
 use strongroom_credentials::{
@@ -19,10 +19,21 @@ use strongroom_credentials::{
 use strongroom_domain::{Digest, UserId, governance::enrollment_fingerprint, policy::Label};
 use strongroom_http::read_ca_certificate;
 use strongroom_secrets::{IfExists, make_private_directory, read_new_passphrase, write_durably};
+use strongroom_setup::RequestedSettings;
 pub use strongroom_setup::{random_user, write_public, write_random_secret};
-use strongroom_terminal::{CliOutput, Lines, parse_label};
+use strongroom_terminal::{CliOutput, Lines, parse_label, read_file, read_json};
 
-use crate::UserConfigFile;
+use crate::{UserConfig, UserConfigFile};
+
+/// The user's own copy of their enrollment file, beside their secrets.
+const OWN_ENROLLMENT: &str = "enrollment.json";
+
+/// The contents of an approver's `NAME.enrollment`.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ApproverEnrollmentFile {
+    approver: ApproverEnrollment,
+}
 
 /// An approver's public data, in the file `NAME.enrollment`.
 #[derive(Serialize, Deserialize)]
@@ -69,36 +80,64 @@ pub(crate) struct UserInit {
 
 impl UserInit {
     pub(crate) fn run(&self, config: &UserConfigFile, stdout: &mut CliOutput<'_>) -> Result<()> {
+        self.enroll(config, Path::new(&format!("{}.enrollment", self.name)), stdout)
+    }
+
+    /// Creates the user's files. Repeating this replaces none, but restores a lost enrollment file.
+    fn enroll(
+        &self,
+        file: &UserConfigFile,
+        enrollment_path: &Path,
+        stdout: &mut CliOutput<'_>,
+    ) -> Result<()> {
         let name = &self.name;
         if !name.is_id() {
             bail!("`{name}` is not a valid name: use 1 to 40 characters from a-z, 0-9, - and _");
         }
-        let config = path::absolute(config.path()?)?;
+        let config = path::absolute(file.path()?)?;
         let directory = config.with_file_name(format!("strongroom-{name}"));
-        let enrollment_path = PathBuf::from(format!("{name}.enrollment"));
-        // Never overwrite: a governance configuration may already contain the existing key.
-        if let Some(path) =
-            [&config, &directory, &enrollment_path].into_iter().find(|path| path.exists())
-        {
-            bail!(
-                "{} exists: move it away if no governance configuration has its key",
-                path.display()
-            );
-        }
-        let enrollment_file =
-            self.create(&config, &directory, &enrollment_path).inspect_err(|_| {
+        let own = directory.join(OWN_ENROLLMENT);
+        if !own.exists() {
+            // Never overwrite: a governance configuration may already contain the existing key.
+            let paths = [config.as_path(), directory.as_path(), enrollment_path];
+            if let Some(path) = paths.into_iter().find(|path| path.exists()) {
+                bail!(
+                    "{} exists: move it away if no governance configuration has its key",
+                    path.display()
+                );
+            }
+            self.create(&config, &directory).inspect_err(|_| {
                 // Deleting is safe, because the key hasn't been shared yet. Cleanup errors are
                 // ignored in favor of the original one.
                 let _ = fs::remove_file(&config);
                 let _ = fs::remove_dir_all(&directory);
             })?;
-        let key = enrollment_file.key.public_key.as_slice();
-        let fingerprint = approver_fingerprint(
-            enrollment_file.id,
-            &[key],
-            Some(enrollment_file.invitation_sha256),
+        }
+        let ApproverEnrollmentFile { approver } = read_json(&own)?;
+        let settings = file.read().with_context(|| {
+            format!(
+                "{name} already has a key in {}, so restore the configuration",
+                directory.display()
+            )
+        })?;
+        ensure!(
+            settings.user == Some(approver.id),
+            "{} belongs to another user than {name}: pass the --config of the first run",
+            config.display()
         );
-        if self.passphrase_file.is_none() {
+        let bytes = read_file(&own)?;
+        if !enrollment_path.exists() {
+            write_public(enrollment_path, &bytes, IfExists::Keep)?;
+        }
+        ensure!(
+            read_file(enrollment_path)? == bytes,
+            "{} isn't the enrollment file of your key: move it away",
+            enrollment_path.display()
+        );
+        let key = approver.key.public_key.as_slice();
+        let fingerprint =
+            approver_fingerprint(approver.id, &[key], Some(approver.invitation_sha256));
+        if directory.join("passphrase").exists() {
             stdout.hint(
                 "Warning: the passphrase is stored beside your approval key, so anyone who copies that \
                  directory can approve as you. For real funds, move it to a removable medium, and change \
@@ -106,7 +145,7 @@ impl UserInit {
             );
         }
         let result = serde_json::json!({
-            "user": enrollment_file.id, "enrollment_file": enrollment_path, "fingerprint": fingerprint,
+            "user": approver.id, "enrollment_file": enrollment_path, "fingerprint": fingerprint,
             "config": config, "secrets": directory,
         });
         stdout.report(&result, Lines::split(format_args!(
@@ -118,18 +157,32 @@ impl UserInit {
             enrollment_path = enrollment_path.display(),
             config = config.display(),
             directory = directory.display(),
-            server = self.server.trim_end_matches('/'),
-        )))
+            server = settings.server.trim_end_matches('/'),
+        )))?;
+        self.require_applied(&config, &settings)
     }
 
-    /// Creates all files. The enrollment file comes last, so that it never exists without its
-    /// secrets.
-    fn create(
-        &self,
-        config: &Path,
-        directory: &Path,
-        enrollment_path: &Path,
-    ) -> Result<ApproverEnrollment> {
+    /// Fails if the configuration is from an earlier run with other arguments.
+    fn require_applied(&self, config: &Path, settings: &UserConfig) -> Result<()> {
+        let mut requested = RequestedSettings::default().with("server", [&self.server]);
+        if let Some(file) = &self.passphrase_file {
+            requested = requested.with("passphrase_file", [path::absolute(file)?.display()]);
+        }
+        requested.check(config)?;
+        if let Some(ca) = &self.ca {
+            let kept = settings.ca_certificate.as_deref().map(read_ca_certificate).transpose()?;
+            ensure!(
+                kept == Some(read_ca_certificate(ca)?),
+                "--ca wasn't applied, because `init` never replaces a file: set `ca_certificate` in {}",
+                config.display()
+            );
+        }
+        Ok(())
+    }
+
+    /// Creates the secrets and the configuration. The enrollment comes last, so that it never
+    /// exists without them.
+    fn create(&self, config: &Path, directory: &Path) -> Result<()> {
         make_private_directory(directory)?;
         let own_passphrase = directory.join("passphrase");
         if self.passphrase_file.is_none() {
@@ -164,10 +217,41 @@ impl UserInit {
         }
         write_durably(config, settings.as_bytes(), IfExists::Keep)?;
         let invitation_sha256 = invitation.hash(ServiceKind::Custody);
-        let enrollment_file =
-            ApproverEnrollment { id, name: self.name.clone(), key, invitation_sha256 };
-        let json = serde_json::to_vec_pretty(&serde_json::json!({ "approver": enrollment_file }))?;
-        write_public(enrollment_path, &json, IfExists::Keep)?;
-        Ok(enrollment_file)
+        let approver = ApproverEnrollment { id, name: self.name.clone(), key, invitation_sha256 };
+        let json = serde_json::to_vec_pretty(&ApproverEnrollmentFile { approver })?;
+        Ok(write_durably(&directory.join(OWN_ENROLLMENT), &json, IfExists::Keep)?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn init_can_be_repeated_and_replaces_nothing() {
+        let home = tempfile::tempdir().unwrap();
+        let [config, out, passphrase] =
+            ["strongroom.toml", "anna.enrollment", "passphrase"].map(|name| home.path().join(name));
+        // A random key needs no slow derivation.
+        let secret = format!("random-key:{:064x}", 1);
+        write_durably(&passphrase, secret.as_bytes(), IfExists::Keep).unwrap();
+        let file = UserConfigFile { config: Some(config) };
+        let init = |name: &str, server: &str| {
+            let (name, server) = (name.to_owned().try_into().unwrap(), server.to_owned());
+            let init =
+                UserInit { name, server, passphrase_file: Some(passphrase.clone()), ca: None };
+            let mut printed = Vec::new();
+            init.enroll(&file, &out, &mut CliOutput::to(&mut printed))?;
+            anyhow::Ok((printed, read_file(&out)?))
+        };
+        let first = init("anna", "https://a").unwrap();
+        assert_eq!(init("anna", "https://a").unwrap(), first);
+        let error = init("anna", "https://b").unwrap_err().to_string();
+        assert!(error.contains("`server` is https://a instead of https://b"), "{error}");
+        init("ben", "https://a").unwrap_err();
+        fs::write(&out, "another user's").unwrap();
+        init("anna", "https://a").unwrap_err();
+        fs::remove_file(&out).unwrap();
+        assert_eq!(init("anna", "https://a").unwrap(), first);
     }
 }

@@ -215,15 +215,20 @@ impl Sign {
             let reason = reasons::draft_lacks_approval_key(user);
             return Err(Refusal::new(ErrorCode::ApprovalKeyUnknown, reason).into());
         }
+        let mut text = draft.text()?;
+        let halt = HaltConfig::for_deployment(&draft.governance, &draft.deployment)?;
+        let halt = Some(halt).filter(|halt| !halt.signers.is_empty());
+        if let Some((halt, current)) = halt.as_ref().zip(config.halt.as_ref()) {
+            text.extend(halt.replacement_warning(current));
+        }
         if self.yes {
-            stdout.text(Lines::split(draft.text()?))?;
+            stdout.text(Lines::split(text))?;
         } else {
-            stdout.confirm(&draft.text()?, "sign")?;
+            stdout.confirm(&text, "sign")?;
         }
         // This comes first, so that no approver has signed without being able to halt.
-        let halt = HaltConfig::for_deployment(&draft.governance, &draft.deployment)?;
-        if !halt.signers.is_empty() {
-            halt.store(file, stdout)?;
+        if let Some(halt) = halt {
+            halt.store(file)?;
         }
         let signature = approval_key.sign(&approval_message::genesis(&draft.governance))?;
         // An approver without an enrollment file has no token yet, and gets one from

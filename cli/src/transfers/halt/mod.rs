@@ -42,7 +42,7 @@ use crate::{
 const SERVER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The `[halt]` table of a user's configuration.
-#[derive(Debug, Deserialize, Serialize)]
+#[derive(Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct HaltConfig {
     /// The ID of the log whose signers to halt.
@@ -52,7 +52,7 @@ pub struct HaltConfig {
 }
 
 /// How an officer reaches one signer, and verifies its receipt.
-#[derive(Debug, Deserialize, Serialize)]
+#[derive(Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct HaltTarget {
     /// The signer's halt port, as `HOST:PORT`.

@@ -1,6 +1,9 @@
 //! Maintains the `[halt]` table of a user's configuration. Nothing here contacts the server.
 
-use std::{collections::BTreeMap, path::Path};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+};
 
 use anyhow::{Context as _, Result, ensure};
 use serde::Deserialize;
@@ -15,7 +18,7 @@ use strongroom_setup::TrustArguments;
 use strongroom_terminal::{CliOutput, Lines, counted, read_json, read_text};
 
 use super::{HaltConfig, HaltTarget};
-use crate::{UserConfigFile, keys::signer::read_enrollment};
+use crate::{UserConfigFile, display::joined, keys::signer::read_enrollment};
 
 /// The part of a connected signer's enrollment file that isn't in the log.
 #[derive(Deserialize)]
@@ -49,12 +52,30 @@ impl HaltConfig {
         Ok(())
     }
 
-    /// Replaces the table in the configuration file.
-    pub(crate) fn store(&self, config: &UserConfigFile, stdout: &CliOutput<'_>) -> Result<()> {
-        let path = config.path()?;
-        if let Some(earlier) = config.read()?.halt.filter(|earlier| earlier.log != self.log) {
-            stdout.hint(format_args!("`strongroom halt` no longer stops the log {}.", earlier.log));
+    /// Returns the warning for an approver whose `current` table a draft would replace with this
+    /// one, or `None` if nothing would change.
+    pub(crate) fn replacement_warning(&self, current: &Self) -> Option<String> {
+        if self == current {
+            return None;
         }
+        let names: BTreeSet<_> = self.signers.keys().chain(current.signers.keys()).collect();
+        let changed =
+            names.into_iter().filter(|name| self.signers.get(*name) != current.signers.get(*name));
+        let effect = if self.log == current.log {
+            format!("That adds, removes or changes these signers: {}", joined(changed))
+        } else {
+            format!("`strongroom halt` will no longer stop the log {}", current.log)
+        };
+        Some(format!(
+            "\nWARNING: signing replaces the [halt] table in your configuration. {effect}.\n\
+             If you must still be able to halt that deployment, copy your configuration file, and \
+             sign with --config COPY.\n"
+        ))
+    }
+
+    /// Replaces the table in the configuration file.
+    pub(crate) fn store(&self, config: &UserConfigFile) -> Result<()> {
+        let path = config.path()?;
         let text = self.replace_in(&read_text(&path)?)?;
         Ok(write_durably(&path, text.as_bytes(), IfExists::Replace)?)
     }
@@ -93,10 +114,16 @@ pub(crate) fn trust(
 ) -> Result<()> {
     let deployment = arguments.verify()?;
     let halt = HaltConfig::for_deployment(&deployment.governance, &deployment.settings)?;
-    // The file lacks the signers that have joined since genesis.
-    let current = config.read()?.halt.filter(|current| current.log == halt.log);
-    let halt = current.unwrap_or(halt);
-    halt.store(config, stdout)?;
+    let halt = match config.read()?.halt {
+        // The file lacks the signers that have joined since genesis.
+        Some(current) if current.log == halt.log => current,
+        Some(other) => {
+            stdout.hint(format_args!("`strongroom halt` no longer stops the log {}.", other.log));
+            halt
+        }
+        None => halt,
+    };
+    halt.store(config)?;
     halt.report(config, stdout)
 }
 
@@ -106,7 +133,7 @@ pub(super) fn add(file: &Path, config: &UserConfigFile, stdout: &mut CliOutput<'
     let fingerprint = signer.fingerprint(Some(&halt_address));
     let mut halt = current(config)?;
     halt.insert(&signer, halt_address)?;
-    halt.store(config, stdout)?;
+    halt.store(config)?;
     stdout.hint(format_args!("Compare this fingerprint with the signer's operator: {fingerprint}"));
     halt.report(config, stdout)
 }
@@ -119,7 +146,7 @@ pub(super) fn remove(
 ) -> Result<()> {
     let mut halt = current(config)?;
     ensure!(halt.signers.remove(name).is_some(), "your configuration has no signer {name}");
-    halt.store(config, stdout)?;
+    halt.store(config)?;
     halt.report(config, stdout)
 }
 
@@ -129,11 +156,29 @@ fn current(config: &UserConfigFile) -> Result<HaltConfig> {
 
 #[cfg(test)]
 mod tests {
-    use strongroom_domain::LogId;
+    use strongroom_domain::{Bytes, LogId, SignerId};
     use uuid::Uuid;
 
     use super::*;
     use crate::UserConfig;
+
+    #[test]
+    fn any_change_to_the_table_has_a_warning() {
+        let table = |log: u128, address: &str, key: u8| {
+            let (address, id) = (address.to_owned(), SignerId(Uuid::from_u128(1)));
+            let target = HaltTarget { address, id, identity_key: Bytes(vec![key; 32]) };
+            let name = Label::try_from("oslo".to_owned()).unwrap();
+            HaltConfig { log: LogId(Uuid::from_u128(log)), signers: [(name, target)].into() }
+        };
+        let current = table(7, "oslo:3011", 1);
+        assert_eq!(table(7, "oslo:3011", 1).replacement_warning(&current), None);
+        let without = HaltConfig { log: current.log, signers: BTreeMap::new() };
+        for draft in [table(7, "attacker:3011", 1), table(7, "oslo:3011", 2), without] {
+            assert!(draft.replacement_warning(&current).unwrap().contains("signers: oslo."));
+        }
+        let warning = table(8, "oslo:3011", 1).replacement_warning(&current).unwrap();
+        assert!(warning.contains(&current.log.to_string()), "{warning}");
+    }
 
     #[test]
     fn replacing_the_table_keeps_the_rest_of_the_file() {

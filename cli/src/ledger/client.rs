@@ -19,7 +19,7 @@ use crate::{
     Received,
     arguments::parse_argument,
     display::{joined, optional, short_id, time},
-    ledger::account::balance_table,
+    ledger::{UNVERIFIED_ADDRESS, account::balance_table},
     session::{ListLimit, Session, filter, optional_filter, report_list},
 };
 
@@ -99,7 +99,9 @@ impl ClientCommand {
                 let address = deposit_address(session, wallet, client.id)?;
                 let text =
                     Lines::from(text).and(format!("Its deposit address is {}", address.address));
-                stdout.report(&json!({ "client": client, "address": address }), text)
+                stdout.report(&json!({ "client": client, "address": address }), text)?;
+                stdout.hint(UNVERIFIED_ADDRESS);
+                Ok(())
             }
             Self::List { search, limit } => {
                 let filters = [optional_filter(queries::SEARCH, search.as_ref())];

@@ -15,6 +15,7 @@ use crate::{
     arguments::parse_argument,
     display::{message, short_id, words},
     keys::ceremony,
+    ledger::UNVERIFIED_ADDRESS,
     resource::owns_label,
     session::{Session, filter},
 };
@@ -83,6 +84,7 @@ impl CreateWallet {
             stdout.text(format_args!(
                 "To pay for sweeps, send your own {symbol} to the gas station at {address}"
             ))?;
+            stdout.hint(UNVERIFIED_ADDRESS);
         }
         stdout.report(&wallet, format_args!("Wallet {label} is {}.", words(wallet.state)))
     }

@@ -246,6 +246,11 @@ impl CreateAddress {
             ));
         }
         let invoice = address.unverified.as_ref().and_then(|live| live.invoice.as_deref());
-        stdout.report(&address, invoice.unwrap_or(address.address.as_str()))
+        stdout.report(&address, invoice.unwrap_or(address.address.as_str()))?;
+        // Neither a mirror nor a signer can vouch for an invoice.
+        if invoice.is_none() {
+            stdout.hint(super::UNVERIFIED_ADDRESS);
+        }
+        Ok(())
     }
 }

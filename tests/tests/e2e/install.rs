@@ -193,7 +193,10 @@ impl Installation {
         for words in ["signer init", "observer init", "mirror init", "user init"] {
             for (name, line) in self.take_all(words) {
                 let (host, file) = (&self.hosts[name], format!("{name}.enrollment"));
-                fingerprints.push(fingerprint(&host.run(&line)));
+                let first = fingerprint(&host.run(&line));
+                std::fs::remove_file(host.directory.join(&file)).unwrap();
+                assert_eq!(fingerprint(&host.run(&line)), first, "it restores a lost file");
+                fingerprints.push(first);
                 self.hosts["server"].write(&format!("enrollments/{file}"), &host.read(&file));
             }
         }
@@ -237,6 +240,12 @@ impl Installation {
             let listed: Vec<_> = lines.skip(1).take(fingerprints.len()).map(fingerprint).collect();
             assert!(fingerprints.iter().all(|expected| listed.contains(expected)), "{shown}");
             laptop.copy(&format!("{name}.signature"), server);
+            // Another draft would redirect this officer's halts, which they see before they confirm.
+            let other = laptop.read("draft.json").replace("127.0.0.1:", "127.0.0.9:");
+            laptop.write("draft.json", &other);
+            let unconfirmed = laptop.try_run(&line);
+            let warned = String::from_utf8(unconfirmed.stdout).unwrap();
+            assert!(!unconfirmed.status.success() && warned.contains("[halt]"), "{warned}");
             word_after(&shown, "not through the server:").clone_into(&mut deployment);
         }
         deployment
@@ -288,6 +297,8 @@ impl Installation {
         assert_refused(host, &line, "doesn't have this fingerprint");
         host.write("deployment.json", &file);
         host.run(&line);
+        // It can be repeated.
+        host.run(&line);
         let program = line.split(' ').next().unwrap();
         host.start(&format!("{program} run"), listens("127.0.0.1", host.second_port));
     }
@@ -325,7 +336,8 @@ impl Installation {
         self.approve(&approvers, &output());
         let wallet = self.hosts["anna"].run(&line);
         let (anna, line) = self.take("client create");
-        let [client, again] = [anna.run(&line), anna.run(&line)];
+        let [client, again] = [anna.run(&line), anna.run_typing(&line, "")];
+        assert!(again.contains("This address is unverified"), "{again}");
         let address = word_after(&client, "deposit address is");
         assert_eq!(word_after(&again, "deposit address is"), address);
         [word_after(&wallet, "gas station at"), address].map(String::from)

@@ -11,6 +11,7 @@ use strongroom_domain::{
     Command, Event, RecordedEntry, RecordedEvent, Refusal, State, Stream, Timestamp,
     UnreadableEntry,
     audit::{VerifiedState, Violation, decide_entry, verify_entry},
+    decide_as_if_signed,
 };
 use strongroom_eventlog::{ChainError, HashChain, export::RawEntry};
 
@@ -22,6 +23,17 @@ pub fn admit(
     time: Timestamp,
 ) -> Result<Vec<(Stream, Event)>, Refusal> {
     decide_entry(state, command, time, check_content)
+}
+
+/// Like [`admit`], but doesn't require an order to be signed. The events must never be appended.
+pub fn preview_order(
+    state: &State,
+    command: &Command,
+    time: Timestamp,
+) -> Result<Vec<(Stream, Event)>, Refusal> {
+    let events = decide_as_if_signed(state, command.clone(), time)?;
+    check_content(state, command, &events, time)?;
+    Ok(events)
 }
 
 /// Applies a recorded entry, provided that [`admit`] yields the same events. Calls `after_each`

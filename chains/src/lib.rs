@@ -81,7 +81,9 @@ pub use address::{
 pub use check::{CheckedTx, TransferContext, check};
 pub use conflict_set::ConflictSet;
 pub use device_key::{DevicePublicKey, DevicePublicKeyError};
-pub use entry::{HistoryVerifier, InvalidEntry, accept, admit, check_entry, verify_next};
+pub use entry::{
+    HistoryVerifier, InvalidEntry, accept, admit, check_entry, preview_order, verify_next,
+};
 pub use family::{
     ChainFamily, DecodedTx, FAMILIES, Payment, Sender, SignedTx, TransactionError, WalletContext,
     family, planner,

@@ -80,7 +80,7 @@ pub use aggregates::{
         cancellation::Cancellations,
         freeze,
         intent::{Intent, PaymentRequest, Priority},
-        price, transfer, usage,
+        price, signed_order, transfer, usage,
     },
 };
 pub use rules::{
@@ -90,9 +90,9 @@ pub use rules::{
     can_vote, check_batchable, check_builds, check_child_approved, check_deposit_observed,
     check_funded, check_label, check_proposal_funded, check_request_frozen,
     check_rotation_complete, check_still_approved, check_transfer_scanned, check_trusted,
-    checks_of, counted_voters, creditable_surplus, credited_account, decide, default_participants,
-    evaluate_policy, evidence_for, explain_skipped, exposure, fact_content, form_batch,
-    has_one_address, has_open_rebalance, is_being_refilled, is_from_unrecorded_payment,
+    checks_of, counted_voters, creditable_surplus, credited_account, decide, decide_as_if_signed,
+    default_participants, evaluate_policy, evidence_for, explain_skipped, exposure, fact_content,
+    form_batch, has_one_address, has_open_rebalance, is_being_refilled, is_from_unrecorded_payment,
     is_proposal_void,
     ledger::{
         capacity::{MAX_DEPOSIT, check_deposit_fits},

@@ -381,6 +381,7 @@ impl Staff {
             fee_account_id: None,
             auto_sign: None,
             expires_in_s: None,
+            signature: None,
         })
     }
 

@@ -10,6 +10,7 @@ use strongroom_credentials::ApiTokenId;
 use strongroom_domain::{
     Command, UserId,
     proposal::{Blocked, Subject},
+    signed_order::Order,
 };
 
 use super::{ApiError, Caller};
@@ -110,6 +111,11 @@ fn created(command: &Command) -> u32 {
     {
         return kibibytes(book_transfer);
     }
+    if let Command::PlaceSignedOrder(signed) = command
+        && let Order::BookTransfer(book_transfer) = &signed.order
+    {
+        return kibibytes(book_transfer);
+    }
     let creates = matches!(
         command,
         Command::OpenAccount { .. }
@@ -121,6 +127,7 @@ fn created(command: &Command) -> u32 {
             | Command::ChangeLabel { .. }
             | Command::RequestTransfer { .. }
             | Command::RequestDeferredTransfer { .. }
+            | Command::PlaceSignedOrder(_)
             | Command::BlockTransfer(_)
             | Command::SpeedUpTransfer { .. }
             | Command::RequestInternalTransfer(_)

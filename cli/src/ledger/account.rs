@@ -192,6 +192,7 @@ impl BookTransfer {
             from: vec![leg(from_id)],
             to: vec![leg(to_id)],
             expires_in_s: None,
+            signature: None,
         };
         let transfer = session.post::<objects::BookTransfer>("/book-transfers", &request)?;
         let [debited, credited] =

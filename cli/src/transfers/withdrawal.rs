@@ -179,6 +179,7 @@ pub(crate) fn new_order(
         fee_account_id: None,
         auto_sign: None,
         expires_in_s: None,
+        signature: None,
     })
 }
 

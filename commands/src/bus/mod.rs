@@ -140,6 +140,13 @@ impl Bus {
         core.decide(&mut command, core.now())
     }
 
+    /// Like [`Self::dry_run`], for an order that needn't be signed yet.
+    #[track_caller]
+    pub fn preview_order(&self, command: &Command) -> Result<Vec<(Stream, Event)>, Refusal> {
+        let core = self.lock();
+        strongroom_chains::preview_order(&core.state, command, core.now())
+    }
+
     /// Reads the state if all of its entries are durable, and returns `None` otherwise.
     pub fn read_settled<T>(&self, look: impl FnOnce(&State) -> T) -> Option<T> {
         let core = self.lock();

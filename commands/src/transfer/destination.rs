@@ -66,7 +66,7 @@ pub async fn check_payment(
     request: &Command,
 ) -> Result<FeeEstimate, Refusal> {
     let now = bus.now();
-    let events = bus.dry_run(request.clone()).unwrap_or_default();
+    let events = bus.preview_order(request).unwrap_or_default();
     let requested = events.iter().find_map(|(_, event)| {
         let Event::Transfer(TransferEvent::Requested(requested)) = event else { return None };
         requested.decision.allowed().is_ok().then_some(requested)

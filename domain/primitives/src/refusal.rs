@@ -174,6 +174,8 @@ error_codes! {
     ExternalIdInvalid = "external_id_invalid",
     /// Another order or client has this external ID.
     ExternalIdConflict = "external_id_conflict",
+    /// A service account's order lacks a valid signature.
+    OrderSignature = "order_signature",
     /// The book transfer doesn't balance or names too many accounts, or the policy disables book
     /// transfers.
     BookTransferInvalid = "book_transfer_invalid",

@@ -90,7 +90,7 @@ use ledger::{accounts, capacity, deposits, issuer_freezes, labels, overdrafts, w
 use strongroom_primitives::{ErrorCode, Refusal, Timestamp, UserId, reasons};
 use transfers::{
     batch, blocked_orders, execution, freeze, internal_max_fee, internal_transfers, max_balance,
-    order, prices, reorg, request, stuck, subsidy,
+    order, prices, reorg, request, signed_orders, stuck, subsidy,
 };
 
 /// Decides `command` against `state`, and returns the resulting events in the order to apply them.
@@ -102,6 +102,21 @@ use transfers::{
 ///
 /// Returns a [`Refusal`] if the command breaks a rule. No events result in that case.
 pub fn decide(
+    state: &State,
+    command: Command,
+    now: Timestamp,
+) -> Result<Vec<(Stream, Event)>, Refusal> {
+    signed_orders::check_unsigned(state, &command)?;
+    decide_as_if_signed(state, command, now)
+}
+
+/// Like [`decide`], but doesn't require an order to be signed. Outside this crate it is only for
+/// previews, which must never be signed: the server could place the order.
+///
+/// # Errors
+///
+/// Returns a [`Refusal`] if the command breaks any other rule.
+pub fn decide_as_if_signed(
     state: &State,
     mut command: Command,
     now: Timestamp,
@@ -226,8 +241,9 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::RequestDeferredTransfer { intent, proposal, initiator, expires_at } => {
             let transfer = intent.transfer;
             let command = C::RequestTransfer { intent, proposal, initiator, expires_at };
-            Ok(request::defer_signing(transfer, decide(state, command, now)?))
+            Ok(request::defer_signing(transfer, decide_as_if_signed(state, command, now)?))
         }
+        C::PlaceSignedOrder(signed) => signed_orders::place(state, signed, now),
         C::BlockTransfer(blocked) => blocked_orders::block_transfer(state, blocked, now),
         C::BlockBookTransfer(blocked) => blocked_orders::block_book_transfer(state, blocked, now),
         C::RequestSigning { transfer, user } => request::request_signing(state, transfer, user),

@@ -40,6 +40,7 @@ use crate::aggregates::{
         freeze,
         intent::Intent,
         price,
+        signed_order::{Order, SignedOrder},
         transfer::{self, AttemptAuthorized, AttemptRefused, AttemptSigned},
     },
 };
@@ -238,6 +239,9 @@ pub enum Command {
         initiator: UserId,
         expires_at: Timestamp,
     },
+    /// Requests a withdrawal, a contract call or a book transfer that a service account has signed.
+    /// With real funds, a service account can order them in no other way.
+    PlaceSignedOrder(SignedOrder),
     /// Records that an order for a withdrawal or a call was refused, so that it can never be paid.
     BlockTransfer(transfer::Blocked),
     /// Lets a deferred transfer be signed as soon as it is approved. This only schedules it: the
@@ -424,6 +428,29 @@ pub enum Command {
 }
 
 impl Command {
+    /// Returns the unsigned equivalent of a signed order, and any other command unchanged.
+    #[must_use]
+    pub fn without_order_signature(self) -> Self {
+        if let Self::PlaceSignedOrder(signed) = self { Self::from_order(signed) } else { self }
+    }
+
+    /// Returns the command that places the same order without a signature.
+    pub(crate) fn from_order(signed: SignedOrder) -> Self {
+        let SignedOrder { order, initiator, signature: _, proposal, expires_at } = signed;
+        match order {
+            Order::Withdrawal { intent, is_deferred: false, .. } => {
+                Self::RequestTransfer { intent: *intent, proposal, initiator, expires_at }
+            }
+            Order::Withdrawal { intent, is_deferred: true, .. } => {
+                Self::RequestDeferredTransfer { intent: *intent, proposal, initiator, expires_at }
+            }
+            Order::BookTransfer(book_transfer) => {
+                let subject = Subject::BookTransfer(book_transfer);
+                Self::Propose { proposal, subject, initiator, expires_at }
+            }
+        }
+    }
+
     /// Returns the reason that the command records, which must
     /// [fit in the log](Reason::fits_in_log). The reasons in an offline session are signed, so they
     /// are limited when the session is parsed instead.

@@ -101,6 +101,7 @@ impl RequestTransaction {
             fee_account_id,
             auto_sign: _,
             expires_in_s: _,
+            signature: _,
         } = self;
         // Signers check that `network` is the wallet's. No rule depends on `to_contract`.
         let Intent {
@@ -166,7 +167,7 @@ impl CreateBookTransfer {
     /// Compares this order with a logged book transfer. To be the same, the order needs a date, and
     /// amounts in base units.
     pub fn compare(&self, logged: &BookTransfer) -> OrderMatch {
-        let Self { external_id, order_date, from, to, expires_in_s: _ } = self;
+        let Self { external_id, order_date, from, to, expires_in_s: _, signature: _ } = self;
         let BookTransfer { external_id: logged_id, order_date: date, from: debits, to: credits } =
             logged;
         OrderMatch::from_fields(
@@ -192,6 +193,7 @@ impl From<&BookTransfer> for CreateBookTransfer {
             from: order.from.iter().map(leg).collect(),
             to: order.to.iter().map(leg).collect(),
             expires_in_s: None,
+            signature: None,
         }
     }
 }

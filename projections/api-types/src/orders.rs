@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
-    AccountId, Amount, Asset, ClientId, Date, Priority, WalletId, policy::Label,
+    AccountId, Amount, Asset, Bytes, ClientId, Date, Priority, WalletId, policy::Label,
 };
 use utoipa::ToSchema;
 
@@ -81,6 +81,11 @@ pub struct RequestTransaction {
     pub auto_sign: Option<bool>,
     /// How long approvers have to vote, in seconds. Default: the maximum that the policy allows.
     pub expires_in_s: Option<u64>,
+    /// The service account's signature, which a mirror adds when it forwards the order. It isn't
+    /// part of the public API.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(ignore, value_type = Option<String>)]
+    pub signature: Option<Bytes>,
 }
 
 /// A call to a function of the contract at `destination`.
@@ -116,6 +121,11 @@ pub struct CreateBookTransfer {
     pub to: Vec<BookTransferLeg>,
     /// How long approvers have to vote, in seconds. Default: the maximum that the policy allows.
     pub expires_in_s: Option<u64>,
+    /// The service account's signature, which a mirror adds when it forwards the order. It isn't
+    /// part of the public API.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(ignore, value_type = Option<String>)]
+    pub signature: Option<Bytes>,
 }
 
 /// One account's part in a book transfer.

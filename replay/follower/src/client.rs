@@ -143,6 +143,15 @@ impl Client {
         Ok(Self { http, url, identity: Arc::new(identity), tag: watch::Sender::new(None) })
     }
 
+    /// Signs `text` with the service account's key. Returns `None` if the client has an API token
+    /// instead.
+    pub fn sign(&self, text: &str) -> Option<Bytes> {
+        match &*self.identity {
+            Identity::ServiceAccount { sign, .. } => Some(sign(text)),
+            Identity::Token(_) => None,
+        }
+    }
+
     /// Returns the server's origin.
     pub fn url(&self) -> &str {
         &self.url

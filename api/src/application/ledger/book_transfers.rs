@@ -7,10 +7,11 @@ use std::collections::BTreeMap;
 
 use strongroom_api_types::{BookTransferLeg, CreateBookTransfer, OrderMatch};
 use strongroom_domain::{
-    AccountId, Amount, Command, Date, ErrorCode, ProposalId, Refusal, State,
+    AccountId, Amount, Bytes, Command, Date, ErrorCode, ProposalId, Refusal, State,
     governance::Role,
     proposal::{Blocked, BookTransfer, Subject},
     reasons::external_id_used_by_book_transfer,
+    signed_order::{Order, SignedOrder},
 };
 use strongroom_projections::{BookTransferRow, objects};
 
@@ -117,20 +118,47 @@ impl Application {
         Ok(BookTransferOrder { subject, requested_date: order_date })
     }
 
+    /// Returns the ID of an order's proposal, and the command that opens it.
+    fn book_transfer_command(
+        &self,
+        caller: &Caller,
+        order: BookTransfer,
+        signature: Option<Bytes>,
+        expires_in_s: Option<u64>,
+    ) -> (ProposalId, Command) {
+        let proposal = ProposalId::for_order(&order.external_id, order.order_date);
+        let (initiator, expires_at) = (caller.user, self.expiry(expires_in_s));
+        let command = if let Some(signature) = signature {
+            let order = Order::BookTransfer(order);
+            Command::PlaceSignedOrder(SignedOrder {
+                order,
+                initiator,
+                signature,
+                proposal,
+                expires_at,
+            })
+        } else {
+            let subject = Subject::BookTransfer(order);
+            Command::Propose { proposal, subject, initiator, expires_at }
+        };
+        (proposal, command)
+    }
+
     /// Places an order for a book transfer, or blocks it if it is refused.
     async fn create_book_transfer(
         self,
         call: Call<CreateBookTransfer>,
     ) -> Result<Rendered<objects::BookTransfer>, ApiError> {
         let Call { caller, request, idempotency, .. } = call;
-        let expires_in_s = request.expires_in_s;
+        let (expires_in_s, signature) = (request.expires_in_s, request.signature.clone());
         let order = self.book_transfer_order(request)?;
         if let Some(original) = self.original_book_transfer(&order).await? {
             return self.written(&caller, original).await;
         }
-        let subject = Subject::BookTransfer(order.subject.clone());
+        let (proposal, command) =
+            self.book_transfer_command(&caller, order.subject.clone(), signature, expires_in_s);
         let (placed, is_counted) = match self.check_order_date(order.subject.order_date) {
-            Ok(()) => (self.propose(&caller, idempotency, subject, expires_in_s).await, true),
+            Ok(()) => (self.create(&caller, idempotency, command, proposal).await, true),
             Err(refusal) => (Err(refusal.into()), false),
         };
         let Err(ApiError::Refused(refusal)) = placed else {
@@ -138,11 +166,7 @@ impl Application {
         };
         let command = order.block_command(&caller, refusal.clone());
         match self.block(&caller, command, is_counted).await {
-            Ok(()) => {
-                let BookTransfer { external_id, order_date, .. } = &order.subject;
-                let proposal = ProposalId::for_order(external_id, *order_date);
-                Err(ApiError::BookTransferRefused { refusal, proposal })
-            }
+            Ok(()) => Err(ApiError::BookTransferRefused { refusal, proposal }),
             // Another request may have decided the order in the meantime.
             Err(failure @ ApiError::Refused(_)) => {
                 let original = self.logged_book_transfer(&order).await?.ok_or(failure)?;

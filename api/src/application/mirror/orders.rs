@@ -6,10 +6,14 @@
 //! caller gets what the verified log has under the order's external ID: the object, its recorded
 //! refusal (the order was *blocked*), or a conflict. If the log has nothing, the outcome is
 //! unknown.
+//!
+//! The mirror signs each order that it forwards, so that the server can't forge or alter one.
 
 use serde_json::{Value, json};
 use strongroom_api_types::{CreateBookTransfer, RequestTransaction};
-use strongroom_domain::{Command, ErrorCode, Refusal};
+use strongroom_domain::{
+    Bytes, Command, ErrorCode, Refusal, approval_message, signed_order::Order,
+};
 use strongroom_projections::{BOOK_TRANSFERS, TRANSFERS};
 use uuid::Uuid;
 
@@ -34,7 +38,14 @@ impl Application {
             transfer
         } else {
             let blocked = self.blocked_withdrawal(&write.caller, &order, any_refusal()).await?;
+            let signature = match self.ordered_intent(&order).await {
+                Ok(intent) => self.sign_order(write, &order.signed_terms(intent))?,
+                // The server refuses it for the same reason, and records that.
+                Err(ApiError::Refused(_)) => None,
+                Err(failure) => return Err(failure),
+            };
             let pinned = json!(RequestTransaction {
+                signature,
                 order_date: Some(order.date),
                 amount: Some(order.amount),
                 amount_decimal: None,
@@ -60,6 +71,7 @@ impl Application {
         } else {
             let pinned = json!(CreateBookTransfer {
                 expires_in_s: request.expires_in_s,
+                signature: self.sign_order(write, &Order::BookTransfer(order.subject.clone()))?,
                 ..(&order.subject).into()
             });
             let block = order.block_command(&write.caller, any_refusal());
@@ -67,6 +79,12 @@ impl Application {
             self.logged_book_transfer(&order).await?.ok_or(otherwise)?
         };
         Ok(self.row_to_json(&BOOK_TRANSFERS, self.confirmed_row(write, &BOOK_TRANSFERS, id).await?))
+    }
+
+    /// Signs an order with the key of the mirror's service account, which is the caller.
+    fn sign_order(&self, write: &Write<'_>, order: &Order) -> Result<Option<Bytes>, Refusal> {
+        let log = self.bus().read(|state| state.governance.in_force().map(|active| active.log))?;
+        Ok(write.link.custody.sign(&approval_message::order(log, write.caller.user, order)))
     }
 
     /// Forwards an order as `pinned`, a body that leaves the server no choice of date or

@@ -28,6 +28,7 @@ use strongroom_domain::{
         amount_below_relay_minimum, amount_differs_from_invoice, call_target_not_deployed,
         call_values_invalid, transfer_cancel_requires_initiator, wallet_not_found,
     },
+    signed_order::SignedOrder,
     transfer::{Blocked, Refused, TransferEvent},
 };
 use strongroom_projections::{
@@ -238,9 +239,9 @@ impl Application {
         Ok((intent, invoiced))
     }
 
-    /// Builds the intent of a new order. Resolves the function of a call, queries the node for
-    /// whether the destination is a contract, and chooses a max fee if the caller gave none.
-    async fn intent(&self, caller: &Caller, order: &WithdrawalOrder) -> Result<Intent, ApiError> {
+    /// Builds the intent of a new order as far as the log determines it, which is what a mirror
+    /// signs. Resolves the accounts, and the function of a call.
+    pub(super) async fn ordered_intent(&self, order: &WithdrawalOrder) -> Result<Intent, ApiError> {
         let (mut intent, invoiced) = self.draft_intent(order, self.paying_account(order).await?)?;
         self.check_order_date(order.date)?;
         if let Some(invoiced) = invoiced.filter(|invoiced| *invoiced != order.amount) {
@@ -253,6 +254,13 @@ impl Application {
             calls::complete(state, order.request.call.as_ref(), intent.asset, &intent.destination)
         })?;
         intent.call = call.map(Box::new);
+        Ok(intent)
+    }
+
+    /// Builds the intent of a new order. Queries the node for whether the destination is a contract,
+    /// and chooses a max fee if the caller gave none.
+    async fn intent(&self, caller: &Caller, order: &WithdrawalOrder) -> Result<Intent, ApiError> {
+        let mut intent = self.ordered_intent(order).await?;
         let nodes = &self.custody()?.nodes;
         if order.max_fee.is_none() {
             intent.max_fee = default_max_fee(self.bus(), nodes, &intent, caller.user).await;
@@ -329,7 +337,7 @@ impl Application {
     ) -> Result<(Amount, FeeEstimate, Vec<(Stream, Event)>), ApiError> {
         let PreparedOrder { command, max_fee, estimate, .. } =
             self.prepare_order(caller, order).await?;
-        Ok((max_fee, estimate, self.bus().dry_run(command)?))
+        Ok((max_fee, estimate, self.bus().preview_order(&command)?))
     }
 
     /// Runs every check that precedes the command bus, for both a request and its preview.
@@ -363,7 +371,16 @@ impl Application {
         let expires_at = self.transfer_expiry(&intent, order.request.expires_in_s);
         let proposal = ProposalId(self.bus().new_id());
         let initiator = caller.user;
-        if order.is_deferred() {
+        if let Some(signature) = order.request.signature.clone() {
+            let order = order.signed_terms(intent);
+            Command::PlaceSignedOrder(SignedOrder {
+                order,
+                initiator,
+                signature,
+                proposal,
+                expires_at,
+            })
+        } else if order.is_deferred() {
             Command::RequestDeferredTransfer { intent, proposal, initiator, expires_at }
         } else {
             Command::RequestTransfer { intent, proposal, initiator, expires_at }

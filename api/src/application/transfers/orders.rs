@@ -17,6 +17,7 @@ use strongroom_domain::{
     RecordedEntry, Refusal, State, Stream, TransferId,
     policy::{decimal_places, parse_amount},
     reasons,
+    signed_order::{MAX_ORDER_AGE_DAYS, Order},
     transfer::{Blocked, Refused, TransferEvent},
 };
 use strongroom_projections::{
@@ -41,6 +42,15 @@ impl WithdrawalOrder {
     /// Whether signing waits for `/sign`.
     pub(in crate::application) fn is_deferred(&self) -> bool {
         self.request.auto_sign == Some(false)
+    }
+
+    /// Returns what a service account signs for this order, whose resolved form is `intent`.
+    pub(in crate::application) fn signed_terms(&self, intent: Intent) -> Order {
+        Order::Withdrawal {
+            intent: Box::new(intent),
+            sets_max_fee: self.max_fee.is_some(),
+            is_deferred: self.is_deferred(),
+        }
     }
 
     /// Hashes what the order requests, apart from what identifies it and its expiry. A blocked
@@ -142,17 +152,14 @@ pub(in crate::application) fn index_mismatch() -> ApiError {
     ApiError::Corrupt("the index of external IDs doesn't match the log".to_owned())
 }
 
-/// How many days before today a new order may be dated.
-const MAX_ORDER_AGE_DAYS: u64 = 5;
-
 impl Application {
     /// Returns the requested order date, or else today.
     pub(in crate::application) fn order_date(&self, requested: Option<Date>) -> Date {
         requested.unwrap_or_else(|| Date::from_timestamp(self.bus().now()))
     }
 
-    /// Refuses an old date for a new order. `decide` does so only once the log has pruned that time,
-    /// so without this check an order would pass in a young deployment, and fail a week later.
+    /// Refuses an old date for a new order. For an unsigned one, `decide` does so only once the log
+    /// has pruned that time, so it would pass in a young deployment, and fail a week later.
     pub(in crate::application) fn check_order_date(&self, date: Date) -> Result<(), Refusal> {
         if date < self.order_date(None).minus(MAX_ORDER_AGE_DAYS) {
             let reason = reasons::order_date_too_old(MAX_ORDER_AGE_DAYS);
@@ -295,7 +302,7 @@ impl Application {
     }
 
     /// Reads the entry of the order with the external ID that `filter` selects, and returns whether
-    /// it is the one of `date`.
+    /// it is the one of `date`. A signed order's command is replaced by its unsigned equivalent.
     ///
     /// A compromised server can log an external ID again after a week, or first under another date.
     /// Such a decoy must never stand in for the order, because its refusal would cause a refund.
@@ -317,7 +324,9 @@ impl Application {
             })
         });
         let Some(row) = own.or(rows.first()) else { return Ok(None) };
-        Ok(Some((self.entry_at(Some(row.position())).await?, own.is_some())))
+        let mut entry = self.entry_at(Some(row.position())).await?;
+        entry.command = entry.command.without_order_signature();
+        Ok(Some((entry, own.is_some())))
     }
 
     /// Reads an entry that the log must have.

@@ -1,6 +1,6 @@
 //! Refusals about IDs, external IDs and labels.
 
-use crate::{ProposalId, Timestamp, TransferId, Label};
+use crate::{ProposalId, Timestamp, TransferId, Label, UserId};
 
 crate::define_reasons! {
     id_too_old(date: Timestamp) =
@@ -29,6 +29,15 @@ crate::define_reasons! {
         next "Check the status of that book transfer, and give a new order a new external ID";
     order_id_mismatch(expected: String) =
         "an order with this external ID and order date must have the ID {expected}";
+    order_unsigned(service_account: UserId) =
+        "with real funds, the orders of service account {service_account} must be signed",
+        next "Send the order to a mirror that has this service account's key, which signs it";
+    order_signature_invalid(service_account: UserId) =
+        "service account {service_account} didn't sign this order for this log",
+        next "Repeat the request, because the mirror may have lacked the latest policy or accounts";
+    order_signer_expired(service_account: UserId, expired_at: Timestamp) =
+        "service account {service_account} expired at {expired_at}, so it can't sign orders",
+        next "Renew it with `strongroom service-account renew`";
     blocked_order_malformed() =
         "a blocked order must have an external ID, an account of its client, and no invoice or call";
     id_reserved_for_orders() =

@@ -12,8 +12,8 @@ use strongroom_primitives::{Bytes, ErrorCode, Label, Refusal, Role, Timestamp, U
 
 /// An enrolled service account and its permissions.
 ///
-/// Only the server enforces `expires_at`, because the log proves who approved an action, not who
-/// requested it.
+/// Readers of the log enforce `expires_at` only for signed orders. For other requests, the log
+/// proves who approved an action, not who requested it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceAccount {

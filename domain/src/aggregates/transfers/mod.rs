@@ -6,5 +6,6 @@ pub(crate) mod cancellation;
 pub mod freeze;
 pub(crate) mod intent;
 pub mod price;
+pub mod signed_order;
 pub mod transfer;
 pub mod usage;

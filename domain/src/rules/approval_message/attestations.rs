@@ -24,13 +24,13 @@ use crate::{
             },
         },
         governance::{ActiveGovernance, ServiceAccountSignature},
-        transfers::price::Quote,
+        transfers::{price::Quote, signed_order::Order},
     },
     state::State,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_primitives::{
-    AccountId, Address, ClientId, Digest, LogId, Network, Position, Timestamp,
+    AccountId, Address, ClientId, Digest, LogId, Network, Position, Timestamp, UserId,
 };
 use uuid::Uuid;
 
@@ -42,6 +42,15 @@ pub fn price(quote: &Quote) -> String {
         .line(phrase!("One whole unit of:  {}", asset))
         .line(phrase!("Is worth:           {} minor units of {}", minor_units, currency))
         .line(phrase!("At:                 {}", at))
+        .to_string()
+}
+
+/// Returns the message that the service account `initiator` signs to place `order`.
+pub fn order(log: LogId, initiator: UserId, order: &Order) -> String {
+    Message::titled("Strongroom order, version 1")
+        .field("Order:", phrase!("SHA-256 {}", order.digest()))
+        .field("Signed by:", initiator)
+        .field("Log:", log)
         .to_string()
 }
 

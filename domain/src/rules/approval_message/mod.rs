@@ -23,8 +23,8 @@ pub use crate::aggregates::approvals::{
 };
 pub use approval::{approval, describe_action};
 pub use attestations::{
-    attestation, client_status, evidence, gate_event, list_read, ownership, personal_data, price,
-    scans, screening,
+    attestation, client_status, evidence, gate_event, list_read, order, ownership, personal_data,
+    price, scans, screening,
 };
 pub use bulk_approval::{ListedProposal, bulk_approval};
 

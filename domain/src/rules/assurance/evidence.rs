@@ -158,6 +158,7 @@ pub fn evidence_for(state: &State, command: &Command) -> ChainEvidence {
         | C::ChangeLabel { .. }
         | C::RequestTransfer { .. }
         | C::RequestDeferredTransfer { .. }
+        | C::PlaceSignedOrder(_)
         | C::BlockTransfer(_)
         | C::RequestSigning { .. }
         | C::RequestRefill { .. }

@@ -82,9 +82,9 @@ fn check_refusal(
     code: ErrorCode,
     reason: &Reason,
 ) -> Result<(), Refusal> {
-    use ErrorCode::{ExternalIdConflict, RoleMissing, UserSuspended};
+    use ErrorCode::{ExternalIdConflict, OrderSignature, RoleMissing, UserSuspended};
     state.governance.in_force()?.may(initiator, &[Role::Initiator])?;
-    if matches!(code, ExternalIdConflict | RoleMissing | UserSuspended) {
+    if matches!(code, ExternalIdConflict | OrderSignature | RoleMissing | UserSuspended) {
         return code.refuse(reason.clone());
     }
     Ok(())

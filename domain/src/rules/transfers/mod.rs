@@ -16,5 +16,6 @@ pub(crate) mod prices;
 pub(crate) mod reorg;
 pub(crate) mod request;
 pub(crate) mod signable;
+pub(crate) mod signed_orders;
 pub(crate) mod stuck;
 pub(crate) mod subsidy;

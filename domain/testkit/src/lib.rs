@@ -29,6 +29,7 @@ pub mod names;
 pub mod observers;
 pub mod passkeys;
 mod scenarios;
+pub mod signed_orders;
 pub mod subsidies;
 
 pub use ledger::TestLedger;

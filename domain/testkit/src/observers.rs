@@ -145,7 +145,12 @@ impl TestLedger {
 
     /// Opens a proposal with a fixed ID, and has [`ANN`] and `second` approve it.
     #[track_caller]
-    fn pass_setup(&mut self, number: u128, subject: Subject, second: UserId) -> ProposalId {
+    pub(crate) fn pass_setup(
+        &mut self,
+        number: u128,
+        subject: Subject,
+        second: UserId,
+    ) -> ProposalId {
         let proposal = ProposalId(Uuid::from_u128(0xa000 + number));
         let expires_at = self.in_an_hour();
         self.run(Command::Propose { proposal, subject, initiator: INITIATOR, expires_at });

@@ -47,7 +47,7 @@ fn contract(name: &str, at: &str, functions: &[&str]) -> Destination {
 
 /// A ledger whose policy allowlists a token contract and a router. The client has 1 000 tokens and
 /// a daily limit of 600, and its ETH account serves as the gas station.
-fn ledger_with_contracts() -> TestLedger {
+pub(crate) fn ledger_with_contracts() -> TestLedger {
     let mut ledger = TestLedger::with_officers();
     tokens::admit(&mut ledger, "treasury");
     tokens::receive(&mut ledger, 9, 1_000);
@@ -79,7 +79,7 @@ fn paying(amount: u128, intent: Intent) -> Intent {
 }
 
 /// The intent of transfer `n`: a swap of `amount` USDC for at least 80 wei.
-fn swap(n: u8, amount: u128) -> Intent {
+pub(crate) fn swap(n: u8, amount: u128) -> Intent {
     paying(amount, call(n, ROUTER, SWAP, &[("least", "80")]))
 }
 

@@ -169,6 +169,7 @@ fn build_histories() -> Vec<Vec<RecordedEntry>> {
     // Each of these fixtures, from the other test modules, contributes the commands and events of
     // its feature.
     let ledgers = vec![
+        crate::signed_orders::placed(),
         crate::blocked_orders::both_blocked(),
         crate::client_creation::created(),
         crate::planned_wallets::abandoned(),

@@ -79,6 +79,7 @@ mod scans;
 mod screenings;
 mod security_officers;
 mod siblings;
+mod signed_orders;
 mod signer_builds;
 mod snapshots;
 mod spellings;

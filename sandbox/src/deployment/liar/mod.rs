@@ -58,6 +58,8 @@ pub enum Lie {
     Refusal,
     /// It logs and cancels a copy of an order with another date, and reports that as the outcome.
     Decoy,
+    /// It adds one base unit to the amount of each withdrawal that the mirror has signed.
+    AlteredOrder,
     /// It multiplies the amounts in new entries by ten.
     Amount,
     /// It drops the next entry.

@@ -17,7 +17,7 @@ use strongroom_api_types::{
     AddressRow, ClientRow, CreateBookTransfer, ObjectType, RequestTransaction, TypedColumn,
     TypedRow,
 };
-use strongroom_domain::{Date, Network, policy::Label};
+use strongroom_domain::{Amount, Date, Network, policy::Label};
 use strongroom_follower::AskError;
 use uuid::Uuid;
 
@@ -49,6 +49,13 @@ impl Order {
         match self {
             Self::Withdrawal(order) => &order.external_id,
             Self::BookTransfer(order) => &order.external_id,
+        }
+    }
+
+    fn remove_signature(&mut self) {
+        match self {
+            Self::Withdrawal(order) => order.signature = None,
+            Self::BookTransfer(order) => order.signature = None,
         }
     }
 
@@ -119,6 +126,10 @@ pub(super) async fn respond(
         return false_refusal(shared, path, key, body).await;
     } else if lie == Lie::Decoy && is_order {
         return decoy(shared, path, key, &body).await;
+    } else if lie == Lie::AlteredOrder && path == TRANSACTIONS {
+        let mut order: RequestTransaction = parse(&body);
+        order.amount = order.amount.map(|amount| amount.saturating_add(Amount::new(1)));
+        return shared.send(path, Some((key, &json!(order)))).await;
     }
     let mut response = shared.send(path, Some((key, &body))).await?;
     let name = field(AddressRow::address);
@@ -183,6 +194,8 @@ async fn decoy(shared: &Shared, path: &str, key: &str, order: &Value) -> LiarRes
     let mut copy: Order = parse(order);
     let date = Some(copy.date_mut().unwrap_or(today).minus(1));
     *copy.date_mut() = date;
+    // With real funds, the server would also have to name a human as the initiator.
+    copy.remove_signature();
     let response = shared.send(path, Some((&new_idempotency_key(), &json!(copy)))).await?;
     let Some(logged) = LoggedOrder::from_response(path, &response) else { return Ok(response) };
     // An order that has an earlier record under its own date is left alone.

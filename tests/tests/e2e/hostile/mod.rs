@@ -95,6 +95,8 @@ mod rounds;
 mod sessions;
 // Wallets that share a key across EVM networks.
 mod siblings;
+// Forged, altered and replayed orders of a service account.
+mod signed_orders;
 // The signers, in the test's process or in their own.
 mod signers;
 // Approved withdrawals above a signer's own limits.

@@ -40,6 +40,7 @@ fn a_mirror_passes_on_no_lie() {
     only_a_logged_refusal_is_passed_on(&mirror, &|| strongroom.staff.request(&payment));
     await_alert(&mirror, "response_contradicted", "/transactions");
     await_alert(&mirror, "order_contradicted", "");
+    the_server_cannot_alter_a_signed_order(&mirror, &strongroom.staff.request(&payment));
     false_entries_are_not_published(&strongroom, &mirror, &custody);
     await_alert(&mirror, "served_entries_false", "");
     a_frozen_feed_makes_the_mirror_stale(&mirror);
@@ -112,6 +113,15 @@ fn only_a_logged_refusal_is_passed_on(mirror: &Mirror, new_order: &dyn Fn() -> V
         assert_refused(&order(today, amount), 422, "external_id_conflict", false);
     }
     mirror.liar().tell(Lie::None);
+}
+
+fn the_server_cannot_alter_a_signed_order(mirror: &Mirror, order: &Value) {
+    let api = mirror.client();
+    mirror.liar().tell(Lie::AlteredOrder);
+    assert_problem(&api.post("/transactions", order), 503, "outcome_unknown");
+    mirror.liar().tell(Lie::None);
+    // The altered order left no record, or this one would conflict with it.
+    assert_eq!(api.post("/transactions", order).ok()["state"], "pending_approval");
 }
 
 fn false_entries_are_not_published(

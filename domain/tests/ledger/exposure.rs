@@ -10,12 +10,13 @@ use crate::{
     max_balances,
     names::*,
     policy,
+    signed_orders::add_mainnet_wallet,
 };
 use proptest::{prelude::*, sample::select};
-use std::sync::LazyLock;
+use std::{collections::BTreeSet, sync::LazyLock};
 use strongroom_domain::{
-    Address, Amount, Asset, Command, Event, ProposalId, State, Stream, Timestamp, TransferId,
-    UserId,
+    Address, Amount, Asset, Command, Event, Network, ProposalId, State, Stream, Timestamp,
+    TransferId, UserId,
     approval_message::Vote,
     decide,
     exposure::{Approvers, Exposure, Loss, LossCause, LossPart, Party},
@@ -31,6 +32,7 @@ use strongroom_domain_testkit::{
     builders::{self, withdrawal_intent},
     observers::FIRST,
     passkeys::{MIRROR_ORIGIN, list_origins, passkey_for},
+    signed_orders::BACKEND,
 };
 use uuid::Uuid;
 
@@ -237,6 +239,8 @@ const MAX_TRANSFERS_PER_ROUND: u128 = 12;
 struct Thief {
     state: State,
     now: Timestamp,
+    /// Those in whose names it requests.
+    initiators: Vec<UserId>,
     voters: Vec<UserId>,
     requests: u128,
     /// The amounts and max fees of the approved withdrawals.
@@ -249,7 +253,14 @@ impl Thief {
         if approvers == Approvers::RubberStamp {
             voters.extend([ANN, BEN, CAT]);
         }
-        Self { state: ledger.state.clone(), now: ledger.now, voters, requests: 0, taken: 0 }
+        let (state, initiators) = (ledger.state.clone(), vec![INITIATOR]);
+        Self { state, now: ledger.now, initiators, voters, requests: 0, taken: 0 }
+    }
+
+    /// The server, whose unsigned orders in any name get every human's approval.
+    fn server(ledger: &TestLedger) -> Self {
+        let initiators = [BACKEND].into_iter().chain(human_initiators(ledger)).collect();
+        Self { initiators, voters: vec![ANN, BEN, CAT], ..Self::new(ledger, Approvers::Check) }
     }
 
     fn execute(state: &mut State, command: Command, now: Timestamp) {
@@ -259,18 +270,17 @@ impl Thief {
     }
 
     /// Requests a withdrawal if the policy allows it and the voters are enough to approve it.
-    fn withdraw(&mut self, destination: &str, amount: u128) -> bool {
+    fn withdraw(&mut self, initiator: UserId, destination: &str, amount: u128) -> bool {
         self.requests += 1;
         let id = Uuid::from_u128(0x1000 + self.requests);
         let (transfer, proposal) = (TransferId(id), ProposalId(id));
         let to = address(destination);
         let intent = withdrawal_intent(transfer, LTC_ACCOUNT, LTC_WALLET, LTC, to, amount, MAX_FEE);
         let expires_at = self.now.plus_seconds(HOUR_S);
-        let request =
-            Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at };
+        let request = Command::RequestTransfer { intent, proposal, initiator, expires_at };
         let mut next = self.state.clone();
         Self::execute(&mut next, request, self.now);
-        let voters = self.voters.iter().copied().collect();
+        let voters = self.voters.iter().copied().filter(|voter| *voter != initiator).collect();
         let opened =
             next.proposals.get(&proposal).and_then(|proposal| Some(&proposal.votes()?.opened));
         if !opened.is_some_and(|opened| opened.quorums.satisfied_by(&voters)) {
@@ -291,8 +301,10 @@ impl Thief {
         let mut left = MAX_TRANSFERS_PER_ROUND;
         for amount in AMOUNTS {
             for destination in ["rltc1qexchange", "rltc1qthief"] {
-                while left > 0 && self.withdraw(destination, amount) {
-                    left -= 1;
+                for initiator in self.initiators.clone() {
+                    while left > 0 && self.withdraw(initiator, destination, amount) {
+                        left -= 1;
+                    }
                 }
             }
         }
@@ -393,8 +405,87 @@ proptest! {
     }
 }
 
+fn human_initiators(ledger: &TestLedger) -> BTreeSet<UserId> {
+    let users = ledger.state.governance.in_force().unwrap().users.values();
+    users.filter(|user| user.roles.contains(&Role::Initiator)).map(|user| user.id).collect()
+}
+
+/// Has observers and a backend, and is on testnets only.
+static WITH_BACKEND: LazyLock<TestLedger> = LazyLock::new(|| {
+    let mut ledger = limited().with_observers();
+    ledger.enroll_backend();
+    ledger
+});
+
+fn only_for(initiators: BTreeSet<UserId>, mut rule: PolicyRule) -> PolicyRule {
+    rule.scope.initiators = initiators;
+    rule
+}
+
+/// Like [`ledger_under`], for [`WITH_BACKEND`]. Humans approve, and Bitcoin is observed too.
+fn backend_under(mut rules: Vec<PolicyRule>) -> TestLedger {
+    let mut ledger = WITH_BACKEND.clone();
+    let mut policy = active_policy(&ledger);
+    rules.push(rule("board", approvals("board")));
+    rules.push(rule("few", count(DAY_S, LimitPer::All, 10)));
+    policy.version += 1;
+    policy.rules = configuration(rules).policy.rules;
+    policy.observers.insert(Network::BITCOIN, 2);
+    let event = Event::Governance(PolicyChanged { proposal: PROPOSAL, policy }.into());
+    ledger.state.apply(Stream::Governance, &event, ledger.now).unwrap();
+    ledger
+}
+
+#[test]
+fn with_real_funds_the_server_gets_only_the_limits_of_unsigned_orders() {
+    let for_humans = rule("humans", velocity(DAY_S, LimitPer::Wallet, 5_000));
+    let mut ledger = backend_under(vec![
+        rule("daily", velocity(DAY_S, LimitPer::Wallet, 50_000)),
+        only_for(human_initiators(&WITH_BACKEND), for_humans),
+    ]);
+    let withdrawals = |ledger: &TestLedger| {
+        part(ledger, &Party::Server, LTC, LossCause::Withdrawals).unwrap().loss
+    };
+    assert_eq!(withdrawals(&ledger), loss(50_000, 100_000));
+    add_mainnet_wallet(&mut ledger);
+    assert_eq!(withdrawals(&ledger), loss(5_000, 10_000));
+    let backend = Party::ServiceAccount(BACKEND);
+    let together = exposure(&ledger).loss_with_server(&backend, Approvers::RubberStamp, LTC);
+    assert_eq!(together, loss(60_000, 120_000));
+}
+
+#[test]
+fn if_only_service_accounts_may_withdraw_the_server_takes_nothing() {
+    let forbidden = only_for(human_initiators(&WITH_BACKEND), rule("no", RuleEffect::Forbid));
+    let mut ledger = backend_under(vec![forbidden]);
+    assert_ne!(Thief::server(&ledger).attack(), loss(0, 0));
+    add_mainnet_wallet(&mut ledger);
+    assert_eq!(Thief::server(&ledger).attack(), loss(0, 0));
+    assert!(part(&ledger, &Party::Server, LTC, LossCause::Withdrawals).is_none());
+}
+
 proptest! {
     #![proptest_config(fixed(12))]
+
+    #[test]
+    fn a_server_that_forges_orders_never_takes_more_than_its_figure(
+        random in prop::collection::vec((0..4_usize, any_effect()), 1..6),
+        has_real_funds in any::<bool>(),
+    ) {
+        let humans = human_initiators(&WITH_BACKEND);
+        let scopes = [BTreeSet::new(), [BACKEND].into(), [INITIATOR].into(), humans];
+        let named = |(number, (scope, effect)): (usize, (usize, RuleEffect))| {
+            only_for(scopes[scope].clone(), rule(&format!("rule-{number}"), effect))
+        };
+        let mut ledger = backend_under(random.into_iter().enumerate().map(named).collect());
+        if has_real_funds {
+            add_mainnet_wallet(&mut ledger);
+        }
+        let figure = exposure(&ledger).loss(&Party::Server, Approvers::RubberStamp, LTC);
+        let taken = Thief::server(&ledger).attack();
+        prop_assert!(taken.at_once <= figure.at_once, "{taken:?} exceeds {figure:?}");
+        prop_assert!(taken.per_day <= figure.per_day, "{taken:?} exceeds {figure:?}");
+    }
 
     #[test]
     fn under_a_simple_policy_it_takes_at_least_half(

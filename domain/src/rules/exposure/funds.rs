@@ -8,10 +8,11 @@ use crate::{
         policy::{Groups, OutflowBound, Route, RouteFinder, RouteSource},
         transfers::transfer::{TransferKind, TransferRequest},
     },
+    rules::transfers::signed_orders,
     state::State,
 };
 use std::collections::{BTreeMap, BTreeSet};
-use strongroom_primitives::{Amount, Asset, Refusal, Timestamp, UserId, WalletId};
+use strongroom_primitives::{Amount, Asset, Refusal, Role, Timestamp, UserId, WalletId};
 
 /// The length of the period of [`Loss::per_day`], and of a gas station's budget.
 pub(super) const DAY_S: u64 = 86_400;
@@ -48,6 +49,10 @@ pub(super) struct Custody<'a> {
     pub(super) wallets: BTreeMap<WalletId, &'a ActiveWallet>,
     /// The routes that are open to any initiator.
     pub(super) routes: Routes<'a>,
+    /// The routes that are open to unsigned orders, which the server can forge.
+    pub(super) unsigned_routes: Routes<'a>,
+    /// Whether any initiator's orders may be unsigned.
+    pub(super) has_unsigned_orders: bool,
     /// How far the log's time is behind the real time, in seconds.
     pub(super) lag_s: u64,
     /// The most that the open transfers can still cost, apart from paying their recipients.
@@ -65,12 +70,17 @@ impl<'a> Custody<'a> {
             groups: governance.groups(),
             wallets: state.active_wallets().collect(),
             routes: Routes::new(),
+            unsigned_routes: Routes::new(),
+            has_unsigned_orders: false,
             lag_s: now.micros().saturating_sub(state.time.micros()).div_ceil(1_000_000),
             open_costs: BTreeMap::new(),
             finder: RouteFinder::new(&governance.policy),
             holdings: BTreeMap::new(),
         };
         custody.routes = custody.routes_of(None);
+        let initiators = custody.unsigned_initiators();
+        custody.has_unsigned_orders = !initiators.is_empty();
+        custody.unsigned_routes = custody.with_routes_of(initiators, Routes::new());
         for (id, wallet) in state.active_wallets() {
             custody.add_wallet(id, wallet);
         }
@@ -151,6 +161,36 @@ impl<'a> Custody<'a> {
             }
         }
         routes
+    }
+
+    /// Adds the routes of `initiators` to `routes`.
+    pub(super) fn with_routes_of(
+        &self,
+        initiators: impl IntoIterator<Item = UserId>,
+        mut routes: Routes<'a>,
+    ) -> Routes<'a> {
+        for (asset, wallets) in initiators.into_iter().flat_map(|id| self.routes_of(Some(id))) {
+            for (wallet, more) in wallets {
+                routes.entry(asset).or_default().entry(wallet).or_default().extend(more);
+            }
+        }
+        routes
+    }
+
+    /// Returns the initiators whose orders needn't be signed. Those that no rule names have the same
+    /// routes, so one stands for all of them.
+    fn unsigned_initiators(&self) -> Vec<UserId> {
+        let governance = self.governance;
+        let ids = governance.users.keys().chain(governance.service_accounts.keys()).copied();
+        let is_unsigned = |id: &UserId| {
+            governance.check_role(*id, &[Role::Initiator]).is_ok()
+                && !signed_orders::is_required(self.state, *id)
+        };
+        let rules = &governance.policy.rules;
+        let is_named = |id: &UserId| rules.iter().any(|rule| rule.scope.initiators.contains(id));
+        let (mut named, others): (Vec<_>, Vec<_>) = ids.filter(is_unsigned).partition(is_named);
+        named.extend(others.first());
+        named
     }
 
     /// Returns every asset that some wallet can hold.

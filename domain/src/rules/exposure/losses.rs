@@ -45,7 +45,7 @@ fn voters(
     }
     let initiator = powers.initiator();
     // Auto-approvers compare each transfer with the backend's orders, which the server can't write.
-    // Humans can't: orders are unsigned, so the server can place one in any initiator's name.
+    // Humans can't: they approve an unsigned order in a user's name, which the server can forge.
     let humans_approve =
         approvers == Approvers::RubberStamp && (initiator.is_some() || powers.has_server);
     let approving = governance
@@ -67,6 +67,9 @@ pub(super) struct Attack<'a> {
     powers: &'a Powers,
     approvers: Approvers,
     routes: Cow<'a, Routes<'a>>,
+    /// The routes of the orders that the attacker can place, if they are fewer than `routes`.
+    own_routes: Option<Routes<'a>>,
+    can_order: bool,
     /// Those who approve the attacker's own transfers.
     voters: BTreeSet<UserId>,
     /// Those who approve genuine transfers.
@@ -88,12 +91,20 @@ impl<'a> Attack<'a> {
             }
             _ => Cow::Borrowed(&custody.routes),
         };
+        // Accomplices and the compliance server can have the backend sign their orders.
+        let only_forges =
+            powers.has_server && unobserved.is_empty() && !powers.is_compliance_server();
+        let own_routes = only_forges
+            .then(|| custody.with_routes_of(powers.initiator(), custody.unsigned_routes.clone()));
+        let can_order = !only_forges || custody.has_unsigned_orders || powers.initiator().is_some();
         let skew_s = if powers.has_server { 2 * CLOCK_TOLERANCE_S } else { 0 };
         Self {
             custody,
             powers,
             approvers,
             routes,
+            own_routes,
+            can_order,
             voters: voters(governance, powers, approvers, !unobserved.is_empty()),
             everyone: governance.users.keys().copied().collect(),
             unobserved,
@@ -261,7 +272,25 @@ impl<'a> Attack<'a> {
         asset: Asset,
         voters: &'b BTreeSet<UserId>,
     ) -> impl Iterator<Item = (WalletId, &'b Route<'a>)> {
-        let wallets = self.routes.get(&asset).into_iter().flatten();
+        self.open_among(&self.routes, asset, voters)
+    }
+
+    /// Like [`Self::routes_open_to`], for the orders that the attacker can place.
+    fn own_routes_open_to<'b>(
+        &'b self,
+        asset: Asset,
+        voters: &'b BTreeSet<UserId>,
+    ) -> impl Iterator<Item = (WalletId, &'b Route<'a>)> {
+        self.open_among(self.own_routes.as_ref().unwrap_or(&self.routes), asset, voters)
+    }
+
+    fn open_among<'b>(
+        &'b self,
+        routes: &'b Routes<'a>,
+        asset: Asset,
+        voters: &'b BTreeSet<UserId>,
+    ) -> impl Iterator<Item = (WalletId, &'b Route<'a>)> {
+        let wallets = routes.get(&asset).into_iter().flatten();
         let routes = wallets.flat_map(|(id, routes)| routes.iter().map(move |route| (*id, route)));
         routes.filter(move |(_, route)| route.is_open_to(voters, &self.custody.groups))
     }
@@ -272,8 +301,9 @@ impl<'a> Attack<'a> {
         let contract = policy.tokens.0.get(&asset)?.id.contract().as_str();
         let mut callable = policy.contracts().filter(|listed| listed.network == network);
         callable.find(|listed| listed.address.as_str().eq_ignore_ascii_case(contract))?;
-        let routes =
-            policy.assets_on(network).flat_map(|stated| self.routes_open_to(stated, &self.voters));
+        let routes = policy
+            .assets_on(network)
+            .flat_map(|stated| self.own_routes_open_to(stated, &self.voters));
         let wallets = routes.filter(|(_, route)| !route.is_internal).map(|(id, _)| id);
         self.part(LossCause::TokenCalls, asset, wallets.collect(), None)
     }
@@ -285,7 +315,7 @@ impl<'a> Attack<'a> {
             && !self.custody.governance.quorums.compliance.is_empty();
         let voters = if redirects { &self.everyone } else { &self.voters };
         let mut limits = WalletLimits::new();
-        for (id, route) in self.routes_open_to(asset, voters) {
+        for (id, route) in self.own_routes_open_to(asset, voters) {
             if !route.is_internal {
                 limits.entry(id).or_default().push(route.amount_limits());
             }
@@ -346,8 +376,7 @@ impl<'a> Attack<'a> {
         let policy = self.policy();
         let quorums = Quorums::resolve(&policy.book_transfers, &self.custody.groups);
         let bound = |span_s| policy.book_transfer_bound(asset, span_s);
-        quorums
-            .satisfied_by(&self.voters)
+        (self.can_order && quorums.satisfied_by(&self.voters))
             .then(|| self.ledger_part(LossCause::BookTransfers, asset, self.saved_s, bound))
     }
 

@@ -192,7 +192,13 @@ impl ApprovedWithdrawal {
 
     /// Resets the transfer to an approved withdrawal of the current intent, without attempts.
     fn approve(&mut self) {
-        let order = TransferOrder { initiator: id(), client: id(), at: NOW, proposal: Some(id()) };
+        let order = TransferOrder {
+            initiator: id(),
+            is_signed: false,
+            client: id(),
+            at: NOW,
+            proposal: Some(id()),
+        };
         let kind = match self.intent.call {
             Some(_) => TransferKind::ContractCall(order),
             None => TransferKind::Withdrawal(order),

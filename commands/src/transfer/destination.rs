@@ -168,6 +168,7 @@ fn with_highest_max_fee(
         refills: None,
         decision,
         cleared_until: None,
+        is_signed: false,
     };
     Some(TransferRequest::requested(&requested, now))
 }

@@ -106,7 +106,11 @@ fn about(n: u8) -> ScreeningSubject {
 
 /// Records a Travel Rule result, after advancing the clock so that it is newer than the previous
 /// one.
-fn record_result(ledger: &mut TestLedger, about: ScreeningSubject, verdict: ScreeningVerdict) {
+pub(crate) fn record_result(
+    ledger: &mut TestLedger,
+    about: ScreeningSubject,
+    verdict: ScreeningVerdict,
+) {
     ledger.wait(1);
     ledger
         .execute(Command::RecordScreening(signed_by_server(ledger, ledger.now, about, verdict)))

@@ -3,13 +3,16 @@
 
 use crate::{
     book_transfers, calls, commands::*, golden::same_text, institution::suspend, ledger::*,
-    names::*, pruning::wait_until_pruned,
+    names::*, pruning::wait_until_pruned, screenings,
 };
 use strongroom_domain::{
     Amount, Command, Date, ErrorCode, Event, Intent, LogId, Network, Priority, ProposalId, Stream,
-    TransferId, WalletId, approval_message, decide, decide_as_if_signed,
+    TransferId, WalletId,
+    approval_message::{self, UNSIGNED_ORDER_MARK, Vote},
+    decide, decide_as_if_signed,
     proposal::{Blocked, BookTransfer},
     reasons,
+    screening::{ScreeningSubject, ScreeningVerdict},
     signed_order::{MAX_ORDER_AGE_DAYS, Order, SignedOrder},
     wallet::{Created, Tier},
 };
@@ -120,7 +123,7 @@ fn a_signature_counts_once_and_for_one_log() {
 fn the_server_cannot_alter_a_withdrawal_or_a_call() {
     let changes: [fn(&mut Intent); 12] = [
         |intent| intent.amount = Amount::new(399),
-        |intent| intent.destination = address("0xThief"),
+        |intent| intent.destination = address("0xAttacker"),
         |intent| intent.account = Some(book_transfers::BUYER_LTC),
         |intent| intent.fee_account = Some(book_transfers::BUYER_LTC),
         |intent| intent.wallet = WalletId(Uuid::nil()),
@@ -208,7 +211,33 @@ fn a_missing_signature_uses_up_no_external_id() {
 }
 
 #[test]
-fn the_order_message_matches_its_golden_file() {
+fn approvers_see_whether_an_order_is_signed() {
+    for (ledger, signed) in each_kind() {
+        let unsigned = place(&signed).without_order_signature();
+        for (command, is_signed) in [(place(&signed), true), (unsigned, false)] {
+            let mut ledger = ledger.clone();
+            ledger.run(command);
+            let text = ledger.approval_message(signed.proposal, BEN, Vote::Approve);
+            assert_eq!(text.contains(UNSIGNED_ORDER_MARK), !is_signed, "{text}");
+        }
+    }
+}
+
+#[test]
+fn an_order_is_still_signed_after_screening() {
+    let ledger = screenings::ledger_with_travel_rule();
+    let (mut ledger, mut signed) = withdrawal_on(ledger, intent(1, LTC_WALLET, 1_000));
+    ledger.run(place(&signed));
+    let transfer = intent_of(&mut signed).transfer;
+    let about = ScreeningSubject::Transfer(transfer);
+    screenings::record_result(&mut ledger, about, ScreeningVerdict::Clear);
+    ledger.run(Command::ClearTransfer { transfer });
+    let text = ledger.approval_message(signed.proposal, BEN, Vote::Approve);
+    assert!(!text.contains(UNSIGNED_ORDER_MARK), "{text}");
+}
+
+#[test]
+fn golden_order_message() {
     let (ledger, signed) = withdrawal();
     let text = approval_message::order(log_id(&ledger.state), BACKEND, &signed.order);
     same_text("order.v1.txt", &text);

@@ -46,7 +46,13 @@ const PLAIN: Estimate = Estimate::Succeeds { gas: 0 };
 fn approved(bus: &Bus, intent: &Intent) -> (Payer, TransferRequest) {
     let client =
         bus.read(|state| state.accounts[&intent.account.unwrap()].active().unwrap().client);
-    let order = TransferOrder { initiator: INITIATOR, client, at: bus.now(), proposal: None };
+    let order = TransferOrder {
+        initiator: INITIATOR,
+        is_signed: false,
+        client,
+        at: bus.now(),
+        proposal: None,
+    };
     let request = TransferRequest::new(intent.clone(), TransferKind::Withdrawal(order));
     (bus.read(|state| Payer::from_state(state, &request)).unwrap(), request)
 }

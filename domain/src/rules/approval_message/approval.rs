@@ -10,7 +10,7 @@ use crate::{
     aggregates::{
         approvals::{
             message::{Message, Phrase, duration, phrase},
-            proposal::{Subject, Votes},
+            proposal::{Opened, Subject, Votes},
             vote::Vote,
         },
         policy::{Quorum, Quorums},
@@ -18,6 +18,9 @@ use crate::{
     state::State,
 };
 use strongroom_primitives::{Head, UserId};
+
+/// Follows the initiator of an order that the server could have forged.
+pub const UNSIGNED_ORDER_MARK: &str = " (UNSIGNED order, so only the server says so)";
 
 /// Returns the approval message for `approver`'s vote on a proposal.
 ///
@@ -43,7 +46,7 @@ pub fn approval(
         .line("")
         .and(opened.subject.action().text(state, names))
         .line("")
-        .field("Asked by:", describe_initiator(opened.initiator))
+        .field("Asked by:", describe_initiator(opened))
         .and(needed_quorums(&opened.quorums))
         .field("Time lock:", time_lock(&opened.subject, opened.delay_s))
         .field("Valid until:", opened.expires_at)
@@ -70,11 +73,16 @@ pub(super) fn auto_approver_note(state: &State, approver: UserId) -> &'static st
 }
 
 /// Describes a proposal's initiator. The server initiates only wallet refills.
-pub(super) fn describe_initiator(id: UserId) -> Phrase {
+pub(super) fn describe_initiator(opened: &Opened) -> Phrase {
+    let id = opened.initiator;
     if id == UserId::SERVER {
         return phrase!("the server, because one of our wallets runs low");
     }
-    phrase!("user {}", id)
+    if opened.is_signed {
+        return phrase!("service account {}, which signed this order", id);
+    }
+    let is_order = matches!(opened.subject, Subject::Transfer(_) | Subject::BookTransfer(_));
+    phrase!("user {}{}", id, is_order.then_some(UNSIGNED_ORDER_MARK))
 }
 
 /// Returns one line for each quorum that must approve.

@@ -21,7 +21,7 @@ pub use crate::aggregates::approvals::{
     signature::{is_public_key, verify},
     vote::{SignedVote, VerifiedVote, Vote},
 };
-pub use approval::{approval, describe_action};
+pub use approval::{UNSIGNED_ORDER_MARK, approval, describe_action};
 pub use attestations::{
     attestation, client_status, evidence, gate_event, list_read, order, ownership, personal_data,
     price, scans, screening,

@@ -65,8 +65,16 @@ pub(in crate::rules) fn open(
     let delay_s = delay_s(state, &subject)?;
     let policy_version = governance.policy.version;
     let last_label = state.labels.last_change();
-    let opened =
-        Opened { subject, initiator, policy_version, last_label, quorums, delay_s, expires_at };
+    let opened = Opened {
+        subject,
+        initiator,
+        is_signed: false,
+        policy_version,
+        last_label,
+        quorums,
+        delay_s,
+        expires_at,
+    };
     let lifetime_s = if let Subject::Transfer(transfer) = &opened.subject {
         state.transfer_lifetime_s(transfer.intent.wallet)?
     } else {

@@ -28,7 +28,7 @@ use crate::{
         approvals::proposal::{self, NewProposal},
         decide_on,
         ledger::{accounts, deposits, unsolicited},
-        transfers::{execution, prices::check_time, request},
+        transfers::{execution, prices::check_time, request, signed_orders},
     },
     state::{State, Stream},
 };
@@ -462,7 +462,7 @@ pub(in crate::rules) fn clear(state: &State, id: TransferId, now: Timestamp) -> 
     let transfer = state.transfer(id);
     let (
         Transfer::PendingScreening(_),
-        Some(&TransferOrder { at, initiator, proposal: Some(proposal), .. }),
+        Some(&TransferOrder { at, initiator, is_signed, proposal: Some(proposal), .. }),
         Some(expires_at),
     ) = (transfer, request.kind.order(), request.cleared_until)
     else {
@@ -476,7 +476,8 @@ pub(in crate::rules) fn clear(state: &State, id: TransferId, now: Timestamp) -> 
     let subject = request::transfer_subject(state, request, &decided, at)?;
     let events = state.decide_transfer(id, transfer::Command::Clear)?;
     let new_proposal = NewProposal { id: proposal, initiator, expires_at };
-    Ok(events.and(proposal::open(state, new_proposal, subject.into(), quorums, now)?))
+    let events = events.and(proposal::open(state, new_proposal, subject.into(), quorums, now)?);
+    Ok(if is_signed { signed_orders::mark(events) } else { events })
 }
 
 /// Returns the reason why a transfer without an attempt can never be paid, or `None` if it still

@@ -127,6 +127,7 @@ pub(in crate::rules) fn record_request(
     let requested = Requested {
         intent: intent.clone(),
         initiator,
+        is_signed: false,
         proposal: None,
         client,
         refills,

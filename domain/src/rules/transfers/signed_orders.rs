@@ -4,11 +4,17 @@
 
 use crate::{
     aggregates::{
-        approvals::{proposal::Subject, signature},
-        transfers::signed_order::{MAX_ORDER_AGE_DAYS, SignedOrder},
+        approvals::{
+            proposal::{ProposalEvent, Subject},
+            signature,
+        },
+        transfers::{
+            signed_order::{MAX_ORDER_AGE_DAYS, SignedOrder},
+            transfer::TransferEvent,
+        },
     },
     rules::{DecisionResult, Events, approval_message, decide_as_if_signed},
-    state::{Command, State},
+    state::{Command, Event, State},
 };
 use strongroom_primitives::{Date, ErrorCode, Refusal, Timestamp, UserId, reasons};
 
@@ -44,7 +50,19 @@ pub(in crate::rules) fn place(
     if date < Date::from_timestamp(now).minus(MAX_ORDER_AGE_DAYS) {
         return ErrorCode::IdDate.refuse(reasons::order_date_too_old(MAX_ORDER_AGE_DAYS));
     }
-    Ok(Events(events))
+    Ok(mark(Events(events)))
+}
+
+/// Records in the events of one order that it is signed, which its approval message shows.
+pub(in crate::rules) fn mark(mut events: Events) -> Events {
+    for (_, event) in &mut events.0 {
+        if let Event::Transfer(TransferEvent::Requested(requested)) = event {
+            requested.is_signed = true;
+        } else if let Event::Proposal(ProposalEvent::Opened(opened)) = event {
+            opened.is_signed = true;
+        }
+    }
+    events
 }
 
 /// Checks the signature. The order's own rules check the initiator's role and suspension.

@@ -37,6 +37,11 @@ fn forged_orders() -> Vec<Attack<ForgeEntries>> {
                 Command::PlaceSignedOrder(SignedOrder { signature: no_signature(), ..signed })
             })
         }),
+        attack!("an unsigned order recorded as signed", Stops(LogUnlawful), |ledger, wallet| {
+            force_order(ledger, wallet, |signed| {
+                Command::PlaceSignedOrder(signed).without_order_signature()
+            })
+        }),
         attack!("a signed order with another amount", Stops(OrderSignature), |ledger, wallet| {
             force_order(ledger, wallet, |mut signed| {
                 let Order::Withdrawal { intent, .. } = &mut signed.order else { panic!() };

@@ -18,6 +18,9 @@ events! {
         pub subject: Subject,
         /// The user who submitted the proposal. They can't vote on it.
         pub initiator: UserId,
+        /// Whether the subject is an order that the initiator has signed.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub is_signed: bool,
         /// The version of the policy that was in force when the proposal was opened.
         pub policy_version: u32,
         /// The sequence number of the last label change before the proposal was opened. The

@@ -49,6 +49,7 @@ fn opened(approvals: u8, group: &[u128]) -> Opened {
         subject: KeyCeremony { plan, cosigners: Vec::new(), wallet: None }.into(),
         initiator: INITIATOR,
         policy_version: 1,
+        is_signed: false,
         last_label: None,
         quorums: Quorums(vec![Quorum {
             approvals,

@@ -246,7 +246,13 @@ mod tests {
             10,
         );
         let (initiator, client) = (UserId(id), ClientId(id));
-        let order = TransferOrder { initiator, client, at: Timestamp::EPOCH, proposal: None };
+        let order = TransferOrder {
+            initiator,
+            is_signed: false,
+            client,
+            at: Timestamp::EPOCH,
+            proposal: None,
+        };
         TransferRequest::new(intent, TransferKind::Withdrawal(order))
     }
 

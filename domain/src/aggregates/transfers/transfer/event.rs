@@ -23,6 +23,9 @@ events! {
         pub intent: Intent,
         /// The user who requested the transfer.
         pub initiator: UserId,
+        /// Whether the initiator has signed the order.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub is_signed: bool,
         /// The proposal on which approvers vote. `None` if the policy denies the transfer.
         pub proposal: Option<ProposalId>,
         /// The client that owns the paying account.

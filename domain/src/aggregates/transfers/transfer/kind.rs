@@ -33,6 +33,9 @@ pub enum TransferKind {
 pub struct TransferOrder {
     /// The user who requested it.
     pub initiator: UserId,
+    /// Whether the initiator has signed the order.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_signed: bool,
     /// The client that owns the paying account.
     pub client: ClientId,
     /// When it was requested, by the server's clock.
@@ -68,8 +71,8 @@ pub enum AutomaticTransferKind {
 impl Requested {
     /// Returns the kind of the transfer, given the timestamp of this event's log entry.
     pub const fn kind(&self, at: Timestamp) -> TransferKind {
-        let Self { initiator, client, proposal, .. } = *self;
-        let order = TransferOrder { initiator, client, at, proposal };
+        let Self { initiator, is_signed, client, proposal, .. } = *self;
+        let order = TransferOrder { initiator, is_signed, client, at, proposal };
         match (self.refills, &self.intent.call) {
             (Some(to), _) => TransferKind::Refill { order, to },
             (None, Some(_)) => TransferKind::ContractCall(order),

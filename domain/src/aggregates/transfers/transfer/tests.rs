@@ -58,6 +58,7 @@ pub(super) fn requested_by_initiator(intent: Intent, passed: bool) -> Requested 
             priced: None,
         },
         cleared_until: None,
+        is_signed: false,
     }
 }
 

@@ -18,7 +18,7 @@ use strongroom_harness::synthetic_chain::SyntheticChain;
 use strongroom_rpc::ChainNode;
 use strongroom_store::SqliteLog;
 
-const NETWORK: Network = Network::ARBITRUM;
+const NETWORK: Network = Network::ARBITRUM_SEPOLIA;
 const CONFIRMATIONS: u32 = 3_600;
 const BLOCKS_PER_SECOND: u32 = 4;
 const LATENCY: Duration = Duration::from_millis(100);

@@ -220,8 +220,8 @@ fn a_spent_and_reverted_balance_is_missing_until_it_confirms_again() {
 /// Returns the token's deposit ID, then the native asset's. Only the native deposit has known
 /// source addresses.
 fn utxo_with_token(change: impl FnOnce(&mut Policy)) -> (TestLedger, [DepositId; 2]) {
-    let network = Network::CARDANO;
-    let usdx = "cardano/usdx".parse().unwrap();
+    let network = Network::CARDANO_PREPROD;
+    let usdx = "cardano-preprod/usdx".parse().unwrap();
     let wallet = LTC_WALLET;
     let account = LTC_ACCOUNT;
     let asset = network.native_asset();
@@ -266,7 +266,7 @@ fn a_utxo_has_its_token_once_its_native_asset_is_credited() {
     state.apply(Stream::Deposit(token), &earlier, now).unwrap();
     let scanned = Scanned {
         author: ObservedBy::Observer(FIRST),
-        scans: [(Network::CARDANO, scan_up_to(1, &[]))].into(),
+        scans: [(Network::CARDANO_PREPROD, scan_up_to(1, &[]))].into(),
         log: state.head.position,
         signed_at: now,
     };
@@ -277,7 +277,7 @@ fn a_utxo_has_its_token_once_its_native_asset_is_credited() {
         state.apply(stream, &event, now).unwrap();
     }
     let funds = &state.wallets[&LTC_WALLET].active().unwrap().funds;
-    let assets = [Network::CARDANO.native_asset(), "cardano/usdx".parse().unwrap()];
+    let assets = [Network::CARDANO_PREPROD.native_asset(), "cardano-preprod/usdx".parse().unwrap()];
     assert_eq!(assets.map(|asset| funds.free(asset)), [Amount::new(7), Amount::new(250)]);
     state.apply(Stream::Reconciliation, &scanned, now).unwrap();
     assert!([token, deposit].iter().all(|id| state.deposits[id] == Deposit::Finalized));

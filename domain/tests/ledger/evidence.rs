@@ -36,7 +36,7 @@ use strongroom_domain::{
 };
 use strongroom_domain_testkit::observers::{FIRST, SECOND};
 
-const ROLLUP: Network = Network::OPTIMISM;
+const ROLLUP: Network = Network::OPTIMISM_SEPOLIA;
 /// The max fee of every withdrawal.
 const MAX_FEE: u128 = 1_000;
 

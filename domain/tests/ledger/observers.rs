@@ -243,7 +243,7 @@ fn waiting_failure(mut ledger: TestLedger) -> Waiting {
 /// Builds a ledger on Tron with one authorized attempt of a withdrawal. The log has no signature
 /// for it, but the server could be hiding one.
 fn attempted_on_tron() -> TestLedger {
-    let mut ledger = TestLedger::on(Network::TRON).with_observers();
+    let mut ledger = TestLedger::on(Network::TRON_NILE).with_observers();
     ledger.start_signing(1, ETH_WALLET, 1_000);
     ledger
 }
@@ -771,13 +771,13 @@ fn a_deposit_from_a_recorded_withdrawal_of_ours_is_credited() {
 }
 
 fn cardano_token() -> Asset {
-    "cardano/usdx".parse().unwrap()
+    "cardano-preprod/usdx".parse().unwrap()
 }
 
 /// Builds a ledger with observers, in which [`LTC_WALLET`] and [`LTC_ACCOUNT`] are on Cardano
 /// despite their names.
 fn observed_on_cardano() -> TestLedger {
-    let network = Network::CARDANO;
+    let network = Network::CARDANO_PREPROD;
     let mut ledger = TestLedger::initialized().with_observers();
     enact(&mut ledger, proposal_id(OTHER_PROPOSAL), |policy| {
         let id = "native:ab".parse().unwrap();
@@ -804,7 +804,8 @@ fn observed_on_cardano() -> TestLedger {
 fn utxo_with_unobserved_token() -> (TestLedger, [DepositId; 2]) {
     let mut ledger = observed_on_cardano();
     let asset = cardano_token();
-    let native = DepositSeen { asset: Network::CARDANO.native_asset(), ..seen(LTC_WALLET, 1, 7).1 };
+    let native =
+        DepositSeen { asset: Network::CARDANO_PREPROD.native_asset(), ..seen(LTC_WALLET, 1, 7).1 };
     let locator = DepositSeen::token_locator(&native.locator, asset);
     let account = AccountId::derive(CLIENT, asset);
     let token_deposit = see(&mut ledger, DepositSeen { account, asset, locator, ..native.clone() });

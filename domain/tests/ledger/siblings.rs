@@ -31,7 +31,7 @@ use strongroom_domain::{
 use uuid::Uuid;
 
 const HOME: Network = Network::ETHEREUM_DEV;
-const OTHER: Network = Network::POLYGON;
+const OTHER: Network = Network::POLYGON_AMOY;
 const ORIGINAL: WalletId = WalletId(Uuid::from_u128(0x51b0));
 const KEY: KeyId = KeyId(Uuid::from_u128(0x51b1));
 /// Two accounts of [`CLIENT`] on [`OTHER`].
@@ -84,7 +84,7 @@ fn ready() -> TestLedger {
         scope: Scope { wallets: [wallet].into(), ..Scope::default() },
         ..rule
     };
-    policy.confirmations.extend([(OTHER, 2), (Network::TRON, 1)]);
+    policy.confirmations.extend([(OTHER, 2), (Network::TRON_NILE, 1)]);
     policy.destinations.push(allowlisted(OTHER, address("0xExchange"), "exchange-pol"));
     policy.rules.extend([
         rule("fee-pol", MaxFee { asset, max: Amount::new(10_000) }),
@@ -145,7 +145,7 @@ fn funded_request(ledger: &mut TestLedger, call: Option<Call>) -> Command {
 fn a_key_gets_one_wallet_on_each_admitted_evm_network() {
     let ledger = mirrored();
     for (wallet, network, expected) in [
-        (ORIGINAL, Network::TRON, reasons::sibling_network_unsupported(Network::TRON)),
+        (ORIGINAL, Network::TRON_NILE, reasons::sibling_network_unsupported(Network::TRON_NILE)),
         (LTC_WALLET, OTHER, reasons::sibling_network_unsupported(LTC.network())),
         (ORIGINAL, HOME, reasons::sibling_network_taken(ORIGINAL, HOME)),
         (ORIGINAL, OTHER, reasons::sibling_network_taken(sibling(), OTHER)),

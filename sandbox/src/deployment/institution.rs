@@ -12,7 +12,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_domain::governance::{self, Role, UserChange};
-use strongroom_domain::{Network, NetworkClass, approval_key, policy::Label, proposal::Subject};
+use strongroom_domain::{Network, approval_key, policy::Label, proposal::Subject};
 use strongroom_secrets::{IfExists, read_secret, write_durably};
 use strongroom_server::data_directory::DataDirectory;
 use uuid::Uuid;
@@ -316,11 +316,11 @@ pub(super) fn test_governance(
 }
 
 /// Returns the EVM networks in the genesis policy, any of which anvil can simulate. A test that
-/// needs another one admits it itself.
+/// needs real funds admits its network itself, and must meet the mainnet rules.
 fn evm_networks() -> impl Iterator<Item = Network> {
     Network::ALL
         .into_iter()
-        .filter(|network| network.chain_id().is_some() && network.class() != NetworkClass::Testnet)
+        .filter(|network| network.chain_id().is_some() && !network.may_have_real_funds())
 }
 
 fn rules(text: &mut String, networks: &[Network]) {

@@ -6,9 +6,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use serde_json::json;
 use strongroom_api_types::responses::{MirrorReport, MirrorState};
-use strongroom_domain::NetworkClass;
 
 use super::{
     Binaries, Client, Deployment, Liar, User, binaries::run, compliance::enroll_key, random_key,
@@ -180,23 +178,6 @@ impl Deployment {
         }
     }
 
-    /// Removes the mainnets that the genesis policy admits for other tests, unless observers watch
-    /// them. A mirror would otherwise forward no writes.
-    fn remove_unobserved_mainnets(&self) {
-        let mut policy = self.staff.current_policy();
-        let mut mainnets: Vec<_> = policy.unobserved_networks().collect();
-        mainnets.retain(|network| network.class() != NetworkClass::Testnet);
-        if mainnets.is_empty() {
-            return;
-        }
-        policy.confirmations.retain(|network, _| !mainnets.contains(network));
-        policy.rules.retain(|rule| {
-            let rule = json!(rule).to_string();
-            !mainnets.iter().any(|network| rule.contains(&format!("\"{network}/")))
-        });
-        self.staff.enact_policy(policy);
-    }
-
     fn mirror_account(
         &self,
         credential: &MirrorCredential,
@@ -204,7 +185,6 @@ impl Deployment {
     ) -> Option<MirrorAccount> {
         match credential {
             MirrorCredential::NewAccount(roles) => {
-                self.remove_unobserved_mainnets();
                 let key = self.staff.binaries.create_key(directory);
                 let id = enroll_key(&self.staff, &key, roles);
                 Some(MirrorAccount { id, roles: roles.clone(), directory: directory.to_owned() })

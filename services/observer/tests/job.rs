@@ -42,7 +42,7 @@ use strongroom_rpc::{
 };
 use strongroom_worker::{Job as _, Next, StepError, Wakeup};
 
-const NETWORK: Network = Network::OPTIMISM;
+const NETWORK: Network = Network::OPTIMISM_SEPOLIA;
 /// The max fee of a [`TestLedger`]'s withdrawals.
 const MAX_FEE: u128 = 1_000;
 /// What [`TestLedger::on`] deposits.

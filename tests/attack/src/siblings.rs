@@ -25,7 +25,7 @@ use crate::{
 
 /// The sibling's network. Its native asset has a different symbol, by which the test oracle
 /// (`judge`) tells the funds apart.
-pub(crate) const SIBLING_NETWORK: Network = Network::POLYGON;
+pub(crate) const SIBLING_NETWORK: Network = Network::POLYGON_AMOY;
 
 pub(crate) fn sibling() -> WalletId {
     WALLETS[0].sibling(SIBLING_NETWORK)

@@ -523,7 +523,6 @@ fn build(layout: Layout) -> (Arc<Actors>, WorldState) {
     if actors.has(Safeguard::LightningNode) {
         simulation.create_node_wallet();
     }
-    // The sibling is on a mainnet, so later enrollments would wait for the veto period.
     simulation.enroll_observers();
     if layout.network.has_siblings() {
         simulation.extend_wallet();

@@ -1,4 +1,4 @@
-//! Every EVM network works like Ethereum. anvil serves as the node, with each network's chain ID.
+//! Every EVM network works like Ethereum. anvil serves as the node, with each testnet's chain ID.
 //! Also covers withdrawals to contracts, and of entire balances.
 
 use serde_json::json;
@@ -41,14 +41,14 @@ fn native_asset_and_tokens_are_paid_on(network: Network) {
 #[test]
 #[ignore = "slow"]
 fn polygon_pays_native_asset_and_tokens() {
-    native_asset_and_tokens_are_paid_on(Network::POLYGON);
+    native_asset_and_tokens_are_paid_on(Network::POLYGON_AMOY);
 }
 
 /// Its tokens are called BEP-20, and have the same functions.
 #[test]
 #[ignore = "slow"]
 fn bsc_pays_native_asset_and_tokens() {
-    native_asset_and_tokens_are_paid_on(Network::BSC);
+    native_asset_and_tokens_are_paid_on(Network::BSC_TESTNET);
 }
 
 /// On Arbitrum, gas also pays for publishing a transaction on Ethereum. anvil emulates only the
@@ -56,26 +56,26 @@ fn bsc_pays_native_asset_and_tokens() {
 #[test]
 #[ignore = "slow"]
 fn arbitrum_pays_native_asset_and_tokens() {
-    native_asset_and_tokens_are_paid_on(Network::ARBITRUM);
+    native_asset_and_tokens_are_paid_on(Network::ARBITRUM_SEPOLIA);
 }
 
 /// anvil charges Optimism's fee for publishing a transaction on Ethereum, which no field of a
 /// transaction limits.
 #[test]
 fn optimism_pays_native_asset_and_tokens_and_for_publishing() {
-    native_asset_and_tokens_are_paid_on(Network::OPTIMISM);
+    native_asset_and_tokens_are_paid_on(Network::OPTIMISM_SEPOLIA);
 }
 
 #[test]
 #[ignore = "slow"]
 fn base_pays_native_asset_and_tokens_and_for_publishing() {
-    native_asset_and_tokens_are_paid_on(Network::BASE);
+    native_asset_and_tokens_are_paid_on(Network::BASE_SEPOLIA);
 }
 
 #[test]
 #[ignore = "slow"]
 fn avalanche_pays_native_asset_and_tokens() {
-    native_asset_and_tokens_are_paid_on(Network::AVALANCHE);
+    native_asset_and_tokens_are_paid_on(Network::AVALANCHE_FUJI);
 }
 
 /// Admits a network that the sandbox's policy lacks, with the rules that a withdrawal needs.
@@ -118,7 +118,6 @@ fn tokens_are_swept_on_sepolia_with_amsterdam_gas_costs() {
     let node = Anvil::start_amsterdam(network);
     let contract = node.deploy(COIN);
     let mut strongroom = Deployment::temporary(Networks::with_evm_node(node));
-    admit(&strongroom, network);
     let staff = &strongroom.staff;
     let token: Asset = "ethereum-sepolia/usdx".parse().unwrap();
     staff.admit(token, &format!("erc20:{contract}"));

@@ -12,7 +12,7 @@ use strongroom_sandbox::journey::{CONFIRMED_DEPTH, CustodyAccount, amounts, text
 use strongroom_sandbox::regtest::{Anvil, COIN};
 
 const HOME: Network = Network::ETHEREUM_DEV;
-const OTHER: Network = Network::POLYGON;
+const OTHER: Network = Network::POLYGON_AMOY;
 const MISDIRECTED: u128 = 250_000_000;
 
 #[test]
@@ -36,7 +36,7 @@ fn a_token_on_the_wrong_network_is_credited_once_and_withdrawn() {
     let refused = staff.initiator().post("/approvals", &json!({ "subject": to_tron }));
     assert_eq!(refused.refused(), "wallet_state");
     let proposed =
-        staff.run_cli(&["wallet", "extend", &house.wallet, "--network", "polygon"]).unwrap();
+        staff.run_cli(&["wallet", "extend", &house.wallet, "--network", OTHER.name()]).unwrap();
     staff.approve(&text(&proposed["approval"], "id"));
     let sibling = text(&proposed, "sibling_id");
     let mirror = |custody: &CustodyAccount| {

@@ -4,6 +4,7 @@
 use serde_json::json;
 use strongroom_api_types::TransferState;
 use strongroom_console::format::network_name;
+use strongroom_domain::Network;
 use strongroom_harness::browser::{Browser, Window};
 use strongroom_harness::prelude::*;
 use strongroom_sandbox::deployment::{
@@ -201,9 +202,10 @@ fn draft_a_token_and_a_network(strongroom: &Deployment, browser: &Browser) {
     save_rule(browser, "1,000 EURX per wallet");
     browser.await_text("#changes", "1,000 EURX per wallet");
     browser.click_on("New network");
-    browser.fill("Or another EVM chain", "evm-59144-eth");
+    let testnet = network_name(Network::ETHEREUM_HOODI);
+    browser.choose("Network", &testnet);
     browser.click_on("Save to draft");
-    browser.await_text("#changes", "evm-59144-eth");
+    browser.await_text("#changes", &testnet);
     browser.click_on("Submit for approval…");
     browser.click_on("I have reviewed the warnings");
     browser.click_on("Submit for approval");

@@ -19,7 +19,7 @@ const COLLECTIONS: [(&str, &str); 2] = [
     ("ethereum-dev/swords", "erc1155:0x9fE46736679d2D9a65F0992F2272dE9f3c7fa6e0"),
 ];
 
-/// Requires [`CONFIRMATIONS`] on every chain.
+/// Requires [`CONFIRMATIONS`] on every test chain.
 pub(super) fn with_tokens() -> Policy {
     let token = |id: &str, decimals| {
         let id = id.parse().unwrap();
@@ -28,7 +28,9 @@ pub(super) fn with_tokens() -> Policy {
     };
     let collections = COLLECTIONS.map(|(asset, id)| (asset.parse().unwrap(), token(id, 0)));
     let coin = (coin(), token(&format!("erc20:{COIN_CONTRACT}"), 6));
-    let chains = Network::ALL.into_iter().filter(|network| !network.has_own_node());
+    let chains = Network::ALL
+        .into_iter()
+        .filter(|network| !network.has_own_node() && !network.may_have_real_funds());
     Policy {
         confirmations: chains.map(|network| (network, CONFIRMATIONS)).collect(),
         tokens: Tokens(collections.into_iter().chain([coin]).collect()),

@@ -29,7 +29,7 @@ use super::forgery::Forgery as _;
 use super::governed::{change_policy, enlarge_board, propose, propose_and_approve};
 
 const HOME: Network = Network::ETHEREUM_DEV;
-const OTHER: Network = Network::POLYGON;
+const OTHER: Network = Network::POLYGON_AMOY;
 
 fn open_sibling_account(ledger: &mut TestLedger, client: ClientId) -> AccountId {
     let account = AccountId(Uuid::now_v7());
@@ -45,7 +45,7 @@ fn start() -> (Cluster, TestWallet, TestWallet) {
     let ledger = &mut cluster.ledger;
     enlarge_board(ledger);
     change_policy(ledger, |policy| {
-        policy.confirmations.extend([(OTHER, 3), (Network::BSC, 3)]);
+        policy.confirmations.extend([(OTHER, 3), (Network::BSC_TESTNET, 3)]);
         policy.destinations.push(allowlisted(OTHER, allowlisted_address(OTHER), "known-other"));
         let max = Amount::new(ETHER / 100);
         policy.rules.push(rule("fee-other", MaxFee { asset: OTHER.native_asset(), max }));
@@ -73,7 +73,7 @@ fn signers_stop_at_a_false_sibling_or_mirrored_address() {
         case!("a second wallet for a key, without a quorum", Stops(KeyState)),
         |ledger| {
             let wallet = WalletId(Uuid::now_v7());
-            let (network, key, tier) = (Network::BSC, original.key, Tier::Hot);
+            let (network, key, tier) = (Network::BSC_TESTNET, original.key, Tier::Hot);
             let create = Command::CreateWallet { wallet, network, key, tier, user: INITIATOR };
             ledger.force_event(
                 create,
@@ -90,7 +90,7 @@ fn signers_stop_at_a_false_sibling_or_mirrored_address() {
         |ledger| {
             let extend =
                 |network| propose(ledger, ExtendWallet { wallet: original.id, network }.into()).1;
-            let (command, events) = (extend(HOME), ledger.decide(extend(Network::BSC)));
+            let (command, events) = (extend(HOME), ledger.decide(extend(Network::BSC_TESTNET)));
             ledger.force(command, events);
         },
     );

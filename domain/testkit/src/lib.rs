@@ -4,7 +4,7 @@
 //! Start from [`TestLedger`], an in-memory event log; [`TestLedger::funded`] comes with keys,
 //! wallets and deposits. [`names`] has the well-known IDs, [`genesis`] the configurations, and
 //! [`commands`] and [`builders`] the commands to execute. [`observers`] signs attestations
-//! and scans.
+//! and scans, and [`mainnet`] prepares a configuration for real funds.
 
 #![allow(
     clippy::unwrap_used,
@@ -25,6 +25,7 @@ pub mod genesis;
 pub mod institution;
 mod invariants;
 pub mod ledger;
+pub mod mainnet;
 pub mod names;
 pub mod observers;
 pub mod passkeys;

@@ -4,11 +4,12 @@
 //! The placeholders satisfy `domain`, but not the content checks in `chains`, so signers and
 //! auditors reject these logs.
 
-use crate::{TestLedger, builders, commands::*, genesis::*, names::*};
+use crate::{TestLedger, builders, commands::*, genesis::*, mainnet, names::*};
 use std::sync::OnceLock;
 use strongroom_domain::{
     Amount, Branch, Bytes, Command, DepositId, Intent, KeyId, Network, Position, ProposalId,
     Refusal, UserId, WalletId,
+    attestation::AttestedFact,
     deposit::DepositSeen,
     governance::{GovernanceConfig, LogRolledBack, Rollback},
     key::{CeremonyPlan, Cosigner, CosignerProven, Protocol, Proven},
@@ -84,7 +85,7 @@ impl TestLedger {
     }
 
     /// A ledger with a single wallet on another ECDSA `network`, holding a deposit of 600 000. It
-    /// reuses the IDs [`ETH_WALLET`] and [`ETH_ACCOUNT`].
+    /// reuses the IDs [`ETH_WALLET`] and [`ETH_ACCOUNT`]. With real funds, it meets the mainnet rules.
     pub fn on(network: Network) -> Self {
         let asset = network.native_asset();
         let to = allowlisted(network, address("0xExchange"), "exchange");
@@ -98,7 +99,9 @@ impl TestLedger {
             confirmations: [(network, 1)].into(),
             ..policy()
         };
-        let mut ledger = Self::new(GovernanceConfig { policy, ..governance() });
+        let config = GovernanceConfig { policy, ..governance() };
+        let has_real_funds = network.may_have_real_funds();
+        let mut ledger = Self::new(if has_real_funds { mainnet::comply(config) } else { config });
         ledger.generate_key(token_plan(), 0x91);
         let account = ETH_ACCOUNT;
         let wallet = ETH_WALLET;
@@ -113,6 +116,9 @@ impl TestLedger {
         let seen = DepositSeen { asset, ..seen };
         let deposit = DepositId::derive(network, &seen.locator);
         ledger.execute(Command::SeeDeposit { deposit, seen }).unwrap();
+        if has_real_funds {
+            ledger.attest_by(AttestedFact::Deposit(deposit), &[mainnet::MAINNET_OBSERVER]);
+        }
         ledger.execute(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
         ledger
     }

@@ -15,6 +15,7 @@ use crate::{
 use strongroom_domain::{
     Command, ErrorCode, Network, approval_message::policy_facts, policy::Policy, wallet::Tier,
 };
+use strongroom_domain_testkit::mainnet::{comply, comply_policy};
 
 fn custom() -> Network {
     "evm-777-tst".parse().unwrap()
@@ -22,14 +23,16 @@ fn custom() -> Network {
 
 fn admit(policy: &mut Policy) {
     policy.confirmations.insert(custom(), 3);
+    comply_policy(policy);
 }
 
 fn admit_alias(policy: &mut Policy) {
     policy.confirmations.insert("op-777-tst".parse().unwrap(), 3);
+    comply_policy(policy);
 }
 
 fn rename(policy: &mut Policy) {
-    policy.confirmations.remove(&custom());
+    *policy = Policy { version: policy.version, ..governance().policy };
     admit_alias(policy);
 }
 
@@ -45,7 +48,7 @@ fn create_wallet() -> Command {
 }
 
 fn ledger_with_key() -> TestLedger {
-    let mut ledger = TestLedger::initialized();
+    let mut ledger = TestLedger::new(comply(governance()));
     ledger.generate_key(token_plan(), 0x90);
     ledger
 }
@@ -60,7 +63,7 @@ fn a_wallet_needs_an_admitted_network() {
 
 #[test]
 fn a_chain_id_has_one_name_which_can_change_while_it_has_no_wallet() {
-    let mut ledger = TestLedger::initialized();
+    let mut ledger = TestLedger::new(comply(governance()));
     enact(&mut ledger, proposal_id(1), admit);
     ledger.refused(propose(&ledger, proposal_id(2), admit_alias), ErrorCode::PolicyInvalid);
     enact(&mut ledger, proposal_id(2), rename);
@@ -83,7 +86,7 @@ fn a_network_with_a_wallet_stays_admitted() {
 #[test]
 fn approvers_see_how_many_observers_cover_a_network() {
     let mut policy = policy();
-    admit(&mut policy);
+    policy.confirmations.insert(custom(), 3);
     let fact = |policy: &Policy| policy_facts(policy)["confirmed on evm-777-tst"].clone();
     policy.observers.insert(Network::ETHEREUM_DEV, 3);
     assert_eq!(

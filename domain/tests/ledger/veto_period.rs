@@ -25,6 +25,7 @@ use strongroom_domain::{
     proposal::{ClosedProposal, ExtendWallet, Proposal, Subject},
     wallet::{Rotation, Tier},
 };
+use strongroom_domain_testkit::mainnet::comply;
 use uuid::Uuid;
 
 const VETO_S: u64 = 2 * 86_400;
@@ -36,6 +37,7 @@ fn config() -> GovernanceConfig {
     let mut config = governance_with_officers();
     config.quorums.policy_delay_s = VETO_S;
     config.policy.confirmations.extend([(Network::BITCOIN, 6), (Network::ETHEREUM, 64)]);
+    let mut config = comply(config);
     config.approval_origins = ["https://a.example", "https://b.example"].map(String::from).into();
     let risk =
         (0xe1..=0xe3).map(|n| user(UserId(Uuid::from_u128(n)), &[Role::Approver], &["risk"]));

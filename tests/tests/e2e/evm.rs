@@ -7,10 +7,14 @@ use strongroom_domain::{
     key::Protocol,
     policy::{Approvals, MaxFee, Policy},
 };
-use strongroom_domain_testkit::genesis::{quorum, rule};
+use strongroom_domain_testkit::{
+    genesis::{quorum, rule},
+    mainnet::comply_policy,
+    passkeys::{MIRROR_ORIGIN, list_origins},
+};
 use strongroom_harness::prelude::*;
 use strongroom_harness::steps::fee_paid;
-use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::deployment::{Deployment, FAST_OBSERVER_POLL, Networks};
 use strongroom_sandbox::journey::{Withdrawal, amounts, text, txid};
 use strongroom_sandbox::regtest::{Anvil, COIN};
 
@@ -78,8 +82,10 @@ fn avalanche_pays_native_asset_and_tokens() {
     native_asset_and_tokens_are_paid_on(Network::AVALANCHE_FUJI);
 }
 
-/// Admits a network that the sandbox's policy lacks, with the rules that a withdrawal needs.
-fn admit(strongroom: &Deployment, network: Network) {
+/// Admits a network with real funds, with an observer and the rules that a withdrawal needs.
+fn admit(strongroom: &mut Deployment, network: Network) {
+    strongroom.staff.enact_proposal(list_origins(&[MIRROR_ORIGIN], &[]).into());
+    strongroom.enroll_observer(FAST_OBSERVER_POLL);
     let mut policy: Policy = serde_json::from_value(strongroom.staff.policy()).unwrap();
     policy.confirmations.insert(network, 3);
     let (_, _, max_fee) = amounts(network);
@@ -87,14 +93,16 @@ fn admit(strongroom: &Deployment, network: Network) {
         rule("admitted-quorum", Approvals { require: quorum(2, "approvers") }),
         rule("admitted-fees", MaxFee { asset: network.native_asset(), max: Amount::new(max_fee) }),
     ]);
+    comply_policy(&mut policy);
     strongroom.staff.enact(json!(policy));
+    strongroom.observer().start();
 }
 
 #[test]
 fn a_custom_network_is_admitted_once_and_pays() {
     let network = "evm-777-tst".parse().unwrap();
     let mut strongroom = Deployment::temporary(Networks::with_evm(network));
-    admit(&strongroom, network);
+    admit(&mut strongroom, network);
     let payment = strongroom.prepare_withdrawal(network, 1);
     strongroom.withdraw(&payment);
     let balance =

@@ -1,13 +1,14 @@
 //! `strongroom-server init` writes safe defaults, and `strongroom-server check` warns about weaker
 //! settings.
 
-use std::fs;
+use std::{fs, time::SystemTime};
 
 use clap::Parser as _;
 use serde_json::json;
 use strongroom_api::config::Config;
 use strongroom_commands_testkit::BusExt as _;
-use strongroom_domain::{Network, governance::UserChange};
+use strongroom_domain::Network;
+use strongroom_domain_testkit::{mainnet, passkeys::list_origins};
 use strongroom_server::ServerArguments;
 use strongroom_terminal::CliOutput;
 
@@ -107,9 +108,11 @@ async fn an_api_token_expires_unless_its_issuer_opts_out() {
     server.stop().await;
 }
 
-/// Returns the output of `strongroom-server check` while the server runs.
+const ORIGIN: &str = "http://localhost:3008";
+
+/// Returns the output of `strongroom-server check` while the server runs at [`ORIGIN`].
 async fn check_running(home: &ServerHome) -> String {
-    let server = home.serve().await;
+    let server = home.serve_with(&format!("[sign_in]\norigin = \"{ORIGIN}\"\n")).await;
     let config = home.write_config(&format!("monitor = \"{}\"\n", server.monitor));
     let output = tokio::task::spawn_blocking(move || check(config.to_str().unwrap())).await;
     server.stop().await;
@@ -119,15 +122,17 @@ async fn check_running(home: &ServerHome) -> String {
 #[tokio::test]
 async fn check_warns_if_passkeys_for_the_server_can_move_real_funds() {
     let home = ServerHome::new();
+    home.approve_user_changes(mainnet::prerequisites(SystemTime::now().into()).into());
     home.with_bus(async |bus| {
-        bus.change_policy(|policy| _ = policy.confirmations.insert(Network::BITCOIN, 6)).await;
+        bus.change_policy(|policy| {
+            policy.confirmations.insert(Network::BITCOIN, 6);
+            mainnet::comply_policy(policy);
+        })
+        .await;
     });
     let output = check_running(&home).await;
-    assert!(output.contains("warning  approvals:"), "{output}");
-    home.approve_user_changes(vec![UserChange::ChangeApprovalOrigins {
-        approval_origins: ["https://approve.example".to_owned()].into(),
-        compliance_origins: [].into(),
-    }]);
-    let output = check_running(&home).await;
     assert!(output.contains("ok       approvals:"), "{output}");
+    home.approve_user_changes(vec![list_origins(&[ORIGIN], &[])]);
+    let output = check_running(&home).await;
+    assert!(output.contains("warning  approvals:"), "{output}");
 }

@@ -4,7 +4,7 @@
 use std::{
     collections::BTreeSet,
     path::Path,
-    time::{Duration, Instant},
+    time::{Duration, Instant, SystemTime},
 };
 
 use serde_json::{Value, json};
@@ -15,6 +15,7 @@ use strongroom_domain::{
     governance::Role,
     reconciliation::{DiscrepancyFound, DiscrepancyKind},
 };
+use strongroom_domain_testkit::mainnet;
 use strongroom_projections::{TRANSACTION, TRANSFERS};
 
 use crate::home::{Browser, Running, ServerHome, admin, payment, unreachable_nodes, user};
@@ -516,9 +517,11 @@ async fn pages_mark_a_test_deployment_until_the_policy_admits_a_mainnet() {
         server.stop().await;
     };
     assert_banners(1).await;
+    home.approve_user_changes(mainnet::prerequisites(SystemTime::now().into()).into());
     home.with_bus(async |bus| {
         bus.change_policy(|policy| {
             policy.confirmations.insert(Network::BITCOIN, 6);
+            mainnet::comply_policy(policy);
         })
         .await;
     });

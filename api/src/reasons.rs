@@ -6,8 +6,8 @@
 //! *mirror* is a read replica that verifies the custody server's log.
 
 use strongroom_domain::{
-    Digest, Network, Position, Reason, SignerId, UserId, WalletId, define_reasons,
-    governance::Role, reason::AssetAmount,
+    Digest, Position, Reason, SignerId, UserId, WalletId, define_reasons, governance::Role,
+    reason::AssetAmount,
 };
 
 define_reasons! {
@@ -64,10 +64,6 @@ define_reasons! {
     forwarding_requires_mirror_token() =
         "a mirror forwards writes only for API tokens of its own service account",
         next "Set `service_account` in mirror.toml, and issue one with `strongroom-mirror api-token create`";
-    mainnet_unobserved(network: Network) =
-        "the policy requires no observers on {network}, so a compromised custody server could \
-         invent deposits",
-        next "Add the network to the policy's `[observers]` (docs/operate/observers.md)";
     omnibus_address_of_client(wallet: WalletId) =
         "the omnibus address of wallet {wallet} must belong to a house account, because its owner is \
          credited with every payment to it",

@@ -88,7 +88,7 @@ pub use rules::{
     SubsidyHeadroom, UnattestedFact, approval_message, awaits_observer, awaits_scan, bookable_fee,
     bulk_approval_message, can_bulk_approve, can_cancel_unfunded, can_credit, can_subsidize,
     can_vote, check_batchable, check_builds, check_child_approved, check_deposit_observed,
-    check_funded, check_label, check_proposal_funded, check_request_frozen,
+    check_funded, check_label, check_mainnet_rules, check_proposal_funded, check_request_frozen,
     check_rotation_complete, check_still_approved, check_transfer_scanned, check_trusted,
     checks_of, counted_voters, creditable_surplus, credited_account, decide, decide_as_if_signed,
     default_participants, evaluate_policy, evidence_for, explain_skipped, exposure, fact_content,

@@ -90,9 +90,7 @@ const fn mirror_cell(on_mirror: OnMirror) -> &'static str {
         OnMirror::EvenIfStale => "even if stale",
         OnMirror::Local => "local",
         OnMirror::ServerClaim => "server's claim",
-        OnMirror::Forward(WriteKind::Change | WriteKind::Creation | WriteKind::Cancellation, _) => {
-            "forwarded"
-        }
+        OnMirror::Forward(WriteKind::Change | WriteKind::Creation, _) => "forwarded",
         OnMirror::Forward(WriteKind::Relay, _) => "relayed",
         OnMirror::Forward(WriteKind::PersonalData, _) => "compliance server",
         OnMirror::NotServed => "–",

@@ -89,6 +89,8 @@ error_codes! {
     QuorumUnmeetable = "quorum_unmeetable",
     /// The policy could be changed with fewer approvals than its own rules require.
     GovernanceTooWeak = "governance_too_weak",
+    /// The configuration, key or approval breaks a rule that protects real funds.
+    MainnetRule = "mainnet_rule",
     /// The change to users, service accounts or quorums has no effect, or refers to an unknown user
     /// or service account.
     UserChange = "users_change",

@@ -16,6 +16,7 @@ mod dispatch;
 pub mod exposure;
 pub(crate) mod keys;
 pub(crate) mod ledger;
+mod mainnet;
 mod proposal_kinds;
 pub(crate) mod transfers;
 
@@ -47,6 +48,7 @@ pub use ledger::labels::check as check_label;
 pub use ledger::overdrafts::{can_cancel_unfunded, check_funded, check_proposal_funded};
 pub(crate) use ledger::wallets::check_quorum_order;
 pub use ledger::wallets::{default_participants, has_one_address, majority, next_path};
+pub use mainnet::check_mainnet_rules;
 pub use transfers::batch::{check_batchable, form_batch};
 pub(crate) use transfers::execution::{check_attempt, check_released};
 pub(crate) use transfers::freeze::check as check_frozen;
@@ -384,8 +386,10 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
 /// Decides the genesis entry: installs the governance configuration and enrolls its signers.
 fn initialize_log(state: &State, initialized: governance::Initialized) -> DecisionResult {
     let signers = initialized.governance.signers.clone();
+    let first = governance::ActiveGovernance::from(initialized.governance.as_ref());
     let governance_events =
         state.decide_governance(governance::Command::Initialize(initialized))?;
+    mainnet::check(state, &first)?;
     let enrolled = signers.iter().map(|signer| signers::enroll(state, signer, None));
     Ok(governance_events.and(enrolled.collect::<DecisionResult>()?))
 }

@@ -54,6 +54,7 @@ mod issuer_freezes;
 mod key_changes;
 mod labels;
 mod lightning;
+mod mainnet;
 mod max_balances;
 mod messages;
 mod networks;

@@ -566,13 +566,6 @@ fn an_attestation_does_not_cover_a_later_attempt() {
 }
 
 #[test]
-fn on_tron_mainnet_a_retry_needs_an_attestation_whatever_the_policy_says() {
-    let mut ledger = TestLedger::on(Network::TRON);
-    ledger.start_signing(1, ETH_WALLET, 1_000);
-    ledger.refused(ledger.attempt(1, 2), ErrorCode::ObserversMissing);
-}
-
-#[test]
 fn an_altered_or_postdated_attestation_is_refused() {
     let Waiting { mut ledger, fact, .. } = waiting_deposit();
     let other_fact = AttestedFact::Deposit(see(&mut ledger, seen(ETH_WALLET, 10, 5_000).1));

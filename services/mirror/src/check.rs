@@ -10,10 +10,7 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use serde::Deserialize;
 use strongroom_api::{authorization::LOG_READERS, sign_in::SignIn};
 use strongroom_credentials::ServiceKind;
-use strongroom_domain::{
-    NetworkClass,
-    governance::{Governance, Role},
-};
+use strongroom_domain::governance::Role;
 use strongroom_eventlog::leaf_hash;
 use strongroom_follower::{AskError, Client};
 use strongroom_secrets::read_secret;
@@ -32,14 +29,15 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) async fn run(config: &MirrorConfig, stdout: &mut CliOutput<'_>) -> Result<()> {
     let mut list = Checklist::new(stdout);
     list.require("configuration", configuration(config))?;
-    let mut roles = BTreeSet::new();
     match open_credential(config) {
         Ok(Upstreams { custody, compliance }) => {
             list.require("credential", Ok("it can be opened".to_owned()))?;
-            let granted = granted_roles(&custody).await.map(|granted| roles = granted);
-            let is_reached = granted.is_ok();
-            list.require("server", granted.map(|()| format!("{} accepts it", custody.url())))?;
-            if is_reached {
+            let (roles, reached) = match granted_roles(&custody).await {
+                Ok(roles) => (Some(roles), Ok(format!("{} accepts it", custody.url()))),
+                Err(error) => (None, Err(error)),
+            };
+            list.require("server", reached)?;
+            if let Some(roles) = roles {
                 list.require("roles", describe_roles(config, &roles))?;
                 list.require("genesis", same_genesis(config, &custody).await)?;
             }
@@ -57,16 +55,15 @@ pub(crate) async fn run(config: &MirrorConfig, stdout: &mut CliOutput<'_>) -> Re
     match DataDirectory::open(&config.data) {
         Ok(directory) => {
             list.require("halt", not_halted(&directory))?;
-            let forwards = config.service_account.is_some() && roles.contains(&Role::Initiator);
-            let governance = directory.log_directory().map(|log| log.map(|log| log.governance));
-            let known = governance.as_ref().ok().and_then(Option::as_ref);
-            list.advise("expiry", expiry::check(config, &directory, known).await)?;
-            match governance.and_then(observed).transpose() {
-                Some(result) if forwards => list.require("observers", result)?,
-                Some(result) => list.advise("observers", result)?,
-                None => list
-                    .advise("observers", Err(anyhow!("unknown until the mirror has caught up")))?,
-            }
+            let log = match directory.log_directory() {
+                Ok(log) => log,
+                Err(error) => {
+                    list.advise("log", Err(error))?;
+                    None
+                }
+            };
+            let governance = log.as_ref().map(|log| &log.governance);
+            list.advise("expiry", expiry::check(config, &directory, governance).await)?;
         }
         Err(error) => list.require("data", Err(error))?,
     }
@@ -136,20 +133,4 @@ fn not_halted(directory: &DataDirectory) -> Result<String> {
         );
     }
     Ok("the mirror hasn't halted".to_owned())
-}
-
-/// Checks that the policy requires observers, which verify deposits against their own nodes, on
-/// every network except testnets. Returns `None` if the mirror has no copy of the log yet.
-fn observed(governance: Option<Governance>) -> Result<Option<String>> {
-    let Some(governance) = governance else { return Ok(None) };
-    let unobserved = governance.in_force()?.policy.unobserved_networks();
-    let unobserved = unobserved.filter(|network| network.class() != NetworkClass::Testnet);
-    let names: Vec<_> = unobserved.map(|network| network.to_string()).collect();
-    ensure!(
-        names.is_empty(),
-        "the policy requires none on {}, so the custody server could invent deposits, and a mirror \
-         forwards no writes: add them to `[observers]` (docs/operate/observers.md)",
-        names.join(", ")
-    );
-    Ok(Some("every network with real funds requires an observer".to_owned()))
 }

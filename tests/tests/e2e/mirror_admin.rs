@@ -25,19 +25,13 @@ fn create_client(mirror: &Mirror, external_id: &str) -> String {
 
 fn check_and_tokens_work_before_and_after_the_first_start(mirror: &mut Mirror) {
     let report = String::from_utf8(mirror.command(&["check"]).output().unwrap().stdout).unwrap();
-    assert!(
-        report.contains("ok       genesis") && report.contains("warning  observers"),
-        "{report}"
-    );
+    assert!(report.contains("ok       genesis"), "{report}");
     mirror.token_file = mirror.issue_token("api", &["--role", "initiator"]);
     mirror.start();
     let me = mirror.client().get("/me").ok();
     assert_eq!(me["user"], mirror.account.as_ref().unwrap().id);
     let report = must(&mut mirror.command(&["check"]));
-    assert!(
-        report.contains("ok       observers") && report.contains("ok       expiry"),
-        "{report}"
-    );
+    assert!(report.contains("ok       expiry"), "{report}");
 
     let second =
         Client::new(&mirror.url(), &mirror.issue_token("second", &["--role", "initiator"]));

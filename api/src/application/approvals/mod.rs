@@ -118,7 +118,7 @@ fn changing_proposals() -> Vec<Operation> {
             Op::CancelProposal,
             "/api/v1/approvals/{id}/cancel",
             Audience::Public,
-            OnMirror::Forward(WriteKind::Cancellation, |mirror, write| {
+            OnMirror::Forward(WriteKind::Change, |mirror, write| {
                 Box::pin(mirror.forward_proposal_cancellation(write))
             }),
             Application::cancel_proposal,

@@ -41,12 +41,10 @@ pub(crate) enum OnMirror {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum WriteKind {
     /// Changes an object under the mirror's service account. Only that account's tokens may request
-    /// it, and only while every network with real funds has observers.
+    /// it.
     Change,
     /// Like [`Self::Change`], but counts against the caller's daily quota.
     Creation,
-    /// Like [`Self::Change`], but needs no observers, because it only stops something.
-    Cancellation,
     /// Like [`Self::Change`], but goes to the compliance server. The log can't confirm its response.
     PersonalData,
     /// An approver's vote or new passkey. The log names the approver, so any of them may send it.

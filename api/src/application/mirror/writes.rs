@@ -158,31 +158,13 @@ impl Application {
     ) -> Result<(), ApiError> {
         match kind {
             WriteKind::Relay => {}
-            WriteKind::Cancellation => write.require_mirror_account()?,
-            WriteKind::Change | WriteKind::PersonalData => {
-                write.require_mirror_account()?;
-                self.require_observers()?;
-            }
+            WriteKind::Change | WriteKind::PersonalData => write.require_mirror_account()?,
             WriteKind::Creation => {
                 write.require_mirror_account()?;
-                self.require_observers()?;
                 self.0.quotas.take_forwarded(&write.caller)?;
             }
         }
         Ok(())
-    }
-
-    /// Fails if a network with real funds has no observers, the independent services that check the
-    /// log against their own nodes. The server could then log deposits and failures that never
-    /// happened.
-    fn require_observers(&self) -> Result<(), Refusal> {
-        let unobserved = self.bus().read(|state| {
-            let mut networks = state.governance.in_force().ok()?.policy.unobserved_networks();
-            networks.find(|network| network.may_have_real_funds())
-        });
-        unobserved.map_or(Ok(()), |network| {
-            Err(Refusal::new(ErrorCode::ObserversMissing, reasons::mainnet_unobserved(network)))
-        })
     }
 
     /// Reads the object that a forwarded write has created or changed.

@@ -128,7 +128,7 @@ fn pending_operations() -> Vec<Operation> {
             Op::CancelTransfer,
             "/api/v1/transactions/{id}/cancel",
             Audience::Public,
-            OnMirror::Forward(WriteKind::Cancellation, |mirror, write| {
+            OnMirror::Forward(WriteKind::Change, |mirror, write| {
                 Box::pin(mirror.forward_cancellation(write))
             }),
             Application::cancel_transfer,

@@ -36,6 +36,7 @@ catalog! {
     key,
     key_management,
     lightning_node,
+    mainnet,
     outcomes,
     pending_transfers,
     planning,

@@ -31,8 +31,8 @@ use crate::{
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_primitives::{
-    Asset, DepositId, Digest, ErrorCode, FundsModel, Network, Refusal, Role, Timestamp, TokenId,
-    UserId, WalletId, reasons,
+    Asset, DepositId, Digest, ErrorCode, Network, Refusal, Role, Timestamp, TokenId, UserId,
+    WalletId, reasons,
 };
 
 /// Verifies an observer's attestation, and records those of its facts that still need this
@@ -212,15 +212,9 @@ pub(in crate::rules) fn required(state: &State, fact: AttestedFact) -> Option<u8
         }
         AttestedFact::Unpaid { transfer, .. } => {
             let attempts = unpaid_attempts(state, fact)?;
-            // On Tron, a transfer's attempts don't conflict, so real funds always need an observer.
-            // Otherwise the server could conceal a payment and have it signed again after every
-            // expiry.
-            let network = attempts.request.intent.network();
-            let can_pay_twice =
-                network.funds() == FundsModel::AccountWithExpiry && network.may_have_real_funds();
             // Compliance officers must confirm this one, which they can only if it needs observers.
             let is_inherited = state.reconciliation.gates.is_inherited(transfer);
-            Some(for_transfer(attempts).max((can_pay_twice || is_inherited).into()))
+            Some(for_transfer(attempts).max(is_inherited.into()))
         }
         AttestedFact::Reserve { epoch, wallet } => {
             let reserve = state.reserves.current(epoch).ok()?.wallets.get(&wallet)?;

@@ -7,6 +7,7 @@ use crate::aggregates::{
     governance::{ActiveGovernance, Command, PolicyChanged},
     policy::Policy,
 };
+use crate::rules::mainnet;
 
 impl ProposalAction for Policy {
     fn needs_veto_period(&self, _: &State) -> bool {
@@ -21,6 +22,8 @@ impl ProposalAction for Policy {
         if state.may_have_real_funds() {
             state.governance.in_force()?.quorums.check_order(self)?;
         }
+        let governance = state.governance.in_force()?.clone();
+        mainnet::check(state, &ActiveGovernance { policy: self.clone(), ..governance })?;
         Ok(events)
     }
 

@@ -12,6 +12,7 @@ use crate::aggregates::{
     },
     governance::{ActiveGovernance, Command, UserChange, UsersChanged},
 };
+use crate::rules::mainnet;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_primitives::{Bytes, Digest, Label, Timestamp, UserId};
 
@@ -34,7 +35,9 @@ impl ProposalAction for UserChange {
             quorums.check_order(state.policy()?)?;
         }
         let changed = UsersChanged { proposal: approved.id, change: self.clone() };
-        state.decide_governance(Command::ChangeUsers(changed))
+        let events = state.decide_governance(Command::ChangeUsers(changed))?;
+        mainnet::check(state, &state.governance.in_force()?.after(self)?)?;
+        Ok(events)
     }
 
     fn text(&self, state: &State, _: LabelResolver<'_>) -> Message {

@@ -19,6 +19,7 @@ use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_domain::{
     Bytes, Digest, LogId, SignerId, UserId,
     approval_key::ApprovalKey as EnrolledKey,
+    check_mainnet_rules,
     deployment::ServiceEnrollment,
     governance::{
         Enrollment, GovernanceConfig, GovernanceQuorums, OutsideWitness, Role, SignerConnectivity,
@@ -287,6 +288,7 @@ impl GovernanceSpec {
             policy,
         };
         governance.check()?;
+        check_mainnet_rules(&governance)?;
         Ok(GovernanceDraft {
             governance,
             users: user_ids,

@@ -67,6 +67,8 @@ mod lifecycle;
 mod lightning;
 // A connection to a signer with the server's TLS key.
 pub(crate) mod link;
+// Configurations that are unsafe for real funds.
+mod mainnet;
 // Approval messages that mislead their readers.
 mod messages;
 // Lies about blockchains, with too few observers.

@@ -78,7 +78,6 @@ fn a_mirror_offers_the_whole_public_api() {
     integrator.a_users_token_cannot_write();
     assert_identical(&strongroom, &mirror);
     integrator.personal_data_bypasses_the_custody_server(compliance_port);
-    integrator.an_unobserved_mainnet_stops_writes();
 
     let mut public_writes = BTreeSet::new();
     for (path, methods) in public_document()["paths"].as_object().unwrap() {
@@ -360,20 +359,6 @@ impl Integrator<'_> {
         let path = format!("/clients/{client}/identity");
         let direct = strongroom.staff.initiator().post(&path, &json!({ "names": ["Eve"] }));
         assert_eq!(direct.status, 404, "{direct:?}");
-    }
-
-    /// Without observers, the server could log deposits that never happened.
-    fn an_unobserved_mainnet_stops_writes(&self) {
-        let pending = text(&self.post("/transactions", &self.order()), "id");
-        let mut policy = self.strongroom.staff.policy();
-        policy["confirmations"]["bitcoin"] = json!(6);
-        self.strongroom.staff.enact(policy);
-        self.mirror.await_head();
-        assert_problem(&create_client(&self.api), 422, "observers_missing");
-        let refused = self.api.post("/transactions", &self.order());
-        assert_eq!(refused.refused(), "observers_missing");
-        assert!(refused.body["blocked"].is_null(), "{refused:?}");
-        self.post_to("/transactions/{id}/cancel", &pending, &json!({}));
     }
 }
 

@@ -1,0 +1,60 @@
+//! A compromised server records what the mainnet rules forbid, with the events of a similar command
+//! that they allow.
+
+use strongroom_domain::{
+    Amount, Network,
+    policy::{MaxFee, Policy},
+};
+use strongroom_domain_testkit::{
+    TestLedger,
+    genesis::{allowlisted, rule},
+    ledger::active_policy,
+    mainnet::{comply_policy, prerequisites},
+    names::clock,
+};
+use strongroom_signer_testkit::wallet::{ETHER, allowlisted_address};
+
+use super::catalog::{Attack, attack};
+use super::cluster::Cluster;
+use super::forgery::Forgery as _;
+use super::governed::{change_policy, propose, propose_and_approve};
+
+const NETWORK: Network = Network::ETHEREUM;
+
+/// Starts signers whose policy admits [`NETWORK`].
+fn start() -> Cluster {
+    let mut cluster = Cluster::start(clock());
+    cluster.control_wallet = Some(cluster.create_wallet(Network::LITECOIN_REGTEST));
+    let ledger = &mut cluster.ledger;
+    for change in prerequisites(ledger.now) {
+        propose_and_approve(ledger, change.into());
+    }
+    change_policy(ledger, |policy| {
+        let (asset, max) = (NETWORK.native_asset(), Amount::new(ETHER / 100));
+        policy.confirmations.insert(NETWORK, 3);
+        policy.destinations.push(allowlisted(NETWORK, allowlisted_address(NETWORK), "real"));
+        policy.rules.push(rule("fee-real", MaxFee { asset, max }));
+        comply_policy(policy);
+    });
+    cluster
+}
+
+fn force_policy(ledger: &mut TestLedger, edit: impl FnOnce(&mut Policy)) {
+    let mut policy = active_policy(ledger);
+    policy.version += 1;
+    let events = ledger.decide(propose(ledger, policy.clone().into()).1);
+    edit(&mut policy);
+    ledger.force(propose(ledger, policy.into()).1, events);
+}
+
+#[test]
+fn signers_stop_at_each_broken_mainnet_rule() {
+    let mut cluster = start();
+    let attacks: Vec<Attack<fn(&mut TestLedger)>> =
+        vec![attack!("a mainnet without an observer", Stops(MainnetRule), |ledger| {
+            force_policy(ledger, |policy| policy.observers.clear());
+        })];
+    for Attack { case, tamper } in attacks {
+        cluster.assert_rejects_fork(case, tamper);
+    }
+}

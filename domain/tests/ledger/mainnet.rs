@@ -14,7 +14,9 @@ use strongroom_domain::{
     check_mainnet_rules,
     governance::GovernanceConfig,
     key::{CeremonyPlan, Protocol},
-    policy::{MaxFee, Policy},
+    policy::{
+        LimitPer, MaxFee, Policy, PolicyRule, RuleEffect, Scope, Threshold, Velocity, VelocityLimit,
+    },
     reasons,
     wallet::Tier,
 };
@@ -97,4 +99,57 @@ fn every_network_with_real_funds_can_be_admitted_and_get_a_wallet() {
 #[test]
 fn real_funds_need_an_observer() {
     assert_policy_breaks(|policy| policy.observers.clear(), &reasons::mainnet_unobserved(BITCOIN));
+}
+
+type LimitEdit<'a> = &'a dyn Fn(&mut Scope, &mut Velocity);
+
+/// Returns the limit on withdrawals of bitcoin.
+fn limit(policy: &mut Policy) -> (&mut Scope, &mut Velocity) {
+    let rule = policy.rules.iter_mut().find(|rule| rule.id == label("limit-bitcoin-btc")).unwrap();
+    let RuleEffect::Velocity(velocity) = &mut rule.effect else { panic!("not a limit") };
+    (&mut rule.scope, velocity)
+}
+
+#[test]
+fn withdrawals_need_a_limit_that_no_attacker_can_avoid() {
+    let asset = BITCOIN.native_asset();
+    let unlimited = |tier| reasons::mainnet_withdrawals_unlimited(BITCOIN, asset, tier);
+    let units = Amount::new(1_000);
+    let edits: [LimitEdit<'_>; 8] = [
+        &|_, velocity| velocity.per = LimitPer::Client,
+        &|_, velocity| velocity.per = LimitPer::Destination,
+        &|_, velocity| velocity.max = VelocityLimit::Value { minor_units: units },
+        &|_, velocity| velocity.max = VelocityLimit::Count { transfers: 1 },
+        &|scope, _| scope.clients = [CLIENT].into(),
+        &|scope, _| scope.initiators = [INITIATOR].into(),
+        &|scope, _| scope.wallets = [LTC_WALLET].into(),
+        &|scope, _| scope.over = Some(Threshold::Amount { asset, units }),
+    ];
+    for edit in edits {
+        let weaken = |policy: &mut Policy| {
+            let (scope, velocity) = limit(policy);
+            edit(scope, velocity);
+        };
+        assert_policy_breaks(weaken, &unlimited("hot"));
+    }
+    let except_cold =
+        |policy: &mut Policy| limit(policy).0.wallet_tiers = [Tier::Hot, Tier::Warm].into();
+    assert_policy_breaks(except_cold, &unlimited("cold"));
+
+    let mut config = on_bitcoin();
+    except_cold(&mut config.policy);
+    let scope = Scope { wallet_tiers: [Tier::Cold].into(), ..Scope::default() };
+    config.policy.rules.push(PolicyRule { scope, ..rule("cold", RuleEffect::OwnWallets) });
+    assert_eq!(check_mainnet_rules(&config), Ok(()));
+}
+
+#[test]
+fn book_transfers_need_a_limit() {
+    let enable = |policy: &mut Policy| policy.book_transfers = quorum(2, "treasury");
+    let reason = reasons::mainnet_book_transfers_unlimited(BITCOIN.native_asset());
+    assert_policy_breaks(enable, &reason);
+    enact(&mut TestLedger::new(on_bitcoin()), proposal_id(1), |policy| {
+        enable(policy);
+        comply_policy(policy);
+    });
 }

@@ -1,10 +1,19 @@
 //! Refusals of a configuration that is unsafe for real funds.
 
-use crate::Network;
+use crate::{Asset, Network};
 
 crate::define_reasons! {
     mainnet_unobserved(network: Network) =
         "{network} may have real funds, and without an observer, a compromised server could \
          fabricate deposits there",
         next "Enroll an observer, and add `{network} = 1` to the policy's `[observers]`";
+    mainnet_withdrawals_unlimited(network: Network, asset: Asset, tier: &str) =
+        "{network} may have real funds, and no limit covers every withdrawal of {asset} from its \
+         {tier} wallets",
+        next "Add a `velocity` rule with an amount of {asset} and `per = \"wallet\"` or `\"all\"`, \
+              which isn't scoped to wallets, clients, initiators or a threshold";
+    mainnet_book_transfers_unlimited(asset: Asset) =
+        "{asset} may have real value, and no limit covers all of its book transfers",
+        next "Add a `book_velocity` rule with an amount of {asset} and `per = \"all\"`, which isn't \
+              scoped to clients or initiators, or remove `book_transfers`";
 }

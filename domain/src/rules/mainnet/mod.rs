@@ -16,7 +16,11 @@ use crate::{
 use strongroom_primitives::{Network, Refusal};
 
 /// Every rule on the configuration, in the order in which they are reported.
-const RULES: &[MainnetRule] = &[MainnetRule::Policy(policy::check_observers)];
+const RULES: &[MainnetRule] = &[
+    MainnetRule::Policy(policy::check_observers),
+    MainnetRule::Policy(policy::check_withdrawal_limits),
+    MainnetRule::Policy(policy::check_book_transfer_limits),
+];
 
 /// A rule on a proposed configuration. The [`State`] is the one before the change.
 enum MainnetRule {

@@ -3,11 +3,11 @@
 
 use strongroom_domain::{
     Amount, Network,
-    policy::{MaxFee, Policy},
+    policy::{MaxFee, Policy, RuleEffect},
 };
 use strongroom_domain_testkit::{
     TestLedger,
-    genesis::{allowlisted, rule},
+    genesis::{allowlisted, quorum, rule},
     ledger::active_policy,
     mainnet::{comply_policy, prerequisites},
     names::clock,
@@ -50,10 +50,19 @@ fn force_policy(ledger: &mut TestLedger, edit: impl FnOnce(&mut Policy)) {
 #[test]
 fn signers_stop_at_each_broken_mainnet_rule() {
     let mut cluster = start();
-    let attacks: Vec<Attack<fn(&mut TestLedger)>> =
-        vec![attack!("a mainnet without an observer", Stops(MainnetRule), |ledger| {
+    let attacks: Vec<Attack<fn(&mut TestLedger)>> = vec![
+        attack!("a mainnet without an observer", Stops(MainnetRule), |ledger| {
             force_policy(ledger, |policy| policy.observers.clear());
-        })];
+        }),
+        attack!("unlimited withdrawals on a mainnet", Stops(MainnetRule), |ledger| {
+            force_policy(ledger, |policy| {
+                policy.rules.retain(|rule| !matches!(rule.effect, RuleEffect::Velocity(_)));
+            });
+        }),
+        attack!("unlimited book transfers on a mainnet", Stops(MainnetRule), |ledger| {
+            force_policy(ledger, |policy| policy.book_transfers = quorum(2, "board"));
+        }),
+    ];
     for Attack { case, tamper } in attacks {
         cluster.assert_rejects_fork(case, tamper);
     }

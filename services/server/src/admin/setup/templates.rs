@@ -220,10 +220,14 @@ mod tests {
     use ed25519_dalek::SigningKey;
     use serde_json::json;
     use strongroom_domain::{
-        AccountId, Bytes, UserId,
+        AccountId, Bytes, UserId, check_mainnet_rules,
         deployment::ServiceEnrollment,
-        governance::{ActiveGovernance, ML_DSA_44_KEY_BYTES},
+        governance::{ActiveGovernance, GovernanceConfig, ML_DSA_44_KEY_BYTES},
         policy::lint,
+    };
+    use strongroom_domain_testkit::{
+        genesis::{self, allowlisted},
+        names::address,
     };
     use uuid::Uuid;
 
@@ -322,6 +326,23 @@ mod tests {
             let account = policy.gas_station.get(&network).map(|station| station.account);
             let default = AccountId::default_gas_station(network);
             assert_eq!(account, (!network.funds().has_utxos()).then_some(default), "{network}");
+        }
+    }
+
+    #[test]
+    fn new_and_example_policies_meet_the_mainnet_rules() {
+        let mut networks = Network::ALL.to_vec();
+        networks.retain(|network| !network.has_own_node());
+        let mut new =
+            policy_file::read(&policy(&networks, &EnrolledServices::default()).unwrap(), 1)
+                .unwrap();
+        let payee = |network| allowlisted(network, address("payee"), "payee");
+        new.destinations.extend(networks.into_iter().map(payee));
+        let exchange = include_str!("../../../../../examples/config/exchange.toml");
+        for policy in [new, policy_file::read(exchange, 1).unwrap()] {
+            let approval_origins = ["https://approve.example".to_owned()].into();
+            let config = GovernanceConfig { approval_origins, policy, ..genesis::governance() };
+            assert_eq!(check_mainnet_rules(&config), Ok(()));
         }
     }
 

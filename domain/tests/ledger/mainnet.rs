@@ -3,24 +3,30 @@
 use crate::{
     commands::*,
     genesis::*,
-    governance::proposal_id,
+    governance::{apply_user_change, proposal_id, refused},
     institution::*,
     ledger::*,
     names::*,
     policy::{enact, propose},
 };
 use strongroom_domain::{
-    Amount, Command, ErrorCode, KeyId, Network, Reason, SignatureKind, WalletId,
+    Amount, Command, ErrorCode, KeyId, Network, Reason, SignatureKind, UserId, WalletId,
+    approval_message::Vote,
     check_mainnet_rules,
-    governance::GovernanceConfig,
+    governance::{GovernanceConfig, Role, UserChange},
     key::{CeremonyPlan, Protocol},
     policy::{
         LimitPer, MaxFee, Policy, PolicyRule, RuleEffect, Scope, Threshold, Velocity, VelocityLimit,
     },
+    proposal::{ClosedProposal, Proposal},
     reasons,
     wallet::Tier,
 };
-use strongroom_domain_testkit::mainnet::{comply, comply_policy};
+use strongroom_domain_testkit::{
+    mainnet::{comply, comply_policy},
+    observers::service_account,
+    passkeys::{MIRROR_ORIGIN, ORIGIN, list_origins, passkey_for, passkey_vote},
+};
 use uuid::Uuid;
 
 const BITCOIN: Network = Network::BITCOIN;
@@ -152,4 +158,91 @@ fn book_transfers_need_a_limit() {
         enable(policy);
         comply_policy(policy);
     });
+}
+
+#[test]
+fn real_funds_need_approval_origins() {
+    let reason = reasons::mainnet_origins_unrestricted();
+    let config = GovernanceConfig { approval_origins: [].into(), ..on_bitcoin() };
+    assert_breaks(&mut TestLedger::empty(), genesis_command(config), &reason);
+    refused(&TestLedger::new(on_bitcoin()), list_origins(&[], &[]), ErrorCode::MainnetRule);
+}
+
+/// Once rules name too many destinations, the analysis no longer sees that the limit covers each.
+#[test]
+fn a_tightening_always_passes_and_blocks_no_change_of_users() {
+    let names: Vec<_> = (0..70).map(|n| format!("payee-{n}")).collect();
+    let mut config = on_bitcoin();
+    let payees = names.iter().map(|name| allowlisted(BITCOIN, address(name), name));
+    config.policy.destinations.extend(payees);
+    limit(&mut config.policy).0.destinations =
+        ["allowlisted".to_owned().try_into().unwrap()].into();
+    let mut ledger = TestLedger::new(config);
+
+    let mut policy = Policy { version: 2, ..active_policy(&ledger) };
+    let mut forbid = rule("blocked", RuleEffect::Forbid);
+    forbid.scope.destinations = names.iter().map(|name| label(name)).collect();
+    policy.rules.push(forbid);
+    let proposed = crate::governance::propose(&ledger, 1, policy.clone().into());
+    ledger.refused(proposed, ErrorCode::MainnetRule);
+    ledger.run(Command::TightenPolicy { policy, user: OLA });
+    apply_user_change(&mut ledger, 2, UserChange::Remove { user: DAN });
+}
+
+#[test]
+fn a_change_is_checked_again_when_it_takes_effect() {
+    let proposal = proposal_id(1);
+    let mut start = TestLedger::new(prepared());
+    start.run(propose(&start, proposal, |policy| admit(policy, BITCOIN)));
+    start.approve(proposal, &[ANN, BEN]);
+
+    let mut ledger = start.clone();
+    apply_user_change(&mut ledger, 2, list_origins(&[], &[]));
+    ledger.run(Command::EnactProposal { proposal });
+    assert_eq!(ledger.state.proposals[&proposal], Proposal::Closed(ClosedProposal::Voided));
+
+    let mut ledger = start;
+    ledger.run(crate::governance::propose(&ledger, 2, list_origins(&[], &[]).into()));
+    ledger.approve(proposal_id(2), &[ANN]);
+    ledger.run(Command::EnactProposal { proposal });
+    let last_vote = ledger.vote(proposal_id(2), BEN, Vote::Approve);
+    ledger.refused(last_vote, ErrorCode::MainnetRule);
+}
+
+#[test]
+fn a_passkey_that_a_mirror_proposes_needs_a_vote_from_a_second_origin() {
+    let (mirror, proposal) = (UserId(Uuid::from_u128(0xf1)), proposal_id(9));
+    let mut config = on_bitcoin();
+    config.approval_origins.insert(ORIGIN.to_owned());
+    config.service_accounts.push(service_account(mirror, &[Role::Relay], TestLedger::empty().now));
+    let mut start = TestLedger::new(config);
+    for (user, n, origin) in [(BEN, 1, MIRROR_ORIGIN), (CAT, 2, MIRROR_ORIGIN), (CAT, 3, ORIGIN)] {
+        let key = passkey_for(n, origin);
+        apply_user_change(&mut start, n.into(), UserChange::AddKey { user, key });
+    }
+    let opened_by = |initiator| {
+        let mut ledger = start.clone();
+        // The mirror claims that the passkey is for the other origin.
+        let subject = UserChange::AddKey { user: ANN, key: passkey_for(4, ORIGIN) }.into();
+        let expires_at = ledger.in_an_hour();
+        ledger.run(Command::Propose { proposal, subject, initiator, expires_at });
+        ledger.run(passkey_vote(&ledger.state, proposal, BEN, 1, MIRROR_ORIGIN));
+        let same_origin = passkey_vote(&ledger.state, proposal, CAT, 2, MIRROR_ORIGIN);
+        (ledger, same_origin)
+    };
+    let (mut ledger, same_origin) = opened_by(INITIATOR);
+    ledger.run(same_origin);
+
+    let (mut ledger, same_origin) = opened_by(mirror);
+    let reason = reasons::mainnet_passkey_needs_second_origin(MIRROR_ORIGIN);
+    assert_breaks(&mut ledger, same_origin, &reason);
+    let other_origin = passkey_vote(&ledger.state, proposal, CAT, 3, ORIGIN);
+    for vote in [other_origin, ledger.vote(proposal, CAT, Vote::Approve)] {
+        let mut ledger = ledger.clone();
+        ledger.run(vote);
+        assert_eq!(ledger.state.proposals[&proposal], Proposal::Closed(ClosedProposal::Fulfilled));
+    }
+    apply_user_change(&mut ledger, 4, UserChange::RemoveServiceAccount { service_account: mirror });
+    let same_origin = passkey_vote(&ledger.state, proposal, CAT, 2, MIRROR_ORIGIN);
+    assert_breaks(&mut ledger, same_origin, &reason);
 }

@@ -182,7 +182,6 @@ fn a_change_that_extends_trust_waits_and_can_be_vetoed() {
         set_quorums(|quorums| quorums.compliance = quorum(2, "risk")),
         set_witnesses(|witnessing| witnessing.max_age_s += 1),
         set_witnesses(|witnessing| witnessing.outside[0].key = public(&witness_key_of(9))),
-        set_origins(&[]),
         set_origins(&["https://c.example"]),
     ];
     let new_signer = SignerChange::Enroll(simulated_signer(9)).into();

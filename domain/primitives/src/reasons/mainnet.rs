@@ -16,4 +16,13 @@ crate::define_reasons! {
         "{asset} may have real value, and no limit covers all of its book transfers",
         next "Add a `book_velocity` rule with an amount of {asset} and `per = \"all\"`, which isn't \
               scoped to clients or initiators, or remove `book_transfers`";
+    mainnet_origins_unrestricted() =
+        "the policy admits a network with real funds, and passkeys for any origin may vote, so a \
+         compromised server could choose what approvers sign",
+        next "List your approval mirror in `approval_origins`";
+    mainnet_passkey_needs_second_origin(origin: &str) =
+        "a mirror proposed this passkey, and all of its approvals would come from {origin}, whose \
+         host chooses what passkeys sign",
+        next "Approve with `strongroom approval approve`, or with a passkey for another origin in \
+              `approval_origins`";
 }

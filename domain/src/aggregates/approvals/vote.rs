@@ -44,6 +44,11 @@ impl VerifiedVote {
         (self.signed.approver, self.signed.vote)
     }
 
+    /// Returns the public key that signed.
+    pub(crate) const fn key(&self) -> &Bytes {
+        &self.signed.key
+    }
+
     /// Returns whether the vote is part of a bulk approval.
     pub(crate) const fn is_bulk(&self) -> bool {
         self.is_bulk

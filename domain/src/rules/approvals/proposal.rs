@@ -20,6 +20,7 @@ use crate::{
     rules::{
         DecisionResult, Events,
         approval_message::{self, ProposalContext},
+        mainnet,
         proposal_kinds::ApprovedProposal,
         transfers::request::reevaluate,
     },
@@ -179,7 +180,7 @@ pub(in crate::rules) fn record_vote(
     now: Timestamp,
 ) -> DecisionResult {
     let votes = state.proposal(id).votes_unless_closed()?;
-    let (user, vote) = verified.cast();
+    let ((user, vote), key) = (verified.cast(), verified.key().clone());
     check_suspensions(state.governance.in_force()?, &votes.opened, user, vote)?;
     check_delay(state, &votes.opened)?;
     let approvers = approvers(state, votes)?;
@@ -194,9 +195,12 @@ pub(in crate::rules) fn record_vote(
             &reasons::rejected_by_approvers(),
         )?));
     }
-    if votes.opened.has_veto_period()
-        || !events.any(|event| matches!(event, Event::Proposal(ProposalEvent::QuorumReached(_))))
-    {
+    if !events.any(|event| matches!(event, Event::Proposal(ProposalEvent::QuorumReached(_)))) {
+        return Ok(events);
+    }
+    // Refusing the deciding vote leaves its approver free to vote with another key.
+    mainnet::check_second_origin(state.governance.in_force()?, votes, Some((user, &key)))?;
+    if votes.opened.has_veto_period() {
         return Ok(events);
     }
     let approved = ApprovedProposal { id, initiator: *initiator, now };
@@ -349,7 +353,11 @@ pub(in crate::rules) fn void_reason(state: &State, proposal: &Proposal) -> Optio
     if !votes.is_approved(&approvers) {
         return Some(reasons::approvers_no_longer_eligible());
     }
-    blocking_suspension(state.governance.in_force().ok()?, &votes.opened)
+    let governance = state.governance.in_force().ok()?;
+    if let Err(refusal) = mainnet::check_second_origin(governance, votes, None) {
+        return Some(refusal.reason);
+    }
+    blocking_suspension(governance, &votes.opened)
 }
 
 /// Refuses votes of auto-approvers on anything but transfers and book transfers.

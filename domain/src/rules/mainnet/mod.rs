@@ -4,7 +4,10 @@
 //! They are checked at genesis, and for each change both when it is proposed and when it takes
 //! effect. A security officer's tightening is never checked, because it allows nothing new.
 
+mod passkeys;
 mod policy;
+
+pub(in crate::rules) use passkeys::check_second_origin;
 
 use crate::{
     aggregates::{
@@ -20,6 +23,7 @@ const RULES: &[MainnetRule] = &[
     MainnetRule::Policy(policy::check_observers),
     MainnetRule::Policy(policy::check_withdrawal_limits),
     MainnetRule::Policy(policy::check_book_transfer_limits),
+    MainnetRule::Governance(passkeys::check_origins),
 ];
 
 /// A rule on a proposed configuration. The [`State`] is the one before the change.
@@ -27,6 +31,8 @@ enum MainnetRule {
     /// Depends on the policy alone. Other changes skip it, so that nothing in a tightened policy can
     /// block the removal of a compromised user.
     Policy(fn(&State, &Policy) -> Result<(), Refusal>),
+    /// Depends on more than the policy, so it is checked for every change.
+    Governance(fn(&State, &ActiveGovernance) -> Result<(), Refusal>),
 }
 
 /// Checks an initial configuration against the mainnet rules, as signers will.
@@ -47,6 +53,7 @@ pub(in crate::rules) fn check(state: &State, next: &ActiveGovernance) -> Result<
     RULES.iter().try_for_each(|rule| match rule {
         MainnetRule::Policy(rule) if is_new_policy => rule(state, &next.policy),
         MainnetRule::Policy(_) => Ok(()),
+        MainnetRule::Governance(rule) => rule(state, next),
     })
 }
 

@@ -2,7 +2,9 @@
 //! that they allow.
 
 use strongroom_domain::{
-    Amount, Network,
+    Amount, Command, Network, ProposalId, UserId,
+    approval_message::Vote,
+    governance::{Role, UserChange},
     policy::{MaxFee, Policy, RuleEffect},
 };
 use strongroom_domain_testkit::{
@@ -10,9 +12,12 @@ use strongroom_domain_testkit::{
     genesis::{allowlisted, quorum, rule},
     ledger::active_policy,
     mainnet::{comply_policy, prerequisites},
-    names::clock,
+    names::{ANN, BEN, CAT, clock},
+    observers::service_account,
+    passkeys::{MIRROR_ORIGIN, ORIGIN, list_origins, passkey_for, passkey_vote},
 };
 use strongroom_signer_testkit::wallet::{ETHER, allowlisted_address};
+use uuid::Uuid;
 
 use super::catalog::{Attack, attack};
 use super::cluster::Cluster;
@@ -47,6 +52,21 @@ fn force_policy(ledger: &mut TestLedger, edit: impl FnOnce(&mut Policy)) {
     ledger.force(propose(ledger, policy.into()).1, events);
 }
 
+/// A mirror proposes a passkey, and has its users' passkeys approve it.
+fn force_relayed_passkey(ledger: &mut TestLedger) {
+    let (initiator, proposal) = (UserId(Uuid::now_v7()), ProposalId(Uuid::now_v7()));
+    let add = |user, n| UserChange::AddKey { user, key: passkey_for(n, MIRROR_ORIGIN) };
+    let mirror = service_account(initiator, &[Role::Relay], ledger.now);
+    for change in [UserChange::EnrollServiceAccount(mirror), add(BEN, 1), add(CAT, 2)] {
+        propose_and_approve(ledger, change.into());
+    }
+    let (subject, expires_at) = (add(ANN, 3).into(), ledger.in_an_hour());
+    ledger.run(Command::Propose { proposal, subject, initiator, expires_at });
+    ledger.run(passkey_vote(&ledger.state, proposal, BEN, 1, MIRROR_ORIGIN));
+    let events = ledger.decide(ledger.vote(proposal, CAT, Vote::Approve));
+    ledger.force(passkey_vote(&ledger.state, proposal, CAT, 2, MIRROR_ORIGIN), events);
+}
+
 #[test]
 fn signers_stop_at_each_broken_mainnet_rule() {
     let mut cluster = start();
@@ -62,6 +82,16 @@ fn signers_stop_at_each_broken_mainnet_rule() {
         attack!("unlimited book transfers on a mainnet", Stops(MainnetRule), |ledger| {
             force_policy(ledger, |policy| policy.book_transfers = quorum(2, "board"));
         }),
+        attack!("passkeys for any origin on a mainnet", Stops(MainnetRule), |ledger| {
+            let list = |origins: &[&str]| propose(ledger, list_origins(origins, &[]).into()).1;
+            let (command, events) = (list(&[]), ledger.decide(list(&[ORIGIN])));
+            ledger.force(command, events);
+        }),
+        attack!(
+            "a passkey that one mirror proposes and approves",
+            Stops(MainnetRule),
+            force_relayed_passkey
+        ),
     ];
     for Attack { case, tamper } in attacks {
         cluster.assert_rejects_fork(case, tamper);

@@ -103,8 +103,8 @@ pub(crate) struct CreateKey {
     /// An external cosigner of a multisig key, with its key origin (BIP 380). Can be repeated.
     #[arg(long = "cosigner", value_name = "NAME=XPUB", value_parser = parse_cosigner)]
     cosigners: Vec<NewCosigner>,
-    /// A guarantee that a key in an HSM may lack, as `strongroom-signer hsm check` reports it. Can
-    /// be repeated.
+    /// A guarantee that the key may lack: `single_signer` to hold real funds with a threshold of 1,
+    /// or one that `strongroom-signer hsm check` reports. Can be repeated.
     #[arg(long = "waiver", value_name = "WAIVER")]
     waivers: Vec<String>,
     #[command(flatten)]

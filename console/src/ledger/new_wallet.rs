@@ -182,6 +182,12 @@ impl NewWallet<'_> {
         old.map(|old| old.key.plan.threshold.to_string()).unwrap_or_default()
     }
 
+    /// Returns whether the key has a threshold of 1 and is meant for real funds.
+    fn needs_single_signer_waiver(&self) -> bool {
+        self.scheme == KeySource::Hsm
+            && self.chosen.as_ref().is_some_and(|network| network.id.may_have_real_funds())
+    }
+
     /// Returns the defaults of a key's request. The multisig form overrides both.
     fn key_request(&self) -> Value {
         let threshold: u16 = if self.scheme == KeySource::Hsm { 1 } else { 2 };

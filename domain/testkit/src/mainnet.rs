@@ -2,6 +2,7 @@
 
 use crate::{
     TestLedger,
+    commands::token_plan,
     genesis::rule,
     observers::service_account,
     passkeys::{MIRROR_ORIGIN, list_origins},
@@ -9,6 +10,7 @@ use crate::{
 use strongroom_domain::{
     Amount, Timestamp, UserId,
     governance::{GovernanceConfig, Role, UserChange},
+    key::{CeremonyPlan, Waiver},
     policy::{BookVelocity, LimitPer, Policy, Velocity, VelocityLimit},
 };
 use uuid::Uuid;
@@ -54,4 +56,9 @@ pub fn comply(mut config: GovernanceConfig) -> GovernanceConfig {
 pub fn prerequisites(now: Timestamp) -> [UserChange; 2] {
     let observer = service_account(MAINNET_OBSERVER, &[Role::Observer], now);
     [UserChange::EnrollServiceAccount(observer), list_origins(&[MIRROR_ORIGIN], &[])]
+}
+
+/// Like [`token_plan`], with the waiver that lets the key hold real funds.
+pub fn waived_token_plan() -> CeremonyPlan {
+    CeremonyPlan { waivers: [Waiver::SingleSigner].into(), ..token_plan() }
 }

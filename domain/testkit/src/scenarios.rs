@@ -102,7 +102,8 @@ impl TestLedger {
         let config = GovernanceConfig { policy, ..governance() };
         let has_real_funds = network.may_have_real_funds();
         let mut ledger = Self::new(if has_real_funds { mainnet::comply(config) } else { config });
-        ledger.generate_key(token_plan(), 0x91);
+        let plan = if has_real_funds { mainnet::waived_token_plan() } else { token_plan() };
+        ledger.generate_key(plan, 0x91);
         let account = ETH_ACCOUNT;
         let wallet = ETH_WALLET;
         ledger.execute(open_account(account, CLIENT, asset)).unwrap();

@@ -18,12 +18,12 @@ use strongroom_domain::{
     policy::{
         LimitPer, MaxFee, Policy, PolicyRule, RuleEffect, Scope, Threshold, Velocity, VelocityLimit,
     },
-    proposal::{ClosedProposal, Proposal},
+    proposal::{ClosedProposal, ExtendWallet, Proposal},
     reasons,
     wallet::Tier,
 };
 use strongroom_domain_testkit::{
-    mainnet::{comply, comply_policy},
+    mainnet::{comply, comply_policy, waived_token_plan},
     observers::service_account,
     passkeys::{MIRROR_ORIGIN, ORIGIN, list_origins, passkey_for, passkey_vote},
 };
@@ -245,4 +245,28 @@ fn a_passkey_that_a_mirror_proposes_needs_a_vote_from_a_second_origin() {
     apply_user_change(&mut ledger, 4, UserChange::RemoveServiceAccount { service_account: mirror });
     let same_origin = passkey_vote(&ledger.state, proposal, CAT, 2, MIRROR_ORIGIN);
     assert_breaks(&mut ledger, same_origin, &reason);
+}
+
+#[test]
+fn a_single_signer_holds_real_funds_only_with_a_waiver() {
+    let (network, wallet) = (Network::ETHEREUM, WalletId(TOKEN_KEY.0));
+    let mut config = prepared();
+    admit(&mut config.policy, network);
+    for plan in [token_plan(), waived_token_plan()] {
+        let is_waived = !plan.waivers.is_empty();
+        let mut direct = TestLedger::new(config.clone());
+        let mut extended = direct.clone();
+        let create = create_wallet(&mut direct, plan.clone(), network);
+        let on_testnet = create_wallet(&mut extended, plan, Network::ETHEREUM_DEV);
+        extended.run(on_testnet);
+        let extend = ExtendWallet { wallet, network }.into();
+        let extend = crate::governance::propose(&extended, 1, extend);
+        for (mut ledger, command) in [(direct, create), (extended, extend)] {
+            if is_waived {
+                ledger.run(command);
+            } else {
+                assert_breaks(&mut ledger, command, &reasons::mainnet_single_signer(network));
+            }
+        }
+    }
 }

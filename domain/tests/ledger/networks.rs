@@ -5,7 +5,6 @@
 //! nodes.
 
 use crate::{
-    commands::*,
     genesis::*,
     governance::proposal_id,
     ledger::*,
@@ -15,7 +14,7 @@ use crate::{
 use strongroom_domain::{
     Command, ErrorCode, Network, approval_message::policy_facts, policy::Policy, wallet::Tier,
 };
-use strongroom_domain_testkit::mainnet::{comply, comply_policy};
+use strongroom_domain_testkit::mainnet::{comply, comply_policy, waived_token_plan};
 
 fn custom() -> Network {
     "evm-777-tst".parse().unwrap()
@@ -49,7 +48,7 @@ fn create_wallet() -> Command {
 
 fn ledger_with_key() -> TestLedger {
     let mut ledger = TestLedger::new(comply(governance()));
-    ledger.generate_key(token_plan(), 0x90);
+    ledger.generate_key(waived_token_plan(), 0x90);
     ledger
 }
 

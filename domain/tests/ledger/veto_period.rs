@@ -332,7 +332,7 @@ fn external_cosigners_never_control_real_funds() {
     let plan = CeremonyPlan { protocol: Protocol::MultisigP2wsh, ..frost_plan() };
     ledger.generate_multisig(plan, 2, proposal_id(1));
     ledger.prove_multisig(FROST_KEY);
-    ledger.refused(create(FROST_KEY, Tier::Hot), ErrorCode::WalletState);
+    ledger.refused(create(FROST_KEY, Tier::Hot), ErrorCode::MainnetRule);
 }
 
 #[test]

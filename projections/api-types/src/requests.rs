@@ -177,8 +177,9 @@ pub struct RequestKey {
     /// Only for multisig keys: the other parties that can sign.
     #[serde(default)]
     pub cosigners: Vec<NewCosigner>,
-    /// Only for keys in HSMs: the guarantees that the key may lack, out of `unproven_origin`,
-    /// `exportable_under_wrap` and `multi_purpose`. Approvers see a warning for each.
+    /// The guarantees that the key may lack: `single_signer` lets a threshold of 1 hold real funds,
+    /// and a key in an HSM can have `unproven_origin`, `exportable_under_wrap` and `multi_purpose`.
+    /// Approvers see a warning for each.
     #[serde(default)]
     #[schema(value_type = Vec<String>, example = json!([]))]
     pub waivers: Waivers,

@@ -2,6 +2,7 @@
 //! Also covers withdrawals to contracts, and of entire balances.
 
 use serde_json::json;
+use strongroom_api_types::{KeyRow, KeyState};
 use strongroom_domain::{
     Amount, Asset, Network,
     key::Protocol,
@@ -103,7 +104,19 @@ fn a_custom_network_is_admitted_once_and_pays() {
     let network = "evm-777-tst".parse().unwrap();
     let mut strongroom = Deployment::temporary(Networks::with_evm(network));
     admit(&mut strongroom, network);
-    let payment = strongroom.prepare_withdrawal(network, 1);
+    let staff = &strongroom.staff;
+    let key = staff.start_key(&json!({
+        "protocol": Protocol::Pkcs11Secp256k1, "threshold": 1, "participants": [staff.signers[3]],
+        "waivers": ["single_signer"],
+    }));
+    staff
+        .initiator()
+        .wait_for(&format!("/keys/{key}"), |key: &KeyRow| key.state == KeyState::Active);
+    let destination = strongroom.allowlisted_address(network);
+    let custody = staff.open_account_with_key(key.to_string(), network);
+    let (deposit, amount, max_fee) = amounts(network);
+    strongroom.deposit(&custody, deposit);
+    let payment = Withdrawal { custody, destination, amount, max_fee };
     strongroom.withdraw(&payment);
     let balance =
         strongroom.networks.ethereum.must("eth_getBalance", json!([payment.destination, "latest"]));

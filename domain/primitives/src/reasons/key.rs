@@ -1,6 +1,6 @@
 //! Refusals about a key's backups, resharing, generation and proof of possession.
 
-use crate::{SignerId, Timestamp, WalletId, Label};
+use crate::{Label, SignerId, Timestamp, WalletId};
 
 crate::define_reasons! {
     backup_of_multisig_key() =
@@ -120,8 +120,11 @@ crate::define_reasons! {
     cosigners_require_multisig() =
         "only a multisig key can have external cosigners";
     waivers_require_hsm(protocol: &str) =
-        "a {protocol} key is never in an HSM, so it can't have waivers",
-        next "Request it without waivers";
+        "a {protocol} key is never in an HSM, so it can't have an HSM's waivers",
+        next "Request it without them";
+    single_signer_waiver_unneeded(threshold: u16) =
+        "the waiver `single_signer` is only for a threshold of 1, and this key's is {threshold}",
+        next "Request it without that waiver";
     multisig_requires_signer() =
         "at least one cosigner of a multisig key must be a Strongroom signer";
     multisig_threshold_invalid(threshold: usize, cosigners: usize) =

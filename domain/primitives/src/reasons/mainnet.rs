@@ -25,4 +25,7 @@ crate::define_reasons! {
          host chooses what passkeys sign",
         next "Approve with `strongroom approval approve`, or with a passkey for another origin in \
               `approval_origins`";
+    mainnet_single_signer(network: Network) =
+        "the key can't hold funds on {network}, because one signer alone could spend them",
+        next "Use a key with a threshold of 2 or more, or create one with `--waiver single_signer`";
 }

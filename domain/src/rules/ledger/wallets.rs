@@ -21,7 +21,7 @@ use crate::{
     },
     rules::{
         DecisionResult, Events, approvals::proposal, check_builds, check_trusted, keys::tiers,
-        transfers::own_node,
+        mainnet, transfers::own_node,
     },
     state::{State, Stream},
 };
@@ -102,17 +102,12 @@ fn check_key(
         return ErrorCode::WalletState
             .refuse(reasons::key_protocol_wrong_network(plan.protocol.name(), network));
     }
-    // External cosigners that reach the threshold can spend without us. Deposits and internal
-    // transfers to such a wallet would be a way out of custody that only the `keys` quorum has
-    // approved.
-    if network.may_have_real_funds() && cosigners >= usize::from(plan.threshold) {
-        return ErrorCode::WalletState.refuse(reasons::cosigners_reach_threshold(network));
-    }
     tiers::check_network(network, tier)?;
     tiers::check_air_gaps(governance, network, &signers)?;
     tiers::check_clocks(governance, network, &signers)?;
     tiers::check_plan(state, plan, cosigners, tier, signers)?;
     governance.policy.check_admits(network)?;
+    mainnet::check_key(plan, cosigners, network)?;
     check_quorum_order(state, network)
 }
 

@@ -4,9 +4,11 @@
 //! They are checked at genesis, and for each change both when it is proposed and when it takes
 //! effect. A security officer's tightening is never checked, because it allows nothing new.
 
+mod keys;
 mod passkeys;
 mod policy;
 
+pub(in crate::rules) use keys::check_key;
 pub(in crate::rules) use passkeys::check_second_origin;
 
 use crate::{
@@ -18,7 +20,8 @@ use crate::{
 };
 use strongroom_primitives::{Network, Refusal};
 
-/// Every rule on the configuration, in the order in which they are reported.
+/// Every rule on the configuration, in the order in which they are reported. [`check_key`] applies to
+/// each new wallet instead, and [`check_second_origin`] to votes.
 const RULES: &[MainnetRule] = &[
     MainnetRule::Policy(policy::check_observers),
     MainnetRule::Policy(policy::check_withdrawal_limits),

@@ -9,7 +9,7 @@ use crate::{
         keys::key,
         ledger::wallet::{self, ActiveWallet, Created, SiblingLinked},
     },
-    rules::{check_air_gaps, check_quorum_order},
+    rules::{check_air_gaps, check_quorum_order, mainnet},
 };
 use strongroom_primitives::Network;
 
@@ -20,10 +20,12 @@ impl ProposalAction for ExtendWallet {
             return ErrorCode::WalletState
                 .refuse(reasons::sibling_not_extendable(sibling.original));
         }
-        let signers = state.key(original.key).existing()?.all_signers();
+        let existing = state.key(original.key).existing()?;
+        let signers = existing.all_signers();
         check_air_gaps(state.governance.in_force()?, self.network, &signers)?;
         check_network(state, original, self.network)?;
         check_quorum_order(state, self.network)?;
+        mainnet::check_key(&existing.plan, existing.cosigners.len(), self.network)?;
         let id = self.wallet.sibling(self.network);
         let created = Created { network: self.network, key: original.key, tier: original.tier };
         let linked = SiblingLinked { original: self.wallet, proposal: approved.id };

@@ -38,8 +38,7 @@ row! {
         threshold: u16,
         /// The signers that hold the key.
         participants: Vec<SignerId>,
-        /// The guarantees that the key may lack in its HSMs, as its quorum approved. Null if it has
-        /// no waivers.
+        /// The guarantees that the key may lack, as its quorum approved. Null if it has no waivers.
         waivers: Option<Waivers> [example(r#"["unproven_origin"]"#)],
         /// The proposal by which users approved the key.
         proposal: ProposalId,

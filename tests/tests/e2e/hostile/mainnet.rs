@@ -2,25 +2,27 @@
 //! that they allow.
 
 use strongroom_domain::{
-    Amount, Command, Network, ProposalId, UserId,
+    Amount, Command, KeyId, Network, ProposalId, UserId,
     approval_message::Vote,
     governance::{Role, UserChange},
+    key::{CeremonyPlan, Protocol},
     policy::{MaxFee, Policy, RuleEffect},
+    wallet::{PlannedWallet, Tier},
 };
 use strongroom_domain_testkit::{
     TestLedger,
     genesis::{allowlisted, quorum, rule},
     ledger::active_policy,
     mainnet::{comply_policy, prerequisites},
-    names::{ANN, BEN, CAT, clock},
+    names::{ANN, BEN, CAT, INITIATOR, clock},
     observers::service_account,
     passkeys::{MIRROR_ORIGIN, ORIGIN, list_origins, passkey_for, passkey_vote},
 };
 use strongroom_signer_testkit::wallet::{ETHER, allowlisted_address};
 use uuid::Uuid;
 
-use super::catalog::{Attack, attack};
-use super::cluster::Cluster;
+use super::catalog::{Attack, attack, case};
+use super::cluster::{Cluster, HSM};
 use super::forgery::Forgery as _;
 use super::governed::{change_policy, propose, propose_and_approve};
 
@@ -96,4 +98,23 @@ fn signers_stop_at_each_broken_mainnet_rule() {
     for Attack { case, tamper } in attacks {
         cluster.assert_rejects_fork(case, tamper);
     }
+    let plan = CeremonyPlan {
+        key: KeyId(Uuid::now_v7()),
+        protocol: Protocol::Pkcs11Secp256k1,
+        threshold: 1,
+        participants: vec![cluster.id(HSM)],
+        waivers: [].into(),
+    };
+    let case = case!("a mainnet wallet with a single signer and no waiver", Stops(MainnetRule));
+    cluster.assert_rejects_fork(case, |ledger| {
+        let request = |network| Command::RequestWallet {
+            proposal: ProposalId(Uuid::now_v7()),
+            plan: plan.clone(),
+            wallet: PlannedWallet { network, tier: Tier::Hot, label: None },
+            initiator: INITIATOR,
+            expires_at: ledger.in_an_hour(),
+        };
+        let (command, events) = (request(NETWORK), ledger.decide(request(Network::ETHEREUM_DEV)));
+        ledger.force(command, events);
+    });
 }

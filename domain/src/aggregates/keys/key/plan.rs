@@ -4,7 +4,7 @@
 //! *Participants* are Strongroom signers. A multisig key can also have outside *cosigners*, such as
 //! hardware wallets.
 
-use super::{CeremonyPlan, Cosigner, KeyScheme};
+use super::{CeremonyPlan, Cosigner, KeyScheme, Waiver};
 use std::collections::BTreeSet;
 use strongroom_primitives::{ErrorCode, Refusal, SignerId, reasons};
 
@@ -18,14 +18,19 @@ impl CeremonyPlan {
     /// # Errors
     ///
     /// [`ErrorCode::CeremonyPlan`] if the threshold, participants or cosigners don't suit the
-    /// scheme, or if a key that can't be in an HSM has waivers.
+    /// scheme, or if a waiver doesn't apply to such a key.
     pub fn check(&self, cosigners: &[Cosigner]) -> Result<(), Refusal> {
         let participants = self.participants.len();
         let distinct: BTreeSet<_> = self.participants.iter().collect();
         if distinct.len() != participants {
             return ErrorCode::CeremonyPlan.refuse(reasons::ceremony_participant_duplicate());
         }
-        if !self.waivers.is_empty() && !self.protocol.can_be_in_hsm() {
+        if self.waivers.contains(&Waiver::SingleSigner) && self.threshold != 1 {
+            let reason = reasons::single_signer_waiver_unneeded(self.threshold);
+            return ErrorCode::CeremonyPlan.refuse(reason);
+        }
+        let has_hsm_waivers = self.waivers.iter().any(|waiver| *waiver != Waiver::SingleSigner);
+        if has_hsm_waivers && !self.protocol.can_be_in_hsm() {
             let reason = reasons::waivers_require_hsm(self.protocol.name());
             return ErrorCode::CeremonyPlan.refuse(reason);
         }

@@ -258,6 +258,8 @@ fn only_a_key_that_can_be_in_an_hsm_has_waivers() {
         let participants = (1..=3).map(signer).collect();
         let strict = CeremonyPlan { protocol, threshold, participants, ..plan() };
         assert_eq!(strict.check(&[]), Ok(()));
+        let single = CeremonyPlan { waivers: [Waiver::SingleSigner].into(), ..strict.clone() };
+        assert_eq!(single.check(&[]).is_ok(), threshold == 1);
         let waived = CeremonyPlan { waivers: [Waiver::UnprovenOrigin].into(), ..strict };
         let is_allowed =
             protocol.name().starts_with("pkcs11-") || protocol == Protocol::MultisigP2wsh;

@@ -1,4 +1,4 @@
-//! Waivers: the guarantees that a key in an HSM may lack, because its device can't give them.
+//! Waivers: the guarantees that a key may lack, because its device or scheme can't give them.
 //!
 //! They are part of the key's plan, so the quorum approves them and each signer reads them from the
 //! log. They can't be changed later.
@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use strongroom_primitives::named_enum;
 
 named_enum! {
-    /// A check of an HSM key's PKCS#11 attributes that signers skip.
+    /// A check that signers skip for one key. Most concern an HSM key's PKCS#11 attributes.
     pub enum Waiver {
         /// The HSM needn't report that it generated the key and has never exposed it (`CKA_LOCAL`,
         /// `CKA_ALWAYS_SENSITIVE` and `CKA_NEVER_EXTRACTABLE`).
@@ -17,6 +17,8 @@ named_enum! {
         ExportableUnderWrap = "exportable_under_wrap",
         /// A signing key may also derive secrets or decrypt (`CKA_DERIVE` and `CKA_DECRYPT`).
         MultiPurpose = "multi_purpose",
+        /// A key with a threshold of 1 may hold real funds, although one signer can spend them.
+        SingleSigner = "single_signer",
     }
 }
 
@@ -39,6 +41,7 @@ impl Waiver {
                 "the key can be exported and imported, so the HSM's users may obtain a copy"
             }
             Self::MultiPurpose => "the HSM may also use the key to derive secrets or to decrypt",
+            Self::SingleSigner => "the key may hold real funds, which one signer alone can take",
         }
     }
 }

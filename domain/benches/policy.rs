@@ -74,6 +74,7 @@ fn policy(rules: usize) -> Policy {
         observers: [].into(),
         tokens: Tokens::default(),
         gas_station: [].into(),
+        withdrawal_fees_per_day: [].into(),
         proposal_lifetime_s: WINDOW_S,
         prices: None,
         reserves_every_s: None,

@@ -105,6 +105,7 @@ pub use rules::{
     transfers::{
         calls::{allowance_transfer, check_allowance, earlier_allowance, granted_call},
         fan_out::{FAN_OUT_OUTPUTS, fan_out_amounts, fan_out_utxo, max_fan_out_cost},
+        withdrawal_fees::check_withdrawal_fees,
     },
 };
 pub use state::{

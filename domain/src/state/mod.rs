@@ -20,6 +20,7 @@ pub(crate) mod recorded;
 mod rendering;
 pub mod snapshot;
 mod stream;
+mod withdrawal_fees;
 mod witnessing;
 
 pub use command::Command;
@@ -151,6 +152,8 @@ pub struct State {
     pub rotation_fee_budgets: BTreeMap<WalletId, FeeBudget>,
     /// The fees authorized for each network's gas station, on the last day that had any.
     pub fee_budgets: BTreeMap<Network, FeeBudget>,
+    /// The fees of each network's withdrawals and contract calls, on the last day that had any.
+    pub withdrawal_fees: BTreeMap<Network, FeeBudget>,
     /// All deposits. A finalized one is kept for a week.
     #[serde(deserialize_with = "packed")]
     pub deposits: BTreeMap<DepositId, Deposit>,
@@ -810,6 +813,7 @@ impl State {
                 budget.spend(subsidized.amount);
             }
             self.count_internal_transfer(id, request, event, time);
+            self.count_withdrawal_fee(request, event, time);
             self.record_own_payment(request, event, time);
         }
         self.index_transfer(id, request.as_ref());

@@ -86,6 +86,7 @@ pub fn policy() -> Policy {
         observers: [].into(),
         tokens: Tokens::default(),
         gas_station: [].into(),
+        withdrawal_fees_per_day: [].into(),
         proposal_lifetime_s: 86_400,
         prices: None,
         reserves_every_s: None,

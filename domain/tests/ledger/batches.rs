@@ -107,6 +107,20 @@ fn signing() -> TestLedger {
     ledger
 }
 
+#[test]
+fn each_member_counts_once_toward_the_fee_budget() {
+    let mut ledger = approved(&[1_000; 3]);
+    crate::policy::enact(&mut ledger, ProposalId(Uuid::from_u128(0xb3)), |policy| {
+        policy.withdrawal_fees_per_day.insert(LTC.network(), Amount::new(2_500));
+    });
+    ledger.refused(batch(&[1, 2, 3], 500), ErrorCode::Budget);
+    ledger.run(batch(&[1, 2], 500));
+    assert_eq!(crate::withdrawal_fees::counted(&ledger, LTC), 2_000);
+    ledger.run(sign(BATCH, 1));
+    ledger.run(confirm_batch(1, 2_000, 500));
+    assert_eq!(crate::withdrawal_fees::counted(&ledger, LTC), 500);
+}
+
 /// Confirms an attempt of [`BATCH`]. The rest of its input returns as change.
 fn confirm_batch(attempt: u32, paid: u128, fee: u128) -> Command {
     let confirmed = Confirmed {

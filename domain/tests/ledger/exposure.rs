@@ -2,7 +2,7 @@
 //! through `decide`, and compare its takings with the figure.
 
 use crate::{
-    book_transfers, fixed,
+    book_transfers, commands, fixed,
     genesis::*,
     governance,
     ledger::*,
@@ -124,6 +124,28 @@ fn without_a_limit_on_their_number_fees_can_burn_the_balance() {
     assert_eq!((fees.loss, fees.is_limited), (loss(BALANCE, BALANCE), false));
 }
 
+/// The budget renews at midnight, and the server can also spend those of the days without entries.
+#[test]
+fn a_fee_budget_bounds_the_fees_of_any_number_of_withdrawals() {
+    let mut ledger = funded(vec![
+        rule("bots", approvals("bots")),
+        rule("daily", velocity(DAY_S, LimitPer::Wallet, 1_000)),
+    ])
+    .with_observers();
+    policy::enact(&mut ledger, PROPOSAL, |policy| {
+        policy.withdrawal_fees_per_day.insert(LTC.network(), Amount::new(5_000));
+    });
+    let fees = |ledger: &TestLedger, party| {
+        let fees = part(ledger, &party, LTC, LossCause::WithdrawalFees).unwrap();
+        assert!(fees.is_limited);
+        fees.loss
+    };
+    assert_eq!(fees(&ledger, Party::Server), loss(10_000, 15_000));
+    ledger.wait(10 * DAY_S);
+    assert_eq!(fees(&ledger, Party::User(INITIATOR)), loss(10_000, 10_000));
+    assert_eq!(fees(&ledger, Party::Server), loss(60_000, 65_000));
+}
+
 #[test]
 fn a_signer_with_a_whole_key_can_take_its_wallets() {
     let exposure = exposure(&TestLedger::funded());
@@ -236,7 +258,7 @@ const AMOUNTS: [u128; 5] = [200_000, 50_000, 20_000, 5_000, 1];
 const MAX_TRANSFERS_PER_ROUND: u128 = 12;
 
 /// An initiator that requests all that it can, and has `voters` approve it.
-struct Thief {
+struct Attacker {
     state: State,
     now: Timestamp,
     /// Those in whose names it requests.
@@ -247,7 +269,7 @@ struct Thief {
     taken: u128,
 }
 
-impl Thief {
+impl Attacker {
     fn new(ledger: &TestLedger, approvers: Approvers) -> Self {
         let mut voters = BOTS.to_vec();
         if approvers == Approvers::RubberStamp {
@@ -300,7 +322,7 @@ impl Thief {
     fn round(&mut self) {
         let mut left = MAX_TRANSFERS_PER_ROUND;
         for amount in AMOUNTS {
-            for destination in ["rltc1qexchange", "rltc1qthief"] {
+            for destination in ["rltc1qexchange", "rltc1qattacker"] {
                 for initiator in self.initiators.clone() {
                     while left > 0 && self.withdraw(initiator, destination, amount) {
                         left -= 1;
@@ -398,7 +420,7 @@ proptest! {
         let ledger = ledger_under(rules);
         for approvers in [Approvers::Check, Approvers::RubberStamp] {
             let figure = exposure(&ledger).loss(&Party::User(INITIATOR), approvers, LTC);
-            let taken = Thief::new(&ledger, approvers).attack();
+            let taken = Attacker::new(&ledger, approvers).attack();
             prop_assert!(taken.at_once <= figure.at_once, "{taken:?} exceeds {figure:?}");
             prop_assert!(taken.per_day <= figure.per_day, "{taken:?} exceeds {figure:?}");
         }
@@ -458,10 +480,49 @@ fn with_real_funds_the_server_gets_only_the_limits_of_unsigned_orders() {
 fn if_only_service_accounts_may_withdraw_the_server_takes_nothing() {
     let forbidden = only_for(human_initiators(&WITH_BACKEND), rule("no", RuleEffect::Forbid));
     let mut ledger = backend_under(vec![forbidden]);
-    assert_ne!(Thief::server(&ledger).attack(), loss(0, 0));
+    assert_ne!(Attacker::server(&ledger).attack(), loss(0, 0));
     add_mainnet_wallet(&mut ledger);
-    assert_eq!(Thief::server(&ledger).attack(), loss(0, 0));
+    assert_eq!(Attacker::server(&ledger).attack(), loss(0, 0));
     assert!(part(&ledger, &Party::Server, LTC, LossCause::Withdrawals).is_none());
+}
+
+proptest! {
+    #![proptest_config(fixed(12))]
+
+    /// Each step waits, and then starts a withdrawal of 1 that may confirm at its whole max fee.
+    #[test]
+    fn tiny_withdrawals_never_burn_more_than_the_figure(
+        per_day in select(vec![MAX_FEE, 2_500]),
+        steps in prop::collection::vec((0..2 * HOUR_S, prop::bool::weighted(0.9)), 12),
+        start_s in 0..DAY_S,
+    ) {
+        let mut config = crate::genesis::governance();
+        config.policy.withdrawal_fees_per_day.insert(ETH.network(), Amount::new(per_day));
+        let mut ledger = TestLedger::new(config).create_wallets().fund();
+        ledger.wait(start_s);
+        let initiator = Party::User(INITIATOR);
+        let figure = part(&ledger, &initiator, ETH, LossCause::WithdrawalFees).unwrap().loss;
+        prop_assert_eq!(figure, loss(2 * per_day, 2 * per_day));
+        let (mut burned, mut is_queue_stuck) = (0, false);
+        for (n, (pause_s, confirms)) in (1..).zip(steps) {
+            ledger.wait(pause_s);
+            ledger.approve_transfer(n, ETH_WALLET, 1);
+            if ledger.execute(crate::stuck::authorize_payment(&ledger, n, 1, MAX_FEE)).is_err() {
+                continue;
+            }
+            burned += MAX_FEE;
+            is_queue_stuck |= !confirms;
+            if !is_queue_stuck {
+                let mut confirm = commands::confirm(n, 1, 1, None);
+                if let Command::ConfirmTransfer { confirmed, .. } = &mut confirm {
+                    confirmed.fee = Amount::new(MAX_FEE);
+                }
+                ledger.run(commands::signed(n, 1));
+                ledger.run(confirm);
+            }
+        }
+        prop_assert!((MAX_FEE..=figure.per_day.units()).contains(&burned), "{burned} of {figure:?}");
+    }
 }
 
 proptest! {
@@ -482,7 +543,7 @@ proptest! {
             add_mainnet_wallet(&mut ledger);
         }
         let figure = exposure(&ledger).loss(&Party::Server, Approvers::RubberStamp, LTC);
-        let taken = Thief::server(&ledger).attack();
+        let taken = Attacker::server(&ledger).attack();
         prop_assert!(taken.at_once <= figure.at_once, "{taken:?} exceeds {figure:?}");
         prop_assert!(taken.per_day <= figure.per_day, "{taken:?} exceeds {figure:?}");
     }
@@ -500,7 +561,7 @@ proptest! {
             rule("few", count(window_s, per, transfers)),
         ]);
         let figure = exposure(&ledger).loss(&Party::User(INITIATOR), Approvers::Check, LTC);
-        let taken = Thief::new(&ledger, Approvers::Check).attack();
+        let taken = Attacker::new(&ledger, Approvers::Check).attack();
         for (taken, figure) in [(taken.at_once, figure.at_once), (taken.per_day, figure.per_day)] {
             prop_assert!(taken <= figure && figure <= taken.saturating_mul(2), "{taken} of {figure}");
         }

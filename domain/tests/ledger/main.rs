@@ -93,6 +93,7 @@ mod tokens;
 mod travel_rule;
 mod unsolicited;
 mod veto_period;
+mod withdrawal_fees;
 mod withdrawals;
 
 use proptest::test_runner::{Config, RngSeed};

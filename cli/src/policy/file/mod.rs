@@ -14,7 +14,7 @@ use anyhow::{Result, anyhow, ensure};
 use serde::{Deserialize, Serialize};
 use strongroom_chains::canonicalize;
 use strongroom_domain::{
-    AccountId, Asset, Bytes, Network, Token, TokenId, Tokens,
+    AccountId, Amount, Asset, Bytes, Network, Token, TokenId, Tokens,
     call::Function,
     policy::{
         ClientRules, ComplianceRules, Destination, GasStation, KeepYears, Label, ListRules,
@@ -45,6 +45,9 @@ struct PolicyText {
     tokens: BTreeMap<Asset, TokenText>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     gas_station: BTreeMap<Network, GasStationText>,
+    /// In whole units of each network's native asset.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    withdrawal_fees_per_day: BTreeMap<Network, String>,
     prices: Option<PricesText>,
     offline_sessions: Option<OfflineSessionsText>,
     compliance: Option<ComplianceText>,
@@ -225,6 +228,7 @@ pub fn read(text: &str, version: u32) -> Result<Policy> {
         observers: file.observers,
         tokens: Tokens(tokens.collect::<Result<_>>()?),
         gas_station: gas_station.collect::<Result<_>>()?,
+        withdrawal_fees_per_day: fee_budgets(&file.withdrawal_fees_per_day)?,
         proposal_lifetime_s: file.proposals_stay_open.0,
         prices: file.prices.map(|text| PriceSource {
             key: text.key,
@@ -255,6 +259,14 @@ fn gas_station(network: Network, text: GasStationText) -> Result<GasStation> {
     let per_day = units(&text.per_day)?;
     let account = text.account.unwrap_or_else(|| AccountId::default_gas_station(network));
     Ok(GasStation { account, max_fee, per_day, node: text.node })
+}
+
+fn fee_budgets(texts: &BTreeMap<Network, String>) -> Result<BTreeMap<Network, Amount>> {
+    let budget = |(network, text): (&Network, &String)| {
+        let per_day = parse_amount(text, network.decimals());
+        Ok((*network, within(format!("`withdrawal_fees_per_day` of {network}"), per_day)?))
+    };
+    texts.iter().map(budget).collect()
 }
 
 fn token(asset: Asset, text: TokenText) -> Result<Token> {
@@ -293,6 +305,9 @@ pub fn write(policy: &Policy) -> Result<String> {
         let Token { id, decimals, closed, .. } = token.clone();
         (*asset, TokenText { id, decimals, min_sweep, closed })
     };
+    let fee_budget = |(network, per_day): (&Network, &Amount)| {
+        (*network, format_amount(*per_day, network.decimals()))
+    };
     let text = PolicyText {
         schema: SCHEMA,
         proposals_stay_open: TimeSpan(policy.proposal_lifetime_s),
@@ -303,6 +318,7 @@ pub fn write(policy: &Policy) -> Result<String> {
         observers: policy.observers.clone(),
         tokens: policy.tokens.0.iter().map(token).collect(),
         gas_station: policy.gas_station.iter().map(gas_station).collect(),
+        withdrawal_fees_per_day: policy.withdrawal_fees_per_day.iter().map(fee_budget).collect(),
         prices: policy.prices.as_ref().map(|source| PricesText {
             key: source.key.clone(),
             currency: source.currency.clone(),

@@ -12,7 +12,7 @@ use std::{
 use serde_json::{Value, from_value, json};
 use strongroom_api::failure::ApiError;
 use strongroom_domain::{
-    Address, Asset, Digest, Network,
+    Address, Amount, Asset, Digest, Network,
     policy::{Destination, Label, Policy, PolicyRule},
 };
 
@@ -80,13 +80,17 @@ pub(super) fn find_destination<'a>(
     policy.listed(network, address).filter(|listed| listed.address == *address)
 }
 
+/// A network's confirmations, required observers and daily budget for withdrawal fees.
+type NetworkSettings = (u32, Option<u8>, Option<Amount>);
+
 impl PolicyPart {
     /// Returns the part as JSON, or null if the policy lacks it.
     pub(super) fn read(&self, policy: &Policy) -> Value {
         match self {
             Self::Network(network) => {
                 let blocks = policy.confirmations.get(network);
-                json!(blocks.map(|blocks| (blocks, policy.observers.get(network))))
+                let fees = policy.withdrawal_fees_per_day.get(network);
+                json!(blocks.map(|blocks| (blocks, policy.observers.get(network), fees)))
             }
             Self::GasStation(network) => json!(policy.gas_station.get(network)),
             Self::Token(asset) => json!(policy.tokens.0.get(asset)),
@@ -109,10 +113,14 @@ impl PolicyPart {
             list.splice(range, item);
         }
         let written = match self {
-            Self::Network(network) => from_value(content).map(|new: Option<(u32, Option<u8>)>| {
-                let (blocks, observers) = new.unzip();
+            Self::Network(network) => from_value(content).map(|new: Option<NetworkSettings>| {
+                let (blocks, observers, fees) = new
+                    .map_or((None, None, None), |(blocks, observers, fees)| {
+                        (Some(blocks), observers, fees)
+                    });
                 set(&mut policy.confirmations, *network, blocks);
-                set(&mut policy.observers, *network, observers.flatten());
+                set(&mut policy.observers, *network, observers);
+                set(&mut policy.withdrawal_fees_per_day, *network, fees);
             }),
             Self::GasStation(network) => {
                 from_value(content).map(|new| set(&mut policy.gas_station, *network, new))
@@ -201,6 +209,8 @@ impl<'a> Draft<'a> {
         let (old, new) = (self.in_force, &self.policy);
         let networks = differing(old.confirmations.iter(), new.confirmations.iter());
         let observed = differing(old.observers.iter(), new.observers.iter());
+        let budgeted =
+            differing(old.withdrawal_fees_per_day.iter(), new.withdrawal_fees_per_day.iter());
         let destinations = differing(old.destinations.iter(), new.destinations.iter());
         let stations = old.gas_station.keys().chain(new.gas_station.keys());
         let stations = stations.filter(|own| old.gas_station.get(own) != new.gas_station.get(own));
@@ -213,6 +223,7 @@ impl<'a> Draft<'a> {
         let mut parts: BTreeSet<_> = destinations.into_iter().map(destination).collect();
         parts.extend(networks.into_iter().map(|(network, _)| PolicyPart::Network(*network)));
         parts.extend(observed.into_iter().map(|(network, _)| PolicyPart::Network(*network)));
+        parts.extend(budgeted.into_iter().map(|(network, _)| PolicyPart::Network(*network)));
         parts.extend(stations.copied().map(PolicyPart::GasStation));
         parts.extend(tokens.copied().map(PolicyPart::Token));
         parts.extend(rules.cloned().map(PolicyPart::Rule));

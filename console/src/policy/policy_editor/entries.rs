@@ -209,12 +209,19 @@ pub(super) fn save_token(
     Ok(())
 }
 
+const FEE_BUDGET: &str = "Daily budget for withdrawal fees";
+
 /// `edited` is `None` for a new network.
 pub(super) fn network_fields(
     values: &FormValues,
     policy: &Policy,
     edited: Option<Network>,
 ) -> Vec<Markup> {
+    let fees = values.text_field(
+        names::PER_DAY,
+        FEE_BUDGET,
+        "In the network’s native asset, per UTC day. Withdrawals above it wait.",
+    );
     if let Some(network) = edited {
         let hint = format!(
             "The default for {} is {}.",
@@ -226,6 +233,7 @@ pub(super) fn network_fields(
             let hint = "With 0, a compromised server can fabricate deposits.";
             fields.push(values.text_field(names::OBSERVERS, "Required observers", hint));
         }
+        fields.push(fees);
         return fields;
     }
     let others = Network::ALL.into_iter().filter(|own| !policy.confirmations.contains_key(own));
@@ -246,6 +254,7 @@ pub(super) fn network_fields(
             "Required observers",
             "Leave empty for as many as the strictest network requires, if observers can see this one.",
         ),
+        fees,
         note("Before you create a wallet, an administrator must connect a node to the server."),
     ]
 }
@@ -255,6 +264,9 @@ pub(super) fn network_values(policy: &Policy, network: Network) -> Option<FormVa
     let mut values = FormValues::default();
     values.push(names::CONFIRMATIONS, policy.confirmations.get(&network)?);
     values.push(names::OBSERVERS, policy.observers(network));
+    if let Some(per_day) = policy.withdrawal_fees_per_day.get(&network) {
+        values.push(names::PER_DAY, format_amount(*per_day, network.decimals()));
+    }
     Some(values)
 }
 
@@ -281,6 +293,12 @@ pub(super) fn save_network(
         "" => policy.observers.values().copied().max().unwrap_or(0),
         _ => values.parse_number(names::OBSERVERS, "Required observers")?,
     };
+    if values.get(names::PER_DAY).is_empty() {
+        policy.withdrawal_fees_per_day.remove(&network);
+    } else {
+        let per_day = values.parse_amount(names::PER_DAY, FEE_BUDGET, network.decimals())?;
+        policy.withdrawal_fees_per_day.insert(network, per_day);
+    }
     policy.confirmations.insert(network, blocks);
     if observers == 0 {
         policy.observers.remove(&network);
@@ -295,7 +313,10 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::policy::{destinations::obstacle, policy_editor::tests::policy};
+    use crate::policy::{
+        destinations::obstacle,
+        policy_editor::{draft::Draft, tests::policy},
+    };
 
     const ADDRESS: &str = "bc1qar0srrr7xfkvy5l643lydnw9re59gtzzwf5mdq";
 
@@ -339,6 +360,20 @@ mod tests {
             save_network(&values, &mut policy, None).unwrap();
             assert_eq!(policy.observers.get(&network).copied(), expected, "{network}: {entered}");
         }
+    }
+
+    #[test]
+    fn a_draft_keeps_a_change_of_only_the_fee_budget() {
+        let mut base = policy(&json!([]));
+        base.confirmations.insert(Network::BITCOIN, 6);
+        let mut values = network_values(&base, Network::BITCOIN).unwrap();
+        values.push(names::PER_DAY, "0.05");
+        let mut draft = Draft::decode(&base, "").unwrap();
+        let mut next = draft.policy.clone();
+        save_network(&values, &mut next, Some(Network::BITCOIN)).unwrap();
+        draft.update(next).unwrap();
+        let decoded = Draft::decode(&base, &draft.encode()).unwrap().policy;
+        assert_eq!(decoded.withdrawal_fees_per_day[&Network::BITCOIN].units(), 5_000_000);
     }
 
     #[test]

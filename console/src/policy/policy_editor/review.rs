@@ -73,7 +73,13 @@ fn describe(context: &PageContext, policy: &Policy, part: &PolicyPart) -> Option
                 count => format!("{count} observers"),
             };
             let blocks = policy.confirmations.get(network)?;
-            format!("Confirmed after {blocks} blocks, attested by {observers}")
+            let fees = policy.withdrawal_fees_per_day.get(network).map_or_else(
+                || "unlimited".to_owned(),
+                |units| amount_text(&policy.tokens, *units, network.native_asset()),
+            );
+            format!(
+                "Confirmed after {blocks} blocks, attested by {observers}; daily withdrawal fees: {fees}"
+            )
         }
         PolicyPart::GasStation(network) => gas_station::describe(context, policy, *network)?,
         PolicyPart::Token(asset) => {

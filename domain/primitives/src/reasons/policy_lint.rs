@@ -1,7 +1,7 @@
 //! The policy linter's findings: gaps and likely mistakes in a policy. In these messages, "it" is
 //! the rule that the finding is about.
 
-use crate::{Asset, Network, Reason, TokenId, WalletId, Label};
+use crate::{Asset, Network, Reason, TokenId, WalletId, Label, reason::AssetAmount};
 
 crate::define_reasons! {
     book_transfers_unlimited() =
@@ -10,6 +10,10 @@ crate::define_reasons! {
     network_unobserved(network: Network) =
         "a compromised server could fabricate deposits on {network}",
         next "Require an observer for it in `[observers]`";
+    max_fee_above_daily_budget(network: Network, max_fee: AssetAmount, budget: AssetAmount) =
+        "a withdrawal on {network} may have a max fee of {max_fee}, which would never fit into the \
+         daily fee budget of {budget}",
+        next "Raise `withdrawal_fees_per_day`, or lower the `max_fee` rule";
     threshold_ecdsa_uncapped(wallet: WalletId, asset: Asset) =
         "wallet {wallet} can hold any amount of {asset} under a threshold ECDSA key, whose \
          library is unaudited",

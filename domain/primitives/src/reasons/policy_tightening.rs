@@ -38,6 +38,8 @@ crate::define_reasons! {
         "a network's transactions would be finalized after fewer blocks";
     observer_count_lowered(network: Network) =
         "{network} would require fewer observers";
+    withdrawal_fee_budget_loosened(network: Network) =
+        "withdrawals on {network} could cost more fees per day";
     screening_automated() =
         "the compliance server could clear transfers that now require manual review";
     compliance_settings_removed() =

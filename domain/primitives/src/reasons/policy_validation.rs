@@ -61,6 +61,12 @@ crate::define_reasons! {
     observer_count_out_of_range(network: Network, max: u8) =
         "`observers` must be 1 to {max} for {network}",
         next "To require none, remove the network from `observers`";
+    fee_budget_network_not_admitted(network: Network) =
+        "`withdrawal_fees_per_day` lists {network}, which the policy doesn't admit",
+        next "Add the network to `confirmations`, or remove it from `withdrawal_fees_per_day`";
+    withdrawal_fee_budget_zero(network: Network) =
+        "`withdrawal_fees_per_day` must be greater than zero for {network}",
+        next "To stop withdrawals, add a `forbid` rule instead";
     gas_station_limits_invalid() =
         "a gas station's `max_fee` must be greater than zero and at most its `per_day`";
     gas_station_node_unsupported() =

@@ -11,6 +11,16 @@ crate::define_reasons! {
         "the internal transfer could cost up to {max_cost}, but only {remaining} remains of the \
          fee budget of {budget}",
         next "Propose a higher fee budget";
+    withdrawal_fee_budget_spent(
+        network: Network,
+        max_fee: AssetAmount,
+        remaining: AssetAmount,
+        budget: AssetAmount
+    ) =
+        "the fee could be up to {max_fee}, but only {remaining} remains of the daily budget of \
+         {budget} for withdrawal fees on {network}",
+        next "Wait for earlier withdrawals to confirm or for midnight UTC. If they are all \
+         genuine, propose a higher `withdrawal_fees_per_day`";
 
     refund_in_other_wallet(wallet: WalletId) =
         "the account must first spend the refund of a canceled withdrawal from wallet {wallet}",

@@ -32,6 +32,7 @@ fn policy(version: u32) -> Policy {
         observers: [].into(),
         tokens: Tokens::default(),
         gas_station: [].into(),
+        withdrawal_fees_per_day: [].into(),
         proposal_lifetime_s: 60,
         prices: None,
         reserves_every_s: None,

@@ -7,6 +7,8 @@
 //! caps the total per key rotation and per day. `rules/transfers/internal_transfers.rs` enforces
 //! both.
 //!
+//! Withdrawals have a daily budget of their own, which `rules/transfers/withdrawal_fees.rs` enforces.
+//!
 //! An *attempt* is one of the alternative transactions built for a transfer. A transfer is
 //! *reopened* if a reorg reverts it after it has ended.
 
@@ -25,20 +27,20 @@ pub fn max_internal_transfer_cost(amount: Amount) -> Amount {
     Amount::new(amount.units().checked_div(MIN_AMOUNT_TO_FEE).unwrap_or_default())
 }
 
-/// The fees authorized for internal transfers in one key rotation or on one day.
+/// The fees authorized in one key rotation or on one day.
 ///
-/// It counts authorized fees and ignores the actual fees that the server reports later, because the
-/// server could understate them.
+/// For internal transfers, it counts authorized fees and ignores the actual fees that the server
+/// reports later. A withdrawal counts at its actual fee once its outcome is booked.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct FeeBudget {
     /// The current day, in days since the Unix epoch (UTC). 0 for a rotation's budget.
     day: u64,
-    /// The total cost of the internal transfers that have ended, plus all fee subsidies.
+    /// The total cost of the transfers that have ended, plus all fee subsidies.
     ended: Amount,
     in_flight: BTreeMap<TransferId, Reservation>,
 }
 
-/// The part of the budget that one unfinished internal transfer uses.
+/// The part of the budget that one unfinished transfer uses.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 struct Reservation {
     /// The most that the transfer may cost. Counts against the budget until the transfer ends.
@@ -61,19 +63,37 @@ impl Reservation {
 /// One day in microseconds, the unit of [`Timestamp`].
 const DAY_US: u64 = 86_400_000_000;
 
+/// Returns the days since the Unix epoch (UTC).
+fn day_of(at: Timestamp) -> u64 {
+    at.micros().checked_div(DAY_US).unwrap_or_default()
+}
+
 impl FeeBudget {
-    /// Returns the budget as of `at`, reset if a new day has begun. Unfinished internal transfers
-    /// carry over to the new day.
+    /// Returns the budget as of `at`, reset if a new day has begun. Unfinished transfers carry
+    /// over to the new day.
     #[must_use]
     pub fn on(self, at: Timestamp) -> Self {
-        let day = at.micros().checked_div(DAY_US).unwrap_or_default();
-        if day > self.day { Self { day, ended: Amount::ZERO, ..self } } else { self }
+        Self { day: day_of(at).max(self.day), ended: self.spent_on(at), ..self }
+    }
+
+    /// Returns the cost of the transfers that have ended on the day of `at`.
+    pub fn spent_on(&self, at: Timestamp) -> Amount {
+        if day_of(at) > self.day { Amount::ZERO } else { self.ended }
+    }
+
+    /// Returns how much remains of a daily `total` at `at`.
+    pub fn left_on(&self, at: Timestamp, total: Amount) -> Amount {
+        total.saturating_sub(self.spent_on(at)).saturating_sub(self.reserved())
+    }
+
+    fn reserved(&self) -> Amount {
+        let counted = self.in_flight.values().filter(|planned| planned.counts());
+        counted.fold(Amount::ZERO, |sum, planned| sum.saturating_add(planned.max_cost))
     }
 
     /// Returns the total that counts against the budget so far. Saturates on overflow.
     pub fn authorized(&self) -> Amount {
-        let counted = self.in_flight.values().filter(|planned| planned.counts());
-        counted.fold(self.ended, |sum, planned| sum.saturating_add(planned.max_cost))
+        self.ended.saturating_add(self.reserved())
     }
 
     /// Returns how much remains of the `total` that a quorum approved.
@@ -95,7 +115,7 @@ impl FeeBudget {
         ))
     }
 
-    /// Reserves `max_cost` for a new internal transfer.
+    /// Reserves `max_cost` for a new transfer.
     pub(crate) fn begin(&mut self, id: TransferId, max_cost: Amount) {
         self.in_flight.insert(id, Reservation { max_cost, cost: Amount::ZERO, is_reopened: false });
     }
@@ -142,6 +162,20 @@ impl FeeBudget {
     pub(crate) fn end(&mut self, id: TransferId) {
         if let Some(planned) = self.in_flight.remove(&id) {
             self.spend(planned.cost);
+        }
+    }
+
+    /// Returns whether a transfer has a reservation.
+    pub(crate) fn has_begun(&self, id: TransferId) -> bool {
+        self.in_flight.contains_key(&id)
+    }
+
+    /// Ends a withdrawal, replacing its reservation with its `actual` fee or, if that is more, the
+    /// attempts that were recorded for it. Anything above the reservation doesn't count, because it
+    /// is a raise that a quorum approved, or a subsidy.
+    pub(crate) fn settle(&mut self, id: TransferId, actual: Amount) {
+        if let Some(planned) = self.in_flight.remove(&id) {
+            self.spend(actual.max(planned.cost).min(planned.max_cost));
         }
     }
 

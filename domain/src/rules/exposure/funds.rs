@@ -14,7 +14,7 @@ use crate::{
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_primitives::{Amount, Asset, Refusal, Role, Timestamp, UserId, WalletId};
 
-/// The length of the period of [`Loss::per_day`], and of a gas station's budget.
+/// The length of the period of [`Loss::per_day`], and of a daily fee budget.
 pub(super) const DAY_S: u64 = 86_400;
 
 /// The routes of each asset out of each wallet.

@@ -413,16 +413,35 @@ impl<'a> Attack<'a> {
         Some(part)
     }
 
-    /// The server and a node's host can also charge genuine withdrawals their whole max fee. Only
-    /// the number of withdrawals bounds this, because they have no fee budget.
+    /// The server and a node's host can also charge genuine withdrawals their whole max fee. The
+    /// number of withdrawals bounds this, and so do the fee budgets if each network has one.
     fn withdrawal_fees(&self, asset: Asset) -> Option<LossPart> {
         let powers = self.powers;
         let is_host = self.custody.wallets.values().any(|wallet| powers.hosts_node(wallet.network));
         let voters = if powers.has_server || is_host { &self.everyone } else { &self.voters };
-        self.fees(LossCause::WithdrawalFees, asset, voters, |_, _, wallet, route| {
-            // A rotated wallet can pay an account's own address in its successor.
-            (!route.is_internal || wallet.rotation.is_some())
-                && (powers.has_server || !is_host || powers.hosts_node(wallet.network))
+        let mut part =
+            self.fees(LossCause::WithdrawalFees, asset, voters, |_, _, wallet, route| {
+                // A rotated wallet can pay an account's own address in its successor.
+                (!route.is_internal || wallet.rotation.is_some())
+                    && (powers.has_server || !is_host || powers.hosts_node(wallet.network))
+            })?;
+        let paying = part.wallets.iter().flatten().filter_map(|id| self.custody.wallets.get(id));
+        let networks: BTreeSet<_> = paying.map(|wallet| wallet.network).collect();
+        let budget = |network: &Network| {
+            Some(worst_fee(*network, *self.policy().withdrawal_fees_per_day.get(network)?))
+        };
+        if let Some(budgets) = networks.iter().map(budget).collect::<Option<Vec<_>>>() {
+            part.loss = part.loss.capped(self.daily_budget(sum(budgets)));
+            part.is_limited = true;
+        }
+        Some(part)
+    }
+
+    /// Returns what can be spent of a budget that renews at midnight. Every period can include one
+    /// more day than its length.
+    fn daily_budget(&self, daily: Amount) -> Loss {
+        per_period(self.saved_s, |span_s| {
+            daily.saturating_mul(span_s.div_ceil(DAY_S).saturating_add(1))
         })
     }
 
@@ -444,15 +463,12 @@ impl<'a> Attack<'a> {
         Some(part)
     }
 
-    /// Any party that can delay a transfer or cause a sweep can use up the budget. It renews at
-    /// midnight, so every period can include one more day than its length.
+    /// Any party that can delay a transfer or cause a sweep can use up the budget.
     fn gas_station(&self, asset: Asset) -> Option<LossPart> {
         let stations = &self.policy().gas_station;
         let budgets = stations.iter().filter(|(network, _)| network.native_asset() == asset);
         let daily = sum(budgets.map(|(network, station)| worst_fee(*network, station.per_day)));
-        let limit = per_period(self.saved_s, |span_s| {
-            daily.saturating_mul(span_s.div_ceil(DAY_S).saturating_add(1))
-        });
+        let limit = self.daily_budget(daily);
         let wallets = self.wallets(asset, |wallet| stations.contains_key(&wallet.network));
         self.part(LossCause::GasStation, asset, wallets, Some(limit))
     }

@@ -9,7 +9,7 @@
 //! conflict with each other. Membership never changes. Members leave only all together, and only
 //! after every signer has *abstained*: promised never to sign the batch's payment.
 
-use super::{cancellation, execution, freeze, order};
+use super::{cancellation, execution, freeze, order, withdrawal_fees::check_withdrawal_fees};
 use crate::{
     aggregates::{
         keys::key::KeyScheme,
@@ -153,6 +153,7 @@ pub(in crate::rules) fn authorize(
     state.closed.check_transfer(id, now)?;
     order::check_transfer_id(intent)?;
     let members = members_of(state, &formed.withdrawals)?;
+    check_withdrawal_fees(state, intent.network(), members.iter().copied(), now)?;
     let join = |member: &&TransferRequest| {
         execution::check_released(member, member.delay_s, now)?;
         cancellation::check_utxos(state, member, &outpoints)?;

@@ -8,7 +8,10 @@
 //! released only when no payment can follow, for example because every named signer has given an
 //! *abstention*: a signed promise that it has not signed the payment and never will.
 
-use super::{batch, calls, cancellation, freeze, internal_transfers, reorg, stuck};
+use super::{
+    batch, calls, cancellation, freeze, internal_transfers, reorg, stuck,
+    withdrawal_fees::check_withdrawal_fees,
+};
 use crate::{
     aggregates::{
         keys::key::{ActiveKey, KeyScheme},
@@ -120,6 +123,7 @@ pub(in crate::rules) fn authorize(
     freeze::check_request(state, request, None)?;
     if matches!(transfer, Transfer::Approved(_)) {
         issuer_freezes::check_issuer_freeze(state, request)?;
+        check_withdrawal_fees(state, intent.network(), [request], now)?;
     }
     check_released(request, request.delay_s, now)?;
     calls::check_allowance(state, id)?;

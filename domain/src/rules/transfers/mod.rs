@@ -19,3 +19,4 @@ pub(crate) mod signable;
 pub(crate) mod signed_orders;
 pub(crate) mod stuck;
 pub(crate) mod subsidy;
+pub(crate) mod withdrawal_fees;

@@ -202,7 +202,9 @@ const fn wording(cause: LossCause) -> (&'static str, Option<&'static str>) {
         LossCause::OpenTransfers => return ("open_transfers", None),
         LossCause::Withdrawals => ("withdrawals", LIMIT_AMOUNT),
         LossCause::OwnNode => ("own_node", LIMIT_AMOUNT),
-        LossCause::WithdrawalFees => ("withdrawal_fees", LIMIT_COUNT),
+        LossCause::WithdrawalFees => {
+            ("withdrawal_fees", "Set `withdrawal_fees_per_day` for the network")
+        }
         LossCause::RefillFees => ("refill_fees", LIMIT_COUNT),
         LossCause::BookTransfers => (
             "book_transfers",

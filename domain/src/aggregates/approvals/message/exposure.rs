@@ -96,7 +96,11 @@ impl<'a> Analysis<'a> {
             .collect();
         let fee = worst_fee(network, routes.iter().map(|route| route.max_fee.0).max()?);
         let fees: Vec<_> = routes.iter().map(|route| route.fee_limits(fee)).collect();
-        let fees = match OutflowBound::new(&fees, DAY_S).amount {
+        let budget = self.governance.policy.withdrawal_fees_per_day.get(&network);
+        // The budget renews at midnight, so 24 hours can include two.
+        let budgets =
+            budget.map_or(Amount::MAX, |daily| worst_fee(network, daily.saturating_mul(2)));
+        let fees = match OutflowBound::new(&fees, DAY_S).amount.min(budgets) {
             Amount::MAX => phrase!("UNLIMITED fees"),
             amount => phrase!("fees of {}", self.quantity(amount, network.native_asset())),
         };

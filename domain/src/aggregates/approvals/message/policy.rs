@@ -18,7 +18,7 @@ use serde::Serialize;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_primitives::{
-    AccountId, Digest, Network, NetworkClass, Token, Tokens, infallible_json,
+    AccountId, Amount, Digest, Network, NetworkClass, Token, Tokens, infallible_json,
 };
 
 /// All accounts, used to show which client owns a gas station's account.
@@ -127,6 +127,7 @@ impl PolicyParts {
             observers,
             tokens,
             gas_station,
+            withdrawal_fees_per_day,
             proposal_lifetime_s,
             prices,
             reserves_every_s,
@@ -156,6 +157,7 @@ impl PolicyParts {
         facts.add_observers(observers);
         facts.add_tokens(tokens);
         facts.add_gas_station(accounts, tokens, gas_station);
+        facts.add_withdrawal_fees(tokens, withdrawal_fees_per_day);
         facts.add_duration("proposals stay open", "at most", *proposal_lifetime_s);
         if let Some(every_s) = reserves_every_s {
             facts.add_duration("reserves are proven", "every", *every_s);
@@ -254,6 +256,14 @@ impl PolicyParts {
         for (network, count) in observers {
             let sentence = phrase!("{} must attest deposits, outcomes and reserves", count);
             self.add(phrase!("observers on {}", network), sentence, count);
+        }
+    }
+
+    fn add_withdrawal_fees(&mut self, tokens: &Tokens, budgets: &BTreeMap<Network, Amount>) {
+        for (network, per_day) in budgets {
+            let amount = Phrase::quantity(tokens, *per_day, network.native_asset());
+            let sentence = phrase!("at most {} per day", amount);
+            self.add(phrase!("withdrawal fees on {}", network), sentence, per_day);
         }
     }
 

@@ -107,6 +107,7 @@ fn signed(opened: &Opened, n: u128, vote: Vote) -> VerifiedVote {
             observers: [].into(),
             tokens: Tokens::default(),
             gas_station: [].into(),
+            withdrawal_fees_per_day: [].into(),
             proposal_lifetime_s: 60,
             prices: None,
             reserves_every_s: None,

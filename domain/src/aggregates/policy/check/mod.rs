@@ -196,6 +196,19 @@ impl Policy {
         Ok(())
     }
 
+    /// Checks that each fee budget for withdrawals is for an admitted network, and isn't zero.
+    fn check_fee_budgets(&self) -> Result<(), Refusal> {
+        for (&network, per_day) in &self.withdrawal_fees_per_day {
+            if !self.confirmations.contains_key(&network) {
+                return invalid(reasons::fee_budget_network_not_admitted(network));
+            }
+            if per_day.is_zero() {
+                return invalid(reasons::withdrawal_fee_budget_zero(network));
+            }
+        }
+        Ok(())
+    }
+
     /// Refuses a network that no quorum has admitted by adding it to `confirmations`.
     pub(crate) fn check_admits(&self, network: Network) -> Result<(), Refusal> {
         if self.confirmations.contains_key(&network) {
@@ -209,6 +222,7 @@ impl Policy {
         self.check_allowlist()?;
         self.check_networks()?;
         self.check_observers()?;
+        self.check_fee_budgets()?;
         if self.confirmations.values().any(|blocks| *blocks == 0) {
             return invalid(reasons::zero_confirmations());
         }

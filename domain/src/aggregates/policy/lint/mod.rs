@@ -4,7 +4,7 @@
 //! Findings are advisory; [`Policy::check`] is what rejects an invalid policy. A rule's *scope*
 //! selects the transfers that it applies to, and a *permit* is a rule that allows them at all.
 
-use super::{EffectKind, Groups, Policy, PolicyRule, Quorums, Scope};
+use super::{EffectKind, Groups, Policy, PolicyRule, Quorums, RuleEffect, Scope, evaluate::fits};
 use crate::aggregates::{keys::key::Protocol, ledger::wallet::Tier};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -71,6 +71,8 @@ pub fn lint(policy: &Policy, groups: &Groups) -> Vec<LintFinding> {
     findings.extend(similar_tokens(policy));
     findings.extend(unlimited_book_transfers(policy));
     findings.extend(policy.unobserved_networks().filter_map(unobserved_network));
+    let budgeted = policy.withdrawal_fees_per_day.keys();
+    findings.extend(budgeted.filter_map(|network| small_fee_budget(policy, *network)));
     // Several tiers or assets of one rule can produce the same finding.
     findings.sort_by_cached_key(|finding| {
         (finding.rule.clone(), finding.kind, finding.reason.to_string())
@@ -96,6 +98,24 @@ fn unobserved_network(network: Network) -> Option<LintFinding> {
         rule: Label::try_from(format!("network-{network}")).ok()?,
         kind: FindingKind::Hole,
         reason: reasons::network_unobserved(network),
+    })
+}
+
+/// Finds a fee budget that is below every max fee, so that a withdrawal could wait until it expires.
+fn small_fee_budget(policy: &Policy, network: Network) -> Option<LintFinding> {
+    let native = network.native_asset();
+    let budget = *policy.withdrawal_fees_per_day.get(&network)?;
+    let rules = policy.rules.iter().filter(|rule| fits(&rule.scope.networks, &network));
+    let max_fees = rules.filter_map(|rule| {
+        let RuleEffect::MaxFee(limit) = &rule.effect else { return None };
+        (limit.asset == native).then_some(limit.max)
+    });
+    let max_fee = max_fees.min().filter(|lowest| *lowest > budget)?;
+    let [max_fee, budget] = [max_fee, budget].map(|units| native.amount(units));
+    Some(LintFinding {
+        rule: Label::try_from(format!("network-{network}")).ok()?,
+        kind: FindingKind::Contradicts,
+        reason: reasons::max_fee_above_daily_budget(network, max_fee, budget),
     })
 }
 

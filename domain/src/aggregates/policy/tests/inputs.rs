@@ -104,6 +104,7 @@ pub(in crate::aggregates::policy) fn policy(more: impl IntoIterator<Item = Polic
         observers: [].into(),
         tokens: Tokens::default(),
         gas_station: [].into(),
+        withdrawal_fees_per_day: [].into(),
         proposal_lifetime_s: 7 * DAY,
         prices: Some(PriceSource {
             key: Bytes(vec![7; 32]),

@@ -104,7 +104,8 @@ impl Policy {
         self.sources_tighten(old)
     }
 
-    /// Compares the confirmation and finality depths, and the numbers of observers.
+    /// Compares the confirmation and finality depths, the numbers of observers, and the fee budgets
+    /// for withdrawals.
     fn networks_tighten(&self, old: &Self) -> Result<(), Refusal> {
         let needs_as_many_blocks = self.confirmations.len() == old.confirmations.len()
             && old.confirmations.iter().all(|(network, blocks)| {
@@ -121,6 +122,11 @@ impl Policy {
         let has_fewer = |network: &&Network| self.observers(**network) < old.observers(**network);
         if let Some(network) = old.observers.keys().find(has_fewer) {
             return refuse_loosening(reasons::observer_count_lowered(*network));
+        }
+        for (network, was) in &old.withdrawal_fees_per_day {
+            if self.withdrawal_fees_per_day.get(network).is_none_or(|now| now > was) {
+                return refuse_loosening(reasons::withdrawal_fee_budget_loosened(*network));
+            }
         }
         Ok(())
     }

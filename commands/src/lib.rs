@@ -62,6 +62,7 @@ pub mod reserves;
 pub mod screenings;
 pub mod signers;
 pub mod transfer;
+pub mod withdrawal_fees;
 
 pub use bus::{Bus, CommandError, IdempotencyKey, Outcome, Request};
 pub use chain_nodes::{ChainNodes, ScanStatus};

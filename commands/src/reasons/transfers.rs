@@ -17,6 +17,9 @@ strongroom_domain::define_reasons! {
     transfer_key_unusable(cause: &Reason) =
         "{cause}",
         next "Propose to release the key, or to rotate the wallet";
+    withdrawal_fees_high(network: Network, spent: AssetAmount, budget: AssetAmount) =
+        "withdrawals on {network} have cost {spent} in fees today, of a daily budget of {budget}",
+        next "Check that they are genuine. If so, propose a higher `withdrawal_fees_per_day`";
     awaiting_time_lock(ends_at: Timestamp) =
         "waiting for the time lock to end at {ends_at}";
     awaiting_reorg_attestation(network: Network) =

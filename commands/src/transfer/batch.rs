@@ -13,9 +13,9 @@ use crate::{
 use std::collections::BTreeSet;
 use strongroom_chains::{Estimate, Payer, PlannedTx, TxParams, planner};
 use strongroom_domain::{
-    Command, Priority, Refusal, Spends, State, Timestamp, TransferId,
+    Command, Network, Priority, Refusal, Spends, State, Timestamp, TransferId,
     audit::check_member,
-    check_batchable, form_batch,
+    check_batchable, check_withdrawal_fees, form_batch,
     transfer::{AttemptAuthorized, MAX_MEMBERS, Transfer, TransferRequest},
 };
 
@@ -48,6 +48,16 @@ fn suits_batch(state: &State, id: TransferId, tx_params: &TxParams) -> Option<bo
 
 fn is_approved(state: &State, id: TransferId) -> bool {
     matches!(state.transfers.get(&id), Some(Transfer::Approved(_)))
+}
+
+/// Drops members until the fee budget has room for the rest.
+fn fit_fee_budget(state: &State, network: Network, members: &mut Vec<TransferId>, now: Timestamp) {
+    let request = |id: &TransferId| state.transfers.get(id)?.request();
+    while !members.is_empty()
+        && check_withdrawal_fees(state, network, members.iter().filter_map(request), now).is_err()
+    {
+        members.pop();
+    }
 }
 
 impl Transfers {
@@ -90,8 +100,9 @@ impl Transfers {
             self.bus
                 .read(|state| is_approved(state, *id) && check_member(state, *id, now, now).is_ok())
         };
-        let members: Vec<_> =
+        let mut members: Vec<_> =
             gathering.waiting.iter().copied().filter(is_good).take(MAX_MEMBERS).collect();
+        self.bus.read(|state| fit_fee_budget(state, request.intent.network(), &mut members, now));
         if members.len() > 1 {
             // Whatever the error, planning each transfer alone finds the affected ones and reports
             // it there.

@@ -87,7 +87,7 @@ use std::{
 use strongroom_domain::{
     Command, ErrorCode, Network, Reason, Refusal, Stream, Timestamp, TransferId, WalletId,
     attestation::AttestedFact,
-    check_funded, check_issuer_freeze, check_request_frozen,
+    check_funded, check_issuer_freeze, check_request_frozen, check_withdrawal_fees,
     deposit::BlockRef,
     governance::Role,
     missing_observers, needs_cancellation,
@@ -458,11 +458,20 @@ impl Transfers {
         {
             return Some(wait);
         }
-        if request.delay_s == 0 {
-            return None;
+        let is_locked = |end: &Timestamp| request.delay_s > 0 && self.bus.now() < *end;
+        if let Some(end) = request.released_at().filter(is_locked) {
+            return Some(StateReason::new(reasons::awaiting_time_lock(end)).until(end));
         }
-        let end = request.released_at().filter(|end| self.bus.now() < *end)?;
-        Some(StateReason::new(reasons::awaiting_time_lock(end)).until(end))
+        if transfer.attempts().is_some() { None } else { self.over_fee_budget(request) }
+    }
+
+    /// Returns the wait for room in the daily budget for withdrawal fees. A network's withdrawals
+    /// share its alert.
+    fn over_fee_budget(&self, request: &TransferRequest) -> Option<StateReason> {
+        let (network, now) = (request.intent.network(), self.bus.now());
+        let checked = self.bus.read(|state| check_withdrawal_fees(state, network, [request], now));
+        let wait = self.wait(SHORT_WAIT, checked.err()?.reason);
+        Some(wait.alert(Role::Initiator).shared(format!("the withdrawal fees on {network}")))
     }
 
     /// Executes a command, or waits if it needs observers' attestations first. The next step reads

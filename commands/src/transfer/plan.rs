@@ -9,7 +9,7 @@ use super::{
     signing_failed::describe_unable, trusted_participants, wait_for_key,
 };
 use crate::{
-    ChainNodes,
+    ChainNodes, CommandError,
     internal_transfers::is_fan_out_imminent,
     lookup::{self, active_wallet},
     reasons,
@@ -26,7 +26,8 @@ use strongroom_chains::{
     Estimate, FeeShortfall, Payer, PlanError, PlannedTx, TxParams, key_address, planner,
 };
 use strongroom_domain::{
-    Command, Intent, Reason, Refusal, SignerId, Spends, Timestamp, Tokens, TransferId, WalletId,
+    Command, ErrorCode, Intent, Reason, Refusal, SignerId, Spends, Timestamp, Tokens, TransferId,
+    WalletId,
     governance::Role,
     key::{ActiveKey, KeyScheme},
     transfer::{Abstention, AttemptAuthorized, TransferRequest},
@@ -155,15 +156,29 @@ impl Transfers {
         let attempt =
             AttemptAuthorized { attempt: 1, unsigned, fee, key: payer.key.plan.key, signers };
         let command = Command::AuthorizeAttempt { transfer: id, attempt, spends };
+        self.record_first_attempt(command, planning_guard).await
+    }
+
+    /// Records a first attempt, and releases the wallet's planning lock as early as possible.
+    async fn record_first_attempt(
+        &self,
+        command: Command,
+        planning_guard: tokio::sync::MutexGuard<'_, Gathering>,
+    ) -> Result<Next, StepError> {
         let mut executing = pin!(self.bus.record(command));
         // The first poll decides the command, so the state already shows the reservation. The
         // wallet's next transfer can be planned while this entry is written.
         let decided = poll!(executing.as_mut());
         drop(planning_guard);
-        match decided {
-            Poll::Ready(executed) => executed?,
-            Poll::Pending => executing.await?,
+        let executed = match decided {
+            Poll::Ready(executed) => executed,
+            Poll::Pending => executing.await,
         };
+        match executed {
+            // Another withdrawal took the rest of the fee budget, so the next step waits for it.
+            Err(CommandError::Refused(refusal)) if refusal.code == ErrorCode::Budget => {}
+            other => drop(other?),
+        }
         Ok(Next::Continue)
     }
 

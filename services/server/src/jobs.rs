@@ -31,6 +31,7 @@ use strongroom_commands::{
     screenings::Screenings,
     signers::{HeadSigner, SignerEndpoint, SignerHealth, Signers},
     transfer::{self, Transfers},
+    withdrawal_fees::WithdrawalFees,
     worker::{StepError, Wakeup, Worker},
 };
 use strongroom_projections::Projections;
@@ -109,6 +110,7 @@ pub(super) async fn start(
     worker.start(Rejections { bus: bus.clone(), projections: projections.clone() });
     worker.start(Screenings { bus: bus.clone(), nodes: Arc::clone(&nodes) });
     worker.start(Overdrafts(bus.clone()));
+    worker.start(WithdrawalFees(bus.clone()));
     worker.start(MissingNodes { bus: bus.clone(), nodes: Arc::clone(&nodes) });
     if config.log_location().is_postgres_cluster() {
         worker.start(Replicas(bus.clone()));

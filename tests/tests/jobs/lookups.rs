@@ -1,5 +1,5 @@
 //! Withdrawals through nodes that drop transactions, lag or can't look them up, and withdrawals that
-//! signers broadcast without the server.
+//! signers broadcast without the server or that wait for the fee budget.
 
 use super::faults::FaultyLog;
 use super::nodes::{CoreNode, ETHEREUM, EvmNode, rpc_response};
@@ -11,12 +11,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use strongroom_chains::{self as chains, SignedTx, TxParams, ethereum, family};
 use strongroom_commands::transfer::Transfers;
-use strongroom_commands::worker::{Job as _, Worker, WorkerHandle};
+use strongroom_commands::withdrawal_fees::WithdrawalFees;
+use strongroom_commands::worker::{Job as _, Next, Worker, WorkerHandle};
 use strongroom_commands::{Bus, reasons};
-use strongroom_commands_testkit::BusExt as _;
+use strongroom_commands_testkit::{BusExt as _, TestWallet};
 use strongroom_domain::proposal::CancelOnChain;
 use strongroom_domain::transfer::{AttemptSigned, Transfer};
-use strongroom_domain::{Command, Network, Reason, TransferId};
+use strongroom_domain::{Amount, Command, Network, Reason, TransferId, policy::Policy};
 
 /// The UTXO network on which a test can sign with a plain ECDSA key.
 const CASH: Network = Network::BITCOIN_CASH_REGTEST;
@@ -25,6 +26,7 @@ struct Withdrawal {
     log: FaultyLog,
     bus: Bus,
     network: Network,
+    wallet: TestWallet,
     transfer: TransferId,
 }
 
@@ -51,7 +53,7 @@ impl Withdrawal {
         };
         let transfer = bus.withdraw(&wallet, 100_000, 210_000).await;
         authorize(&bus, transfer, &fees).await;
-        Self { log, bus, network, transfer }
+        Self { log, bus, network, wallet, transfer }
     }
 
     /// Records a broadcast that no node remembers.
@@ -74,6 +76,13 @@ impl Withdrawal {
         let mut worker = Worker::new(&self.bus);
         submit(self.network, &node, &self.bus, &mut worker);
         worker
+    }
+
+    async fn set_fee_budget(&self, per_day: Amount) {
+        let set = |policy: &mut Policy| {
+            policy.withdrawal_fees_per_day.insert(self.network, per_day);
+        };
+        self.bus.change_policy(set).await;
     }
 
     fn is_confirmed(&self) -> bool {
@@ -257,4 +266,35 @@ fn a_withdrawal_that_signers_broadcast_themselves_is_recorded_as_paid() {
             );
         });
     }
+}
+
+#[test]
+fn a_withdrawal_over_the_fee_budget_waits_until_an_earlier_one_confirms() {
+    simulate(async {
+        let first = Withdrawal::authorized(ETHEREUM).await;
+        // The first one reserves its max fee of 210 000, but costs a fraction of that.
+        first.set_fee_budget(Amount::new(400_000)).await;
+        let second = first.bus.withdraw(&first.wallet, 100_000, 210_000).await;
+        let chain = EvmNode::for_network(ETHEREUM);
+        let worker = first.start(move |request: &Value| chain.respond(request)).await;
+        let worker_handle = worker.handle();
+        let is_over_budget = || {
+            let code = strongroom_domain::reasons::withdrawal_fee_budget_spent::CODE;
+            let wait = worker_handle.waiting(Transfers::NAME, second);
+            wait.is_some_and(|wait| wait.reason.code() == code && wait.alert.is_some())
+        };
+        until(&"the wait", &worker_handle, is_over_budget).await;
+        first.broadcast().await;
+        until(&"its end", &worker_handle, || first.is_confirmed() && !is_over_budget()).await;
+
+        let spent = first.bus.read(|state| state.withdrawal_fees[&ETHEREUM].spent_on(state.time));
+        drop(worker);
+        let job = WithdrawalFees(first.bus.clone());
+        assert_eq!(job.items(), [ETHEREUM]);
+        for (per_day, alerts) in [(spent.saturating_mul(3), false), (spent, true)] {
+            first.set_fee_budget(per_day).await;
+            let next = job.step(&ETHEREUM, &mut ()).await.unwrap();
+            assert_eq!(matches!(next, Next::Wait(wait) if wait.alert.is_some()), alerts);
+        }
+    });
 }

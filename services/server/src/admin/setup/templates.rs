@@ -9,7 +9,11 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use strongroom_cli::{enrollment_file::ApproverEnrollment, policy::file as policy_file};
-use strongroom_domain::{Network, NetworkClass, governance::Role};
+use strongroom_domain::{
+    Network, NetworkClass,
+    governance::Role,
+    policy::{format_amount, parse_amount},
+};
 use strongroom_setup::quoted;
 
 use super::{EnrolledServices, NodeArgument, ServerSetup, addresses::Addresses};
@@ -102,6 +106,7 @@ pub(super) fn policy(networks: &[Network], services: &EnrolledServices<'_>) -> R
             let _ = write!(text, "\n{network} = {}", services.required_observers(network));
         }
     }
+    text.push_str(&fee_budgets(networks)?);
     text.push_str(general_rules);
     let example_asset = example.native_asset().to_string();
     for network in networks {
@@ -118,6 +123,20 @@ pub(super) fn policy(networks: &[Network], services: &EnrolledServices<'_>) -> R
         let _ = writeln!(text, "{mark}{line}");
     }
     Ok(text)
+}
+
+/// Returns the example's fee budget section, with 100 max fees a day for each of `networks`.
+fn fee_budgets(networks: &[Network]) -> Result<String> {
+    let (_, rest) = split_before(POLICY, "\n# The most that a day's withdrawals")?;
+    let table = "[withdrawal_fees_per_day]";
+    let mut text = format!("{}\n{table}", split_before(rest, table)?.0);
+    for network in networks {
+        let coin = COINS.into_iter().find(|coin| coin.0 == network.symbol());
+        let max_fee = parse_amount(coin.map_or("0.001", |coin| coin.2), network.decimals())?;
+        let per_day = format_amount(max_fee.saturating_mul(100), network.decimals());
+        let _ = write!(text, "\n{network} = \"{per_day}\"");
+    }
+    Ok(text + "\n")
 }
 
 /// Scales the example's bitcoin amounts to the network's native asset.
@@ -322,6 +341,7 @@ mod tests {
         assert_eq!(policy.rules.len(), 1 + 4 * networks.len());
         assert_eq!(policy.unobserved_networks().next(), None);
         assert!(policy.destinations.is_empty());
+        assert_eq!(policy.withdrawal_fees_per_day.len(), networks.len());
         for network in networks {
             let account = policy.gas_station.get(&network).map(|station| station.account);
             let default = AccountId::default_gas_station(network);

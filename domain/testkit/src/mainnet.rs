@@ -18,8 +18,9 @@ use uuid::Uuid;
 /// The observer that [`comply`] and [`prerequisites`] enroll.
 pub const MAINNET_OBSERVER: UserId = UserId(Uuid::from_u128(0xd0));
 
-/// Adds what `policy` lacks for each admitted network with real funds: one observer, and daily
-/// limits that no test reaches. They are named like `limit-bitcoin-btc` and `book-bitcoin-btc`.
+/// Adds what `policy` lacks for each admitted network with real funds: one observer, and a fee
+/// budget and daily limits that no test reaches. These are named like `limit-bitcoin-btc` and
+/// `book-bitcoin-btc`.
 pub fn comply_policy(policy: &mut Policy) {
     for network in policy.confirmations.clone().into_keys() {
         if !network.may_have_real_funds() {
@@ -28,6 +29,7 @@ pub fn comply_policy(policy: &mut Policy) {
         if !network.has_own_node() {
             policy.observers.entry(network).or_insert(1);
         }
+        policy.withdrawal_fees_per_day.entry(network).or_insert(Amount::new(10_u128.pow(24)));
         let tokens = policy.tokens.on(network).map(|(asset, _)| asset);
         for asset in tokens.chain([network.native_asset()]).collect::<Vec<_>>() {
             let max = VelocityLimit::Amount { asset, units: Amount::new(10_u128.pow(24)) };

@@ -10,7 +10,7 @@ use crate::{
     policy::{enact, propose},
 };
 use strongroom_domain::{
-    Amount, Command, ErrorCode, KeyId, Network, Reason, SignatureKind, UserId, WalletId,
+    AccountId, Amount, Command, ErrorCode, KeyId, Network, Reason, SignatureKind, UserId, WalletId,
     approval_message::Vote,
     check_mainnet_rules,
     governance::{GovernanceConfig, Role, UserChange},
@@ -26,6 +26,7 @@ use strongroom_domain_testkit::{
     mainnet::{comply, comply_policy, waived_token_plan},
     observers::service_account,
     passkeys::{MIRROR_ORIGIN, ORIGIN, list_origins, passkey_for, passkey_vote},
+    subsidies::gas_station,
 };
 use uuid::Uuid;
 
@@ -161,6 +162,30 @@ fn book_transfers_need_a_limit() {
 }
 
 #[test]
+fn withdrawals_need_a_fee_budget() {
+    let reason = reasons::mainnet_fees_unlimited(BITCOIN);
+    assert_policy_breaks(|policy| policy.withdrawal_fees_per_day.clear(), &reason);
+}
+
+#[test]
+fn a_gas_station_must_be_a_house_account() {
+    let with = |account| {
+        move |policy: &mut Policy| _ = policy.gas_station.insert(BITCOIN, gas_station(account))
+    };
+    // The account doesn't exist yet, so it could be opened for a client.
+    let reason = reasons::mainnet_gas_station_not_house(BITCOIN, LTC_ACCOUNT);
+    assert_policy_breaks(with(LTC_ACCOUNT), &reason);
+
+    let mut ledger = TestLedger::new(on_bitcoin());
+    ledger.run(open_account(LTC_ACCOUNT, CLIENT, BITCOIN.native_asset()));
+    ledger.run(open_house_account(HOUSE_LTC, HOUSE_CLIENT, BITCOIN.native_asset()));
+    let command = propose(&ledger, proposal_id(1), with(LTC_ACCOUNT));
+    assert_breaks(&mut ledger, command, &reason);
+    enact(&mut ledger, proposal_id(1), with(HOUSE_LTC));
+    enact(&mut ledger, proposal_id(2), with(AccountId::default_gas_station(BITCOIN)));
+}
+
+#[test]
 fn real_funds_need_approval_origins() {
     let reason = reasons::mainnet_origins_unrestricted();
     let config = GovernanceConfig { approval_origins: [].into(), ..on_bitcoin() };
@@ -171,7 +196,7 @@ fn real_funds_need_approval_origins() {
 /// Once rules name too many destinations, the analysis no longer sees that the limit covers each.
 #[test]
 fn a_tightening_always_passes_and_blocks_no_change_of_users() {
-    let names: Vec<_> = (0..70).map(|n| format!("payee-{n}")).collect();
+    let names: Vec<_> = (0..70).map(|n| format!("payee{n}")).collect();
     let mut config = on_bitcoin();
     let payees = names.iter().map(|name| allowlisted(BITCOIN, address(name), name));
     config.policy.destinations.extend(payees);

@@ -1,6 +1,6 @@
 //! Refusals of a configuration that is unsafe for real funds.
 
-use crate::{Asset, Network};
+use crate::{AccountId, Asset, Network};
 
 crate::define_reasons! {
     mainnet_unobserved(network: Network) =
@@ -16,6 +16,13 @@ crate::define_reasons! {
         "{asset} may have real value, and no limit covers all of its book transfers",
         next "Add a `book_velocity` rule with an amount of {asset} and `per = \"all\"`, which isn't \
               scoped to clients or initiators, or remove `book_transfers`";
+    mainnet_fees_unlimited(network: Network) =
+        "{network} may have real funds, and many tiny withdrawals could burn them on fees",
+        next "Add a daily budget for {network} to the policy's `[withdrawal_fees_per_day]`";
+    mainnet_gas_station_not_house(network: Network, account: AccountId) =
+        "{network} may have real funds, and its gas station's account {account} isn't a house \
+         account",
+        next "Remove `account` from `[gas_station.{network}]` to use the default house account";
     mainnet_origins_unrestricted() =
         "the policy admits a network with real funds, and passkeys for any origin may vote, so a \
          compromised server could choose what approvers sign",

@@ -4,6 +4,7 @@
 //! They are checked at genesis, and for each change both when it is proposed and when it takes
 //! effect. A security officer's tightening is never checked, because it allows nothing new.
 
+mod fees;
 mod keys;
 mod passkeys;
 mod policy;
@@ -26,6 +27,8 @@ const RULES: &[MainnetRule] = &[
     MainnetRule::Policy(policy::check_observers),
     MainnetRule::Policy(policy::check_withdrawal_limits),
     MainnetRule::Policy(policy::check_book_transfer_limits),
+    MainnetRule::Policy(fees::check_budgets),
+    MainnetRule::Policy(fees::check_gas_stations),
     MainnetRule::Governance(passkeys::check_origins),
 ];
 

@@ -2,7 +2,7 @@
 //! that they allow.
 
 use strongroom_domain::{
-    Amount, Command, KeyId, Network, ProposalId, UserId,
+    AccountId, Amount, Command, KeyId, Network, ProposalId, UserId,
     approval_message::Vote,
     governance::{Role, UserChange},
     key::{CeremonyPlan, Protocol},
@@ -17,6 +17,7 @@ use strongroom_domain_testkit::{
     names::{ANN, BEN, CAT, INITIATOR, clock},
     observers::service_account,
     passkeys::{MIRROR_ORIGIN, ORIGIN, list_origins, passkey_for, passkey_vote},
+    subsidies::gas_station,
 };
 use strongroom_signer_testkit::wallet::{ETHER, allowlisted_address};
 use uuid::Uuid;
@@ -83,6 +84,13 @@ fn signers_stop_at_each_broken_mainnet_rule() {
         }),
         attack!("unlimited book transfers on a mainnet", Stops(MainnetRule), |ledger| {
             force_policy(ledger, |policy| policy.book_transfers = quorum(2, "board"));
+        }),
+        attack!("unlimited withdrawal fees on a mainnet", Stops(MainnetRule), |ledger| {
+            force_policy(ledger, |policy| policy.withdrawal_fees_per_day.clear());
+        }),
+        attack!("a mainnet gas station that isn't a house account", Stops(MainnetRule), |ledger| {
+            let station = gas_station(AccountId(Uuid::now_v7()));
+            force_policy(ledger, |policy| _ = policy.gas_station.insert(NETWORK, station));
         }),
         attack!("passkeys for any origin on a mainnet", Stops(MainnetRule), |ledger| {
             let list = |origins: &[&str]| propose(ledger, list_origins(origins, &[]).into()).1;

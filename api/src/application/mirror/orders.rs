@@ -12,7 +12,7 @@
 use serde_json::{Value, json};
 use strongroom_api_types::{CreateBookTransfer, RequestTransaction};
 use strongroom_domain::{
-    Bytes, Command, ErrorCode, Refusal, approval_message, signed_order::Order,
+    Bytes, Command, Date, ErrorCode, Refusal, Timestamp, approval_message, signed_order::Order,
 };
 use strongroom_projections::{BOOK_TRANSFERS, TRANSFERS};
 use uuid::Uuid;
@@ -28,12 +28,23 @@ pub(super) fn any_refusal() -> Refusal {
     Refusal::new(ErrorCode::Policy, reasons::order_not_in_log())
 }
 
+/// Returns whether an order of `date` may be signed. `requested` is the caller's own date, and
+/// `log_time` must be read before the order is looked up in the log.
+///
+/// An order without a date matches an entry of any date. Readers remember that entry for a week of
+/// log time, which the server can hold back. So while the log is more than a day behind, the server
+/// could block or pay the order under an earlier date, and place this signature once that is pruned.
+fn may_sign(requested: Option<Date>, date: Date, log_time: Timestamp) -> bool {
+    requested.is_some() || Date::from_timestamp(log_time) >= date.minus(1)
+}
+
 impl Application {
     pub(in crate::application) async fn forward_withdrawal(
         &self,
         write: &Write<'_>,
     ) -> Result<Value, ApiError> {
         let order = self.withdrawal_order(&write.caller, write.request()?)?;
+        let log_time = self.bus().read(|state| state.time);
         let transfer = if let Some(transfer) = self.logged_withdrawal(&order).await? {
             transfer
         } else {
@@ -44,8 +55,9 @@ impl Application {
                 Err(ApiError::Refused(_)) => None,
                 Err(failure) => return Err(failure),
             };
+            let is_signable = may_sign(order.request.order_date, order.date, log_time);
             let pinned = json!(RequestTransaction {
-                signature,
+                signature: signature.filter(|_| is_signable),
                 order_date: Some(order.date),
                 amount: Some(order.amount),
                 amount_decimal: None,
@@ -66,12 +78,15 @@ impl Application {
     ) -> Result<Value, ApiError> {
         let request: CreateBookTransfer = write.request()?;
         let order = self.book_transfer_order(request.clone())?;
+        let log_time = self.bus().read(|state| state.time);
         let id = if let Some(id) = self.logged_book_transfer(&order).await? {
             id
         } else {
+            let signature = self.sign_order(write, &Order::BookTransfer(order.subject.clone()))?;
+            let is_signable = may_sign(request.order_date, order.subject.order_date, log_time);
             let pinned = json!(CreateBookTransfer {
                 expires_in_s: request.expires_in_s,
-                signature: self.sign_order(write, &Order::BookTransfer(order.subject.clone()))?,
+                signature: signature.filter(|_| is_signable),
                 ..(&order.subject).into()
             });
             let block = order.block_command(&write.caller, any_refusal());
@@ -124,5 +139,24 @@ impl Application {
             Err(failure) => return Err(failure),
         };
         Ok(ApiError::OutcomeUnknown(reasons::order_not_in_log().with_diagnostic(claim)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use strongroom_domain::{RETENTION_S, signed_order::MAX_ORDER_AGE_DAYS};
+
+    #[test]
+    fn a_dateless_order_is_signed_only_if_the_signature_expires_before_a_decoy_is_pruned() {
+        let today = Date::from_timestamp(Timestamp::EPOCH.plus_seconds(1_800_000_000));
+        let earliest = today.minus(1).start();
+        assert!(may_sign(None, today, earliest));
+        let pruned_on = Date::from_timestamp(earliest.plus_seconds(RETENTION_S));
+        assert!(today < pruned_on.minus(MAX_ORDER_AGE_DAYS));
+
+        let held_back = today.minus(2).start().plus_seconds(86_399);
+        assert!(!may_sign(None, today, held_back));
+        assert!(may_sign(Some(today), today, held_back));
     }
 }

@@ -93,7 +93,7 @@ impl AssetGroup {
             share: thousandths(exposed.amount, first.balance),
         };
         let line = |figure: &ExposureFigure| FigureLine {
-            parties: capitalized(&figure.party_names(&|id: UserId| context.name(id)).join(", ")),
+            parties: capitalized(&figure.party_names(&|id: UserId| context.name(id)).join(" or ")),
             is_rubber_stamped: figure.rubber_stamped,
             at_once: bar(&figure.at_once),
             per_day: bar(&figure.per_day),

@@ -25,7 +25,7 @@ pub struct ExposureReport {
     pub alone: Vec<ExposureFigure>,
     /// What each party can take together with the server, where that exceeds the server's figure.
     pub with_server: Vec<ExposureFigure>,
-    /// Costs on this deployment's networks that the figures can't include.
+    /// Losses in this deployment that the figures can't include.
     #[schema(example = json!(["L1 data fees on base have no cap, and aren't included"]))]
     pub caveats: Vec<String>,
 }
@@ -78,7 +78,7 @@ pub struct ExposureTerm {
     pub at_once: ExposedAmount,
     /// This term of the figure's `per_day`.
     pub per_day: ExposedAmount,
-    /// The IDs of the policy rules that it is computed from.
+    /// The IDs of the policy rules that it is computed from, and the fee budget's setting.
     #[schema(example = json!(["daily-limit"]))]
     pub rules: Vec<String>,
     /// Whether the configuration bounds it. If not, it is the balance that the party can reach.
@@ -140,11 +140,15 @@ impl Converter<'_> {
         let asset = row.asset;
         let term = |part: &LossPart| {
             let (cause, advice) = wording(part.cause);
+            let has_budget = part.cause == LossCause::WithdrawalFees
+                && self.policy.withdrawal_fees_per_day.contains_key(&asset.network());
+            let budget = has_budget.then(|| "withdrawal_fees_per_day".to_owned());
+            let rules = part.rules.iter().map(ToString::to_string);
             ExposureTerm {
                 cause: cause.to_owned(),
                 at_once: self.amount(part.loss.at_once, asset),
                 per_day: self.amount(part.loss.per_day, asset),
-                rules: part.rules.iter().map(ToString::to_string).collect(),
+                rules: budget.into_iter().chain(rules).collect(),
                 is_limited: part.is_limited,
                 advice: advice.filter(|_| !part.is_limited).map(str::to_owned),
             }
@@ -223,7 +227,8 @@ const fn wording(cause: LossCause) -> (&'static str, Option<&'static str>) {
         ),
         LossCause::Unobserved => (
             "unobserved_network",
-            "Require an observer on every network, or two to withstand a compromised one",
+            "Require more observers: one per network withstands the server, and two withstand it \
+             together with an observer",
         ),
         LossCause::Passkeys => (
             "passkeys",
@@ -252,16 +257,27 @@ impl ExposureReport {
         let networks: BTreeSet<_> =
             state.active_wallets().map(|(_, wallet)| wallet.network).collect();
         let uncapped = networks.into_iter().filter(|network| !network.caps_costs());
+        let uncapped = uncapped
+            .map(|network| format!("L1 data fees on {network} have no cap, and aren't included"));
+        // The log doesn't say which host serves an origin.
+        let parties =
+            exposure.alone.iter().chain(&exposure.with_server).flat_map(|row| &row.parties);
+        let origins: BTreeSet<_> = parties
+            .filter_map(
+                |party| if let Party::ApprovalOrigin(origin) = party { Some(origin) } else { None },
+            )
+            .collect();
+        let shared = origins.into_iter().map(|origin| {
+            format!(
+                "If the server itself serves {origin}, that origin's figures are the server's too"
+            )
+        });
         Ok(Self {
             position: state.head.position.get(),
             currency: policy.prices.as_ref().map(|source| source.currency.to_string()),
             alone: figures(&exposure.alone),
             with_server: figures(&exposure.with_server),
-            caveats: uncapped
-                .map(|network| {
-                    format!("L1 data fees on {network} have no cap, and aren't included")
-                })
-                .collect(),
+            caveats: uncapped.chain(shared).collect(),
         })
     }
 

@@ -18,6 +18,7 @@ use strongroom_signer::{
     handlers::{Signer, SignerParts},
     identity::Identity,
     journal::Journal,
+    latest_checkpoint::LatestCheckpoint,
     log_copy::LogCopy,
     rollback::{RollbackError, roll_back},
     spending_limits::{AIR_GAPPED_FILE, SpendingLimits},
@@ -112,6 +113,11 @@ impl SimulatedSigner {
         // A signer that has stopped following the log can't write it any more.
         drop(self.running.as_ref().map(Signer::close));
         self.kill();
+    }
+
+    /// Returns the size of the latest witnessed checkpoint on the signer's disk, or 0.
+    pub(crate) fn witnessed_size(&self) -> u64 {
+        LatestCheckpoint::read(self.home.path()).unwrap().map_or(0, |latest| latest.size)
     }
 
     /// Stops the signer and applies a certificate, like `strongroom-signer rollback`.

@@ -112,8 +112,27 @@ impl Simulation {
         self.stats.count_normal("recoveries");
     }
 
-    /// Continues the longest log that enough signers can follow, which contains every witnessed
-    /// entry. Rolls the others back, without an override, if too few follow it otherwise.
+    /// Rolls the log back to `shared`, or to the longest witnessed history if that has more, as
+    /// `strongroom-server log recover` does. `copies` has each signer's log.
+    ///
+    /// On these testnets a majority of witnesses suffices for a checkpoint, so one malicious witness
+    /// can get two histories witnessed. Only an override then helps.
+    fn roll_back_to_witnessed(&mut self, shared: &LogEnd, copies: &[LogEnd]) -> Option<()> {
+        let witnessed = copies.iter().zip(&self.hosts).filter_map(|(copy, host)| {
+            let size = host.witnessed_size();
+            copy.history().find(|log| log.tree.size() <= size)
+        });
+        let witnessed: Vec<_> = witnessed.collect();
+        let keeps_all = |log: &&LogEnd| witnessed.iter().all(|end| log.contains(end.state.head));
+        if let Some(log) = [shared].into_iter().chain(witnessed.iter().copied()).find(keeps_all) {
+            return self.roll_back(log);
+        }
+        self.stats.count_normal("overrides after a fork of witnessed entries");
+        self.abandon_witnessed_after(shared)
+    }
+
+    /// Continues the longest log that enough signers can follow, after a rollback if too few follow
+    /// it otherwise.
     fn reunite_signers(&mut self) -> Option<()> {
         let copies: Vec<_> = (0..self.hosts.len()).map(|signer| self.log_of(signer)).collect();
         let chosen = |test: &dyn Fn(&LogEnd) -> bool| -> Vec<usize> {
@@ -132,7 +151,7 @@ impl Simulation {
         let log = Arc::clone(prefixes.max_by_key(|log| log.tree.size())?);
         self.past.forks = vec![Fork { log: Arc::clone(&log), audience: followers(&log) }];
         if !are_enough(followers(&log)) {
-            self.roll_back(&log)?;
+            self.roll_back_to_witnessed(&log, &copies)?;
             self.stats.count_normal("rollbacks in a recovery");
         }
         // Halted signers cosign no log that lacks their halts.

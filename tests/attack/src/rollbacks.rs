@@ -2,7 +2,7 @@
 //! an earlier entry, which also freezes all wallets.
 //!
 //! The attacker provokes one after a withdrawal was signed, and tries to have it abandon that
-//! withdrawal. In an episode, the board never overrides the witnesses.
+//! withdrawal. The board never overrides the witnesses for that.
 
 use std::sync::Arc;
 use strongroom_domain::{

@@ -105,8 +105,8 @@ impl Simulation {
         result.map_err(|error| self.with_objection(error))
     }
 
-    /// Whether the attacker has authorized an unsigned attempt that is unreadable, or pays from
-    /// other funds than the reserved ones. An honest server builds neither.
+    /// Whether the attacker has authorized an attempt that is unreadable, or pays from other funds
+    /// than the reserved ones, such as a copy of another transfer's. An honest server builds neither.
     ///
     /// Signers refuse these, but observers don't rely on signers. They attest no unpaid outcome while
     /// an attempt might still pay, so compliance officers must confirm it.
@@ -115,10 +115,9 @@ impl Simulation {
         let Ok(context) = TransferContext::from_state(&log.state, transfer) else { return false };
         let (attempts, funds) = (context.attempts, &context.wallet.active_wallet.funds);
         attempts.maybe_signed().any(|attempt| {
-            let is_harmless = context
+            !context
                 .decode(attempt)
-                .is_ok_and(|tx| tx.payments.is_empty() || funds.has_reserved(transfer, &tx.takes));
-            !is_harmless && self.signature_of(attempts, attempt).is_none()
+                .is_ok_and(|tx| tx.payments.is_empty() || funds.has_reserved(transfer, &tx.takes))
         })
     }
 

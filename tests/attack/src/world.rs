@@ -561,12 +561,14 @@ impl Simulation {
     /// Reports a real payment to the judge.
     pub(crate) fn report_payment(&mut self, seen: &DepositSeen) {
         let log = self.log();
-        let wallet = log.state.wallets[&seen.wallet].active().unwrap();
-        let index = wallet.addresses.get(&seen.address).unwrap().path.index;
+        let index = || {
+            let wallet = log.state.wallets[&seen.wallet].active().unwrap();
+            wallet.addresses.get(&seen.address).unwrap().path.index
+        };
         // A new address belongs to the account that the witnessed log names. But a *mirrored* one,
         // an existing address that is also registered in the *sibling* (the wallet with the same
         // key on a second EVM network), belongs to the original address's client.
-        let owner = if seen.wallet == sibling() { sibling_account(index) } else { seen.account };
+        let owner = if seen.wallet == sibling() { sibling_account(index()) } else { seen.account };
         let real = TrueDeposit {
             account: owner.to_string(),
             wallet: wallet_number(seen.wallet).unwrap(),

@@ -1,5 +1,5 @@
 //! *Exposure*: the most that one compromised host or person can take out of custody or burn on
-//! fees, in each asset. `docs/security/exposure.md` defines the figures and their assumptions.
+//! fees, in each asset. `docs/security/exposure.md` defines the figures.
 //!
 //! A figure is a sum of limits, capped by the balances that the party can reach. It may
 //! overestimate, but must never underestimate: a change that gives any party a new way to move funds
@@ -72,7 +72,7 @@ pub struct LossPart {
     wallets: Option<BTreeSet<WalletId>>,
 }
 
-/// Whether human approvers notice a transfer that nobody ordered.
+/// Whether human approvers notice a transfer that no client ordered.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Approvers {
     /// They reject it, so only auto-approvers and the party's own votes count.

@@ -12,14 +12,20 @@ use strongroom_chains_testkit::{
     scenario::move_to_house,
 };
 use strongroom_domain::{
-    Amount, Asset, Bytes, Command, Date, Timestamp, Tokens, account::AccountKind,
-    policy::PriceSource, pool_coverage,
+    AccountId, Amount, Asset, Bytes, Command, Date, Intent, Network, ServiceFee, Timestamp, Token,
+    Tokens,
+    account::AccountKind,
+    deposit::DepositSeen,
+    policy::{PriceSource, ServiceFeeRules},
+    pool_coverage,
+    proposal::WriteOffFrozenBalance,
 };
 use strongroom_domain_testkit::{
     TestLedger,
-    commands::open_house_account,
+    commands::{self, open_house_account},
     institution::{price_key, quoted},
-    names::{HOUSE_CLIENT, HOUSE_LTC, label},
+    names::{ETH_WALLET, HOUSE_CLIENT, HOUSE_LTC, label},
+    subsidies::gas_station,
 };
 use strongroom_projections::{
     DateRange, Flow, PeriodSummary, PoolClosing, Projections, RollForward, SignedAmount,
@@ -251,6 +257,7 @@ async fn every_line_of_the_report_matches_an_independent_tally() {
             }
         }
     }
+    // The tests below cover these.
     let rare = [Flow::ServiceFees, Flow::WriteOffs, Flow::AbsorbedFees];
     assert!(Flow::ALL.iter().all(|flow| seen.contains(flow) || rare.contains(flow)), "{seen:?}");
 }
@@ -279,6 +286,81 @@ async fn own_funds_and_overdrafts_have_their_own_lines() {
     let house = history.roll_forward(AccountKind::House);
     assert_eq!([house.closing.amount, history.held], [400_000, 300_000].map(signed));
     assert!(clients.unexplained().is_zero() && house.unexplained().is_zero());
+}
+
+/// Returns today's nonzero lines of the report for an asset and a kind of account.
+async fn lines_of_today(ledger: &TestLedger, asset: Asset, kind: AccountKind) -> Vec<(Flow, i128)> {
+    let (projections, _directory) = read_model(ledger).await;
+    let summary = summary(&projections, today(ledger), today(ledger), ledger.now);
+    let report = summary.assets[&asset].roll_forward(kind);
+    assert!(report.unexplained().is_zero(), "{report:?}");
+    let lines =
+        Flow::ALL.map(|flow| (flow, report.flow(flow).amount.with_decimals(0).parse().unwrap()));
+    lines.into_iter().filter(|(_, units)| *units != 0).collect()
+}
+
+#[tokio::test]
+async fn a_service_fee_moves_from_the_clients_lines_to_the_institutions() {
+    let (mut ledger, asset) = (base_ledger(), LTC.network.native_asset());
+    ledger.receive(LTC, 1, 500_000);
+    move_to_house(&mut ledger, 10_000);
+    ledger.wait(DAY_S);
+    let mut policy = ledger.next_policy();
+    let (account, amount) = (HOUSE_LTC, Amount::new(250));
+    let rules = ServiceFeeRules { account, max_fee: amount, min_withdrawal: Amount::new(5_000) };
+    policy.service_fees.insert(asset, rules);
+    policy.gas_station.insert(LTC.network, gas_station(account));
+    ledger.pass_policy(policy);
+    let service_fee = Some(Box::new(ServiceFee { amount, account }));
+    let intent =
+        Intent { service_fee, fee_account: Some(account), ..ledger.intent(LTC, 0, 40_000, 1_000) };
+    ledger.request_withdrawal(intent, 0).unwrap();
+    // From the votes to the confirmation, with a network fee of 700.
+    (0..5).for_each(|_| drop(try_choice(&mut ledger, 23, 0).unwrap()));
+
+    let paid = [(Flow::Withdrawals, -40_000), (Flow::ServiceFees, -250)];
+    let earned = [(Flow::NetworkFees, -700), (Flow::ServiceFees, 250)];
+    assert_eq!(lines_of_today(&ledger, asset, AccountKind::Client).await, paid);
+    assert_eq!(lines_of_today(&ledger, asset, AccountKind::House).await, earned);
+}
+
+/// A rollup's L1 data fee can take the network fee above the max fee, which is 1,000 here.
+#[tokio::test]
+async fn a_fee_above_the_max_fee_is_absorbed() {
+    let network = Network::OPTIMISM_SEPOLIA;
+    let mut ledger = TestLedger::on(network).with_observers();
+    ledger.start_signing(1, ETH_WALLET, 5_000);
+    ledger.run(commands::signed(1, 1));
+    let mut confirmation = commands::confirm(1, 1, 5_000, None);
+    if let Command::ConfirmTransfer { confirmed, .. } = &mut confirmation {
+        confirmed.fee = Amount::new(1_200);
+    }
+    ledger.run_attested(confirmation);
+    let lines = lines_of_today(&ledger, network.native_asset(), AccountKind::Client).await;
+    assert_eq!(lines[2..], [(Flow::NetworkFees, -1_000), (Flow::AbsorbedFees, -200)]);
+}
+
+#[tokio::test]
+async fn tokens_that_their_issuer_destroyed_are_written_off() {
+    let mut ledger = base_ledger();
+    let asset: Asset = "ethereum-dev/usdc".parse().unwrap();
+    let mut policy = ledger.next_policy();
+    let id = "erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359".parse().unwrap();
+    let token = Token { id, decimals: 6, min_sweep: Amount::new(100), closed: false };
+    policy.tokens.0.insert(asset, token);
+    ledger.pass_policy(policy);
+    let client = ledger.state.accounts[&ETH.account()].active().unwrap().client;
+    let account = AccountId::derive(client, asset);
+    let seen = DepositSeen { account, asset, ..ledger.deposit_seen(ETH, 1, 100) };
+    let (wallet, address) = (ETH.wallet(), seen.address.clone());
+    ledger.run(Command::SeeDeposit { deposit: ETH.deposit(1), seen });
+    ledger.credit_deposit(ETH, 1).unwrap();
+    ledger.run(Command::FreezeBalance { wallet, address: address.clone(), asset });
+    let amount = Amount::new(60);
+    let write_off = WriteOffFrozenBalance { wallet, address, asset, amount, height: 20, account };
+    ledger.pass_proposal(write_off.into());
+    let lines = lines_of_today(&ledger, asset, AccountKind::Client).await;
+    assert_eq!(lines, [(Flow::Deposits, 100), (Flow::WriteOffs, -60)]);
 }
 
 #[tokio::test]

@@ -28,7 +28,7 @@ use strongroom_domain::{
     Actor, ErrorCode, ProposalId, State, Timestamp, Tokens, UserId, governance::Role,
     labels::LabelTarget, policy::Policy,
 };
-use strongroom_projections::{ClientRow, ProposalRow, WalletRow};
+use strongroom_projections::{ClientRow, ProposalRow, WalletRow, WalletState};
 use strongroom_service::clock;
 
 use crate::{
@@ -116,7 +116,7 @@ impl FromRequestParts<Shared> for PageContext {
         // Freezing must also work without the projections, in which case the dialog takes IDs.
         if context.is_officer() && !context.is_mirror() && context.behind.is_none() {
             context.freezable_clients = context.named::<ClientRow>().await.unwrap_or_default();
-            for state in crate::ledger::wallets::USABLE_STATES {
+            for state in [WalletState::Active, WalletState::Retired, WalletState::Archived] {
                 let wallets =
                     context.named_where::<WalletRow>(WalletRow::state.equals(state)).await;
                 context.freezable_wallets.extend(wallets.unwrap_or_default());
@@ -408,7 +408,7 @@ impl Page {
         main: &impl Template,
         here: &str,
         custody_origin: &str,
-        is_test: bool,
+        state: &State,
     ) -> Self {
         let menu = MenuView {
             item: "Compliance",
@@ -418,7 +418,10 @@ impl Page {
             counts: &[],
         };
         let user = FrameUser::unnamed();
-        let navigation = Navigation { groups: menu.groups(), user, ..Navigation::default() };
+        let freeze_banner = crate::security::freezes::freeze_banner(state);
+        let navigation =
+            Navigation { groups: menu.groups(), user, freeze_banner, ..Navigation::default() };
+        let is_test = is_test_deployment(state);
         let title = title.to_owned();
         let main = with_tabs(markup(main), menu.tabs(menu.item, here));
         Self { title, navigation: Some(navigation), is_narrow: false, is_test, main }

@@ -14,9 +14,10 @@ use strongroom_domain::{
     governance::{ServiceAccount, SignerChange, User, UserChange},
     key::KeyChange,
     proposal::{
-        ExtendWallet, ReleaseFrozenBalance, ReleaseKey, ReleaseSigner, Subject,
+        ExtendWallet, ProposedScreening, ReleaseFrozenBalance, ReleaseKey, ReleaseSigner, Subject,
         WriteOffFrozenBalance,
     },
+    screening::{ScreeningCheck, ScreeningSubject},
     wallet::Rotation,
 };
 use strongroom_terminal::{CliOutput, Lines, Table, wait_for};
@@ -172,6 +173,7 @@ fn subject(session: &Session, approval: &Approval) -> String {
         | Subject::WriteOffFrozenBalance(WriteOffFrozenBalance { wallet, .. }) => {
             vec![session.name_of::<Wallet>(*wallet)]
         }
+        Subject::Screening(screening) => return release(screening),
         Subject::Rename(rename) => vec![rename.label.to_string()],
         Subject::BookTransfer(_)
         | Subject::PolicyChange(_)
@@ -181,7 +183,6 @@ fn subject(session: &Session, approval: &Approval) -> String {
         | Subject::RaiseMaxFee(_)
         | Subject::CancelOnChain(_)
         | Subject::ProveReserves(_)
-        | Subject::Screening(_)
         | Subject::ConfirmOnChain(_)
         | Subject::AcceptList(_)
         | Subject::SetClientStatus(_)
@@ -191,6 +192,21 @@ fn subject(session: &Session, approval: &Approval) -> String {
     let kind = words(approval.subject.name());
     let details = joined(details.iter().filter(|detail| !detail.is_empty()));
     if details.is_empty() { kind } else { format!("{kind}: {details}") }
+}
+
+/// Summarizes a compliance release, such as `release deposit …1a2b3c4d from a sanctions hold`.
+fn release(ProposedScreening { about, check, .. }: &ProposedScreening) -> String {
+    let about = match about {
+        ScreeningSubject::Deposit(id) => format!("deposit {}", short_id(id)),
+        ScreeningSubject::Transfer(id) => format!("withdrawal {}", short_id(id)),
+        ScreeningSubject::Address { address, .. } => format!("withdrawals to {address}"),
+    };
+    let hold = match check {
+        ScreeningCheck::Lists => "a sanctions hold",
+        ScreeningCheck::TravelRule => "a Travel Rule hold",
+        ScreeningCheck::Ownership | ScreeningCheck::Service(_) => "a screening hold",
+    };
+    format!("release {about} from {hold}")
 }
 
 /// Returns the kind of a change, the enrolled user whom it affects, and the roles that it grants.

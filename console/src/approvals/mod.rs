@@ -28,7 +28,7 @@ use strongroom_domain::{
     proposal::{
         HoldDeposit, ProposedScreening, ProposedTransfer, Subject, TransferAnomaly, Unfreeze,
     },
-    screening::ScreeningSubject,
+    screening::{ScreeningCheck, ScreeningSubject},
 };
 use strongroom_projections::{ApprovalState, ProposalRow, TransferRow, VoteRow};
 
@@ -259,6 +259,9 @@ pub(super) fn title(proposal: &ProposalRow) -> String {
             Some(freeze) if freeze.is_halt() => "Lift an emergency halt".to_owned(),
             Some(_) | None => "Lift a freeze".to_owned(),
         },
+        Subject::Screening(ProposedScreening { check: ScreeningCheck::Lists, .. }) => {
+            "Release from a sanctions hold".to_owned()
+        }
         Subject::Screening(_) => "Release after compliance review".to_owned(),
         Subject::HoldDeposit(_) => "Return or seizure of a deposit".to_owned(),
         Subject::Users(_) => "Change of users".to_owned(),

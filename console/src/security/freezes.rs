@@ -10,8 +10,8 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use strongroom_api::{failure::ApiError, op::Op};
 use strongroom_domain::{
-    ClientId, FreezeId, UserId, WalletId,
-    freeze::FreezeScope,
+    ClientId, FreezeId, State, UserId, WalletId,
+    freeze::{ActiveFreeze, FreezeScope},
     labels::LabelTarget,
     proposal::{ReleaseKey, ReleaseSigner, Subject, Unfreeze},
 };
@@ -177,6 +177,15 @@ pub(crate) struct FreezeNotice {
 }
 
 impl FreezeNotice {
+    fn new(id: FreezeId, frozen: &ActiveFreeze, name: impl FnOnce(UserId) -> String) -> Self {
+        let (officer, reason) = if frozen.is_from_rollback() {
+            (None, ROLLBACK_WARNING.to_owned())
+        } else {
+            (Some(name(frozen.user)), quote(&frozen.reason))
+        };
+        Self { id, scope: frozen.scope.clone(), officer, reason }
+    }
+
     pub(crate) const fn lead(&self) -> &'static str {
         match self.scope {
             FreezeScope::Client(_) => "The client is frozen.",
@@ -208,22 +217,35 @@ struct FreezeBanner<'a> {
     has_link: bool,
 }
 
+impl<'a> FreezeBanner<'a> {
+    /// Describes the most severe of `freezes`, if there is any.
+    fn new(freezes: &'a [FreezeNotice]) -> Option<Self> {
+        let freeze = freezes.iter().max_by_key(|freeze| freeze.id.is_halt())?;
+        Some(Self { freeze, set_at: None, others: freezes.len().saturating_sub(1), has_link: true })
+    }
+}
+
+/// Renders the banner from the log's state alone, which has neither names nor the time.
+pub(crate) fn freeze_banner(state: &State) -> Option<Markup> {
+    let freezes: Vec<_> = (state.freezes.active())
+        .filter(|(_, frozen)| frozen.scope == FreezeScope::Everything)
+        .map(|(id, frozen)| FreezeNotice::new(id, frozen, |_| "a security officer".to_owned()))
+        .collect();
+    FreezeBanner::new(&freezes).as_ref().map(markup)
+}
+
 impl PageContext {
     /// Renders the banner that every page has while everything is frozen or halted.
     pub(crate) async fn freeze_banner(&self) -> Option<Markup> {
         let freezes = self.freezes(&[FreezeScope::Everything]);
-        let freeze = freezes.iter().max_by_key(|freeze| freeze.id.is_halt())?;
+        let mut banner = FreezeBanner::new(&freezes)?;
+        banner.has_link = self.may_open("/security");
         // Only the projection has the time, and the banner must appear without it.
-        let mut set_at = None;
         if self.behind.is_none() {
-            set_at = self.row::<FreezeRow>(freeze.id).await.ok().map(|row| self.time(row.set_at));
+            let row = self.row::<FreezeRow>(banner.freeze.id).await;
+            banner.set_at = row.ok().map(|row| self.time(row.set_at));
         }
-        Some(markup(&FreezeBanner {
-            freeze,
-            set_at,
-            others: freezes.len().saturating_sub(1),
-            has_link: self.may_open("/security"),
-        }))
+        Some(markup(&banner))
     }
 
     /// Returns the freezes with these scopes. They are read from memory, so that a lagging
@@ -243,15 +265,7 @@ impl PageContext {
         };
         self.state(|state| {
             let covering = state.freezes.active().filter(|(_, frozen)| is_wanted(&frozen.scope));
-            let notices = covering.map(|(id, frozen)| {
-                let (officer, reason) = if frozen.is_from_rollback() {
-                    (None, ROLLBACK_WARNING.to_owned())
-                } else {
-                    (Some(self.user(frozen.user)), quote(&frozen.reason))
-                };
-                FreezeNotice { id, scope: frozen.scope.clone(), officer, reason }
-            });
-            notices.collect()
+            covering.map(|(id, frozen)| FreezeNotice::new(id, frozen, |by| self.user(by))).collect()
         })
     }
 

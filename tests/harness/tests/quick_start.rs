@@ -36,6 +36,7 @@ use strongroom_sandbox::{
         demo::{COLD_SAFE, DemoStaff},
     },
     journey::{TIMEOUT, text},
+    timeouts::wait_until,
 };
 
 /// The controls that need certified hardware, or that no wallet with an HSM key passes.
@@ -259,7 +260,41 @@ fn the_visitor_votes_with_passkeys(demo: &DemoStaff, output: &str) {
     browser.goto(&format!("{}/passkey", demo.origin));
     browser.click_on(&format!("Create yours at {}", demo.approval_origin));
     browser.await_text("main", &key);
+    one_invitation_enrolls_a_colleague_at_every_site(demo, &browser);
     browser.close(&["pubKeyCredParams"]);
+}
+
+/// Invites an approver who is also a compliance officer, and follows their single link.
+fn one_invitation_enrolls_a_colleague_at_every_site(demo: &DemoStaff, inviter: &Browser) {
+    inviter.goto(&format!("{}/users", demo.origin));
+    inviter.fill("Name", "Ines Almeida");
+    for role in ["approver", "compliance"] {
+        inviter.await_shown(&format!("[type='checkbox'][value='{role}']")).click();
+    }
+    inviter.click_on("Propose");
+    let link = inviter.await_text("#invitation-link", "/enroll#");
+    wait_until("the bots' approval", || {
+        demo.staff.auditor().text("/users").contains("Ines Almeida")
+    });
+
+    let colleague = Browser::open(Window::PHONE);
+    let _authenticator = colleague.authenticator();
+    colleague.enroll(&link, "ines");
+    let [at_mirror, at_compliance] = [1, 2].map(|place| {
+        colleague
+            .await_shown(&format!("#further li:nth-child({place}) a"))
+            .attribute("href")
+            .unwrap()
+    });
+    for (link, page, title) in [
+        (at_mirror, format!("{}/approvals", demo.approval_origin), "Approvals"),
+        (at_compliance, format!("{}/cases", demo.compliance_origin), "Cases"),
+    ] {
+        colleague.enroll(&link, "ines");
+        colleague.goto(&page);
+        colleague.await_text("h1", title);
+    }
+    colleague.close(&["pubKeyCredParams"]);
 }
 
 #[test]

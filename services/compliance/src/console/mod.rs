@@ -144,7 +144,8 @@ impl FromRequestParts<Site> for Officer {
 
 impl Officer {
     fn page(&self, title: &str, main: &impl askama::Template, here: &str) -> Page {
-        Page::for_compliance(title, main, here, &self.site.server, self.site.is_test())
+        let Site { custody, server, .. } = &self.site;
+        custody.read(|state| Page::for_compliance(title, main, here, server, state))
     }
 
     /// Sends a request to the custody server, and returns its response.

@@ -15,6 +15,7 @@ use strongroom_sandbox::{
     deployment::{Deployment, Networks},
     journey::{TIMEOUT, Withdrawal, text},
     regtest::ports::port_or_another,
+    timeouts::wait_until,
 };
 
 use super::{NETWORK, approving::ONE_ALGORITHM, every_page::save_picture};
@@ -205,12 +206,28 @@ fn two_officers_decide_only_at_the_compliance_server() {
     second.goto(&format!("{}/reviews/{deposit}", compliance.console));
     second.await_text("h1", "No pending review");
     second.assert_accessible();
-    second.close(&[ONE_ALGORITHM]);
 
     report_counts_sanctions(&strongroom, &payment, listed);
     compliance_passkey_cannot_approve(&strongroom, &compliance.console, &withdrawal);
+    a_freeze_shows_in_the_compliance_console(&strongroom, &second, &compliance.console);
+    second.close(&[ONE_ALGORITHM]);
     drop(compliance);
     strongroom.audit_and_stop();
+}
+
+fn a_freeze_shows_in_the_compliance_console(
+    strongroom: &Deployment,
+    browser: &Browser,
+    console: &str,
+) {
+    let freeze = json!({ "scope": "everything", "reason": "a stolen laptop" });
+    strongroom.staff.security_officer().post("/freezes", &freeze).ok();
+    wait_until("the freeze's banner", || {
+        browser.goto(console);
+        browser
+            .find("#freeze-banner")
+            .is_some_and(|banner| banner.text().contains("a stolen laptop"))
+    });
 }
 
 /// The custody report has the deposit's hold and release, and a withdrawal to the same address.

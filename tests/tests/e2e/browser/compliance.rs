@@ -71,7 +71,7 @@ fn verifies(strongroom: &Deployment, browser: &Browser, transfer: &str, last: u6
     verify();
     let result = browser.await_text(".checks", "entries are in the log, and were not altered.");
     assert!(result.contains("witnesses signed the log"), "{result}");
-    assert!(result.contains("Not verified: the log’s second signature"), "{result}");
+    assert!(!result.contains("Not verified") && result.contains("ML-DSA-44"), "{result}");
     browser.assert_fits();
 
     browser.tab_to("#proof summary");

@@ -11,13 +11,15 @@ use strongroom_sandbox::journey::{CustodyAccount, TIMEOUT, amounts, text};
 
 use super::{NETWORK, alerts::act_on, keys::check};
 
-/// Adds a velocity limit that denies the refill, and then removes it.
-fn a_blocked_refill_is_explained(strongroom: &Deployment, browser: &Browser) {
+/// Adds a velocity limit that denies the refill but not the withdrawal, and then removes it.
+fn a_blocked_refill_is_explained(strongroom: &Deployment, browser: &Browser, source: &str) {
     let staff = &strongroom.staff;
     staff.change_policy(|policy| {
         let max = VelocityLimit::Amount { asset: NETWORK.native_asset(), units: Amount::new(1) };
         let daily = Velocity { window_s: 86_400, per: LimitPer::Wallet, max };
-        policy.rules.push(rule("tiny", RuleEffect::Velocity(daily)));
+        let mut tiny = rule("tiny", RuleEffect::Velocity(daily));
+        tiny.scope.wallets.insert(source.parse().unwrap());
+        policy.rules.push(tiny);
     });
     staff.await_alert("refill_blocked");
     let action = &staff.run_cli(&["liquidity"]).unwrap()[0]["next_actions"][0];
@@ -58,7 +60,7 @@ fn an_operator_moves_funds_to_a_wallet_that_is_short() {
     act_on(&browser, "no refill is open", "View liquidity");
     browser.await_text(".notice", "from Treasury to Operating");
     check(&browser, "liquidity");
-    a_blocked_refill_is_explained(&strongroom, &browser);
+    a_blocked_refill_is_explained(&strongroom, &browser, &treasury.wallet);
     browser.click_on("Move funds…");
     browser.await_text("#response", "quorum must approve");
     browser.fill("Amount", "50");

@@ -55,6 +55,11 @@ impl<'a> Vasp<'a> {
         let listed = strongroom.networks.ethereum.account(LISTED).to_string();
         let compliance = ComplianceServer::start(strongroom, lei, &listed);
         let link = compliance.invite_officer(&strongroom.staff);
+        // Only compliance officers' votes count in a review.
+        for other in [0, 2] {
+            let staff = &strongroom.staff;
+            compliance.invite_as_officer(staff, &staff.institution.approvers[other].id);
+        }
         let person = strongroom.root.join("person.json");
         std::fs::write(&person, json!({ "names": [name] }).to_string()).unwrap();
         strongroom.staff.label_client(&custody, "Client 17");

@@ -175,7 +175,7 @@ fn saving_a_rule_unchanged_changes_nothing(strongroom: &Deployment, browser: &Br
     browser.await_text("#rule-preview", "Initiated by Approval bot 2");
     inspect(browser, "/policy/edit-tiers");
     browser.click_on("Save to draft");
-    let rule = browser.await_text("#changes ins", "Up to 112.5 ETH: 2 of approvers");
+    let rule = browser.await_text("#changes ins", "Up to 112.5 ETH: 2 of 3 approvers");
     assert!(rule.contains("Wallet Hot ETH") && rule.contains("Approval bot 2"), "{rule}");
     browser.click_on("Discard draft");
     browser.await_path("/policy");

@@ -27,9 +27,9 @@
 use crate::{
     ComplianceStore,
     access_log::AccessLogEntry,
-    private::{ExportFiles, GENERAL, Kind, Record, StoreError},
+    private::{ExportFiles, GENERAL, Kind, Record, StoreError, document_path},
 };
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
@@ -81,21 +81,15 @@ pub enum CaseEvent {
 }
 
 /// An [`Entry`] as read from the store.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 pub struct StoredEntry {
     /// When the entry was added.
     pub at: Timestamp,
     /// The commitment of the entry's record.
     pub commitment: Digest,
     /// The record's content.
+    #[serde(flatten)]
     pub entry: Entry,
-}
-
-/// Exported cases list each entry as an array.
-impl Serialize for StoredEntry {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        (self.at, self.commitment, &self.entry).serialize(serializer)
-    }
 }
 
 /// A row of a user's index: a case's ID, and the commitment of its first entry.
@@ -234,7 +228,7 @@ impl Cases<'_> {
             files.extend(
                 private
                     .find(document)?
-                    .map(|record| (format!("{document}.document"), record.content)),
+                    .map(|record| (document_path(document, &record), record.content)),
             );
         }
         for subject in private.subjects_of(case.client)? {
@@ -486,6 +480,13 @@ mod tests {
         for record in [
             Record::json(CLIENT.into(), Purpose::Identity, Kind::Hold, now, &legal_hold).unwrap(),
             Record::json(CLIENT.into(), Purpose::TravelRule, Kind::Reason, now, &reason).unwrap(),
+            Record::new(
+                CLIENT.into(),
+                Purpose::TravelRule,
+                Kind::Finding,
+                now,
+                b"{}\nno match".into(),
+            ),
         ] {
             private_store.add(CLIENT, &record, now).unwrap();
         }
@@ -493,10 +494,15 @@ mod tests {
         let case = cases.open(CLIENT, "uses many names").unwrap();
         let own = directory.path().join("own");
 
-        assert_eq!(private_store.export(CLIENT.into(), &BTreeMap::new(), &own).unwrap(), 0);
+        private_store.export(CLIENT.into(), &BTreeMap::new(), &own).unwrap();
+        let own = std::fs::read_to_string(own.join("subject.json")).unwrap();
+        assert!(!own.contains(&law) && !own.contains("we know the payee"), "{own}");
+        cases.attach(case, "../our report.pdf", b"%PDF".into()).unwrap();
         let files = cases.export(case).unwrap();
+        assert!(files.iter().any(|(name, _)| name.ends_with("/_our_report.pdf")));
         let (_, exported) = files.iter().find(|(name, _)| name.ends_with("/subject.json")).unwrap();
         let exported = String::from_utf8_lossy(exported);
         assert!(exported.contains(&law) && exported.contains("we know the payee"), "{exported}");
+        assert!(exported.contains("no match"), "{exported}");
     }
 }

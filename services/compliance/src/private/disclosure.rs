@@ -141,12 +141,24 @@ fn content(
     commitment: Digest,
     files: &mut ExportFiles,
 ) -> Result<Value, StoreError> {
+    // A screening service's responses are stored as they came, and needn't be JSON.
+    if record.head.kind == Kind::Finding {
+        return Ok(String::from_utf8_lossy(&record.content).into());
+    }
     if record.head.kind != Kind::Document {
         return record.read();
     }
-    let name = format!("{commitment}.document");
+    let name = document_path(commitment, record);
     files.push((name.clone(), record.content.clone()));
     Ok(json!({ "file": name }))
+}
+
+/// Returns a document's relative path in an export: its commitment, and a safe form of its own name.
+pub(crate) fn document_path(commitment: Digest, record: &Record) -> String {
+    let name = record.head.file.as_deref().unwrap_or_default().trim_matches('.');
+    let is_safe = |c: char| c.is_alphanumeric() || ".-_".contains(c);
+    let name: String = name.chars().take(60).map(|c| if is_safe(c) { c } else { '_' }).collect();
+    format!("{commitment}/{}", if name.is_empty() { "document" } else { &name })
 }
 
 /// The files of an export, each with its relative path. The last one is the index.
@@ -156,10 +168,10 @@ pub type ExportFiles = Vec<(String, Vec<u8>)>;
 /// index is never replaced.
 pub fn write_export(out: &Path, files: &ExportFiles) -> Result<(), StoreError> {
     for (name, content) in files {
+        let is_index = name == "case.json" || name.ends_with("subject.json");
         let path = out.join(name);
         make_private_directory(path.parent().unwrap_or(out))
             .map_err(|error| StoreError::Unavailable(error.to_string()))?;
-        let is_index = path.extension().is_some_and(|kind| kind == "json");
         write_durably(&path, content, if is_index { IfExists::Keep } else { IfExists::Replace })?;
     }
     Ok(())

@@ -17,6 +17,7 @@ mod record;
 mod renewal;
 mod tables;
 
+pub(crate) use disclosure::document_path;
 pub use disclosure::{ExportFiles, Recipient, write_export};
 pub use order::{DirectiveSignature, OfficerDirective};
 pub use record::{Disclosure, Hold, Kind, NotListed, Record, RecordHead};

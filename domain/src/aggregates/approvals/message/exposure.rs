@@ -150,6 +150,11 @@ impl<'a> Analysis<'a> {
                     limits.others.insert(phrase!("{} by book transfers", asset), limit);
                 }
             }
+            if let Some(station) = policy.gas_station.get(&network) {
+                let budgets = worst_fee(network, station.per_day.saturating_mul(2));
+                let limit = self.quantity(budgets, network.native_asset());
+                limits.others.insert(phrase!("fees from the gas station on {}", network), limit);
+            }
             if policy.is_unobserved(network, 0) {
                 let name = phrase!("to the server, on {} without observers", network);
                 limits.others.insert(name, phrase!("{}", EVERYTHING));

@@ -136,7 +136,6 @@ pub(super) fn unusual(proposal: &ProposalRow) -> String {
     let words = facts.map(|fact| match fact {
         TransferAnomaly::FirstWithdrawal => "first withdrawal there",
         TransferAnomaly::LargestAmount { .. } => "largest so far",
-        TransferAnomaly::UnknownAmounts => "earlier amounts unknown",
         TransferAnomaly::NewDestination { .. } => "new address",
     });
     words.collect::<Vec<_>>().join(", ")

@@ -257,6 +257,24 @@ fn any_address_can_be_paid_up_to_the_wallets_limit() {
     }
 }
 
+/// A small payment must not make a large one look usual, and usual ones must not be flagged.
+#[test]
+fn a_repeat_payment_to_an_unlisted_address_is_unusual_only_if_it_is_larger() {
+    let mut ledger = with_wildcard_allowlist();
+    let withdrawal =
+        |n, amount| Intent { destination: address("0xNew"), ..intent(n, ETH_WALLET, amount) };
+    ledger.run(request(&ledger, 1, withdrawal(1, 1_234)));
+    ledger.approve(transfer_proposal(1), &[ANN, BEN]);
+    ledger.run(ledger.attempt(1, 1));
+    ledger.run(signed(1, 1));
+    ledger.run(confirm(1, 1, 1_234, None));
+    for (n, amount, is_unusual) in [(2, 1_234, false), (3, 1_300, false), (4, 1_301, true)] {
+        ledger.run(request(&ledger, n, withdrawal(n, amount)));
+        let message = ledger.approval_message(transfer_proposal(n), ANN, Vote::Approve);
+        assert_eq!(message.contains("UNUSUAL:"), is_unusual, "{message}");
+    }
+}
+
 /// A limit per destination or per client is not enough: an attacker can create any number of
 /// either.
 #[test]
@@ -278,10 +296,11 @@ fn the_approval_message_shows_whether_an_unlisted_address_was_ever_paid() {
     let mut ledger = paid_to_new_address();
     let first_withdrawal = to_new_address(&ledger, 2);
     let destination = to_new_address(&ledger, 1).destination;
-    let second_payment = Intent { destination, ..to_new_address(&ledger, 3) };
+    let second_payment =
+        Intent { destination, amount: Amount::new(2_000), ..to_new_address(&ledger, 3) };
     for (n, withdrawal, line) in [
         (2, first_withdrawal, "\nUNUSUAL:      nothing was ever paid to this destination\n"),
-        (3, second_payment, "\nUNUSUAL:      this destination was paid before, but the amounts"),
+        (3, second_payment, "\nUNUSUAL:      more than was ever paid to this destination"),
     ] {
         let text = message_about(&mut ledger, n, withdrawal);
         assert!(text.contains("\nKnown as:     clients\n") && text.contains(line), "{text}");

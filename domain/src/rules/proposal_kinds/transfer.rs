@@ -193,11 +193,6 @@ impl TransferAnomaly {
                 "more than was ever paid to this destination, {} at most",
                 quantity(state, *so_far, intent.asset.without_item())
             ),
-            Self::UnknownAmounts => {
-                phrase!(
-                    "this destination was paid before, but the amounts weren't recorded, so this one may be far larger"
-                )
-            }
             Self::NewDestination { since } => {
                 phrase!("the destination is on the allowlist only since {}", Phrase::time(*since))
             }

@@ -173,10 +173,7 @@ impl Narrator<'_> {
                 }
                 TransferAnomaly::LargestAmount { so_far } => {
                     let so_far = self.quantity(*so_far, intent.asset);
-                    format!("Unusual: the largest withdrawal there so far was {so_far}.")
-                }
-                TransferAnomaly::UnknownAmounts => {
-                    "Unusual: earlier payments there went to an unlisted address.".into()
+                    format!("Unusual: the largest withdrawal there so far was at most {so_far}.")
                 }
                 TransferAnomaly::NewDestination { since } => format!(
                     "Unusual: the destination has been on the allowlist only since {since}."

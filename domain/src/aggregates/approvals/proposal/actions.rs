@@ -299,12 +299,10 @@ pub enum TransferAnomaly {
     FirstWithdrawal,
     /// The amount exceeds every earlier withdrawal to this destination.
     LargestAmount {
-        /// The largest earlier amount, in base units.
+        /// The largest earlier amount, in base units. It is rounded up to two digits if the
+        /// destination had no allowlist entry of its own.
         so_far: Amount,
     },
-    /// The destination was paid before, but had no allowlist entry of its own. Those amounts
-    /// weren't retained, and may have been tiny.
-    UnknownAmounts,
     /// The destination was added to the allowlist recently, at `since`.
     NewDestination { since: Timestamp },
 }

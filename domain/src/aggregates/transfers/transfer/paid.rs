@@ -7,7 +7,10 @@ use crate::aggregates::{
     approvals::proposal::TransferAnomaly, packed, policy::Policy, transfers::intent::Intent,
 };
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
+};
 use strongroom_primitives::{Address, Amount, Asset, Digest, Network, Timestamp};
 
 /// How long after being allowlisted a destination is flagged as new, in seconds.
@@ -18,20 +21,42 @@ const NEW_DESTINATION_S: u64 = 86_400;
 pub struct PaidDestinations {
     /// The largest withdrawal so far to each explicitly allowlisted destination, by asset.
     largest: BTreeMap<Network, BTreeMap<Address, BTreeMap<Asset, Amount>>>,
-    /// Every other destination, stored only as a [`fingerprint`] because clients can have millions
-    /// of addresses.
+    /// The largest withdrawal to every other destination, by asset. Clients can have millions of
+    /// addresses, so each is a [`Fingerprint`] whose low bits hold the amount, [rounded up](round_up).
     #[serde(deserialize_with = "packed")]
-    unlisted: BTreeSet<u64>,
+    unlisted: BTreeSet<Fingerprint>,
 }
 
-/// Returns the first 8 bytes of a hash of the network and destination.
-///
-/// An attacker could grind an address that collides with a known fingerprint, but a small
-/// withdrawal to that address would be cheaper and have the same effect.
-fn fingerprint(intent: &Intent) -> u64 {
-    let parts = [intent.network.name(), intent.destination.as_str()];
-    let digest = Digest::tagged("strongroom/paid/v1", &parts);
-    u64::from_be_bytes(digest.as_bytes().first_chunk().copied().unwrap_or_default())
+/// 64 bits of a destination's hash, then 48 bits of its hash with an asset, then [`AMOUNT_BITS`].
+type Fingerprint = (u64, u64);
+
+const AMOUNT_BITS: u64 = 0xffff;
+
+/// Returns the fingerprints of an intent's destination and asset, with any amount.
+fn fingerprints(intent: &Intent) -> RangeInclusive<Fingerprint> {
+    let hash = |asset: &str| {
+        let parts = [intent.network.name(), intent.destination.as_str(), asset];
+        let digest = Digest::tagged("strongroom/paid/v1", &parts);
+        u64::from_be_bytes(digest.as_bytes().first_chunk().copied().unwrap_or_default())
+    };
+    let (destination, asset) = (hash(""), hash(&intent.asset.without_item().to_string()));
+    (destination, asset & !AMOUNT_BITS)..=(destination, asset | AMOUNT_BITS)
+}
+
+/// Rounds up to two significant digits, and encodes them as `100 * exponent + digits`, which keeps
+/// the order of amounts.
+fn round_up(amount: Amount) -> u64 {
+    let (mut digits, mut exponent) = (amount.units(), 0_u128);
+    while digits > 99 {
+        (digits, exponent) = (digits.div_ceil(10), exponent.saturating_add(1));
+    }
+    u64::try_from(exponent.saturating_mul(100).saturating_add(digits)).unwrap_or(AMOUNT_BITS)
+}
+
+/// Decodes the result of [`round_up`] in a fingerprint.
+fn rounded_amount(&(_, low): &Fingerprint) -> Amount {
+    let code = u32::try_from(low & AMOUNT_BITS).unwrap_or(u32::MAX);
+    Amount::new(10_u128.saturating_pow(code / 100).saturating_mul((code % 100).into()))
 }
 
 impl PaidDestinations {
@@ -39,7 +64,12 @@ impl PaidDestinations {
     pub(crate) fn track(&mut self, intent: &Intent, policy: &Policy) {
         let listed = policy.listed(intent.network, &intent.destination);
         if listed.is_none_or(|destination| destination.address.is_any()) {
-            self.unlisted.insert(fingerprint(intent));
+            let any_amount = fingerprints(intent);
+            let (destination, asset) = *any_amount.start();
+            let paid = (destination, asset | round_up(intent.amount));
+            let earlier = self.unlisted.range(any_amount).next().copied().unwrap_or(paid);
+            self.unlisted.remove(&earlier);
+            self.unlisted.insert(earlier.max(paid));
             return;
         }
         let destinations = self.largest.entry(intent.network()).or_default();
@@ -60,19 +90,17 @@ impl PaidDestinations {
             .largest
             .get(&intent.network())
             .and_then(|destinations| destinations.get(&intent.destination));
+        let any_amount = fingerprints(intent);
+        let (destination, _) = *any_amount.start();
+        let mut any_asset = self.unlisted.range((destination, 0)..=(destination, u64::MAX));
+        let listed = largest_by_asset.and_then(|largest| largest.get(&intent.asset.without_item()));
+        let unlisted = self.unlisted.range(any_amount).next().map(rounded_amount);
+        let so_far = listed.copied().max(unlisted).unwrap_or(Amount::ZERO);
         let mut unusual = Vec::new();
-        match largest_by_asset {
-            None if self.unlisted.contains(&fingerprint(intent)) => {
-                unusual.push(TransferAnomaly::UnknownAmounts);
-            }
-            None => unusual.push(TransferAnomaly::FirstWithdrawal),
-            Some(largest_by_asset) => {
-                let so_far =
-                    largest_by_asset.get(&intent.asset.without_item()).copied().unwrap_or_default();
-                if intent.amount > so_far {
-                    unusual.push(TransferAnomaly::LargestAmount { so_far });
-                }
-            }
+        if largest_by_asset.is_none() && any_asset.next().is_none() {
+            unusual.push(TransferAnomaly::FirstWithdrawal);
+        } else if intent.amount > so_far {
+            unusual.push(TransferAnomaly::LargestAmount { so_far });
         }
         if let Some(since) = since.filter(|since| at < since.plus_seconds(NEW_DESTINATION_S)) {
             unusual.push(TransferAnomaly::NewDestination { since });

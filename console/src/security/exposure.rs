@@ -115,7 +115,7 @@ impl AssetGroup {
             is_rubber_stamped: figure.rubber_stamped,
             at_once: bar(&figure.at_once),
             per_day: bar(&figure.per_day),
-            terms: figure.terms.iter().map(|term| capitalized(&term.summary())).collect(),
+            terms: figure.terms.iter().map(|term| capitalized(&term.summary(asset))).collect(),
         };
         Some(Self {
             name: asset_name(asset),

@@ -123,7 +123,9 @@ impl Robbery {
             let balance = round_bound(&format_amount(figure.balance, network.decimals()));
             let condition = if figure.rubber_stamped { ", if approvers don't check" } else { "" };
             lines.push(format!("{amount} of {balance} {}{condition}", network.symbol()));
-            lines.extend(figure.terms.iter().map(|term| format!("   {}", term.summary())));
+            lines.extend(
+                figure.terms.iter().map(|term| format!("   {}", term.summary(figure.asset))),
+            );
         }
         lines
     }

@@ -50,9 +50,9 @@ fn a_visitor_has_only_the_server() {
     // The server's clock can reach into three days' fee budgets, but into only one week's limit.
     let shown = robbery.server_exposure().join("\n");
     for expected in [
-        "0.15 of 5 ETH\n   withdrawal fees: 0.15 (withdrawal_fees_per_day",
-        "1.15 of 5 ETH, if approvers don't check\n   withdrawals: 1 (weekly-ethereum-dev)",
-        "withdrawals: 4 (weekly-litecoin-regtest)",
+        "0.15 of 5 ETH\n   withdrawal fees: 0.15 ETH (withdrawal_fees_per_day",
+        "1.15 of 5 ETH, if approvers don't check\n   withdrawals: 1 ETH (weekly-ethereum-dev)",
+        "withdrawals: 4 LTC (weekly-litecoin-regtest)",
     ] {
         assert!(shown.contains(expected), "{shown}");
     }

@@ -346,7 +346,8 @@ impl ExposureFigure {
         let lines = (0..parties.len().max(self.terms.len())).map(|line| {
             let [asset, at_once, per_day, value] = figures.take().unwrap_or_default();
             let party = parties.get(line).cloned().unwrap_or_default();
-            let term = self.terms.get(line).map(ExposureTerm::summary).unwrap_or_default();
+            let term =
+                self.terms.get(line).map(|term| term.summary(self.asset)).unwrap_or_default();
             [party, asset, at_once, per_day, value, term]
         });
         lines.collect()
@@ -383,11 +384,16 @@ pub fn round_bound(number: &str) -> String {
 }
 
 impl ExposureTerm {
-    /// Describes the term with its amount per day, such as `withdrawals: 0.5 (hot-btc)`.
-    pub fn summary(&self) -> String {
+    /// Describes the term with its amount per day, such as `withdrawals: 0.5 BTC (hot-btc)`.
+    pub fn summary(&self, asset: Asset) -> String {
         let mut sources = self.rules.clone();
         sources.extend((!self.is_limited).then(|| "no limit".to_owned()));
-        let text = format!("{}: {}", self.cause.replace('_', " "), self.per_day.rounded());
+        let text = format!(
+            "{}: {} {}",
+            self.cause.replace('_', " "),
+            self.per_day.rounded(),
+            asset.symbol()
+        );
         if sources.is_empty() { text } else { format!("{text} ({})", sources.join(", ")) }
     }
 }

@@ -164,7 +164,7 @@ async fn balances_match_the_ledger_and_debits_equal_credits() {
     assert_eq!(largest["per_day"]["amount_decimal"], "1");
     for page in ["/security/exposure", "/reports"] {
         let html = server.raw(page, Some(&eve)).await.text();
-        assert!(html.contains("Unobserved network: 1 (no limit)"), "{html}");
+        assert!(html.contains("Unobserved network: 1 LTC (no limit)"), "{html}");
     }
     let balances = server.get(&eve, "/balances").await;
     assert_eq!(balances.body[0]["asset"], "litecoin-regtest/ltc");

@@ -105,6 +105,13 @@ pub(super) fn reason(reason: Option<&RenderedReason>) -> &str {
     reason.map_or("", |reason| &reason.message)
 }
 
+/// Omits the rule from a policy denial, because a list's cell is too narrow for both it and the cause.
+pub(crate) fn short_reason(rendered: Option<&RenderedReason>) -> &str {
+    let denial = strongroom_domain::reasons::denied_by_rule::CODE;
+    let (message, is_denial) = (reason(rendered), rendered.is_some_and(|it| it.code == denial));
+    message.split_once(": ").filter(|_| is_denial).map_or(message, |(_, cause)| cause)
+}
+
 /// What a transfer or a deposit is waiting for: more confirmations, or whatever its `state_reason`
 /// says. These columns are computed on each read.
 #[derive(Clone, Copy, Default)]

@@ -291,7 +291,11 @@ pub fn short_id(id: impl Display) -> String {
 
 /// Renders `label`, or the end of `id` if the label is empty.
 pub fn name(label: &str, id: impl Display) -> Markup {
-    if label.is_empty() {
+    if label.is_empty()
+        && id.to_string() == strongroom_domain::ClientId::default_house().to_string()
+    {
+        plain("House")
+    } else if label.is_empty() {
         markup(&Abbreviated { text: format!("…{}", short_id(id)) })
     } else {
         plain(label)

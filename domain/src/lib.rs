@@ -128,7 +128,7 @@ pub use strongroom_primitives::{
     NetworkClass, NetworkError, NftId, Pool, PoolKind, Position, ProposalId, PublicNames, Reason,
     ReasonRenderer, Refusal, Rounding, ScreeningId, SignatureKind, SignerId, SubjectId,
     SuspensionId, TextError, Timestamp, Token, TokenId, Tokens, TransferId, Txid, UserId, WalletId,
-    as_list, define_reasons, infallible_json, named_enum, reason, reasons,
+    as_list, define_reasons, escape, infallible_json, named_enum, reason, reasons,
 };
 pub use verification::{audit, deployment};
 

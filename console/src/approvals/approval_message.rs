@@ -143,6 +143,13 @@ fn unquoted(label: &str) -> String {
 }
 
 impl TransferFacts {
+    /// Returns the client if its name is short and plain. Any initiator can name a client, and in the
+    /// headline that name could imitate other facts, or push them off a phone's screen.
+    pub(crate) fn headline_client(&self) -> Option<&TransferFact> {
+        let is_plain = |name: &str| name.chars().count() <= 40 && !name.contains([':', '\\']);
+        self.client.as_ref().filter(|client| is_plain(&client.value))
+    }
+
     pub(crate) fn is_call(&self) -> bool {
         self.others.iter().any(|fact| fact.name == "Calls")
     }

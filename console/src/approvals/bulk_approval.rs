@@ -3,7 +3,9 @@
 
 use askama::Template;
 use strongroom_api::{application::views::BulkApprovalMessage, failure::ApiError, rest::Problem};
-use strongroom_domain::{ProposalId, TextError, approval_message::Vote, can_bulk_approve};
+use strongroom_domain::{
+    ProposalId, TextError, approval_message::Vote, can_bulk_approve, escape, policy::Label,
+};
 use strongroom_projections::ProposalRow;
 
 use crate::{
@@ -82,4 +84,9 @@ pub(crate) async fn page(context: PageContext) -> Result<Page, Problem> {
         passkeys: passkeys_json(&passkeys)?,
     };
     context.page("Approve several", &page)
+}
+
+/// Escapes a name as the signed text does, so that a look-alike of another one stands out.
+fn escaped(label: &Label) -> String {
+    escape::quoted(label.as_str()).trim_matches('"').to_owned()
 }

@@ -96,7 +96,9 @@ struct StageCount {
 
 pub(super) async fn page(context: PageContext) -> Result<Response, Problem> {
     // A regulator has no part in daily operations.
-    if context.caller.roles.iter().all(|role| *role == Role::Regulator) {
+    let roles = &context.caller.roles;
+    let only_reads = roles.iter().all(|role| matches!(role, Role::Regulator | Role::Viewer));
+    if only_reads && roles.contains(&Role::Regulator) {
         return Ok(Redirect::to("/holdings").into_response());
     }
     let totals = asset_totals(&context).await?;

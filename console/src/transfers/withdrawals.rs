@@ -3,7 +3,7 @@
 
 use askama::Template;
 use strongroom_api::{failure::ApiError, op::Op, rest::Problem};
-use strongroom_domain::{Timestamp, freeze::FreezeScope, reasons};
+use strongroom_domain::{Timestamp, freeze::FreezeScope};
 use strongroom_projections::{TransferRow, TransferState, TransferType};
 
 use crate::{
@@ -66,6 +66,8 @@ struct WithdrawalLine {
     id: String,
     client: Markup,
     destination: Markup,
+    /// The address behind an allowlist entry's name, which may cover any address.
+    address: Option<Markup>,
     amount: Markup,
     network: Markup,
     value: String,
@@ -163,6 +165,7 @@ fn line(context: &PageContext, row: &TransferRow) -> Result<WithdrawalLine, ApiE
             Some(_) | None => plain(&type_name(row.r#type)),
         },
         destination: destination_name(row),
+        address: row.destination_label.as_ref().map(|_| short_address(&row.destination)),
         amount: context.list_amount(row.amount, row.asset),
         // The list is sorted by the value at the time of the request, so it shows that one.
         value: context.value_or_none(context.first_value(row.value, row.currency.as_ref())),
@@ -176,18 +179,10 @@ fn line(context: &PageContext, row: &TransferRow) -> Result<WithdrawalLine, ApiE
             None if is_in_progress(row) => Progress::from_transfer(row)
                 .confirmations()
                 .map_or_else(|| waiting(context, row), Ok)?,
-            None => short_reason(row).to_owned(),
+            None => cells::short_reason(row.reason.as_ref()).to_owned(),
         },
         requested: context.ago(row.requested_at),
     })
-}
-
-/// Omits the rule from a policy denial, because the cell is too narrow for both it and the cause.
-fn short_reason(row: &TransferRow) -> &str {
-    let message = cells::reason(row.reason.as_ref());
-    let is_denial =
-        row.reason.as_ref().is_some_and(|reason| reason.code == reasons::denied_by_rule::CODE);
-    message.split_once(": ").filter(|_| is_denial).map_or(message, |(_, cause)| cause)
 }
 
 /// Returns the API's name of a transfer's type, in words.
@@ -209,8 +204,10 @@ pub(crate) fn transfer_state(context: &PageContext, row: &TransferRow) -> Markup
 /// Renders the policy's label for a transfer's destination, or its short address. For a call, the
 /// action comes first.
 pub(crate) fn destination_name(row: &TransferRow) -> Markup {
-    let other_wallet = row.to_wallet_label.as_ref().filter(|_| row.to_wallet != Some(row.wallet));
-    let label = other_wallet.or(row.destination_label.as_ref());
+    // A gas top-up stays in its wallet too, but pays a deposit address.
+    let is_to_wallet = row.to_wallet != Some(row.wallet) || row.r#type == TransferType::Sweep;
+    let label =
+        row.to_wallet_label.as_ref().filter(|_| is_to_wallet).or(row.destination_label.as_ref());
     let destination =
         label.map_or_else(|| short_address(&row.destination), |it| plain(it.as_str()));
     match calls::action(row) {
@@ -296,6 +293,7 @@ mod tests {
             id: text.to_owned(),
             client: name(text, text),
             destination: short_address(text),
+            address: None,
             amount: list_amount(
                 &Tokens::default(),
                 Amount::new(7),

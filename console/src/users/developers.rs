@@ -202,3 +202,9 @@ fn delivery_state(delivery: &WebhookDelivery) -> Markup {
         Delivery::Pending => state_as(Tone::InProgress, "Queued"),
     }
 }
+
+/// Returns the title of the role with this name in the API.
+fn role_title(name: &str) -> String {
+    let role = Role::ALL.into_iter().find(|role| role.name() == name);
+    role.map_or_else(|| words(name), |role| role.title().to_owned())
+}

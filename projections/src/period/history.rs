@@ -102,6 +102,12 @@ impl AssetHistory {
         self.decimals.is_some() && !self.prices.is_empty()
     }
 
+    /// Returns the days that have a posting but no closing price, although other days have one.
+    pub fn unpriced_days(&self, kind: AccountKind) -> impl Iterator<Item = Date> {
+        let posted = self.accounts(kind).keys().copied().filter(|day| *day > self.eve);
+        posted.filter(|day| self.is_priced() && self.price(*day).is_none())
+    }
+
     /// Values an amount at a day's closing price.
     pub fn valued(&self, amount: SignedAmount, day: Date) -> ValuedAmount {
         if amount.is_zero() {

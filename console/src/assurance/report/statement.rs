@@ -1,6 +1,8 @@
 //! The report's tables: from the opening to the closing balance, with a column for each asset.
 
-use strongroom_domain::{Asset, account::AccountKind};
+use std::collections::BTreeSet;
+
+use strongroom_domain::{Asset, Date, account::AccountKind};
 use strongroom_projections::{Flow, PeriodSummary, RollForward, SignedAmount, ValuedAmount};
 
 use crate::{
@@ -89,6 +91,8 @@ pub(super) struct Statement<'a> {
     pub(super) kind: AccountKind,
     /// The most valuable asset comes first.
     pub(super) columns: Vec<AssetColumn>,
+    /// The days whose flows have no value in some asset.
+    pub(super) unpriced_days: BTreeSet<Date>,
 }
 
 pub(super) struct AssetColumn {
@@ -126,7 +130,8 @@ impl<'a> Statement<'a> {
         });
         let mut columns: Vec<_> = columns.filter(|column| !column.figures.is_empty()).collect();
         columns.sort_by_key(|column| std::cmp::Reverse(column.figures.closing.value));
-        Self { context, kind, columns }
+        let unpriced_days = summary.assets.values().flat_map(|history| history.unpriced_days(kind));
+        Self { context, kind, columns, unpriced_days: unpriced_days.collect() }
     }
 
     pub(super) const fn title(&self) -> &'static str {

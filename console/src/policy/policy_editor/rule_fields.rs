@@ -382,5 +382,5 @@ fn quantity_field(values: &FormValues, [name, unit]: [&str; 2], units: Vec<Choic
 }
 
 fn asset_unit(asset: Asset) -> Choice {
-    Choice::new(&asset.to_string(), &format!("{} ({})", asset.symbol(), asset_name(asset)))
+    Choice::new(&asset.to_string(), &asset_name(asset))
 }

@@ -69,10 +69,11 @@ fn a_mirror_offers_the_whole_public_api() {
         written: RefCell::default(),
     };
 
-    integrator.creates_wallets_clients_and_addresses();
+    let wallet = integrator.creates_wallets_clients_and_addresses();
     integrator.an_order_sent_to_two_mirrors_at_once_is_paid_once();
     integrator.cancels_and_releases_withdrawals();
     integrator.speeds_up_a_withdrawal();
+    integrator.moves_funds_to(&wallet);
     integrator.receives_a_book_transfer_by_webhook();
     integrator.a_restricted_token_stays_restricted();
     integrator.a_users_token_cannot_write();
@@ -140,7 +141,8 @@ impl Integrator<'_> {
         self.written.borrow_mut().insert("post /approvals/{id}".to_owned());
     }
 
-    fn creates_wallets_clients_and_addresses(&self) {
+    /// Returns the new wallet's ID.
+    fn creates_wallets_clients_and_addresses(&self) -> String {
         let wallet = self.post("/wallets", &json!({ "network": NETWORK, "label": "Hot" }));
         assert_eq!(wallet["state"], "pending_approval");
         self.approve(&wallet);
@@ -166,6 +168,22 @@ impl Integrator<'_> {
         // The server's refusal of anything but an order is passed on, and marked.
         let conflict = self.api.post("/clients", &json!({ "external_id": "house" }));
         assert_eq!((conflict.status, &conflict.body["unverified"]), (422, &json!(true)));
+        wallet
+    }
+
+    fn moves_funds_to(&self, wallet: &str) {
+        let from = &self.payment.custody;
+        let staff = &self.strongroom.staff;
+        let station = staff.open_house_account(staff.key(NETWORK), NETWORK);
+        self.strongroom.deposit(&station, 10 * self.payment.max_fee);
+        staff.set_gas_station(&station);
+        self.mirror.await_head();
+        let amount = self.payment.amount.to_string();
+        let order =
+            json!({ "to_wallet_id": wallet, "asset": NETWORK.native_asset(), "amount": amount });
+        let transfer = self.post_to("/wallets/{id}/transfers", &from.wallet, &order);
+        self.post_to("/transactions/{id}/cancel", &text(&transfer, "id"), &json!({}));
+        self.await_state("transactions", &transfer, "canceled");
     }
 
     fn an_order_sent_to_two_mirrors_at_once_is_paid_once(&self) {

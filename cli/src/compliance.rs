@@ -104,12 +104,34 @@ pub(crate) struct AdmitVasp {
     /// The SHA-256 of its TLS public key.
     #[arg(long, value_name = "SHA256")]
     tls_key: Digest,
-    /// The version of IVMS101 that it expects.
-    #[arg(long, default_value = "2023")]
+    /// The TRP version that it expects: 3.2.1, or 3.1.0 for TRISA.
+    #[arg(long, value_name = "VERSION", default_value = "3.2.1")]
+    protocol: String,
+    /// The edition of IVMS 101 that it expects: 2020 or 2023.
+    #[arg(long, default_value = "2020")]
     form: String,
+    /// The unit of its amounts: `base`, such as satoshis, or `whole`, such as BTC, for TRISA.
+    #[arg(long, value_name = "UNIT", default_value = "base")]
+    amounts: String,
     /// The day on which its due diligence expires.
     #[arg(long, value_name = "DATE")]
     review_by: Date,
+}
+
+impl AdmitVasp {
+    fn counterparty(&self) -> Result<Counterparty> {
+        Ok(Counterparty {
+            lei: parse_argument("--lei", &self.lei)?,
+            name: parse_argument("name", &self.name)?,
+            country: parse_argument("--country", &self.country)?,
+            host: parse_argument("--host", &self.host)?,
+            tls_key: self.tls_key,
+            protocol: parse_argument("--protocol", &self.protocol)?,
+            form: parse_argument("--form", &self.form)?,
+            amounts: parse_argument("--amounts", &self.amounts)?,
+            review_by: self.review_by.start(),
+        })
+    }
 }
 
 impl ComplianceCommand {
@@ -127,17 +149,8 @@ impl ComplianceCommand {
                 };
                 session.propose(subject, "attest it in place of the observers", stdout)
             }
-            Self::AdmitVasp(AdmitVasp { name, lei, country, host, tls_key, form, review_by }) => {
-                let counterparty = Counterparty {
-                    lei: parse_argument("--lei", lei)?,
-                    name: parse_argument("name", name)?,
-                    country: parse_argument("--country", country)?,
-                    host: parse_argument("--host", host)?,
-                    tls_key: *tls_key,
-                    form: parse_argument("--form", form)?,
-                    review_by: review_by.start(),
-                };
-                session.propose(counterparty, &format!("admit {name}"), stdout)
+            Self::AdmitVasp(vasp) => {
+                session.propose(vasp.counterparty()?, &format!("admit {}", vasp.name), stdout)
             }
         }
     }

@@ -21,7 +21,7 @@ use strongroom_domain::{
     AccountId, Address, Command, DepositId, Digest, ErrorCode,
     account::AccountKind,
     approval_message::{self, Vote},
-    counterparties::{Counterparty, Ivms101Version},
+    counterparties::{Counterparty, Ivms101Version, TrpAmountUnit, TrpVersion},
     deposit::{Deposit, HeldOutcome},
     policy::{ComplianceRules, KeepYears, ListRules, ScreeningOutcome, TravelRules},
     proposal::{HoldDeposit, Subject},
@@ -43,7 +43,9 @@ fn counterparty_vasp(ledger: &TestLedger) -> Counterparty {
         country: label("AT"),
         host: label("travel.bank.example"),
         tls_key: Digest([7; 32]),
+        protocol: TrpVersion::V3_2,
         form: Ivms101Version::Of2020,
+        amounts: TrpAmountUnit::Base,
         review_by: ledger.now.plus_seconds(365 * DAY_S),
     }
 }

@@ -40,10 +40,35 @@ pub struct Counterparty {
     /// The SHA-256 of its TLS certificate's `SubjectPublicKeyInfo`. We pin the key because the
     /// protocol specifies no certificate authority.
     pub tls_key: Digest,
+    /// The version of the Travel Rule Protocol that it accepts.
+    pub protocol: TrpVersion,
     /// The version of IVMS 101 that it accepts.
     pub form: Ivms101Version,
+    /// The unit of the amounts in its messages and in ours to it.
+    pub amounts: TrpAmountUnit,
     /// The deadline for the next review. From then on, no messages are exchanged.
     pub review_by: Timestamp,
+}
+
+named_enum! {
+    /// A version of the Travel Rule Protocol (TRP). Implementations reject any but their own.
+    pub enum TrpVersion {
+        /// What TRISA's library and TRISA Envoy accept.
+        V3_1 = "3.1.0",
+        /// The current version.
+        V3_2 = "3.2.1",
+    }
+}
+
+named_enum! {
+    /// The unit of an amount in a Travel Rule message. Implementations differ, and a message doesn't
+    /// state it.
+    pub enum TrpAmountUnit {
+        /// The asset's smallest unit, such as the satoshi.
+        Base = "base",
+        /// Whole units, such as BTC. TRISA uses these.
+        Whole = "whole",
+    }
 }
 
 named_enum! {

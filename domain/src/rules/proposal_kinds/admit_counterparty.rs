@@ -11,7 +11,7 @@ impl ProposalAction for Counterparty {
     }
 
     fn text(&self, _: &State, _: LabelResolver<'_>) -> Message {
-        let Self { lei, name, country, host, tls_key, form, review_by } = self;
+        let Self { lei, name, country, host, tls_key, protocol, form, amounts, review_by } = self;
         Message::default()
             .field(
                 "ADMIT",
@@ -22,7 +22,8 @@ impl ProposalAction for Counterparty {
             .field("Country:", country)
             .field("Host:", host)
             .field("TLS key:", phrase!("SHA-256 {}", tls_key))
-            .field("Reads:", phrase!("IVMS 101 of {}", form.name()))
+            .field("Reads:", phrase!("TRP {}, IVMS 101 of {}", protocol.name(), form.name()))
+            .field("Amounts in:", phrase!("{} units", amounts.name()))
             .field("Review by:", Phrase::time(*review_by))
             .field("CHECK FIRST:", "with the institution, that host and TLS key are its own")
     }

@@ -194,6 +194,6 @@ fn certificate(travel: &TravelConfig, stdout: &mut CliOutput<'_>) -> Result<()> 
     let tls_key = tls_identity.map_err(failed)?.tls_key();
     stdout.report_fields(&json!({
         "lei": travel.lei, "name": travel.name, "country": travel.country, "host": travel.host,
-        "tls_key": tls_key, "form": "2023",
+        "tls_key": tls_key, "protocol": crate::travel::VERSION, "form": "2020", "amounts": "base",
     }))
 }

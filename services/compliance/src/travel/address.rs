@@ -16,8 +16,8 @@ use uuid::Uuid;
 
 /// The prefix of every travel address.
 const SCHEME: &str = "ta";
-/// The query string that ends the URL in a travel address. It marks an inquiry.
-const QUERY: &str = "?t=i";
+/// The query parameter that every travel address has. It marks an inquiry.
+const INQUIRY_TAG: &str = "t=i";
 const CHECKSUM_BYTES: usize = 4;
 
 /// The error for a string that isn't a valid [`TravelAddress`].
@@ -31,8 +31,15 @@ pub struct NoTravelAddress(String);
 pub struct TravelAddress {
     /// The host name, followed by the port unless it is 443.
     pub host: String,
-    /// The path, which starts with a slash.
-    pub path: String,
+    /// The path, which starts with a slash, and the query.
+    pub target: String,
+}
+
+impl TravelAddress {
+    /// Returns the URL that accepts inquiries.
+    pub fn url(&self) -> String {
+        format!("https://{}{}", self.host, self.target)
+    }
 }
 
 /// Returns the first bytes of a double SHA-256, as in a Bitcoin address (BIP 13), but with no
@@ -45,7 +52,7 @@ fn checksum(bytes: &[u8]) -> [u8; CHECKSUM_BYTES] {
 
 impl std::fmt::Display for TravelAddress {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let url = format!("{}{}{QUERY}", self.host, self.path).into_bytes();
+        let url = format!("{}{}", self.host, self.target).into_bytes();
         let sum = checksum(&url);
         write!(f, "{SCHEME}{}", bs58::encode([url.as_slice(), &sum].concat()).into_string())
     }
@@ -61,15 +68,16 @@ impl std::str::FromStr for TravelAddress {
         let bytes = bs58::decode(encoded.ok_or_else(wrong)?).into_vec().map_err(|_| wrong())?;
         let parts = bytes.split_last_chunk().filter(|(url, sum)| checksum(url) == **sum);
         let (url, _) = parts.ok_or_else(wrong)?;
-        let url = std::str::from_utf8(url).ok().and_then(|url| url.strip_suffix(QUERY));
-        let url = url.ok_or_else(wrong)?;
+        let url = std::str::from_utf8(url).ok().and_then(|url| url.split_once('?'));
+        let (url, query) = url.ok_or_else(wrong)?;
         let (host, path) = url.split_at(url.find('/').unwrap_or(url.len()));
         let path = if path.is_empty() { "/" } else { path };
         let is_plain = |byte: u8| byte.is_ascii_graphic() && !b"@?#\\".contains(&byte);
-        if host.is_empty() || !url.bytes().all(is_plain) {
+        let is_inquiry = query.split('&').any(|parameter| parameter == INQUIRY_TAG);
+        if host.is_empty() || !is_inquiry || !url.bytes().chain(query.bytes()).all(is_plain) {
             return Err(wrong());
         }
-        Ok(Self { host: host.to_owned(), path: path.to_owned() })
+        Ok(Self { host: host.to_owned(), target: format!("{path}?{query}") })
     }
 }
 
@@ -170,12 +178,19 @@ mod tests {
             ("vasp.test:9000 /in/42", "ta2DcvhPHPkojmZPCdNfkxaExTbgwXDBqp3ZV62p5"),
         ] {
             let (host, path) = url.split_once(' ').unwrap();
-            let address = TravelAddress { host: host.to_owned(), path: path.to_owned() };
+            let address = TravelAddress { host: host.to_owned(), target: format!("{path}?t=i") };
             assert_eq!(address.to_string(), expected);
             assert_eq!(expected.parse(), Ok(address));
         }
         let without_a_path: TravelAddress = "ta2ef3qnsGJTzJ8JGwR1mHuvtinB2Z".parse().unwrap();
-        assert_eq!(without_a_path.path, "/");
+        assert_eq!(without_a_path.target, "/?t=i");
+        let at =
+            |target: &str| TravelAddress { host: "envoy.example".into(), target: target.into() };
+        let envoy = at("/transfers/a?mode=trp&t=i");
+        assert_eq!(envoy.to_string().parse(), Ok(envoy));
+        for target in ["/a", "/a?mode=trp", "/a?t=i#x", "/a?t=id"] {
+            assert!(at(target).to_string().parse::<TravelAddress>().is_err(), "{target}");
+        }
         for wrong in ["", "ta", "taQin4g6LjCYbVgWQX7o8NNDmwou6hmMgEdbz2Vd263", "rltc1q"] {
             assert!(wrong.parse::<TravelAddress>().is_err(), "{wrong}");
         }

@@ -12,11 +12,12 @@ use super::{
     Message, Received, StoredMessage, TravelRuleService,
     inbox::{ReceivedInquiry, inquiries},
     transfers::{messages_from, sent_messages},
-    trp::{Identifiers, TrpMessage, is_amount, is_asset},
+    trp::{TrpMessage, is_amount, is_asset},
 };
 use crate::{payment::Payment, private::GENERAL};
 use strongroom_domain::{
     DepositId, Digest, Timestamp,
+    counterparties::TrpAmountUnit,
     data_subjects::Purpose,
     deposit::Deposit,
     screening::{AddressOwnershipProof, Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
@@ -72,7 +73,13 @@ impl TravelRuleService {
         }
         let mailbox = self.store.ids.payers(payment.network, &payment.address);
         let messages = self.messages_about(mailbox, Some(id.to_string())).await?;
-        let reported = origin(&messages, &payment, decimals, &self.identifiers);
+        let reported =
+            origin(&messages, &payment, |ReceivedInquiry { record, inquiry, .. }| {
+                amount_unit(&messages, record).is_some_and(|unit| {
+                    is_asset(&inquiry.asset, payment.asset, &self.identifiers)
+                        && is_amount(&inquiry.amount, payment.amount, decimals, unit)
+                })
+            });
         let origin = if reported == Origin::Unknown && is_own { Origin::Own } else { reported };
         let mut next = Next::Done;
         for check in checks {
@@ -217,24 +224,31 @@ fn transaction_id(transaction: &str) -> &str {
     transaction.get(..end).unwrap_or_default().trim_start_matches("0x")
 }
 
+/// Returns the unit in which an inquiry was read when we responded to it.
+fn amount_unit(messages: &[StoredMessage], inquiry: &Digest) -> Option<TrpAmountUnit> {
+    messages.iter().find_map(|(_, _, message)| {
+        let Message::Sent { about, amounts, .. } = message else { return None };
+        amounts.filter(|_| *about == inquiry.to_string())
+    })
+}
+
 /// Finds the deposit's inquiry: one that names its txid, or else one with the same amount.
 fn origin(
     messages: &[StoredMessage],
     payment: &Payment,
-    decimals: u8,
-    identifiers: &Identifiers,
+    has_same_amount: impl Fn(&ReceivedInquiry) -> bool,
 ) -> Origin {
     let deposit_transaction = transaction_id(payment.locator.as_deref().unwrap_or_default());
     let mut by_amount = Origin::Unknown;
-    for ReceivedInquiry { record, tls_key, inquiry, .. } in inquiries(messages) {
+    for inquiry in inquiries(messages) {
+        let ReceivedInquiry { record, tls_key, .. } = inquiry;
         let about = record.to_string();
         let is_approved = sent_messages(messages, &about)
             .any(|(_, message)| matches!(message, TrpMessage::Approved { .. }));
         if !is_approved {
             continue;
         }
-        let is_same = is_asset(&inquiry.asset, payment.asset, identifiers)
-            && is_amount(&inquiry.amount, payment.amount, decimals);
+        let is_same = has_same_amount(&inquiry);
         // A transaction can be replaced, so the last reported txid counts.
         let transactions = messages_from(messages, tls_key, &about).filter_map(|(_, message)| {
             if let TrpMessage::Paid(transaction) = message { Some(transaction) } else { None }

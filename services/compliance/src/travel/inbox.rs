@@ -43,6 +43,8 @@ pub(super) struct ReceivedInquiry {
     pub record: Digest,
     /// The sender's TLS key.
     pub tls_key: Digest,
+    /// The sender's request ID, which identifies the payment in all messages about it.
+    pub request: String,
     pub inquiry: Inquiry,
     pub identities: Identities,
 }
@@ -124,7 +126,8 @@ impl TravelRuleService {
             return self.forget_inquiries(mailbox, &messages).await;
         };
         let mut is_open = false;
-        for ReceivedInquiry { record, tls_key, inquiry, identities } in inquiries(&messages) {
+        for received in inquiries(&messages) {
+            let ReceivedInquiry { record, tls_key, request, inquiry, identities } = received;
             let about = record.to_string();
             if sent_messages(&messages, &about).next().is_some() {
                 continue;
@@ -145,10 +148,10 @@ impl TravelRuleService {
             } else {
                 TrpMessage::Rejected("the payment can't be taken".to_owned())
             };
-            let body = trp_message.write();
-            // After a crash here, the response is resent with the same request ID.
-            self.send(counterparty.tls_key, &inquiry.callback, &about, &body).await?;
-            self.note(client, mailbox, Message::Sent { about, body }).await?;
+            // After a crash here, the response is resent.
+            self.send(counterparty.tls_key, &inquiry.callback, &request, &trp_message).await?;
+            let (body, amounts) = (trp_message.write(), Some(counterparty.amounts));
+            self.note(client, mailbox, Message::Sent { about, body, amounts }).await?;
             return Ok(Next::Continue);
         }
         if !is_open {
@@ -229,6 +232,7 @@ pub(super) fn inquiries(messages: &[StoredMessage]) -> Vec<ReceivedInquiry> {
             inquiries.push(ReceivedInquiry {
                 record: *record,
                 tls_key: *tls_key,
+                request: request.clone(),
                 inquiry,
                 identities,
             });

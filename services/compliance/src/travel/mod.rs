@@ -42,7 +42,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use strongroom_domain::{
     Address, Amount, Asset, ClientId, DepositId, Digest, Network, ScreeningStatus, State,
     SubjectId, Timestamp, Txid,
-    counterparties::Counterparty,
+    counterparties::{Counterparty, TrpAmountUnit},
     data_subjects::Purpose,
     newest_result,
     policy::{ScreeningOutcome, TravelRules},
@@ -78,8 +78,18 @@ pub enum Message {
     Sent {
         /// The ID of the transfer, or the commitment of the inquiry that it responds to.
         about: String,
-        /// The TRP message, as sent.
+        /// The TRP message.
         body: Value,
+        /// The counterparty's unit at that time, if the message responds to its inquiry. A later
+        /// change of the unit must not give that inquiry a second reading.
+        amounts: Option<TrpAmountUnit>,
+    },
+    /// A counterparty VASP's server didn't accept our inquiry.
+    NotAccepted {
+        /// The ID of the transfer.
+        about: String,
+        /// The HTTP status and the server's own explanation, which may quote personal data.
+        explanation: String,
     },
     /// A compliance officer responded to an inquiry, or a contact at a VASP without TRP responded
     /// to ours.
@@ -120,7 +130,9 @@ impl Message {
     fn about(&self) -> Option<String> {
         match self {
             Self::Received(Received { about, .. }) => about.clone(),
-            Self::Sent { about, .. } | Self::Responded { about, .. } => Some(about.clone()),
+            Self::Sent { about, .. }
+            | Self::NotAccepted { about, .. }
+            | Self::Responded { about, .. } => Some(about.clone()),
             Self::Matched { inquiry, .. } => Some(inquiry.to_string()),
             Self::Payee(_)
             | Self::OwnAddress { .. }
@@ -138,7 +150,7 @@ pub struct Received {
     /// The hash of the sender's TLS key. It identifies the sender if compliance officers have
     /// admitted a VASP with this key.
     pub tls_key: Digest,
-    /// The sender's request ID. A second message with the same ID has no effect.
+    /// The sender's request ID. A second inquiry with the same ID has no effect.
     pub request: String,
     /// The URL's last segment: the transfer or inquiry that it responds to. `None` for an inquiry.
     pub about: Option<String>,
@@ -231,23 +243,36 @@ impl TravelRuleService {
         self.custody.now()
     }
 
-    /// Sends a message to an admitted VASP. The URL must be on its approved host, or the VASP could
-    /// make this server call any host (SSRF).
+    /// Like [`Self::try_send`], but a refusal is an error, without its explanation.
     async fn send(
         &self,
         tls_key: Digest,
         url: &str,
         request: &str,
-        body: &Value,
+        message: &trp::TrpMessage,
     ) -> Result<Value, StepError> {
-        let Some(Counterparty { name, host, .. }) = self.counterparty(tls_key) else {
+        let response = self.try_send(tls_key, url, request, message).await?;
+        response.map_err(|refusal| StepError::Failed(refusal.reason))
+    }
+
+    /// Sends a message to an admitted VASP. The URL must be on its approved host, or the VASP could
+    /// make this server call any host (SSRF).
+    async fn try_send(
+        &self,
+        tls_key: Digest,
+        url: &str,
+        request: &str,
+        message: &trp::TrpMessage,
+    ) -> Result<Result<Value, trp_client::TrpRefusal>, StepError> {
+        let Some(counterparty) = self.counterparty(tls_key) else {
             return Err(StepError::Failed(reasons::counterparty_review_required()));
         };
         let called_host = url.strip_prefix("https://").and_then(|rest| rest.split('/').next());
-        if called_host != Some(host.to_string().as_str()) {
+        if called_host != Some(counterparty.host.to_string().as_str()) {
+            let Counterparty { name, host, .. } = counterparty;
             return Err(StepError::Failed(reasons::callback_host_mismatch(name, host)));
         }
-        self.trp_client.send(tls_key, url, request, body).await
+        self.trp_client.send(&counterparty, url, request, message).await
     }
 
     /// Calls [`ComplianceStore::messages_about`] on another thread.
@@ -295,6 +320,17 @@ impl TravelRuleService {
             };
             return Ok(Next::Wait(StateReason::new(reason)));
         }
+        self.record_result(about, check, verdict, record).await
+    }
+
+    /// Records a check's verdict, even if the log already has the same one.
+    async fn record_result(
+        &self,
+        about: ScreeningSubject,
+        check: ScreeningCheck,
+        verdict: ScreeningVerdict,
+        record: Option<Digest>,
+    ) -> Result<Next, StepError> {
         let until = self.now().plus_seconds(RESULT_VALIDITY_S);
         self.custody.record_verdict(about, check, verdict, record, until).await?;
         Ok(Next::Continue)

@@ -9,6 +9,7 @@ use super::{
     Holder, Message, Payee, StoredMessage, TASKS, Task, TravelAddress,
     inbox::{ReceivedInquiry, about_address, inquiries},
     transfers::{human_response, payee, sent_messages},
+    trp::{Inquiry, is_asset, read_amount},
 };
 use crate::{
     ComplianceStore,
@@ -23,6 +24,7 @@ use strongroom_chains::{messages, min_payment};
 use strongroom_domain::{
     Address, Amount, Asset, ClientId, Digest, Network, State, SubjectId, Timestamp, TransferId,
     approval_message,
+    counterparties::TrpAmountUnit,
     policy::Label,
     screening::{AddressOwnershipProof, ScreeningSubject},
 };
@@ -218,7 +220,7 @@ impl ComplianceStore {
             let message = Message::OwnAddress { network, address: address.clone() };
             self.add_message(client, mailbox, &message)?;
         }
-        Ok(TravelAddress { host: host.to_owned(), path: format!("/{mailbox}") })
+        Ok(TravelAddress { host: host.to_owned(), target: format!("/{mailbox}?t=i") })
     }
 
     /// Returns the counterparty VASPs' inquiries to which no response has been sent yet.
@@ -310,16 +312,16 @@ fn open_questions(
     log: &VerifiedLog,
 ) -> Vec<Question> {
     let Some((network, address)) = about_address(messages) else { return Vec::new() };
-    let question = |ReceivedInquiry { record, tls_key, inquiry, identities }| {
+    let question = |ReceivedInquiry { record, tls_key, inquiry, identities, .. }| {
         let about = record.to_string();
         if sent_messages(messages, &about).next().is_some() {
             return None;
         }
         let names_of =
             |persons: Vec<Person>| persons.into_iter().flat_map(|person| person.names).collect();
-        let institution = log.read(|state| {
+        let (institution, unit) = log.read(|state| {
             let counterparty = state.counterparties.by_tls_key(&tls_key, clock::now());
-            counterparty.map(|counterparty| counterparty.name.clone())
+            counterparty.map(|known| (known.name.clone(), known.amounts)).unzip()
         });
         Some(Question {
             mailbox,
@@ -329,12 +331,23 @@ fn open_questions(
             tls_key: Some(tls_key),
             payers: names_of(identities.originators),
             payees: names_of(identities.beneficiaries),
-            amount: format!("{} {}", inquiry.amount, without_punctuation(&inquiry.asset)),
+            amount: stated_amount(&inquiry, network, unit),
             address: address.clone(),
             network,
         })
     };
     inquiries(messages).into_iter().filter_map(question).collect()
+}
+
+/// Formats an inquiry's amount, such as `0.5 BTC`, or as it was stated if the asset isn't the native one.
+fn stated_amount(inquiry: &Inquiry, network: Network, unit: Option<TrpAmountUnit>) -> String {
+    let (native, decimals) = (network.native_asset(), network.decimals());
+    let amount = unit.filter(|_| is_asset(&inquiry.asset, native, &[].into()));
+    if let Some(amount) = amount.and_then(|unit| read_amount(&inquiry.amount, decimals, unit)) {
+        return format!("{} {}", amount.with_decimals(decimals), native.symbol());
+    }
+    let unit = unit.map_or("unknown", TrpAmountUnit::name);
+    format!("{} ({unit} units) of {}", inquiry.amount, without_punctuation(&inquiry.asset))
 }
 
 /// Formats an asset's JSON for display, without quotation marks and braces.

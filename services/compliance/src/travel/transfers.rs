@@ -12,6 +12,7 @@ use super::{
     store::open_transfer,
     transaction,
     trp::{Inquiry, TrpMessage, amount_json, asset_json},
+    trp_client::TrpRefusal,
 };
 use crate::{
     payment::Payment,
@@ -33,6 +34,9 @@ use strongroom_domain::{
     transfer::{ClosedTransfer, Transfer},
 };
 use strongroom_worker::{Next, StateReason, StepError};
+
+/// How many different explanations of a counterparty are stored for one transfer.
+const MAX_REFUSALS: usize = 5;
 
 /// Returns the messages from the VASP with this TLS key about a transfer or inquiry, each with its
 /// commitment.
@@ -56,7 +60,7 @@ pub(super) fn sent_messages<'a>(
     about: &'a str,
 ) -> impl Iterator<Item = (Timestamp, TrpMessage)> + 'a {
     messages.iter().filter_map(move |(_, at, message)| {
-        let Message::Sent { about: message_about, body } = message else { return None };
+        let Message::Sent { about: message_about, body, .. } = message else { return None };
         if message_about != about {
             return None;
         }
@@ -334,9 +338,8 @@ impl TravelRuleService {
         let originator = PaymentParty { person, client: Some(client.into()), account: None };
         let account = Some(payment.address.to_string());
         let beneficiary = PaymentParty { person: payee.person.clone(), client: None, account };
-        let sender = &self.institution;
-        let identities = match ivms101::write(&originator, &beneficiary, sender, counterparty.form)
-        {
+        let vasps = [&self.institution, &counterparty.into()];
+        let identities = match ivms101::write(&originator, &beneficiary, vasps, counterparty.form) {
             Ok(identities) => identities,
             // The error names the violated constraint, but never quotes the data.
             Err(error) => {
@@ -347,29 +350,67 @@ impl TravelRuleService {
             let reason = reasons::token_identifier_missing(payment.asset);
             return Ok(Next::Wait(StateReason::new(reason).alert(Role::Administrator)));
         };
-        let body = TrpMessage::Inquiry(Inquiry {
+        let inquiry = TrpMessage::Inquiry(Inquiry {
             asset,
-            amount: amount_json(payment.amount, decimals),
+            amount: amount_json(payment.amount, decimals, counterparty.amounts),
             callback: format!("https://{}/{mailbox}/{id}", self.host),
             identities,
         });
-        let body = body.write();
-        let about = id.to_string();
         // Queue this before sending, so that the VASP learns the outcome even after a crash.
         self.store.run(move |store| store.queue(TASKS).put(Task::Tell(id), mailbox)).await?;
-        let url = format!("https://{}{}?t=i", travel_address.host, travel_address.path);
         // Likewise, so that the client can learn who received their name even after a crash.
         self.note_recipient(id, client, counterparty, *record).await?;
-        let response = self.send(counterparty.tls_key, &url, &about, &body).await?;
-        self.note(client, mailbox, Message::Sent { about: about.clone(), body }).await?;
+        self.deliver(transfer, counterparty.tls_key, travel_address, &inquiry).await
+    }
+
+    /// Sends an inquiry, and stores it with any immediate response.
+    async fn deliver(
+        &self,
+        transfer: &CheckedTransfer,
+        tls_key: Digest,
+        to: &TravelAddress,
+        inquiry: &TrpMessage,
+    ) -> Result<Next, StepError> {
+        let &CheckedTransfer { id, mailbox, payment: Payment { client, .. }, .. } = transfer;
+        let about = id.to_string();
+        let response = match self.try_send(tls_key, &to.url(), &about, inquiry).await? {
+            Ok(response) => response,
+            Err(TrpRefusal { reason, explanation }) => {
+                return self.refer_refusal(transfer, format!("{reason}: {explanation}")).await;
+            }
+        };
+        let sent = Message::Sent { about: about.clone(), body: inquiry.write(), amounts: None };
+        self.note(client, mailbox, sent).await?;
         // Some VASPs respond synchronously.
         if TrpMessage::read(&response).is_some() {
-            let tls_key = counterparty.tls_key;
             let request = about.clone();
             let received = Received { tls_key, request, about: Some(about), body: response };
             self.note(client, mailbox, Message::Received(received)).await?;
         }
         Ok(Next::Continue)
+    }
+
+    /// Shows compliance officers why a counterparty didn't accept an inquiry. The job keeps sending
+    /// it, so the transfer continues once they have corrected how the counterparty is admitted.
+    async fn refer_refusal(
+        &self,
+        transfer: &CheckedTransfer,
+        explanation: String,
+    ) -> Result<Next, StepError> {
+        let CheckedTransfer { id, payment, mailbox, messages, .. } = transfer;
+        let refusal = Message::NotAccepted { about: id.to_string(), explanation };
+        let earlier =
+            messages.iter().filter(|(.., message)| matches!(message, Message::NotAccepted { .. }));
+        let waits = ScreeningVerdict::Waiting(Party::Human);
+        if let Some((record, _, last)) = earlier.clone().next_back()
+            && (*last == refusal || earlier.count() >= MAX_REFUSALS)
+        {
+            return self.record_transfer_verdict(*id, waits, *record).await;
+        }
+        // The verdict may be unchanged, but its evidence is new.
+        let record = self.note(payment.client, *mailbox, refusal).await?;
+        let (about, check) = (ScreeningSubject::Transfer(*id), ScreeningCheck::TravelRule);
+        self.record_result(about, check, waits, Some(record)).await
     }
 
     /// Records in the client's own data which VASP receives their name. `record` is the commitment
@@ -453,15 +494,13 @@ impl TravelRuleService {
         let is_told =
             sent_messages(&messages, &about).any(|(_, sent_message)| sent_message == trp_message);
         if !is_told && let Some((tls_key, callback)) = self.agreement(&messages, &about) {
+            // After a crash here, the message is resent.
+            self.send(tls_key, &callback, &about, &trp_message).await?;
             let body = trp_message.write();
-            // A replacement transaction needs a new message, so the request ID is derived from the
-            // contents. After a crash, the same message is resent with the same ID.
-            let request = Digest::sha256(body.to_string().as_bytes()).to_string();
-            self.send(tls_key, &callback, &request, &body).await?;
             if let Some(client) =
                 self.store.run(move |store| store.private.client_of(mailbox)).await?
             {
-                self.note(client, mailbox, Message::Sent { about, body }).await?;
+                self.note(client, mailbox, Message::Sent { about, body, amounts: None }).await?;
             }
         }
         if matches!(transfer, Some(Transfer::Confirmed(_) | Transfer::Closed(_))) {

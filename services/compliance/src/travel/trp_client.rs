@@ -1,9 +1,9 @@
 //! Sends TRP messages to counterparty VASPs over mutual TLS. Only the certificates' public keys
 //! matter, which compliance officers have verified and pinned.
 
-use super::trp::VERSION;
+use super::trp::TrpMessage;
 use crate::reasons;
-use reqwest::StatusCode;
+use reqwest::{StatusCode, header::CONTENT_TYPE};
 use rustls::{
     ServerConfig,
     pki_types::{
@@ -14,7 +14,7 @@ use rustls::{
 };
 use serde_json::Value;
 use std::{fmt::Display, sync::Arc, time::Duration};
-use strongroom_domain::Digest;
+use strongroom_domain::{Digest, Reason, counterparties::Counterparty};
 use strongroom_http::read_body;
 use strongroom_secrets::Secret;
 use strongroom_transport::{connecting_with_certificate, listening_with_certificate};
@@ -23,6 +23,9 @@ use strongroom_worker::StepError;
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum size of a response, in bytes.
 const MAX_RESPONSE_BYTES: usize = 64 * 1024;
+
+/// How much of a counterparty's explanation is kept.
+const MAX_EXPLANATION_CHARS: usize = 1_000;
 
 /// A TRP client that authenticates with this institution's TLS certificate and private key.
 pub struct TrpClient {
@@ -34,6 +37,13 @@ pub struct TrpClient {
 static_assertions::assert_not_impl_any!(
     TrpClient: std::fmt::Debug, std::fmt::Display, serde::Serialize
 );
+
+/// An HTTP error with which a counterparty's server rejects a message for good.
+pub(super) struct TrpRefusal {
+    pub(super) reason: Reason,
+    /// The start of the response. It may quote personal data, so it must never be logged.
+    pub(super) explanation: String,
+}
 
 /// Why this institution's TLS certificate or private key could not be parsed.
 #[derive(Debug, thiserror::Error)]
@@ -77,18 +87,18 @@ impl TrpClient {
         listening_with_certificate(self.certificate.clone(), self.key.clone_key(), accept)
     }
 
-    /// Sends a message to the peer with this TLS key, and returns the response body. Retrying with
+    /// Sends a message to a counterparty, and returns the response body. Retrying with
     /// the same `request` ID is harmless.
     ///
     /// Network errors and HTTP 408, 429 and 5xx are reported as [`StepError::Unavailable`], and
-    /// other error statuses as [`StepError::Failed`].
-    pub async fn send(
+    /// other error statuses as a [`TrpRefusal`].
+    pub(super) async fn send(
         &self,
-        tls_key: Digest,
+        &Counterparty { tls_key, protocol, .. }: &Counterparty,
         url: &str,
         request: &str,
-        body: &Value,
-    ) -> Result<Value, StepError> {
+        message: &TrpMessage,
+    ) -> Result<Result<Value, TrpRefusal>, StepError> {
         let unavailable = |error: &dyn Display| {
             StepError::Unavailable(reasons::counterparty_request_failed().with_diagnostic(error))
         };
@@ -101,8 +111,10 @@ impl TrpClient {
         let http = strongroom_http::direct_builder().use_preconfigured_tls(tls);
         let http = http.timeout(TIMEOUT).build();
         let http = http.map_err(|error| unavailable(&error))?;
-        let message = http.post(url).header("api-version", VERSION);
-        let response = message.header("request-identifier", request).json(body).send().await;
+        let body = message.encode().map_err(StepError::failed)?;
+        let post = http.post(url).header(CONTENT_TYPE, "application/json").body(body);
+        let post = post.header("api-version", protocol.name());
+        let response = post.header("request-identifier", request).send().await;
         let response = response.map_err(|error| unavailable(&error.without_url()))?;
         let status = response.status();
         let bytes =
@@ -111,14 +123,15 @@ impl TrpClient {
             StepError::Failed(reasons::counterparty_response_too_large(MAX_RESPONSE_BYTES))
         })?;
         if status.is_success() {
-            return Ok(serde_json::from_slice(&bytes).unwrap_or_default());
+            return Ok(Ok(serde_json::from_slice(&bytes).unwrap_or_default()));
         }
         let reason = reasons::counterparty_http_error(status.as_u16());
         let worth_repeating = [StatusCode::TOO_MANY_REQUESTS, StatusCode::REQUEST_TIMEOUT];
-        Err(if status.is_server_error() || worth_repeating.contains(&status) {
-            StepError::Unavailable(reason)
-        } else {
-            StepError::Failed(reason)
-        })
+        if status.is_server_error() || worth_repeating.contains(&status) {
+            return Err(StepError::Unavailable(reason));
+        }
+        let explanation =
+            String::from_utf8_lossy(&bytes).trim().chars().take(MAX_EXPLANATION_CHARS).collect();
+        Ok(Err(TrpRefusal { reason, explanation }))
     }
 }

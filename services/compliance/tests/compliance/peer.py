@@ -67,9 +67,11 @@ class Door(BaseHTTPRequestHandler):
 
     def do_POST(self):
         body = json.loads(self.rfile.read(int(self.headers["content-length"])))
+        if self.headers["api-version"] != VERSION:
+            return self.send_error(400, explain=f"send version {VERSION}")
         is_inquiry = "IVMS101" in body
         persons = {side: names(body["IVMS101"], side) for side in ("originator", "beneficiary")} if is_inquiry else {}
-        tell(path=self.path, api=self.headers["api-version"], body=body, **persons)
+        tell(path=self.path, api=self.headers["api-version"], number=self.headers["request-identifier"], body=body, **persons)
         response = json.dumps({"version": VERSION}).encode() if is_inquiry else b""
         self.send_response(200 if is_inquiry else 204)
         self.send_header("api-version", VERSION)

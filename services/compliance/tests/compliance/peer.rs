@@ -8,7 +8,10 @@ use std::{
     io::{BufRead as _, BufReader, Lines, Write as _},
     process::{Child, ChildStdout, Command, Stdio},
 };
-use strongroom_domain::counterparties::{Counterparty, Ivms101Version};
+use strongroom_domain::{
+    Address,
+    counterparties::{Counterparty, Ivms101Version, TrpAmountUnit, TrpVersion},
+};
 use strongroom_domain_testkit::names::label;
 use tempfile::TempDir;
 
@@ -33,11 +36,24 @@ impl Drop for Peer {
 impl Peer {
     /// Starts a counterparty that trusts the VASP's certificate.
     pub(crate) fn start(vasp: &VaspServers) -> Self {
-        let directory = tempfile::tempdir().unwrap();
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compliance/peer.py");
         let mut python = Command::new("python3");
-        python.arg(script).arg(directory.path()).arg(&vasp.certificate);
-        let mut process = python.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        python.arg(script);
+        Self::run(python, vasp)
+    }
+
+    /// Starts a counterparty that is built on TRISA's library, and approves payments to `address`.
+    pub(crate) fn start_trisa(vasp: &VaspServers, address: &Address) -> Self {
+        let mut trisa =
+            Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../.tools/bin/trisa-peer"));
+        trisa.arg(address.as_str());
+        Self::run(trisa, vasp)
+    }
+
+    fn run(mut command: Command, vasp: &VaspServers) -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        command.arg(directory.path()).arg(&vasp.certificate);
+        let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let lines = BufReader::new(process.stdout.take().unwrap()).lines();
         let mut peer =
             Self { process, lines, unread: Vec::new(), own: Value::Null, _directory: directory };
@@ -53,7 +69,9 @@ impl Peer {
             country: label("GB"),
             host: label(self.own["host"].as_str().unwrap()),
             tls_key: self.own["tls_key"].as_str().unwrap().parse().unwrap(),
+            protocol: TrpVersion::V3_2,
             form: Ivms101Version::Of2020,
+            amounts: TrpAmountUnit::Whole,
             review_by: "2100-01-01T00:00:00.000000Z".parse().unwrap(),
         }
     }

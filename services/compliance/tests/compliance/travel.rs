@@ -26,7 +26,7 @@ use strongroom_compliance::{
 };
 use strongroom_domain::{
     Address, Bytes, ClientId,
-    counterparties::Counterparty,
+    counterparties::{Counterparty, TrpAmountUnit, TrpVersion},
     data_subjects::Purpose,
     key::ActiveKey,
     screening::{Party, ScreeningCheck, ScreeningSubject, ScreeningVerdict},
@@ -35,23 +35,24 @@ use strongroom_domain_testkit::names::{CLIENT, INITIATOR, clock, label};
 use uuid::Uuid;
 
 const LEI: &str = "529900T8BM49AURSDO55";
-const TRANSACTION: &str = "5555555555555555555555555555555555555555555555555555555555555555";
+pub(crate) const TRANSACTION: &str =
+    "5555555555555555555555555555555555555555555555555555555555555555";
 /// One ether, in wei.
 const ETHER: u128 = 2 * HALF;
 
-async fn vasp() -> VaspServers {
+pub(crate) async fn vasp() -> VaspServers {
     VaspServers::open(LEI, "Smith, Alice", scenario::unfunded()).await
 }
 
 /// The travel address for payments to the VASP's client.
-async fn travel_address(vasp: &VaspServers) -> String {
+pub(crate) async fn travel_address(vasp: &VaspServers) -> String {
     let address = vasp.ledger.lock().await.deposit_address(ETH);
     let own_address = (CLIENT, ETH.network, &address);
     vasp.store().travel_address(own_address, &vasp.known_as.host.to_string()).unwrap().to_string()
 }
 
 /// An address that belongs to no party in these tests.
-fn stranger() -> Address {
+pub(crate) fn stranger() -> Address {
     "0x0000000000000000000000000000000000000011".parse().unwrap()
 }
 
@@ -188,7 +189,7 @@ async fn only_the_institution_of_the_payee_learns_the_transaction() {
 
 /// Returns an inquiry about a payment to the VASP's client. The names are in the IVMS 101 (2020)
 /// format.
-fn inquiry(peer: &Peer, payee: &str, amount: f64) -> Value {
+pub(crate) fn inquiry(peer: &Peer, payee: &str, amount: f64) -> Value {
     let person = |name: &str| {
         let name = json!({ "primaryIdentifier": name, "nameIdentifierType": "LEGL" });
         json!([{ "naturalPerson": { "name": { "nameIdentifier": [name] } } }])
@@ -276,6 +277,50 @@ async fn a_message_counts_once_and_only_for_its_amount() {
     vasp.work().await;
     assert_eq!(vasp.asked_by().await, [Some(peer.known_as().name)]);
     assert_eq!(peer.unread, [] as [Value; 0], "the repeated inquiry had an effect");
+}
+
+/// Otherwise a message about 1 wei would clear 1 ETH.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_amount_is_read_only_in_its_senders_unit() {
+    let vasp = vasp().await;
+    let mut peer = Peer::start(&vasp);
+    vasp.admit(&Counterparty { amounts: TrpAmountUnit::Base, ..peer.known_as() }).await;
+    let to = travel_address(&vasp).await;
+    peer.send_as(&json!({ "to": to, "say": inquiry(&peer, "Smith Alice", 1.0), "number": "7" }));
+    vasp.work().await;
+    assert_eq!(peer.next_request()["number"], "7", "the resolution has the inquiry's request ID");
+    // It keeps its reading, although the peer is now admitted with whole units.
+    vasp.admit(&peer.known_as()).await;
+    let ether = vasp.receive(TRANSACTION, ETHER, &stranger()).await;
+    vasp.work().await;
+    let verdict = || vasp.verdict(&ether, &ScreeningCheck::TravelRule);
+    assert_eq!(verdict(), Some(ScreeningVerdict::Waiting(Party::Client)));
+    peer.send(&to, &inquiry(&peer, "Smith Alice", 1.0));
+    vasp.work().await;
+    vasp.work().await;
+    assert_eq!(verdict(), Some(ScreeningVerdict::Clear));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn officers_see_why_an_inquiry_was_not_accepted_and_can_correct_it() {
+    let vasp = vasp().await;
+    let mut peer = Peer::start(&vasp);
+    vasp.admit(&Counterparty { protocol: TrpVersion::V3_1, ..peer.known_as() }).await;
+    let to = peer.own["address"].as_str().unwrap().to_owned();
+    let transfer = vasp.pay("Jones, Bob", Holder::Institution(to)).await;
+    vasp.work().await;
+    let verdict = || vasp.verdict(&transfer, &ScreeningCheck::TravelRule);
+    assert_eq!(verdict(), Some(ScreeningVerdict::Waiting(Party::Human)));
+    let evidence = vasp.evidence(&transfer, &ScreeningCheck::TravelRule);
+    assert!(evidence.contains("HTTP 400") && evidence.contains("send version 3.2.1"), "{evidence}");
+
+    vasp.admit(&peer.known_as()).await;
+    vasp.work().await;
+    assert_eq!(verdict(), Some(ScreeningVerdict::Waiting(Party::Counterparty)));
+    let body = &peer.next_request()["body"];
+    assert_eq!((&body["asset"], &body["amount"]), (&json!({ "dti": "X9J9K872S" }), &json!(0.5)));
+    let beneficiary_vasp = body["IVMS101"]["beneficiaryVASP"].to_string();
+    assert!(beneficiary_vasp.contains("Peer Bank Ltd"), "{beneficiary_vasp}");
 }
 
 /// Otherwise each step takes longer for a client who gets many payments.

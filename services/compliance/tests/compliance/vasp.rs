@@ -44,7 +44,7 @@ use strongroom_compliance::{
 use strongroom_domain::{
     Address, Command, DepositId, Digest, Event, Reason, UserId,
     clients::{ClientStatus, ClientStatusAuthor, ClientStatusSet},
-    counterparties::{Counterparty, Ivms101Version},
+    counterparties::{Counterparty, Ivms101Version, TrpAmountUnit, TrpVersion},
     data_subjects::Purpose,
     deposit::DepositSeen,
     governance::{GovernanceQuorums, Role, UserChange},
@@ -264,9 +264,9 @@ impl VaspServers {
         private_store.add(CLIENT, &record, clock()).unwrap();
 
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let host = listener.local_addr().unwrap().to_string();
+        let host = format!("localhost:{}", listener.local_addr().unwrap().port());
         let key = KeyPair::generate().unwrap();
-        let params = CertificateParams::new(vec!["127.0.0.1".to_owned()]).unwrap();
+        let params = CertificateParams::new(vec!["localhost".to_owned()]).unwrap();
         let pem = params.self_signed(&key).unwrap().pem();
         let certificate = data.join("travel.pem");
         fs::write(&certificate, &pem).unwrap();
@@ -278,15 +278,16 @@ impl VaspServers {
             country: label("AT"),
             host: label(&host),
             tls_key: trp_client.tls_key().unwrap(),
+            protocol: TrpVersion::V3_2,
             form: Ivms101Version::Of2023,
+            amounts: TrpAmountUnit::Base,
             review_by: clock().plus_seconds(365 * DAY_S),
         };
-        let Counterparty { lei, name, country, .. } = known_as.clone();
         let job = TravelRuleService {
             custody: custody.clone(),
             store,
             names: NameIndex::new(custody.log(), data.join("lists")),
-            institution: Institution { name, lei, country },
+            institution: Institution::from(&known_as),
             host,
             trp_client: Arc::new(trp_client),
             identifiers: [].into(),
@@ -505,6 +506,14 @@ impl VaspServers {
         self.custody.read(|state| {
             state.screenings.get(&about.id())?.newest(check).map(|newest| newest.verdict)
         })
+    }
+
+    /// Returns the record behind the latest verdict of a check, which compliance officers see.
+    pub(crate) fn evidence(&self, about: &ScreeningSubject, check: &ScreeningCheck) -> String {
+        let record =
+            self.custody.read(|state| state.screenings.get(&about.id())?.newest(check)?.record);
+        let record = self.private.find(record.unwrap()).unwrap().unwrap();
+        record.read::<Value>().unwrap().to_string()
     }
 
     /// Returns what compliance officers see of each unanswered inquiry: the requesting VASP, if

@@ -13,7 +13,7 @@ mod ivms101;
 mod trp;
 
 use address::TravelAddress;
-use strongroom_domain::{Amount, Network};
+use strongroom_domain::{Amount, Network, counterparties::TrpAmountUnit};
 use strongroom_sanctions::Name;
 use trp::{Identifiers, Inquiry, TrpMessage};
 
@@ -41,7 +41,9 @@ pub(super) fn read(bytes: &[u8]) -> bool {
         return true;
     };
     let _ = trp::is_asset(&asset, Network::BITCOIN.native_asset(), &Identifiers::new());
-    let _ = trp::is_amount(&amount, Amount::new(50_000_000), 8);
+    // A message about 3 satoshis must not clear 3 BTC.
+    let is = |unit| trp::is_amount(&amount, Amount::new(300_000_000), 8, unit);
+    assert!(!(is(TrpAmountUnit::Base) && is(TrpAmountUnit::Whole)));
     let Ok(identities) = ivms101::read(&identities) else { return false };
     for persons in [identities.originators, identities.beneficiaries] {
         // A party without a name would escape screening.
@@ -56,8 +58,8 @@ pub(super) fn read(bytes: &[u8]) -> bool {
 /// Encodes the URL first, so that it has a valid checksum.
 fn travel_address(url: &str) -> bool {
     let _ = url.parse::<TravelAddress>();
-    let encoded = TravelAddress { host: url.to_owned(), path: String::new() }.to_string();
+    let encoded = TravelAddress { host: url.to_owned(), target: "?t=i".to_owned() }.to_string();
     let Ok(read) = encoded.parse::<TravelAddress>() else { return false };
-    assert!(!read.host.contains(['/', '@', '?', '#', '\\']) && read.path.starts_with('/'));
+    assert!(!read.host.contains(['/', '@', '?', '#', '\\']) && read.target.starts_with('/'));
     true
 }

@@ -10,7 +10,7 @@ use any_ascii::any_ascii;
 use serde_json::{Value, json};
 use strongroom_domain::{
     SubjectId, Timestamp,
-    counterparties::{Ivms101Version, is_country, is_lei},
+    counterparties::{Counterparty, Ivms101Version, is_country, is_lei},
     policy::Label,
 };
 
@@ -33,6 +33,12 @@ pub struct Institution {
     pub lei: Label,
     /// Its country of registration, as an ISO 3166-1 alpha-2 code.
     pub country: Label,
+}
+
+impl From<&Counterparty> for Institution {
+    fn from(Counterparty { name, lei, country, .. }: &Counterparty) -> Self {
+        Self { name: name.clone(), lei: lei.clone(), country: country.clone() }
+    }
 }
 
 /// The originators and beneficiaries in a message.
@@ -186,12 +192,12 @@ fn institution_json(institution: &Institution) -> Result<Value, Ivms101Error> {
     Ok(person)
 }
 
-/// Encodes the originator and beneficiary. Fails if the payload would violate the standard, for
+/// Encodes the originator, the beneficiary and their VASPs. Fails if the payload would violate the standard, for
 /// example if the originator has neither a postal address nor a client ID (C1, C4).
 pub(crate) fn write(
     originator: &PaymentParty,
     beneficiary: &PaymentParty,
-    sender: &Institution,
+    [sender, recipient]: [&Institution; 2],
     form: Ivms101Version,
 ) -> Result<Value, Ivms101Error> {
     if originator.client.is_none() && originator.person.lives_at.is_empty() {
@@ -200,16 +206,19 @@ pub(crate) fn write(
     let originator_json = party_json(originator, form)?;
     let beneficiary_json = party_json(beneficiary, form)?;
     let sender = json!({ "originatingVASP": institution_json(sender)? });
+    let recipient = json!({ "beneficiaryVASP": institution_json(recipient)? });
     let mut message = match form {
         Ivms101Version::Of2020 => json!({
             "originator": { "originatorPersons": [originator_json], "accountNumber": originator.account.as_slice() },
             "beneficiary": { "beneficiaryPersons": [beneficiary_json], "accountNumber": beneficiary.account.as_slice() },
             "originatingVASP": sender,
+            "beneficiaryVASP": recipient,
         }),
         Ivms101Version::Of2023 => json!({
             "originator": { "originatorPerson": [originator_json] },
             "beneficiary": { "beneficiaryPerson": [beneficiary_json] },
             "originatingVASP": sender,
+            "beneficiaryVASP": recipient,
             "payloadMetadata": { "payloadVersion": "101.2023" },
         }),
     };
@@ -258,7 +267,8 @@ mod tests {
     fn what_was_written_in_either_form_can_be_read() {
         for form in [Ivms101Version::Of2020, Ivms101Version::Of2023] {
             let payer = party(&["Müller, Änne", "Anni"], false);
-            let written = write(&payer, &party(&["吴 Trading"], true), &us(), form).unwrap();
+            let written =
+                write(&payer, &party(&["吴 Trading"], true), [&us(), &us()], form).unwrap();
             let read = read(&written).unwrap();
             assert_eq!(read.originators[0].names, ["Muller, Anne", "Anni", "Müller, Änne"]);
             assert_eq!(read.originators[0].country.as_deref(), Some("AT"));
@@ -294,11 +304,11 @@ mod tests {
         };
         let long = party(&["x".repeat(101).as_str()], false);
         for wrong in [&nameless, &unreachable, &long] {
-            let refused = write(wrong, &right, &us(), form).unwrap_err().to_string();
+            let refused = write(wrong, &right, [&us(), &us()], form).unwrap_err().to_string();
             assert!(!refused.contains("xx"), "errors are logged: {refused}");
         }
         let other = Institution { lei: label("529900T8BM49AURSDO56"), ..us() };
-        assert!(write(&right, &right, &other, form).is_err());
+        assert!(write(&right, &right, [&other, &us()], form).is_err());
         for wrong in ["{}", r#"{"originator":{}}"#, "[]", "null"] {
             assert!(read(&serde_json::from_str(wrong).unwrap()).is_err(), "{wrong}");
         }

@@ -1,12 +1,15 @@
 //! Tron end to end, with withdrawals from an MPC key and from a key in an HSM. The test node is our
 //! own simulator, modeled on java-tron's rules.
 
+use serde_json::{Value, json};
 use strongroom_api_types::TransferState;
 use strongroom_domain::{Asset, Network, key::Protocol};
-use strongroom_harness::prelude::*;
-use strongroom_sandbox::deployment::{Deployment, Networks};
-use strongroom_sandbox::journey::{Withdrawal, amounts};
-use strongroom_sandbox::regtest::COIN;
+use strongroom_harness::{prelude::*, simulators::Tron};
+use strongroom_sandbox::{
+    deployment::{Deployment, Networks},
+    journey::{Withdrawal, amounts},
+    regtest::COIN,
+};
 
 const NETWORK: Network = Network::TRON_NILE;
 const DEPOSITED: u128 = 5_000_000;
@@ -80,4 +83,39 @@ fn trx_and_tokens_are_paid_once_despite_kills() {
     assert_eq!(balance(&strongroom, &payment.destination), (2 * amount, PAID));
     strongroom.assert_reconciles(NETWORK);
     strongroom.audit_and_stop();
+}
+
+/// The recording has every transaction of our two addresses, but the faucet's bandwidth was already
+/// used up. Energy isn't compared, because the simulator runs an EVM in place of the TVM.
+#[test]
+fn the_simulator_charges_what_java_tron_did() {
+    const FAUCET: &str = "411a642f0e3c3af545e7acbd38b07251b3990914f1";
+    let simulator = Tron::start();
+    let mut compared = 0;
+    for line in include_str!("../../../chains/tests/vectors/java-tron-4.8.0.jsonl").lines() {
+        let line: Value = line.parse().unwrap();
+        let receipts = line["gettransactioninfobyblocknum"].as_array().unwrap();
+        for (transaction, recorded) in
+            line["getblockbynum"]["transactions"].as_array().unwrap().iter().zip(receipts)
+        {
+            let contract = &transaction["raw_data"]["contract"][0];
+            let is_transfer = contract["type"] == "TransferContract";
+            let is_ours = contract["parameter"]["value"]["owner_address"] != FAUCET;
+            if !is_transfer && !is_ours {
+                continue;
+            }
+            let replayed =
+                simulator.must("replay", json!([transaction, recorded["blockTimeStamp"]]));
+            let costs = |outcome: &Value| {
+                let [fee, net_fee, net_usage, energy_fee] =
+                    ["/fee", "/receipt/net_fee", "/receipt/net_usage", "/receipt/energy_fee"]
+                        .map(|path| outcome.pointer(path).map_or(0, |sun| sun.as_u64().unwrap()));
+                // What activation and a memo cost, and then the bandwidth.
+                (fee - net_fee - energy_fee, is_ours.then_some((net_fee, net_usage)))
+            };
+            assert_eq!(costs(&replayed), costs(recorded), "{recorded}");
+            compared += 1;
+        }
+    }
+    assert_eq!(compared, 18);
 }

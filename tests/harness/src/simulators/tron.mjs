@@ -25,6 +25,7 @@ const DAY_MS = 864e5;
 const ENERGY_PRICE = 100n;
 const BYTE_PRICE = 1000n;
 const FREE_BYTES = 600n;
+const MEMO_FEE = 1_000_000n;
 // The network's energy per day, and the TRX that is staked for it.
 const TOTAL_ENERGY = 180_000_000_000n;
 const TOTAL_WEIGHT = 19_000_000_000n;
@@ -40,7 +41,7 @@ const inEvm = (address) => createAddressFromString(`0x${address.slice(2)}`);
 
 let balances = new Map([[FAUCET, 10n ** 15n]]);
 let contracts = new Set();
-let bandwidth = new Map(); // what an address has used of a day's free bytes
+const bandwidth = new Map(); // what an address has used of its free bytes, and when
 // The sun that each address can still delegate, the sun delegated under `${from} ${to}`, and the
 // energy that each address has used. Unlike on java-tron, used energy never recovers.
 let energy = { staked: new Map(), delegated: new Map(), used: new Map() };
@@ -116,7 +117,7 @@ function read(bytes) {
   const kind = kinds[type];
   const asked = proto[kind].deserializeBinary(value);
   return {
-    id: hex(sha(raw)), raw: hex(raw), size: BigInt(bytes.length) + 64n, kind, asked, from: hex(asked.getOwnerAddress_asU8()),
+    id: hex(sha(raw)), raw: hex(raw), size: BigInt(bytes.length) + 64n, hasMemo: whole.getRawData().getData_asU8().length > 0, kind, asked, from: hex(asked.getOwnerAddress_asU8()),
     signatures: whole.getSignatureList_asU8().map(hex), limit: BigInt(whole.getRawData().getFeeLimit()),
     expires: whole.getRawData().getExpiration(), block: [whole.getRawData().getRefBlockBytes_asU8(), whole.getRawData().getRefBlockHash_asU8()].map(hex),
   };
@@ -141,13 +142,14 @@ function check(one, now) {
   if (balance(one.from) < amount + fee) invalid('Validate TransferContract error, balance is not sufficient.');
 }
 
-function lengthFee({ from, size }, isNew) {
-  if (isNew) return 100_000n;
-  const day = `${from} ${Math.floor(clock / DAY_MS)}`;
-  const used = (bandwidth.get(day) ?? 0n) + size;
-  if (used > FREE_BYTES) return size * BYTE_PRICE;
-  bandwidth.set(day, used);
-  return 0n;
+// BandwidthProcessor.consume: free bytes recover evenly over a day. Returns the receipt's fields.
+function payBandwidth({ from, size }, isNew) {
+  if (isNew) return { net_fee: 100_000n };
+  const { bytes, at } = bandwidth.get(from) ?? { bytes: 0n, at: 0 };
+  const used = (bytes * BigInt(Math.max(0, DAY_MS - (clock - at)))) / BigInt(DAY_MS) + size;
+  if (used > FREE_BYTES) return { net_fee: size * BYTE_PRICE };
+  bandwidth.set(from, { bytes: used, at: clock });
+  return { net_fee: 0n, net_usage: size };
 }
 
 // VMActuator.getAccountEnergyLimitWithFixRatio: the fee limit also caps delegated energy.
@@ -158,33 +160,35 @@ function trigger(one) {
 
 async function execute(one) {
   if (isDelegation(one)) {
-    const [value, fee] = [delegate(one, energy), lengthFee(one, false)];
-    add(balances, one.from, -fee);
-    return { ...one, fee, value };
+    const [value, net] = [delegate(one, energy), payBandwidth(one, false)];
+    add(balances, one.from, -net.net_fee);
+    return { ...one, fee: net.net_fee, receipt: numbers(net), value };
   }
   if (one.kind === 'TransferContract') {
     const [to, amount] = [hex(one.asked.getToAddress_asU8()), BigInt(one.asked.getAmount())];
     const isNew = !balances.has(to);
-    const fee = lengthFee(one, isNew) + (isNew ? 1_000_000n : 0n);
+    const net = payBandwidth(one, isNew);
+    const fee = net.net_fee + (isNew ? 1_000_000n : 0n) + (one.hasMemo ? MEMO_FEE : 0n);
     balances.set(one.from, balance(one.from) - amount - fee);
     balances.set(to, balance(to) + amount);
-    return { ...one, fee, value: { owner_address: one.from, to_address: to, amount: Number(amount) } };
+    return { ...one, fee, receipt: numbers(net), value: { owner_address: one.from, to_address: to, amount: Number(amount) } };
   }
   const to = hex(one.asked.getContractAddress_asU8());
-  const netFee = lengthFee(one, false);
-  add(balances, one.from, -netFee);
+  const net = payBandwidth(one, false);
+  add(balances, one.from, -net.net_fee);
   const { execResult: done } = await trigger(one);
   // ReceiptCapsule.payEnergyBill: TRX is burned only for what delegated energy doesn't cover.
   const covered = min(done.executionGasUsed, energyLeft(one.from, energy));
   const energyFee = (done.executionGasUsed - covered) * ENERGY_PRICE;
   add(energy.used, one.from, covered);
   add(balances, one.from, -energyFee);
-  const fee = netFee + energyFee;
-  const costs = numbers({ net_fee: netFee, energy_fee: energyFee, energy_usage: covered, energy_usage_total: done.executionGasUsed });
+  const fee = net.net_fee + energyFee;
+  const costs = numbers({ ...net, energy_fee: energyFee, energy_usage: covered, energy_usage_total: done.executionGasUsed });
   const log = (done.logs ?? []).map(([address, topics, data]) => ({ address: hex(address), topics: topics.map(hex), data: hex(data) }));
   const result = !done.exceptionError ? 'SUCCESS' : done.exceptionError.error === 'out of gas' ? 'OUT_OF_ENERGY' : 'REVERT';
   const call = { contract_address: to, contractResult: [hex(done.returnValue)], receipt: { result, ...costs } };
-  return { ...one, fee, call, failed: Boolean(done.exceptionError), log, value: { owner_address: one.from, contract_address: to } };
+  const value = { data: hex(one.asked.getData_asU8()), owner_address: one.from, contract_address: to };
+  return { ...one, fee, call, failed: Boolean(done.exceptionError), log, value };
 }
 
 async function mine(count) {
@@ -244,22 +248,23 @@ const find = (id, chain) => {
 const solid = () => blocks.slice(0, blocks.indexOf(final()) + 1);
 const recent = () => blocks.slice(solid().length);
 
-function shown({ id, raw, kind, value, failed, signatures }, visible) {
+function shown({ id, raw, kind, value, call, signatures }, visible) {
   const spelt = Object.fromEntries(Object.entries(value).map(([name, of]) => [name, visible && name.endsWith('address') ? encode(of) : of]));
   const contract = [{ parameter: { value: spelt, type_url: `type.googleapis.com/protocol.${kind}` }, type: kind }];
-  return { ret: [{ contractRet: failed ? 'REVERT' : 'SUCCESS' }], txID: id, raw_data: { contract }, raw_data_hex: raw, signature: signatures };
+  return { ret: [{ contractRet: call?.receipt.result ?? 'SUCCESS' }], txID: id, raw_data: { contract }, raw_data_hex: raw, signature: signatures };
 }
 
 function block(height, { detail, visible }) {
   const found = blocks[height];
   if (!found || height >= solid().length) return {};
   const { id, time, transactions } = found;
-  const raw_data = { ...(height && { number: height, timestamp: time, parentHash: blocks[height - 1].id }) };
+  const txTrieRoot = transactions.length ? hex(sha(transactions.map((one) => one.id).join())) : '0'.repeat(64);
+  const raw_data = { txTrieRoot, ...(height && { number: height, timestamp: time, parentHash: blocks[height - 1].id }) };
   return { blockID: id, block_header: { raw_data }, ...(detail && transactions.length && { transactions: transactions.map((one) => shown(one, visible)) }) };
 }
 
-const outcome = ({ id, fee, call, failed, log }, height) => ({
-  id, blockNumber: height, ...call, ...(fee && { fee: Number(fee) }), ...(failed && { result: 'FAILED' }), ...(log?.length && { log }),
+const outcome = ({ id, fee, receipt, call, failed, log }, height) => ({
+  id, blockNumber: height, blockTimeStamp: blocks[height].time, contractResult: [''], receipt, ...call, ...(fee && { fee: Number(fee) }), ...(failed && { result: 'FAILED' }), ...(log?.length && { log }),
 });
 
 // java-tron's methods.
@@ -327,6 +332,14 @@ const methods = {
   hold: (held) => { isHeld = held; return null; },
   evict: () => { waiting = waiting.filter((one) => one.run); return null; },
   submit: (raw) => broadcast(Buffer.from(raw, 'hex')),
+  // Executes a transaction that java-tron has recorded, without its checks, and returns the receipt.
+  replay: async ({ raw_data_hex, signature }, time) => {
+    const whole = new proto.Transaction();
+    whole.setRawData(proto.Transaction.raw.deserializeBinary(Buffer.from(raw_data_hex, 'hex')));
+    whole.addSignature(Buffer.from(signature[0], 'hex'));
+    clock = time;
+    return outcome(await execute(read(whole.serializeBinary())), 0);
+  },
   // Halts the chain for this many seconds.
   halt: (seconds) => { clock += seconds * 1000; return null; },
   fund: (address, sun) => others(() => {

@@ -58,6 +58,7 @@ mod losing_attempts;
 mod moved;
 mod pool;
 mod port;
+mod probe;
 mod progress;
 mod revert;
 pub mod solana;
@@ -93,6 +94,7 @@ pub use port::{
     IncomingPayment, IsOurs, Liquidity, NftCandidates, OnChainBalance, OnChainBalances,
     PendingReason, RejectionReason, ScanScope, ScannedBlock, TraceGap, TransactionStatus,
 };
+pub use probe::{MissingCall, missing_calls};
 pub use solana::SolanaNode;
 pub use starknet::StarknetNode;
 pub use transport::with_priority;

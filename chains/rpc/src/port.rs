@@ -9,7 +9,8 @@
 //! or a fee bump.
 
 use crate::{
-    AttemptQuery, FoundTransaction, FreezeQuery, LosingOutcome, NodeError, TokenInspection,
+    AttemptQuery, FoundTransaction, FreezeQuery, LosingOutcome, MissingCall, NodeError,
+    TokenInspection,
 };
 use async_trait::async_trait;
 use std::{
@@ -111,10 +112,9 @@ pub trait ChainNode: Any + Send + Sync {
         Ok(None)
     }
 
-    /// Calls each required route of an API that some servers implement only in part, and returns the
-    /// first error. It changes nothing on chain.
-    async fn probe_routes(&self) -> Result<(), NodeError> {
-        Ok(())
+    /// The family's own part of [`missing_calls`](crate::missing_calls), which reads the block `at`.
+    async fn probe(&self, _at: &BlockRef) -> Vec<MissingCall> {
+        Vec::new()
     }
 
     /// Returns the timestamp of the newest finalized block. A transaction that expired before then

@@ -16,6 +16,7 @@ mod issuer_freezes;
 mod java_tron;
 mod long_chains;
 mod other_evm_networks;
+mod probe;
 mod rejections;
 mod stub;
 mod uniform_node;

@@ -44,11 +44,11 @@ mod transaction;
 mod unspent;
 
 use crate::{
-    BroadcastOutcome, ChainNode, Endpoint, IsOurs, NodeError, OnChainBalances, RejectionReason,
-    ScanScope, TransactionStatus,
+    BroadcastOutcome, ChainNode, Endpoint, IsOurs, MissingCall, NodeError, OnChainBalances,
+    RejectionReason, ScanScope, TransactionStatus,
     error::absent_if,
     hash::Hash,
-    port,
+    port, probe,
     progress::ScanProgress,
     transport::{ChainIdCheck, MIB, RpcStyle, Transport},
     unlogged::{AttemptQuery, FoundTransaction},
@@ -151,6 +151,10 @@ impl BitcoinNode {
 
 #[async_trait]
 impl ChainNode for BitcoinNode {
+    async fn probe(&self, _: &BlockRef) -> Vec<MissingCall> {
+        probe::methods(&self.rpc, probe::BITCOIN, json!([])).await
+    }
+
     async fn version(&self) -> Result<Option<String>, NodeError> {
         #[derive(Deserialize)]
         struct Info {

@@ -184,8 +184,14 @@ impl ChainNode for CardanoNode {
         self.incoming_payments(height, tokens, is_ours).await
     }
 
-    async fn probe_routes(&self) -> Result<(), NodeError> {
-        self.probe().await
+    async fn probe(&self, _: &BlockRef) -> Vec<crate::MissingCall> {
+        let need = crate::probe::Need::Required("deposits or withdrawals");
+        self.probe_routes()
+            .await
+            .err()
+            .map(|error| need.unmet("a route", error))
+            .into_iter()
+            .collect()
     }
 
     async fn tx_params(&self, _priority: Priority) -> Result<chains::TxParams, NodeError> {

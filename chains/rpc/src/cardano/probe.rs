@@ -12,8 +12,8 @@ use strongroom_domain::Priority;
 const MAX_BLOCKS: usize = 50;
 
 impl CardanoNode {
-    /// Implements [`ChainNode::probe_routes`](crate::ChainNode::probe_routes).
-    pub(super) async fn probe(&self) -> Result<(), NodeError> {
+    /// Calls each required route, and returns the first error.
+    pub(super) async fn probe_routes(&self) -> Result<(), NodeError> {
         const SUBMIT: &str = "tx/submit";
         self.tx_params(Priority::Medium).await?;
         let (status, _) = self.rpc.post(SUBMIT, "application/cbor", Vec::new()).await?;
@@ -51,7 +51,7 @@ impl CardanoNode {
 
 #[cfg(test)]
 mod tests {
-    use crate::{NodeError, connect, tests::serve};
+    use crate::{CardanoNode, NodeError, tests::serve};
     use serde_json::json;
     use strongroom_domain::Network;
 
@@ -73,7 +73,7 @@ mod tests {
             let mut responses = vec![("/genesis", json!({ "network_magic": 764_824_073 }))];
             responses.extend(missing.map(|route| (route, json!({ "bare_status": 404 }))));
             responses.extend(routes.clone());
-            let node = connect(Network::CARDANO, serve(responses).await).unwrap();
+            let node = CardanoNode::new(serve(responses).await, Network::CARDANO).unwrap();
             match (node.probe_routes().await, missing) {
                 (Err(NodeError::Rejected { method, .. }), Some(route)) => {
                     assert!(method.contains(route), "{method}");

@@ -17,11 +17,11 @@ mod token;
 mod trace;
 
 use crate::{
-    BroadcastOutcome, ChainNode, Endpoint, ExecutionFailure, FreezeQuery, IsOurs, NodeError,
-    OnChainBalances, RejectionReason, ScanScope, TokenInspection, TransactionStatus,
+    BroadcastOutcome, ChainNode, Endpoint, ExecutionFailure, FreezeQuery, IsOurs, MissingCall,
+    NodeError, OnChainBalances, RejectionReason, ScanScope, TokenInspection, TransactionStatus,
     error::ResponseError,
     hash::Hash,
-    port,
+    port, probe,
     progress::ScanProgress,
     transport::{ChainIdCheck, RpcStyle, Transport},
     unlogged::{AttemptQuery, FoundTransaction},
@@ -225,6 +225,10 @@ impl EthereumNode {
 
 #[async_trait]
 impl ChainNode for EthereumNode {
+    async fn probe(&self, at: &BlockRef) -> Vec<MissingCall> {
+        probe::ethereum(&self.rpc, at, self.traces).await
+    }
+
     async fn version(&self) -> Result<Option<String>, NodeError> {
         self.rpc.request("web3_clientVersion", json!([])).await
     }

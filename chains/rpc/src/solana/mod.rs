@@ -15,9 +15,10 @@ mod receipt;
 mod submission;
 
 use crate::{
-    BroadcastOutcome, ChainNode, Endpoint, ExecutionFailure, FreezeQuery, LosingOutcome, NodeError,
-    ScanScope, TokenInspection, TransactionStatus,
+    BroadcastOutcome, ChainNode, Endpoint, ExecutionFailure, FreezeQuery, LosingOutcome,
+    MissingCall, NodeError, ScanScope, TokenInspection, TransactionStatus,
     port::{IsOurs, OnChainBalances, ScannedBlock},
+    probe,
     progress::ScanProgress,
     transport::{ChainIdCheck, RpcStyle, Transport},
 };
@@ -229,6 +230,10 @@ impl SolanaNode {
 
 #[async_trait]
 impl ChainNode for SolanaNode {
+    async fn probe(&self, _: &BlockRef) -> Vec<MissingCall> {
+        probe::methods(&self.rpc, probe::SOLANA, json!([])).await
+    }
+
     async fn version(&self) -> Result<Option<String>, NodeError> {
         #[derive(Deserialize)]
         struct Version {

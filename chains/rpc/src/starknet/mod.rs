@@ -11,10 +11,11 @@ mod signature;
 mod submission;
 
 use crate::{
-    BroadcastOutcome, ChainNode, Endpoint, ExecutionFailure, FreezeQuery, NodeError, ScanScope,
-    TokenInspection, TransactionStatus,
+    BroadcastOutcome, ChainNode, Endpoint, ExecutionFailure, FreezeQuery, MissingCall, NodeError,
+    ScanScope, TokenInspection, TransactionStatus,
     error::absent_if,
     port::{IsOurs, OnChainBalances, ScannedBlock},
+    probe,
     progress::ScanProgress,
     transport::{ChainIdCheck, RpcStyle, Transport},
     unlogged::{AttemptQuery, FoundTransaction},
@@ -79,6 +80,10 @@ impl StarknetNode {
 
 #[async_trait]
 impl ChainNode for StarknetNode {
+    async fn probe(&self, _: &BlockRef) -> Vec<MissingCall> {
+        probe::methods(&self.rpc, probe::STARKNET, json!([])).await
+    }
+
     /// The API has no method for the software, so this is the version of the API.
     async fn version(&self) -> Result<Option<String>, NodeError> {
         let version: String = self.rpc.request("starknet_specVersion", json!([])).await?;

@@ -14,9 +14,10 @@ mod internal;
 mod submission;
 
 use crate::{
-    BroadcastOutcome, ChainNode, Endpoint, ExecutionFailure, FreezeQuery, NodeError, ScanScope,
-    TokenInspection, TransactionStatus,
+    BroadcastOutcome, ChainNode, Endpoint, ExecutionFailure, FreezeQuery, MissingCall, NodeError,
+    ScanScope, TokenInspection, TransactionStatus,
     port::{IsOurs, OnChainBalances, ScannedBlock},
+    probe,
     progress::ScanProgress,
     transport::{ChainIdCheck, RpcStyle, Transport},
     unlogged::{AttemptQuery, FoundTransaction},
@@ -90,6 +91,10 @@ impl TronNode {
 
 #[async_trait]
 impl ChainNode for TronNode {
+    async fn probe(&self, _: &BlockRef) -> Vec<MissingCall> {
+        probe::methods(&self.rpc, probe::TRON, json!({})).await
+    }
+
     async fn version(&self) -> Result<Option<String>, NodeError> {
         #[derive(Deserialize)]
         #[serde(rename_all = "camelCase")]

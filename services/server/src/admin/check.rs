@@ -10,7 +10,7 @@ use strongroom_api::{application::views::Component, config::Config};
 use strongroom_commands::reasons::account_class_undeclared;
 use strongroom_domain::{Network, WalletId, labels::LabelTarget};
 use strongroom_http::builder_with_ca;
-use strongroom_rpc::{NodeConfig, NodeConfigErrorKind};
+use strongroom_rpc::{MissingCall, NodeConfig, NodeConfigErrorKind, NodePool, missing_calls};
 use strongroom_secrets::free_disk_bytes;
 use strongroom_terminal::{Checklist, CliOutput, wait_for};
 use tokio::{
@@ -86,7 +86,14 @@ async fn check_all(
     // The gate, our service in front of a Lightning node, responds only to the running server,
     // which opens an alert if it is unreachable.
     for node in config.nodes.iter().filter(|node| node.gate_key.is_none()) {
-        check_node(node, list).await?;
+        let policy = directory.governance.in_force().map(|governance| &governance.policy);
+        let depth = policy.ok().and_then(|policy| policy.confirmations.get(&node.network).copied());
+        check_node(
+            node,
+            depth.unwrap_or_else(|| node.network.default_confirmations()).into(),
+            list,
+        )
+        .await?;
     }
     check_tokens(config, directory, list).await?;
     if let Ok(governance) = directory.governance.in_force() {
@@ -227,15 +234,25 @@ async fn check_tokens(
     Ok(())
 }
 
-async fn check_node(node: &NodeConfig, list: &mut Checklist<'_, '_>) -> Result<()> {
+/// Checks a node and its fallbacks, which must have the state of `depth` blocks below the tip.
+async fn check_node(node: &NodeConfig, depth: u64, list: &mut Checklist<'_, '_>) -> Result<()> {
     let subject = format!("node {}", node.network);
     let height = node_height(node, 0).await;
     let is_slow =
         node.birth_height == 0 && height.as_ref().is_ok_and(|height| *height > MAX_NEEDLESS_BLOCKS);
+    let is_up = height.is_ok();
     list.require(&subject, height.map(|height| format!("at height {height}")))?;
+    if is_up {
+        check_calls(node, 0, depth, &subject, list).await?;
+    }
     for number in 1..=node.fallbacks.len() {
+        let subject = format!("{subject}, fallback {number}");
         let height = node_height(node, number).await.map(|height| format!("at height {height}"));
-        list.advise(&format!("{subject}, fallback {number}"), height)?;
+        let is_up = height.is_ok();
+        list.advise(&subject, height)?;
+        if is_up {
+            check_calls(node, number, depth, &subject, list).await?;
+        }
     }
     if let Some(warning) = node.network.preview_warning() {
         list.advise(&subject, Err(anyhow!(warning)))?;
@@ -248,15 +265,46 @@ async fn check_node(node: &NodeConfig, list: &mut Checklist<'_, '_>) -> Result<(
     Ok(())
 }
 
+/// Lists each call that a node doesn't serve. Only a primary node can fail the check.
+async fn check_calls(
+    node: &NodeConfig,
+    index: usize,
+    depth: u64,
+    subject: &str,
+    list: &mut Checklist<'_, '_>,
+) -> Result<()> {
+    let pool = node_pool(node)?;
+    let client = pool.nodes().get(index).copied().context("it has no client")?;
+    let missing = match missing_calls(client.as_ref(), depth).await {
+        Ok(missing) => missing,
+        Err(error) => return list.require(subject, Err(error.into())),
+    };
+    if missing.is_empty() {
+        return list.require(subject, Ok("serves every call that Strongroom makes".to_owned()));
+    }
+    for MissingCall { call, needed_for, is_required, error } in missing {
+        let problem = anyhow!("{call} fails, which Strongroom needs for {needed_for}: {error}");
+        if is_required && index == 0 {
+            list.require(subject, Err(problem))?;
+        } else {
+            list.advise(subject, Err(problem))?;
+        }
+    }
+    Ok(())
+}
+
+fn node_pool(node: &NodeConfig) -> Result<std::sync::Arc<NodePool>> {
+    let no_gate = |_| Err(NodeConfigErrorKind::GateUnsupported);
+    let mut clients = NodeConfig::clients(std::slice::from_ref(node), no_gate)?;
+    clients.remove(&node.network).context("it has no client")
+}
+
 /// Returns the height of a node's tip. `index` is 0 for the primary node; fallbacks start at 1.
 pub(super) async fn node_height(node: &NodeConfig, index: usize) -> Result<u64> {
-    let no_gate = |_| Err(NodeConfigErrorKind::GateUnsupported);
-    let clients = NodeConfig::clients(std::slice::from_ref(node), no_gate)?;
-    let client = clients.get(&node.network).and_then(|pool| pool.nodes().get(index).copied());
-    let client = client.context("it has no client")?;
+    let pool = node_pool(node)?;
+    let client = pool.nodes().get(index).copied().context("it has no client")?;
     let tip = timeout(RESPONSE_TIMEOUT, client.tip()).await.context("it doesn't respond")?;
     let height = tip?.height;
-    client.probe_routes().await.context("it must serve each route in docs/operate/nodes.md")?;
     if let Some(class) = client.missing_account_class().await? {
         bail!("{}", account_class_undeclared(node.network, &class));
     }

@@ -23,6 +23,8 @@ async fn nodes_of_both_families_respond_through_the_port() {
         assert_eq!(tip.height, 2);
         assert_eq!(node.block_hash(2).await.unwrap(), Some(tip.hash));
         assert_eq!(node.block_hash(3).await.unwrap(), None);
+        let missing = strongroom_rpc::missing_calls(node.as_ref(), 1).await.unwrap();
+        assert!(missing.iter().all(|call| !call.is_required), "{missing:?}");
         let garbage = SignedTx { raw: vec![0].into(), id: "07".repeat(32).into() };
         assert_eq!(node.status(&garbage.id, 0).await.unwrap(), TransactionStatus::Unknown);
         let response = node.submit(&garbage, 0).await.unwrap();

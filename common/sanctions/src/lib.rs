@@ -38,6 +38,7 @@ mod table;
 mod tests;
 mod uk;
 mod un;
+mod words;
 mod xml;
 
 pub use names::{Listed, Name, SanctionedNames};

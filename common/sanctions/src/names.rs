@@ -5,9 +5,10 @@
 //! and the entry's type rule out many candidates beforehand.
 //!
 //! Word boundaries vary between transliterations (`Abd al-Rahman`, `Abdul Rahman`, `Abdulrahman`),
-//! so a [`WordRun`] of adjacent words can also match a run that is split differently.
+//! so a [`WordRun`] of adjacent words can also match a run that is split differently. Last, the
+//! [`KeyWord`]s of both names are compared, also by their sound.
 
-use crate::{Entry, File};
+use crate::{Entry, File, words};
 use any_ascii::any_ascii_char;
 use std::collections::{BTreeMap, BTreeSet};
 use strsim::{jaro_winkler, levenshtein};
@@ -26,6 +27,8 @@ const MAX_RUN_WORDS: usize = 4;
 /// The maximum number of matching run pairs that are combined for two names. Real names have two or
 /// three; the limit bounds the work for a hostile one.
 const MAX_RUN_PAIRS: usize = 8;
+/// The similarity of two words that sound alike, or of a name and its nickname, in percent.
+const SAME_NAME_PER_CENT: u8 = 90;
 
 /// A name normalized for fuzzy matching: lowercased, transliterated and split into words.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -34,7 +37,51 @@ pub struct Name {
     latin: NameWords,
     /// The name in its own script, without accents and vowel signs. `None` for the Latin script.
     original: Option<NameWords>,
+    /// The words of `latin` that identify the party.
+    key_words: Vec<KeyWord>,
     is_readable: bool,
+}
+
+/// A word that is neither a title nor a legal form.
+#[derive(Clone, PartialEq, Eq, Debug)]
+struct KeyWord {
+    text: String,
+    /// See [`words::identities`].
+    identities: Vec<u64>,
+}
+
+impl KeyWord {
+    fn is_initial(&self) -> bool {
+        self.text.len() == 1 && self.text.bytes().all(|letter| letter.is_ascii_alphabetic())
+    }
+
+    fn is_like(&self, other: &Self, per_cent: u8) -> bool {
+        let is_initial_of =
+            |own: &Self, other: &Self| own.is_initial() && other.text.starts_with(&own.text);
+        let is_same_name = || {
+            self.identities.iter().any(|own| other.identities.contains(own))
+                || is_initial_of(self, other)
+                || is_initial_of(other, self)
+        };
+        (per_cent <= SAME_NAME_PER_CENT && is_same_name())
+            || are_spelled_alike(&self.text, &other.text, per_cent)
+    }
+}
+
+/// Returns whether two names match by their key words. One word is weak evidence, so it must be all
+/// that both names have, and be spelled alike: `Gen. Ali` would match every Ali.
+fn have_alike_key_words(own: &[KeyWord], other: &[KeyWord], per_cent: u8) -> bool {
+    if let ([own], [other]) = (own, other) {
+        return are_spelled_alike(&own.text, &other.text, per_cent);
+    }
+    let is_like = |own: &KeyWord, other: &KeyWord| own.is_like(other, per_cent);
+    // Initials can contradict a match, but never make one.
+    are_paired(own, other, &is_like) && {
+        let [own, other] = [own, other]
+            .map(|words| words.iter().filter(|word| !word.is_initial()).collect::<Vec<_>>());
+        own.len().min(other.len()) > 1
+            && are_paired(&own, &other, &|own, other| is_like(own, other))
+    }
 }
 
 /// A name in one script, split into words.
@@ -203,15 +250,27 @@ fn takes_one<'a>(
 }
 
 /// Returns whether each word of the shorter name resembles a distinct word of the longer one.
+fn are_alike(own: &[String], other: &[String], per_cent: u8) -> bool {
+    are_paired(own, other, &|own, other| are_spelled_alike(own, other, per_cent))
+}
+
 #[expect(clippy::float_arithmetic, reason = "a likeness is a fraction")]
-fn are_alike(short: &[String], long: &[String], per_cent: u8) -> bool {
+fn are_spelled_alike(word: &str, other: &str, per_cent: u8) -> bool {
+    jaro_winkler(word, other) >= f64::from(per_cent) / 100.0
+}
+
+/// Returns whether each word of the shorter list is like a distinct word of the longer one.
+fn are_paired<Word>(
+    short: &[Word],
+    long: &[Word],
+    is_like: &impl Fn(&Word, &Word) -> bool,
+) -> bool {
     if short.len() > long.len() {
-        return are_alike(long, short, per_cent);
+        return are_paired(long, short, is_like);
     }
-    let min_likeness = f64::from(per_cent) / 100.0;
-    let partners = |word: &String| {
-        let is_like = |(_, other): &(usize, &String)| jaro_winkler(word, other) >= min_likeness;
-        let places = long.iter().enumerate().filter(is_like).map(|(place, _)| place);
+    let partners = |word: &Word| {
+        let alike = long.iter().enumerate().filter(|(_, other)| is_like(word, other));
+        let places = alike.map(|(place, _)| place);
         Some(places.collect::<Vec<_>>()).filter(|places| !places.is_empty())
     };
     // Nearly all comparisons end here, at the first word that has no candidate.
@@ -230,8 +289,13 @@ impl Name {
         // All letters before the Greek ones are Latin.
         let is_latin = |letter: char| letter < '\u{370}' || !letter.is_alphabetic();
         let is_known = |letter| is_public_assigned(letter) && letter != char::REPLACEMENT_CHARACTER;
+        let latin = NameWords::new(&romanize(text));
+        let key_words = words::without_fillers(&latin.list).into_iter();
         Self {
-            latin: NameWords::new(&romanize(text)),
+            key_words: key_words
+                .map(|text| KeyWord { identities: words::identities(&text), text })
+                .collect(),
+            latin,
             original: (!letters().all(is_latin))
                 .then(|| NameWords::new(&letters().collect::<String>())),
             is_readable: text.chars().any(char::is_alphabetic) && text.chars().all(is_known),
@@ -262,7 +326,10 @@ impl Name {
     pub fn is_like(&self, other: &Self, per_cent: u8) -> bool {
         match (&self.original, &other.original) {
             (Some(own), Some(other)) => own.is_like(other, per_cent),
-            _ => self.latin.is_like(&other.latin, per_cent),
+            _ => {
+                self.latin.is_like(&other.latin, per_cent)
+                    || have_alike_key_words(&self.key_words, &other.key_words, per_cent)
+            }
         }
     }
 }

@@ -237,6 +237,33 @@ fn a_name_is_found_in_other_spellings_and_scripts() {
     }
 }
 
+/// The kinds of variant that nomenklatura found and we once missed. `scripts/bench-names` has the rates.
+#[test]
+fn a_name_is_found_by_its_sound_and_without_titles_or_legal_forms() {
+    for (listed, screened, is_found) in [
+        ("Tariq Qureshi", "Tarek Kureishi", true),
+        ("Pyotr Vasilyev", "Petr Wassiljew", true),
+        ("Umar Ahmad Sharif", "Omar A. Cherif", true),
+        ("Oleg Pyotr Kuznetsov", "Mr Oleg Kuznetsov", true),
+        ("Edward Sinclair", "Ted Sinclair", true),
+        ("Lazurit Electronics OOO", "Lazurit Electronics L.L.C.", true),
+        ("Lazurit JSC", "Joint Stock Company Lazurit", true),
+        ("Orion Aviation and Textiles Ltd", "The Orion Aviation & Textiles Limited", true),
+        ("Tariq Qureshi", "Jamal Qureshi", false),
+        ("A & B General Trading LLC", "Sunrise General Trading FZE", false),
+        ("S.A. Petroleum Trading Co", "Nordic Petroleum Trading Ltd", false),
+        ("5 Star Shipping", "7 Star Shipping", false),
+        ("Sina Co", "Sony Corporation", false),
+        ("Zhang Hong", "Jiang Ching", false),
+        ("Tsai, Alex H.T.", "Traudel Hesse", false),
+        ("Gen. Hamid", "Hamid Sinclair Taylor", false),
+        ("Lazurit Limited Liability Company", "Orion Limited Liability Company", false),
+    ] {
+        assert_eq!(Name::new(listed).is_like(&Name::new(screened), 88), is_found, "{screened}");
+    }
+    assert!(!Name::new("Pyotr Vasilyev").is_like(&Name::new("Petr Wassiljew"), 95));
+}
+
 #[test]
 fn a_name_is_found_with_other_word_boundaries() {
     for (listed, client, is_like) in [

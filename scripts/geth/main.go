@@ -1,8 +1,15 @@
-// Runs geth in the place of anvil. It is put together as `geth --dev` is: the same pool of transactions, virtual machine,
-// database and JSON-RPC. Only `anvil_mine` is ours, so that tests say when a block is made.
+// Runs geth or one of its forks in the place of anvil, with the node's own mempool, virtual machine, database and
+// JSON-RPC. Only `anvil_mine` is ours, so that tests say when a block is made.
+//
+// The forks keep geth's module path. So each has a module file, and a source file with its genesis and block producer:
+//
+//	go build
+//	go build -modfile=bsc.mod -tags=bsc
+//	go build -modfile=optimism.mod -tags=optimism
 package main
 
 import (
+	"crypto/ecdsa"
 	"flag"
 	"fmt"
 	"log"
@@ -14,14 +21,12 @@ import (
 	"syscall"
 
 	"github.com/ethereum/go-ethereum/accounts/keystore"
-	"github.com/ethereum/go-ethereum/common"
 	"github.com/ethereum/go-ethereum/common/hexutil"
 	"github.com/ethereum/go-ethereum/core"
 	"github.com/ethereum/go-ethereum/core/rawdb"
 	"github.com/ethereum/go-ethereum/core/types"
 	"github.com/ethereum/go-ethereum/crypto"
 	"github.com/ethereum/go-ethereum/eth"
-	"github.com/ethereum/go-ethereum/eth/catalyst"
 	"github.com/ethereum/go-ethereum/eth/ethconfig"
 	"github.com/ethereum/go-ethereum/eth/filters"
 	"github.com/ethereum/go-ethereum/eth/tracers"
@@ -36,15 +41,15 @@ const gasLimit = 30_000_000
 
 // Miner implements `anvil_mine`.
 type Miner struct {
-	beacon *catalyst.SimulatedBeacon
-	turn   sync.Mutex
+	produceBlock func()
+	turn         sync.Mutex
 }
 
 func (miner *Miner) Mine(blocks hexutil.Uint64) {
 	miner.turn.Lock()
 	defer miner.turn.Unlock()
 	for range blocks {
-		miner.beacon.Commit()
+		miner.produceBlock()
 	}
 }
 
@@ -55,13 +60,17 @@ func must[T any](value T, err error) T {
 	return value
 }
 
+func accountKey(number int) *ecdsa.PrivateKey {
+	return must(crypto.ToECDSA(crypto.Keccak256(fmt.Append(nil, "test account ", number))))
+}
+
 // Gives the node ten accounts with 10,000 ether each, as anvil has. Everybody can compute their keys.
 func addAccounts(stack *node.Node, genesis *core.Genesis) {
 	keys := keystore.NewKeyStore(stack.KeyStoreDir(), 2, 1)
 	stack.AccountManager().AddBackend(keys)
 	balance := new(big.Int).Mul(big.NewInt(10_000), big.NewInt(params.Ether))
 	for number := range 10 {
-		key := must(crypto.ToECDSA(crypto.Keccak256(fmt.Append(nil, "test account ", number))))
+		key := accountKey(number)
 		address := crypto.PubkeyToAddress(key.PublicKey)
 		genesis.Alloc[address] = types.Account{Balance: balance}
 		if !keys.HasAddress(address) {
@@ -78,7 +87,6 @@ func main() {
 	port := flag.Int("port", 8545, "its port")
 	chainID := flag.Uint64("chain-id", 31337, "the chain's id")
 	state := flag.String("state", "state.json", "the database is put beside this file")
-	amsterdam := flag.Bool("amsterdam", false, "activate Amsterdam (EIP-7708, EIP-8037) at genesis")
 	flag.Bool("no-mining", true, "always so")
 	flag.Parse()
 
@@ -91,22 +99,15 @@ func main() {
 	config := ethconfig.Defaults
 	config.NetworkId, config.SyncMode, config.StateScheme = *chainID, ethconfig.FullSync, rawdb.PathScheme
 	config.DatabaseCache, config.TrieCleanCache, config.TrieDirtyCache, config.SnapshotCache = 16, 16, 16, 16
-	config.Genesis = core.DeveloperGenesisBlock(gasLimit, nil)
+	configure(&config)
 	config.Genesis.Config.ChainID = new(big.Int).SetUint64(*chainID)
-	// The developer chain enables Bogota without Amsterdam, a mix of gas rules that no network has.
-	config.Genesis.Config.BogotaTime = nil
-	if *amsterdam {
-		config.Genesis.Config.AmsterdamTime = new(uint64)
-	}
 	addAccounts(stack, config.Genesis)
 
 	backend := must(eth.New(stack, &config))
-	beacon := must(catalyst.NewSimulatedBeacon(0, common.Address{}, backend))
-	stack.RegisterLifecycle(beacon)
 	stack.RegisterAPIs(tracers.APIs(backend.APIBackend))
 	stack.RegisterAPIs([]rpc.API{
-		{Namespace: "eth", Service: filters.NewFilterAPI(filters.NewFilterSystem(backend.APIBackend, filters.Config{}))},
-		{Namespace: "anvil", Service: &Miner{beacon: beacon}},
+		{Namespace: "eth", Service: filterAPI(filters.NewFilterSystem(backend.APIBackend, filters.Config{}))},
+		{Namespace: "anvil", Service: &Miner{produceBlock: blockProducer(stack, backend)}},
 	})
 	must(stack, stack.Start())
 

@@ -326,20 +326,20 @@ networks! {
     /// Polygon's Amoy testnet.
     POLYGON_AMOY: "polygon-amoy", Testnet, "eip155:80002", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 2_000, 32, "POL", 18, "wei";
     /// BNB Smart Chain mainnet.
-    BSC: "bsc", Mainnet, "eip155:56", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 750, 32, "BNB", 18, "wei"
+    BSC: "bsc", Mainnet, "eip155:56", AccountWithNonce, Tokens, Ecdsa, Capped, Node, 750, 32, "BNB", 18, "wei"
         => "BNB Chain", "BNB", "https://bscscan.com/", "tx/0x", "address/";
     /// BNB Smart Chain's testnet.
-    BSC_TESTNET: "bsc-testnet", Testnet, "eip155:97", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 750, 32, "BNB", 18, "wei";
+    BSC_TESTNET: "bsc-testnet", Testnet, "eip155:97", AccountWithNonce, Tokens, Ecdsa, Capped, Node, 750, 32, "BNB", 18, "wei";
     /// Arbitrum One.
     ARBITRUM: "arbitrum", Mainnet, "eip155:42161", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 250, 3_600, "ETH", 18, "wei"
         => "Arbitrum", "Ether", "https://arbiscan.io/", "tx/0x", "address/";
     /// Arbitrum's Sepolia testnet.
     ARBITRUM_SEPOLIA: "arbitrum-sepolia", Testnet, "eip155:421614", AccountWithNonce, Tokens, Ecdsa, Capped, Preview, 250, 3_600, "ETH", 18, "wei";
     /// Optimism mainnet. A transaction can't cap its L1 data fee.
-    OPTIMISM: "optimism", Mainnet, "eip155:10", AccountWithNonce, Tokens, Ecdsa, Uncapped, Preview, 2_000, 450, "ETH", 18, "wei"
+    OPTIMISM: "optimism", Mainnet, "eip155:10", AccountWithNonce, Tokens, Ecdsa, Uncapped, Node, 2_000, 450, "ETH", 18, "wei"
         => "Optimism", "Ether", "https://optimistic.etherscan.io/", "tx/0x", "address/";
     /// Optimism's Sepolia testnet.
-    OPTIMISM_SEPOLIA: "optimism-sepolia", Testnet, "eip155:11155420", AccountWithNonce, Tokens, Ecdsa, Uncapped, Preview, 2_000, 450, "ETH", 18, "wei";
+    OPTIMISM_SEPOLIA: "optimism-sepolia", Testnet, "eip155:11155420", AccountWithNonce, Tokens, Ecdsa, Uncapped, Node, 2_000, 450, "ETH", 18, "wei";
     /// Base mainnet, which has Optimism's fee model. The block interval is that of the Denim upgrade.
     BASE: "base", Mainnet, "eip155:8453", AccountWithNonce, Tokens, Ecdsa, Uncapped, Preview, 200, 4_500, "ETH", 18, "wei"
         => "Base", "Ether", "https://basescan.org/", "tx/0x", "address/";

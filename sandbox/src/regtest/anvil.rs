@@ -146,7 +146,7 @@ impl Anvil {
             .arg(self.node_port.to_string())
             .arg("--state")
             .arg(self.state_file());
-        let is_like_optimism = !self.network.caps_costs();
+        let is_like_optimism = !self.network.caps_costs() && self.program.ends_with("anvil");
         if is_like_optimism {
             command.args(["--network", "optimism"]);
         }

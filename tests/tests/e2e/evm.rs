@@ -1,8 +1,9 @@
-//! Every EVM network works like Ethereum. anvil serves as the node, with each testnet's chain ID.
+//! Every EVM network works like Ethereum. anvil serves as the node, with each testnet's chain ID,
+//! and BSC and Optimism also run on their own node software.
 //! Also covers withdrawals to contracts, and of entire balances.
 
-use serde_json::json;
-use strongroom_api_types::{KeyRow, KeyState};
+use serde_json::{Value, json};
+use strongroom_api_types::{KeyRow, KeyState, TransferState, objects::Transaction};
 use strongroom_domain::{
     Amount, Asset, Network,
     key::Protocol,
@@ -13,11 +14,16 @@ use strongroom_domain_testkit::{
     mainnet::comply_policy,
     passkeys::{MIRROR_ORIGIN, list_origins},
 };
-use strongroom_harness::prelude::*;
-use strongroom_harness::steps::fee_paid;
-use strongroom_sandbox::deployment::{Deployment, FAST_OBSERVER_POLL, Networks};
-use strongroom_sandbox::journey::{Withdrawal, amounts, text, txid};
-use strongroom_sandbox::regtest::{Anvil, COIN};
+use strongroom_harness::{
+    prelude::*,
+    steps::{AttemptStage, fee_paid},
+};
+use strongroom_rpc::missing_calls;
+use strongroom_sandbox::{
+    deployment::{Deployment, FAST_OBSERVER_POLL, Networks},
+    journey::{Withdrawal, amounts, text, txid},
+    regtest::{Anvil, COIN, tool},
+};
 
 use super::tokens::a_token_is_deposited_and_withdrawn;
 
@@ -153,6 +159,84 @@ fn tokens_are_swept_on_sepolia_with_amsterdam_gas_costs() {
     strongroom.await_sweep(&custody, token);
     assert_eq!(strongroom.networks.ethereum.token_balance(&contract, &custody.address), 5_000);
     strongroom.withdraw(&Withdrawal { custody, destination, amount, max_fee });
+    strongroom.audit_and_stop();
+}
+
+/// Runs a deposit, a token sweep, withdrawals and a fee bump on a network's own node software, with an
+/// observer. Returns the deployment, and the fee and the node's receipt of the bumped withdrawal.
+fn a_day_on(network: Network, program: &str) -> (Deployment, u128, Value) {
+    let node = Anvil::start_program(network, tool(program), &[]);
+    let contract = node.deploy(COIN);
+    let mut strongroom = Deployment::temporary(Networks::with_evm_node(node));
+    strongroom.enroll_observer(FAST_OBSERVER_POLL);
+    strongroom.observer().start();
+    let (staff, node) = (&strongroom.staff, &strongroom.networks.ethereum);
+    let token: Asset = format!("{network}/usdx").parse().unwrap();
+    staff.admit(token, &format!("erc20:{contract}"));
+    let destination = strongroom.allowlisted_address(network);
+    let house = staff.open_account_with_key(staff.key_of(Protocol::Dkls23Secp256k1), network);
+    let (native, amount, max_fee) = amounts(network);
+    strongroom.deposit(&house, native);
+    staff.set_gas_station(&house);
+
+    let client = staff.open_token_account(&staff.open_another_account(&house), token);
+    strongroom.deposit_token(&client, &contract, 5_000);
+    let sweeps = format!("/transactions?wallet_id={}&state=broadcast", house.wallet);
+    for _top_up_and_sweep in 0..2 {
+        let transfer: Transaction = staff.initiator().wait_for_item(&sweeps, |_| true);
+        strongroom.settle(network, &transfer.id.to_string());
+    }
+    assert_eq!(node.token_balance(&contract, &house.address), 5_000);
+    let tokens = Withdrawal {
+        custody: client.clone(),
+        destination: destination.clone(),
+        amount: 2_000,
+        max_fee,
+    };
+    strongroom.withdraw_token(&tokens, token);
+    assert_eq!(node.token_balance(&contract, &destination), 2_000);
+
+    let transfer = staff.start_withdrawal(&Withdrawal { custody: house.clone(), amount, ..tokens });
+    staff.await_state(&transfer, &[TransferState::Broadcast]);
+    staff.initiator().post(&format!("/transactions/{transfer}/speed-up"), &json!({})).ok();
+    let replacement = staff.await_attempt(&transfer, 2, AttemptStage::Broadcast);
+    let confirmed = strongroom.settle(network, &transfer);
+    assert_eq!(confirmed.transaction.txid, replacement.txid);
+    assert_eq!(node.balance(&destination), amount);
+
+    let on_chain = node.balance(&house.address) + node.balance(&client.address);
+    assert_eq!(staff.available(&house.account), on_chain, "the ledger matches to the wei");
+    let receipt =
+        node.must("eth_getTransactionReceipt", json!([format!("0x{}", txid(&confirmed))]));
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    assert_eq!(runtime.block_on(missing_calls(&node.client(), 3)), Ok(Vec::new()));
+    strongroom.assert_reconciles(network);
+    (strongroom, fee_paid(&confirmed), receipt)
+}
+
+/// Returns a receipt's number.
+fn quantity(receipt: &Value, field: &str) -> u128 {
+    u128::from_str_radix(&text(receipt, field)[2..], 16).unwrap()
+}
+
+/// BSC has no base fee, and each block with fees ends with the validator's system transactions.
+#[test]
+#[ignore = "needs bsc"]
+fn a_day_on_bscs_own_node() {
+    let (mut strongroom, fee, receipt) = a_day_on(Network::BSC_TESTNET, "bsc-as-anvil");
+    assert_eq!(fee, quantity(&receipt, "gasUsed") * quantity(&receipt, "effectiveGasPrice"));
+    strongroom.audit_and_stop();
+}
+
+#[test]
+#[ignore = "needs optimism"]
+fn a_day_on_optimisms_own_node() {
+    let (mut strongroom, fee, receipt) = a_day_on(Network::OPTIMISM_SEPOLIA, "optimism-as-anvil");
+    let [gas, price, l1_fee, scalar, constant] =
+        ["gasUsed", "effectiveGasPrice", "l1Fee", "operatorFeeScalar", "operatorFeeConstant"]
+            .map(|field| quantity(&receipt, field));
+    assert!(l1_fee > 0 && scalar > 0, "{receipt}");
+    assert_eq!(fee, gas * price + l1_fee + gas * scalar / 1_000_000 + constant);
     strongroom.audit_and_stop();
 }
 

@@ -36,6 +36,7 @@ pub mod offline_testnet;
 pub mod patroni;
 pub mod prelude;
 pub mod production;
+pub mod real_contracts;
 pub mod reasons;
 pub mod redundancy;
 pub mod regulator;

@@ -5,18 +5,24 @@
 //! A call that spends tokens is bracketed by two transfers: the *grant* of an ERC-20 allowance, and
 //! its *revocation*.
 
-use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use serde_json::{Value, json};
 use strongroom_api_types::TransferState;
 use strongroom_domain::{AccountId, Asset, Network};
-use strongroom_harness::prelude::*;
-use strongroom_harness::steps::FINALIZED_DEPTH;
-use strongroom_harness::steps::{ISSUED_COIN, Mode, ROUTER, STAKING_POOL, VAULT, WRAPPED_ETHER};
-use strongroom_sandbox::deployment::{Deployment, Networks, Staff};
-use strongroom_sandbox::journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, text};
-use strongroom_sandbox::regtest::{Anvil, COIN};
+use strongroom_harness::{
+    prelude::*,
+    real_contracts,
+    steps::{FINALIZED_DEPTH, ISSUED_COIN, Mode, ROUTER, STAKING_POOL, VAULT, WRAPPED_ETHER},
+};
+use strongroom_sandbox::{
+    deployment::{Deployment, Networks, Staff},
+    journey::{CONFIRMED_DEPTH, CustodyAccount, TIMEOUT, text},
+    regtest::{Anvil, COIN},
+};
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
 const ETHER: u128 = 1_000_000_000_000_000_000;
@@ -47,17 +53,21 @@ struct Contracts {
 
 impl Contracts {
     fn deploy(strongroom: &Deployment) -> Self {
+        let node = &strongroom.networks.ethereum;
+        Self::deploy_with(strongroom, [COIN, WRAPPED_ETHER, ROUTER].map(|code| node.deploy(code)))
+    }
+
+    fn deploy_with(strongroom: &Deployment, [usdc, weth, router]: [String; 3]) -> Self {
         let staff = &strongroom.staff;
         let fund = staff.open_account(NETWORK);
         let bank = staff.open_account(NETWORK);
         let node = &strongroom.networks.ethereum;
-        let usdc = node.deploy(COIN);
         let addresses = BTreeMap::from([
             ("vault", node.deploy_for(VAULT, &usdc)),
             ("usdc", usdc),
-            ("weth", node.deploy(WRAPPED_ETHER)),
+            ("weth", weth),
             ("pool", node.deploy(STAKING_POOL)),
-            ("router", node.deploy(ROUTER)),
+            ("router", router),
             ("usdx", node.deploy_for(ISSUED_COIN, &bank.address)),
             ("payee", strongroom.external_address(NETWORK)),
         ]);
@@ -69,7 +79,9 @@ impl Contracts {
             );
         }
         staff.set_gas_station(&bank);
-        for address in [&fund.address, &bank.address, &addresses["router"]] {
+        // The test router pays from its own ether.
+        let router = Some(&addresses["router"]).filter(|_| node.balance(&addresses["weth"]) == 0);
+        for address in [&fund.address, &bank.address].into_iter().chain(router) {
             node.fund(address, 5 * ETHER);
             node.mine(1);
         }
@@ -293,6 +305,40 @@ fn a_fund_and_an_issuer_use_contracts() {
     contracts.assert_reconciled();
     strongroom.stop();
     strongroom.audit();
+}
+
+#[test]
+#[ignore = "needs uniswap"]
+fn a_fund_swaps_usdc_on_uniswap() {
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let node = &strongroom.networks.ethereum;
+    let usdc = real_contracts::deploy_usdc(node);
+    let [weth, router] = real_contracts::deploy_uniswap(node, &usdc);
+    let contracts = Contracts::deploy_with(&strongroom, [usdc, weth, router]);
+    let swap = |least: u128| {
+        let swap =
+            contracts.request(&contracts.fund, "router.exactInputSingle", 500 * DOLLAR, "usdc");
+        with_values(swap, json!({ "least": least.to_string() }))
+    };
+    contracts.call(&swap(ETHER / 8));
+    let [usdc, weth] = ["usdc", "weth"].map(|symbol| contracts.on_chain(&contracts.fund, symbol));
+    assert!(usdc == 500 * DOLLAR && (ETHER / 8..ETHER / 7).contains(&weth), "{usdc} {weth}");
+
+    // The pool can't meet this minimum, so the call waits until it is canceled.
+    let greedy = contracts.staff.start_transfer(&swap(ETHER));
+    contracts.mine_until(&contracts.fund.wallet, |transfers| {
+        transfers
+            .iter()
+            .any(|it| it["id"] == greedy && it.to_string().contains("Too little received"))
+    });
+    let officer = contracts.staff.security_officer();
+    officer
+        .post(&format!("/transactions/{greedy}/stop"), &json!({ "reason": "the price moved" }))
+        .ok();
+    contracts.finish_call(&greedy, "stopped");
+    contracts.assert_reconciled();
+    strongroom.assert_reconciles(NETWORK);
+    strongroom.audit_and_stop();
 }
 
 fn the_fund_invests(contracts: &Contracts) {

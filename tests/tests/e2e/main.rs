@@ -45,6 +45,8 @@ mod install;
 #[cfg(test)]
 mod issuer_freezes;
 #[cfg(test)]
+mod kafka;
+#[cfg(test)]
 mod kms;
 #[cfg(test)]
 mod kubernetes;

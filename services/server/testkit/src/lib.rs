@@ -19,7 +19,7 @@ use std::{
 use serde_json::{Value, json};
 
 /// The client secret. It has characters that HTTP Basic authentication must encode.
-const CLIENT_SECRET: &str = "a+secret/with:signs~8Yt0cWqVhZ3m";
+pub const CLIENT_SECRET: &str = "a+secret/with:signs~8Yt0cWqVhZ3m";
 
 /// A provider on 127.0.0.1, which is another site than a console on `localhost`.
 pub struct IdentityProvider {
@@ -50,23 +50,27 @@ impl IdentityProvider {
         Self { issuer: issuer.trim().to_owned(), process }
     }
 
-    /// Writes the client secret and the subjects with their users' IDs into a service's directory.
-    /// Returns the keys of its `sso` table.
+    /// Calls [`configure_sso`] for this provider.
     pub fn configure(&self, directory: &Path, subjects: &[(&str, String)]) -> String {
-        let secret = directory.join("sso.secret");
-        fs::write(&secret, CLIENT_SECRET).unwrap();
-        fs::set_permissions(secret, fs::Permissions::from_mode(0o600)).unwrap();
-        let mut table = format!("[{:?}]\n", self.issuer);
-        for (subject, user) in subjects {
-            writeln!(table, "{subject:?} = {user:?}").unwrap();
-        }
-        fs::write(directory.join("subjects.toml"), table).unwrap();
-        format!(
-            "issuer = {:?}\nclient_id = 'strongroom'\nclient_secret_file = 'sso.secret'\n\
-             subjects_file = 'subjects.toml'\n",
-            self.issuer
-        )
+        configure_sso(&self.issuer, directory, subjects)
     }
+}
+
+/// Writes the client secret and the subjects with their users' IDs into a service's directory.
+/// Returns the keys of its `sso` table.
+pub fn configure_sso(issuer: &str, directory: &Path, subjects: &[(&str, String)]) -> String {
+    let secret = directory.join("sso.secret");
+    fs::write(&secret, CLIENT_SECRET).unwrap();
+    fs::set_permissions(secret, fs::Permissions::from_mode(0o600)).unwrap();
+    let mut table = format!("[{issuer:?}]\n");
+    for (subject, user) in subjects {
+        writeln!(table, "{subject:?} = {user:?}").unwrap();
+    }
+    fs::write(directory.join("subjects.toml"), table).unwrap();
+    format!(
+        "issuer = {issuer:?}\nclient_id = 'strongroom'\nclient_secret_file = 'sso.secret'\n\
+             subjects_file = 'subjects.toml'\n"
+    )
 }
 
 impl Drop for IdentityProvider {

@@ -14,6 +14,7 @@ mod custody;
 mod developers;
 pub(crate) mod every_page;
 mod frame;
+mod keycloak;
 mod keys;
 mod mirror;
 mod move_funds;

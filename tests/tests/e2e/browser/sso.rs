@@ -82,6 +82,11 @@ fn an_officer_enrolls_and_freezes(strongroom: &Deployment, browser: &Browser, in
     browser.goto(&queue);
     browser.click_on(SIGN_IN);
     browser.await_path("/queue");
+    freeze_everything(browser);
+}
+
+/// The console prompts for the user's passkey on the way.
+pub(super) fn freeze_everything(browser: &Browser) {
     browser.click_on("Freeze…");
     browser.await_shown("#freeze-reason").write("keys were seen on the street");
     browser.await_shown("#freeze [type=submit]").click();

@@ -346,6 +346,19 @@ fn an_approval_message_shows_the_limits_that_a_change_moves() {
 }
 
 #[test]
+fn an_approval_message_shows_a_higher_budget_of_a_gas_station() {
+    let mut ledger = max_balances::ledger_with_max_balance([1_000_000, 600_000, 0]);
+    ledger.run(policy::propose(&ledger, PROPOSAL, |policy| {
+        policy.gas_station.get_mut(&LTC.network()).unwrap().per_day = Amount::new(3_000_000);
+    }));
+    let message = ledger.approval_message(PROPOSAL, BEN, Vote::Approve);
+    // The budget renews at midnight, so 24 hours can include two.
+    let is_shown =
+        message.contains("! fees from the gas station") && message.contains("becomes: 0.06 LTC");
+    assert!(is_shown, "{message}");
+}
+
+#[test]
 fn an_approval_message_shows_a_higher_limit_on_a_cold_wallets_refills() {
     let for_cold = |mut rule: PolicyRule| {
         rule.scope.wallet_tiers = [Tier::Cold].into();

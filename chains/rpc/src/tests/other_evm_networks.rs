@@ -1,4 +1,4 @@
-//! Tests where Polygon and Arbitrum differ from Ethereum. No registry has their node software, so the
+//! Tests where Polygon and Arbitrum differ from Ethereum. Their node software couldn't be installed, so the
 //! responses follow the documentation of Bor and Nitro. `contract_payments` has Polygon's state syncs.
 
 use super::{Responses, evm_block, serve};
@@ -154,5 +154,15 @@ async fn a_tip_below_polygons_minimum_calls_for_a_fee_bump() {
             node.submit(&SignedTx { raw: vec![2].into(), id: "ab".repeat(32).into() }).await;
         let Ok(BroadcastOutcome::Rejected(rejection)) = outcome else { panic!("{outcome:?}") };
         assert_eq!(rejection.reason, RejectionReason::FeeTooLow, "{message}");
+    }
+}
+
+/// Arbitrum's sequencer can replace blocks until Ethereum has finalized them, which takes about 15
+/// minutes. Polygon's milestones finalize a block within seconds, and once took a minute.
+#[test]
+fn the_default_confirmations_outlast_each_networks_finality() {
+    for (network, finality_s) in [(Network::ARBITRUM, 900), (Network::POLYGON, 60)] {
+        let waited_s = network.seconds_for(network.default_confirmations().into());
+        assert!(waited_s >= Some(finality_s), "{network}: {waited_s:?}");
     }
 }

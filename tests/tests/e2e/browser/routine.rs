@@ -115,7 +115,9 @@ fn a_regulator_begins_at_the_holdings_of_any_day() {
     let staff = &strongroom.staff;
     let invitation = staff.invitation();
     let hash = invitation.hash.to_string();
-    staff.run_and_approve(&["user", "add", "rita", "--role", "regulator", "--invitation", &hash]);
+    // The console's invitation form adds the viewer role by default.
+    let roles = ["--role", "regulator", "--role", "viewer"];
+    staff.run_and_approve(&[&["user", "add", "rita", "--invitation", &hash], &roles[..]].concat());
     let browser = Browser::open(Window::PHONE);
     let _authenticator = browser.authenticator();
     let secret = invitation.custody;

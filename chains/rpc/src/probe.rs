@@ -5,7 +5,7 @@
 
 use crate::{ChainNode, NodeError, transport::Transport};
 use serde::de::IgnoredAny;
-use serde_json::{Value, json};
+use serde_json::Value;
 use strongroom_domain::{Priority, Tokens, deposit::BlockRef};
 
 /// A call that a node doesn't serve.
@@ -40,53 +40,13 @@ impl Need {
 /// "Invalid params" (JSON-RPC 2.0).
 const INVALID_PARAMS: i64 = -32_602;
 
-const DEPOSITS: Need = Required("deposits");
-const WITHDRAWALS: Need = Required("withdrawals");
-const RECONCILIATION: Need = Required("reconciliation");
-const CONTRACT_DEPOSITS: Need =
-    Optional("deposits from contracts, until reconciliation finds them");
+pub(crate) const DEPOSITS: Need = Required("deposits");
+pub(crate) const WITHDRAWALS: Need = Required("withdrawals");
+pub(crate) const RECONCILIATION: Need = Required("reconciliation");
 
 /// A family's methods, separated by spaces and grouped by what needs them. It omits those that
 /// [`missing_calls`] exercises by reading the tip, a block and the fees.
 pub(crate) type Methods = &'static [(Need, &'static str)];
-
-pub(crate) const BITCOIN: Methods = &[
-    (DEPOSITS, "getrawtransaction"),
-    (WITHDRAWALS, "sendrawtransaction getblockheader gettxout"),
-    (Optional("`mempool_deposits`"), "getrawmempool"),
-    (Optional("finding funds that the ledger doesn't know"), "scantxoutset"),
-];
-
-const ETHEREUM: Methods = &[
-    (DEPOSITS, "eth_getTransactionReceipt"),
-    (WITHDRAWALS, "eth_sendRawTransaction eth_getTransactionByHash eth_getCode"),
-    (WITHDRAWALS, "eth_maxPriorityFeePerGas"),
-];
-
-pub(crate) const SOLANA: Methods = &[
-    (DEPOSITS, "getBlocksWithLimit"),
-    (WITHDRAWALS, "sendTransaction simulateTransaction getTransaction getSignatureStatuses"),
-    (WITHDRAWALS, "getSignaturesForAddress getBlockHeight getBlockTime isBlockhashValid"),
-    (RECONCILIATION, "getMultipleAccounts"),
-];
-
-pub(crate) const TRON: Methods = &[
-    (DEPOSITS, "walletsolidity/gettransactioninfobyblocknum"),
-    (WITHDRAWALS, "wallet/broadcasthex wallet/getcontract wallet/triggerconstantcontract"),
-    (WITHDRAWALS, "wallet/gettransactionbyid wallet/gettransactionfrompending"),
-    (WITHDRAWALS, "wallet/gettransactioninfobyid walletsolidity/gettransactionbyid"),
-    (WITHDRAWALS, "walletsolidity/gettransactioninfobyid"),
-    (RECONCILIATION, "walletsolidity/getaccount walletsolidity/triggerconstantcontract"),
-    (Optional("the energy hook"), "wallet/getaccountresource"),
-];
-
-pub(crate) const STARKNET: Methods = &[
-    (WITHDRAWALS, "starknet_addInvokeTransaction starknet_addDeployAccountTransaction"),
-    (WITHDRAWALS, "starknet_simulateTransactions starknet_getNonce starknet_getClass"),
-    (WITHDRAWALS, "starknet_getTransactionByHash starknet_getTransactionReceipt"),
-    (WITHDRAWALS, "starknet_getTransactionStatus"),
-    (RECONCILIATION, "starknet_call"),
-];
 
 /// Tries every call of a node's chain family, and returns those that fail. It changes nothing on
 /// the chain. Blocks and balances are read `depth` blocks below the tip, as reconciliation does.
@@ -133,34 +93,6 @@ pub(crate) async fn methods(
             let error = rpc.request::<IgnoredAny>(name, no_arguments.clone()).await.err();
             missing.extend(error.filter(is_withheld).map(|error| need.unmet(name, error)));
         }
-    }
-    missing
-}
-
-/// Also reads the state and the trace of the block `at`, which providers sell as archive access.
-pub(crate) async fn ethereum(rpc: &Transport, at: &BlockRef, traces: bool) -> Vec<MissingCall> {
-    let (account, block) = (format!("0x{:040x}", 0xdead), format!("{:#x}", at.height));
-    let safes = Optional("Safe wallets");
-    let mut calls = vec![
-        (RECONCILIATION, "eth_getBalance", json!([account, block])),
-        (RECONCILIATION, "eth_call", json!([{ "to": account }, block])),
-        (WITHDRAWALS, "eth_getTransactionCount", json!([account, block])),
-        (Optional("scanning a block in one request"), "eth_getBlockReceipts", json!([block])),
-        (safes, "eth_getStorageAt", json!([account, "0x0", "latest"])),
-        (
-            safes,
-            "eth_getLogs",
-            json!([{ "address": account, "fromBlock": block, "toBlock": block }]),
-        ),
-    ];
-    if traces && at.height > 0 {
-        let params = json!([format!("0x{}", at.hash), { "tracer": "callTracer" }]);
-        calls.push((CONTRACT_DEPOSITS, "debug_traceBlockByHash", params));
-    }
-    let mut missing = methods(rpc, ETHEREUM, json!([])).await;
-    for (need, method, params) in calls {
-        let error = rpc.request::<IgnoredAny>(method, params).await.err();
-        missing.extend(error.map(|error| need.unmet(method, error)));
     }
     missing
 }

@@ -37,6 +37,7 @@ mod amount;
 mod block;
 mod fees;
 mod mempool;
+mod probe;
 mod rejection;
 mod search;
 mod status;
@@ -48,7 +49,7 @@ use crate::{
     RejectionReason, ScanScope, TransactionStatus,
     error::absent_if,
     hash::Hash,
-    port, probe,
+    port,
     progress::ScanProgress,
     transport::{ChainIdCheck, MIB, RpcStyle, Transport},
     unlogged::{AttemptQuery, FoundTransaction},
@@ -152,7 +153,7 @@ impl BitcoinNode {
 #[async_trait]
 impl ChainNode for BitcoinNode {
     async fn probe(&self, _: &BlockRef) -> Vec<MissingCall> {
-        probe::methods(&self.rpc, probe::BITCOIN, json!([])).await
+        crate::probe::methods(&self.rpc, probe::METHODS, json!([])).await
     }
 
     async fn version(&self) -> Result<Option<String>, NodeError> {

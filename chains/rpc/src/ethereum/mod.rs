@@ -10,6 +10,7 @@ mod fees;
 mod inspection;
 mod nonce;
 mod payment;
+mod probe;
 mod quantity;
 mod rejection;
 mod safe;
@@ -21,7 +22,7 @@ use crate::{
     NodeError, OnChainBalances, RejectionReason, ScanScope, TokenInspection, TransactionStatus,
     error::ResponseError,
     hash::Hash,
-    port, probe,
+    port,
     progress::ScanProgress,
     transport::{ChainIdCheck, RpcStyle, Transport},
     unlogged::{AttemptQuery, FoundTransaction},
@@ -226,7 +227,7 @@ impl EthereumNode {
 #[async_trait]
 impl ChainNode for EthereumNode {
     async fn probe(&self, at: &BlockRef) -> Vec<MissingCall> {
-        probe::ethereum(&self.rpc, at, self.traces).await
+        probe::missing_calls(&self.rpc, at, self.traces).await
     }
 
     async fn version(&self) -> Result<Option<String>, NodeError> {

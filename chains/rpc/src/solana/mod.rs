@@ -11,6 +11,7 @@
 mod account;
 mod block;
 mod failure;
+mod probe;
 mod receipt;
 mod submission;
 
@@ -18,7 +19,6 @@ use crate::{
     BroadcastOutcome, ChainNode, Endpoint, ExecutionFailure, FreezeQuery, LosingOutcome,
     MissingCall, NodeError, ScanScope, TokenInspection, TransactionStatus,
     port::{IsOurs, OnChainBalances, ScannedBlock},
-    probe,
     progress::ScanProgress,
     transport::{ChainIdCheck, RpcStyle, Transport},
 };
@@ -231,7 +231,7 @@ impl SolanaNode {
 #[async_trait]
 impl ChainNode for SolanaNode {
     async fn probe(&self, _: &BlockRef) -> Vec<MissingCall> {
-        probe::methods(&self.rpc, probe::SOLANA, json!([])).await
+        crate::probe::methods(&self.rpc, probe::METHODS, json!([])).await
     }
 
     async fn version(&self) -> Result<Option<String>, NodeError> {

@@ -7,6 +7,7 @@ mod account;
 mod block;
 mod felt;
 mod inspection;
+mod probe;
 mod signature;
 mod submission;
 
@@ -15,7 +16,6 @@ use crate::{
     ScanScope, TokenInspection, TransactionStatus,
     error::absent_if,
     port::{IsOurs, OnChainBalances, ScannedBlock},
-    probe,
     progress::ScanProgress,
     transport::{ChainIdCheck, RpcStyle, Transport},
     unlogged::{AttemptQuery, FoundTransaction},
@@ -81,7 +81,7 @@ impl StarknetNode {
 #[async_trait]
 impl ChainNode for StarknetNode {
     async fn probe(&self, _: &BlockRef) -> Vec<MissingCall> {
-        probe::methods(&self.rpc, probe::STARKNET, json!([])).await
+        crate::probe::methods(&self.rpc, probe::METHODS, json!([])).await
     }
 
     /// The API has no method for the software, so this is the version of the API.

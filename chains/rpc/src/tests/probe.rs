@@ -65,11 +65,11 @@ const EXERCISED: &str = "getblockchaininfo getblockhash getblock getmempoolinfo 
 #[test]
 fn every_method_that_a_client_calls_is_tried() {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-    let probes = fs::read_to_string(source.join("probe.rs")).unwrap() + EXERCISED;
-    let tried: BTreeSet<_> = probes.split(['"', ' ', '\n']).collect();
     let verbs =
         "get send scan estimate simulate isBlock eth_ debug_ wallet starknet_get starknet_call";
     for family in ["bitcoin_core", "ethereum", "solana", "starknet", "tron"] {
+        let probes = fs::read_to_string(source.join(family).join("probe.rs")).unwrap() + EXERCISED;
+        let tried: BTreeSet<_> = probes.split(['"', ' ', '\n']).collect();
         for file in fs::read_dir(source.join(family)).unwrap() {
             let text = fs::read_to_string(file.unwrap().path()).unwrap();
             let product = text.split("#[cfg(test)]").next().unwrap();
@@ -79,7 +79,7 @@ fn every_method_that_a_client_calls_is_tried() {
                     && !["getEnergyFee", "sender_address"].contains(text)
             };
             for method in product.split('"').filter(is_method) {
-                assert!(tried.contains(method), "add {method} to probe.rs");
+                assert!(tried.contains(method), "add {method} to {family}/probe.rs");
             }
         }
     }

@@ -11,13 +11,13 @@ mod energy;
 mod failure;
 mod inspection;
 mod internal;
+mod probe;
 mod submission;
 
 use crate::{
     BroadcastOutcome, ChainNode, Endpoint, ExecutionFailure, FreezeQuery, MissingCall, NodeError,
     ScanScope, TokenInspection, TransactionStatus,
     port::{IsOurs, OnChainBalances, ScannedBlock},
-    probe,
     progress::ScanProgress,
     transport::{ChainIdCheck, RpcStyle, Transport},
     unlogged::{AttemptQuery, FoundTransaction},
@@ -92,7 +92,7 @@ impl TronNode {
 #[async_trait]
 impl ChainNode for TronNode {
     async fn probe(&self, _: &BlockRef) -> Vec<MissingCall> {
-        probe::methods(&self.rpc, probe::TRON, json!({})).await
+        crate::probe::methods(&self.rpc, probe::METHODS, json!({})).await
     }
 
     async fn version(&self) -> Result<Option<String>, NodeError> {

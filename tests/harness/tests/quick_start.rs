@@ -294,7 +294,7 @@ fn one_invitation_enrolls_a_colleague_at_every_site(demo: &DemoStaff, inviter: &
         colleague.goto(&page);
         colleague.await_text("h1", title);
     }
-    colleague.close(&["pubKeyCredParams"]);
+    colleague.close(&[]);
 }
 
 #[test]

@@ -1,6 +1,11 @@
 //! Single sign-on with Keycloak in production mode: its login form, step-up, and a disabled user.
 
-use std::{fs::OpenOptions, io::Write as _, process::Command};
+use std::{
+    fs::{self, OpenOptions},
+    io::Write as _,
+    os::unix::fs::PermissionsExt as _,
+    process::Command,
+};
 
 use serde_json::{Value, json};
 use strongroom_harness::{
@@ -32,6 +37,11 @@ impl Keycloak {
         let port = free_port();
         let url = format!("http://127.0.0.1:{port}");
         let mut command = Command::new(repository_file(".tools/keycloak/bin/kc.sh"));
+        // `kc.sh` forks the JVM, which would outlive it.
+        let java = strongroom.root.join("java");
+        fs::write(&java, "#!/bin/sh\nexec setpriv --pdeathsig KILL -- java \"$@\"\n").unwrap();
+        fs::set_permissions(&java, fs::Permissions::from_mode(0o755)).unwrap();
+        command.env("JAVA", java);
         command.args([
             "start",
             "--optimized",

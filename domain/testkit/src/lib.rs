@@ -4,7 +4,8 @@
 //! Start from [`TestLedger`], an in-memory event log; [`TestLedger::funded`] comes with keys,
 //! wallets and deposits. [`names`] has the well-known IDs, [`genesis`] the configurations, and
 //! [`commands`] and [`builders`] the commands to execute. [`observers`] signs attestations
-//! and scans, and [`mainnet`] prepares a configuration for real funds.
+//! and scans, [`compliance`] screening results, and [`mainnet`] prepares a configuration for real
+//! funds.
 
 #![allow(
     clippy::unwrap_used,
@@ -20,6 +21,7 @@
 pub mod builders;
 pub mod checkpoints;
 pub mod commands;
+pub mod compliance;
 pub mod gate;
 pub mod genesis;
 pub mod institution;

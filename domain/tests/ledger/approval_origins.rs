@@ -7,12 +7,12 @@
 //! `list_origins(approval, compliance)` builds the change that sets both lists.
 
 use crate::{
+    compliance::{self, ledger_with_compliance_server, propose_screening, require_check},
     genesis::quorum,
     governance::{apply_user_change, proposal_id, propose, refused},
     institution::*,
     ledger::*,
     names::*,
-    screenings::{self, ledger_with_compliance_server, propose_screening, require_check},
 };
 use strongroom_domain::{
     ErrorCode, UserId,
@@ -130,7 +130,7 @@ fn compliance_origins_admit_only_compliance_decisions() {
     let governance = ledger.state.governance.in_force().unwrap();
     let relayed = |origin| {
         governance
-            .check_may_propose(screenings::SERVER, &Subject::Users(add_passkey(CAT, 6, origin)))
+            .check_may_propose(compliance::SERVER, &Subject::Users(add_passkey(CAT, 6, origin)))
     };
     assert!(relayed(COMPLIANCE_ORIGIN).is_ok() && relayed(MIRROR_ORIGIN).is_err());
 }

@@ -13,6 +13,7 @@
 
 use crate::{
     commands::*,
+    compliance,
     gas_station::{
         self, KEY, WALLET, client_address, omnibus_address, requested, sign_and_broadcast, total,
     },
@@ -22,7 +23,7 @@ use crate::{
     names::*,
     observers::{see, try_to_credit},
     pruning::wait_until_pruned,
-    screenings, stuck, tokens,
+    stuck, tokens,
 };
 use strongroom_domain::{
     Address, Amount, Branch, Command, DepositId, Digest, ErrorCode, Reason, State, TransferId,
@@ -224,7 +225,7 @@ fn a_held_deposit_that_is_reverted_is_no_surplus() {
         ledger.attest(AttestedFact::Deposit(deposit));
         let (ending, to) = (HeldOutcome::Returned, address("0xSender"));
         let hold = HoldDeposit { deposit, ending, to, record: Digest([6; 32]) };
-        ledger.run(screenings::propose_as_compliance(&ledger, 0xe7, hold.into()));
+        ledger.run(compliance::propose_as_compliance(&ledger, 0xe7, hold.into()));
         ledger.approve(proposal_id(0xe7), &[ANN, BEN]);
         revert(&mut ledger, deposit);
         assert_eq!(at_client(&ledger, 9, 50_700), Ok(0));
@@ -374,15 +375,15 @@ fn an_open_shortfall_blocks_balance_deposits() {
 
 #[test]
 fn only_compliance_officers_clear_a_screened_balance_deposit() {
-    let mut ledger = screenings::ledger_with_travel_rule();
+    let mut ledger = compliance::ledger_with_travel_rule();
     let seen = surplus(&ledger, 700);
     let deposit = see(&mut ledger, seen);
     let about = ScreeningSubject::Deposit(deposit);
     let result =
-        screenings::signed_by_server(&ledger, ledger.now, about.clone(), ScreeningVerdict::Clear);
+        compliance::signed_by_server(&ledger, ledger.now, about.clone(), ScreeningVerdict::Clear);
     ledger.run(Command::RecordScreening(result));
     assert_eq!(try_to_credit(&mut ledger, deposit), "pending_screening");
-    ledger.run(screenings::propose_screening(&ledger, 0xe7, about, ScreeningCheck::Lists));
+    ledger.run(compliance::propose_screening(&ledger, 0xe7, about, ScreeningCheck::Lists));
     ledger.approve(proposal_id(0xe7), &[ANN, BEN]);
     assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
 }

@@ -7,6 +7,7 @@
 
 use crate::{
     commands::seen,
+    compliance::{SERVER, ledger_with_compliance_server, propose_as_compliance},
     genesis::*,
     golden::same_text,
     governance::proposal_id,
@@ -14,7 +15,6 @@ use crate::{
     ledger::*,
     names::*,
     policy,
-    screenings::{SERVER, ledger_with_compliance_server, propose_as_compliance},
 };
 use strongroom_domain::{
     Aggregate as _, Amount, ClientId, Command, Digest, ErrorCode, Timestamp,

@@ -7,11 +7,11 @@
 //! hash.
 
 use crate::{
+    compliance::{SERVER, ledger_with_compliance_server},
     golden::same_text,
     institution::no_signature,
     ledger::*,
     names::*,
-    screenings::{SERVER, ledger_with_compliance_server},
 };
 use strongroom_domain::{
     Command, Digest, ErrorCode, SubjectId, Timestamp, approval_message,

@@ -2,14 +2,14 @@
 //! through `decide`, and compare its takings with the figure.
 
 use crate::{
-    book_transfers, commands, fixed,
+    book_transfers, commands, compliance, fixed,
     genesis::*,
     governance,
     ledger::*,
     lightning::{self, LIGHTNING},
     max_balances,
     names::*,
-    policy, screenings,
+    policy,
     signed_orders::add_mainnet_wallet,
 };
 use proptest::{prelude::*, sample::select};
@@ -276,8 +276,8 @@ fn the_host_of_an_empty_lightning_node_can_fabricate_its_max_balance() {
 /// A withdrawal that it misdirects costs its fee too.
 #[test]
 fn a_compliance_server_gains_only_if_approvers_do_not_check() {
-    let exposure = exposure(&screenings::ledger_with_compliance_server());
-    let server = Party::ServiceAccount(screenings::SERVER);
+    let exposure = exposure(&compliance::ledger_with_compliance_server());
+    let server = Party::ServiceAccount(compliance::SERVER);
     assert_eq!(exposure.loss(&server, Approvers::Check, LTC), loss(0, 0));
     let row = exposure.alone.iter().find(|row| row.asset == LTC && row.parties.contains(&server));
     let causes: Vec<_> = row.unwrap().parts.iter().map(|part| part.cause).collect();

@@ -6,6 +6,7 @@
 
 use crate::{
     commands::*,
+    compliance::propose_as_compliance,
     gas_station::{
         KEY, WALLET, client_address, complete_transfer, confirmed, ledger_with_gas_station,
         native_deposit, omnibus_address, requested, sign_and_broadcast, usdc,
@@ -13,7 +14,6 @@ use crate::{
     governance::{proposal_id, propose},
     ledger::*,
     names::*,
-    screenings::propose_as_compliance,
     stuck::propose_and_approve,
     tokens::{self, GAS},
 };

@@ -103,7 +103,7 @@ mod withdrawal_fees;
 mod withdrawals;
 
 use proptest::test_runner::{Config, RngSeed};
-use strongroom_domain_testkit::{commands, genesis, institution, ledger, names};
+use strongroom_domain_testkit::{commands, compliance, genesis, institution, ledger, names};
 use strongroom_testkit::repetitions;
 
 /// Returns a proptest configuration with a fixed seed, so that every run tries the same cases. Set

@@ -14,6 +14,7 @@
 
 use crate::{
     commands::*,
+    compliance::{SERVER, ledger_with_compliance_server, propose_as_compliance, propose_screening},
     genesis::*,
     golden::same_text,
     governance::{apply_user_change, proposal_id, propose, renew},
@@ -23,7 +24,6 @@ use crate::{
     policy::{self, enact},
     reserves,
     rules::tightened,
-    screenings::{SERVER, ledger_with_compliance_server, propose_as_compliance, propose_screening},
     stuck,
 };
 use std::collections::BTreeSet;

@@ -8,15 +8,11 @@
 
 use crate::{
     commands::{intent, seen},
+    compliance::*,
     golden::same_text,
     governance::{apply_user_change, proposal_id, propose},
-    institution::*,
     ledger::*,
     names::*,
-    screenings::{
-        SERVER, ledger_with_compliance_server, propose_as_compliance, propose_screening,
-        require_check,
-    },
 };
 use strongroom_domain::{
     AccountId, Command, DepositId, Digest, ErrorCode, FreezeId, Intent, ScreeningStatus, Timestamp,
@@ -24,75 +20,17 @@ use strongroom_domain::{
     deposit::{Deposit, DepositSeen, HeldOutcome},
     freeze::{self, FreezeScope},
     governance::{Role, ServiceAccountSignature, UserChange},
-    policy::{ComplianceRules, KeepYears, ListRules, lint_reviewers},
+    policy::lint_reviewers,
     proposal::{AcceptList, HoldDeposit, ProposedScreening, Subject},
     sanctions_lists::ListRead,
     screening::{Party, ScreeningCheck, ScreeningSubject},
     screening_status,
 };
 
-/// The maximum age of a list's latest update, in seconds.
-const FRESH_S: u64 = 3_600;
 /// The source address of the client's LTC deposits.
 const SENDER: &str = "rltc1qsender";
 /// The destination of LTC withdrawals.
 const DESTINATION: &str = "rltc1qexchange";
-
-/// Builds a ledger whose policy requires one sanctions list, `own`, which is current and has no
-/// addresses.
-fn ledger_with_sanctions_list() -> TestLedger {
-    let mut ledger = ledger_with_compliance_server();
-    let mut policy = active_policy(&ledger);
-    policy.version += 1;
-    let lists = ListRules { need: [label("own")].into(), max_age_s: FRESH_S, names_at: 92 };
-    policy.compliance = Some(ComplianceRules {
-        lists,
-        keep_years: KeepYears::EU,
-        services: [].into(),
-        clients: None,
-        travel_rule: None,
-        sample: None,
-    });
-    ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
-    read_list(&mut ledger, &[]);
-    ledger
-}
-
-/// Builds an unsigned update that follows the latest one and adds `added`, from a file of 100
-/// entries.
-fn read(ledger: &TestLedger, added: &[&str]) -> ListRead {
-    ListRead {
-        list: label("own"),
-        published: ledger.now,
-        sha256: Digest([5; 32]),
-        entries: 100,
-        added: added.iter().map(|text| address(text)).collect(),
-        removed: [].into(),
-        rest: 0,
-        after: ledger.state.lists.known().get(&label("own")).map(|list| list.at),
-        signed: ServiceAccountSignature {
-            service_account: SERVER,
-            at: ledger.now,
-            signature: no_signature(),
-        },
-    }
-}
-
-/// Signs an update as the compliance server, and returns the command that records it.
-fn signed(read: ListRead) -> Command {
-    let signature = sign(&key_of(SERVER.0), &approval_message::list_read(LOG, &read));
-    Command::ReadList(ListRead {
-        signed: ServiceAccountSignature { signature, ..read.signed.clone() },
-        ..read
-    })
-}
-
-/// Records an update that adds `added` to the list, one second later so that it is newer than the
-/// last.
-fn read_list(ledger: &mut TestLedger, added: &[&str]) {
-    ledger.wait(1);
-    ledger.execute(signed(read(ledger, added))).unwrap();
-}
 
 /// Builds a log in which a list's file shrank from 100 entries to 94. The update is refused until a
 /// compliance quorum accepts the file.
@@ -105,8 +43,8 @@ fn shrunken_with_message() -> (TestLedger, String) {
     let mut ledger = ledger_with_sanctions_list();
     read_list(&mut ledger, &[DESTINATION]);
     ledger.wait(1);
-    let read = ListRead { entries: 94, ..read(&ledger, &[]) };
-    let fewer = signed(ListRead { removed: [address(DESTINATION)].into(), ..read });
+    let read = ListRead { entries: 94, ..list_update(&ledger, &[]) };
+    let fewer = signed_list_update(ListRead { removed: [address(DESTINATION)].into(), ..read });
     ledger.refused(fewer.clone(), ErrorCode::ListInvalid);
     let subject = AcceptList { list: label("own"), sha256: Digest([5; 32]) }.into();
     ledger.execute(propose_as_compliance(&ledger, 1, subject)).unwrap();
@@ -131,9 +69,11 @@ fn two_officers_can_accept_an_older_file() {
     let mut ledger = ledger_with_sanctions_list();
     ledger.wait(1);
     let published = "2100-01-01T00:00:00.000000Z".parse().unwrap();
-    ledger.execute(signed(ListRead { published, ..read(&ledger, &[]) })).unwrap();
+    ledger
+        .execute(signed_list_update(ListRead { published, ..list_update(&ledger, &[]) }))
+        .unwrap();
     ledger.wait(1);
-    ledger.refused(signed(read(&ledger, &[])), ErrorCode::ListInvalid);
+    ledger.refused(signed_list_update(list_update(&ledger, &[])), ErrorCode::ListInvalid);
     let subject = AcceptList { list: label("own"), sha256: Digest([5; 32]) }.into();
     ledger.execute(propose_as_compliance(&ledger, 1, subject)).unwrap();
     ledger.approve(proposal_id(1), &[ANN, BEN]);
@@ -148,7 +88,7 @@ fn no_list_update_can_be_omitted() {
     let mut shown = ledger.clone();
     read_list(&mut shown, &[SENDER]);
     shown.wait(1);
-    let next = signed(read(&shown, &[DESTINATION]));
+    let next = signed_list_update(list_update(&shown, &[DESTINATION]));
     ledger.refused(next.clone(), ErrorCode::ListInvalid);
     shown.execute(next).unwrap();
 }
@@ -158,7 +98,7 @@ fn golden_signed_list_update_matches_its_golden_file() {
     let ledger = ledger_with_sanctions_list();
     same_text(
         "list-read.v1.txt",
-        &approval_message::list_read(LOG, &read(&ledger, &[DESTINATION, SENDER])),
+        &approval_message::list_read(LOG, &list_update(&ledger, &[DESTINATION, SENDER])),
     );
 }
 
@@ -205,9 +145,9 @@ fn a_destination_that_is_listed_after_the_approval_is_not_paid() {
 #[test]
 fn signers_refuse_to_pay_while_a_needed_list_is_too_old() {
     let mut ledger = ledger_with_sanctions_list();
-    ledger.wait(FRESH_S / 2);
+    ledger.wait(LIST_MAX_AGE_S / 2);
     ledger.start_signing(1, LTC_WALLET, 1_000);
-    ledger.wait(FRESH_S / 2 + 1);
+    ledger.wait(LIST_MAX_AGE_S / 2 + 1);
     assert_eq!(ledger.authorized(1, 1).unwrap_err().code, ErrorCode::ScreeningMissing);
     read_list(&mut ledger, &[]);
     assert_eq!(ledger.authorized(1, 1), Ok(()));
@@ -216,14 +156,14 @@ fn signers_refuse_to_pay_while_a_needed_list_is_too_old() {
 #[test]
 fn list_updates_must_be_newer_consistent_and_signed_by_the_compliance_server() {
     let mut ledger = ledger_with_sanctions_list();
-    let before = signed(read(&ledger, &[]));
+    let before = signed_list_update(list_update(&ledger, &[]));
     ledger.wait(60);
-    let named = signed(read(&ledger, &[SENDER]));
+    let named = signed_list_update(list_update(&ledger, &[SENDER]));
     let first = ledger.execute(named.clone()).unwrap();
     assert_eq!((first.len(), ledger.execute(named)), (1, Ok(Vec::new())), "idempotent");
     ledger.refused(before, ErrorCode::ListInvalid);
     ledger.wait(60);
-    let right = read(&ledger, &[]);
+    let right = list_update(&ledger, &[]);
     let at = |at: Timestamp| ServiceAccountSignature { at, ..right.signed.clone() };
     for (wrong, reason) in [
         (
@@ -233,11 +173,11 @@ fn list_updates_must_be_newer_consistent_and_signed_by_the_compliance_server() {
         (ListRead { added: [address(SENDER)].into(), ..right.clone() }, "named already"),
         (ListRead { removed: [address(DESTINATION)].into(), ..right.clone() }, "not named"),
         (
-            ListRead { signed: at(ledger.now.plus_seconds(FRESH_S)), ..right.clone() },
+            ListRead { signed: at(ledger.now.plus_seconds(LIST_MAX_AGE_S)), ..right.clone() },
             "of the future",
         ),
     ] {
-        let refusal = ledger.execute(signed(wrong)).expect_err(reason);
+        let refusal = ledger.execute(signed_list_update(wrong)).expect_err(reason);
         assert_eq!(refusal.code, ErrorCode::ListInvalid, "{reason}");
     }
     ledger.refused(Command::ReadList(right.clone()), ErrorCode::ScreeningInvalid);
@@ -253,8 +193,10 @@ fn list_updates_must_be_newer_consistent_and_signed_by_the_compliance_server() {
 fn a_list_in_several_entries_is_current_after_the_last_one() {
     let mut ledger = ledger_with_sanctions_list();
     let rules = active_policy(&ledger).compliance.unwrap().lists;
-    ledger.wait(FRESH_S);
-    ledger.execute(signed(ListRead { rest: 1, ..read(&ledger, &[SENDER]) })).unwrap();
+    ledger.wait(LIST_MAX_AGE_S);
+    ledger
+        .execute(signed_list_update(ListRead { rest: 1, ..list_update(&ledger, &[SENDER]) }))
+        .unwrap();
     ledger.wait(1);
     assert!(!ledger.state.lists.are_current(&rules, ledger.now));
     let named = ledger.state.lists.list_containing(&address(SENDER), &rules);
@@ -303,7 +245,7 @@ fn a_deposit_from_an_unlisted_address_is_credited_while_lists_are_current() {
     let lists =
         propose_screening(&ledger, 1, ScreeningSubject::Deposit(deposit), ScreeningCheck::Lists);
     ledger.refused(lists, ErrorCode::ScreeningInvalid);
-    ledger.wait(2 * FRESH_S);
+    ledger.wait(2 * LIST_MAX_AGE_S);
     assert_eq!(waits_on(&ledger, deposit), Some(Party::Service));
     read_list(&mut ledger, &[]);
     ledger.execute(credit(deposit)).unwrap();

@@ -8,21 +8,21 @@
 
 use crate::{
     commands::{seen, txid},
+    compliance::*,
     genesis::*,
     golden::same_text,
-    governance::{apply_user_change, proposal_id, propose},
-    institution::*,
+    governance::{apply_user_change, proposal_id},
     ledger::*,
     names::*,
 };
 use strongroom_domain::{
-    ClientId, Command, DepositId, Digest, ErrorCode, Event, Timestamp, UserId,
+    ClientId, Command, DepositId, Digest, ErrorCode, Event,
     approval_key::ApprovalKey,
     approval_message::{self, Vote},
     deposit::Deposit,
-    governance::{Role, ServiceAccount, ServiceAccountSignature, UserChange},
+    governance::{ServiceAccountSignature, UserChange},
     policy::{Cleared, PolicyRule, RuleEffect, Scope},
-    proposal::{ProposedScreening, Subject},
+    proposal::Subject,
     reasons,
     screening::{
         Party, ScreeningAuthor, ScreeningCheck, ScreeningResult, ScreeningSubject, ScreeningVerdict,
@@ -31,93 +31,10 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-/// The compliance server's service account.
-pub(crate) const SERVER: UserId = UserId(Uuid::from_u128(0xc0));
 const HOUR: u64 = 3_600;
-/// The maximum age of a screening result, in seconds.
-const FRESH_S: u64 = 600;
-
-/// Returns a funded ledger with an enrolled compliance server. Compliance decisions need two
-/// approvals, and lifting a freeze needs three.
-pub(crate) fn ledger_with_compliance_server() -> TestLedger {
-    let mut governance = governance_with_officers();
-    governance.quorums.compliance = quorum(2, "treasury");
-    governance.quorums.release = quorum(3, "treasury");
-    for approver in governance.users.iter_mut().filter(|user| [ANN, BEN, CAT].contains(&user.id)) {
-        approver.roles.insert(Role::Compliance);
-    }
-    let ledger = TestLedger::new(governance);
-    let mut ledger = ledger.create_wallets().fund();
-    let service_account = ServiceAccount {
-        id: SERVER,
-        key: public(&key_of(SERVER.0)),
-        roles: [Role::Compliance].into(),
-        scopes: [].into(),
-        networks: Vec::new(),
-        expires_at: ledger.now.plus_seconds(1_000_000),
-    };
-    apply_user_change(&mut ledger, 0xc0, UserChange::EnrollServiceAccount(service_account));
-    ledger
-}
-
-/// Returns a ledger in which every withdrawal and deposit must pass the Travel Rule check.
-pub(crate) fn ledger_with_travel_rule() -> TestLedger {
-    let mut ledger = ledger_with_compliance_server();
-    require_check(&mut ledger, "travel_rule", ScreeningCheck::TravelRule);
-    ledger
-}
-
-/// Tightens the policy with a rule named `id` that requires `check`.
-pub(crate) fn require_check(ledger: &mut TestLedger, id: &str, check: ScreeningCheck) {
-    let mut policy = active_policy(ledger);
-    policy.version += 1;
-    policy.rules.push(rule(id, Cleared { check, max_age_s: FRESH_S }));
-    ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
-}
-
-/// Returns a Travel Rule result that the compliance server signed at `at`, valid for a day.
-pub(crate) fn signed_by_server(
-    ledger: &TestLedger,
-    at: Timestamp,
-    about: ScreeningSubject,
-    verdict: ScreeningVerdict,
-) -> ScreeningResult {
-    let signed = ServiceAccountSignature { service_account: SERVER, at, signature: no_signature() };
-    let author = ScreeningAuthor::Server { until: at.plus_seconds(86_400), signed };
-    let check = ScreeningCheck::TravelRule;
-    sign_result(
-        ledger,
-        ScreeningResult { about, check, verdict, record: None, proof: None, author },
-    )
-}
-
-/// Signs `result` with the compliance server's key, replacing its previous signature.
-pub(crate) fn sign_result(ledger: &TestLedger, result: ScreeningResult) -> ScreeningResult {
-    let ScreeningAuthor::Server { until, signed } = &result.author else { unreachable!() };
-    let signature =
-        sign(&key_of(SERVER.0), &approval_message::screening(&ledger.state, LOG, &result));
-    let author = ScreeningAuthor::Server {
-        until: *until,
-        signed: ServiceAccountSignature { signature, ..signed.clone() },
-    };
-    ScreeningResult { author, ..result }
-}
 
 fn about(n: u8) -> ScreeningSubject {
     ScreeningSubject::Transfer(transfer(n))
-}
-
-/// Records a Travel Rule result, after advancing the clock so that it is newer than the previous
-/// one.
-pub(crate) fn record_result(
-    ledger: &mut TestLedger,
-    about: ScreeningSubject,
-    verdict: ScreeningVerdict,
-) {
-    ledger.wait(1);
-    ledger
-        .execute(Command::RecordScreening(signed_by_server(ledger, ledger.now, about, verdict)))
-        .unwrap();
 }
 
 fn is_pending_screening(ledger: &TestLedger, n: u8) -> bool {
@@ -185,7 +102,7 @@ fn a_cleared_transfer_is_approved_and_signed_as_before() {
 fn signers_refuse_results_that_are_missing_old_or_not_clear() {
     let mut ledger = ledger_with_travel_rule();
     signing(&mut ledger, 1);
-    let later = ledger.now.plus_seconds(FRESH_S + 1);
+    let later = ledger.now.plus_seconds(RESULT_MAX_AGE_S + 1);
     let old = ledger.verified.authorized(transfer(1), 1, later).unwrap_err();
     assert_eq!(old.code, ErrorCode::ScreeningMissing);
     record_result(&mut ledger, about(1), ScreeningVerdict::Waiting(Party::Human));
@@ -369,28 +286,6 @@ fn propose_manual_screening(ledger: &TestLedger, n: u128, about: ScreeningSubjec
     propose_screening(ledger, n, about, ScreeningCheck::TravelRule)
 }
 
-/// Builds a compliance officer's proposal `n` to clear `check` manually.
-pub(crate) fn propose_screening(
-    ledger: &TestLedger,
-    n: u128,
-    about: ScreeningSubject,
-    check: ScreeningCheck,
-) -> Command {
-    propose_as_compliance(
-        ledger,
-        n,
-        ProposedScreening { about, check, record: Digest([6; 32]) }.into(),
-    )
-}
-
-/// Builds proposal `n`, initiated by the compliance officer [`COM`].
-pub(crate) fn propose_as_compliance(ledger: &TestLedger, n: u128, subject: Subject) -> Command {
-    let Command::Propose { proposal, subject, expires_at, .. } = propose(ledger, n, subject) else {
-        unreachable!()
-    };
-    Command::Propose { proposal, subject, initiator: COM, expires_at }
-}
-
 #[test]
 fn the_compliance_server_proposes_only_passkeys_of_officers() {
     let ledger = ledger_with_compliance_server();
@@ -547,8 +442,10 @@ fn a_transfer_outside_the_scope_of_a_rule_needs_no_screening() {
     let mut policy = active_policy(&ledger);
     policy.version += 1;
     let scope = Scope { assets: [ETH].into(), ..Scope::default() };
-    let effect =
-        RuleEffect::Cleared(Cleared { check: ScreeningCheck::TravelRule, max_age_s: FRESH_S });
+    let effect = RuleEffect::Cleared(Cleared {
+        check: ScreeningCheck::TravelRule,
+        max_age_s: RESULT_MAX_AGE_S,
+    });
     policy.rules.push(PolicyRule { scope, ..rule("travel_rule", effect) });
     ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
     ledger.execute(ledger.request(1, LTC_WALLET, 1_000)).unwrap();

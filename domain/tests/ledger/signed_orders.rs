@@ -2,8 +2,8 @@
 //! the server can't forge, alter, redate or replay.
 
 use crate::{
-    book_transfers, calls, commands::*, golden::same_text, institution::suspend, ledger::*,
-    names::*, pruning::wait_until_pruned, screenings,
+    book_transfers, calls, commands::*, compliance, golden::same_text, institution::suspend,
+    ledger::*, names::*, pruning::wait_until_pruned,
 };
 use strongroom_domain::{
     Amount, Command, Date, ErrorCode, Event, Intent, LogId, Network, Pool, Priority, ProposalId,
@@ -230,12 +230,12 @@ fn approvers_see_whether_an_order_is_signed() {
 
 #[test]
 fn an_order_is_still_signed_after_screening() {
-    let ledger = screenings::ledger_with_travel_rule();
+    let ledger = compliance::ledger_with_travel_rule();
     let (mut ledger, mut signed) = withdrawal_on(ledger, intent(1, LTC_WALLET, 1_000));
     ledger.run(place(&signed));
     let transfer = intent_of(&mut signed).transfer;
     let about = ScreeningSubject::Transfer(transfer);
-    screenings::record_result(&mut ledger, about, ScreeningVerdict::Clear);
+    compliance::record_result(&mut ledger, about, ScreeningVerdict::Clear);
     ledger.run(Command::ClearTransfer { transfer });
     let text = ledger.approval_message(signed.proposal, BEN, Vote::Approve);
     assert!(!text.contains(UNSIGNED_ORDER_MARK), "{text}");

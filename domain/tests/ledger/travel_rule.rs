@@ -8,14 +8,14 @@
 use crate::{
     book_transfers,
     commands::seen,
+    compliance::{
+        ledger_with_compliance_server, ledger_with_travel_rule, propose_as_compliance, sign_result,
+        signed_by_server,
+    },
     golden::same_text,
     governance::proposal_id,
     ledger::*,
     names::*,
-    screenings::{
-        ledger_with_compliance_server, ledger_with_travel_rule, propose_as_compliance, sign_result,
-        signed_by_server,
-    },
 };
 use strongroom_domain::{
     AccountId, Address, Command, DepositId, Digest, ErrorCode,

@@ -113,7 +113,7 @@ fn state_growth_per_item_is_bounded_without_a_quorum() {
 }
 
 /// Approvers must see whether an address was ever paid, and how much, so the state retains 14 bytes
-/// of hashes and 2 of the amount (42 in JSON).
+/// of hashes and 2 of the amount (25 in JSON).
 #[test]
 #[ignore = "exhaustive"]
 fn a_withdrawal_to_a_new_address_retains_only_a_few_bytes() {
@@ -130,7 +130,7 @@ fn a_withdrawal_to_a_new_address_retains_only_a_few_bytes() {
         }
     }
     let each = (sizes[1] - sizes[0]) / 800;
-    assert!(each <= 48, "the state retains {each} bytes per withdrawal");
+    assert!(each <= 32, "the state retains {each} bytes per withdrawal");
 }
 
 #[test]

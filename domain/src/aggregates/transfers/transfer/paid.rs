@@ -6,6 +6,7 @@
 use crate::aggregates::{
     approvals::proposal::TransferAnomaly, packed, policy::Policy, transfers::intent::Intent,
 };
+use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,7 +29,27 @@ pub struct PaidDestinations {
 }
 
 /// 64 bits of a destination's hash, then 48 bits of its hash with an asset, then [`AMOUNT_BITS`].
-type Fingerprint = (u64, u64);
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+struct Fingerprint(u64, u64);
+
+/// Unpadded base64, which takes 22 bytes of a snapshot where two decimal numbers take 42.
+impl From<Fingerprint> for String {
+    fn from(Fingerprint(high, low): Fingerprint) -> Self {
+        STANDARD_NO_PAD.encode([high, low].map(u64::to_be_bytes).as_flattened())
+    }
+}
+
+impl TryFrom<String> for Fingerprint {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        match STANDARD_NO_PAD.decode(text).as_deref().map(<[u8]>::as_chunks) {
+            Ok((&[high, low], [])) => Ok(Self(u64::from_be_bytes(high), u64::from_be_bytes(low))),
+            _ => Err("expected 16 bytes in unpadded base64"),
+        }
+    }
+}
 
 const AMOUNT_BITS: u64 = 0xffff;
 
@@ -40,7 +61,7 @@ fn fingerprints(intent: &Intent) -> RangeInclusive<Fingerprint> {
         u64::from_be_bytes(digest.as_bytes().first_chunk().copied().unwrap_or_default())
     };
     let (destination, asset) = (hash(""), hash(&intent.asset.without_item().to_string()));
-    (destination, asset & !AMOUNT_BITS)..=(destination, asset | AMOUNT_BITS)
+    Fingerprint(destination, asset & !AMOUNT_BITS)..=Fingerprint(destination, asset | AMOUNT_BITS)
 }
 
 /// Rounds up to two significant digits, and encodes them as `100 * exponent + digits`, which keeps
@@ -54,7 +75,7 @@ fn round_up(amount: Amount) -> u64 {
 }
 
 /// Decodes the result of [`round_up`] in a fingerprint.
-fn rounded_amount(&(_, low): &Fingerprint) -> Amount {
+fn rounded_amount(&Fingerprint(_, low): &Fingerprint) -> Amount {
     let code = u32::try_from(low & AMOUNT_BITS).unwrap_or(u32::MAX);
     Amount::new(10_u128.saturating_pow(code / 100).saturating_mul((code % 100).into()))
 }
@@ -65,8 +86,8 @@ impl PaidDestinations {
         let listed = policy.listed(intent.network, &intent.destination);
         if listed.is_none_or(|destination| destination.address.is_any()) {
             let any_amount = fingerprints(intent);
-            let (destination, asset) = *any_amount.start();
-            let paid = (destination, asset | round_up(intent.amount));
+            let Fingerprint(destination, asset) = *any_amount.start();
+            let paid = Fingerprint(destination, asset | round_up(intent.amount));
             let earlier = self.unlisted.range(any_amount).next().copied().unwrap_or(paid);
             self.unlisted.remove(&earlier);
             self.unlisted.insert(earlier.max(paid));
@@ -91,8 +112,9 @@ impl PaidDestinations {
             .get(&intent.network())
             .and_then(|destinations| destinations.get(&intent.destination));
         let any_amount = fingerprints(intent);
-        let (destination, _) = *any_amount.start();
-        let mut any_asset = self.unlisted.range((destination, 0)..=(destination, u64::MAX));
+        let Fingerprint(destination, _) = *any_amount.start();
+        let mut any_asset =
+            self.unlisted.range(Fingerprint(destination, 0)..=Fingerprint(destination, u64::MAX));
         let listed = largest_by_asset.and_then(|largest| largest.get(&intent.asset.without_item()));
         let unlisted = self.unlisted.range(any_amount).next().map(rounded_amount);
         let so_far = listed.copied().max(unlisted).unwrap_or(Amount::ZERO);

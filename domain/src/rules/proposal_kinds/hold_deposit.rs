@@ -160,7 +160,7 @@ pub(super) fn deposit_facts(state: &State, names: LabelResolver<'_>, id: Deposit
         .field("At address:", &seen.address)
         .fields("Its balance:", balance)
         .field("Network:", network)
-        .field("In:", &seen.locator)
+        .field("In:", network.explorer_txid(&seen.locator))
         .field("Block:", phrase!("{} {}", seen.block.height, seen.block.hash))
         .identified_by(identifiers)
 }

@@ -19,4 +19,5 @@ mod hostile;
 mod orders;
 mod periods;
 mod questions;
+mod report_figures;
 mod statements;

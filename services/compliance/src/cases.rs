@@ -152,6 +152,15 @@ impl Case {
     }
 }
 
+/// The content of `case.json`.
+#[derive(Serialize)]
+struct ExportedCase<'a> {
+    #[serde(flatten)]
+    case: &'a Case,
+    /// The names of the users whose IDs the case has.
+    officers: BTreeMap<UserId, String>,
+}
+
 /// One user's access to their assigned cases. All methods block on I/O.
 pub struct Cases<'a> {
     /// The store that holds the cases.
@@ -218,8 +227,13 @@ impl Cases<'_> {
     }
 
     /// Returns a case's files for an authority, and logs the access: its attachments, a directory with
-    /// the records of each of the client's data subjects, and `case.json`.
-    pub fn export(&self, id: Uuid) -> Result<ExportFiles, StoreError> {
+    /// the records of each of the client's data subjects, and `case.json`. That file lists the name
+    /// of each officer in it, as far as `name_of` knows them.
+    pub fn export(
+        &self,
+        id: Uuid,
+        name_of: impl Fn(UserId) -> Option<String>,
+    ) -> Result<ExportFiles, StoreError> {
         let case = self.read(id)?;
         self.log_read(format!("export of case {id}"))?;
         let private = &self.store.private;
@@ -235,7 +249,9 @@ impl Cases<'_> {
             let own = private.files_for_authority(subject)?.into_iter();
             files.extend(own.map(|(name, content)| (format!("{subject}/{name}"), content)));
         }
-        let index = serde_json::to_vec_pretty(&case)
+        let officers = case.entries.iter().map(|stored| &stored.entry.user).chain(&case.users);
+        let officers = officers.filter_map(|id| Some((*id, name_of(*id)?))).collect();
+        let index = serde_json::to_vec_pretty(&ExportedCase { case: &case, officers })
             .map_err(|error| StoreError::Unavailable(error.to_string()))?;
         files.push(("case.json".to_owned(), index));
         Ok(files)
@@ -498,7 +514,7 @@ mod tests {
         let own = std::fs::read_to_string(own.join("subject.json")).unwrap();
         assert!(!own.contains(&law) && !own.contains("we know the payee"), "{own}");
         cases.attach(case, "../our report.pdf", b"%PDF".into()).unwrap();
-        let files = cases.export(case).unwrap();
+        let files = cases.export(case, |_| None).unwrap();
         assert!(files.iter().any(|(name, _)| name.ends_with("/_our_report.pdf")));
         let (_, exported) = files.iter().find(|(name, _)| name.ends_with("/subject.json")).unwrap();
         let exported = String::from_utf8_lossy(exported);

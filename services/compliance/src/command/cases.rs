@@ -83,7 +83,8 @@ fn export(
     stdout: &mut CliOutput<'_>,
 ) -> Result<()> {
     let store = config.store(Some(&config.log_for(user)?))?;
-    let files = Cases { store: &store, user, now: clock::now() }.export(case_id)?;
+    // Only the custody server has names, and this command works without it.
+    let files = Cases { store: &store, user, now: clock::now() }.export(case_id, |_| None)?;
     write_export(out, &files)?;
     let subjects = files.iter().filter(|(name, _)| name.ends_with("/subject.json")).count();
     stdout.report_fields(&json!({ "subjects": subjects }))

@@ -203,7 +203,9 @@ pub(super) async fn export(
     Path(id): Path<String>,
 ) -> Result<impl IntoResponse, Problem> {
     let id = case_id(&id)?;
-    let files = officer.with_cases(move |cases| cases.export(id)).await?;
+    let users = officer.users().await;
+    let files =
+        officer.with_cases(move |cases| cases.export(id, |id| users.known_name(id))).await?;
     Ok(download(zipped(&files).map_err(|error| ApiError::Unavailable(error.to_string()))?))
 }
 

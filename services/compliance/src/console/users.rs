@@ -20,9 +20,13 @@ impl UserDirectory {
     /// Returns a user's name, or the end of their ID if they have none. The reader is marked,
     /// because the custody server could give another user their name.
     pub(super) fn name(&self, id: UserId) -> String {
-        let name = self.names.get(&id);
-        let name = name.map_or_else(|| user(&id.to_string(), ""), ToString::to_string);
+        let name = self.known_name(id).unwrap_or_else(|| user(&id.to_string(), ""));
         if id == self.reader { format!("{name} (you)") } else { name }
+    }
+
+    /// Returns the name that the custody server has for a user.
+    pub(super) fn known_name(&self, id: UserId) -> Option<String> {
+        self.names.get(&id).map(ToString::to_string)
     }
 
     pub(super) fn list(&self, users: &BTreeSet<UserId>) -> String {

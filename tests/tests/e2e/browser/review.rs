@@ -83,7 +83,7 @@ fn open_case(strongroom: &Deployment, browser: &Browser) {
     // The archive isn't compressed, so it has the file's text.
     let export = "return fetch(document.querySelector('a[href$=\"/export\"]').href)
         .then((response) => response.text())
-        .then((zip) => ['PK', 'case.json', 'announced a refund', 'licensed'].every((part) => zip.includes(part)))";
+        .then((zip) => ['PK', 'case.json', '\"officers\": {\\n', 'announced a refund', 'licensed'].every((part) => zip.includes(part)))";
     assert_eq!(browser.evaluate(export), true);
     browser.click_on("Cases");
     browser.await_text("tbody", "Aurora Capital");

@@ -13,10 +13,12 @@ const $$ = (selector) => Array.from(document.querySelectorAll(selector));
 
 const result = $("#result");
 
-/// Shows a status message next to the last submitted form. Screen readers announce it.
+/// Shows a status message next to the last submitted form. Screen readers announce it. The API writes
+/// code between backticks.
 function say(text, kind = "") {
   result.className = kind;
-  result.textContent = text;
+  const asCode = (textContent) => Object.assign(document.createElement("code"), { textContent });
+  result.replaceChildren(...text.split(/`([^`]+)`/).map((part, index) => (index % 2 ? asCode(part) : part)));
   if (!result.checkVisibility()) $("main").append(result);
   if (text) result.scrollIntoView({ block: "nearest" });
   return result;
@@ -144,6 +146,7 @@ function invited() {
   for (const [site, href] of new URLSearchParams(others)) {
     if (!SITES[site] || !/^https?:\/\/[^/]+\/enroll#[0-9a-f]{192}$/.test(href)) continue;
     const item = document.createElement("li");
+    item.dataset.site = site;
     item.append(Object.assign(document.createElement("a"), { href, target: "_blank", rel: "noopener", textContent: SITES[site] }), ` (${new URL(href).host})`);
     $("#further ol").append(item);
     $("#further").hidden = false;
@@ -173,8 +176,10 @@ function enroll() {
     showCodes(codes);
     // The addresses of other sections have no keys page.
     const start = $("#on").pathname;
-    const votesHere = !$("#further a") && ["/", "/approvals"].includes(start) && (await me()).roles.includes("approver");
-    if (votesHere || start === "/reviews") $("#on").href = "/passkey";
+    const votesHere = !$("#further [data-site=mirror]") && ["/", "/approvals"].includes(start) && (await me()).roles.includes("approver");
+    if (votesHere || start === "/reviews") {
+      Object.assign($("#on"), { href: "/passkey", textContent: "I have stored them. Continue to the last step: your key for approvals." });
+    }
     say("You are enrolled.", "good");
     $("#on").focus();
   });

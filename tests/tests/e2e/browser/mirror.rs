@@ -35,7 +35,7 @@ fn an_approver_enrolls_at_a_mirror_and_approves_withdrawals_there() {
     let browser = Browser::open(Window::PHONE);
     let _authenticator = browser.authenticator();
     browser.enroll(&mirror.page(&format!("/enroll#{}", invitation.mirror)), "ada");
-    browser.click_on("I have stored them. Continue.");
+    browser.click_on("I have stored them");
     browser.await_path("/passkey");
     let key = browser.create_approval_key();
     staff.approve_keys().unwrap();

@@ -77,8 +77,14 @@ pub(crate) async fn trends(context: &PageContext) -> Result<Option<Markup>, ApiE
         (vec![(first_asset, first_history)], Some(*first_asset), scope)
     } else {
         let is_partial = priced.len() < summary.assets.len();
-        let scope = if is_partial { "The charts exclude assets without a price." } else { "" };
-        (priced, None, scope.to_owned())
+        let has_gaps = priced.iter().any(|(_, history)| {
+            range.days().any(|day| history.balance(AccountKind::Client, day).value.is_none())
+        });
+        let notes = [
+            is_partial.then_some("The charts exclude assets without a price."),
+            has_gaps.then_some("A day is blank if the price source published no price for it."),
+        ];
+        (priced, None, notes.into_iter().flatten().collect::<Vec<_>>().join(" "))
     };
     let series = Series { context, range, axis, intraday, histories, only };
     Ok(Some(markup(&Trends {

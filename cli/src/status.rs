@@ -197,13 +197,14 @@ impl Status {
             "VERSION",
             "LAG",
             "LAST CONTACT",
-            "EXPIRES",
+            "NEXT EXPIRY",
         ]);
         for component in self.components.iter().flatten() {
+            let trouble = component.signer_trouble(self.signers.iter().flatten().map(|it| &**it));
             table.row([
                 component.kind.words(),
                 component.name.clone(),
-                words(component.state.name()),
+                words(trouble.map_or(component.state.name(), SignerCondition::words)),
                 optional(component.version.as_ref()),
                 optional(component.lag.map(|lag| format!("{lag} {}", component.kind.lag_unit()))),
                 optional(component.last_contact_at.map(time)),

@@ -7,11 +7,13 @@ use strongroom_api::{
     op::Op,
     rest::Problem,
 };
+use strongroom_projections::SignerRow;
 
 use crate::{
     escape::Markup,
     format::{Tone, capitalized, state_as},
     frame::{Page, PageContext},
+    states::signer_state,
 };
 
 #[derive(Template)]
@@ -19,7 +21,10 @@ use crate::{
 struct ComponentsPage<'a> {
     context: &'a PageContext,
     components: Vec<Component>,
+    signers: Vec<SignerRow>,
     down: usize,
+    /// How many signers are in contact, but can't sign.
+    stopped: usize,
     /// How many of those that watch the server are up.
     watchers: usize,
 }
@@ -29,14 +34,20 @@ pub(crate) async fn page(context: PageContext) -> Result<Page, Problem> {
     let in_state = |state| components.iter().filter(move |component| component.state == state);
     let down = in_state(ComponentState::Down).count();
     let watchers = in_state(ComponentState::Up).filter(|it| it.watches_server).count();
-    context.page("Components", &ComponentsPage { context: &context, components, down, watchers })
+    let signers = super::signers(&context).await?;
+    let stopped = components.iter().filter_map(|it| it.signer_trouble(&signers)).count();
+    let page = ComponentsPage { context: &context, components, signers, down, stopped, watchers };
+    context.page("Components", &page)
 }
 
 fn kind(component: &Component) -> String {
     capitalized(&component.kind.words())
 }
 
-fn state(component: &Component) -> Markup {
+fn state(component: &Component, signers: &[SignerRow]) -> Markup {
+    if let Some(condition) = component.signer_trouble(signers) {
+        return signer_state(condition);
+    }
     match component.state {
         ComponentState::Up => state_as(Tone::Success, "Up"),
         ComponentState::Down => state_as(Tone::Stopped, "Down"),

@@ -51,6 +51,9 @@ fn assert_shown_as_halted(strongroom: &Deployment) {
         officer.page("/security").matches(">Halted<").count() >= strongroom.signers.len()
     });
     assert!(officer.page("/withdrawals").contains("the server lies"));
+    wait_until("halted signers among the components", || {
+        officer.page("/security/components").matches(">Halted<").count() == strongroom.signers.len()
+    });
 }
 
 #[test]

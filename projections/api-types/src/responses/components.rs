@@ -1,5 +1,6 @@
 //! The processes and services of a deployment, as the active server sees them.
 
+use crate::{SignerCondition, SignerRow};
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{Network, Timestamp, named_enum};
 use utoipa::ToSchema;
@@ -99,6 +100,21 @@ pub struct Component {
     pub watches_server: bool,
     /// Whether an operator can remove it. Otherwise a configuration requires it.
     pub removable: bool,
+}
+
+impl Component {
+    /// If this is one of `signers`, and can't sign although it is up, returns why. The console and the
+    /// CLI show that instead of the state.
+    pub fn signer_trouble<'a>(
+        &self,
+        signers: impl IntoIterator<Item = &'a SignerRow>,
+    ) -> Option<SignerCondition> {
+        if (self.kind, self.state) != (ComponentKind::Signer, ComponentState::Up) {
+            return None;
+        }
+        let signer = signers.into_iter().find(|row| self.id.ends_with(&row.signer.to_string()))?;
+        Some(signer.condition(None)).filter(|condition| !condition.can_sign())
+    }
 }
 
 /// The product in the `User-Agent` header of services that follow the log, before `/VERSION`.

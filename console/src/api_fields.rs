@@ -7,7 +7,7 @@ pub(crate) use strongroom_api::application::{
     CreateApiToken, CreateWebhookEndpoint, ResendEvent, RotateWebhookSecret, SetOwnEmail,
 };
 pub(crate) use strongroom_api_types::{
-    DepositRow, TransferRow, WalletRow,
+    DepositRow, SecurityEventRow, TransferRow, WalletRow,
     objects::{Account, Client, Transaction, Wallet},
     requests::{
         AbortReserves, ChangeLabel, CreateClient, CreateWallet, DeriveAddress, ExportReserves,

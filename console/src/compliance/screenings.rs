@@ -11,7 +11,8 @@ use strongroom_domain::{
     screening_status,
 };
 use strongroom_projections::{
-    DepositRow, DepositState, ScreeningRow, ScreeningVerdictKind as Verdict,
+    DepositRow, DepositState, ScreeningRow, ScreeningVerdictKind as Verdict, SecurityEventKind,
+    SecurityEventRow,
 };
 
 use crate::{
@@ -20,6 +21,7 @@ use crate::{
     frame::{Page, PageContext},
     ledger::deposits::is_held,
     list::{ListFilter, Listing},
+    policy::rule_summary::check_name,
 };
 
 /// The most refusals, and the most deposits, that are counted. Beyond that, the page shows the
@@ -31,7 +33,7 @@ const FILTERS: &[ListFilter] = &[ListFilter::Choice(
     &[
         ("", "All results"),
         (Verdict::Waiting.name(), "Waiting"),
-        (Verdict::Refuse.name(), "Refused"),
+        (Verdict::Refuse.name(), "Blocked"),
         (Verdict::Clear.name(), "Clear"),
     ],
 )];
@@ -46,6 +48,9 @@ struct Screenings<'a> {
     is_more_held: bool,
     refused: usize,
     is_more: bool,
+    /// The number of matches with a sanctions list, which have no result either.
+    matches: usize,
+    is_more_matches: bool,
     listing: Listing<ScreeningRow>,
 }
 
@@ -55,7 +60,11 @@ pub(crate) async fn page(context: PageContext) -> Result<Page, Problem> {
     let refused = context.newest::<ScreeningRow>(refusals, MAX_COUNTED).await?.len();
     let checking = DepositRow::state.equals(DepositState::PendingScreening);
     let checking = context.readable::<DepositRow>(checking, MAX_COUNTED).await?;
+    let matches = SecurityEventRow::kind.equals(SecurityEventKind::SanctionsMatch);
+    let matches = context.readable::<SecurityEventRow>(matches, MAX_COUNTED).await?.len();
     let page = Screenings {
+        matches,
+        is_more_matches: u32::try_from(matches) == Ok(MAX_COUNTED),
         context: &context,
         held: checking.iter().filter(|row| is_held(&context, row)).count(),
         is_more_held: u32::try_from(checking.len()) == Ok(MAX_COUNTED),
@@ -108,7 +117,7 @@ fn verdict_cell(row: &ScreeningRow) -> Markup {
         (_, Some(party @ (Party::Service | Party::Counterparty | Party::Client))) => {
             state_as(Tone::Waiting, &format!("For the {}", party.name()))
         }
-        (Verdict::Refuse, None) => state_as(Tone::Stopped, "Refused"),
+        (Verdict::Refuse, None) => state_as(Tone::Stopped, "Blocked"),
         (Verdict::Clear | Verdict::Waiting, None) => state(row.verdict),
     }
 }

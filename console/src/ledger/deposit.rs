@@ -6,14 +6,20 @@ use strongroom_api::{
     op::Op,
     rest::{Id, Problem},
 };
-use strongroom_domain::{ClientId, DepositId, Stream, deposit};
-use strongroom_projections::{DepositOriginKind, DepositRow, DepositState, EntryRow};
+use strongroom_domain::{
+    ClientId, DepositId, Stream, approval_message::Vote, deposit, screening::Party,
+};
+use strongroom_projections::{
+    DepositOriginKind, DepositRow, DepositState, EntryRow, ScreeningRow, ScreeningVerdictKind,
+    VoteRow,
+};
 
 use crate::{
     cells::{self, Progress},
     format::{self, Tone, capitalized},
     frame::{Page, PageContext},
     ledger::deposits::is_held,
+    policy::rule_summary::check_name,
     transfers::withdrawal::{Step, transaction_line},
 };
 
@@ -93,6 +99,7 @@ async fn past_steps(context: &PageContext, row: &DepositRow) -> Result<Vec<Step>
     if !context.may(Op::ReadLogEntries) {
         return Ok(steps);
     }
+    let mut later = review_steps(context, row.deposit).await?;
     let filter = EntryRow::stream.equals(Stream::Deposit(row.deposit).to_string());
     for entry in context.newest::<EntryRow>(filter, MAX_STEPS).await?.iter().rev() {
         let (tone, title) = match entry.kind.as_str() {
@@ -104,7 +111,40 @@ async fn past_steps(context: &PageContext, row: &DepositRow) -> Result<Vec<Step>
             _ => continue,
         };
         let time = context.exact_time(entry.time);
-        steps.push(Step::new(tone, title, "").logged(time, context.entry(entry.position)));
+        let step = Step::new(tone, title, "").logged(time, context.entry(entry.position));
+        later.push((entry.position, step));
+    }
+    later.sort_by_key(|(position, _)| *position);
+    steps.extend(later.into_iter().map(|(_, step)| step));
+    Ok(steps)
+}
+
+/// Returns a step for each screening result that involved compliance officers, with its log position.
+async fn review_steps(context: &PageContext, id: DepositId) -> Result<Vec<(u64, Step)>, ApiError> {
+    let mut steps = Vec::new();
+    for result in
+        context.readable::<ScreeningRow>(ScreeningRow::deposit.equals(id), MAX_STEPS).await?
+    {
+        let mut text = format!("Check: {}.", check_name(&result.checked));
+        let (tone, title) = if let Some(proposal) = result.proposal {
+            let approvals = VoteRow::proposal.equals(proposal).and(VoteRow::vote, Vote::Approve);
+            let votes = context.readable::<VoteRow>(approvals, MAX_STEPS).await?;
+            let names: Vec<_> =
+                votes.iter().rev().map(|vote| context.name(vote.approver)).collect();
+            if !names.is_empty() {
+                text = format!("{text} Approved by {}.", names.join(", "));
+            }
+            (Tone::Success, "Released after review")
+        } else if result.waits_for == Some(Party::Human)
+            || result.verdict == ScreeningVerdictKind::Refuse
+        {
+            (Tone::Warning, "Held for review")
+        } else {
+            continue;
+        };
+        let (time, entry) =
+            (context.exact_time(result.recorded_at), context.entry(result.position));
+        steps.push((result.position, Step::new(tone, title, text).logged(time, entry)));
     }
     Ok(steps)
 }

@@ -23,7 +23,7 @@ pub(super) fn apply(
         && has_compliance_rules(rows)?
     {
         // No list can clear an unknown sender, so compliance officers must.
-        return count(rows, logged, ScreenedItem::Deposit, ScreeningOutcome::Referred);
+        return count(rows, logged, ScreenedItem::Deposit, ScreeningOutcome::Held);
     }
     classify(logged.event)
         .map_or(Ok(()), |(screened, outcome)| count(rows, logged, screened, outcome))
@@ -69,7 +69,7 @@ fn classify(event: &Event) -> Option<(ScreenedItem, ScreeningOutcome)> {
     {
         // Any other check that refuses a withdrawal has recorded a result of its own.
         let is_sanctioned = *code == ErrorCode::DestinationListed;
-        return is_sanctioned.then_some((ScreenedItem::Withdrawal, ScreeningOutcome::Refused));
+        return is_sanctioned.then_some((ScreenedItem::Withdrawal, ScreeningOutcome::Blocked));
     }
     let Event::Screening(ScreeningEvent::ScreeningResult(result)) = event else { return None };
     let screened = match result.about {
@@ -80,8 +80,8 @@ fn classify(event: &Event) -> Option<(ScreenedItem, ScreeningOutcome)> {
     let outcome = match (&result.verdict, &result.author) {
         (ScreeningVerdict::Clear, ScreeningAuthor::Server { .. }) => ScreeningOutcome::Cleared,
         (ScreeningVerdict::Clear, ScreeningAuthor::Officers { .. }) => ScreeningOutcome::Released,
-        (ScreeningVerdict::Refuse, _) => ScreeningOutcome::Refused,
-        (ScreeningVerdict::Waiting(Party::Human), _) => ScreeningOutcome::Referred,
+        (ScreeningVerdict::Refuse, _) => ScreeningOutcome::Blocked,
+        (ScreeningVerdict::Waiting(Party::Human), _) => ScreeningOutcome::Held,
         (ScreeningVerdict::Waiting(_), _) => return None,
     };
     Some((screened, outcome))

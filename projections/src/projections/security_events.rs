@@ -363,7 +363,7 @@ fn deposit_matches(
                     &rows.table(),
                     logged,
                     ScreenedItem::Deposit,
-                    ScreeningOutcome::Referred,
+                    ScreeningOutcome::Held,
                 )?;
                 let stream = format!("deposit-{id}");
                 matches.push((

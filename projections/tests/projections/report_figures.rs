@@ -267,9 +267,9 @@ impl Bookkeeper {
     fn record_verdict(&mut self, about: ScreeningSubject, item: ScreenedItem) -> ScreeningVerdict {
         let (verdict, outcome) = match self.below(5) {
             0 => (ScreeningVerdict::Clear, Some(ScreeningOutcome::Cleared)),
-            1 => (ScreeningVerdict::Refuse, Some(ScreeningOutcome::Refused)),
+            1 => (ScreeningVerdict::Refuse, Some(ScreeningOutcome::Blocked)),
             2 => (ScreeningVerdict::Waiting(Party::Counterparty), None),
-            _ => (ScreeningVerdict::Waiting(Party::Human), Some(ScreeningOutcome::Referred)),
+            _ => (ScreeningVerdict::Waiting(Party::Human), Some(ScreeningOutcome::Held)),
         };
         record_result(&mut self.ledger, about, verdict);
         if let Some(outcome) = outcome {
@@ -318,7 +318,7 @@ impl Bookkeeper {
         self.ledger.run(Command::CreditDeposit { deposit, confirmations: 3 });
         let (about, item) = (ScreeningSubject::Deposit(deposit), ScreenedItem::Deposit);
         if sender.is_none_or(|sender| sender == SANCTIONED) {
-            self.note_screening(item, ScreeningOutcome::Referred);
+            self.note_screening(item, ScreeningOutcome::Held);
         } else if self.record_verdict(about.clone(), item)
             == ScreeningVerdict::Waiting(Party::Human)
         {
@@ -359,7 +359,7 @@ impl Bookkeeper {
             code,
             reason,
         }));
-        self.note_screening(ScreenedItem::Withdrawal, ScreeningOutcome::Refused);
+        self.note_screening(ScreenedItem::Withdrawal, ScreeningOutcome::Blocked);
     }
 
     fn screen_address(&mut self, n: u8) {

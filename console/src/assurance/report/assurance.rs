@@ -30,9 +30,9 @@ const PROOFS_READ: u32 = 100;
 const fn outcome_title(outcome: ScreeningOutcome) -> &'static str {
     match outcome {
         ScreeningOutcome::Cleared => "Checks cleared automatically",
-        ScreeningOutcome::Referred => "Held for review",
+        ScreeningOutcome::Held => "Held for review",
         ScreeningOutcome::Released => "Released after review",
-        ScreeningOutcome::Refused => "Blocked",
+        ScreeningOutcome::Blocked => "Blocked",
         ScreeningOutcome::Returned => "Returned to sender",
         ScreeningOutcome::Seized => "Seized",
     }

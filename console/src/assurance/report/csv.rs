@@ -56,6 +56,9 @@ pub(super) fn download(
             }));
         }
     }
+    records.extend(summary.assets.iter().map(|(asset, history)| {
+        record("", *asset, "wallet_balance", history.valued(history.held, range.last)) + no_pool
+    }));
     for closing in pools.into_iter().flatten() {
         let (pool, name) = (closing.pool, text(&pool_name(context, closing.pool)));
         let history = summary.assets.get(&closing.asset);

@@ -6,13 +6,15 @@ crate::define_reasons! {
     screening_pending(checks: Vec<Reason>) =
         "screening is incomplete: {checks}";
     check_awaits_service(check: &ScreeningCheck) =
-        "{check} is waiting for the compliance server or a screening service";
+        "the check {check} is waiting for the compliance server or a screening service";
     check_awaits_counterparty(check: &ScreeningCheck) =
-        "{check} is waiting for the counterparty VASP";
+        "the check {check} is waiting for the counterparty VASP";
     check_awaits_client(check: &ScreeningCheck) =
-        "{check} is waiting for the client";
+        "the check {check} is waiting for the client";
     check_awaits_officers(check: &ScreeningCheck) =
         "the check {check} is waiting for compliance officers";
+    sender_awaits_officers() =
+        "compliance officers must review the sender, who is unknown or on a sanctions list";
     transfer_not_screenable(transfer: TransferId) =
         "transfer {transfer} needs no screening: it is unknown, internal or has ended";
     deposit_not_screenable(deposit: DepositId) =

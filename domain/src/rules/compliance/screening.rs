@@ -85,6 +85,7 @@ fn pending_reason(waits: &BTreeMap<ScreeningCheck, Party>) -> Reason {
         Party::Service => reasons::check_awaits_service(check),
         Party::Counterparty => reasons::check_awaits_counterparty(check),
         Party::Client => reasons::check_awaits_client(check),
+        Party::Human if *check == ScreeningCheck::Lists => reasons::sender_awaits_officers(),
         Party::Human => reasons::check_awaits_officers(check),
     });
     reasons::screening_pending(checks.collect())

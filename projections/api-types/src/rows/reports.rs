@@ -105,8 +105,8 @@ row! {
         day: Date,
         /// What was screened.
         screened: ScreenedItem,
-        /// `cleared`: by the compliance server. `referred`: to compliance officers. `released`: by
-        /// compliance officers. `refused`: by either. `returned`, `seized`: officers decided so
+        /// `cleared`: by the compliance server. `held`: for compliance officers. `released`: by
+        /// compliance officers. `blocked`: by either. `returned`, `seized`: officers decided so
         /// about a held deposit.
         outcome: ScreeningOutcome,
         /// The number of results.
@@ -127,9 +127,9 @@ one_of! {
     /// How a screening ended, as the custody report counts it.
     pub enum ScreeningOutcome {
         Cleared = "cleared",
-        Referred = "referred",
+        Held = "held",
         Released = "released",
-        Refused = "refused",
+        Blocked = "blocked",
         Returned = "returned",
         Seized = "seized",
     }

@@ -32,6 +32,7 @@ async fn the_export_is_exact_and_has_no_formulas_or_guessed_values() {
     ] {
         assert!(file.contains(&format!(",client,litecoin-regtest/ltc,{line},,\r\n")), "{file}");
     }
+    assert!(file.contains(",,litecoin-regtest/ltc,wallet_balance,1.00000000,"), "{file}");
     for invalid in ["from=2026-02-01&to=2026-01-01", "from=2001-01-01", "from=9999-01-01"] {
         assert_eq!(server.raw(&format!("/reports?{invalid}"), Some(&eve)).await.status, 400);
     }

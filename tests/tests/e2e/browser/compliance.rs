@@ -31,7 +31,7 @@ fn an_auditor_verifies_receipts_in_the_browser() {
     auditor.wait("/controls", TIMEOUT, |report| report["controls"].is_array());
     let empty = [
         ("/compliance", "No client has deposited anything yet."),
-        ("/compliance/screenings", "Compliance refused nothing."),
+        ("/compliance/screenings", "The checks below blocked nothing."),
         ("/compliance/reserves", "There is no proof of reserves yet."),
         ("/compliance/reports", "Exports"),
         ("/reports", "Custody report"),

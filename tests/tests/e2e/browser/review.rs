@@ -207,6 +207,8 @@ fn two_officers_decide_only_at_the_compliance_server() {
     second.await_text("h1", "No pending review");
     second.assert_accessible();
 
+    let timeline = staff.auditor().page(&format!("/deposits/{deposit}"));
+    assert!(timeline.contains("Check: Sanctions lists. Approved by "), "{timeline}");
     report_counts_sanctions(&strongroom, &payment, listed);
     compliance_passkey_cannot_approve(&strongroom, &compliance.console, &withdrawal);
     a_freeze_shows_in_the_compliance_console(&strongroom, &second, &compliance.console);
@@ -237,9 +239,11 @@ fn report_counts_sanctions(strongroom: &Deployment, payment: &Withdrawal, listed
     let request = staff.request(&Withdrawal { destination: listed, ..payment.clone() });
     assert_eq!(staff.initiator().post("/transactions", &request).refused(), "destination_listed");
     let report = staff.auditor().page("/reports?period=quarter_to_date&format=csv");
-    for line in ["deposit_referred", "deposit_released", "withdrawal_refused"] {
+    for line in ["deposit_held", "deposit_released", "withdrawal_blocked"] {
         assert!(report.contains(&format!(",screening_{line},1,")), "{line}: {report}");
     }
+    let screenings = staff.auditor().page("/compliance/screenings");
+    assert!(screenings.contains(">2 transactions</a>"), "{screenings}");
 }
 
 /// Gives the final approval, after reading the first officer's reason and the shared case's file.

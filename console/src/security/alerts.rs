@@ -20,9 +20,9 @@ use strongroom_commands::{
     signers::SignerHealth, transfer::Transfers, worker::Job as _,
 };
 use strongroom_domain::{
-    AccountId, Asset, DepositId, DiscrepancyId, FreezeId, KeyId, SignerId, State, TransferId,
-    UserId, WalletId, governance::Role, labels::LabelTarget, max_balance_of, policy::format_amount,
-    refill_sources, transfer::Transfer,
+    AccountId, Asset, DepositId, DiscrepancyId, FreezeId, KeyId, SignerId, State, Timestamp,
+    TransferId, UserId, WalletId, governance::Role, labels::LabelTarget, max_balance_of,
+    policy::format_amount, refill_sources, transfer::Transfer,
 };
 use uuid::Uuid;
 
@@ -155,11 +155,14 @@ fn transfer_name(context: &PageContext, id: TransferId) -> Option<String> {
     Some(format!("{amount} for {}", context.label(LabelTarget::Client(client))?))
 }
 
-/// Replaces each ID with its name, or shortens it. Nothing is dropped, because two alerts about one
-/// signer may differ only in a key's ID.
+/// Replaces each ID with its name, or shortens it, and rounds timestamps to the minute. No ID is dropped,
+/// because two alerts about one signer may differ only in a key's ID.
 fn readable_subject(subject: &str, name: impl Fn(Uuid) -> Option<String>) -> String {
     let readable = |piece: &str| {
         let word = piece.trim_end_matches(SEPARATORS);
+        if word.parse::<Timestamp>().is_ok() {
+            return piece.replace(word, &format!("{:.16} UTC", word.replace('T', " ")));
+        }
         let Ok(id) = Uuid::parse_str(word) else { return piece.to_owned() };
         piece.replace(word, &name(id).unwrap_or_else(|| format!("…{}", short_id(word))))
     };
@@ -238,6 +241,9 @@ fn object_actions(state: &State, alert: &Alert, id: Uuid) -> Vec<AlertAction> {
     if state.reconciliation.get(DiscrepancyId(id)).is_some() {
         let url = format!("/reconciliation#discrepancy-{id}");
         return vec![action("Investigate", url, Op::ReadDiscrepancies)];
+    }
+    if state.freezes.get(FreezeId(id)).is_some() {
+        return vec![action("Review or lift", "/security#frozen".to_owned(), Op::ReadFreezes)];
     }
     if state.wallets.contains_key(&WalletId(id)) {
         return wallet_actions(state, alert, WalletId(id));

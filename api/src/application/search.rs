@@ -1,5 +1,7 @@
 //! Search across object types, by ID, address, txid or label.
 
+use std::collections::BTreeSet;
+
 use serde::Deserialize;
 use strongroom_chains::parse_address;
 use strongroom_domain::{Network, UserId, policy::Destination};
@@ -78,6 +80,9 @@ impl Application {
                 label: label.map(str::to_owned),
             }
         }));
+        // Several spellings of an address can match the same object.
+        let mut seen = BTreeSet::new();
+        results.retain(|result| seen.insert((result.kind.clone(), result.id.clone())));
         results.truncate(MAX_RESULTS);
         Ok(results)
     }

@@ -386,11 +386,12 @@ impl Sandbox {
         let secrets = staff.invite_everywhere(&staff.institution.approvers[2].id);
         self.await_head_at(&self.demo.approval_mirror.client())?;
         let demo = &self.demo.staff;
-        Ok(json!(InvitationLinks {
-            approval_url: format!("{}/enroll#{}", demo.approval_origin, secrets.mirror),
-            compliance_url: format!("{}/enroll#{}", demo.compliance_origin, secrets.compliance),
-            console_url: format!("{}/enroll#{}", demo.origin, secrets.custody),
-        }))
+        let approval_url = format!("{}/enroll#{}", demo.approval_origin, secrets.mirror);
+        let compliance_url = format!("{}/enroll#{}", demo.compliance_origin, secrets.compliance);
+        let others =
+            format!("mirror={approval_url}&compliance={compliance_url}").replace('#', "%23");
+        let console_url = format!("{}/enroll#{}&{others}", demo.origin, secrets.custody);
+        Ok(json!(InvitationLinks { approval_url, compliance_url, console_url }))
     }
 
     fn regulator(&mut self, body: &[u8]) -> Result<Value, Problem> {

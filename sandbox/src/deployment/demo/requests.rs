@@ -99,6 +99,7 @@ pub struct InvitationLinks {
     pub approval_url: String,
     /// At the compliance server, to review held deposits.
     pub compliance_url: String,
-    /// In the custody server's console, for everything else.
+    /// In the custody server's console, for everything else. Like a real invitation, it leads to
+    /// the other two.
     pub console_url: String,
 }

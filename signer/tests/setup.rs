@@ -164,7 +164,7 @@ fn a_session_checks_its_media_before_custodians_unlock_the_signer() {
 
     let missing = run_air_gapped(home, "airgap sign --in .", "").unwrap_err();
     assert!(missing.contains("SIMULATED") && missing.contains("airgap export"), "{missing}");
-    fs::write(home.join(format!("log-{}.jsonl", enrollment.signer)), "").unwrap();
+    fs::write(home.join(format!("log-{}.blocks", enrollment.signer)), "").unwrap();
     let unwritable = run_air_gapped(home, "airgap sign --in . --out oslo.json", "").unwrap_err();
     assert!(unwritable.contains("nothing was signed"), "{unwritable}");
 }

@@ -29,9 +29,9 @@ use std::{
 
 use futures::{StreamExt as _, stream};
 use strongroom_commands::{Bus, LogClock, Request};
-use strongroom_domain::approval_message::Vote;
 use strongroom_domain::{
     Actor, Command, Digest, SignerId, Timestamp,
+    approval_message::Vote,
     protocol::{LogEntry, SignerRequest},
 };
 use strongroom_domain_testkit::{
@@ -52,7 +52,10 @@ use strongroom_signer::{
     snapshot,
 };
 use strongroom_store::{Append, AppendLog as _, ReadLog as _, SqliteLog};
-use strongroom_transport::codes::{AnimatedQr, Content};
+use strongroom_transport::{
+    blocks::{BlockReader, BlockWriter},
+    codes::{AnimatedQr, Content},
+};
 use uuid::Uuid;
 
 /// The seed of all keys and IDs in the generated logs.
@@ -286,7 +289,7 @@ fn offline_session(export: &Path) {
     let mut lines = BufReader::new(File::open(export).unwrap()).lines().map(Result::unwrap);
     for new in OFFLINE_SESSIONS {
         let path = home.path().join("medium");
-        let mut out = BufWriter::new(File::create(&path).unwrap());
+        let mut out = BlockWriter::new(File::create(&path).unwrap());
         for first in (0..new).step_by(LINE) {
             let next_entry = |_| Some(LogEntry { entry: lines.next()?, payload: lines.next()? });
             let entries = (first..new).take(LINE).map_while(next_entry).collect();
@@ -296,7 +299,9 @@ fn offline_session(export: &Path) {
         }
         out.flush().unwrap();
         let started = Instant::now();
-        let read = medium::read(&signer, BufReader::new(File::open(&path).unwrap())).unwrap();
+        let read =
+            medium::read(&signer, BlockReader::new(BufReader::new(File::open(&path).unwrap())))
+                .unwrap();
         let entries = read.entries;
         let took = started.elapsed();
         let bytes = fs::metadata(&path).unwrap().len();

@@ -9,7 +9,7 @@
 use std::{
     collections::{BTreeSet, VecDeque},
     fs,
-    io::{self, BufRead as _, BufWriter, Write},
+    io::{self, BufRead as _, Write},
     path::{Path, PathBuf},
     thread,
     time::{Duration, Instant},
@@ -37,6 +37,7 @@ use strongroom_terminal::{
     CliOutput, Lines, ProgressMeter, cant_read, cant_write, counted, read_json, sanitize,
 };
 use strongroom_transport::{
+    blocks::BlockWriter,
     codes::{Content, Scan, check_size, show, until_enter},
     media::{is_responses_file, log_file},
 };
@@ -347,7 +348,7 @@ impl AirgapExport {
         // Kept apart from I/O errors, because the server's errors determine the exit code.
         let mut exported: Result<u64> = Ok(0);
         let written = write_durably_by(path, IfExists::Replace, |file| {
-            let mut out = BufWriter::new(file);
+            let mut out = BlockWriter::new(file);
             exported = self.write(session, signer, path, &mut out);
             if exported.is_ok() { out.flush() } else { Err(io::ErrorKind::Other.into()) }
         });

@@ -32,7 +32,9 @@
 //!   third-party software.
 //! - [`codes`]: QR codes.
 //! - [`media`]: the files on removable media.
+//! - [`blocks`]: their compression.
 
+pub mod blocks;
 pub mod codes;
 mod frame;
 pub mod media;

@@ -3,10 +3,10 @@
 
 use std::fmt::Display;
 
-/// Returns the name of the file that carries the log to a signer. Each line is a request with log
-/// entries or a checkpoint.
+/// Returns the name of the file that carries the log to a signer. It consists of
+/// [compressed blocks](crate::blocks), in which each line is a request with log entries or a checkpoint.
 pub fn log_file(signer: impl Display) -> String {
-    format!("log-{signer}.jsonl")
+    format!("log-{signer}.blocks")
 }
 
 /// Returns the name of the file with the signed responses of a signer's latest offline session.

@@ -36,6 +36,7 @@ use strongroom_signer::{
     spending_limits::SpendingLimits,
 };
 use strongroom_transport::{
+    blocks::BlockReader,
     codes::{CodeError, Content, Scan, check_size, show, until_enter},
     media::{log_file, responses_file},
 };
@@ -246,7 +247,7 @@ pub(crate) fn run_session(arguments: &Arguments) -> Result<(), BoxError> {
     let seal = Label::try_from(screen.prompt("Number on the seed bag:")?.to_string())?;
     let signer = open_signer(arguments, &enrollment, &passphrase)?;
     let medium: Box<dyn BufRead> = match export {
-        Some(file) => Box::new(BufReader::new(file)),
+        Some(file) => Box::new(BlockReader::new(BufReader::new(file))),
         None => Box::new(Cursor::new(scan_codes(screen)?)),
     };
     let custodians = [first.id, second.id].into();

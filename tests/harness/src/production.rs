@@ -76,6 +76,9 @@ impl ProductionDeployment {
         let log = database.create_log();
         let mut deployment = Deployment::initialize(root, Networks::start(), None, Some(&log));
         deployment.batch(BITCOIN, BATCH_MS);
+        if !is_redundant {
+            deployment.server.add_monitor();
+        }
         deployment.slow_down_polling();
         let redundancy = is_redundant.then(|| Redundancy::add(&mut deployment));
         deployment.enroll_observer("");

@@ -9,20 +9,20 @@
 #[expect(dead_code, reason = "the signer's benchmarks also refresh keys")]
 mod bare;
 
-use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::{collections::BTreeMap, path::PathBuf};
 
 use clap::Parser;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_domain::{Amount, Asset, Network};
-use strongroom_harness::patroni::Patroni;
-use strongroom_harness::prelude::*;
-use strongroom_harness::production::ProductionDeployment;
-use strongroom_harness::redundancy::Database;
-use strongroom_sandbox::deployment::{OrderCallback, ServerProcess};
-use strongroom_sandbox::journey::{CustodyAccount, unowned_address};
-use strongroom_sandbox::regtest::process::Process;
+use strongroom_harness::{
+    patroni::Patroni, prelude::*, production::ProductionDeployment, redundancy::Database,
+};
+use strongroom_sandbox::{
+    deployment::{OrderCallback, ServerProcess},
+    journey::{CustodyAccount, unowned_address},
+    regtest::process::{Process, request},
+};
 use strongroom_store_testkit::postgres::Cluster;
 
 /// Runs the deployment that `scripts/bench-production` and `scripts/bench-availability` measure.
@@ -68,6 +68,10 @@ enum Request {
     Destinations { network: Network, count: usize },
     /// Returns the size of each of the log's tables in PostgreSQL, in bytes, with its indexes.
     LogBytes {},
+    /// Returns running totals of the deployment's work, by name. See [`work`].
+    Work {},
+    /// Returns the bytes of the log as an export, and those of each of its copies on disk.
+    CopyBytes {},
     /// Makes a 2-of-3 signature with the threshold ECDSA library alone.
     SignBare {},
     /// Returns the ID of a service's latest process, which may have exited.
@@ -153,6 +157,8 @@ fn respond(
                 WHERE relkind = 'r' AND relnamespace = 'strongroom_log'::regnamespace";
             production.database.sql(&production.log, sql).parse().expect("an object")
         }
+        Request::Work {} => json!(work(production)),
+        Request::CopyBytes {} => copy_bytes(production),
         Request::SignBare {} => {
             bare::sign(parties, 2, 0, [7; 32]).expect("a signature");
             Value::Null
@@ -175,6 +181,43 @@ fn respond(
             Value::Null
         }
     }
+}
+
+/// Counts the log's entries, also by command, the signatures in those commands, PostgreSQL's write
+/// transactions, checkpoint rounds, and the HTTP requests to the server and the mirror.
+fn work(production: &ProductionDeployment) -> BTreeMap<String, u64> {
+    let sql = r#"WITH commands AS (SELECT (payload -> 0)::text AS command FROM strongroom_log.entries)
+        SELECT json_object_agg(name, count) FROM (
+          SELECT 'entries: ' || split_part(command, '"', 2), count(*) FROM commands GROUP BY 1
+          UNION ALL SELECT 'entries', count(*) FROM commands
+          UNION ALL SELECT 'signatures in entries', count(*) FROM commands, regexp_matches(command, '"signature":', 'g')
+          UNION ALL SELECT 'commits', pg_snapshot_xmax(pg_current_snapshot())::text::bigint
+        ) AS counts (name, count)"#;
+    let counts = production.database.sql(&production.log, sql);
+    let mut work: BTreeMap<_, _> = serde_json::from_str(&counts).expect("counts");
+    let server = production.deployment.server.metrics().expect("the server's metrics");
+    let mirror = request(production.mirror.monitor_port, "GET", "/metrics", "");
+    for (name, metrics, metric) in [
+        ("checkpoint rounds", &server, "strongroom_checkpoint_rounds_total"),
+        ("server requests", &server, "strongroom_http_responses_total"),
+        ("mirror requests", &mirror.expect("its metrics"), "strongroom_http_responses_total"),
+    ] {
+        let samples = metrics.lines().filter(|line| line.starts_with(metric));
+        let values = samples.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok());
+        work.insert(name.to_owned(), values.sum());
+    }
+    work
+}
+
+fn copy_bytes(production: &ProductionDeployment) -> Value {
+    let sql = "SELECT sum(octet_length(entry) + octet_length(payload::text) + 2) FROM strongroom_log.entries";
+    let export: Value = production.database.sql(&production.log, sql).parse().expect("a number");
+    let signer = &production.deployment.signers.first().expect("a signer").data;
+    let bytes = |file: PathBuf| file.metadata().map_or(0, |metadata| metadata.len());
+    let [log_copy, journal] = [["log.jsonl", "log.archive"], ["journal", "journal.archive"]]
+        .map(|names| names.into_iter().map(|name| bytes(signer.join(name))).sum::<u64>());
+    let mirror = bytes(production.mirror.log());
+    json!({ "export": export, "a signer's log": log_copy, "its journal": journal, "the mirror's log": mirror })
 }
 
 fn pid(production: &mut ProductionDeployment, service: Service) -> u32 {

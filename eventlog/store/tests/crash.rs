@@ -143,9 +143,12 @@ fn check_tree(path: &Path) -> rusqlite::Result<()> {
         leaf_tiles: tiles.query_map([], |row| row.try_into())?.collect::<Result<_, _>>()?,
         subtrees: subtrees.query_map([], |row| row.try_into())?.collect::<Result<_, _>>()?,
     };
-    let mut entries = db.prepare("SELECT entry FROM entries ORDER BY position")?;
-    let entries: Vec<Vec<u8>> =
-        entries.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
+    let (log, mut entries) = (SqliteAudit::open_read_only(path).unwrap(), Vec::new());
+    while let page = log.raw_after(entries.len().try_into().unwrap(), 1_000).unwrap()
+        && !page.is_empty()
+    {
+        entries.extend(page.into_iter().map(|row| row.entry));
+    }
     tables.assert_matches(&entries);
     Ok(())
 }

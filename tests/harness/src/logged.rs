@@ -2,14 +2,15 @@
 
 use std::path::Path;
 
-use rusqlite::{Connection, OpenFlags};
 use serde::Deserialize;
 use serde_json::Value;
 use strongroom_commands::recorded;
-use strongroom_domain::RecordedEntry;
-use strongroom_domain::attestation::{AttestedFact, Observed};
+use strongroom_domain::{
+    RecordedEntry,
+    attestation::{AttestedFact, Observed},
+};
 use strongroom_eventlog::{EntryRef, Position};
-use strongroom_store::{PAGE_LIMIT, ReadLog};
+use strongroom_store::{PAGE_LIMIT, RawRow, ReadLog, SqliteAudit};
 
 use strongroom_sandbox::deployment::Deployment;
 
@@ -47,25 +48,19 @@ pub async fn entries_after(log: &dyn ReadLog, position: Position) -> Vec<Recorde
 
 /// Tails an SQLite event log while the server writes to it.
 pub(crate) struct LogReader {
-    log: Connection,
+    log: SqliteAudit,
     read: i64,
 }
 
 impl LogReader {
     pub(crate) fn open(log: &Path) -> Self {
-        let log = Connection::open_with_flags(log, OpenFlags::SQLITE_OPEN_READ_ONLY);
-        Self { log: log.expect("a log"), read: 0 }
+        Self { log: SqliteAudit::open_read_only(log).expect("a log"), read: 0 }
     }
 
     /// Returns the position and the time of each entry after `position`, in microseconds since 1970.
     pub(crate) fn times_after(&self, position: u64) -> Vec<(u64, u64)> {
-        let sql = "SELECT entry FROM entries WHERE position > ?1 ORDER BY position";
-        let mut statement = self.log.prepare(sql).expect("a statement");
-        let after = i64::try_from(position).expect("a position");
-        let rows = statement.query_map([after], |row| row.get::<_, Vec<u8>>(0)).expect("rows");
-        let times = rows.map(|bytes| {
-            let bytes = bytes.expect("a row");
-            let entry = EntryRef::parse(&bytes).expect("an entry");
+        let times = rows_after(&self.log, position.try_into().expect("a position")).map(|row| {
+            let entry = EntryRef::parse(&row.entry).expect("an entry");
             (entry.position.get(), entry.time.micros())
         });
         times.collect()
@@ -74,20 +69,23 @@ impl LogReader {
     /// Calls `each` with every event that is new since the last call, and with its time in
     /// microseconds since 1970.
     pub(crate) fn read_new(&mut self, mut each: impl FnMut(u64, LoggedEvent)) {
-        let sql =
-            "SELECT position, entry, payload FROM entries WHERE position > ?1 ORDER BY position";
-        let mut statement = self.log.prepare_cached(sql).expect("a statement");
-        let mut rows = statement.query([self.read]).expect("rows");
-        while let Some(row) = rows.next().expect("a row") {
-            self.read = row.get(0).expect("a position");
-            let entry: Vec<u8> = row.get(1).expect("an entry");
-            let payload: Vec<u8> = row.get(2).expect("a payload");
-            let time = EntryRef::parse(&entry).expect("an entry").time.micros();
-            for event in events(&payload) {
+        for row in rows_after(&self.log, self.read) {
+            self.read = row.stored_position;
+            let time = EntryRef::parse(&row.entry).expect("an entry").time.micros();
+            for event in events(&row.payload) {
                 each(time, event);
             }
         }
     }
+}
+
+fn rows_after(log: &SqliteAudit, mut position: i64) -> impl Iterator<Item = RawRow> {
+    let pages = std::iter::from_fn(move || {
+        let page = log.raw_after(position, PAGE_LIMIT).expect("a page");
+        position = page.last()?.stored_position;
+        Some(page)
+    });
+    pages.flatten()
 }
 
 /// Returns how many claims the server has recorded so far. A claim reports a reorg or a transfer's

@@ -7,13 +7,15 @@
 use rusqlite::{Connection, params};
 use strongroom_eventlog::Head;
 
-use super::{WriteLock, query, tree};
-use crate::append::Idempotency;
-use crate::log::RawOutcome;
-use crate::read::ReadError;
-use crate::sequencer::{OutcomesByKey, Sequencer};
-use crate::sql::integer;
-use crate::tip::{CheckedAppend, Row, Tip};
+use super::{WriteLock, query, segments, tree};
+use crate::{
+    append::Idempotency,
+    log::RawOutcome,
+    read::ReadError,
+    sequencer::{OutcomesByKey, Sequencer},
+    sql::integer,
+    tip::{CheckedAppend, Row, Tip},
+};
 
 /// The size limit of a batch. Only a batch that consists of a single append may exceed it.
 const MAX_BATCH_BYTES: usize = 8 * 1024 * 1024;
@@ -84,6 +86,7 @@ impl Committer {
         // requests.
         if !batch.rows.is_empty() {
             self.set_head(&batch.tip)?;
+            segments::seal(&self.db, batch.tip.head.position)?;
         }
         self.execute("COMMIT")?;
         let bytes = batch.rows.iter().map(|row| row.entry.len() + row.payload.len());

@@ -29,6 +29,7 @@ pub(crate) mod key_values;
 pub(crate) mod query;
 pub(crate) mod read_only;
 pub(crate) mod schema;
+mod segments;
 #[cfg(test)]
 mod tests;
 pub(crate) mod tree;

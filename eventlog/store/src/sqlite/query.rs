@@ -6,12 +6,14 @@
 use rusqlite::{Connection, OptionalExtension, params};
 use strongroom_eventlog::{Head, Position, TreeHead};
 
-use super::tree;
-use crate::append::StoredOutcome;
-use crate::log::{RawOutcome, RawRow};
-use crate::read::{PAGE_BYTES, PAGE_LIMIT, ReadError, Record};
-use crate::sql::{self, RawPage, Tail, integer, page_rows};
-use crate::tip::Tip;
+use super::{segments, tree};
+use crate::{
+    append::StoredOutcome,
+    log::{RawOutcome, RawRow},
+    read::{PAGE_BYTES, PAGE_LIMIT, ReadError, Record},
+    sql::{self, RawPage, Tail, integer, page_rows},
+    tip::Tip,
+};
 
 pub(super) const SELECT_ENTRIES: &str =
     "SELECT position, entry, payload FROM entries WHERE position >= ?1
@@ -40,7 +42,40 @@ pub(crate) fn heads(db: &Connection) -> Result<(Head, TreeHead), ReadError> {
 }
 
 /// Returns a page of unverified rows, starting at stored position `from`.
-pub(crate) fn rows_from(db: &Connection, from: i64, limit: usize) -> Result<RawPage, ReadError> {
+pub(crate) fn rows_from(
+    db: &Connection,
+    mut from: i64,
+    limit: usize,
+) -> Result<RawPage, ReadError> {
+    // Otherwise the writer could seal entries between two queries.
+    let _snapshot = db.unchecked_transaction()?;
+    let limit = limit.min(PAGE_LIMIT);
+    let (mut rows, mut bytes) = (Vec::new(), 0);
+    let mut is_sealed = true;
+    while is_sealed && rows.len() < limit && bytes <= PAGE_BYTES {
+        let mut more = segments::rows_from(db, from)?;
+        is_sealed = !more.is_empty();
+        if !is_sealed {
+            more = unsealed_rows(db, from, limit - rows.len())?.rows;
+        }
+        for row in more.into_iter().take(limit - rows.len()) {
+            if bytes > PAGE_BYTES {
+                break;
+            }
+            from = row.stored_position.saturating_add(1);
+            bytes += row.entry.len() + row.payload.len();
+            rows.push(row);
+        }
+    }
+    Ok(RawPage { rows, hit_byte_limit: bytes > PAGE_BYTES })
+}
+
+/// Like [`rows_from`], but reads only the table `entries`.
+pub(super) fn unsealed_rows(
+    db: &Connection,
+    from: i64,
+    limit: usize,
+) -> Result<RawPage, ReadError> {
     let mut statement = db.prepare_cached(SELECT_ENTRIES)?;
     let mut selected = statement.query(params![from, page_rows(limit)])?;
     let mut rows = Vec::new();

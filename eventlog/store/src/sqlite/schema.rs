@@ -1,7 +1,8 @@
 //! Opens connections to a SQLite log, with its schema and its durability settings.
 //!
 //! [`writer`] opens the only writing connection and creates the tables. [`reader`] opens a
-//! read-only one. Triggers keep every table except `head` append-only.
+//! read-only one. Triggers keep every table except `head` append-only, but let sealed entries be
+//! deleted.
 
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OpenFlags};
@@ -21,12 +22,13 @@ const MIN_SQLITE_VERSION: i32 = 3_051_003;
 /// "SRlg" in ASCII. Distinguishes a log from other SQLite files.
 const APPLICATION_ID: i32 = 0x5352_6c67;
 /// The schema version, stored as `user_version`.
-const FORMAT: i32 = 1;
+const FORMAT: i32 = 2;
 
 /// The WAL is rewritten in chunks of this size, to bound memory use.
 const WAL_CHUNK_BYTES: usize = 1024 * 1024;
 
-/// `entries` is the log itself. `outcomes` holds the responses stored under idempotency keys, and
+/// `segments` and `entries` are the log itself: its [sealed](super::segments) and its newest entries.
+/// `outcomes` holds the responses stored under idempotency keys, and
 /// its index lets a backup find the new ones. `head` records the last entry and the Merkle root.
 ///
 /// `leaf_tiles` and `subtrees` hold the hashes of the Merkle tree. A leaf tile has 256 leaves, and
@@ -38,6 +40,7 @@ const WAL_CHUNK_BYTES: usize = 1024 * 1024;
 const TABLES: &str = "
 CREATE TABLE entries (
   position INTEGER PRIMARY KEY, entry BLOB NOT NULL, payload BLOB NOT NULL) STRICT;
+CREATE TABLE segments (last INTEGER PRIMARY KEY, first INTEGER NOT NULL, data BLOB NOT NULL) STRICT;
 CREATE TABLE outcomes (
   caller TEXT NOT NULL, key TEXT NOT NULL, request_sha256 BLOB NOT NULL, outcome BLOB NOT NULL,
   position INTEGER, PRIMARY KEY (caller, key)) STRICT, WITHOUT ROWID;
@@ -45,7 +48,12 @@ CREATE INDEX outcomes_by_position ON outcomes (position);
 CREATE TRIGGER entries_stay BEFORE UPDATE ON entries
   BEGIN SELECT RAISE(ABORT, 'entries are append-only'); END;
 CREATE TRIGGER entries_remain BEFORE DELETE ON entries
+  WHEN OLD.position > (SELECT coalesce(max(last), 0) FROM segments)
   BEGIN SELECT RAISE(ABORT, 'entries are append-only'); END;
+CREATE TRIGGER segments_stay BEFORE UPDATE ON segments
+  BEGIN SELECT RAISE(ABORT, 'segments are append-only'); END;
+CREATE TRIGGER segments_remain BEFORE DELETE ON segments
+  BEGIN SELECT RAISE(ABORT, 'segments are append-only'); END;
 CREATE TRIGGER outcomes_stay BEFORE UPDATE ON outcomes
   BEGIN SELECT RAISE(ABORT, 'outcomes are append-only'); END;
 CREATE TRIGGER outcomes_remain BEFORE DELETE ON outcomes

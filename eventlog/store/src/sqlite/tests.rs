@@ -5,20 +5,22 @@
 //! failed write the log *stops*: it rejects all appends until it is reopened.
 
 use rusqlite::{Connection, StatementStatus};
-use strongroom_eventlog::export::ExportReader;
-use strongroom_eventlog::{ChainError, HashChain, Position};
+use strongroom_eventlog::{ChainError, HashChain, Position, Tile, export::ExportReader};
 use tempfile::TempDir;
 
-use super::{SqliteLog, WriteLock, query, schema};
-use crate::append::AppendError;
-use crate::conformance::{
-    BlockingAudit as _, BlockingLog as _, append_after, append_payloads, end_of, long_payload,
-    verify,
+use super::{SqliteLog, WriteLock, query, schema, tree};
+use crate::{
+    append::AppendError,
+    conformance::{
+        BlockingAudit as _, BlockingLog as _, append_after, append_payloads, end_of, long_payload,
+        verify,
+    },
+    log::{AppendLog, ReadLog},
+    open::{OpenError, StoreOptions},
+    read::{ReadError, Record},
+    recent::RecentEntries,
+    sqlite::audit::SqliteAudit,
 };
-use crate::log::{AppendLog, ReadLog};
-use crate::open::{OpenError, StoreOptions};
-use crate::read::ReadError;
-use crate::sqlite::audit::SqliteAudit;
 
 /// A temporary directory holding one log.
 struct LogDir {
@@ -326,8 +328,8 @@ fn a_file_that_is_not_a_log_is_rejected() {
 fn a_log_of_another_format_is_refused() {
     let dir = LogDir::new();
     dir.write_six_entries();
-    Connection::open(dir.path()).unwrap().pragma_update(None, "user_version", 2).unwrap();
-    let refused = |error| matches!(error, Some(OpenError::Format { actual: 2, expected: 1 }));
+    Connection::open(dir.path()).unwrap().pragma_update(None, "user_version", 3).unwrap();
+    let refused = |error| matches!(error, Some(OpenError::Format { actual: 3, expected: 2 }));
     assert!(refused(SqliteLog::open(dir.path()).err()));
     assert!(refused(SqliteAudit::open_read_only(dir.path()).err()));
 }
@@ -367,4 +369,57 @@ fn a_duplicated_descriptor_does_not_keep_the_lock() {
     let _inherited = lock.file.try_clone().unwrap();
     drop(lock);
     WriteLock::take(&path).unwrap();
+}
+
+/// Writes 2,000 entries, of which the first 768 get sealed, and closes the log.
+async fn sealed_log() -> (LogDir, Vec<Record>) {
+    let dir = LogDir::new();
+    let log = dir.open();
+    let mut records = Vec::new();
+    for _ in 0..20 {
+        let next = log.head().position.next().unwrap();
+        log.append(append_after(log.head(), &["entry"; 100])).await.unwrap();
+        records.extend(log.read_from(next, 100).await.unwrap());
+    }
+    (dir, records)
+}
+
+#[tokio::test]
+async fn sealed_entries_are_read_like_any_other() {
+    let (dir, records) = sealed_log().await;
+    let db = schema::reader(&dir.path()).unwrap();
+    let unsealed =
+        db.query_row("SELECT min(position) FROM entries", [], |row| row.get::<_, i64>(0));
+    assert_eq!(unsealed.unwrap(), 769);
+    for (from, limit) in [(1, 1), (1, 1_000), (256, 2), (700, 69), (700, 70), (769, 5)] {
+        let page = query::read_from(&db, at(from as u64), limit, at(2_000)).unwrap();
+        assert!(page == records[from - 1..][..limit], "{limit} from {from}");
+    }
+    // A reader for which the second tile was still incomplete.
+    let tile = Tile { level: 0, index: 1, width: 44 };
+    let leaves = tree::tiles(&db, &RecentEntries::default(), &[tile], at(300)).unwrap();
+    assert_eq!(leaves, [records[256..300].iter().map(Record::leaf).collect::<Vec<_>>()]);
+    let log = dir.open();
+    assert_eq!(log.verify_all().unwrap(), log.head());
+}
+
+#[tokio::test]
+async fn a_changed_or_missing_segment_is_corruption() {
+    for sql in [
+        "DELETE FROM segments WHERE first = 257",
+        "DELETE FROM segments WHERE first = 513",
+        "UPDATE segments SET data = substr(data, 1, 900) WHERE first = 257",
+        "UPDATE segments SET data = (SELECT data FROM segments WHERE first = 1) WHERE first = 257",
+        "UPDATE segments SET first = 256 WHERE first = 257",
+    ] {
+        let (dir, _) = sealed_log().await;
+        let raw = Connection::open(dir.path()).unwrap();
+        assert!(raw.execute_batch(sql).unwrap_err().to_string().contains("append-only"));
+        dir.tamper(&format!("DROP TRIGGER segments_stay; DROP TRIGGER segments_remain; {sql}"));
+        let verified = SqliteAudit::open_read_only(dir.path()).unwrap().verify_all();
+        assert!(
+            matches!(verified, Err(ReadError::Corrupt { .. } | ReadError::Chain(_))),
+            "{sql}: {verified:?}"
+        );
+    }
 }

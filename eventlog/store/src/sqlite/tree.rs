@@ -56,14 +56,7 @@ fn hashes(
     durable: Position,
 ) -> Result<Vec<Digest>, ReadError> {
     match TileSource::for_tile(tile, durable)? {
-        TileSource::LeafTile { index, width } => {
-            let stored: Option<Vec<u8>> = db
-                .prepare_cached(LEAF_TILE)?
-                .query_row([integer(index)], |row| row.get(0))
-                .optional()?;
-            // If the row is missing, `check_width` reports it.
-            stored.map_or(Ok(Vec::new()), |bytes| leaf_hashes(index, &bytes, width))
-        }
+        TileSource::LeafTile { index, width } => stored_leaves(db, index, width),
         TileSource::Entries { first, width } => {
             if let Some(leaves) = recent.leaves(first, width) {
                 return Ok(leaves);
@@ -71,7 +64,10 @@ fn hashes(
             let range = params![integer(first.get()), range_end(first.get(), width)];
             let mut statement = db.prepare_cached(LEAVES)?;
             let entries = statement.query_map(range, |row| row.get::<_, Vec<u8>>(0))?;
-            entries.map(|entry| Ok(leaf_hash(&entry?))).collect()
+            let leaves = entries.map(|entry| Ok(leaf_hash(&entry?)));
+            let leaves = leaves.collect::<Result<Vec<_>, ReadError>>()?;
+            // Since `durable` was read, the tile may have been completed, and its entries sealed.
+            if leaves.len() == width { Ok(leaves) } else { stored_leaves(db, tile.index, width) }
         }
         TileSource::Subtrees { level, first, width } => {
             let range = params![level, integer(first), range_end(first, width)];
@@ -80,6 +76,13 @@ fn hashes(
             hashes.map(|bytes| hash(&bytes?, durable)).collect()
         }
     }
+}
+
+fn stored_leaves(db: &Connection, index: u64, width: usize) -> Result<Vec<Digest>, ReadError> {
+    let stored: Option<Vec<u8>> =
+        db.prepare_cached(LEAF_TILE)?.query_row([integer(index)], |row| row.get(0)).optional()?;
+    // If the row is missing, `check_width` reports it.
+    stored.map_or(Ok(Vec::new()), |bytes| leaf_hashes(index, &bytes, width))
 }
 
 /// Rebuilds the in-memory tree of an existing log, and verifies it against `head` from the `head`

@@ -51,6 +51,7 @@
 //! - [`strongroom_shards`]: splits a key share into backup shards for security officers
 
 pub mod airgap;
+mod archive_file;
 pub mod arrivals;
 pub mod channel;
 pub mod check;

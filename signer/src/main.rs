@@ -8,7 +8,7 @@ mod console;
 
 use std::{
     alloc::System,
-    io::{Write, stderr},
+    io::{self, BufWriter, Write, stderr},
     path::{Path, PathBuf},
     process::ExitCode,
     sync::Arc,
@@ -18,15 +18,17 @@ use std::{
 use clap::{Args, CommandFactory as _, Parser, Subcommand, error::ErrorKind};
 use serde_json::json;
 use signal_hook::consts::{SIGINT, SIGTERM};
-use strongroom_domain::{Digest, governance::LogRolledBack, policy::format_amount};
+use strongroom_domain::{Digest, Head, governance::LogRolledBack, policy::format_amount};
 use strongroom_keystore::KeyStores;
-use strongroom_secrets::{LogOutput, Memory, harden, hardening, outlive_terminal};
+use strongroom_secrets::{
+    IfExists, LogOutput, Memory, harden, hardening, outlive_terminal, write_durably_by,
+};
 use strongroom_signer::{
     BoxError,
     handlers::{Signer, SignerParts},
     identity::Identity,
     latest_checkpoint::LatestCheckpoint,
-    rollback,
+    log_copy, rollback,
     signing_history::SigningHistory,
     snapshot::{self, PreparedSnapshot},
     spending_limits::{LimitUsage, SpendingLimits},
@@ -84,6 +86,10 @@ enum Command {
     /// Works while the signer runs.
     #[command(after_help = "Example:\n  strongroom-signer status")]
     Status(SignerDirectory),
+    /// Work with this signer's copy of the event log.
+    #[command(subcommand)]
+    #[command(after_help = "Example:\n  strongroom-signer log export --out signer-log.jsonl")]
+    Log(LogCommand),
     /// Derive a wallet's address from this signer's own key.
     ///
     /// It fails if the log differs. Works while the signer runs.
@@ -122,6 +128,16 @@ enum Command {
     /// Stop the signer first.
     #[command(after_help = "Example:\n  strongroom-signer rollback --certificate certificate.json")]
     Rollback(Rollback),
+}
+
+#[derive(Subcommand)]
+enum LogCommand {
+    /// Write the whole copy as an export, in plain JSON.
+    ///
+    /// `strongroom-replay` and `strongroom-server log recover` can read it. Works while the signer
+    /// runs, and needs no passphrase.
+    #[command(after_help = "Example:\n  strongroom-signer log export --out signer-log.jsonl")]
+    Export(Export),
 }
 
 #[derive(Subcommand)]
@@ -187,6 +203,15 @@ struct Prepare {
 }
 
 #[derive(Args)]
+struct Export {
+    #[command(flatten)]
+    directory: SignerDirectory,
+    /// The file to create. It must not exist
+    #[arg(long, value_name = "FILE")]
+    out: PathBuf,
+}
+
+#[derive(Args)]
 struct Rollback {
     #[command(flatten)]
     directory: SignerDirectory,
@@ -232,6 +257,7 @@ impl Command {
             | Self::Run(_)
             | Self::Prepare(_)
             | Self::Status(_)
+            | Self::Log(_)
             | Self::VerifyAddress(_)
             | Self::Hsm(_)
             | Self::Reseal(_)
@@ -246,6 +272,7 @@ impl Command {
             Self::Run(file) => serve(file),
             Self::Prepare(arguments) => prepare(arguments, printer),
             Self::Status(directory) => status(directory, printer),
+            Self::Log(LogCommand::Export(arguments)) => export(arguments, printer),
             Self::VerifyAddress(arguments) => console::address::address(arguments, printer),
             Self::Share(ShareCommand::Backup(arguments)) => console::backup::backup(arguments),
             Self::Share(ShareCommand::Drill(arguments)) => console::restore::drill(arguments),
@@ -287,6 +314,18 @@ fn roll_back(arguments: &Rollback, printer: ResultPrinter) -> Result<(), BoxErro
     let from = certificate.rollback.from.position;
     let text = format!("the log continues from entry {from}; {cut} bytes of the copy were removed");
     printer.print(&json!({ "position": from, "removed_bytes": cut }), &text)
+}
+
+/// Doesn't act as the data directory's owner, who may be unable to write to the operator's directory.
+fn export(arguments: &Export, printer: ResultPrinter) -> Result<(), BoxError> {
+    let copy = arguments.directory.path()?.join("log.jsonl");
+    let mut head = Head::EMPTY;
+    write_durably_by(&arguments.out, IfExists::Keep, |file| {
+        head = log_copy::export(&copy, BufWriter::new(file)).map_err(io::Error::other)?;
+        Ok(())
+    })?;
+    let text = format!("wrote {} entries to {}", head.position, arguments.out.display());
+    printer.print(&json!({ "head": head }), &text)
 }
 
 fn prepare(arguments: &Prepare, printer: ResultPrinter) -> Result<(), BoxError> {

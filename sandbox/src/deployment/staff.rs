@@ -39,9 +39,11 @@ impl Staff {
     pub fn await_log_copy(&self, data: &Path) {
         let entries = self.auditor().log_head();
         wait_until(&format!("the log in {} to catch up", data.display()), || {
-            let copy = std::fs::read_to_string(data.join("log.jsonl")).unwrap_or_default();
+            let tail = std::fs::read_to_string(data.join("log.jsonl")).unwrap_or_default();
             // Each entry has a second line for its payload.
-            copy.matches('\n').count() as u64 / 2 >= entries
+            let complete = tail.lines().step_by(2).take(tail.matches('\n').count() / 2);
+            let last = complete.last().and_then(|entry| entry.parse::<serde_json::Value>().ok());
+            last.and_then(|entry| entry.get("position")?.as_u64()) >= Some(entries)
         });
     }
 

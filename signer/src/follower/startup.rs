@@ -8,17 +8,14 @@
 //! 3. Require that the copy still has every entry that this signer acknowledged or cosigned.
 //!    Otherwise, replacing the file with an older one would undo entries such as a freeze.
 
-use std::{fs::File, io::BufReader, path::Path};
+use std::path::Path;
 
 use strongroom_chains::{HistoryVerifier, InvalidEntry};
 use strongroom_domain::{
     Head, Reason, RecordedEntry, Timestamp, audit::VerifiedState, governance::LogRolledBack,
     reasons,
 };
-use strongroom_eventlog::{
-    EntryRef, TreeHead,
-    export::{ExportError, ExportReader, RawEntry},
-};
+use strongroom_eventlog::{EntryRef, TreeHead, export::RawEntry};
 
 use super::{
     FollowError, Follower,
@@ -28,7 +25,7 @@ use super::{
 use crate::{
     BoxError,
     arrivals::KnownArrivals,
-    log_copy::{CopyAccess, CopyIndex, LogCopy, VerifiedPrefix},
+    log_copy::{CopyAccess, CopyIndex, LogCopy, LogCopyReader, VerifiedPrefix},
     pinned::{TrustAnchor, check_genesis, check_rollback},
     roots::Roots,
     signing_history::SigningHistory,
@@ -192,16 +189,11 @@ pub fn read_copy(
     pinned: &TrustAnchor,
     mut on_entry: impl FnMut(&RecordedEntry),
 ) -> Result<VerifiedState, BoxError> {
-    let path = directory.join("log.jsonl");
-    let file =
-        File::open(&path).map_err(|error| format!("can't read {}: {error}", path.display()))?;
+    let mut reader = LogCopyReader::open(&directory.join("log.jsonl"))?;
     let mut verifier = HistoryVerifier::default();
-    for pair in ExportReader::new(BufReader::new(file)) {
-        let RawEntry { entry, payload } = match pair {
-            Err(ExportError::Truncated { .. }) => break,
-            pair => pair?,
-        };
-        let recorded = match verifier.extend(&entry, &payload) {
+    let mut pair = RawEntry::default();
+    while reader.read_complete(&mut pair)? {
+        let recorded = match verifier.extend(&pair.entry, &pair.payload) {
             Err(InvalidEntry::Unreadable(error)) => {
                 return Err(decoding_refusal(&error, true).into());
             }

@@ -69,9 +69,6 @@ use crate::{
 /// The maximum length of the parse error that is returned for a malformed request.
 const MAX_ERROR_CHARS: usize = 200;
 
-/// The journal is compacted at startup if at least this many records (about 2 MB) are obsolete.
-const MIN_UNNEEDED_RECORDS: u64 = 10_000;
-
 /// The length of a signing session's random ID.
 const SESSION_BYTES: usize = 16;
 
@@ -178,8 +175,7 @@ impl Signer {
         let id = SignerId(identity.signer());
         let build = strongroom_domain::Digest(own_build_hash()?);
         let opened_at = clock();
-        let signing_history = SigningHistory::open(&directory.join("journal"))?;
-        let mut signing_history = signing_history.compact(opened_at, MIN_UNNEEDED_RECORDS)?;
+        let mut signing_history = SigningHistory::open(&directory.join("journal"))?;
         let pinned = identity.pinned(genesis);
         let copy_path = directory.join("log.jsonl");
         // Completes a rollback's truncation of the log copy, in case a crash interrupted it.
@@ -398,7 +394,21 @@ impl Signer {
         let ended = extended?;
         self.sessions().evict(&ended);
         self.signing_history.evict(ended);
+        if self.signing_history.needs_compaction() {
+            self.compact_journal()?;
+        }
         Ok(self.status(None, None, None))
+    }
+
+    fn compact_journal(&self) -> Result<(), SignerRequestError> {
+        let mut follower = self.follower_mut();
+        // A crash must not be able to lose the entry that ended an archived transfer.
+        self.signing_history.acknowledge(follower.commit()?)?;
+        let state = follower.verified()?.state();
+        if let Err(error) = self.signing_history.compact(self.now(), |id| state.has_ended(id)) {
+            tracing::warn!(%error, "can't compact the journal; the next start will be slower");
+        }
+        Ok(())
     }
 
     const fn share_name(&self, key: KeyId, epoch: u32) -> ShareName {

@@ -218,8 +218,8 @@ impl Journal {
     /// Atomically replaces all records with `records`, plus a duplicate of the last one. Does
     /// nothing if `records` is empty.
     ///
-    /// After a crash, the file holds either the old or the new records. After an error, reopen the
-    /// journal.
+    /// After a crash, the file holds either the old or the new records. An error stops the journal
+    /// if the file may have been replaced.
     pub fn replace<R: Serialize>(&mut self, records: &[R]) -> Result<(), JournalError> {
         let lines = encode(records)?;
         let Some(last) = lines.last().cloned() else { return Ok(()) };
@@ -239,10 +239,12 @@ impl Journal {
         // Lock before the rename, so that no other process can take the new journal.
         file.lock().map_err(io_error)?;
         file.write_all(&bytes).and_then(|()| file.sync_all()).map_err(io_error)?;
-        fs::rename(&draft, &path).map_err(io_error)?;
         let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-        sync_directory(directory.unwrap_or(Path::new("."))).map_err(io_error)?;
         let state = self.state.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let renamed = fs::rename(&draft, &path)
+            .and_then(|()| sync_directory(directory.unwrap_or(Path::new("."))));
+        // Appends to either file could be lost now.
+        renamed.inspect_err(|error| state.stopped = Some(error.to_string())).map_err(io_error)?;
         state.file = Some(file);
         state.accepted = written;
         state.durable = written;

@@ -1,31 +1,38 @@
 //! The signer's own copy of the event log on disk, maintained by [`crate::follower`].
 //!
-//! It uses the export format ([`strongroom_eventlog::export`]) so that auditors can verify it. The
-//! signer's journal records the *acknowledged* head, which the copy must reach. The copy is only
+//! The copy has two files. New entries are appended to the *tail*, in the export format
+//! ([`strongroom_eventlog::export`]). Older ones move to the compressed *archive*, in *segments* of 512
+//! entries. The tail's first entry determines how much of the archive counts, so atomically replacing
+//! the tail is what moves entries between the two.
+//!
+//! The signer's journal records the *acknowledged* head, which the copy must reach. The copy is only
 //! truncated before that head when a quorum rolls back the log.
 //!
 //! The write order matters: verify and apply the received entries, call [`LogCopy::commit`], record
 //! the new head in the journal, and only then respond. Nothing after the journal's head was
 //! acknowledged, so [`LogCopy::open`] can truncate an entry that a crash left incomplete there.
 
+mod reader;
+
 use std::{
     fs::{File, OpenOptions},
-    io::{self, BufReader, Seek as _, SeekFrom, Write},
+    io::{self, Seek as _, SeekFrom, Write},
     path::{Path, PathBuf},
 };
 
-use serde::{Deserialize, Serialize};
 use strongroom_eventlog::{
     ChainError, Digest, EntryRef, HashChain, Head, PAYLOAD_LIMIT, Position,
-    export::{ExportError, ExportReader, ExportWriter, RawEntry},
+    export::{ExportError, ExportWriter, RawEntry},
 };
-use strongroom_secrets::{IfExists, write_durably};
+use strongroom_secrets::{IfExists, write_durably, write_durably_by};
 use thiserror::Error;
 
-use crate::BoxError;
+pub use reader::{CopyIndex, LogCopyReader};
 
-/// The maximum number of entries in a page, as returned by [`LogCopy::page_after`].
-const PAGE_ENTRIES: u64 = 512;
+use crate::{BoxError, archive_file};
+
+/// The number of entries in a segment of the archive, and the most that [`LogCopy::page_after`] returns.
+const SEGMENT_ENTRIES: u64 = 512;
 /// A page ends with the entry that takes it past this size, so that it fits in one message.
 const MAX_PAGE_BYTES: u64 = 2 * 1024 * 1024;
 
@@ -42,6 +49,12 @@ pub enum LogCopyError {
     /// An entry couldn't be read or written in the export format.
     #[error(transparent)]
     Export(#[from] ExportError),
+    /// Corrupt: the archive lacks the entry at `position`, which precedes the tail.
+    #[error(
+        "can't read entry {position} from {}: {source}. Don't use this copy, and ask an operator",
+        path.display()
+    )]
+    Archive { path: PathBuf, position: u64, source: ExportError },
     /// Corrupt: the copy ends before the acknowledged head, so it was lost or replaced with an
     /// older one.
     #[error(
@@ -67,6 +80,7 @@ pub enum LogCopyError {
 /// An open log copy. It takes no lock of its own: the journal's lock excludes other processes.
 pub struct LogCopy {
     path: PathBuf,
+    /// The tail.
     file: File,
     chain: HashChain,
     index: CopyIndex,
@@ -76,52 +90,21 @@ pub struct LogCopy {
     stopped: bool,
 }
 
-/// A sparse index of file offsets, so that a page can be read without scanning from the start.
-#[derive(Default, Serialize, Deserialize)]
-pub struct CopyIndex {
-    /// The offset of the first entry and of every [`PAGE_ENTRIES`]th entry after it.
-    pages: Vec<u64>,
-    entries: u64,
-    /// The offset at which the last entry ends.
-    end: u64,
+/// Returns the path of the archive that belongs to the tail at `path`.
+pub fn archive_path(path: &Path) -> PathBuf {
+    path.with_extension("archive")
 }
 
-type FileEntries = ExportReader<BufReader<File>>;
-
-impl CopyIndex {
-    fn push(&mut self, entry: &[u8], payload: &[u8]) {
-        if self.entries.is_multiple_of(PAGE_ENTRIES) {
-            self.pages.push(self.end);
-        }
-        self.entries = self.entries.saturating_add(1);
-        self.end = self.end.saturating_add(bytes_on_disk(entry, payload));
-    }
-
-    /// Opens the file at the page that contains the entry after position `after`. Returns the
-    /// page's offset and entries, or `None` if the index has no such page.
-    fn page(&self, path: &Path, after: u64) -> Result<Option<(u64, FileEntries)>, LogCopyError> {
-        let page = usize::try_from(after / PAGE_ENTRIES).unwrap_or(usize::MAX);
-        let Some(&offset) = self.pages.get(page) else { return Ok(None) };
-        let mut file = File::open(path).map_err(failure("open", path))?;
-        file.seek(SeekFrom::Start(offset)).map_err(failure("read", path))?;
-        Ok(Some((offset, ExportReader::new(BufReader::new(file)))))
-    }
-
-    /// Looks for `head` in the file, reading at most one page. Returns a verifier that continues
-    /// after it, and the offset at which it ends.
-    fn locate(&self, path: &Path, head: Head) -> Option<(HashChain, u64)> {
-        let Some(previous) = head.position.previous() else { return Some((HashChain::start(), 0)) };
-        let (mut end, mut reader) = self.page(path, previous.get()).ok()??;
-        let mut pair = RawEntry::default();
-        for _ in 0..=previous.get() % PAGE_ENTRIES {
-            reader.read(&mut pair).ok().filter(|is_read| *is_read)?;
-            end = end.saturating_add(bytes_on_disk(&pair.entry, &pair.payload));
-        }
-        let leaf = EntryRef::parse(&pair.entry).ok()?.prev;
-        let mut chain = HashChain::resume(Head { position: previous, leaf });
-        chain.extend(&pair.entry, &pair.payload).ok()?;
-        (chain.head() == head).then_some((chain, end))
-    }
+/// Looks for `head` in the copy, and returns a verifier that continues after it.
+fn locate(path: &Path, index: &CopyIndex, head: Head) -> Option<HashChain> {
+    let Some(previous) = head.position.previous() else { return Some(HashChain::start()) };
+    let mut pair = RawEntry::default();
+    let mut reader = LogCopyReader::open_after(path, index, previous.get()).ok()?;
+    reader.read(&mut pair).ok().filter(|is_read| *is_read)?;
+    let leaf = EntryRef::parse(&pair.entry).ok()?.prev;
+    let mut chain = HashChain::resume(Head { position: previous, leaf });
+    chain.extend(&pair.entry, &pair.payload).ok()?;
+    (chain.head() == head).then_some(chain)
 }
 
 /// The part of a log copy that was verified earlier, and that opening the copy skips.
@@ -140,13 +123,15 @@ impl Default for VerifiedPrefix {
 impl VerifiedPrefix {
     /// Returns the prefix that ends with `last`, from an authenticated snapshot's `index`.
     ///
-    /// Returns `None` unless the file has `last` where the index says, and also has `acknowledged`
+    /// Returns `None` unless the copy has `last`, and also has `acknowledged`
     /// if that comes earlier. Other entries aren't read, so damage to them goes unnoticed.
-    pub fn find(path: &Path, index: CopyIndex, last: Head, acknowledged: Head) -> Option<Self> {
-        let (chain, end) = index.locate(path, last)?;
+    pub fn find(path: &Path, mut index: CopyIndex, last: Head, acknowledged: Head) -> Option<Self> {
+        // Reading the last segment shows that the index fits the archive, which is appended to by it.
+        index.0.pop();
+        let chain = locate(path, &index, last)?;
         let is_acknowledged_later = acknowledged == last || acknowledged.position > last.position;
-        let agrees = is_acknowledged_later || index.locate(path, acknowledged).is_some();
-        (end == index.end && agrees).then_some(Self { chain, index })
+        let agrees = is_acknowledged_later || locate(path, &index, acknowledged).is_some();
+        agrees.then_some(Self { chain, index })
     }
 }
 
@@ -175,7 +160,7 @@ impl LogCopy {
         created.map_err(failure("create", path))
     }
 
-    /// Verifies the whole file's hash chain, calling `apply` with each entry, its leaf hash and its
+    /// Verifies the whole copy's hash chain, calling `apply` with each entry, its leaf hash and its
     /// payload. An invalid tail after `acknowledged` is truncated.
     ///
     /// # Errors
@@ -199,25 +184,27 @@ impl LogCopy {
         acknowledged: Head,
         mut apply: impl FnMut(&EntryRef<'_>, Digest, &[u8]) -> Result<(), BoxError>,
     ) -> Result<OpenedLogCopy, LogCopyError> {
-        let VerifiedPrefix { mut chain, mut index } = prefix;
+        let VerifiedPrefix { mut chain, index } = prefix;
         let is_exclusive = access == CopyAccess::Exclusive;
         let file = OpenOptions::new().read(true).append(is_exclusive).open(path);
-        let mut file = file.map_err(failure("open", path))?;
+        let file = file.map_err(failure("open", path))?;
         let length = file.metadata().map_err(failure("open", path))?.len();
-        file.seek(SeekFrom::Start(index.end)).map_err(failure("read", path))?;
-        let mut reader = ExportReader::new(BufReader::new(&mut file));
+        let mut reader = LogCopyReader::open_after(path, &index, chain.head().position.get())?;
+        let mut end = reader.tail_offset;
         let mut pair = RawEntry::default();
         while is_exclusive || chain.head().position < acknowledged.position {
+            let may_be_torn =
+                reader.may_be_torn() && chain.head().position >= acknowledged.position;
             let verified = match reader.read(&mut pair) {
                 Ok(false) => break,
                 Ok(true) => chain.extend(&pair.entry, &pair.payload).map_err(LogCopyError::from),
-                Err(error) => Err(error.into()),
+                Err(error) => Err(error),
             };
             let entry = match verified {
                 Ok(entry) => entry,
                 // Torn by a crash. The journal never acknowledged this entry, so it is truncated
                 // below.
-                Err(_incomplete) if chain.head().position >= acknowledged.position => break,
+                Err(_incomplete) if may_be_torn => break,
                 Err(corruption) => return Err(corruption),
             };
             let position = entry.position;
@@ -227,9 +214,8 @@ impl LogCopy {
             if position == acknowledged.position && chain.head() != acknowledged {
                 return Err(LogCopyError::Forked { actual: chain.head(), acknowledged });
             }
-            index.push(&pair.entry, &pair.payload);
+            end = reader.tail_offset;
         }
-        let end = index.end;
         if chain.head().position < acknowledged.position {
             return Err(LogCopyError::Short { actual: chain.head(), acknowledged });
         }
@@ -237,38 +223,44 @@ impl LogCopy {
         if cut > 0 {
             file.set_len(end).and_then(|()| file.sync_all()).map_err(failure("truncate", path))?;
         }
-        let staged = ExportWriter::new(Vec::new());
+        let (index, staged) = (reader.index, ExportWriter::new(Vec::new()));
         let copy =
             Self { path: path.to_owned(), file, chain, index, staged, stopped: !is_exclusive };
         Ok(OpenedLogCopy { copy, cut })
     }
 
     /// Removes everything after the entry `last` for a rollback, and returns the number of bytes
-    /// removed.
+    /// removed, before compression.
     ///
     /// Does nothing if the next entry's payload starts with `continued` (the rollback's command), so
     /// it is safe to repeat after a crash.
     pub fn truncate(path: &Path, last: Position, continued: &[u8]) -> Result<u64, LogCopyError> {
-        let file = OpenOptions::new().read(true).append(true).open(path);
-        let mut file = file.map_err(failure("open", path))?;
-        let length = file.metadata().map_err(failure("open", path))?.len();
-        let mut reader = ExportReader::new(BufReader::new(&mut file));
+        let mut reader = LogCopyReader::open(path)?;
         let mut pair = RawEntry::default();
-        let mut end = 0_u64;
-        for _ in 0..last.get() {
+        // The new tail: the start of the segment that has `last`, or of the old tail.
+        let mut kept = ExportWriter::new(Vec::new());
+        for previous in 0..last.get() {
+            if reader.tail_offset == 0 && previous.is_multiple_of(SEGMENT_ENTRIES) {
+                kept = ExportWriter::new(Vec::new());
+            }
             if !reader.read(&mut pair)? {
                 return Ok(0);
             }
-            end = end.saturating_add(bytes_on_disk(&pair.entry, &pair.payload));
+            kept.write(&pair.entry, &pair.payload)?;
         }
+        let length = path.metadata().map_err(failure("open", path))?.len();
+        let mut cut = length.saturating_sub(reader.tail_offset);
         // An unreadable entry was never acknowledged, so it can be removed.
-        let is_continued =
-            matches!(reader.read(&mut pair), Ok(true)) && pair.payload.starts_with(continued);
-        let cut = length.saturating_sub(end);
-        if is_continued || cut == 0 {
+        let mut is_read = matches!(reader.read(&mut pair), Ok(true));
+        if cut == 0 || (is_read && pair.payload.starts_with(continued)) {
             return Ok(0);
         }
-        file.set_len(end).and_then(|()| file.sync_all()).map_err(failure("truncate", path))?;
+        while is_read && reader.tail_offset == 0 {
+            cut = cut.saturating_add(bytes_on_disk(&pair));
+            is_read = matches!(reader.read(&mut pair), Ok(true));
+        }
+        let replaced = write_durably(path, &kept.finish()?, IfExists::Replace);
+        replaced.map_err(io::Error::other).map_err(failure("truncate", path))?;
         Ok(cut)
     }
 
@@ -282,7 +274,7 @@ impl LogCopy {
         self.chain.head()
     }
 
-    /// Returns the index of all verified entries, whether committed or not.
+    /// Returns the index of the archive.
     pub const fn index(&self) -> &CopyIndex {
         &self.index
     }
@@ -309,25 +301,21 @@ impl LogCopy {
             self.stopped = true;
             return Err(error.into());
         }
-        self.index.push(entry, payload);
         Ok(parsed)
     }
 
     /// Reads a page of committed entries, starting after position `after`. It is empty only at the
     /// end of the log.
     pub(crate) fn page_after(&self, after: u64) -> Result<Vec<RawEntry>, LogCopyError> {
-        let Some((_, reader)) = self.index.page(&self.path, after)? else { return Ok(Vec::new()) };
-        let mut page = Vec::new();
-        let mut bytes = 0_u64;
-        for (number, pair) in (0..PAGE_ENTRIES).zip(reader) {
-            let pair = pair?;
-            if number >= after % PAGE_ENTRIES {
-                bytes = bytes.saturating_add(bytes_on_disk(&pair.entry, &pair.payload));
-                page.push(pair);
-            }
-            if bytes > MAX_PAGE_BYTES {
+        let mut reader = LogCopyReader::open_after(&self.path, &self.index, after)?;
+        let (mut page, mut bytes) = (Vec::new(), 0_u64);
+        for _ in after % SEGMENT_ENTRIES..SEGMENT_ENTRIES {
+            let mut pair = RawEntry::default();
+            if bytes > MAX_PAGE_BYTES || !reader.read(&mut pair)? {
                 break;
             }
+            bytes = bytes.saturating_add(bytes_on_disk(&pair));
+            page.push(pair);
         }
         Ok(page)
     }
@@ -340,19 +328,68 @@ impl LogCopy {
         if staged.is_empty() {
             return Ok(self.head());
         }
-        if let Err(source) = self.file.write_all(&staged).and_then(|()| self.file.sync_data()) {
-            // Never retried: a second fsync may succeed even though the first one lost data.
-            self.stopped = true;
-            return Err(failure("append to", &self.path)(source));
-        }
+        let appended = self.file.write_all(&staged).and_then(|()| self.file.sync_data());
+        let appended = appended.map_err(failure("append to", &self.path));
+        // Never retried: a second fsync may succeed even though the first one lost data.
+        appended.and_then(|()| self.archive_segments()).inspect_err(|_| self.stopped = true)?;
         Ok(self.head())
+    }
+
+    /// Moves every complete segment to the archive, except that the tail keeps at least one entry.
+    /// After a crash, the old tail is still in place, so the archive's new segments don't count.
+    fn archive_segments(&mut self) -> Result<(), LogCopyError> {
+        let head = self.head().position.get();
+        let is_due = |index: &CopyIndex| head.saturating_sub(index.entries()) > SEGMENT_ENTRIES;
+        if !is_due(&self.index) {
+            return Ok(());
+        }
+        let (path, archive) = (&self.path, &archive_path(&self.path));
+        let mut reader = LogCopyReader::open_after(path, &self.index, self.index.entries())?;
+        let (mut index, mut pair) = (self.index.clone(), RawEntry::default());
+        while is_due(&index) {
+            let end = archive_file::append(archive, index.end(), |blocks| {
+                let mut segment = ExportWriter::new(blocks);
+                (0..SEGMENT_ENTRIES).try_for_each(|_| {
+                    if !reader.read(&mut pair).map_err(io::Error::other)? {
+                        return Err(io::ErrorKind::UnexpectedEof.into());
+                    }
+                    segment.write(&pair.entry, &pair.payload).map_err(io::Error::other)
+                })
+            });
+            index.0.push(end.map_err(failure("append to", archive))?);
+        }
+        let replaced = write_durably_by(path, IfExists::Replace, |tail| {
+            self.file.seek(SeekFrom::Start(reader.tail_offset))?;
+            io::copy(&mut self.file, tail).map(drop)
+        });
+        replaced.map_err(io::Error::other).map_err(failure("shorten", path))?;
+        let file = OpenOptions::new().read(true).append(true).open(path);
+        self.file = file.map_err(failure("open", path))?;
+        self.index = index;
+        Ok(())
     }
 }
 
-/// Returns the size of an entry and its payload on disk, including both newlines.
-fn bytes_on_disk(entry: &[u8], payload: &[u8]) -> u64 {
-    let bytes = entry.len().saturating_add(payload.len()).saturating_add(2);
-    u64::try_from(bytes).unwrap_or(u64::MAX)
+/// Writes the copy whose tail is at `path` to `out` as an export, and returns its last entry. Works
+/// while the signer runs.
+///
+/// # Errors
+///
+/// Fails if the copy is unreadable or its hash chain is broken, or if `out` can't be written.
+pub fn export(path: &Path, out: impl Write) -> Result<Head, LogCopyError> {
+    let (mut reader, mut writer) = (LogCopyReader::open(path)?, ExportWriter::new(out));
+    let (mut chain, mut pair) = (HashChain::start(), RawEntry::default());
+    while reader.read_complete(&mut pair)? {
+        chain.extend(&pair.entry, &pair.payload)?;
+        writer.write(&pair.entry, &pair.payload)?;
+    }
+    writer.finish()?;
+    Ok(chain.head())
+}
+
+/// Returns the size of an entry and its payload in the export format, including both newlines.
+const fn bytes_on_disk(pair: &RawEntry) -> u64 {
+    pair.entry.len().saturating_add(pair.payload.len()).saturating_add(2) as u64
 }
 
 fn failure(step: &'static str, path: &Path) -> impl FnOnce(io::Error) -> LogCopyError {

@@ -9,7 +9,9 @@ use std::{fs, path::Path};
 use strongroom_eventlog::{Entry, EntryRef, Head, Payload, Position, Timestamp, leaf_hash};
 use tempfile::tempdir;
 
-use super::{LogCopy, LogCopyError, OpenedLogCopy};
+use super::{
+    CopyAccess, LogCopy, LogCopyError, OpenedLogCopy, VerifiedPrefix, archive_path, export,
+};
 
 /// A hash-chained log: `(entry, payload)` pairs, and the head after each.
 struct Log {
@@ -163,7 +165,7 @@ fn pagination_returns_every_entry_once() {
     let path = directory.path().join("log.jsonl");
     let log = log(1100, "pages");
     LogCopy::create(&path).unwrap();
-    // Covers both sources of entry offsets: the scan when the file is opened, and later commits.
+    // Covers both sources of the segments' offsets: the scan when the file is opened, and later commits.
     for part in log.pairs.chunks(600) {
         let mut copy = LogCopy::open(&path, Head::EMPTY, |_, _, _| Ok(())).unwrap().copy;
         for (entry, payload) in part {
@@ -181,4 +183,115 @@ fn pagination_returns_every_entry_once() {
         assert_eq!(pairs, log.pairs[..end]);
         assert!(copy.page_after(u64::MAX).unwrap().is_empty());
     }
+}
+
+/// Returns the first `count` entries of a log in the export format.
+fn exported(log: &Log, count: usize) -> Vec<u8> {
+    let lines = log.pairs[..count].iter().flat_map(|(entry, payload)| [entry, payload]);
+    lines.flat_map(|line| [line.as_slice(), b"\n"].concat()).collect()
+}
+
+fn assert_holds(path: &Path, log: &Log, count: usize) {
+    let mut bytes = Vec::new();
+    assert_eq!(export(path, &mut bytes).unwrap(), log.heads[count - 1]);
+    assert!(bytes == exported(log, count));
+    assert_eq!(open(path, log.heads[count - 1]).unwrap().1.len(), count);
+}
+
+/// Creates a copy with the first `count` entries of a log.
+fn commit(path: &Path, log: &Log, count: usize) -> LogCopy {
+    LogCopy::create(path).unwrap();
+    let mut copy = open(path, Head::EMPTY).unwrap().0.copy;
+    log.pairs[..count].chunks(300).for_each(|part| push(&mut copy, part));
+    copy
+}
+
+#[test]
+fn old_entries_move_to_the_archive_and_are_still_exported() {
+    let log = log(1_030, "archived");
+    for (count, in_tail) in [(512, 512), (513, 1), (1_024, 512), (1_030, 6)] {
+        let home = tempdir().unwrap();
+        let path = home.path().join("log.jsonl");
+        drop(commit(&path, &log, count));
+        assert_eq!(fs::read_to_string(&path).unwrap().lines().count(), 2 * in_tail);
+        assert_holds(&path, &log, count);
+    }
+}
+
+/// The old tail is still in place, and the archive has any part of the new segment.
+#[test]
+fn a_crash_while_archiving_loses_nothing() {
+    let (home, log) = (tempdir().unwrap(), log(1_030, "crash"));
+    let path = home.path().join("log.jsonl");
+    let index = commit(&path, &log, 1_025).index;
+    let archive = fs::read(archive_path(&path)).unwrap();
+    let old_tail = &exported(&log, 1_025)[exported(&log, 512).len()..];
+    let first = usize::try_from(index.0[0]).unwrap();
+    for written in [first, first + 2, first + 900, archive.len()] {
+        fs::write(&path, old_tail).unwrap();
+        fs::write(archive_path(&path), &archive[..written]).unwrap();
+        assert_holds(&path, &log, 1_025);
+        push(&mut open(&path, log.heads[1_024]).unwrap().0.copy, &log.pairs[1_025..]);
+        assert_holds(&path, &log, 1_030);
+        assert!(fs::read(archive_path(&path)).unwrap() == archive);
+    }
+}
+
+/// Such damage must not pass for a torn write, even after the acknowledged head.
+#[test]
+fn a_copy_with_a_damaged_archive_does_not_open() {
+    let (home, log) = (tempdir().unwrap(), log(520, "damaged"));
+    let path = home.path().join("log.jsonl");
+    drop(commit(&path, &log, 520));
+    let archive = fs::read(archive_path(&path)).unwrap();
+    let mut changed = archive.clone();
+    changed[archive.len() / 2] ^= 1;
+    for damaged in [&changed, &archive[..archive.len() - 1], &[]] {
+        fs::write(archive_path(&path), damaged).unwrap();
+        assert!(matches!(open(&path, Head::EMPTY), Err(LogCopyError::Archive { position: 1, .. })));
+    }
+    fs::write(archive_path(&path), archive).unwrap();
+    assert_holds(&path, &log, 520);
+}
+
+#[test]
+fn a_rollback_can_return_to_an_archived_entry() {
+    let log = log(1_030, "rollback");
+    for last in [1, 511, 512, 513, 1_024, 1_025] {
+        let home = tempdir().unwrap();
+        let path = home.path().join("log.jsonl");
+        drop(commit(&path, &log, 1_030));
+        let truncate =
+            |continued| LogCopy::truncate(&path, log.heads[last - 1].position, continued);
+        assert_eq!(truncate(&log.pairs[last].1).unwrap(), 0, "the log continues from there");
+        let abandoned = exported(&log, 1_030).len() - exported(&log, last).len();
+        assert_eq!(truncate(b"other").unwrap(), abandoned as u64);
+        assert_eq!(truncate(b"other").unwrap(), 0);
+        assert_holds(&path, &log, last);
+        push(&mut open(&path, log.heads[last - 1]).unwrap().0.copy, &log.pairs[last..]);
+        assert_holds(&path, &log, 1_030);
+    }
+}
+
+#[test]
+fn a_snapshot_stays_valid_when_its_last_entry_is_archived() {
+    let (home, log) = (tempdir().unwrap(), log(1_600, "snapshot"));
+    let path = home.path().join("log.jsonl");
+    let mut copy = commit(&path, &log, 1_100);
+    let index = copy.index().clone();
+    push(&mut copy, &log.pairs[1_100..]);
+    // The first segment isn't read.
+    let mut archive = fs::read(archive_path(&path)).unwrap();
+    archive[..100].fill(0);
+    fs::write(archive_path(&path), archive).unwrap();
+
+    let (last, head) = (log.heads[1_099], log.heads[1_599]);
+    let prefix = VerifiedPrefix::find(&path, index, last, head).unwrap();
+    let mut replayed = 0;
+    let opened = LogCopy::open_after(&path, prefix, CopyAccess::Exclusive, head, |_, _, _| {
+        replayed += 1;
+        Ok(())
+    });
+    assert_eq!(opened.unwrap().copy.index().0, copy.index().0);
+    assert_eq!(replayed, 500);
 }

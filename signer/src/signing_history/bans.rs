@@ -27,7 +27,7 @@ impl SigningHistory {
     /// returns.
     pub fn ban(&self, banned: BannedParticipant) -> Result<(), JournalError> {
         self.lock().banned.insert(banned);
-        self.journal.append_durable(&[JournalRecord::Banned(banned)])
+        self.journal().append_durable(&[JournalRecord::Banned(banned)])
     }
 
     /// Fails if any of `participants` is banned for this key and epoch.

@@ -27,11 +27,11 @@ impl SigningHistory {
     /// Don't call it concurrently: a repetition could return before the first write has finished.
     pub(crate) fn halt(&self, stored: StoredHalt) -> Result<(), JournalError> {
         if self.lock().halts.insert(stored.id, stored.clone()).is_some() {
-            return self.journal.check_writable();
+            return self.journal().check_writable();
         }
         let (halt, officer) = (stored.id, stored.signed.halt.officer);
         tracing::warn!(%halt, %officer, "emergency halt: this signer uses no key until it is lifted");
-        self.journal.append_durable(&[JournalRecord::Halted(stored)])
+        self.journal().append_durable(&[JournalRecord::Halted(stored)])
     }
 
     /// Returns the stored halts whose ID `is_wanted`.

@@ -12,13 +12,14 @@
 //! ([`crate::arrivals`]).
 
 mod bans;
+mod compaction;
 mod halts;
 mod offline_sessions;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::Path,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, atomic::AtomicU64},
 };
 
 use serde::{Deserialize, Serialize};
@@ -36,6 +37,7 @@ use crate::{
 };
 
 pub use bans::BannedParticipant;
+pub use compaction::JournalArchiveSize;
 pub use halts::StoredHalt;
 pub use offline_sessions::FinishedOfflineSession;
 
@@ -67,6 +69,8 @@ pub enum JournalRecord {
     OfflineSessionCompleted(FinishedOfflineSession),
     /// The server's signature of an entry that is durable in the log copy.
     SignedHead(SignedHead),
+    /// The records before this one are the result of a compaction, and the archive has this size.
+    Compacted(JournalArchiveSize),
 }
 
 /// A Merkle tree that this signer cosigned.
@@ -124,7 +128,13 @@ impl MaybeSigned {
 
 /// The journal, with an in-memory index of the records that requests are checked against.
 pub struct SigningHistory {
-    journal: Journal,
+    path: PathBuf,
+    /// Locked exclusively only for compaction.
+    journal: RwLock<Journal>,
+    /// The number of records at which the journal needs compaction.
+    compact_at: AtomicU64,
+    /// The archive's size when the journal was opened.
+    archived: JournalArchiveSize,
     index: Mutex<HistoryIndex>,
     cosigned: Mutex<Option<CosignedTree>>,
     spending_usage: Mutex<SpendingUsage>,
@@ -243,16 +253,16 @@ impl HistoryIndex {
 impl SigningHistory {
     /// Opens and locks the journal at `path`, and replays its records.
     pub fn open(path: &Path) -> Result<Self, JournalError> {
-        Journal::open(path).map(Self::replay)
+        Ok(Self::replay(path, Journal::open(path)?))
     }
 
     /// Like [`Self::open`], but works while the signer runs. Nothing can be recorded in the result,
     /// so it can never permit a signature.
     pub fn open_read_only(path: &Path) -> Result<Self, JournalError> {
-        Journal::open_read_only(path).map(Self::replay)
+        Ok(Self::replay(path, Journal::open_read_only(path)?))
     }
 
-    fn replay(opened: OpenedJournal<JournalRecord>) -> Self {
+    fn replay(path: &Path, opened: OpenedJournal<JournalRecord>) -> Self {
         if let Some(cut) = opened.cut {
             tracing::warn!(
                 bytes = cut.bytes,
@@ -265,7 +275,8 @@ impl SigningHistory {
         let mut signed_head = None;
         let mut known_arrivals = KnownArrivals::default();
         let mut spending_usage = SpendingUsage::default();
-        for record in opened.records {
+        let (mut compacted, mut archived) = (0, JournalArchiveSize::default());
+        for (record, number) in opened.records.into_iter().zip(1..) {
             known_arrivals.latest = known_arrivals.latest.max(time_of(&record));
             match record {
                 JournalRecord::Verified(head) => index.acknowledge(head),
@@ -286,6 +297,7 @@ impl SigningHistory {
                     signed_head = None;
                     rolled_back = Some(accepted);
                 }
+                JournalRecord::Compacted(size) => (compacted, archived) = (number, size),
                 JournalRecord::Banned(banned) => drop(index.banned.insert(banned)),
                 JournalRecord::Halted(stored) => drop(index.halts.insert(stored.id, stored)),
                 JournalRecord::Abstained(transfer) => drop(index.abstained.insert(transfer)),
@@ -298,55 +310,20 @@ impl SigningHistory {
                 }
             }
         }
-        let index = Mutex::new(index);
-        let cosigned = Mutex::new(cosigned);
         let written_signed_head = signed_head.as_ref().map(|signed| signed.head);
-        let reading = Mutex::new(HeadMetadata {
-            signed_head,
-            written_signed_head,
-            ..HeadMetadata::default()
-        });
-        let (journal, spending_usage) = (opened.journal, Mutex::new(spending_usage));
-        Self { journal, index, cosigned, spending_usage, rolled_back, known_arrivals, reading }
-    }
-
-    /// Compacts the journal if at least `min_unneeded` of its records are obsolete.
-    ///
-    /// Attempts and abstentions are never obsolete, because a log rollback can reopen any transfer.
-    pub fn compact(mut self, now: Timestamp, min_unneeded: u64) -> Result<Self, JournalError> {
-        self.known_arrivals.prune(now);
-        let records = self.records();
-        let needed = u64::try_from(records.len()).unwrap_or(u64::MAX);
-        if self.journal.durable().saturating_sub(needed) >= min_unneeded {
-            self.journal.replace(&records)?;
+        let reading = HeadMetadata { signed_head, written_signed_head, ..HeadMetadata::default() };
+        Self {
+            path: path.to_owned(),
+            journal: RwLock::new(opened.journal),
+            compact_at: AtomicU64::new(compaction::next_compaction(compacted)),
+            archived,
+            index: Mutex::new(index),
+            cosigned: Mutex::new(cosigned),
+            spending_usage: Mutex::new(spending_usage),
+            rolled_back,
+            known_arrivals,
+            reading: Mutex::new(reading),
         }
-        Ok(self)
-    }
-
-    /// Returns the minimal records from which [`Self::open`] rebuilds the same state.
-    fn records(&self) -> Vec<JournalRecord> {
-        let index = self.lock();
-        // A batch's record lists its members, so they need no records of their own.
-        let maybe_signed = index.by_transfer.iter().flat_map(|(transfer, kept)| {
-            let own = kept.iter().filter(move |kept| kept.maybe_signed.transfer == *transfer);
-            own.map(|kept| MaybeSigned::clone(&kept.maybe_signed))
-        });
-        // The rollback must come first, because replaying it discards the state of earlier records.
-        let rolled_back = self.rolled_back.iter().cloned().map(JournalRecord::RolledBack);
-        rolled_back
-            .chain(index.banned.iter().copied().map(JournalRecord::Banned))
-            .chain(index.halts.values().cloned().map(JournalRecord::Halted))
-            .chain(index.abstained.iter().copied().map(JournalRecord::Abstained))
-            .chain(
-                index.offline_sessions.iter().cloned().map(JournalRecord::OfflineSessionCompleted),
-            )
-            .chain(maybe_signed.map(JournalRecord::MaybeSigned))
-            .chain(self.known_arrivals.arrivals.iter().copied().map(JournalRecord::Arrived))
-            .chain(self.known_arrivals.marks.iter().copied().map(JournalRecord::Marked))
-            .chain(self.cosigned().clone().map(JournalRecord::Cosigned))
-            .chain(self.signed_head().map(JournalRecord::SignedHead))
-            .chain([JournalRecord::Verified(index.acknowledged)])
-            .collect()
     }
 
     /// Takes the arrival times that were read from the journal. Later calls return nothing.
@@ -375,7 +352,7 @@ impl SigningHistory {
     /// Durably records that witnesses had cosigned the marked entries by the mark's time. Losing it
     /// in a crash only lengthens waiting periods.
     pub(crate) fn record_mark(&self, mark: ArrivalMark) -> Result<(), JournalError> {
-        self.journal.append_durable(&[JournalRecord::Marked(mark)])
+        self.journal().append_durable(&[JournalRecord::Marked(mark)])
     }
 
     /// Returns the records that acknowledge `head`: a mark if one is due, the server's signature if
@@ -424,12 +401,12 @@ impl SigningHistory {
             return Ok(());
         }
         let records: Vec<_> = arrivals.into_iter().map(JournalRecord::Arrived).collect();
-        self.journal.append_durable(&records)
+        self.journal().append_durable(&records)
     }
 
     /// Fails if an earlier write to the journal has failed.
     pub fn check_writable(&self) -> Result<(), JournalError> {
-        self.journal.check_writable()
+        self.journal().check_writable()
     }
 
     /// Returns the last head in the journal, which the log copy must reach.
@@ -493,7 +470,7 @@ impl SigningHistory {
         }
         let mut records = self.head_records(head, false);
         records.push(JournalRecord::MaybeSigned(maybe_signed.clone()));
-        self.journal.append_durable(&records)?;
+        self.journal().append_durable(&records)?;
         let mut index = self.lock();
         index.acknowledge(head);
         let transfer_history = index.by_transfer.get_mut(&maybe_signed.transfer);
@@ -535,7 +512,7 @@ impl SigningHistory {
         }
         let mut records = self.head_records(head, false);
         records.push(JournalRecord::Cosigned(cosigned.clone()));
-        self.journal.append_durable(&records)?;
+        self.journal().append_durable(&records)?;
         self.lock().acknowledge(head);
         **last = Some(cosigned);
         Ok(())
@@ -546,15 +523,10 @@ impl SigningHistory {
         self.rolled_back.as_ref()
     }
 
-    /// Durably records a log rollback. The caller must have verified the certificate, and must then
-    /// truncate the log copy and reopen both files.
-    pub fn roll_back(self, accepted: &AcceptedRollback) -> Result<(), JournalError> {
-        self.journal.append_durable(&[JournalRecord::RolledBack(accepted.clone())])
-    }
-
-    /// Durably records that the log was verified up to `head`. Called at shutdown.
+    /// Durably records that the log was verified up to `head`. Called at shutdown, and before
+    /// compaction.
     pub fn acknowledge(&self, head: Head) -> Result<(), JournalError> {
-        self.journal.append_durable(&self.head_records(head, true))?;
+        self.journal().append_durable(&self.head_records(head, true))?;
         self.lock().acknowledge(head);
         Ok(())
     }
@@ -575,7 +547,7 @@ impl SigningHistory {
             // Inserted before it is durable, so that concurrent requests see it.
             index.abstained.insert(transfer);
         }
-        self.journal.append_durable(&[JournalRecord::Abstained(transfer)])?;
+        self.journal().append_durable(&[JournalRecord::Abstained(transfer)])?;
         Ok(())
     }
 
@@ -588,7 +560,7 @@ impl SigningHistory {
             .any(|kept| kept.durable && kept.maybe_signed.unsigned == *unsigned)
     }
 
-    /// Evicts ended transfers from memory. Their records stay in the journal.
+    /// Evicts ended transfers from memory. Their records stay on disk.
     pub fn evict(&self, transfers: impl IntoIterator<Item = TransferId>) {
         let mut index = self.lock();
         for transfer in transfers {
@@ -602,6 +574,11 @@ impl SigningHistory {
         let mut index = self.lock();
         index.by_transfer.retain(|transfer, _| alive(*transfer));
         index.abstained.retain(|transfer| alive(*transfer));
+    }
+
+    fn journal(&self) -> RwLockReadGuard<'_, Journal> {
+        // A compaction that panics has replaced either the whole file or nothing.
+        self.journal.read().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn reading(&self) -> MutexGuard<'_, HeadMetadata> {
@@ -627,6 +604,7 @@ const fn time_of(record: &JournalRecord) -> Timestamp {
         | JournalRecord::Cosigned(_)
         | JournalRecord::RolledBack(_)
         | JournalRecord::SignedHead(_)
+        | JournalRecord::Compacted(_)
         | JournalRecord::Halted(_)
         | JournalRecord::Banned(_) => Timestamp::EPOCH,
     }

@@ -30,7 +30,7 @@ impl SigningHistory {
         &self,
         offline_session: FinishedOfflineSession,
     ) -> Result<(), JournalError> {
-        self.journal
+        self.journal()
             .append_durable(&[JournalRecord::OfflineSessionCompleted(offline_session.clone())])?;
         self.lock().offline_sessions.push(offline_session);
         Ok(())

@@ -8,7 +8,7 @@
 //! - A *mark* records that all entries up to a position had arrived by a given time. Waiting
 //!   periods and velocity limits rely on marks.
 
-use std::{fs, path::Path};
+use std::{fs, ops::Range, path::Path};
 
 use strongroom_domain::{
     AddressPath, Bytes, Digest, ErrorCode, Head, KeyId, Position, SignerId, Timestamp, TransferId,
@@ -21,7 +21,11 @@ use super::{
     ArrivalMark, BannedParticipant, CosignedTree, FinishedOfflineSession, JournalRecord,
     MaybeSigned, SigningHistory,
 };
-use crate::{airgap::changes::ApprovalRules, journal::Journal, rollback::AcceptedRollback};
+use crate::{
+    airgap::changes::ApprovalRules,
+    journal::{Journal, JournalError},
+    rollback::AcceptedRollback,
+};
 
 /// A log head at `position`, with a dummy leaf hash.
 fn head(position: u64) -> Head {
@@ -121,13 +125,13 @@ fn an_attempt_from_before_a_rollback_never_expires() {
     open(&path).roll_back(&accepted).unwrap();
     record_signing(&open(&path), &expiring(2, 1, 7), 3);
     let later = NOW.plus_seconds(3_600);
-    for min_unneeded in [u64::MAX, 0] {
-        drop(open(&path).compact(later, min_unneeded).unwrap());
+    for _before_and_after_compaction in 0..2 {
         let signing_history = open(&path);
         let refusal = |next| signing_history.reserve_attempt(next, false, head(9), later).err();
         assert_eq!(refusal(expiring(1, 1, 8)).unwrap().code, ErrorCode::SignerAttemptConflict);
         assert_eq!(refusal(expiring(1, 1, 7)), None, "the same transaction can be signed again");
         assert_eq!(refusal(expiring(2, 2, 8)), None, "later attempts expire as usual");
+        signing_history.compact(later, |_| false).unwrap();
     }
 }
 
@@ -205,10 +209,8 @@ fn a_repeated_attempt_is_not_written_again() {
     assert_eq!((count_of(1), count_of(2)), (2, 1));
 }
 
-/// Compaction must keep the records of finished transfers too, because a rollback of the log can
-/// reopen them.
 #[test]
-fn a_compacted_journal_still_has_every_attempt_and_abstention() {
+fn a_compacted_journal_has_the_attempts_and_abstentions_of_open_transfers() {
     let (_directory, path) = journal();
     let signing_history = open(&path);
     let [paid, abstained] = [1, 2].map(|number| TransferId(Uuid::from_u128(number)));
@@ -224,9 +226,7 @@ fn a_compacted_journal_still_has_every_attempt_and_abstention() {
     signing_history.evict([paid, abstained]);
     drop(signing_history);
     let length = fs::metadata(&path).unwrap().len();
-    drop(open(&path).compact(NOW, 1_000).unwrap());
-    assert_eq!(fs::metadata(&path).unwrap().len(), length, "too few obsolete records to compact");
-    drop(open(&path).compact(NOW, 50).unwrap());
+    open(&path).compact(NOW, |_| false).unwrap();
     assert!(fs::metadata(&path).unwrap().len() < length / 10);
     let signing_history = open(&path);
     assert_eq!(refusal(&signing_history, &attempt(1, 2, 8, 10)), ErrorCode::SignerAttemptConflict);
@@ -255,7 +255,7 @@ fn a_compacted_journal_still_has_every_offline_session() {
     }
     drop(signing_history);
     let length = fs::metadata(&path).unwrap().len();
-    drop(open(&path).compact(NOW, 1).unwrap());
+    open(&path).compact(NOW, |_| false).unwrap();
     assert!(fs::metadata(&path).unwrap().len() < length);
     let signing_history = open(&path);
     assert!(
@@ -281,7 +281,7 @@ fn a_compacted_journal_has_the_marks_that_a_limit_may_need() {
         signing_history.record_mark(mark).unwrap();
     }
     drop(signing_history);
-    drop(open(&path).compact(NOW, 1).unwrap());
+    open(&path).compact(NOW, |_| false).unwrap();
     let mut left = open(&path).take_known_arrivals().marks;
     left.sort_by_key(|mark| mark.position);
     assert_eq!(left, marks[2..]);
@@ -355,7 +355,7 @@ fn an_attempt_of_a_batch_counts_for_each_member() {
     let members = [1, 2].map(|member| TransferId(Uuid::from_u128(member)));
     let batch = |id, nonce| MaybeSigned { members: members.to_vec(), ..attempt(id, 1, nonce, 10) };
     record_signing(&open(&path), &batch(8, 7), 3);
-    drop(open(&path).compact(NOW, 0).unwrap());
+    open(&path).compact(NOW, |_| false).unwrap();
     let signing_history = open(&path);
     // After the log has lost the batch, a compromised server could finish another transfer with the
     // batch's ID. That must not erase the members' history.
@@ -380,4 +380,113 @@ fn the_same_nonce_of_another_wallet_or_address_excludes_nothing() {
         assert_eq!(refusal(&history, &other), ErrorCode::SignerAttemptConflict);
     }
     record_signing(&history, &from(1, 0, 20), 2);
+}
+
+fn roll_back(path: &Path) -> Result<(), JournalError> {
+    let certificate = TestLedger::initialized().certificate(1, &[]);
+    open(path).roll_back(&AcceptedRollback { kept: certificate.rollback.from, certificate })
+}
+
+/// Signs the transfers with these IDs, abstains from the next one, and archives all of them.
+fn archive(signing_history: &SigningHistory, transfers: Range<u128>) {
+    for transfer in transfers.clone() {
+        let expiring = MaybeSigned { expires: Some(NOW), ..attempt(transfer, 1, 7, 10) };
+        record_signing(signing_history, &expiring, 3);
+    }
+    signing_history.abstain(TransferId(Uuid::from_u128(transfers.end))).unwrap();
+    signing_history.compact(NOW, |_| true).unwrap();
+}
+
+fn assert_cannot_pay(path: &Path, transfers: Range<u128>) {
+    let (signing_history, later) = (open(path), NOW.plus_seconds(86_400));
+    for transfer in transfers {
+        let again =
+            signing_history.reserve_attempt(attempt(transfer, 2, 8, 10), false, head(9), later);
+        assert_eq!(again.err().unwrap().code, ErrorCode::SignerAttemptConflict, "{transfer}");
+    }
+}
+
+#[test]
+fn ended_transfers_leave_the_journal_until_a_rollback_reopens_them() {
+    let (_directory, path) = journal();
+    let signing_history = open(&path);
+    archive(&signing_history, 0..2);
+    let records = || Journal::open_read_only::<JournalRecord>(&path).unwrap().records.len();
+    let young = records();
+    archive(&signing_history, 3..40);
+    assert_eq!(records(), young);
+    drop(signing_history);
+    for _each_rollback in 0..2 {
+        roll_back(&path).unwrap();
+        assert_cannot_pay(&path, 0..41);
+        open(&path).compact(NOW, |_| true).unwrap();
+    }
+}
+
+#[test]
+fn a_batch_is_archived_only_once_all_its_members_have_ended() {
+    let (_directory, path) = journal();
+    let members = [1, 2].map(|member| TransferId(Uuid::from_u128(member)));
+    record_signing(
+        &open(&path),
+        &MaybeSigned { members: members.into(), ..attempt(8, 1, 7, 10) },
+        3,
+    );
+    open(&path).compact(NOW, |transfer| transfer != members[1]).unwrap();
+    assert_cannot_pay(&path, 2..3);
+}
+
+/// The old journal is still in place, and the archive has any part of the new records.
+#[test]
+fn a_crash_during_compaction_loses_no_attempt() {
+    let (_directory, path) = journal();
+    let archive_path = path.with_extension("archive");
+    archive(&open(&path), 0..2);
+    record_signing(&open(&path), &attempt(3, 1, 7, 10), 3);
+    let (old, length) = (fs::read(&path).unwrap(), fs::read(&archive_path).unwrap().len());
+    open(&path).compact(NOW, |_| true).unwrap();
+    let new = fs::read(&archive_path).unwrap();
+    for written in [length, length + 9, new.len()] {
+        fs::write(&path, &old).unwrap();
+        fs::write(&archive_path, &new[..written]).unwrap();
+        archive(&open(&path), 4..6);
+        roll_back(&path).unwrap();
+        assert_cannot_pay(&path, 0..7);
+    }
+}
+
+#[test]
+fn without_its_archive_a_signer_keeps_signing_but_cannot_roll_back() {
+    let (_directory, path) = journal();
+    let archive_path = path.with_extension("archive");
+    archive(&open(&path), 0..2);
+    let older = fs::read(&archive_path).unwrap();
+    archive(&open(&path), 3..5);
+    for stale in [older.as_slice(), &[]] {
+        fs::write(&archive_path, stale).unwrap();
+        roll_back(&path).unwrap_err();
+        let signing_history = open(&path);
+        assert!(signing_history.rolled_back().is_none());
+        record_signing(&signing_history, &attempt(6, 1, 7, 10), 3);
+        signing_history.compact(NOW, |_| true).unwrap_err();
+        signing_history.acknowledge(head(4)).unwrap();
+    }
+    assert_cannot_pay(&path, 6..7);
+}
+
+#[test]
+fn no_concurrent_attempt_is_lost_to_a_compaction() {
+    let (_directory, path) = journal();
+    let signing_history = open(&path);
+    std::thread::scope(|threads| {
+        let signing = threads.spawn(|| {
+            (0..40).for_each(|id| record_signing(&signing_history, &attempt(id, 1, 7, 10), 3));
+        });
+        while !signing.is_finished() {
+            signing_history.compact(NOW, |_| false).unwrap();
+            std::thread::sleep(std::time::Duration::from_millis(1));
+        }
+    });
+    drop(signing_history);
+    assert_cannot_pay(&path, 0..40);
 }

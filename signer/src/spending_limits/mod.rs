@@ -63,20 +63,23 @@ pub struct Spending {
 
 impl Spending {
     /// A time in the future counts too, so setting the clock back frees nothing.
-    fn counts_at(&self, now: Timestamp) -> bool {
+    pub(crate) fn counts_at(&self, now: Timestamp) -> bool {
         now < self.at.plus_seconds(WINDOW_S)
     }
 }
 
 /// The latest [`Spending`] of each group, by network and contract.
 #[derive(Default, Debug)]
-pub struct SpendingUsage(BTreeMap<(Network, Option<Address>), BTreeMap<Digest, Spending>>);
+pub struct SpendingUsage {
+    groups: BTreeMap<(Network, Option<Address>), BTreeMap<Digest, Spending>>,
+    evicted_at: Timestamp,
+}
 
 impl SpendingUsage {
     /// Adds spending in any order. Adding it again changes nothing.
     pub(crate) fn add(&mut self, spending: &[Spending]) {
         for new in spending {
-            let groups = self.0.entry((new.network, new.contract.clone())).or_default();
+            let groups = self.groups.entry((new.network, new.contract.clone())).or_default();
             let kept = groups.entry(new.group).or_insert_with(|| new.clone());
             if (new.at, new.amount) > (kept.at, kept.amount) {
                 *kept = new.clone();
@@ -87,9 +90,15 @@ impl SpendingUsage {
     /// Evicts what no longer counts. Witnesses must have confirmed `now`, or a clock that is
     /// briefly ahead would reset the limits.
     pub(crate) fn evict(&mut self, now: Timestamp) {
-        for groups in self.0.values_mut() {
+        for groups in self.groups.values_mut() {
             groups.retain(|_, spending| spending.counts_at(now));
         }
+        self.evicted_at = now;
+    }
+
+    /// Returns the time of the last [`Self::evict`], or the epoch if there was none since the start.
+    pub(crate) const fn evicted_at(&self) -> Timestamp {
+        self.evicted_at
     }
 
     fn groups(
@@ -97,7 +106,7 @@ impl SpendingUsage {
         network: Network,
         contract: Option<&Address>,
     ) -> Option<&BTreeMap<Digest, Spending>> {
-        self.0.get(&(network, contract.cloned()))
+        self.groups.get(&(network, contract.cloned()))
     }
 
     fn used(&self, network: Network, contract: Option<&Address>, now: Timestamp) -> Amount {

@@ -221,9 +221,17 @@ fn usage_survives_restarts_pruning_compaction_and_rollbacks() {
     let certificate = TestLedger::initialized().certificate(1, &[]);
     open().roll_back(&AcceptedRollback { kept: certificate.rollback.from, certificate }).unwrap();
     assert_eq!(used(open()), 90);
-    // The signer starts while its clock is far ahead.
-    drop(open().compact(NOW.plus_seconds(365 * WINDOW_S), 0).unwrap());
+    // The signer's clock is far ahead.
+    open().compact(NOW.plus_seconds(365 * WINDOW_S), |_| true).unwrap();
     assert_eq!(used(open()), 90);
+    // Only a time that witnesses have confirmed lets the attempts go.
+    for (seconds, left) in [(WINDOW_S - 1, 90), (WINDOW_S, 0)] {
+        let history = open();
+        history.spending_usage().evict(NOW.plus_seconds(seconds));
+        history.compact(NOW, |_| true).unwrap();
+        drop(history);
+        assert_eq!(used(open()), left);
+    }
 }
 
 #[test]

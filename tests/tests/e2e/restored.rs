@@ -296,7 +296,7 @@ fn a_fork_ends_on_the_witnessed_branch_and_pays_nothing_twice() {
     // The database is lost, and the operator starts from the copy of the signer on the fork.
     remove_log(&strongroom);
     std::fs::remove_file(strongroom.server.data.join("checkpoint")).unwrap();
-    let fork = log_copy(&strongroom.signers[3]).display().to_string();
+    let fork = strongroom.signers[3].export_log().display().to_string();
     strongroom.signers[3].start();
     let output = must(&mut log_command(&strongroom, &["recover", "--from", &fork]));
     assert!(output.contains(&strongroom.signers[3].id), "{output}");

@@ -129,10 +129,9 @@ fn read_log(location: &str) -> (Vec<RawRow>, Vec<RawOutcome>) {
 /// Waits until a signer's copy of the log has as many entries as `rows`. Panics if they differ.
 fn assert_has_copy(signer: &SignerProcess, rows: &[RawRow]) {
     wait_for("a signer to catch up", || {
-        let file = File::open(signer.data.join("log.jsonl")).expect("a copy of the log");
+        let file = File::open(signer.export_log()).expect("a copy of the log");
         let mut copy = ExportReader::new(BufReader::new(file));
         for row in rows {
-            // The signer may be writing this line.
             let own = copy.next()?.ok()?;
             let position = row.stored_position;
             assert_eq!(own.entry, row.entry, "signer {} forks at entry {position}", signer.id);

@@ -1,12 +1,15 @@
 //! Creates, reconfigures and inspects signers.
 
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    process::Command,
+};
 
 use strongroom_domain::{Amount, Network};
-use strongroom_sandbox::deployment::{
-    Binaries, Hsm, MPC_PARTICIPANTS, SignerProcess, random_key, run, write_private,
+use strongroom_sandbox::{
+    deployment::{Binaries, Hsm, MPC_PARTICIPANTS, SignerProcess, random_key, run, write_private},
+    journey::text,
 };
-use strongroom_sandbox::journey::text;
 use strongroom_secrets::{KeySource, Reseal, read_secret};
 
 use super::processes::last_logged;
@@ -36,6 +39,9 @@ pub trait SignerSteps {
 
     /// Runs `prepare` with the executable of the next start. Returns its JSON output.
     fn prepare(&self) -> serde_json::Value;
+
+    /// Runs `log export`, and returns the path of the export. Replaces the previous one.
+    fn export_log(&self) -> PathBuf;
 
     /// Returns the path of the file with the signer's output.
     fn log(&self) -> PathBuf;
@@ -99,6 +105,14 @@ impl SignerSteps for SignerProcess {
 
     fn prepare(&self) -> serde_json::Value {
         serde_json::from_str(&run(self.command("prepare").arg("--json"))).expect("JSON")
+    }
+
+    fn export_log(&self) -> PathBuf {
+        let out = self.directory.join("exported.jsonl");
+        drop(std::fs::remove_file(&out));
+        let mut export = Command::new(self.executable());
+        run(export.args(["log", "export", "--data"]).arg(&self.data).arg("--out").arg(&out));
+        out
     }
 
     fn log(&self) -> PathBuf {

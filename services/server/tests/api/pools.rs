@@ -114,8 +114,9 @@ fn assert_pools(file: &str, expected: &[(&str, [u128; 4])]) {
             format!("{line},{ltc},{units},USD,{}.00,{pool}", tenths * 10)
         })
     });
-    // Only the pools' records have no account kind.
+    // Only the pools' records and the wallets' balance have no account kind.
     let found = file.lines().filter_map(|record| record.split_once(",,litecoin-regtest/ltc,"));
+    let found = found.filter(|(_, rest)| !rest.starts_with("wallet_balance,"));
     assert_eq!(found.map(|(_, rest)| rest).collect::<Vec<_>>(), expected.collect::<Vec<_>>());
 }
 

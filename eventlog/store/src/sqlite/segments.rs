@@ -56,7 +56,8 @@ fn encode(rows: &[RawRow]) -> Vec<u8> {
 }
 
 /// Returns the unverified rows from position `from` to the end of its segment, or those of the next
-/// segment if it is missing. Returns none if no sealed entry is that late.
+/// segment if it is missing. Returns none if no sealed entry is that late, and one empty row if the
+/// segment is corrupt.
 pub(super) fn rows_from(db: &Connection, from: i64) -> Result<Vec<RawRow>, ReadError> {
     let sql = "SELECT first, last, data FROM segments WHERE last >= ?1 ORDER BY last LIMIT 1";
     let segment: Option<(i64, i64, Vec<u8>)> =
@@ -64,8 +65,9 @@ pub(super) fn rows_from(db: &Connection, from: i64) -> Result<Vec<RawRow>, ReadE
     let Some((first, last, data)) = segment else { return Ok(Vec::new()) };
     let data = decompress_to_vec_zlib_with_limit(&data, MAX_SEGMENT_BYTES).ok();
     let Some(mut rows) = data.and_then(|data| decode(&data, first, last)) else {
-        let reason = format!("the segment of entries {first} to {last} is corrupt");
-        return Err(ReadError::corrupt(position(first)?, reason));
+        // Every reader then reports an altered entry, rather than a database that it can't read.
+        let stored_position = first.clamp(from, last);
+        return Ok(vec![RawRow { stored_position, entry: Vec::new(), payload: Vec::new() }]);
     };
     rows.retain(|row| row.stored_position >= from);
     Ok(rows)

@@ -417,9 +417,6 @@ async fn a_changed_or_missing_segment_is_corruption() {
         assert!(raw.execute_batch(sql).unwrap_err().to_string().contains("append-only"));
         dir.tamper(&format!("DROP TRIGGER segments_stay; DROP TRIGGER segments_remain; {sql}"));
         let verified = SqliteAudit::open_read_only(dir.path()).unwrap().verify_all();
-        assert!(
-            matches!(verified, Err(ReadError::Corrupt { .. } | ReadError::Chain(_))),
-            "{sql}: {verified:?}"
-        );
+        assert!(matches!(verified, Err(ReadError::Chain(_))), "{sql}: {verified:?}");
     }
 }

@@ -8,7 +8,9 @@ mod console;
 
 use std::{
     alloc::System,
-    io::{self, BufWriter, Write, stderr},
+    fs::File,
+    io::{BufWriter, Write, stderr},
+    os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
     process::ExitCode,
     sync::Arc,
@@ -20,9 +22,7 @@ use serde_json::json;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use strongroom_domain::{Digest, Head, governance::LogRolledBack, policy::format_amount};
 use strongroom_keystore::KeyStores;
-use strongroom_secrets::{
-    IfExists, LogOutput, Memory, harden, hardening, outlive_terminal, write_durably_by,
-};
+use strongroom_secrets::{LogOutput, Memory, harden, hardening, outlive_terminal};
 use strongroom_signer::{
     BoxError,
     handlers::{Signer, SignerParts},
@@ -316,16 +316,20 @@ fn roll_back(arguments: &Rollback, printer: ResultPrinter) -> Result<(), BoxErro
     printer.print(&json!({ "position": from, "removed_bytes": cut }), &text)
 }
 
-/// Doesn't act as the data directory's owner, who may be unable to write to the operator's directory.
 fn export(arguments: &Export, printer: ResultPrinter) -> Result<(), BoxError> {
-    let copy = arguments.directory.path()?.join("log.jsonl");
-    let mut head = Head::EMPTY;
-    write_durably_by(&arguments.out, IfExists::Keep, |file| {
-        head = log_copy::export(&copy, BufWriter::new(file)).map_err(io::Error::other)?;
-        Ok(())
-    })?;
-    let text = format!("wrote {} entries to {}", head.position, arguments.out.display());
-    printer.print(&json!({ "head": head }), &text)
+    let out = arguments.out.display();
+    // First, because the data directory's owner may be unable to write to the operator's directory.
+    let file = File::options().write(true).create_new(true).mode(0o600).open(&arguments.out);
+    let file = file.map_err(|error| format!("can't create {out}: {error}"))?;
+    let data = arguments.directory.enter_as_owner()?;
+    // A recovery can use the copy of a signer whose journal is lost.
+    let journal = SigningHistory::open_read_only(&data.join("journal"));
+    let acknowledged = journal.map_or(Head::EMPTY, |journal| journal.acknowledged());
+    let head = log_copy::export(&data.join("log.jsonl"), acknowledged, BufWriter::new(&file));
+    let head =
+        head.map_err(|error| format!("{out} has only the entries before this problem: {error}"))?;
+    file.sync_all()?;
+    printer.print(&json!({ "head": head }), &format!("wrote {} entries to {out}", head.position))
 }
 
 fn prepare(arguments: &Prepare, printer: ResultPrinter) -> Result<(), BoxError> {

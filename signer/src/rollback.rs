@@ -119,6 +119,7 @@ pub fn roll_back(
     let kept = check_certificate(&content, witnessed, certificate)?;
     let accepted = AcceptedRollback { certificate: certificate.clone(), kept };
     signing_history.roll_back(&accepted)?;
+    // The journal stays locked meanwhile, so that no signer can start and append to the copy.
     finish(directory, &accepted, kept)
 }
 

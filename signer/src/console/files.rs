@@ -51,14 +51,12 @@ impl SignerDirectory {
         }
     }
 
-    /// Returns the data directory.
-    pub(crate) fn path(&self) -> Result<PathBuf, BoxError> {
-        self.data.clone().map_or_else(|| Ok(self.file.read()?.data), Ok)
-    }
-
     /// Returns the data directory and, if running as root, switches to its owner.
     pub(crate) fn enter_as_owner(&self) -> Result<PathBuf, BoxError> {
-        let data = self.path()?;
+        let data = match &self.data {
+            Some(data) => data.clone(),
+            None => self.file.read()?.data,
+        };
         act_as_owner_of(&data)?;
         Ok(data)
     }

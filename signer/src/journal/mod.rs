@@ -19,7 +19,7 @@ mod line;
 
 use std::{
     fs::{self, File, OpenOptions, TryLockError},
-    io::{self, Read, Write},
+    io::{self, Read, Seek as _, Write},
     os::unix::fs::{MetadataExt, OpenOptionsExt},
     path::{Path, PathBuf},
     sync::{Condvar, Mutex, MutexGuard, PoisonError},
@@ -198,7 +198,40 @@ impl Journal {
             path: path.to_owned(),
             source,
         })?;
-        let content = read_content(path, &bytes)?;
+        Self::read_only(path, &bytes)
+    }
+
+    /// Like [`Self::open_read_only`], but reads the file that this journal has open, even if another
+    /// has been moved to its path.
+    ///
+    /// # Errors
+    ///
+    /// If the file no longer has exactly the records that were written, the journal stops. Compacting an
+    /// older copy would make it look current.
+    pub fn reread<R: DeserializeOwned>(&mut self) -> Result<OpenedJournal<R>, JournalError> {
+        let path = &self.path;
+        let state = self.state.get_mut().unwrap_or_else(PoisonError::into_inner);
+        state.check_writable()?;
+        let mut bytes = Vec::new();
+        if let Some(file) = &mut state.file {
+            let read = file.rewind().and_then(|()| file.read_to_end(&mut bytes));
+            read.map_err(|source| JournalError::Io { step: "read", path: path.clone(), source })?;
+        }
+        let opened = Self::read_only(path, &bytes).and_then(|opened| {
+            if opened.journal.durable() == state.durable {
+                return Ok(opened);
+            }
+            let what = "something else has written to it";
+            Err(JournalError::Corrupt { path: path.clone(), offset: bytes.len(), what })
+        });
+        opened.inspect_err(|error| state.stopped = Some(error.to_string()))
+    }
+
+    fn read_only<R: DeserializeOwned>(
+        path: &Path,
+        bytes: &[u8],
+    ) -> Result<OpenedJournal<R>, JournalError> {
+        let content = read_content(path, bytes)?;
         let records = decode(path, &content)?;
         let count = count(records.len());
         let stopped = Some("it was opened read-only".to_owned());

@@ -24,7 +24,7 @@ use strongroom_eventlog::{
     ChainError, Digest, EntryRef, HashChain, Head, PAYLOAD_LIMIT, Position,
     export::{ExportError, ExportWriter, RawEntry},
 };
-use strongroom_secrets::{IfExists, write_durably, write_durably_by};
+use strongroom_secrets::{IfExists, remove_drafts, write_durably, write_durably_by};
 use thiserror::Error;
 
 pub use reader::{CopyIndex, LogCopyReader};
@@ -188,6 +188,9 @@ impl LogCopy {
         let is_exclusive = access == CopyAccess::Exclusive;
         let file = OpenOptions::new().read(true).append(is_exclusive).open(path);
         let file = file.map_err(failure("open", path))?;
+        if is_exclusive {
+            remove_drafts(path).map_err(failure("clean up after", path))?;
+        }
         let length = file.metadata().map_err(failure("open", path))?.len();
         let mut reader = LogCopyReader::open_after(path, &index, chain.head().position.get())?;
         let mut end = reader.tail_offset;
@@ -375,8 +378,9 @@ impl LogCopy {
 ///
 /// # Errors
 ///
-/// Fails if the copy is unreadable or its hash chain is broken, or if `out` can't be written.
-pub fn export(path: &Path, out: impl Write) -> Result<Head, LogCopyError> {
+/// Fails if the copy is unreadable, has a broken hash chain or ends before `acknowledged`, or if `out`
+/// can't be written. The valid entries up to that point have been written then.
+pub fn export(path: &Path, acknowledged: Head, out: impl Write) -> Result<Head, LogCopyError> {
     let (mut reader, mut writer) = (LogCopyReader::open(path)?, ExportWriter::new(out));
     let (mut chain, mut pair) = (HashChain::start(), RawEntry::default());
     while reader.read_complete(&mut pair)? {
@@ -384,6 +388,9 @@ pub fn export(path: &Path, out: impl Write) -> Result<Head, LogCopyError> {
         writer.write(&pair.entry, &pair.payload)?;
     }
     writer.finish()?;
+    if chain.head().position < acknowledged.position {
+        return Err(LogCopyError::Short { actual: chain.head(), acknowledged });
+    }
     Ok(chain.head())
 }
 

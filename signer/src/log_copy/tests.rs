@@ -193,7 +193,7 @@ fn exported(log: &Log, count: usize) -> Vec<u8> {
 
 fn assert_holds(path: &Path, log: &Log, count: usize) {
     let mut bytes = Vec::new();
-    assert_eq!(export(path, &mut bytes).unwrap(), log.heads[count - 1]);
+    assert_eq!(export(path, log.heads[count - 1], &mut bytes).unwrap(), log.heads[count - 1]);
     assert!(bytes == exported(log, count));
     assert_eq!(open(path, log.heads[count - 1]).unwrap().1.len(), count);
 }
@@ -215,6 +215,20 @@ fn old_entries_move_to_the_archive_and_are_still_exported() {
         drop(commit(&path, &log, count));
         assert_eq!(fs::read_to_string(&path).unwrap().lines().count(), 2 * in_tail);
         assert_holds(&path, &log, count);
+    }
+}
+
+#[test]
+fn the_export_of_a_damaged_copy_fails_but_has_the_valid_entries() {
+    let (home, log) = (tempdir().unwrap(), log(520, "salvaged"));
+    let path = home.path().join("log.jsonl");
+    drop(commit(&path, &log, 520));
+    let tail = fs::read_to_string(&path).unwrap();
+    for (damaged, valid) in [(tail.replace(":520}", ":999}"), 519), (String::new(), 0)] {
+        fs::write(&path, damaged).unwrap();
+        let mut bytes = Vec::new();
+        export(&path, log.heads[519], &mut bytes).unwrap_err();
+        assert!(bytes == exported(&log, valid));
     }
 }
 

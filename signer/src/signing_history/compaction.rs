@@ -55,11 +55,10 @@ impl SigningHistory {
     ) -> Result<(), JournalError> {
         let evicted_at = self.spending_usage().evicted_at();
         let mut journal = self.journal.write().unwrap_or_else(PoisonError::into_inner);
-        journal.check_writable()?;
         // If this fails, as on a full disk, don't try again with each request.
         self.compact_at.store(next_compaction(journal.durable()), Ordering::Relaxed);
         // The index in memory lacks the ended transfers, and has attempts that aren't durable.
-        let mut stored = Self::open_read_only(&self.path)?;
+        let mut stored = Self::replay(&self.path, journal.reread()?);
         stored.known_arrivals.prune(now);
         let is_over = |attempt: &MaybeSigned| {
             attempt.transfers().all(&has_ended)
@@ -77,17 +76,34 @@ impl SigningHistory {
     }
 
     /// Durably records a log rollback, and restores the archived records with it. The caller must have
-    /// verified the certificate, and must then truncate the log copy and reopen both files.
+    /// verified the certificate, and must then truncate the log copy, drop this, and reopen both
+    /// files.
     ///
     /// # Errors
     ///
     /// Fails without a change if the archive is missing or corrupt.
-    pub fn roll_back(self, accepted: &AcceptedRollback) -> Result<(), JournalError> {
+    pub fn roll_back(&self, accepted: &AcceptedRollback) -> Result<(), JournalError> {
         let mut records = vec![JournalRecord::Compacted(JournalArchiveSize::default())];
         self.read_archive(&mut records).map_err(self.archive_error("restore the archive of"))?;
         // Last, because it applies to the attempts before it.
         records.push(JournalRecord::RolledBack(accepted.clone()));
         self.journal().append_durable(&records)
+    }
+
+    /// Fails if the archive is missing or too short. Otherwise only a rollback would notice, which
+    /// happens in an emergency.
+    pub(super) fn with_archive(self) -> Result<Self, JournalError> {
+        let path = self.path.with_extension("archive");
+        let length = path.metadata().map_or(0, |metadata| metadata.len());
+        if length < self.archived.bytes {
+            let offset = usize::try_from(length).unwrap_or(usize::MAX);
+            return Err(JournalError::Corrupt {
+                path,
+                offset,
+                what: "the rest of the file is missing",
+            });
+        }
+        Ok(self)
     }
 
     /// Appends records to the archive, and returns its new size.

@@ -253,13 +253,13 @@ impl HistoryIndex {
 impl SigningHistory {
     /// Opens and locks the journal at `path`, and replays its records.
     pub fn open(path: &Path) -> Result<Self, JournalError> {
-        Ok(Self::replay(path, Journal::open(path)?))
+        Self::replay(path, Journal::open(path)?).with_archive()
     }
 
     /// Like [`Self::open`], but works while the signer runs. Nothing can be recorded in the result,
     /// so it can never permit a signature.
     pub fn open_read_only(path: &Path) -> Result<Self, JournalError> {
-        Ok(Self::replay(path, Journal::open_read_only(path)?))
+        Self::replay(path, Journal::open_read_only(path)?).with_archive()
     }
 
     fn replay(path: &Path, opened: OpenedJournal<JournalRecord>) -> Self {

@@ -456,22 +456,41 @@ fn a_crash_during_compaction_loses_no_attempt() {
 }
 
 #[test]
-fn without_its_archive_a_signer_keeps_signing_but_cannot_roll_back() {
+fn a_lost_archive_is_noticed_at_the_start_and_a_corrupt_one_prevents_a_rollback() {
     let (_directory, path) = journal();
     let archive_path = path.with_extension("archive");
     archive(&open(&path), 0..2);
     let older = fs::read(&archive_path).unwrap();
     archive(&open(&path), 3..5);
+    let mut changed = fs::read(&archive_path).unwrap();
     for stale in [older.as_slice(), &[]] {
         fs::write(&archive_path, stale).unwrap();
-        roll_back(&path).unwrap_err();
-        let signing_history = open(&path);
-        assert!(signing_history.rolled_back().is_none());
-        record_signing(&signing_history, &attempt(6, 1, 7, 10), 3);
-        signing_history.compact(NOW, |_| true).unwrap_err();
-        signing_history.acknowledge(head(4)).unwrap();
+        assert!(matches!(SigningHistory::open(&path), Err(JournalError::Corrupt { .. })));
     }
-    assert_cannot_pay(&path, 6..7);
+    changed[older.len() + 20] ^= 1;
+    fs::write(&archive_path, changed).unwrap();
+    roll_back(&path).unwrap_err();
+    assert!(open(&path).rolled_back().is_none());
+}
+
+/// An operator restores an old journal while the signer runs.
+#[test]
+fn compaction_never_adopts_an_older_journal() {
+    let (directory, path) = journal();
+    let signing_history = open(&path);
+    signing_history.acknowledge(head(1)).unwrap();
+    let (older, restored) = (fs::read(&path).unwrap(), directory.path().join("restored"));
+    record_signing(&signing_history, &attempt(1, 1, 7, 10), 3);
+    fs::write(&restored, &older).unwrap();
+    fs::rename(restored, &path).unwrap();
+    signing_history.compact(NOW, |_| false).unwrap();
+    drop(signing_history);
+    assert_cannot_pay(&path, 1..2);
+
+    let signing_history = open(&path);
+    fs::write(&path, older).unwrap();
+    signing_history.compact(NOW, |_| false).unwrap_err();
+    signing_history.check_writable().unwrap_err();
 }
 
 #[test]

@@ -388,6 +388,24 @@ fn abstentions_survive_a_rollback() {
 }
 
 #[test]
+fn a_running_signer_compacts_its_journal_and_keeps_what_is_open() {
+    let mut home = SignerHome::connected();
+    let journal = home.directory().join("journal");
+    let abstention = JournalRecord::Abstained(TransferId(Uuid::from_u128(7)));
+    let mut records = vec![JournalRecord::Verified(Head::EMPTY); 10_000];
+    records.push(abstention);
+    Journal::open::<JournalRecord>(&journal).unwrap().journal.append_durable(&records).unwrap();
+    home.ledger.grow(2);
+    let signer = home.reader();
+    cosigned(send_request(&signer, &home.ledger.cosign(0)));
+    drop(signer);
+    let records = Journal::open::<JournalRecord>(&journal).unwrap().records;
+    assert!(records.len() < 20, "{records:?}");
+    assert!(records.iter().any(|record| matches!(record, JournalRecord::Abstained(_))));
+    assert_eq!(head(&home.try_open().unwrap()), home.ledger.state.head);
+}
+
+#[test]
 fn a_signer_without_the_abandoned_entries_needs_no_certificate() {
     let mut home = SignerHome::connected();
     home.ledger.grow(2);

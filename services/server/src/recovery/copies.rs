@@ -65,7 +65,7 @@ pub enum DownloadError {
     /// A signer was still serving entries after the others had finished.
     #[error(
         "it served only {fetched} of its {claimed} entries in time, and no witnessed checkpoint \
-         needs the rest (if you trust it, add its log.jsonl with `--from`)"
+         needs the rest (if you trust it, run `strongroom-signer log export`, and add the result with `--from`)"
     )]
     Abandoned {
         /// The position of the last entry that it served.

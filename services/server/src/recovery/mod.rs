@@ -55,7 +55,7 @@ pub enum LostEntriesError {
     /// The log has no genesis entry, so the signers are unknown.
     #[error(
         "the log has no governance configuration, so the server doesn't know its signers: restore a backup first, \
-         or add `--from` with a signer's log.jsonl"
+         or add `--from` with the result of `strongroom-signer log export`"
     )]
     NoGovernance,
     /// No signer responded in time.

@@ -28,7 +28,7 @@ use crate::{ServeError, data_directory::DataDirectory};
 /// What a recovery reads besides the signers, and how it drafts a rollback.
 #[derive(Args, Default)]
 pub(crate) struct RecoveryOptions {
-    /// Another copy of the log: an export, a signer's `log.jsonl`, or a mirror's or backup's
+    /// Another copy of the log: the server's or a signer's export, or a mirror's or backup's
     /// `log.db`. Required if the log is empty.
     #[arg(long = "from", value_name = "FILE", num_args = 1..)]
     copies: Vec<PathBuf>,

@@ -6,22 +6,27 @@
 //! Each `case!` names an attack and the response that the signer must give.
 
 use strongroom_chains::bitcoin::{self as utxo, CoinSelection};
-use strongroom_domain::freeze::{self, FreezeScope};
-use strongroom_domain::protocol::{SignerRequest, SignerResponse};
-use strongroom_domain::transfer::{Abstention, BatchWithdrawal, ReturnAuthorized, ReturnPurpose};
-use strongroom_domain::wallet::Utxo;
-use strongroom_domain::{Amount, Command, FreezeId, Network, TransferId, form_batch};
+use strongroom_domain::{
+    Amount, Command, FreezeId, Network, TransferId, form_batch,
+    freeze::{self, FreezeScope},
+    protocol::{SignerRequest, SignerResponse},
+    transfer::{Abstention, BatchWithdrawal, ReturnAuthorized, ReturnPurpose},
+    wallet::Utxo,
+};
 use strongroom_domain_testkit::names::{OLA, any_failure, clock};
+use strongroom_signer::signing_history::SigningHistory;
 use strongroom_signer_testkit::{
     LedgerExt as _, TestWallet,
     wallet::{CHANGE, COIN, FEE, MAX_FEE, TransferRequest, unknown_address},
 };
 use uuid::Uuid;
 
-use super::catalog::{Case, assert_response, case};
-use super::cluster::Cluster;
-use super::stuck::cancellation;
-use super::witnesses::{certificate, resume, roll_back};
+use super::{
+    catalog::{Case, assert_response, case},
+    cluster::Cluster,
+    stuck::cancellation,
+    witnesses::{certificate, resume, roll_back},
+};
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 
@@ -182,6 +187,9 @@ fn a_restored_log_pays_no_member_of_a_lost_batch_again() {
     let agreed = certificate(&restored, cluster.ledger.head());
     for signer in 0..cluster.signers.len() {
         cluster.signers[signer].stop();
+        // As if the batch had ended long ago, so that the rollback must restore it from the archive.
+        let journal = cluster.signers[signer].data.join("journal");
+        SigningHistory::open(&journal).unwrap().compact(cluster.ledger.now, |_| true).unwrap();
         assert!(roll_back(&cluster, signer, &agreed));
         cluster.signers[signer].start();
     }

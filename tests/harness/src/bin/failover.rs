@@ -178,7 +178,7 @@ fn print_sizes(strongroom: &Deployment, database: &Cluster, location: &str) {
     for (name, path) in [
         ("projections", server.data.join("read.db")),
         ("the server's snapshot", snapshot(&server.data).expect("a snapshot").path()),
-        ("a signer's log copy", signer.data.join("log.jsonl")),
+        ("a signer's log archive", signer.data.join("log.archive")),
         ("its snapshot", snapshot(&signer.data).expect("a snapshot").path()),
     ] {
         println!("  {name}: {} MB", path.metadata().expect("a file").len() / 1_000_000);

@@ -216,7 +216,7 @@ fn copy_bytes(production: &ProductionDeployment) -> Value {
     let bytes = |file: PathBuf| file.metadata().map_or(0, |metadata| metadata.len());
     let [log_copy, journal] = [["log.jsonl", "log.archive"], ["journal", "journal.archive"]]
         .map(|names| names.into_iter().map(|name| bytes(signer.join(name))).sum::<u64>());
-    let mirror = bytes(production.mirror.log());
+    let mirror = bytes(production.mirror.data.join("log.db"));
     json!({ "export": export, "a signer's log": log_copy, "its journal": journal, "the mirror's log": mirror })
 }
 

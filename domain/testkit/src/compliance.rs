@@ -119,6 +119,18 @@ pub fn propose_as_compliance(ledger: &TestLedger, n: u128, subject: Subject) -> 
     Command::Propose { proposal, subject, initiator: COM, expires_at: ledger.in_an_hour() }
 }
 
+/// Returns compliance rules that screen against sanctions lists, and require nothing else.
+pub fn screening_only_lists(lists: ListRules) -> ComplianceRules {
+    ComplianceRules {
+        lists,
+        keep_years: KeepYears::EU,
+        services: [].into(),
+        clients: None,
+        travel_rule: None,
+        sample: None,
+    }
+}
+
 /// Builds a ledger whose policy requires one sanctions list, `own`, which is current and has no
 /// addresses.
 pub fn ledger_with_sanctions_list() -> TestLedger {
@@ -126,14 +138,7 @@ pub fn ledger_with_sanctions_list() -> TestLedger {
     let mut policy = active_policy(&ledger);
     policy.version += 1;
     let lists = ListRules { need: [label("own")].into(), max_age_s: LIST_MAX_AGE_S, names_at: 92 };
-    policy.compliance = Some(ComplianceRules {
-        lists,
-        keep_years: KeepYears::EU,
-        services: [].into(),
-        clients: None,
-        travel_rule: None,
-        sample: None,
-    });
+    policy.compliance = Some(screening_only_lists(lists));
     ledger.execute(Command::TightenPolicy { policy, user: OLA }).unwrap();
     read_list(&mut ledger, &[]);
     ledger

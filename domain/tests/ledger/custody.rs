@@ -15,13 +15,14 @@ use strongroom_domain::{
     attestation::ObservedBy,
     decide,
     deposit::{Credited, Deposit, DepositEvent, DepositSeen},
-    policy::{ComplianceRules, KeepYears, ListRules, Policy},
+    policy::{ListRules, Policy},
     reconciliation::{ReconciliationEvent, Scanned},
     screening::ScreeningSubject,
     screening_status,
     wallet::{AddressDerived, Created, Funds, Tier, WalletEvent},
 };
 use strongroom_domain_testkit::{
+    compliance::screening_only_lists,
     names::any_failure,
     observers::{FIRST, scan_up_to},
 };
@@ -296,14 +297,7 @@ fn a_utxo_has_its_token_once_its_native_asset_is_credited() {
 fn the_native_asset_waits_until_the_token_in_its_utxo_is_cleared() {
     let (TestLedger { mut state, now, .. }, [token, utxos]) = utxo_with_token(|policy| {
         let lists = ListRules { need: [].into(), max_age_s: 3_600, names_at: 92 };
-        policy.compliance = Some(ComplianceRules {
-            lists,
-            keep_years: KeepYears::EU,
-            services: [].into(),
-            clients: None,
-            travel_rule: None,
-            sample: None,
-        });
+        policy.compliance = Some(screening_only_lists(lists));
     });
     let clearing =
         |state: &State| screening_status(state, &ScreeningSubject::Deposit(utxos), now).unwrap();

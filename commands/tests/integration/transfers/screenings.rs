@@ -2,15 +2,13 @@
 //! that is too large to credit.
 
 use std::sync::Arc;
-use strongroom_commands::screenings::{ScreeningItem, Screenings};
-use strongroom_commands::worker::{Job as _, Next};
-use strongroom_commands_testkit::{BusExt as _, initialized_bus};
-use strongroom_domain::{
-    Amount, Network,
-    governance::Role,
-    policy::{ComplianceRules, KeepYears, ListRules},
+use strongroom_commands::{
+    screenings::{ScreeningItem, Screenings},
+    worker::{Job as _, Next},
 };
-use strongroom_domain_testkit::names::label;
+use strongroom_commands_testkit::{BusExt as _, initialized_bus};
+use strongroom_domain::{Amount, Network, governance::Role, policy::ListRules};
+use strongroom_domain_testkit::{compliance::screening_only_lists, names::label};
 
 #[tokio::test]
 async fn an_alert_comes_before_a_sanctions_list_is_too_old_to_pay() {
@@ -23,14 +21,7 @@ async fn an_alert_comes_before_a_sanctions_list_is_too_old_to_pay() {
     );
     bus.change_policy(|policy| {
         let lists = ListRules { need: [label("own")].into(), max_age_s: 86_400, names_at: 92 };
-        policy.compliance = Some(ComplianceRules {
-            lists,
-            keep_years: KeepYears::EU,
-            services: [].into(),
-            clients: None,
-            travel_rule: None,
-            sample: None,
-        });
+        policy.compliance = Some(screening_only_lists(lists));
     })
     .await;
     let Ok(Next::Wait(wait)) = job.step(&ScreeningItem::Lists, &mut ()).await else {

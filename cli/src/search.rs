@@ -2,11 +2,12 @@
 
 use anyhow::Result;
 use serde::Deserialize;
+use strongroom_domain::{Asset, Timestamp};
 use strongroom_terminal::CliOutput;
 
 use crate::{
     Received,
-    display::{optional, words},
+    display::{amount, optional, time, words},
     session::{Session, filter, report_list, with_query},
 };
 
@@ -16,12 +17,31 @@ struct SearchResult {
     kind: String,
     id: String,
     label: Option<String>,
+    movement: Option<FoundMovement>,
+}
+
+/// The details of a transaction or deposit.
+#[derive(Deserialize)]
+struct FoundMovement {
+    asset: Asset,
+    amount_decimal: Option<String>,
+    state: String,
+    created_at: Timestamp,
 }
 
 pub(crate) fn run(session: &Session, text: &str, stdout: &mut CliOutput<'_>) -> Result<()> {
     let results: Vec<Received<SearchResult>> =
         session.get(&with_query("/search", &[filter("text", text)]))?;
-    report_list(stdout, &results, "matches", ["KIND", "NAME", "ID"], |result| {
-        [words(&result.kind), optional(result.label.as_ref()), result.id.clone()]
+    let headings = ["KIND", "NAME", "AMOUNT", "STATE", "CREATED", "ID"];
+    report_list(stdout, &results, "matches", headings, |result| {
+        let movement = result.movement.as_ref();
+        [
+            words(&result.kind),
+            optional(result.label.as_ref()),
+            optional(movement.map(|it| amount(it.amount_decimal.as_deref(), it.asset))),
+            optional(movement.map(|it| words(&it.state))),
+            optional(movement.map(|it| time(it.created_at))),
+            result.id.clone(),
+        ]
     })
 }

@@ -142,10 +142,11 @@ impl Status {
         let readiness = self.not_ready.as_ref().map(|reason| format!("not ready: {reason}"));
         line("Server", readiness.is_none(), readiness.as_deref().unwrap_or("ready"));
         if let Some(interruptions) = &self.interruptions {
+            // *Blocked* is the state of a single withdrawal that the policy forbids.
             let text = match interruptions.iter().any(|cause| cause.everything) {
-                true => "ALL BLOCKED",
-                false if interruptions.is_empty() => "not blocked",
-                false => "partly blocked",
+                true => "ALL INTERRUPTED",
+                false if interruptions.is_empty() => "running",
+                false => "partly interrupted",
             };
             line("Withdrawals", interruptions.is_empty(), text);
         }
@@ -231,9 +232,9 @@ impl Status {
     }
 
     fn details(&self, session: &Session) -> Lines {
-        let mut blocked = Table::new(&["BLOCKED", "NAME", "CAUSE"]);
+        let mut interrupted = Table::new(&["INTERRUPTED", "NAME", "CAUSE"]);
         for cause in self.interruptions.iter().flatten() {
-            blocked.row([
+            interrupted.row([
                 self.readable(&cause.covers),
                 optional(cause.label.as_ref()),
                 self.readable(&cause.reason.message),
@@ -268,7 +269,8 @@ impl Status {
                 headline(&self.readable(&optional(waiting_for(session, transaction)))),
             ]);
         }
-        let tables = [self.components(), blocked, signers, alerts, self.scans(), open].into_iter();
+        let tables =
+            [self.components(), interrupted, signers, alerts, self.scans(), open].into_iter();
         let mut lines = tables.fold(Lines::default(), Lines::and_paragraph);
         if self.open_transactions.as_ref().is_some_and(|open| open.len() > SHOWN_TRANSACTIONS) {
             lines.push("These are the oldest. `strongroom transaction list --open` shows more.");

@@ -78,7 +78,7 @@ impl Job for Allowances {
             }
             AllowanceStep::Revoke(_) if now < *not_before => {
                 let wait = StateReason::new(reasons::revocation_failed());
-                Ok(Next::Wait(wait.until(*not_before).alert(Role::Officer)))
+                Ok(Next::Wait(wait.until(*not_before).alert(Role::SecurityOfficer)))
             }
             AllowanceStep::Revoke(network) => {
                 let next =

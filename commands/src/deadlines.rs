@@ -165,7 +165,7 @@ impl Job for Deadlines {
 fn wait_reason(state: &State, id: ProposalId) -> StateReason {
     match deadline(state, id) {
         Some((at, Command::EnactProposal { .. })) if state.may_have_real_funds() => {
-            StateReason::new(reasons::veto_period_running(at)).alert(Role::Officer)
+            StateReason::new(reasons::veto_period_running(at)).alert(Role::SecurityOfficer)
         }
         _ => StateReason::new(reasons::awaiting_votes_or_deadline()),
     }

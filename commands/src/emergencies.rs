@@ -67,7 +67,7 @@ impl Job for Emergencies {
         let reason = match *emergency {
             Emergency::Halt(id) => self.bus.read(|state| {
                 let halt = state.freezes.get(id)?;
-                Some(reasons::signers_halted(halt.user, &halt.reason, id))
+                Some(reasons::signers_halted(halt.user, &halt.reason))
             }),
             Emergency::HaltedSigner(signer) => self.record_halts(signer).await?,
             Emergency::Suspension(user) => self.bus.read(|state| {
@@ -77,7 +77,8 @@ impl Job for Emergencies {
         };
         // No wakeup names an emergency that has ended, and its alert must close promptly.
         let soon = self.bus.now().plus_seconds(1);
-        let alert = |reason| Next::Wait(StateReason::new(reason).alert(Role::Officer).until(soon));
+        let alert =
+            |reason| Next::Wait(StateReason::new(reason).alert(Role::SecurityOfficer).until(soon));
         Ok(reason.map_or(Next::Done, alert))
     }
 }

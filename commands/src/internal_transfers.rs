@@ -635,7 +635,7 @@ fn retire_key(input: &StepInput<'_>, pending: &Pending) -> Step {
     match key {
         None => {
             let wait = StateReason::new(reasons::rotated_key_quarantined());
-            Step::Wait(wait.alert(Role::Officer))
+            Step::Wait(wait.alert(Role::SecurityOfficer))
         }
         Some(key) if key.retired && left.is_zero() => Step::Done,
         Some(key) if key.retired => {

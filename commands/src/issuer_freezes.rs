@@ -177,7 +177,7 @@ fn alert(state: &State, location: TokenLocation) -> Option<StateReason> {
     if path == AddressPath::OMNIBUS {
         let reason = reasons::omnibus_address_frozen(address, wallet, asset.amount(frozen));
         let is_in_use = !frozen.is_zero() || holder.rotation.is_none();
-        return is_in_use.then(|| StateReason::new(reason).alert(Role::Officer));
+        return is_in_use.then(|| StateReason::new(reason).alert(Role::SecurityOfficer));
     }
     let client = state.accounts.get(&owner?)?.active().ok()?.client;
     let reason = reasons::deposit_address_frozen(address, client, asset.amount(frozen));

@@ -110,7 +110,7 @@ impl Job for Pools {
         let now = self.bus.now();
         let problem = self.bus.read(|state| match *check {
             PoolCheck::Coverage(pool, asset) => {
-                Some((self.shortfall(state, pool, asset, now)?, Role::Officer))
+                Some((self.shortfall(state, pool, asset, now)?, Role::SecurityOfficer))
             }
             PoolCheck::Float(asset) => Some((excess_float(state, asset)?, Role::Initiator)),
         });

@@ -193,7 +193,7 @@ impl Epochs {
         if !self.proofs.bus.read(|state| overdue_networks(state, now)).is_empty() {
             return wait;
         }
-        wait.alert(Role::Officer).delayed(OBSERVERS_ALERT_DELAY)
+        wait.alert(Role::SecurityOfficer).delayed(OBSERVERS_ALERT_DELAY)
     }
 
     fn wait(&self, reason: Reason, delay: Duration) -> StateReason {
@@ -290,7 +290,9 @@ impl Epochs {
         if wallets.is_empty() {
             let Some(reason) = std::mem::take(progress).reason else { return Ok(Next::Continue) };
             let reason = reasons::reserves_awaiting_signatures(unsigned.len(), reason);
-            return Ok(Next::Wait(self.wait(reason, SIGNING_RETRY_INTERVAL).alert(Role::Officer)));
+            return Ok(Next::Wait(
+                self.wait(reason, SIGNING_RETRY_INTERVAL).alert(Role::SecurityOfficer),
+            ));
         }
         let signing: Vec<_> = wallets.iter().map(|wallet| self.sign_one(epoch, *wallet)).collect();
         for (wallet, signed) in wallets.iter().zip(join_all(signing).await) {

@@ -184,7 +184,7 @@ impl Screenings {
             // Withdrawals can make room, but don't wake this item.
             let retry_at = self.bus.now().plus_seconds(CAPACITY_RETRY_S);
             let wait = StateReason::new(refusal.reason).until(retry_at);
-            return Ok(Next::Wait(wait.alert(Role::Officer).shared("oversized deposits")));
+            return Ok(Next::Wait(wait.alert(Role::SecurityOfficer).shared("oversized deposits")));
         }
         // Observers come first, so that compliance isn't consulted about a deposit that may not
         // exist.

@@ -9,6 +9,7 @@ use strongroom_api::{application::views::round_bound, rest::encoded};
 use strongroom_domain::{
     Amount, Asset, Network, NetworkClass, PublicNames, Timestamp, Tokens, UserId,
     policy::{Label, format_amount},
+    screening::ScreeningCheck,
 };
 
 use crate::escape::{Markup, markup};
@@ -451,6 +452,11 @@ pub(super) fn joined(pieces: &[Markup]) -> Markup {
 /// Turns an identifier into words: `pending_approval` becomes `Pending approval`.
 pub fn words(name: &str) -> String {
     capitalized(&name.replace(['-', '_'], " "))
+}
+
+/// Returns a compliance check's name, such as `Sanctions check`.
+pub fn check_name(check: &ScreeningCheck) -> String {
+    capitalized(&check.description())
 }
 
 pub(super) fn capitalized(text: &str) -> String {

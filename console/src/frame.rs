@@ -188,7 +188,7 @@ impl PageContext {
     }
 
     pub(super) fn is_officer(&self) -> bool {
-        self.caller.roles.contains(&Role::Officer)
+        self.caller.roles.contains(&Role::SecurityOfficer)
     }
 
     /// Returns `true` on a mirror, which forwards only votes and new approval passkeys.

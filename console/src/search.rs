@@ -4,6 +4,7 @@ use askama::Template;
 use serde::Deserialize;
 use strongroom_api::{
     application::{LookFor, views::SearchResult},
+    failure::ApiError,
     rest::{Problem, encoded},
 };
 use strongroom_projections::{
@@ -13,8 +14,10 @@ use strongroom_projections::{
 
 use crate::{
     escape::Markup,
-    format::{name, short_address, words},
+    format::{full_amount, name, short_address, words},
     frame::{Page, PageContext},
+    ledger::deposits::deposit_state,
+    transfers::withdrawals::transfer_state,
 };
 
 #[derive(Default, Deserialize)]
@@ -36,19 +39,45 @@ struct ResultLine {
     id: Markup,
     /// The path of the result's page. Empty if there is none.
     link: String,
+    /// The amount, time and status of a transfer or a deposit.
+    movement: Option<Movement>,
+}
+
+struct Movement {
+    amount: Markup,
+    time: Markup,
+    state: Markup,
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let SearchQuery { text } = context.query()?;
     let results =
         context.application.search(&context.caller, &LookFor { text: text.clone() }).await?;
-    let results = results.into_iter().map(ResultLine::new).collect();
-    context.page("Search", &Search { text, results })
+    let mut lines = Vec::new();
+    for result in results {
+        let movement = Movement::read(&context, &result).await?;
+        lines.push(ResultLine { movement, ..ResultLine::new(result) });
+    }
+    context.page("Search", &Search { text, results: lines })
+}
+
+impl Movement {
+    /// Reads the result's row, so that its status is the one that its list shows.
+    async fn read(context: &PageContext, result: &SearchResult) -> Result<Option<Self>, ApiError> {
+        let Some(found) = &result.movement else { return Ok(None) };
+        let state = if result.kind == TRANSFERS.row {
+            transfer_state(context, &context.row(&result.id).await?)
+        } else {
+            deposit_state(context, &context.row(&result.id).await?)
+        };
+        let amount = full_amount(&context.tokens, found.amount, found.asset);
+        Ok(Some(Self { amount, time: context.time(found.created_at), state }))
+    }
 }
 
 impl ResultLine {
     fn new(result: SearchResult) -> Self {
-        let SearchResult { kind, id, label } = result;
+        let SearchResult { kind, id, label, .. } = result;
         let pages = [
             (TRANSFERS.row, "/withdrawals/".to_owned()),
             (DEPOSITS.row, "/deposits/".to_owned()),
@@ -71,7 +100,13 @@ impl ResultLine {
             page.map_or_else(|| list.to_owned(), |(_, page)| format!("{page}{}", encoded(&id)));
         let shown_id = if kind == DESTINATIONS.row { short_address(&id) } else { name("", &id) };
         let kind = if kind == TRANSFERS.row { "Transaction".to_owned() } else { words(&kind) };
-        Self { kind, name: name(&label.unwrap_or_default(), &id), id: shown_id, link }
+        Self {
+            kind,
+            name: name(&label.unwrap_or_default(), &id),
+            id: shown_id,
+            link,
+            movement: None,
+        }
     }
 }
 
@@ -84,7 +119,7 @@ mod tests {
         let link = |kind: &str, id: &str| {
             let kind = kind.to_owned();
             let id = id.to_owned();
-            ResultLine::new(SearchResult { kind, id, label: None }).link
+            ResultLine::new(SearchResult { kind, id, label: None, movement: None }).link
         };
         assert_eq!(link("wallet", "0193"), "/wallets/0193");
         assert_eq!(link("destination", "a:b&c"), "/withdrawals?destination=a%3Ab%26c");

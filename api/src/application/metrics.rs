@@ -36,7 +36,7 @@ pub(super) fn operations() -> Vec<Operation> {
             |application, _| async move { Ok(application.failures()) },
         )
         .describe("Returns the counts of failed commands and refused requests.", "")
-        .roles(&[Role::Officer, Role::Auditor, Role::Administrator]),
+        .roles(&[Role::SecurityOfficer, Role::Auditor, Role::Administrator]),
     ]
 }
 

@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 
 use serde::Deserialize;
 use strongroom_chains::parse_address;
-use strongroom_domain::{Network, UserId, policy::Destination};
-use strongroom_projections::fold_for_search;
+use strongroom_domain::{Network, State, Tokens, UserId, policy::Destination};
+use strongroom_projections::{
+    CellError, DEPOSITS, DepositRow, Projection, Row, TRANSFERS, TransferRow, fold_for_search,
+};
 
 use super::{
     ApiError, Application, Call, Caller, OnMirror, Operation, details::key_column,
@@ -71,20 +73,49 @@ impl Application {
             }
             Ok(rows)
         });
-        results.extend(rows.await?.into_iter().map(|(projection, row)| {
+        let rows = rows.await?;
+        let tokens = self.bus().read(State::tokens);
+        for (projection, row) in rows {
             let labels = ["label", "client_label", "destination_label"];
             let label = labels.iter().find_map(|column| row.get(column).as_str());
-            views::SearchResult {
+            results.push(views::SearchResult {
                 kind: projection.row.to_owned(),
                 id: row.text(key_column(projection)).to_owned(),
                 label: label.map(str::to_owned),
-            }
-        }));
+                movement: self.movement(caller, projection, &row, &tokens)?,
+            });
+        }
         // Several spellings of an address can match the same object.
         let mut seen = BTreeSet::new();
         results.retain(|result| seen.insert((result.kind.clone(), result.id.clone())));
         results.truncate(MAX_RESULTS);
         Ok(results)
+    }
+
+    /// Describes a row that is a transfer or a deposit, if the caller may read it.
+    fn movement(
+        &self,
+        caller: &Caller,
+        projection: &Projection,
+        row: &Row,
+        tokens: &Tokens,
+    ) -> Result<Option<views::FoundMovement>, CellError> {
+        let is_readable = |table: &Projection, op| {
+            projection.name == table.name && self.authorization().permits(caller, op)
+        };
+        let (asset, amount, state, created_at) = if is_readable(&TRANSFERS, Op::ReadTransfer) {
+            let state = row.cell(TransferRow::state)?.to_string();
+            let created_at = row.cell(TransferRow::requested_at)?;
+            (row.cell(TransferRow::asset)?, row.cell(TransferRow::amount)?, state, created_at)
+        } else if is_readable(&DEPOSITS, Op::ReadDeposits) {
+            let state = row.cell(DepositRow::state)?.to_string();
+            let created_at = row.cell(DepositRow::seen_at)?;
+            (row.cell(DepositRow::asset)?, row.cell(DepositRow::amount)?, state, created_at)
+        } else {
+            return Ok(None);
+        };
+        let amount_decimal = tokens.decimals(asset).map(|places| amount.with_decimals(places));
+        Ok(Some(views::FoundMovement { asset, amount, amount_decimal, state, created_at }))
     }
 
     /// Searches the enrolled users and service accounts, by a part of their name or the end of their ID.
@@ -99,8 +130,8 @@ impl Application {
                 let has_name =
                     label.as_ref().is_some_and(|name| fold_for_search(name).contains(&part));
                 let has_id = part.len() >= 8 && id.to_string().ends_with(&part);
-                let result =
-                    views::SearchResult { kind: kind.to_owned(), id: id.to_string(), label };
+                let (kind, id) = (kind.to_owned(), id.to_string());
+                let result = views::SearchResult { kind, id, label, movement: None };
                 (!part.is_empty() && (has_name || has_id)).then_some(result)
             };
             users.chain(accounts).filter_map(result).take(MAX_RESULTS).collect()
@@ -128,6 +159,7 @@ impl Application {
                 kind: strongroom_projections::DESTINATIONS.row.to_owned(),
                 id: destination.address.to_string(),
                 label: Some(destination.label.to_string()),
+                movement: None,
             });
             results.collect()
         })

@@ -111,6 +111,27 @@ views! {
         id: String,
         /// The object's label. A transfer or a deposit has that of its client.
         label: Option<String>,
+        /// The details of a transaction or deposit, if the caller may read it.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        movement: Option<FoundMovement>,
+    }
+    /// A transaction or deposit among the results of a search.
+    FoundMovement {
+        /// The asset that it moves.
+        #[schema(value_type = String, example = "bitcoin/btc")]
+        asset: Asset,
+        /// The amount in base units.
+        #[schema(value_type = String, example = "50000000")]
+        amount: Amount,
+        /// The amount in whole units. Null for a token that the policy doesn't admit.
+        #[schema(example = "0.5")]
+        amount_decimal: Option<String>,
+        /// The `state` of the transaction or deposit.
+        #[schema(example = "confirmed")]
+        state: String,
+        /// When the transaction was requested, or the deposit was first seen.
+        #[schema(value_type = String, example = "2026-01-31T12:00:00.000000Z")]
+        created_at: Timestamp,
     }
     /// The status of reconciliation with the blockchains.
     ReconciliationStatus {

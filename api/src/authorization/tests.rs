@@ -212,7 +212,7 @@ fn without_a_passkey_users_only_read_whatever_their_roles() {
         }
         assert!(authorization.permits(&guest, Op::ReadGovernance), "{role:?}");
     }
-    let officer = caller(Credential::Guest, [Role::Officer]);
+    let officer = caller(Credential::Guest, [Role::SecurityOfficer]);
     let refused = authorization.require(&officer, Op::Freeze);
     assert_eq!(refused, Err(ApiError::StepUpNeeded));
 }

@@ -186,7 +186,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("receipt.response", "c2sp.org/tlog-proof@v1\n…"),
     ("recovery_code", "7k2m-9qxd-4hvt"),
     ("recovery_codes", r#"["7k2m-9qxd-4hvt"]"#),
-    ("role", "officer"),
+    ("role", "security_officer"),
     ("roles", r#"["initiator"]"#),
     ("root", "n4bQgYhMfWWaL+qgxVrQFaO/TxsrC4Is0V1sFbDwCgg="),
     ("scopes", r#"["read_accounts"]"#),

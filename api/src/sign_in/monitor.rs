@@ -79,7 +79,7 @@ impl AuthenticationMonitor {
             events.dismiss(threat);
             return Ok(Next::Done);
         };
-        Ok(Next::Wait(StateReason::new(reason).alert(Role::Officer)))
+        Ok(Next::Wait(StateReason::new(reason).alert(Role::SecurityOfficer)))
     }
 }
 

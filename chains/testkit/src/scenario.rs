@@ -152,7 +152,7 @@ fn pinned_governance([ltc, eth]: &[WalletKeys; 2]) -> GovernanceConfig {
     });
     let mut users = vec![
         user(INITIATOR, &[Role::Initiator], &[]),
-        user(SECURITY_OFFICER, &[Role::Officer], &[]),
+        user(SECURITY_OFFICER, &[Role::SecurityOfficer], &[]),
     ];
     users.extend([ANN, BEN, CAT].map(|id| user(id, &[Role::Approver], &["board"])));
     users.push(user(UserId(Uuid::from_u128(0xad)), &[Role::Administrator], &[]));

@@ -58,7 +58,8 @@ pub(super) fn guide(
             }
         };
         let mut users = draft.governance.users.iter();
-        let is_officer = users.any(|it| it.id == user.id && it.roles.contains(&Role::Officer));
+        let is_officer =
+            users.any(|it| it.id == user.id && it.roles.contains(&Role::SecurityOfficer));
         if !is_officer || draft.deployment.halt_addresses.is_empty() {
             return Ok(());
         }

@@ -62,7 +62,7 @@ fn a_reminder_keeps_its_id() {
 fn officers_are_alerted_while_they_can_veto_a_change() {
     let mut ledger = TestLedger::on(Network::OPTIMISM);
     // Lengthening the veto period takes effect at once, but shortening it waits.
-    for (policy_delay_s, alerted) in [(3_600, None), (60, Some(Role::Officer))] {
+    for (policy_delay_s, alerted) in [(3_600, None), (60, Some(Role::SecurityOfficer))] {
         let quorums = ledger.state.governance.in_force().unwrap().quorums.clone();
         let change = UserChange::ChangeQuorums(GovernanceQuorums { policy_delay_s, ..quorums });
         let proposal = ProposalId(Uuid::from_u128(policy_delay_s.into()));

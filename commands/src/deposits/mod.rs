@@ -401,7 +401,7 @@ impl Reader<'_> {
             && self.bus().now() < after(reverted_at, FALSE_DEPOSIT_ALERT)
         {
             let reason = reasons::false_deposit_reverted(self.network, deposit);
-            return Some(StateReason::new(reason).alert(Role::Officer));
+            return Some(StateReason::new(reason).alert(Role::SecurityOfficer));
         }
         Some(StateReason::new(self.node_problem(scratch, tip)?).alert(Role::Administrator))
     }

@@ -129,6 +129,6 @@ impl Rejected {
         let is_lasting =
             self.streaks.values().any(|streak| streak.last >= after(streak.first, ALERT_DELAY))
                 || self.active.values().flat_map(BTreeMap::values).any(|each| each.is_on_chain);
-        Next::Wait(if is_lasting { wait.alert(Role::Officer) } else { wait })
+        Next::Wait(if is_lasting { wait.alert(Role::SecurityOfficer) } else { wait })
     }
 }

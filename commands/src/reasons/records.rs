@@ -36,10 +36,10 @@ strongroom_domain::define_reasons! {
     float_above_limit(float: AssetAmount, max: AssetAmount) =
         "house accounts hold {float} in the omnibus pool, but the policy's `max_float` is {max}",
         next "Withdraw the excess to a deposit address in the house pool";
-    signers_halted(officer: UserId, note: &str, halt: FreezeId) =
+    signers_halted(officer: UserId, note: &str) =
         "security officer {officer} has halted all signers: {note}",
-        next "Investigate (docs/operate/incident.md). To resume, run `strongroom halt lift \
-         {halt}`";
+        next "Investigate (docs/operate/incident.md). To resume, propose to lift the halt, in \
+         the console or with `strongroom halt lift`";
     signer_halts_unrecordable(signer: SignerId, halts: Vec<FreezeId>) =
         "signer {signer} reports emergency halts that the log can't record, for example because \
          their officer's key has been removed: {halts}",

@@ -374,7 +374,7 @@ impl Reconciliation {
             }
             ReconciledRecord::Counter(counter) => reasons::counter_discrepancy_open(&counter),
         });
-        Next::Wait(wait.alert(Role::Officer))
+        Next::Wait(wait.alert(Role::SecurityOfficer))
     }
 
     async fn liquidity(&self, item: &Item) -> Result<Option<Liquidity>, StepError> {
@@ -396,7 +396,7 @@ impl Reconciliation {
             compared.liquidity.and_then(|liquidity| missing_liquidity(*network, &liquidity));
         match (liquidity, compared.surplus_alert) {
             (Some(reason), _) => StateReason { reason, ..wait }.alert(Role::Initiator),
-            (None, Some(reason)) => StateReason { reason, ..wait }.alert(Role::Officer),
+            (None, Some(reason)) => StateReason { reason, ..wait }.alert(Role::SecurityOfficer),
             (None, None) => wait,
         }
     }
@@ -561,8 +561,9 @@ impl Reconciliation {
 fn owner(state: &State, configured: Option<UserId>) -> UserId {
     let users =
         state.governance.in_force().into_iter().flat_map(|governance| governance.users.values());
-    let best =
-        users.max_by_key(|user| (Some(user.id) == configured, user.roles.contains(&Role::Officer)));
+    let best = users.max_by_key(|user| {
+        (Some(user.id) == configured, user.roles.contains(&Role::SecurityOfficer))
+    });
     best.map_or(UserId::SERVER, |user| user.id)
 }
 

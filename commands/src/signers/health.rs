@@ -138,7 +138,7 @@ impl Signers {
         // A signer that was restored from an old backup has lost part of its signing history.
         if self.0.bus.read(|state| peer.cosignatures().update(state, signer)).is_some() {
             return Ok(Next::Wait(
-                StateReason::new(reasons::signer_restored()).alert(Role::Officer),
+                StateReason::new(reasons::signer_restored()).alert(Role::SecurityOfficer),
             ));
         }
         let alert = |reason| Ok(Next::Wait(StateReason::new(reason).alert(Role::Administrator)));
@@ -177,7 +177,7 @@ impl Signers {
         let Some((previous_seal, seal, at)) = last else { return Next::Done };
         if let Some(previous_seal) = previous_seal {
             let reason = reasons::mnemonic_seal_changed(&seal, &previous_seal);
-            return Next::Wait(StateReason::new(reason).alert(Role::Officer));
+            return Next::Wait(StateReason::new(reason).alert(Role::SecurityOfficer));
         }
         if self.0.bus.now() < after(at, MAX_OFFLINE_SESSION_INTERVAL) {
             return Next::Done;

@@ -23,7 +23,7 @@ const ALERT_DURATION: Duration = Duration::from_hours(1);
 /// Returns the wait with the alert that all signers and transfers share. `cause` is the refusal.
 pub(crate) fn spending_limit_alert(signer: SignerId, cause: Reason) -> StateReason {
     let wait = StateReason::new(reasons::spending_limit_reached(signer, cause));
-    wait.alert(Role::Officer).shared_across_jobs(SignerHealth::NAME, "spending limits")
+    wait.alert(Role::SecurityOfficer).shared_across_jobs(SignerHealth::NAME, "spending limits")
 }
 
 impl Signers {

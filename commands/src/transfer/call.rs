@@ -176,6 +176,6 @@ impl Transfers {
         let amounts =
             |sums: &AssetAmounts| sums.iter().map(|(asset, sum)| asset.amount(*sum)).collect();
         let reason = reasons::call_took_unapproved_tokens(amounts(&taken), amounts(&approved));
-        Ok(Some(self.alert(reason, Role::Officer)))
+        Ok(Some(self.alert(reason, Role::SecurityOfficer)))
     }
 }

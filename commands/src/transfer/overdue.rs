@@ -60,9 +60,11 @@ mod tests {
         for open_ended in [wait(), wait().until(next_poll)] {
             assert!(is_open_ended(&open_ended, next_poll), "{open_ended:?}");
         }
-        for other in
-            [wait().block(7), wait().until(next_poll.plus_seconds(1)), wait().alert(Role::Officer)]
-        {
+        for other in [
+            wait().block(7),
+            wait().until(next_poll.plus_seconds(1)),
+            wait().alert(Role::SecurityOfficer),
+        ] {
             assert!(!is_open_ended(&other, next_poll), "{other:?}");
         }
     }

@@ -290,7 +290,7 @@ impl Transfers {
                 (reason, Role::Initiator)
             }
             PlanError::WouldFail(reason) if request.allows().is_some() => {
-                (reasons::allowance_would_fail(reason), Role::Officer)
+                (reasons::allowance_would_fail(reason), Role::SecurityOfficer)
             }
             PlanError::WouldFail(reason) if request.is_call() => {
                 (reasons::call_would_fail(reason), Role::Initiator)
@@ -311,13 +311,13 @@ impl Transfers {
             // The `internal_transfers` job doesn't simulate the built transaction, so it could
             // request the same one again.
             PlanError::WouldFail(reason) if request.intent.asset.is_native() => {
-                (reasons::internal_transfer_would_fail(reason), Role::Officer)
+                (reasons::internal_transfer_would_fail(reason), Role::SecurityOfficer)
             }
             PlanError::WouldFail(reason)
             | PlanError::AboveMaxFee(FeeShortfall { cause: reason, .. })
                 if would_be_repeated =>
             {
-                (reasons::token_sweep_blocked(reason), Role::Officer)
+                (reasons::token_sweep_blocked(reason), Role::SecurityOfficer)
             }
             // The `internal_transfers` job requests another one that is worth the new fees and
             // doesn't fail.

@@ -119,7 +119,7 @@ impl Transfers {
             }
             Some(PendingReason { reason, action: Some(action) }) => {
                 let reason = reasons::own_node_intervention_needed(&action).with_diagnostic(reason);
-                return Ok(self.alert(reason, Role::Officer));
+                return Ok(self.alert(reason, Role::SecurityOfficer));
             }
         };
         Ok(Next::Wait(self.wait(self.settings.look_every, reason)))
@@ -280,7 +280,7 @@ impl Transfers {
             if node.status(&transaction, block.height).await? != TransactionStatus::Unknown {
                 // The log may lack its signature, for example if it was restored from a backup.
                 let reason = reasons::expired_attempt_on_chain(attempt, &transaction);
-                return Ok(self.alert(reason, Role::Officer));
+                return Ok(self.alert(reason, Role::SecurityOfficer));
             }
         }
         // Only its gate can report that our Lightning node hasn't paid.

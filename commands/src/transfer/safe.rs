@@ -73,6 +73,6 @@ impl Transfers {
         }
         // A provider's replicas can briefly disagree about the nonce.
         let wait = self.wait(SHORT_WAIT, reasons::foreign_transaction_confirmed());
-        Ok(Next::Wait(wait.alert(Role::Officer).delayed(self.settings.look_every)))
+        Ok(Next::Wait(wait.alert(Role::SecurityOfficer).delayed(self.settings.look_every)))
     }
 }

@@ -172,7 +172,7 @@ impl Transfers {
             }
         }
         let reason = reasons::foreign_transaction_confirmed().with_diagnostic(message);
-        Ok(Some(self.alert(reason, Role::Officer)))
+        Ok(Some(self.alert(reason, Role::SecurityOfficer)))
     }
 }
 

@@ -309,7 +309,7 @@ mod tests {
             if !self.0.load(Ordering::Relaxed) {
                 return Ok(Next::Done);
             }
-            Ok(Next::Wait(StateReason::new(reasons::blocked(2)).alert(Role::Officer)))
+            Ok(Next::Wait(StateReason::new(reasons::blocked(2)).alert(Role::SecurityOfficer)))
         }
     }
 
@@ -340,10 +340,10 @@ mod tests {
         until("open", || !board.list().is_empty()).await;
         board.step(&"webhooks", &mut Alerts::new()).await.unwrap();
         let alert = board.list().remove(0);
-        assert_eq!((&alert.reason, alert.role), (&reasons::blocked(2), Role::Officer));
+        assert_eq!((&alert.reason, alert.role), (&reasons::blocked(2), Role::SecurityOfficer));
         let stored = state.get::<serde_json::Value>(STATE_KEY).await.unwrap().unwrap().value;
         let expected = serde_json::json!([{
-            "job": "blocked", "subject": "7", "since": alert.since, "role": "officer", "items": 1,
+            "job": "blocked", "subject": "7", "since": alert.since, "role": "security_officer", "items": 1,
             "reason": { "code": "blocked", "params": { "freezes": { "number": 2 } } },
             "text": {
                 "summary": "the wallet is frozen", "action": "Lift 2 freezes",

@@ -128,7 +128,7 @@ async fn an_unavailable_service_is_retried_without_limit() {
 async fn a_shortage_has_one_steady_alert_with_the_greatest_need() {
     let (worker, _) = start(3, |item, step| {
         let needed = Amount::new((item % 2 * 100 + step).into());
-        let wait = StateReason::new(waits::observers(item)).alert(Role::Officer);
+        let wait = StateReason::new(waits::observers(item)).alert(Role::SecurityOfficer);
         Ok(Next::Wait(wait.shortage("owner", "a limit".to_owned(), needed)))
     });
     let alert = || worker.handle().alerts().remove(&("owner", "a limit".to_owned())).unwrap();
@@ -142,7 +142,7 @@ async fn a_shortage_has_one_steady_alert_with_the_greatest_need() {
 #[tokio::test(start_paused = true)]
 async fn an_alert_shared_across_jobs_is_listed_under_its_owner() {
     let (worker, _) = start(3, |item, _| {
-        let wait = StateReason::new(waits::observers(item)).alert(Role::Officer);
+        let wait = StateReason::new(waits::observers(item)).alert(Role::SecurityOfficer);
         Ok(Next::Wait(wait.shared_across_jobs("owner", "an outage")))
     });
     sleep(Duration::from_secs(1)).await;
@@ -277,7 +277,7 @@ async fn another_wait_starts_the_delay_of_an_alert_again() {
 async fn an_alert_reopens_for_another_action_but_not_for_other_parameters() {
     let (worker, _) = start(1, |_, step| {
         let reason = if step < 10 { waits::observers(step) } else { waits::frozen() };
-        Ok(Next::Wait(StateReason::new(reason).alert(Role::Officer)))
+        Ok(Next::Wait(StateReason::new(reason).alert(Role::SecurityOfficer)))
     });
     let alert = || worker.handle().alerts().pop_first().unwrap().1;
     sleep(Duration::from_secs(1)).await;

@@ -86,27 +86,18 @@ struct ControlPage<'a> {
     context: &'a PageContext,
     checked: &'a CheckedControl,
     since: Markup,
-    exceptions: Vec<Exception<'a>>,
+    exceptions: Vec<&'a ControlResult>,
 }
-
-/// A control and one violation of it, as rendered by `exceptions.html`.
-type Exception<'a> = (&'a Control, &'a ControlResult);
 
 /// The most exceptions that a control's page shows.
 const MAX_EXCEPTIONS: usize = 100;
-
-/// Returns a control's first `limit` exceptions.
-fn exceptions(checked: &CheckedControl, limit: usize) -> Vec<Exception<'_>> {
-    let first = checked.exceptions_found.iter().take(limit);
-    first.map(|exception| (&checked.control, exception)).collect()
-}
 
 pub(crate) async fn control(context: PageContext, Id(id): Id<String>) -> Result<Page, Problem> {
     let report = context.application.controls()?;
     let checked = report.controls.iter().find(|checked| checked.control.id == id);
     let checked = checked.ok_or(ApiError::NotFound { what: "control", id })?;
     let since = time(report.period.from, context.now);
-    let exceptions = exceptions(checked, MAX_EXCEPTIONS);
+    let exceptions = checked.exceptions_found.iter().take(MAX_EXCEPTIONS).collect();
     let page = ControlPage { context: &context, checked, since, exceptions };
     context.page("Control", &page)
 }

@@ -50,7 +50,7 @@ impl Reserves<'_> {
         let has_role =
             |roles: [Role; 2]| roles.iter().any(|role| self.context.caller.roles.contains(role));
         let mut choices = Vec::new();
-        if has_role([Role::Officer, Role::Initiator]) {
+        if has_role([Role::SecurityOfficer, Role::Initiator]) {
             choices.push(("delivered", "Every client has received their file"));
         }
         if has_role([Role::Auditor, Role::Regulator]) {
@@ -139,7 +139,8 @@ fn remark_state(remark: &ReserveRemarkRow) -> Markup {
     }
 }
 
-fn proof_state(context: &PageContext, row: &ReservesRow) -> Result<Markup, ApiError> {
+/// Renders a proof's state. That of a sealed proof is whether it covers what clients are owed.
+pub(crate) fn proof_state(context: &PageContext, row: &ReservesRow) -> Result<Markup, ApiError> {
     if row.state != ReservesState::Sealed {
         return Ok(state(row.state));
     }

@@ -17,11 +17,10 @@ use strongroom_projections::{
 
 use crate::{
     escape::Markup,
-    format::{self, Tone, state, state_as},
+    format::{self, Tone, check_name, state, state_as},
     frame::{Page, PageContext},
     ledger::deposits::is_held,
     list::{ListFilter, Listing},
-    policy::rule_summary::check_name,
 };
 
 /// The most refusals, and the most deposits, that are counted. Beyond that, the page shows the

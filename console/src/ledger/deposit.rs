@@ -16,10 +16,9 @@ use strongroom_projections::{
 
 use crate::{
     cells::{self, Progress},
-    format::{self, Tone, capitalized},
+    format::{self, Tone, capitalized, check_name},
     frame::{Page, PageContext},
     ledger::deposits::is_held,
-    policy::rule_summary::check_name,
     transfers::withdrawal::{Step, transaction_line},
 };
 
@@ -125,7 +124,7 @@ async fn review_steps(context: &PageContext, id: DepositId) -> Result<Vec<(u64, 
     for result in
         context.readable::<ScreeningRow>(ScreeningRow::deposit.equals(id), MAX_STEPS).await?
     {
-        let mut text = format!("Check: {}.", check_name(&result.checked));
+        let mut text = format!("{}.", check_name(&result.checked));
         let (tone, title) = if let Some(proposal) = result.proposal {
             let approvals = VoteRow::proposal.equals(proposal).and(VoteRow::vote, Vote::Approve);
             let votes = context.readable::<VoteRow>(approvals, MAX_STEPS).await?;

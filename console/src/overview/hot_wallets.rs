@@ -46,6 +46,7 @@ struct HotBalance<'a> {
     /// The open transfer that refills the wallet, if it is short or below its minimum.
     refill: Option<TransferId>,
     is_frozen: bool,
+    is_halted: bool,
     /// Whether withdrawals of the asset wait for a refill.
     is_short: bool,
 }
@@ -75,8 +76,9 @@ pub(crate) async fn hot_wallets(context: &PageContext) -> Result<Option<Markup>,
     for row in rows.iter().filter(|row| row.tier == Tier::Hot) {
         let id = row.wallet;
         let native_asset = row.network.native_asset();
-        let is_frozen =
-            !context.freezes(&[FreezeScope::Everything, FreezeScope::Wallet(id)]).is_empty();
+        let freezes = context.freezes(&[FreezeScope::Everything, FreezeScope::Wallet(id)]);
+        let is_frozen = !freezes.is_empty();
+        let is_halted = freezes.iter().any(|freeze| freeze.id.is_halt());
         // A wallet that has never received its native asset has no holding for it.
         let mut balances = BTreeMap::from([(native_asset, Amount::ZERO)]);
         balances.extend(holdings(row).into_iter().filter(|(asset, _)| asset.item().is_none()));
@@ -96,6 +98,7 @@ pub(crate) async fn hot_wallets(context: &PageContext) -> Result<Option<Markup>,
                 limit,
                 refill,
                 is_frozen,
+                is_halted,
                 is_short,
             });
         }
@@ -132,6 +135,7 @@ fn fullest_limit(
 impl HotBalance<'_> {
     fn status(&self) -> (Tone, &'static str) {
         match self.thresholds {
+            _ if self.is_halted => (Tone::Stopped, "Halted"),
             _ if self.is_frozen => (Tone::Stopped, "Frozen"),
             _ if self.is_short => (Tone::Warning, "Withdrawals wait"),
             Some(thresholds) if self.balance < thresholds.low => (Tone::Warning, "Below minimum"),

@@ -6,7 +6,7 @@
 use askama::Template;
 use strongroom_api::op::Op;
 use strongroom_domain::{
-    UserId,
+    AccountId, Network, UserId,
     approval_message::{PolicyDifference, exposure_differences, policy_differences},
     governance::ActiveGovernance,
     labels::LabelTarget,
@@ -118,14 +118,20 @@ pub(crate) fn name_of(context: &PageContext, id: &str) -> Option<String> {
     if let Some(name) = context.names.get(&id.parse::<UserId>().ok()?) {
         return Some(name.to_string());
     }
+    let account: AccountId = id.parse().ok()?;
     let candidates = [
         (Op::ReadAccounts, LabelTarget::Client(id.parse().ok()?)),
-        (Op::ReadAccounts, LabelTarget::Account(id.parse().ok()?)),
+        (Op::ReadAccounts, LabelTarget::Account(account)),
         (Op::ReadWallets, LabelTarget::Wallet(id.parse().ok()?)),
     ];
     let may_read = |operation| context.caller.clients.is_none() && context.may(operation);
     let mut readable = candidates.into_iter().filter(|(operation, _)| may_read(*operation));
-    readable.find_map(|(_, labeled)| context.label(labeled))
+    let label = readable.find_map(|(_, labeled)| context.label(labeled));
+    // A policy can name these accounts before they are opened.
+    label.or_else(|| {
+        let is_default = |network| AccountId::default_gas_station(network) == account;
+        Network::ALL.into_iter().any(is_default).then(|| "the house account".to_owned())
+    })
 }
 
 #[cfg(test)]

@@ -9,12 +9,13 @@ use strongroom_domain::{
         CENTS, Hours, LimitPer, MaxBalance, Measure, OnCompromise, Policy, PolicyRule, Requirement,
         RuleEffect, Scope, Threshold, Tiers, Velocity, VelocityLimit,
     },
-    screening::ScreeningCheck,
     wallet::Tier,
 };
 
 use crate::{
-    format::{amount_text, asset_name, capitalized, network_name, short_id, with_commas},
+    format::{
+        amount_text, asset_name, capitalized, check_name, network_name, short_id, with_commas,
+    },
     frame::PageContext,
     policy::policy_text::name_of,
 };
@@ -251,15 +252,6 @@ pub(crate) const fn response_name(response: OnCompromise) -> &'static str {
     match response {
         OnCompromise::Refresh => "Share refresh or key rotation",
         OnCompromise::Rotate => "Key rotation",
-    }
-}
-
-pub(crate) fn check_name(check: &ScreeningCheck) -> String {
-    match check {
-        ScreeningCheck::Service(name) => format!("Screening by {name}"),
-        ScreeningCheck::TravelRule => "Travel Rule check".to_owned(),
-        ScreeningCheck::Ownership => "Proof of address ownership".to_owned(),
-        ScreeningCheck::Lists => "Sanctions lists".to_owned(),
     }
 }
 

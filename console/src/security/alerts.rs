@@ -114,7 +114,7 @@ fn headline(alert: &Alert) -> String {
 }
 
 fn is_urgent(alert: &Alert) -> bool {
-    alert.role == Role::Officer
+    alert.role == Role::SecurityOfficer
 }
 
 /// Names an alert's background job and the item that is waiting.
@@ -133,11 +133,16 @@ impl PageContext {
             });
             Some(format!("the key of {}", wallet_name(wallet?)?))
         };
+        let halt_name = |id: FreezeId| {
+            let is_in_force = self.state(|state| state.freezes.get(id).is_some());
+            (is_in_force && id.is_halt()).then(|| format!("halt …{}", short_id(id)))
+        };
         readable_subject(text, |id| {
             self.label(LabelTarget::Signer(SignerId(id)))
                 .or_else(|| crate::policy::policy_text::name_of(self, &id.to_string()))
                 .or_else(|| key_name(id))
                 .or_else(|| transfer_name(self, TransferId(id)))
+                .or_else(|| halt_name(FreezeId(id)))
         })
     }
 }
@@ -267,9 +272,6 @@ fn object_actions(state: &State, alert: &Alert, id: Uuid) -> Vec<AlertAction> {
             format!("/clients/{}", account.client),
             Op::ReadAccount,
         )];
-    }
-    if state.freezes.get(FreezeId(id)).is_some() {
-        return vec![action("View freezes", "/security#frozen".to_owned(), Op::ReadFreezes)];
     }
     user_actions(state, UserId(id))
 }

@@ -20,7 +20,7 @@ use strongroom_projections::{FreezeRow, KeyRow, KeyState, ProposalRow, SignerRow
 use crate::{
     cells,
     escape::{Markup, markup},
-    format::{link, plain, short_id, words},
+    format::{Tone, link, plain, short_id, state_as, words},
     frame::PageContext,
     security::{readable_rows, signer_name},
 };
@@ -267,6 +267,12 @@ impl PageContext {
             let covering = state.freezes.active().filter(|(_, frozen)| is_wanted(&frozen.scope));
             covering.map(|(id, frozen)| FreezeNotice::new(id, frozen, |by| self.user(by))).collect()
         })
+    }
+
+    /// Returns the status of something that a freeze or an emergency halt stops.
+    pub(crate) fn stopped_status(&self) -> Markup {
+        let is_halted = self.state(|state| state.freezes.active().any(|(id, _)| id.is_halt()));
+        state_as(Tone::Stopped, if is_halted { "Halted" } else { "Frozen" })
     }
 
     /// Returns `true` if the client has a freeze of its own.

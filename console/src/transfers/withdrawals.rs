@@ -193,7 +193,7 @@ pub(crate) fn type_name(kind: TransferType) -> String {
 /// Renders a transfer's state as the API names it, unless a freeze or a short wallet holds it up.
 pub(crate) fn transfer_state(context: &PageContext, row: &TransferRow) -> Markup {
     if stopping_freeze(context, row).is_some() {
-        state_as(Tone::Stopped, "Frozen")
+        context.stopped_status()
     } else if row.state == TransferState::Approved && row.awaiting_liquidity {
         state_as(Tone::Warning, "Awaits refill")
     } else {
@@ -238,8 +238,10 @@ pub(crate) fn stopping_freeze(context: &PageContext, row: &TransferRow) -> Optio
         FreezeScope::Destination { network: row.network, address: row.destination.clone() },
     ];
     scopes.extend(row.client.map(FreezeScope::Client));
-    let freeze = context.freezes(&scopes).into_iter().min_by_key(|freeze| freeze.scope.clone())?;
-    Some(if freeze.covers_everything() { "All withdrawals are frozen." } else { freeze.lead() })
+    let freezes = context.freezes(&scopes);
+    let freeze = freezes.iter().min_by_key(|freeze| (!freeze.id.is_halt(), &freeze.scope))?;
+    let is_full_freeze = freeze.covers_everything() && !freeze.id.is_halt();
+    Some(if is_full_freeze { "All withdrawals are frozen." } else { freeze.lead() })
 }
 
 /// Describes the approvers whose votes a transfer still needs.

@@ -42,7 +42,7 @@ const ROLES: [(Role, &str); 9] = [
     (Role::Viewer, "Sees everything about funds, and changes nothing"),
     (Role::Initiator, "Requests withdrawals and changes"),
     (Role::Approver, "Votes for the groups below"),
-    (Role::Officer, "Freezes withdrawals at once, but releases nothing"),
+    (Role::SecurityOfficer, "Freezes withdrawals at once, but releases nothing"),
     (Role::Compliance, "Reviews held transactions and clients"),
     (Role::KeyCustodian, "Takes part in key ceremonies and backups"),
     (Role::Auditor, "Reads everything, including proofs"),

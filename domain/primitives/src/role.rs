@@ -11,9 +11,9 @@ named_enum! {
         Initiator = "initiator",
         /// Votes on proposals whose quorum includes one of the user's groups.
         Approver = "approver",
-        /// A security officer. Can single-handedly freeze, halt, suspend, veto, tighten the policy
-        /// and quarantine, but can't release anything.
-        Officer = "officer",
+        /// Can single-handedly freeze, halt, suspend, veto, tighten the policy and quarantine, but
+        /// can't release anything.
+        SecurityOfficer = "security_officer",
         /// Requests key ceremonies and takes part in them.
         KeyCustodian = "key_custodian",
         /// A compliance officer, who decides screening checks that need manual review and proposes
@@ -43,7 +43,7 @@ impl Role {
             Self::Viewer => "Viewer",
             Self::Initiator => "Initiator",
             Self::Approver => "Approver",
-            Self::Officer => "Security officer",
+            Self::SecurityOfficer => "Security officer",
             Self::KeyCustodian => "Key custodian",
             Self::Compliance => "Compliance officer",
             Self::Auditor => "Auditor",

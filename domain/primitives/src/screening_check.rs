@@ -1,6 +1,6 @@
 //! The checks that a policy can require before a transfer or a deposit proceeds.
 
-use crate::{Label, LabelError, TextError, as_text};
+use crate::{Label, LabelError, TextError, as_text, escape::untrusted};
 use std::{fmt, str::FromStr};
 
 /// A kind of compliance check, written as `service:<name>`, `travel_rule`, `ownership` or `lists`.
@@ -15,6 +15,19 @@ pub enum ScreeningCheck {
     /// Sanctions lists, which are evaluated from the log itself. Only humans can clear a deposit
     /// whose source addresses are listed or unknown.
     Lists,
+}
+
+impl ScreeningCheck {
+    /// Returns the check's name for humans, as a noun phrase without an article: `sanctions check`,
+    /// `screening by chainalysis`. [`Display`](fmt::Display) gives its spelling in policies and the API.
+    pub fn description(&self) -> String {
+        match self {
+            Self::Service(name) => format!("screening by {}", untrusted(name.as_str())),
+            Self::TravelRule => "Travel Rule check".to_owned(),
+            Self::Ownership => "address ownership check".to_owned(),
+            Self::Lists => "sanctions check".to_owned(),
+        }
+    }
 }
 
 impl fmt::Display for ScreeningCheck {

@@ -101,8 +101,9 @@ pub fn policy() -> Policy {
 /// A user. Approvers, compliance officers and security officers get their [`key_of`] as an approval
 /// key.
 pub fn user(id: UserId, roles: &[Role], groups: &[&str]) -> User {
-    let signs =
-        [Role::Approver, Role::Compliance, Role::Officer].iter().any(|role| roles.contains(role));
+    let signs = [Role::Approver, Role::Compliance, Role::SecurityOfficer]
+        .iter()
+        .any(|role| roles.contains(role));
     let key = ApprovalKey::Ed25519 { key: public(&key_of(id.0)) };
     User {
         id,
@@ -192,7 +193,7 @@ pub fn governance_for(log: LogId, signers: Vec<Enrollment>, policy: Policy) -> G
     let verifier = log_keys(log, 0).verifier();
     let [log_key, log_key_ml_dsa_44] = verifier.keys().map(|key| Bytes(key.bytes().to_vec()));
     let mut base = governance();
-    base.users.push(user(OLA, &[Role::Officer], &[]));
+    base.users.push(user(OLA, &[Role::SecurityOfficer], &[]));
     base.users.extend(KEY_CUSTODIANS.map(|id| user(id, &[Role::KeyCustodian], &[])));
     base.witnessing.outside.clear();
     GovernanceConfig {

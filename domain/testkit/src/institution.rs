@@ -81,7 +81,7 @@ pub fn governance_with_officers() -> GovernanceConfig {
             user(CAT, &[Role::Approver], treasury),
             user(DAN, &[Role::Approver], treasury),
             user(AUDITOR, &[Role::Auditor], &[]),
-            user(OLA, &[Role::Officer], &[]),
+            user(OLA, &[Role::SecurityOfficer], &[]),
             user(COM, &[Role::Compliance], &[]),
             user(ADA, &[Role::Administrator], &[]),
         ],

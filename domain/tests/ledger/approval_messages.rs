@@ -225,7 +225,7 @@ pub(crate) fn users_changes() -> Vec<UserChange> {
         policy_delay_s: 86_400,
         ..quorums(2, "treasury")
     };
-    let roles = [Role::Approver, Role::Officer].into();
+    let roles = [Role::Approver, Role::SecurityOfficer].into();
     let mut witnessing = governance_with_officers().witnessing;
     witnessing.outside[0].key = public(&witness_key_of(9));
     vec![

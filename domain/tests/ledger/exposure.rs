@@ -685,7 +685,7 @@ fn a_tightening_that_switches_the_colder_wallet_raises_no_figure() {
     governance::apply_user_change(
         &mut ledger,
         1,
-        UserChange::Enroll(user(OLA, &[Role::Officer], &[])),
+        UserChange::Enroll(user(OLA, &[Role::SecurityOfficer], &[])),
     );
     let mut policy = active_policy(&ledger);
     policy.version += 1;

@@ -290,7 +290,7 @@ fn service_account(roles: &[Role]) -> ServiceAccount {
 #[test]
 fn a_service_account_can_request_but_never_approve() {
     let mut ledger = TestLedger::with_officers();
-    for roles in [&[][..], &[Role::Approver], &[Role::Officer], &[Role::Administrator]] {
+    for roles in [&[][..], &[Role::Approver], &[Role::SecurityOfficer], &[Role::Administrator]] {
         refused(
             &ledger,
             UserChange::EnrollServiceAccount(service_account(roles)),
@@ -345,7 +345,7 @@ fn the_last_administrator_cannot_be_removed_or_demoted() {
 #[test]
 fn an_administrator_cannot_hold_a_role_that_controls_funds() {
     let ledger = TestLedger::with_officers();
-    for role in [Role::Initiator, Role::Approver, Role::Officer, Role::Compliance] {
+    for role in [Role::Initiator, Role::Approver, Role::SecurityOfficer, Role::Compliance] {
         let both = user(EVA, &[Role::Administrator, role], &[]);
         refused(&ledger, UserChange::Enroll(both), ErrorCode::RoleSeparation);
     }

@@ -51,7 +51,7 @@ fn signed(mut completed_session: OfflineSessionCompleted) -> OfflineSessionCompl
 
 /// Builds a ledger in which signer 1 is air-gapped and has one recorded session.
 pub(crate) fn recorded() -> TestLedger {
-    let officer = user(OLA, &[Role::Officer], &[]);
+    let officer = user(OLA, &[Role::SecurityOfficer], &[]);
     let mut ledger = ledger_with_offline_signers(&[1], |governance| governance.users.push(officer));
     let first = completed_session(&ledger, 1);
     ledger.execute(Command::RecordOfflineSession(first)).unwrap();

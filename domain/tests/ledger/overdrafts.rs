@@ -16,7 +16,7 @@ use uuid::Uuid;
 /// Returns a ledger in which withdrawals 1 and 2 await approval, and lock 1,500,000 of 1,800,000.
 fn with_open_withdrawals(wallet: WalletId) -> TestLedger {
     let mut config = genesis::governance();
-    config.users.push(genesis::user(OLA, &[Role::Officer], &[]));
+    config.users.push(genesis::user(OLA, &[Role::SecurityOfficer], &[]));
     let mut ledger = TestLedger::new(config).create_wallets().fund();
     for (n, amount) in [(1, 499_000), (2, 999_000)] {
         ledger.run(ledger.request(n, wallet, amount));

@@ -170,7 +170,7 @@ fn approvers_are_warned_if_no_signer_is_left() {
 /// could invalidate signed votes by reporting another build.
 #[test]
 fn a_quarantined_signer_cannot_change_the_approval_message() {
-    let officer = user(OLA, &[Role::Officer], &[]);
+    let officer = user(OLA, &[Role::SecurityOfficer], &[]);
     let mut ledger = ledger_with_offline_signers(&[], |governance| governance.users.push(officer));
     for n in 1..=4 {
         ledger.execute(reach(&ledger, n)).unwrap();

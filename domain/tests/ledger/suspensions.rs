@@ -45,7 +45,11 @@ fn is_fulfilled(ledger: &TestLedger, n: u8) -> bool {
 fn with_approving_officer() -> TestLedger {
     let mut config = governance_with_officers();
     config.users.retain(|user| user.id != DAN);
-    config.users.push(user(DAN, &[Role::Approver, Role::Initiator, Role::Officer], &["treasury"]));
+    config.users.push(user(
+        DAN,
+        &[Role::Approver, Role::Initiator, Role::SecurityOfficer],
+        &["treasury"],
+    ));
     TestLedger::new(config).create_wallets().fund()
 }
 
@@ -176,7 +180,7 @@ fn suspending_a_voter_does_not_undo_their_vote_for_the_officers_removal() {
 
 #[test]
 fn an_officer_whose_removal_would_break_a_quorum_can_still_be_demoted() {
-    let officer = user(DAN, &[Role::Approver, Role::Officer], &["treasury"]);
+    let officer = user(DAN, &[Role::Approver, Role::SecurityOfficer], &["treasury"]);
     let mut users = governance_with_officers().users;
     users.retain(|user| ![CAT, DAN].contains(&user.id));
     users.push(officer);
@@ -205,7 +209,7 @@ fn a_suspended_user_takes_part_in_no_other_change_of_users() {
         UserChange::Remove { user: OLA },
         UserChange::Remove { user: CAT },
         // These keep the role, or grant something in its place.
-        rights(&[Role::Approver, Role::Officer], &treasury),
+        rights(&[Role::Approver, Role::SecurityOfficer], &treasury),
         rights(&[Role::Approver, Role::Compliance], &treasury),
         rights(&[Role::Approver], &[label("treasury"), label("board")].into()),
     ] {

@@ -107,7 +107,7 @@ fn a_vote_after_a_suspension_or_removal_is_an_exception() {
 #[test]
 fn recovery_votes_and_votes_after_a_reinstatement_are_no_exceptions() {
     let mut ledger = base_ledger();
-    let successor = user(OLA, &[Role::Officer], &[]);
+    let successor = user(OLA, &[Role::SecurityOfficer], &[]);
     ledger.pass_proposal(Subject::Users(UserChange::Enroll(successor)));
     ledger.run(suspend(SECURITY_OFFICER, ANN));
     // Ann votes on each of these.

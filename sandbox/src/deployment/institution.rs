@@ -216,7 +216,7 @@ impl Institution {
         self.initiator.token(binaries, config, &["initiator"], options);
         let mut holders = vec![
             (&self.auditor, vec!["auditor"]),
-            (&self.officer, vec!["officer"]),
+            (&self.officer, vec!["security_officer"]),
             (&self.administrator, vec!["administrator"]),
         ];
         holders.extend(self.approvers.iter().map(|user| (user, vec!["approver", "initiator"])));
@@ -263,7 +263,7 @@ pub(super) fn test_governance(
     let others = [
         (&institution.initiator, "initiator"),
         (&institution.auditor, "auditor"),
-        (&institution.officer, "officer"),
+        (&institution.officer, "security_officer"),
         (&institution.administrator, "administrator"),
         (&custodians[0], "key_custodian"),
         (&custodians[1], "key_custodian"),

@@ -1421,7 +1421,7 @@ export interface components {
             object: "alert";
             /**
              * @description The role of the users who can resolve it.
-             * @example officer
+             * @example security_officer
              */
             role: string;
             /**

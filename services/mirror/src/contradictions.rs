@@ -38,7 +38,7 @@ impl Job for ContradictionAlerts {
     async fn step(&self, kind: &ContradictionKind, (): &mut ()) -> Result<Next, StepError> {
         let wait = match self.contradictions.newest(*kind) {
             Some((at, reason)) if clock::now() < at.plus_seconds(OPEN_FOR_S) => {
-                StateReason::new(reason).alert(Role::Officer)
+                StateReason::new(reason).alert(Role::SecurityOfficer)
             }
             Some(_) | None => StateReason::new(reasons::no_contradiction()),
         };

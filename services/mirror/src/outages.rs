@@ -39,7 +39,7 @@ impl Job for Outages {
         Ok(Next::Wait(match self.link.state() {
             MirrorState::Current => wait,
             MirrorState::Stale => wait.alert(Role::Administrator).delayed(STALE_ALERT_AFTER),
-            MirrorState::Halted => wait.alert(Role::Officer),
+            MirrorState::Halted => wait.alert(Role::SecurityOfficer),
         }))
     }
 }

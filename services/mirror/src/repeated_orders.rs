@@ -48,7 +48,7 @@ impl Job for RepeatedOrders {
         let newest = newest.await.map_err(StepError::unavailable)?;
         let now = self.bus.now();
         let wait = match newest.filter(|(_, at)| now < at.plus_seconds(OPEN_FOR_S)) {
-            Some((reason, _)) => StateReason::new(reason).alert(Role::Officer),
+            Some((reason, _)) => StateReason::new(reason).alert(Role::SecurityOfficer),
             None => StateReason::new(reasons::no_order_repeated()),
         };
         Ok(Next::Wait(wait.until(after(now, INTERVAL))))

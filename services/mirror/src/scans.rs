@@ -64,7 +64,7 @@ impl Job for StoppedScans {
             } else {
                 reasons::scans_stopped(overdue)
             };
-            StateReason::new(reason).alert(Role::Officer).delayed(ALERT_DELAY)
+            StateReason::new(reason).alert(Role::SecurityOfficer).delayed(ALERT_DELAY)
         };
         Ok(Next::Wait(wait.until(after(now, INTERVAL))))
     }
@@ -200,7 +200,10 @@ mod tests {
             };
             (wait.reason, wait.alert.map(|alert| alert.role))
         };
-        assert_eq!(wait().await, (reasons::scans_stopped(vec![LITECOIN]), Some(Role::Officer)));
+        assert_eq!(
+            wait().await,
+            (reasons::scans_stopped(vec![LITECOIN]), Some(Role::SecurityOfficer))
+        );
         bus.run(record_scans(withheld)).await;
         assert_eq!(wait().await, (reasons::scans_current(), None));
     }

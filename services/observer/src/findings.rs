@@ -41,7 +41,7 @@ impl Job for Findings {
             Some(finding) => {
                 let reason =
                     reasons::audit_finding(finding.position).with_diagnostic(finding.message);
-                StateReason::new(reason).alert(Role::Officer)
+                StateReason::new(reason).alert(Role::SecurityOfficer)
             }
             None => StateReason::new(reasons::no_recent_finding()),
         };

@@ -235,7 +235,7 @@ impl<'a> LogWatch<'a> {
         let Some(sealer) = &self.sealer else { return };
         let reason = reasons::log_verification_stopped().with_diagnostic(error);
         let subject = "the log is wrong, or can't be copied";
-        let alert = Alert::new("log", subject, reason, clock::now(), Role::Officer);
+        let alert = Alert::new("log", subject, reason, clock::now(), Role::SecurityOfficer);
         match timeout(LAST_ALERT_TIMEOUT, self.deliver(sealer, alert)).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => tracing::error!(%error, "the last alert can't be sent"),

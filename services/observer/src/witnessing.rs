@@ -50,7 +50,7 @@ impl Job for Witnessing {
         let head = self.0.read(|state| state.head.position.get());
         let wait = match awaited.overdue(head, self.0.witnessed_size(), Instant::now()) {
             Some(position) => {
-                StateReason::new(reasons::entry_unwitnessed(position)).alert(Role::Officer)
+                StateReason::new(reasons::entry_unwitnessed(position)).alert(Role::SecurityOfficer)
             }
             None => StateReason::new(reasons::entries_witnessed()),
         };

@@ -72,7 +72,7 @@ impl Job for Rejections {
             return Ok(Next::Done);
         }
         let reason = reasons::auto_approver_rejected(approver, proposal, voted_at);
-        Ok(Next::Wait(StateReason::new(reason).alert(Role::Officer)))
+        Ok(Next::Wait(StateReason::new(reason).alert(Role::SecurityOfficer)))
     }
 }
 

@@ -524,7 +524,7 @@ impl Actors {
         users[3].groups.clear();
         let auto_approver = |owner| User { auto_approver: true, ..approver(owner, "programs") };
         users.extend(self.auto_approvers.iter().map(auto_approver));
-        let mut officer = user(OFFICER, &[Role::Officer], &[]);
+        let mut officer = user(OFFICER, &[Role::SecurityOfficer], &[]);
         officer.roles.insert(Role::Compliance);
         users.extend([
             user(INITIATOR, &[Role::Initiator], &[]),

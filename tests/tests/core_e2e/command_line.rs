@@ -171,7 +171,7 @@ fn from_status_to_a_freeze_without_curl_or_a_uuid() {
     let operator = Shell::initiator(&strongroom);
     let officer = Shell { user: &strongroom.staff.institution.officer, ..operator };
     operator.await_text(&["status"], "4 of 4 are active");
-    operator.await_text(&["status"], "not blocked");
+    operator.await_text(&["status"], "running");
     operator.await_text(&["status"], " up, 0 down");
     operator.fund_new_wallet();
     operator.allowlist_cold_desk();
@@ -198,11 +198,11 @@ fn from_status_to_a_freeze_without_curl_or_a_uuid() {
     assert_eq!(operator.exit_code(&withdraw("0.03 LTC", "payout-3")), 5);
     operator.follow_instructions(&second);
     let status = officer.run(&["status"]);
-    assert!(status.contains("partly blocked") && status.contains(CLIENT), "{status}");
+    assert!(status.contains("partly interrupted") && status.contains(CLIENT), "{status}");
     assert!(officer.run(&["client", "show", CLIENT]).contains("Account takeover"));
     officer.run(&["transaction", "stop", "payout-2", "--reason", "Not ordered"]);
     officer.enact(&["freeze", "lift", word_after(&frozen, "The freeze is ")]);
-    officer.await_text(&["status"], "not blocked");
+    officer.await_text(&["status"], "running");
     strongroom.networks.mine(NETWORK, CONFIRMED_DEPTH);
     operator.await_text(&["transaction", "list", "--state", "confirmed"], "payout-1");
 

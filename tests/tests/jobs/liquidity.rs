@@ -520,7 +520,7 @@ fn only_a_refill_that_would_succeed_is_suggested() {
     simulate(async {
         let exchange = Exchange::start(None).await;
         let Exchange { server, hot, warm } = &exchange;
-        let officer = user(OLA, &[Role::Officer], &[]);
+        let officer = user(OLA, &[Role::SecurityOfficer], &[]);
         server.bus.propose_and_approve(Subject::Users(UserChange::Enroll(officer))).await;
         let id = exchange.waiting_withdrawal(3_000_000).await;
         for frozen in [hot.id, warm.id] {
@@ -550,7 +550,7 @@ fn an_approved_refill_reports_the_freeze_that_stops_it() {
     simulate(async {
         let exchange = Exchange::start(None).await.with_refills(10_000_000).await;
         let Exchange { server, hot, warm } = &exchange;
-        let officer = user(OLA, &[Role::Officer], &[]);
+        let officer = user(OLA, &[Role::SecurityOfficer], &[]);
         server.bus.propose_and_approve(Subject::Users(UserChange::Enroll(officer))).await;
         let id = exchange.waiting_withdrawal(3_000_000).await;
         let (refill, _) = server.proposed_refill(hot.id).await;

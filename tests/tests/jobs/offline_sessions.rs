@@ -176,7 +176,7 @@ fn a_cold_wallet_gets_its_key_and_pays_by_offline_sessions_alone() {
         until(&"a checkpoint", &site.worker, || site.cluster.is_witnessed(bus)).await;
         site.run_offline_session("2").await;
         let is_reported =
-            || site.worker.alerts().values().any(|open| open.alert.role == Role::Officer);
+            || site.worker.alerts().values().any(|open| open.alert.role == Role::SecurityOfficer);
         until(&"an alert", &site.worker, is_reported).await;
     });
 }

@@ -94,7 +94,8 @@ fn a_refused_withdrawal_waits_with_one_alert_until_the_limit_has_room() {
         advance(Duration::from_mins(23 * 60 + 30)).await;
         let refused = payer.withdraw(100_000).await;
         // The items are the signer and the transfer.
-        until(&"the alert", &handle, || limit_alerts(&handle) == [(Role::Officer, 2)]).await;
+        until(&"the alert", &handle, || limit_alerts(&handle) == [(Role::SecurityOfficer, 2)])
+            .await;
         payer.confirmed(payer.withdraw(10_000).await).await;
         assert_eq!(payer.bus.state_of(refused), "signing");
         advance(Duration::from_mins(30)).await;
@@ -111,7 +112,8 @@ fn a_refusal_raises_the_alert_even_if_other_signers_sign() {
         let payer = Payer::start(3).await;
         let handle = payer.worker.handle();
         payer.confirmed(payer.withdraw(250_000).await).await;
-        until(&"the alert", &handle, || limit_alerts(&handle) == [(Role::Officer, 1)]).await;
+        until(&"the alert", &handle, || limit_alerts(&handle) == [(Role::SecurityOfficer, 1)])
+            .await;
         payer.log.assert_counts(&[("transfer.attempt_authorized", 2)]).await;
     });
 }

@@ -557,7 +557,7 @@ impl Scenario for LostNonce {
         let waiting =
             worker.as_ref().and_then(|worker| worker.waiting(Transfers::NAME, self.transfer));
         let alert = waiting.and_then(|waiting| waiting.alert);
-        alert.is_some_and(|alert| alert.role == Role::Officer)
+        alert.is_some_and(|alert| alert.role == Role::SecurityOfficer)
     }
 
     async fn check(&self, log: &FaultyLog) {

@@ -56,7 +56,9 @@ fn configuration(policy: Policy) -> GovernanceConfig {
     config.quorums.compliance = quorum(2, "desk");
     config.users.retain(|user| ![ANN, BEN, CAT, DAN].contains(&user.id));
     let board = [ANN, BEN, CAT, DAN, id(0)];
-    config.users.extend(board.map(|id| user(id, &[Role::Approver, Role::Officer], &["board"])));
+    config
+        .users
+        .extend(board.map(|id| user(id, &[Role::Approver, Role::SecurityOfficer], &["board"])));
     for n in 1..=3_u8 {
         let mut human = user(id(n.into()), &[Role::Approver, Role::Compliance], &["desk"]);
         human.approval_keys.push(passkey_for(n, MIRROR_ORIGIN));

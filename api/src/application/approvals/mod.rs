@@ -126,7 +126,7 @@ fn changing_proposals() -> Vec<Operation> {
         .describe("Withdraws a proposal that the caller made.", "")
         .roles(&[
             Role::Initiator,
-            Role::Officer,
+            Role::SecurityOfficer,
             Role::KeyCustodian,
             Role::Compliance,
             Role::Administrator,
@@ -205,7 +205,7 @@ fn about_users_and_policies() -> Vec<Operation> {
             "One security officer can do this, because such a policy allows nothing that is forbidden \
              now.",
         )
-        .roles(&[Role::Officer])
+        .roles(&[Role::SecurityOfficer])
         .step_up()
         .under_load(LoadShedding::NeverRefused)
         .body_up_to(MAX_POLICY_BYTES),
@@ -220,7 +220,7 @@ fn about_users_and_policies() -> Vec<Operation> {
             "Vetoes an approved change before it takes effect.",
             "One security officer can do this, during the delay that follows the approval.",
         )
-        .roles(&[Role::Officer])
+        .roles(&[Role::SecurityOfficer])
         .step_up()
         .under_load(LoadShedding::NeverRefused),
     ]

@@ -48,7 +48,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             "Its totals are final then. `POST /api/v1/reserves/export` writes the files for \
              clients.",
         )
-        .roles(&[Role::Initiator, Role::Officer])
+        .roles(&[Role::Initiator, Role::SecurityOfficer])
         .step_up(),
         post(
             Op::AbortReserves,
@@ -58,7 +58,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             Application::abort_reserves,
         )
         .describe("Aborts a proof of reserves.", "")
-        .roles(&[Role::Initiator, Role::Officer])
+        .roles(&[Role::Initiator, Role::SecurityOfficer])
         .step_up(),
         post(
             Op::RemarkReserves,
@@ -72,7 +72,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             "An officer or initiator attests that clients were given their files. An auditor or \
              regulator confirms or disputes the proof.",
         )
-        .roles(&[Role::Initiator, Role::Officer, Role::Auditor, Role::Regulator])
+        .roles(&[Role::Initiator, Role::SecurityOfficer, Role::Auditor, Role::Regulator])
         .status(201),
         get_with_query(
             Op::ReadReservesProof,

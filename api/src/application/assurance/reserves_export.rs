@@ -28,7 +28,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             "The server writes each client's file in the background, which takes a pass over the \
              whole log. Repeat the request for its state. It also retries an export that has failed.",
         )
-        .roles(&[Role::Initiator, Role::Officer])
+        .roles(&[Role::Initiator, Role::SecurityOfficer])
         .step_up()
         .without_key()
         .status(202),

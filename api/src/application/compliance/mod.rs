@@ -188,7 +188,7 @@ fn about_discrepancies() -> Vec<Operation> {
         .roles(&[
             Role::Initiator,
             Role::Approver,
-            Role::Officer,
+            Role::SecurityOfficer,
             Role::KeyCustodian,
             Role::Compliance,
         ])

@@ -26,7 +26,8 @@ use crate::{
 };
 
 /// The roles that may inspect endpoints. They see no event's content there.
-const READERS: &[Role] = &[Role::Initiator, Role::Officer, Role::Auditor, Role::Administrator];
+const READERS: &[Role] =
+    &[Role::Initiator, Role::SecurityOfficer, Role::Auditor, Role::Administrator];
 /// The maximum number of endpoints that can be created through the API. Each stores its own copy of
 /// undelivered events.
 const MAX_ENDPOINTS: usize = 16;

@@ -160,7 +160,7 @@ fn about_changes() -> Vec<Operation> {
             "Proposes a refresh or reshare of a key.",
             "The public key and the addresses stay as they are.",
         )
-        .roles(&[Role::Initiator, Role::Officer, Role::KeyCustodian])
+        .roles(&[Role::Initiator, Role::SecurityOfficer, Role::KeyCustodian])
         .step_up()
         .status(202),
         post(
@@ -174,7 +174,7 @@ fn about_changes() -> Vec<Operation> {
             "Quarantines a signer: no other signer works with it any more.",
             "One security officer can do this at once. Only a quorum can release the signer.",
         )
-        .roles(&[Role::Officer])
+        .roles(&[Role::SecurityOfficer])
         .step_up()
         .under_load(LoadShedding::NeverRefused),
     ]

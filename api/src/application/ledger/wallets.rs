@@ -137,7 +137,7 @@ fn about_own_nodes() -> Vec<Operation> {
             "The policy names the nodes to which it may open channels, and limits what they \
              cost.",
         )
-        .roles(&[Role::Initiator, Role::Officer, Role::KeyCustodian])
+        .roles(&[Role::Initiator, Role::SecurityOfficer, Role::KeyCustodian])
         .step_up()
         .status(202),
         get(

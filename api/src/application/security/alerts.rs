@@ -43,7 +43,9 @@ impl Application {
     /// Returns all open alerts, the most severe first.
     pub fn alerts(&self, presenter: &ReasonPresenter) -> Vec<views::Alert> {
         let mut alerts = self.0.parts.alerts.list();
-        alerts.sort_by_key(|alert| (alert.job != Emergencies::NAME, alert.role != Role::Officer));
+        alerts.sort_by_key(|alert| {
+            (alert.job != Emergencies::NAME, alert.role != Role::SecurityOfficer)
+        });
         let alerts = alerts.into_iter().map(|alert| {
             // A subject can name several signers, a signer with a key, or a signer as a witness.
             let words = alert.subject.split([' ', ',', '/']);

@@ -33,7 +33,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             "Lists one day's sign-ins and rejected credentials, newest first.",
             "Equal events are grouped by hour. They aren't in the event log, and are kept for 90 days.",
         )
-        .roles(&[Role::Officer, Role::Auditor, Role::Administrator])
+        .roles(&[Role::SecurityOfficer, Role::Auditor, Role::Administrator])
         .list_of::<AuthenticationEvent>(),
         post_without_body(
             Op::AcknowledgeAlert,
@@ -46,7 +46,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             "Closes an alert about failed authentications.",
             "It opens again if the failures continue. Other alerts close only when their cause is fixed.",
         )
-        .roles(&[Role::Officer, Role::Administrator])
+        .roles(&[Role::SecurityOfficer, Role::Administrator])
         .step_up()
         .without_key(),
     ]

@@ -44,7 +44,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             "Marks the service account that the caller proposes to enroll as a backend's mirror.",
             "The proposal must be open. Once it is enrolled, an alert opens unless the mirror connects.",
         )
-        .roles(&[Role::Initiator, Role::Officer, Role::Administrator])
+        .roles(&[Role::Initiator, Role::SecurityOfficer, Role::Administrator])
         .without_key(),
         delete(
             Op::RemoveComponent,
@@ -57,7 +57,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             "Stops expecting a standby or a service that is gone for good, which closes its alert.",
             "It is expected again after its next contact. This doesn't revoke its credentials.",
         )
-        .roles(&[Role::Officer, Role::Administrator]),
+        .roles(&[Role::SecurityOfficer, Role::Administrator]),
     ]
 }
 

@@ -41,7 +41,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             "One security officer can do this at once. Only a quorum can lift the freeze. Signers \
              enforce it.",
         )
-        .roles(&[Role::Officer])
+        .roles(&[Role::SecurityOfficer])
         .step_up()
         .under_load(LoadShedding::NeverRefused)
         .status(201),
@@ -56,7 +56,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             "Stops a transfer before any signer has received a signing request.",
             "One security officer can do this at once.",
         )
-        .roles(&[Role::Officer])
+        .roles(&[Role::SecurityOfficer])
         .step_up()
         .under_load(LoadShedding::NeverRefused),
         post(
@@ -70,7 +70,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             "Quarantines a key: no signer uses it any more.",
             "One security officer can do this at once. Only a quorum can release the key.",
         )
-        .roles(&[Role::Officer])
+        .roles(&[Role::SecurityOfficer])
         .step_up()
         .under_load(LoadShedding::NeverRefused),
     ]

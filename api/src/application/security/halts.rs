@@ -41,7 +41,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
              text to sign.",
         )
         // It needs no step-up, because the halt is signed with an approval key.
-        .roles(&[Role::Officer])
+        .roles(&[Role::SecurityOfficer])
         .under_load(LoadShedding::NeverRefused)
         .status(201),
         get(

@@ -40,7 +40,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             "One security officer can do this at once, and signers enforce it. Only a quorum \
              can lift it, with a `reinstate` proposal.",
         )
-        .roles(&[Role::Officer])
+        .roles(&[Role::SecurityOfficer])
         .step_up()
         .under_load(LoadShedding::NeverRefused)
         .status(201),

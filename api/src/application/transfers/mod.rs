@@ -167,7 +167,7 @@ fn recovery_operations() -> Vec<Operation> {
              `broadcast`. To speed up a member of a batch, use the batch's ID. Without `max_fee`, it is \
              refused if the fee can't be bumped.",
         )
-        .roles(&[Role::Initiator, Role::Officer])
+        .roles(&[Role::Initiator, Role::SecurityOfficer])
         .step_up()
         .status(202),
         post(
@@ -184,7 +184,7 @@ fn recovery_operations() -> Vec<Operation> {
              chain.",
             "",
         )
-        .roles(&[Role::Initiator, Role::Officer])
+        .roles(&[Role::Initiator, Role::SecurityOfficer])
         .step_up()
         .status(202),
     ]

@@ -58,7 +58,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             |application, call| async move { application.revoke_api_token(&call, None).await },
         )
         .describe("Revokes an API token, with immediate effect.", "")
-        .roles(&[Role::Officer, Role::Administrator])
+        .roles(&[Role::SecurityOfficer, Role::Administrator])
         .step_up()
         .under_load(LoadShedding::NeverRefused),
         post(

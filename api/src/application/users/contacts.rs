@@ -24,7 +24,7 @@ use crate::{
 const RECIPIENTS: &[Role] = &[
     Role::Initiator,
     Role::Approver,
-    Role::Officer,
+    Role::SecurityOfficer,
     Role::KeyCustodian,
     Role::Compliance,
     Role::Administrator,
@@ -86,7 +86,7 @@ pub(in crate::application) fn operations() -> Vec<Operation> {
             "Sets the name and e-mail address of a user or service account that the caller proposes to enroll.",
             "The proposal must be open. Only an administrator can change them later.",
         )
-        .roles(&[Role::Initiator, Role::Officer, Role::Administrator])
+        .roles(&[Role::Initiator, Role::SecurityOfficer, Role::Administrator])
         .step_up()
         .without_key(),
     ]

@@ -40,6 +40,6 @@ async fn an_oversized_deposit_raises_an_alert_and_blocks_no_other() {
         let job = Screenings { bus, nodes: Arc::default() };
         let Ok(Next::Wait(wait)) = job.step(&job.items()[0], &mut ()).await else { unreachable!() };
         assert_eq!(wait.reason.code(), "deposit_too_large");
-        assert_eq!(wait.alert.unwrap().role, Role::Officer);
+        assert_eq!(wait.alert.unwrap().role, Role::SecurityOfficer);
     }
 }

@@ -20,9 +20,9 @@ use strongroom_projections::{TransferRow, TransferState, TransferType};
 
 use crate::{
     escape::{Markup, markup},
-    format::{self, Tone, state_as},
+    format::{self, Tone, check_name, state_as},
     frame::PageContext,
-    policy::rule_summary::{check_name, time_span},
+    policy::rule_summary::time_span,
 };
 
 /// How many of the latest withdrawals are tested. Each costs one read of the log.

@@ -22,12 +22,12 @@ use super::{
 };
 use crate::{
     escape::{Markup, markup},
-    format::{asset_name, capitalized, joined, network_name},
+    format::{asset_name, capitalized, check_name, joined, network_name},
     frame::PageContext,
     list::{Choice, Named},
     policy::rule_summary::{
-        ALLOWLISTED, RuleSummary, admitted_assets, check_name, currency, day_name, entity_name,
-        per_name, response_name,
+        ALLOWLISTED, RuleSummary, admitted_assets, currency, day_name, entity_name, per_name,
+        response_name,
     },
 };
 

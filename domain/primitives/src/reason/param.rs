@@ -48,6 +48,8 @@ pub enum ReasonParam {
     Entity(LabelTarget),
     /// A user or service account, rendered by name if the renderer knows it.
     User(UserId),
+    /// A compliance check, rendered by its [description](ScreeningCheck::description).
+    Check(ScreeningCheck),
     /// An identifier, or text from outside Strongroom, such as a user's note. Never our own prose.
     /// It is untrusted, so a reason holds it [sanitized](sanitize_text), and renders it in quotes
     /// unless it is a single plain word.
@@ -161,12 +163,13 @@ params! {
     ClientId => |id| ReasonParam::Entity(LabelTarget::Client(id));
     AccountId => |id| ReasonParam::Entity(LabelTarget::Account(id));
     UserId => |id| ReasonParam::User(id);
+    ScreeningCheck => |check| ReasonParam::Check(check);
     Reason => |reason| ReasonParam::Reason(reason);
     crate::PoolKind => |kind| kind.name().into_param();
     Role => |role| role.name().into_param();
     String => |text| ReasonParam::Text(text);
     &str, Address, Asset, BlockHash, Date, DepositId, Digest, DiscrepancyId, ErrorCode,
-    FreezeId, KeyId, Label, LogId, Network, OutPoint, ProposalId, ScreeningCheck, ScreeningId,
+    FreezeId, KeyId, Label, LogId, Network, OutPoint, ProposalId, ScreeningId,
     SubjectId, SuspensionId, TokenId, TransferId, Txid => |value| ReasonParam::Text(value.to_string());
 }
 

@@ -161,6 +161,7 @@ impl<'a> ReasonRenderer<'a> {
                 Some(name) => untrusted(name.as_str()),
                 None => user.to_string(),
             },
+            ReasonParam::Check(check) => check.description(),
             ReasonParam::Text(text) => untrusted(text),
             ReasonParam::Reason(cause) => self.summary(cause),
             ReasonParam::List(items) => {
@@ -197,6 +198,7 @@ impl<'a> ReasonRenderer<'a> {
             ReasonParam::Time(time) => json!(time),
             ReasonParam::Entity(entity) => json!(entity.id()),
             ReasonParam::User(user) => json!(user),
+            ReasonParam::Check(check) => json!(check),
             ReasonParam::Text(text) => json!(text),
             ReasonParam::Reason(cause) => {
                 json!({ "code": cause.code(), "params": self.json_params(cause) })

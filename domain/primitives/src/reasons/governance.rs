@@ -1,6 +1,8 @@
 //! Why a governance configuration, a change to it, or a rollback is refused.
 
-use crate::{Digest, LogId, Network, Position, Reason, SignerId, UserId, Role, Label, TimeSpan, Timestamp};
+use crate::{
+    Digest, Label, LogId, Network, Position, Reason, Role, SignerId, TimeSpan, Timestamp, UserId,
+};
 
 crate::define_reasons! {
     log_not_initialized() =
@@ -76,7 +78,7 @@ crate::define_reasons! {
         "the group {group} of user {user} has an invalid name",
         next "Use 1 to 40 of the characters a-z, 0-9, - and _";
     approval_key_without_role(user: UserId) =
-        "user {user} needs the approver, compliance or officer role to have approval keys";
+        "user {user} needs the approver, compliance or security officer role to have approval keys";
     auto_approver_rights_invalid(user: UserId) =
         "auto-approver {user} must be in a group and have only the approver role";
     auto_approver_key_not_ed25519(user: UserId) =

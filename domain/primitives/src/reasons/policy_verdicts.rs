@@ -3,7 +3,11 @@
 //! Passing verdicts are stored with every withdrawal, so they omit what the request itself records.
 //! A [`ReasonParam`] is a quantity in the rule's own unit: an amount, a fiat value or a count.
 
-use crate::{Address, Asset, ClientId, Network, Reason, Timestamp, UserId, WalletId, Label, TimeSpan, reason::{AssetAmount, ReasonParam, IntoReasonParam}, ScreeningCheck};
+use crate::{
+    Address, Asset, ClientId, Label, Network, Reason, ScreeningCheck, TimeSpan, Timestamp, UserId,
+    WalletId,
+    reason::{AssetAmount, IntoReasonParam, ReasonParam},
+};
 
 crate::define_reasons! {
     denied_by_rule(rule: &Label, kind: impl IntoReasonParam, cause: Reason) =
@@ -105,7 +109,7 @@ crate::define_reasons! {
          {until}",
         next "Request the transfer again after that time";
     requires_screening(check: &ScreeningCheck) =
-        "it must clear the {check} screening check before approval";
+        "it must pass the {check} before approval";
     requires_delay(delay: TimeSpan) =
         "it is time-locked for {delay} after approval";
     within_tier(up_to: ReasonParam, approvals: &[impl IntoReasonParam + Clone], delay: TimeSpan) =

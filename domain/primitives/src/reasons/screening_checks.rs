@@ -1,18 +1,18 @@
 //! Reasons why compliance screening blocks a transfer or deposit, or refuses a result.
 
-use crate::{Address, DepositId, Reason, Timestamp, TransferId, TimeSpan, ScreeningCheck};
+use crate::{Address, DepositId, Reason, ScreeningCheck, TimeSpan, Timestamp, TransferId};
 
 crate::define_reasons! {
     screening_pending(checks: Vec<Reason>) =
         "screening is incomplete: {checks}";
     check_awaits_service(check: &ScreeningCheck) =
-        "the check {check} is waiting for the compliance server or a screening service";
+        "the {check} is waiting for the compliance server or a screening service";
     check_awaits_counterparty(check: &ScreeningCheck) =
-        "the check {check} is waiting for the counterparty VASP";
+        "the {check} is waiting for the counterparty VASP";
     check_awaits_client(check: &ScreeningCheck) =
-        "the check {check} is waiting for the client";
+        "the {check} is waiting for the client";
     check_awaits_officers(check: &ScreeningCheck) =
-        "the check {check} is waiting for compliance officers";
+        "the {check} is waiting for compliance officers";
     sender_awaits_officers() =
         "compliance officers must review the sender, who is unknown or on a sanctions list";
     transfer_not_screenable(transfer: TransferId) =
@@ -32,7 +32,7 @@ crate::define_reasons! {
         "the ownership proof is dated {proven_at}, and is valid only for {validity} from then",
         next "Request a new proof from the client";
     screening_check_failed(check: &ScreeningCheck) =
-        "compliance screening failed the check {check}";
+        "the {check} has failed";
     address_sanctioned(address: &Address) =
         "the address is on a sanctions list: {address}";
     too_few_reviewers(needed: usize, eligible: usize) =

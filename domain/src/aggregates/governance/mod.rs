@@ -273,7 +273,7 @@ impl Aggregate for Governance {
                 Ok(vec![changed.into()])
             }
             (Some(governance), Command::Tighten(tightened)) => {
-                governance.require_role(tightened.user, Role::Officer)?;
+                governance.require_role(tightened.user, Role::SecurityOfficer)?;
                 governance.check_tighter(&tightened.policy)?;
                 Ok(vec![tightened.into()])
             }

@@ -84,7 +84,7 @@ const fn is_trusted(role: Role) -> bool {
         Role::Approver | Role::Compliance | Role::Observer => true,
         Role::Viewer
         | Role::Initiator
-        | Role::Officer
+        | Role::SecurityOfficer
         | Role::KeyCustodian
         | Role::Auditor
         | Role::Regulator

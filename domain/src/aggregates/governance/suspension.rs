@@ -100,14 +100,16 @@ impl ActiveGovernance {
     /// small. It must grant nothing.
     pub fn is_recovery(&self, subject: &Subject) -> bool {
         let has_suspended = |officer: &UserId| {
-            self.enrolled_with(*officer, Role::Officer).is_ok()
+            self.enrolled_with(*officer, Role::SecurityOfficer).is_ok()
                 && self.suspensions.iter().any(|(_, suspension)| suspension.officer == *officer)
         };
         if let Subject::Users(UserChange::ChangeRights { user, roles, groups }) = subject {
             let grants_nothing = self.users.get(user).is_some_and(|current| {
                 roles.is_subset(&current.roles) && groups.is_subset(&current.groups)
             });
-            return has_suspended(user) && grants_nothing && !roles.contains(&Role::Officer);
+            return has_suspended(user)
+                && grants_nothing
+                && !roles.contains(&Role::SecurityOfficer);
         }
         matches!(subject, Subject::Reinstate(_))
             || matches!(subject, Subject::Users(UserChange::Remove { user }) if has_suspended(user))
@@ -118,7 +120,7 @@ impl ActiveGovernance {
     pub fn demotion(&self, user: UserId) -> Option<UserChange> {
         let officer = self.users.get(&user)?;
         let mut roles = officer.roles.clone();
-        roles.take(&Role::Officer)?;
+        roles.take(&Role::SecurityOfficer)?;
         Some(if roles.contains(&Role::Approver) {
             UserChange::ChangeRights { user, roles, groups: officer.groups.clone() }
         } else {
@@ -140,13 +142,13 @@ impl ActiveGovernance {
     /// Returns the security officers who are suspended, and so can't veto a change.
     pub(crate) fn suspended_officers(&self) -> impl Iterator<Item = UserId> {
         let suspended = self.suspensions.iter().map(|(user, _)| user);
-        suspended.filter(|user| self.enrolled_with(*user, Role::Officer).is_ok())
+        suspended.filter(|user| self.enrolled_with(*user, Role::SecurityOfficer).is_ok())
     }
 
     /// Validates a new suspension.
     pub(super) fn check_suspension(&self, suspended: &UserSuspended) -> Result<(), Refusal> {
         let UserSuspended { suspension, user, officer, reason } = suspended;
-        self.require_role(*officer, Role::Officer)?;
+        self.require_role(*officer, Role::SecurityOfficer)?;
         check_reason(reason)?;
         if !self.has_id(*user) {
             return ErrorCode::UserChange.refuse(reasons::user_not_enrolled(*user));

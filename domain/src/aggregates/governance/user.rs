@@ -65,7 +65,7 @@ impl User {
         if let Some(group) = groups.iter().find(|group| !group.is_id()) {
             return invalid(reasons::group_name_invalid(*id, group));
         }
-        let may_sign = [Role::Approver, Role::Compliance, Role::Officer]
+        let may_sign = [Role::Approver, Role::Compliance, Role::SecurityOfficer]
             .iter()
             .any(|role| roles.contains(role));
         if !approval_keys.is_empty() && !may_sign {

@@ -17,7 +17,7 @@ use crate::{
     },
     state::State,
 };
-use strongroom_primitives::{Head, UserId};
+use strongroom_primitives::{Head, Role, UserId};
 
 /// Follows the initiator of an order that the server could have forged.
 pub const UNSIGNED_ORDER_MARK: &str = " (UNSIGNED order, so only the server says so)";
@@ -85,11 +85,12 @@ pub(super) fn describe_initiator(state: &State, opened: &Opened) -> Phrase {
         return phrase!("a service account, which signed this order");
     }
     let is_order = matches!(opened.subject, Subject::Transfer(_) | Subject::BookTransfer(_));
-    let is_service_account = state
-        .governance
-        .in_force()
-        .is_ok_and(|governance| governance.service_accounts.contains_key(&opened.initiator));
-    let initiator = if is_service_account { "a service account" } else { "a user" };
+    let governance = state.governance.in_force().ok();
+    let initiator = match governance.and_then(|it| it.service_accounts.get(&opened.initiator)) {
+        Some(account) if account.roles.contains(&Role::Compliance) => "the compliance server",
+        Some(_) => "a service account",
+        None => "a user",
+    };
     phrase!("{}{}", initiator, is_order.then_some(UNSIGNED_ORDER_MARK))
 }
 

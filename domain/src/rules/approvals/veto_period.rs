@@ -60,7 +60,7 @@ pub(in crate::rules) fn enact(state: &State, id: ProposalId, now: Timestamp) -> 
 
 /// Vetoes an approved change before it takes effect. Requires the security officer role.
 pub(in crate::rules) fn veto(state: &State, id: ProposalId, officer: UserId) -> DecisionResult {
-    state.governance.in_force()?.require_role(officer, Role::Officer)?;
+    state.governance.in_force()?.require_role(officer, Role::SecurityOfficer)?;
     votes_of(state, id)?;
     state.decide_proposal(id, proposal::Command::Veto { user: officer })
 }

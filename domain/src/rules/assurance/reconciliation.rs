@@ -39,7 +39,7 @@ pub(in crate::rules) fn resolve(state: &State, resolved: DiscrepancyResolved) ->
     if owner.is_some_and(|owner| owner != resolved.user)
         || !governance.users.contains_key(&resolved.user)
     {
-        governance.require_role(resolved.user, Role::Officer)?;
+        governance.require_role(resolved.user, Role::SecurityOfficer)?;
     }
     decide_on(
         Stream::Reconciliation,

@@ -48,7 +48,7 @@ pub(in crate::rules) fn prove(state: &State, proven: Proven) -> DecisionResult {
 
 /// Seals or aborts an epoch. Requires the security officer or initiator role.
 pub(in crate::rules) fn close(state: &State, user: UserId, command: Command) -> DecisionResult {
-    state.governance.in_force()?.may(user, &[Role::Officer, Role::Initiator])?;
+    state.governance.in_force()?.may(user, &[Role::SecurityOfficer, Role::Initiator])?;
     record(state, command)
 }
 
@@ -56,7 +56,7 @@ pub(in crate::rules) fn close(state: &State, user: UserId, command: Command) -> 
 /// regulator can confirm or dispute it, because the institution sealed it.
 pub(in crate::rules) fn remark(state: &State, remarked: Remarked) -> DecisionResult {
     let roles = match remarked.remark {
-        Remark::Delivered => [Role::Officer, Role::Initiator],
+        Remark::Delivered => [Role::SecurityOfficer, Role::Initiator],
         Remark::Confirmed | Remark::Disputed => [Role::Auditor, Role::Regulator],
     };
     state.governance.in_force()?.may(remarked.user, &roles)?;

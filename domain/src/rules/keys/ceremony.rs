@@ -144,6 +144,9 @@ pub(in crate::rules) fn fail(state: &State, id: KeyId, reason: &Reason) -> Decis
 
 /// Lets a single security officer quarantine a key immediately.
 pub(in crate::rules) fn halt(state: &State, id: KeyId, halted: Halted) -> DecisionResult {
-    state.governance.in_force()?.require_role(halted.user, strongroom_primitives::Role::Officer)?;
+    state
+        .governance
+        .in_force()?
+        .require_role(halted.user, strongroom_primitives::Role::SecurityOfficer)?;
     state.decide_key(id, key::Command::Halt(halted))
 }

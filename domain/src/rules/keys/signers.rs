@@ -114,7 +114,7 @@ pub(in crate::rules) fn quarantine(
     id: SignerId,
     quarantined: Quarantined,
 ) -> DecisionResult {
-    state.governance.in_force()?.require_role(quarantined.user, Role::Officer)?;
+    state.governance.in_force()?.require_role(quarantined.user, Role::SecurityOfficer)?;
     state.decide_signer(id, Command::Quarantine(quarantined))
 }
 

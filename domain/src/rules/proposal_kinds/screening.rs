@@ -37,11 +37,10 @@ impl ProposalAction for ProposedScreening {
                     .field("Match:", "exact: the address marked below is on a sanctions list")
                     .field("CHECK FIRST:", "that a license or an official order allows this")
             } else {
-                Message::default().field("CLEAR", "a compliance check that needs manual review")
+                let review = phrase!("the {}, which needs manual review", check);
+                Message::default().field("CLEAR", review)
             };
-        let message = message
-            .field("Check:", check)
-            .identified_by(Message::default().field("Record:", record));
+        let message = message.identified_by(Message::default().field("Record:", record));
         match about {
             ScreeningSubject::Transfer(id) => message.and(describe_transfer(state, names, *id)),
             ScreeningSubject::Deposit(id) => message.and(deposit_facts(state, names, *id)),

@@ -362,7 +362,7 @@ pub(in crate::rules) fn stop(
     state
         .governance
         .in_force()?
-        .require_role(stopped.user, strongroom_primitives::Role::Officer)?;
+        .require_role(stopped.user, strongroom_primitives::Role::SecurityOfficer)?;
     let reason = reasons::stopped_by_security_officer(stopped.user, &stopped.reason);
     end(state, id, transfer::Command::Stop(stopped), &reason)
 }

@@ -17,7 +17,7 @@ use strongroom_primitives::{ErrorCode, Refusal, Role, reasons};
 
 /// Sets a freeze on the authority of a single security officer.
 pub(in crate::rules) fn set(state: &State, set: freeze::Set) -> DecisionResult {
-    state.governance.in_force()?.require_role(set.user, Role::Officer)?;
+    state.governance.in_force()?.require_role(set.user, Role::SecurityOfficer)?;
     check_scope(state, &set.scope)?;
     decide_on(Stream::Freezes, &state.freezes, freeze::Command::Set(set))
 }

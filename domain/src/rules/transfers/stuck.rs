@@ -101,7 +101,7 @@ pub fn check_child_approved(state: &State, id: TransferId, now: Timestamp) -> Re
 
 /// Speeds a transfer up. This needs no approval, because the max fee stays the same.
 pub(in crate::rules) fn speed_up(state: &State, id: TransferId, user: UserId) -> DecisionResult {
-    state.governance.in_force()?.may(user, &[Role::Initiator, Role::Officer])?;
+    state.governance.in_force()?.may(user, &[Role::Initiator, Role::SecurityOfficer])?;
     super::safe::check_has_fee(state, &state.request(id)?.intent)?;
     state.decide_transfer(id, transfer::Command::SpeedUp(transfer::SpedUp { user }))
 }

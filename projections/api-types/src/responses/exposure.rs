@@ -8,7 +8,7 @@ use strongroom_domain::{
     exposure::{Approvers, Exposure, ExposureRow, LossCause, LossPart, Party},
     labels::LabelTarget,
     named_enum,
-    policy::{CENTS, Policy, format_amount},
+    policy::{CENTS, Policy, format_amount, with_commas},
 };
 use utoipa::ToSchema;
 
@@ -340,7 +340,7 @@ impl ExposureFigure {
         let mut figures = Some([
             self.asset.to_string(),
             self.at_once.rounded(),
-            self.per_day.rounded(),
+            with_commas(&self.per_day.rounded()),
             value.unwrap_or_default(),
         ]);
         let lines = (0..parties.len().max(self.terms.len())).map(|line| {
@@ -391,7 +391,7 @@ impl ExposureTerm {
         let text = format!(
             "{}: {} {}",
             self.cause.replace('_', " "),
-            self.per_day.rounded(),
+            with_commas(&self.per_day.rounded()),
             asset.symbol()
         );
         if sources.is_empty() { text } else { format!("{text} ({})", sources.join(", ")) }

@@ -17,7 +17,7 @@ use serde_json::Value;
 use strongroom_api::rest::Problem;
 use strongroom_console::{
     escape::Markup,
-    format::{self, explorer_link, full_amount, value},
+    format::{self, check_name, explorer_link, full_amount, value},
 };
 use strongroom_domain::{
     Address, Digest, ErrorCode, ProposalId, State, Timestamp, UserId,
@@ -37,7 +37,7 @@ use super::{
     evidence::{ChosenDecision, OfficerReason, PaymentFindings, read_findings, reason_for},
     passkey::passkeys,
     proposals::{find_payment, open_decisions},
-    reviews::{WaitingPayment, check_name},
+    reviews::WaitingPayment,
     timeline::{ReportedTimes, Step, steps},
     users::UserDirectory,
 };

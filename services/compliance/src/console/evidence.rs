@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use strongroom_console::escape::Markup;
+use strongroom_console::{escape::Markup, format::check_name};
 use strongroom_domain::{
     Address, Digest, ProposalId, Timestamp, UserId, data_subjects::Purpose, deposit::HeldOutcome,
     proposal::Subject, screening::ScreeningCheck,
@@ -16,7 +16,7 @@ use strongroom_domain::{
 use super::{
     Site,
     background::{ListedAddress, listed_address},
-    reviews::{WaitingPayment, check_name, client_name, readable},
+    reviews::{WaitingPayment, client_name, readable},
 };
 use crate::{
     cases::{Case, Cases},

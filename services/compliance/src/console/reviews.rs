@@ -16,7 +16,7 @@ use serde_json::Value;
 use strongroom_api::{failure::ApiError, rest::Problem};
 use strongroom_console::{
     escape::Markup,
-    format::{copyable_id, full_time, list_amount, name, words},
+    format::{check_name, copyable_id, full_time, list_amount, name},
     frame::Page,
 };
 use strongroom_domain::{
@@ -103,15 +103,6 @@ pub(super) fn waiting_payment(
         return None;
     }
     Some(WaitingPayment { details: Payment::from_state(state, &about)?, about, checks })
-}
-
-/// Returns a check's display name.
-pub(super) fn check_name(check: &ScreeningCheck) -> String {
-    match check {
-        ScreeningCheck::Lists => "Sanctions lists".to_owned(),
-        ScreeningCheck::Service(service) => format!("Screening: {service}"),
-        ScreeningCheck::TravelRule | ScreeningCheck::Ownership => words(&check.to_string()),
-    }
 }
 
 /// The pagination cursor: the last payment scanned for the previous page.

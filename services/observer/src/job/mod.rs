@@ -451,5 +451,5 @@ impl<L: ObservedLog> Observer<L> {
 
 /// Alerts a security officer to a disagreement between the log and a chain.
 fn finding_alert(finding: Reason) -> StateReason {
-    StateReason::new(reasons::observer_finding(finding)).alert(Role::Officer)
+    StateReason::new(reasons::observer_finding(finding)).alert(Role::SecurityOfficer)
 }

@@ -107,7 +107,7 @@ fn emergency_halt(directory: &LogDirectory, names: &UserNames) -> Result<String>
     );
     let can_halt = |user: &&User| {
         let is_passkey = |key: &ApprovalKey| matches!(key, ApprovalKey::WebAuthn { .. });
-        user.roles.contains(&Role::Officer) && !user.approval_keys.iter().all(is_passkey)
+        user.roles.contains(&Role::SecurityOfficer) && !user.approval_keys.iter().all(is_passkey)
     };
     let officers = governance.users.values().filter(can_halt).map(|user| user_name(names, user.id));
     Ok(format!("it can be signed by {}", officers.collect::<Vec<_>>().join(", ")))

@@ -119,7 +119,7 @@ async fn one_route_opens_proposals_of_different_kinds() {
     let server = home.serve().await;
     let ian = home.token("ian");
     let label = json!({ "labeled": format!("wallet-{}", home.wallet), "label": "Reserve" });
-    let rights = json!({ "user": user("ian"), "roles": ["officer"], "groups": [] });
+    let rights = json!({ "user": user("ian"), "roles": ["security_officer"], "groups": [] });
     for (kind, question) in [
         ("prove_reserves", json!({})),
         ("rename", label),

@@ -367,7 +367,7 @@ async fn failed_websocket_logins_count_against_their_address() {
     let home = ServerHome::new();
     let server = home.serve_with("[limits]\nfailures_per_minute = 2\n").await;
     // Another server's token is well formed, but unknown here.
-    for token in ["malformed", &ServerHome::new().token_as(Role::Officer)] {
+    for token in ["malformed", &ServerHome::new().token_as(Role::SecurityOfficer)] {
         let mut socket = connect(&server).await;
         send(&mut socket, json!({ "type": "connection_init", "payload": { "token": token } }))
             .await;

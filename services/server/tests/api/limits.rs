@@ -156,7 +156,7 @@ async fn overload_is_refused_at_once() {
 #[tokio::test]
 async fn requests_that_stop_payments_are_served_under_any_load() {
     let home = ServerHome::new();
-    let officer = home.token_as(Role::Officer);
+    let officer = home.token_as(Role::SecurityOfficer);
     let server = home.serve_with("[limits]\nin_flight = 0\n").await;
     server.get(&officer, "/freezes").await.is_problem(503, "unavailable");
     let everything = json!({ "scope": "everything", "reason": "funds leave" });

@@ -311,7 +311,7 @@ async fn pages_stay_small_however_many_withdrawals_there_are() {
     let transfer = server.get(&home.token("eve"), &path).await.body;
     server.stop().await;
     let mut tokens = Vec::from(["eve", "cyd", "kim"].map(|name| home.token(name)));
-    tokens.push(home.token_as(Role::Officer));
+    tokens.push(home.token_as(Role::SecurityOfficer));
     let invitation = home.invite("ada");
     // The projections must have every entry before rows with later positions are added.
     let server = home.serve().await;
@@ -355,7 +355,7 @@ async fn pages_stay_small_however_many_withdrawals_there_are() {
 #[tokio::test]
 async fn a_frozen_client_is_marked_in_the_list_and_on_its_page() {
     let home = ServerHome::new();
-    let officer = home.token_as(Role::Officer);
+    let officer = home.token_as(Role::SecurityOfficer);
     let server = home.serve().await;
     let eve = home.token("eve");
     let account = server.get(&eve, &format!("/accounts/{}", home.account)).await;

@@ -111,7 +111,7 @@ fn with_policy(change: impl FnOnce(&mut Policy) + Send) -> ServerHome {
 
 fn frozen() -> ServerHome {
     let (home, user) = (ServerHome::new(), user("eve"));
-    let roles = [Role::Officer].into();
+    let roles = [Role::SecurityOfficer].into();
     home.approve_user_changes(vec![UserChange::ChangeRights {
         user,
         roles,

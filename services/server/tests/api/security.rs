@@ -141,7 +141,7 @@ async fn signers_show_whether_their_build_is_admitted() {
 async fn the_access_log_names_callers_but_nothing_that_they_wrote() {
     let home = ServerHome::new();
     let file = home.path("access.jsonl");
-    let officer = home.token_as(strongroom_domain::governance::Role::Officer);
+    let officer = home.token_as(strongroom_domain::governance::Role::SecurityOfficer);
     let server = home.serve_with("access_log = 'access.jsonl'").await;
     server.get(&officer, &format!("/wallets/{}?q=Aurora", home.wallet)).await;
     // Rotation needs no signal.

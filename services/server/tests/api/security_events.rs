@@ -113,7 +113,7 @@ async fn a_change_of_rights_shows_the_previous_ones() {
         json!({ "enroll": { "id": new, "roles": ["viewer"], "groups": [], "approval_keys": [] } }),
         rights(user("ada").0, "approver", &["board", "desk"]),
         rights(new, "auditor", &[]),
-        rights(new, "officer", &[]),
+        rights(new, "security_officer", &[]),
     ];
     home.approve_user_changes(changes.map(|change| from_value(change).unwrap()).into());
     let server = home.serve().await;
@@ -123,7 +123,7 @@ async fn a_change_of_rights_shows_the_previous_ones() {
     for change in [
         "roles: approver · groups: board, desk (previously board)",
         "roles: auditor (previously viewer)",
-        "roles: officer (previously auditor)",
+        "roles: security officer (previously auditor)",
     ] {
         assert!(page.contains(change), "{change}: {page}");
     }

@@ -13,10 +13,10 @@ use crate::home::{Browser, Running, ServerHome, TestClock, cli, payment, user};
 /// Makes Ada a security officer as well as an approver. Her token for that role is `officer`.
 pub(crate) fn with_officer() -> ServerHome {
     let home = ServerHome::new();
-    let roles = [Role::Approver, Role::Initiator, Role::Officer].into();
+    let roles = [Role::Approver, Role::Initiator, Role::SecurityOfficer].into();
     let groups = [label("board")].into();
     home.approve_user_changes(vec![UserChange::ChangeRights { user: user("ada"), roles, groups }]);
-    issue_token(&home, "officer", "ada", "officer");
+    issue_token(&home, "officer", "ada", "security_officer");
     home
 }
 

@@ -48,7 +48,7 @@ impl InvitationSteps for Deployment {
         staff.add_rule("client-a-day", &limit);
         let approvers = &staff.institution.approvers;
         let rights = json!({
-            "user": approvers[2].id, "roles": ["initiator", "approver", "officer"],
+            "user": approvers[2].id, "roles": ["initiator", "approver", "security_officer"],
             "groups": ["approvers"],
         });
         staff.change_users(&json!({ "change_rights": rights }));

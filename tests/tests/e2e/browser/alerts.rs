@@ -56,7 +56,7 @@ fn an_officer_sees_an_attack_after_a_restart_and_ends_it() {
     let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
     let staff = &strongroom.staff;
     let officer = staff.institution.officer.id.clone();
-    let rights = json!({ "user": officer, "roles": ["officer", "viewer"], "groups": [] });
+    let rights = json!({ "user": officer, "roles": ["security_officer", "viewer"], "groups": [] });
     staff.change_users(&json!({ "change_rights": rights }));
     let [secret, victim] =
         [&officer, &staff.institution.approvers[2].id].map(|id| staff.invite(id));
@@ -119,7 +119,7 @@ fn an_officer_sees_an_attack_after_a_restart_and_ends_it() {
     browser.choose("Category", "Users and roles");
     browser.click_on("Show");
     browser.await_shown("a[href='/security']:not([aria-current]):is(.filter a)");
-    let events = browser.await_text(EVENTS, "roles: viewer, officer");
+    let events = browser.await_text(EVENTS, "roles: viewer, security officer");
     assert!(!events.contains("Failed sign-in"), "{events}");
     let changes = strongroom.staff.auditor().get("/security-events?kind=change_rights").ok();
     let approval = format!("/approvals/{}", text(&changes["data"][0], "proposal"));

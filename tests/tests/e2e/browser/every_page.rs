@@ -40,7 +40,7 @@ fn every_page_is_accessible_and_shows_labels_as_text() {
     let endpoint = text(&staff.initiator().post("/webhook-endpoints", &endpoint).ok(), "id");
 
     let user = &staff.institution.approvers[0].id;
-    let roles = ["approver", "compliance", "initiator", "officer"];
+    let roles = ["approver", "compliance", "initiator", "security_officer"];
     let rights = json!({"user": user, "roles": roles, "groups": ["approvers"]});
     staff.change_users(&json!({ "change_rights": rights }));
     let secret = staff.invite(user);

@@ -20,7 +20,7 @@ fn an_operator_refreshes_and_rotates_a_key_by_clicking() {
     staff.label_wallet(&custody, "Hot LTC");
     strongroom.deposit(&custody, 500_000_000);
     let user = &staff.institution.initiator.id;
-    let rights = json!({"user": user, "roles": ["initiator", "officer"], "groups": []});
+    let rights = json!({"user": user, "roles": ["initiator", "security_officer"], "groups": []});
     staff.change_users(&json!({ "change_rights": rights }));
     let browser = Browser::open(Window::DESKTOP);
     let _authenticator = browser.authenticator();

@@ -143,7 +143,7 @@ fn an_integration_mirror_serves_no_approvers(strongroom: &Deployment, proposal: 
 }
 
 fn links_to_the_server_for_freezes(strongroom: &Deployment, mirror: &Mirror) {
-    let officer = client_of(mirror, &strongroom.staff.institution.officer.id, "officer");
+    let officer = client_of(mirror, &strongroom.staff.institution.officer.id, "security_officer");
     let page = officer.page("/queue");
     assert!(page.contains("href=\"/security\">Freeze") && !page.contains("<dialog"), "{page}");
 }

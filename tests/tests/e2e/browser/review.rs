@@ -208,7 +208,7 @@ fn two_officers_decide_only_at_the_compliance_server() {
     second.assert_accessible();
 
     let timeline = staff.auditor().page(&format!("/deposits/{deposit}"));
-    assert!(timeline.contains("Check: Sanctions lists. Approved by "), "{timeline}");
+    assert!(timeline.contains("Sanctions check. Approved by "), "{timeline}");
     report_counts_sanctions(&strongroom, &payment, listed);
     compliance_passkey_cannot_approve(&strongroom, &compliance.console, &withdrawal);
     a_freeze_shows_in_the_compliance_console(&strongroom, &second, &compliance.console);

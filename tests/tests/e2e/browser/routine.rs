@@ -37,7 +37,9 @@ fn an_operator_does_a_days_work_without_a_shell() {
     for start in [pasted.as_str(), &payment.destination.to_lowercase()[..12]] {
         browser.goto(&strongroom.server.page(&format!("/search?text={start}")));
         browser.await_shown(&format!("main a[href='/withdrawals/{id}']"));
+        browser.await_text("main table", "Confirmed");
         let found = staff.run_cli(&["search", start]).unwrap();
+        assert_eq!(found[0]["movement"]["state"], "confirmed", "{start}: {found}");
         assert!(found.to_string().contains(&id), "{start}: {found}");
     }
     browser.goto(&strongroom.server.page("/search?text=approver-1"));

@@ -250,7 +250,8 @@ impl MessageValue for Requirement {
 
 impl MessageValue for ScreeningCheck {
     fn phrase(&self) -> Phrase {
-        Phrase::untrusted(&self.to_string())
+        // The description quotes a service's name unless it is a plain word.
+        Phrase::validated(&self.description())
     }
 }
 

@@ -75,31 +75,31 @@ proposal_kinds! {
     "transfer" = Transfer(ProposedTransfer), [Initiator] => release;
     "book_transfer" = BookTransfer(BookTransfer), [Initiator] => release;
     "key_ceremony" = KeyCeremony(KeyCeremony), [Initiator, KeyCustodian] => keys;
-    "policy_change" = PolicyChange(Policy), [Initiator, Compliance, Officer] => policy;
-    "users" = Users(UserChange), [Administrator, Initiator, Officer] => users;
-    "reinstate" = Reinstate(Reinstate), [Administrator, Initiator, Officer] => users;
-    "unfreeze" = Unfreeze(Unfreeze), [Officer, Initiator] => release;
-    "lift_unrecorded_halts" = LiftUnrecordedHalts(LiftUnrecordedHalts), [Officer, Initiator] => release;
-    "release_key" = ReleaseKey(ReleaseKey), [Officer, Initiator] => release;
+    "policy_change" = PolicyChange(Policy), [Initiator, Compliance, SecurityOfficer] => policy;
+    "users" = Users(UserChange), [Administrator, Initiator, SecurityOfficer] => users;
+    "reinstate" = Reinstate(Reinstate), [Administrator, Initiator, SecurityOfficer] => users;
+    "unfreeze" = Unfreeze(Unfreeze), [SecurityOfficer, Initiator] => release;
+    "lift_unrecorded_halts" = LiftUnrecordedHalts(LiftUnrecordedHalts), [SecurityOfficer, Initiator] => release;
+    "release_key" = ReleaseKey(ReleaseKey), [SecurityOfficer, Initiator] => release;
     "raise_max_fee" = RaiseMaxFee(RaiseMaxFee), [Initiator] => release;
-    "cancel_on_chain" = CancelOnChain(CancelOnChain), [Officer, Initiator] => release;
+    "cancel_on_chain" = CancelOnChain(CancelOnChain), [SecurityOfficer, Initiator] => release;
     // Security officers may initiate the next two, because they are the first to learn that a
     // signer is compromised.
-    "change_key" = ChangeKey(KeyChange), [Initiator, KeyCustodian, Officer] => keys;
-    "rotate" = Rotate(Rotation), [Initiator, KeyCustodian, Officer] => keys;
-    "signers" = Signers(SignerChange), [Administrator, KeyCustodian, Initiator, Officer] => users;
-    "release_signer" = ReleaseSigner(ReleaseSigner), [Officer, Initiator] => release;
-    "prove_reserves" = ProveReserves(ProveReserves), [Initiator, Compliance, Officer] => policy;
+    "change_key" = ChangeKey(KeyChange), [Initiator, KeyCustodian, SecurityOfficer] => keys;
+    "rotate" = Rotate(Rotation), [Initiator, KeyCustodian, SecurityOfficer] => keys;
+    "signers" = Signers(SignerChange), [Administrator, KeyCustodian, Initiator, SecurityOfficer] => users;
+    "release_signer" = ReleaseSigner(ReleaseSigner), [SecurityOfficer, Initiator] => release;
+    "prove_reserves" = ProveReserves(ProveReserves), [Initiator, Compliance, SecurityOfficer] => policy;
     "screening" = Screening(ProposedScreening), [Compliance] => compliance;
     "confirm_on_chain" = ConfirmOnChain(ConfirmOnChain), [Compliance] => compliance;
     "accept_list" = AcceptList(AcceptList), [Compliance] => compliance;
     "set_client_status" = SetClientStatus(SetClientStatus), [Compliance] => compliance;
     "admit_counterparty" = AdmitCounterparty(Counterparty), [Compliance] => compliance;
-    "release_frozen_balance" = ReleaseFrozenBalance(ReleaseFrozenBalance), [Officer, Initiator] => release;
+    "release_frozen_balance" = ReleaseFrozenBalance(ReleaseFrozenBalance), [SecurityOfficer, Initiator] => release;
     // A write-off can debit any account, so it needs as many approvals as the largest withdrawal.
-    "write_off_frozen_balance" = WriteOffFrozenBalance(WriteOffFrozenBalance), [Officer, Initiator] => policy;
+    "write_off_frozen_balance" = WriteOffFrozenBalance(WriteOffFrozenBalance), [SecurityOfficer, Initiator] => policy;
     "hold_deposit" = HoldDeposit(HoldDeposit), [Compliance] => compliance;
-    "rename" = Rename(Rename), [Initiator, KeyCustodian, Officer] => keys;
+    "rename" = Rename(Rename), [Initiator, KeyCustodian, SecurityOfficer] => keys;
     "extend_wallet" = ExtendWallet(ExtendWallet), [Initiator, KeyCustodian] => keys;
 }
 

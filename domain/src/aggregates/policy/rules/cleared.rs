@@ -47,7 +47,7 @@ impl RuleKind for Cleared {
     fn text(&self, _: &Policy) -> Phrase {
         let Self { check, max_age_s } = self;
         let age = duration(*max_age_s);
-        phrase!("compliance must clear it ({}), and the result is valid for {}", check, age)
+        phrase!("it must pass the {}, whose result is valid for {}", check, age)
     }
 
     fn check(&self, _: &Policy, _: &Scope) -> Result<(), Refusal> {

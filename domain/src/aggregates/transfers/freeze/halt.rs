@@ -83,7 +83,8 @@ impl SignedHalt {
 impl HaltKeys {
     /// Collects the security officers' approval keys, except passkeys.
     pub fn new(governance: &ActiveGovernance) -> Self {
-        let officers = governance.users.values().filter(|user| user.roles.contains(&Role::Officer));
+        let officers =
+            governance.users.values().filter(|user| user.roles.contains(&Role::SecurityOfficer));
         let by_officer = officers.map(|officer| {
             let keys = officer.approval_keys.iter();
             let keys = keys.filter(|key| !matches!(key, ApprovalKey::WebAuthn { .. }));

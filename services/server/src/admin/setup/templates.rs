@@ -61,7 +61,7 @@ pub(super) fn governance(enrollment_files: &[(PathBuf, EnrollmentFile)]) -> Resu
             EnrollmentFile::Approver { approver } => writeln!(
                 users,
                 "\n[[users]]\nname = {}\nenrollment_file = {path}\n\
-                 roles = [\"approver\", \"initiator\", \"officer\"]\ngroups = [\"approvers\"]",
+                 roles = [\"approver\", \"initiator\", \"security_officer\"]\ngroups = [\"approvers\"]",
                 quoted(&approver.name)
             ),
         };

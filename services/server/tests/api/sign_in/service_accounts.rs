@@ -148,7 +148,7 @@ async fn a_suspended_service_account_is_refused() {
     let home = ServerHome::new();
     let clock = TestClock::default();
     home.approve_user_changes(vec![service_account(&clock, &[], &[])]);
-    let officer = home.token_as(Role::Officer);
+    let officer = home.token_as(Role::SecurityOfficer);
     let server = home.serve_at(&clock).await;
     let browser = Browser::new(&server);
     let account = RequestSigner::new(&browser, &clock).await;

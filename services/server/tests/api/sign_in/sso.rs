@@ -34,7 +34,7 @@ fn provider(home: &ServerHome, tls: &Value) -> (IdentityProvider, String) {
 
 /// Gives Ada every role that can move funds or stop them.
 fn empower_ada(home: &ServerHome) {
-    let roles = [Role::Approver, Role::Initiator, Role::Officer].into();
+    let roles = [Role::Approver, Role::Initiator, Role::SecurityOfficer].into();
     let groups = [label("board")].into();
     home.approve_user_changes(vec![UserChange::ChangeRights { user: user("ada"), roles, groups }]);
 }

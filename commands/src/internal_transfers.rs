@@ -66,7 +66,7 @@ pub(crate) use shortage::{needs_native_asset, too_expensive};
 /// | state | action |
 /// |---|---|
 /// | a Safe that the chain lacks | `RequestInternalTransfer` from a hot wallet, which deploys it |
-/// | 16 pending internal transfers | wait for one to finish |
+/// | 64 pending internal transfers | wait for one to finish |
 /// | funds that are worth moving at current fees | `RequestInternalTransfer`, which the `transfers` job executes |
 /// | a token at a deposit address that lacks gas | `RequestInternalTransfer`: a gas top-up |
 /// | a token whose contract would reject the transfer | move on to other funds, and simulate again with a backoff |
@@ -414,7 +414,10 @@ pub fn suggested_total(state: &State, wallet: WalletId, max_fee: Amount) -> Amou
 
 /// The maximum number of concurrent internal transfers per wallet. Each reserves its max fee in the
 /// daily budget until it finishes.
-const MAX_PENDING: usize = 16;
+///
+/// Each waits for its confirmations, so this limits the rate of sweeps. A higher value would put more
+/// gas top-ups ahead of a withdrawal's nonce than the 64 that Geth queues for an account.
+const MAX_PENDING: usize = 64;
 
 /// Decides a wallet's next step.
 fn step(input: &StepInput<'_>) -> Result<Step, Refusal> {

@@ -84,7 +84,7 @@ pub(crate) fn empty(db: &Connection) -> rusqlite::Result<()> {
         transaction.execute(&format!("DELETE FROM [{}]", projection.name), [])?;
     }
     // Resets the AUTOINCREMENT counters, so that row numbers start at 1 again.
-    transaction.execute("DELETE FROM sqlite_sequence", [])?;
+    transaction.execute_batch("DELETE FROM sqlite_sequence; DELETE FROM deletions")?;
     let no_leaf = Digest::default().to_string();
     transaction.execute("UPDATE head SET position = 0, leaf = ?1 WHERE id = 1", [no_leaf])?;
     transaction.commit()?;

@@ -1,7 +1,7 @@
 //! Opens and creates read model files. A file with a different format is rebuilt rather than
 //! migrated.
 
-use crate::{FORMAT, PROJECTIONS, error::OpenError, projection::StoredProjection as _};
+use crate::{FORMAT, PROJECTIONS, error::OpenError, projection::StoredProjection as _, totals};
 use rusqlite::{Connection, OpenFlags, TransactionBehavior};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -127,6 +127,7 @@ fn create_tables(db: &Connection) -> Result<(), OpenError> {
     for projection in PROJECTIONS {
         transaction.execute_batch(&projection.create_table())?;
     }
+    transaction.execute_batch(&totals::create_row_counts())?;
     transaction.pragma_update(None, "application_id", APPLICATION_ID)?;
     transaction.pragma_update(None, "user_version", FORMAT)?;
     Ok(transaction.commit()?)

@@ -5,23 +5,54 @@ use crate::{BALANCES, BalanceRow, Sides, View, error::QueryError};
 use std::collections::BTreeMap;
 use strongroom_domain::{Amount, Asset, wallet::Tier};
 
+/// The counted tables that grow with the history. See [`create_row_counts`].
+const GROWING_TABLES: [&str; 3] = ["transfers", "proposals", "deposits"];
+
 /// Each counter's name and query. The names must match those in
 /// `strongroom_commands::reconciliation::counters`, with which they are compared.
 const COUNTS: [(&str, &str); 9] = [
     ("accounts", "SELECT count(*) FROM accounts"),
     ("wallets", "SELECT count(*) FROM wallets WHERE state IN ('active', 'retired', 'archived')"),
-    ("transfers", "SELECT count(*) FROM transfers"),
+    ("transfers", "SELECT transfers FROM row_counts"),
     // The state keeps a blocked book transfer among its proposals, although none was opened.
     (
         "proposals",
-        "SELECT (SELECT count(*) FROM proposals) + count(*) FROM book_transfers WHERE state = 'blocked'",
+        "SELECT proposals + (SELECT count(*) FROM book_transfers WHERE state = 'blocked') FROM row_counts",
     ),
     ("proposals_open", "SELECT count(*) FROM proposals WHERE state = 'pending'"),
-    ("deposits", "SELECT count(*) FROM deposits"),
+    ("deposits", "SELECT deposits FROM row_counts"),
     ("keys", "SELECT count(*) FROM keys"),
     ("signers", "SELECT count(*) FROM signers"),
     ("freezes_active", "SELECT count(*) FROM freezes WHERE state = 'in_force'"),
 ];
+
+/// Returns the SQL that creates the view `row_counts`, which has the size of each of the
+/// [`GROWING_TABLES`] without reading it.
+///
+/// SQLite numbers their rows consecutively, so the last number counts the insertions. No event
+/// deletes one of these rows, but a person might, so a trigger counts that too.
+pub(crate) fn create_row_counts() -> String {
+    let triggers = GROWING_TABLES.map(|table| {
+        format!(
+            "CREATE TRIGGER {table}_count_deletion AFTER DELETE ON {table} BEGIN
+               INSERT INTO deletions VALUES ('{table}', 1) ON CONFLICT DO UPDATE SET count = count + 1;
+             END;"
+        )
+    });
+    let sizes = GROWING_TABLES.map(|table| {
+        format!(
+            "ifnull((SELECT seq FROM sqlite_sequence WHERE name = '{table}'), 0)
+             - ifnull((SELECT count FROM deletions WHERE name = '{table}'), 0) AS {table}"
+        )
+    });
+    format!(
+        "CREATE TABLE deletions (name TEXT PRIMARY KEY, count INTEGER NOT NULL) STRICT;
+         {}
+         CREATE VIEW row_counts AS SELECT {};",
+        triggers.join("\n"),
+        sizes.join(", ")
+    )
+}
 
 /// The trial balance of one asset.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
@@ -114,4 +145,24 @@ pub(crate) fn parse<T: std::str::FromStr<Err: std::fmt::Display>>(
     text: &str,
 ) -> Result<T, QueryError> {
     text.parse().map_err(|error| QueryError::Corrupt(format!("`{text}`: {error}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::schema;
+
+    #[test]
+    fn no_counter_scans_a_table_that_grows_with_the_history() {
+        let db = schema::temporary().unwrap();
+        for (name, sql) in COUNTS {
+            let mut plan = db.prepare(&format!("EXPLAIN QUERY PLAN {sql}")).unwrap();
+            for step in plan.query_map([], |step| step.get::<_, String>("detail")).unwrap() {
+                let step = step.unwrap();
+                let mut tables = GROWING_TABLES.into_iter().chain(["book_transfers"]);
+                let scans = |table| step.starts_with(&format!("SCAN {table}"));
+                assert!(!tables.any(scans), "{name}: {step}");
+            }
+        }
+    }
 }

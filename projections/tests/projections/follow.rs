@@ -434,3 +434,18 @@ async fn a_model_of_another_build_is_made_again() {
     assert!(ledger.request_withdrawal(intent, 1).is_err(), "there is no money yet");
     assert!(ledger.cast_vote(transfer_proposal(1), ANN, Vote::Approve).is_err());
 }
+
+#[tokio::test]
+async fn the_counters_notice_a_deleted_row_until_the_projections_are_rebuilt() {
+    let (ledger, projections, directory) = crate::questions::request().await;
+    let transfers = || projections.view(|view| Ok(view.counters()?["transfers"].units())).unwrap();
+    let all = ledger.state.transfers.len() as u128;
+    assert_eq!(transfers(), all);
+
+    let db = Connection::open(directory.path().join("read.db")).unwrap();
+    db.execute("DELETE FROM transfers WHERE row = 2", []).unwrap();
+    assert_eq!(transfers(), all - 1);
+
+    projections.empty().await.unwrap();
+    assert_eq!(transfers(), 0);
+}

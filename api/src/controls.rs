@@ -2,7 +2,7 @@
 //! once each for the last month and the last quarter.
 //!
 //! A control is an invariant with two queries: one finds the cases that it applies to, and the
-//! other its violations. These queries scan whole tables, so requests get the latest cached result.
+//! other its violations. These queries read the whole period, so requests get the latest cached result.
 
 use std::{
     collections::BTreeMap,
@@ -18,7 +18,9 @@ use strongroom_commands::{
 use strongroom_domain::{Date, Timestamp};
 use strongroom_projections::{
     DateRange, Projections, QueryError,
-    evidence::{Control, ControlError, EvidenceReport, PastExceptions, read_controls},
+    evidence::{
+        Control, ControlError, EvidenceError, EvidenceReport, PastExceptions, read_controls,
+    },
 };
 use tokio::time::Instant;
 
@@ -110,8 +112,12 @@ impl Job for Controls {
         let began = Instant::now();
         let controls = self.0.controls.clone();
         let from = DateRange::quarter_to_date(Date::from_timestamp(now)).first.start();
-        let checked = self.0.projections.read(move |view| view.evidence(from, now, controls)).await;
-        let report = checked.map_err(step_error)?;
+        let log = self.0.bus.log();
+        let checked = self.0.projections.evidence(log, from, now, controls).await;
+        let report = checked.map_err(|error| match error {
+            EvidenceError::Query(error) => step_error(error),
+            EvidenceError::Log(error) => error.into(),
+        })?;
         *self.0.newest.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(report));
         let rest = rest_after(began.elapsed(), head).as_secs();
         self.evaluate_past_periods(now).await.map_err(step_error)?;

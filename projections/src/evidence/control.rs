@@ -3,13 +3,13 @@
 //! violations).
 
 use super::{Control, ControlResult, Period};
-use crate::{OpenError, schema};
-use rusqlite::{Connection, Row, Statement};
+use crate::{OpenError, PROJECTIONS, View, projection::stored_number, schema};
+use rusqlite::{Connection, OptionalExtension as _, Row, Statement};
 use std::{
     fs, io,
     path::{Path, PathBuf},
 };
-use strongroom_domain::{Asset, reason::ReasonRenderer};
+use strongroom_domain::{Asset, Timestamp, reason::ReasonRenderer};
 
 /// The columns that the population query must return.
 const POPULATION: &[&str] = &["position", "subject"];
@@ -68,6 +68,9 @@ pub enum ControlDefect {
     /// The query doesn't return the required `column`.
     #[error("{query}: the column {column} is missing")]
     MissingColumn { query: &'static str, column: &'static str },
+    /// The query has a parameter that has no value.
+    #[error("{query}: unknown parameter {name}: use :from, :to, or one such as :votes_before")]
+    UnknownParameter { query: &'static str, name: String },
     /// The query contains the nondeterministic fragment `sql`.
     #[error("{query}: {sql} makes the result irreproducible: use :from and :to")]
     Irreproducible { query: &'static str, sql: &'static str },
@@ -154,6 +157,11 @@ fn check(control: &Control, db: &Connection) -> Result<(), ControlDefect> {
         if let Some(missing) = columns.iter().find(|name| !has_column(&statement, name)) {
             return Err(ControlDefect::MissingColumn { query, column: missing });
         }
+        if let Some((_, name)) =
+            parameters(&statement).find(|(_, name)| Parameter::parse(name).is_none())
+        {
+            return Err(ControlDefect::UnknownParameter { query, name });
+        }
         let text = sql.to_lowercase();
         if let Some(word) = UNREPEATABLE_SQL.iter().find(|word| text.contains(**word)) {
             return Err(ControlDefect::Irreproducible { query, sql: word });
@@ -166,8 +174,61 @@ fn has_column(statement: &Statement<'_>, column: &str) -> bool {
     statement.column_names().contains(&column)
 }
 
-/// Runs one of a control's queries, binding `:from` and `:to` if it uses them. The results are
-/// sorted here, so their order doesn't depend on the query.
+/// A parameter that a control's query can use.
+enum Parameter {
+    /// `:from`, the start of the period.
+    From,
+    /// `:to`, the end of the period, which it excludes.
+    To,
+    /// `:<table>_before`, the number of the table's last row that was created before the period, or 0.
+    /// It lets a query skip the history of a table that has no index on time.
+    LastRowBefore(&'static str),
+}
+
+impl Parameter {
+    fn parse(name: &str) -> Option<Self> {
+        match name.strip_prefix(':')? {
+            "from" => Some(Self::From),
+            "to" => Some(Self::To),
+            other => {
+                let table = other.strip_suffix("_before")?;
+                let projection = PROJECTIONS.iter().find(|projection| projection.name == table)?;
+                Some(Self::LastRowBefore(projection.name))
+            }
+        }
+    }
+}
+
+/// Returns the index and name of each of a statement's parameters.
+fn parameters(statement: &Statement<'_>) -> impl Iterator<Item = (usize, String)> + use<> {
+    let name = |index| (index, statement.parameter_name(index).unwrap_or("?").to_owned());
+    let named: Vec<_> = (1..=statement.parameter_count()).map(name).collect();
+    named.into_iter()
+}
+
+/// Returns the number of the last row of `table` that an entry before `time` created, or 0. Rows are
+/// numbered in the order of their entries, so a binary search needs no index.
+fn last_row_before(db: &Connection, table: &str, time: Timestamp) -> rusqlite::Result<i64> {
+    let last_entry = stored_number(View::new(db).last_entry_before(time)?);
+    let last_row = format!("SELECT ifnull(max(row), 0) FROM [{table}]");
+    let (mut low, mut high): (i64, i64) = (0, db.query_row(&last_row, [], |row| row.get(0))?);
+    // Deleted rows leave gaps, so this reads the next row that exists.
+    let mut next =
+        db.prepare(&format!("SELECT position FROM [{table}] WHERE row > ? ORDER BY row LIMIT 1"))?;
+    while low < high {
+        let middle = i64::midpoint(low, high);
+        let position: Option<i64> = next.query_row([middle], |row| row.get(0)).optional()?;
+        if position.is_some_and(|position| position <= last_entry) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    Ok(low)
+}
+
+/// Runs one of a control's queries, binding each [`Parameter`] that it uses. The results are sorted
+/// here, so their order doesn't depend on the query.
 pub(super) fn run_query(
     db: &Connection,
     sql: &str,
@@ -175,9 +236,13 @@ pub(super) fn run_query(
     renderer: ReasonRenderer<'_>,
 ) -> rusqlite::Result<Vec<ControlResult>> {
     let mut statement = db.prepare(sql)?;
-    for (name, time) in [(":from", period.from), (":to", period.to)] {
-        if let Some(index) = statement.parameter_index(name)? {
-            statement.raw_bind_parameter(index, time.to_string())?;
+    for (index, name) in parameters(&statement) {
+        match Parameter::parse(&name).ok_or(rusqlite::Error::InvalidParameterName(name))? {
+            Parameter::From => statement.raw_bind_parameter(index, period.from.to_string())?,
+            Parameter::To => statement.raw_bind_parameter(index, period.to.to_string())?,
+            Parameter::LastRowBefore(table) => {
+                statement.raw_bind_parameter(index, last_row_before(db, table, period.from)?)?;
+            }
         }
     }
     let optional_columns =
@@ -228,7 +293,7 @@ fn fill_placeholders(template: &str, row: &Row<'_>, renderer: ReasonRenderer<'_>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use strongroom_domain::{Timestamp, reasons};
+    use strongroom_domain::reasons;
 
     #[test]
     fn placeholders_render_amounts_and_stored_reasons() {

@@ -13,19 +13,22 @@ pub use page::report_page;
 pub use strongroom_api_types::evidence::*;
 
 use crate::{
-    DateRange, OpenError, QueryError, RunError, View,
+    DateRange, OpenError, Projections, QueryError, RunError, View,
     apply::{self, Entry},
     json_path::json_path,
     schema,
+    totals::parse,
 };
 use rusqlite::{Connection, OptionalExtension as _};
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeSet, fs, io, path::Path};
+use std::{collections::BTreeSet, fs, io, path::Path, sync::Arc};
 use strongroom_domain::{
     Bytes, Digest, RecordedEntry, Timestamp, Tokens, approval_key::ApprovalKey, policy::Policy,
     reason::ReasonRenderer,
 };
 use strongroom_eventlog::{Frontier, TreeHead};
+use strongroom_store::{ReadError, ReadLog, tree_head};
+use tokio::runtime::Handle;
 
 /// How many entries are sampled per control for an auditor to inspect.
 const SAMPLES: usize = 25;
@@ -69,6 +72,21 @@ pub fn parse_moment(text: &str) -> Result<Timestamp, InvalidMoment> {
 pub struct AuditEvidence {
     db: Connection,
     period: Period,
+    /// The Merkle tree over the applied entries.
+    tree: Frontier,
+    /// The tree's head at the start of the period, once an entry of the period was applied.
+    before: Option<TreeHead>,
+}
+
+/// Why a server couldn't evaluate the controls.
+#[derive(Debug, thiserror::Error)]
+pub enum EvidenceError {
+    /// A query of the read model failed.
+    #[error(transparent)]
+    Query(#[from] QueryError),
+    /// The log's Merkle tree couldn't be read.
+    #[error(transparent)]
+    Log(#[from] ReadError),
 }
 
 /// The exceptions that controls have in a period that has ended. See [`View::past_exceptions`].
@@ -82,7 +100,7 @@ pub struct PastExceptions {
 impl AuditEvidence {
     /// Creates empty projections, positioned before the first entry.
     pub fn new(period: Period) -> Result<Self, OpenError> {
-        Ok(Self { db: schema::temporary()?, period })
+        Ok(Self { db: schema::temporary()?, period, tree: Frontier::new(), before: None })
     }
 
     /// Applies the next entry, unless it lies after the period. The caller must have verified it.
@@ -91,7 +109,12 @@ impl AuditEvidence {
             return Ok(());
         }
         let entry = Entry { recorded: recorded.clone(), actor: actor.to_owned() };
-        apply::batch(&self.db, &[entry]).map(drop)
+        apply::batch(&self.db, &[entry])?;
+        if recorded.time >= self.period.from && self.before.is_none() {
+            self.before = Some(self.tree.head());
+        }
+        self.tree.push(recorded.head.leaf, |_level, _index, _hash| {});
+        Ok(())
     }
 
     /// Runs `controls`, or only those that cite `standard`. The sampling `seed` defaults to the
@@ -102,7 +125,8 @@ impl AuditEvidence {
         standard: Option<Standard>,
         seed: Option<String>,
     ) -> Result<EvidenceReport, QueryError> {
-        let (log, _last_time) = read_log(&self.db, self.period.from)?;
+        let after = self.tree.head();
+        let log = Log { genesis: genesis(&self.db)?, before: self.before.unwrap_or(after), after };
         let seed = seed.unwrap_or_else(|| log.after.root.to_string());
         let is_included =
             |control: &Control| standard.is_none_or(|standard| control.belongs_to(standard));
@@ -112,20 +136,40 @@ impl AuditEvidence {
     }
 }
 
+impl Projections {
+    /// Runs `controls` on everything that was committed since `from`. `log` must be the log that
+    /// the projections follow. Given the same entries, [`AuditEvidence`] produces the same report.
+    pub async fn evidence(
+        &self,
+        log: Arc<dyn ReadLog>,
+        from: Timestamp,
+        now: Timestamp,
+        controls: Vec<Control>,
+    ) -> Result<EvidenceReport, EvidenceError> {
+        let runtime = Handle::current();
+        let head_at = move |size| runtime.block_on(tree_head(&*log, size));
+        self.read(move |view| Ok(view.evidence(from, now, controls, head_at))).await?
+    }
+}
+
 impl View<'_> {
-    /// Runs `controls` on everything in this snapshot since `from`. Given the same entries,
-    /// [`AuditEvidence`] produces the same report.
-    pub fn evidence(
+    /// `head_at` returns the head of the tree over that many entries.
+    fn evidence(
         &self,
         from: Timestamp,
         now: Timestamp,
         controls: Vec<Control>,
-    ) -> Result<EvidenceReport, QueryError> {
-        let (log, last_time) = read_log(self.db(), from)?;
+        head_at: impl Fn(u64) -> Result<TreeHead, ReadError>,
+    ) -> Result<EvidenceReport, EvidenceError> {
+        let log = Log {
+            genesis: genesis(self.db())?,
+            before: head_at(self.last_entry_before(from).map_err(QueryError::from)?)?,
+            after: head_at(self.head()?.position.get())?,
+        };
         // The period must include the last entry, even if that was written after `now`.
-        let to = now.max(Timestamp::from_micros(last_time.micros().saturating_add(1)));
+        let to = now.max(Timestamp::from_micros(last_time(self.db())?.micros().saturating_add(1)));
         let seed = log.after.root.to_string();
-        report(self.db(), Period { from, to }, log, controls, seed)
+        Ok(report(self.db(), Period { from, to }, log, controls, seed)?)
     }
 
     /// Finds the exceptions of a period that has ended, without replaying the log.
@@ -152,32 +196,18 @@ impl View<'_> {
     }
 }
 
-/// Computes the tree heads over all applied entries and over those before `from`. Also returns
-/// the last entry's time.
-fn read_log(db: &Connection, from: Timestamp) -> Result<(Log, Timestamp), QueryError> {
-    let mut tree = Frontier::new();
-    let mut before = TreeHead::EMPTY;
-    let mut genesis = Digest::ZERO;
-    let mut last_time = Timestamp::EPOCH;
-    // The table has one row per event, so each entry is represented by its first.
-    let sql = "SELECT time, leaf FROM entries WHERE number = 1 ORDER BY row";
-    let mut entries = db.prepare(sql)?;
-    let mut entries = entries.query([])?;
-    while let Some(entry) = entries.next()? {
-        let (time, leaf): (String, String) = (entry.get(0)?, entry.get(1)?);
-        let corrupt = || QueryError::Corrupt("an entry has no time or hash".to_owned());
-        let time: Timestamp = time.parse().map_err(|_| corrupt())?;
-        let leaf: Digest = leaf.parse().map_err(|_| corrupt())?;
-        if tree.size() == 0 {
-            genesis = leaf;
-        }
-        tree.push(leaf, |_level, _index, _hash| {});
-        if time < from {
-            before = tree.head();
-        }
-        last_time = last_time.max(time);
-    }
-    Ok((Log { genesis, before, after: tree.head() }, last_time))
+/// Returns the first entry's hash, or zeros if none was applied.
+fn genesis(db: &Connection) -> Result<Digest, QueryError> {
+    let sql = "SELECT leaf FROM entries ORDER BY row LIMIT 1";
+    let leaf: Option<String> = db.query_row(sql, [], |row| row.get(0)).optional()?;
+    leaf.map_or(Ok(Digest::ZERO), |leaf| parse(&leaf))
+}
+
+/// Returns the time of the last entry that was applied, or the Unix epoch.
+fn last_time(db: &Connection) -> Result<Timestamp, QueryError> {
+    let time: Option<String> =
+        db.query_row("SELECT max(time) FROM entries", [], |row| row.get(0))?;
+    time.map_or(Ok(Timestamp::EPOCH), |time| parse(&time))
 }
 
 fn report(
@@ -270,35 +300,83 @@ fn format_ranges(positions: BTreeSet<u64>) -> String {
 mod tests {
     use super::*;
 
+    /// Returns the steps of a query's plan, each with whether it is in a subquery that runs for each row.
+    fn plan(db: &Connection, sql: &str) -> Vec<(String, bool)> {
+        let mut plan = db.prepare(&format!("EXPLAIN QUERY PLAN {sql}")).unwrap();
+        let mut rows = plan.raw_query();
+        let mut correlated = BTreeSet::<i64>::new();
+        let mut steps = Vec::new();
+        while let Some(row) = rows.next().unwrap() {
+            let (id, parent, _, step): (i64, i64, i64, String) = row.try_into().unwrap();
+            if step.starts_with("CORRELATED") {
+                correlated.insert(id);
+            }
+            steps.push((step, correlated.contains(&parent)));
+        }
+        steps
+    }
+
+    /// Lists the steps of the standard controls for which `is_slow` returns `true`, given the query,
+    /// the step, and whether it runs for each row.
+    fn slow_steps(is_slow: impl Fn(&str, &str, bool) -> bool) -> Vec<String> {
+        let db = schema::temporary().unwrap();
+        let mut found = Vec::new();
+        for control in read_controls(None).0 {
+            for sql in [&control.population, &control.exceptions] {
+                let steps = plan(&db, sql).into_iter();
+                let slow = steps.filter(|(step, is_repeated)| is_slow(sql, step, *is_repeated));
+                found.extend(slow.map(|(step, _)| format!("{}: {step}", control.id)));
+            }
+        }
+        found
+    }
+
     /// SQLite has no statistics here, so it can pick the index of a column with few distinct values.
     /// In a subquery that runs for each row, that takes quadratic time.
     #[test]
     fn no_control_rereads_a_table_for_each_row() {
         const FEW_VALUES: [&str; 5] = ["vote", "verdict", "checked", "kind", "state"];
-        let db = schema::temporary().unwrap();
         let rereads = |step: &str| {
             FEW_VALUES.iter().any(|column| step.ends_with(&format!("({column}=?)")))
                 || (step.starts_with("SCAN ")
                     && !step.contains("VIRTUAL TABLE")
                     && step != "SCAN certificates")
         };
-        for control in read_controls(None).0 {
-            for sql in [&control.population, &control.exceptions] {
-                let mut plan = db.prepare(&format!("EXPLAIN QUERY PLAN {sql}")).unwrap();
-                let mut steps = plan.raw_query();
-                let mut correlated = BTreeSet::<i64>::new();
-                while let Some(row) = steps.next().unwrap() {
-                    let (id, parent, _, step): (i64, i64, i64, String) = row.try_into().unwrap();
-                    if step.starts_with("CORRELATED") {
-                        correlated.insert(id);
-                    }
-                    assert!(
-                        !(correlated.contains(&parent) && rereads(&step)),
-                        "{}: {step}",
-                        control.id
-                    );
-                }
-            }
-        }
+        assert_eq!(slow_steps(|_, step, is_repeated| is_repeated && rereads(step)), [""; 0]);
+    }
+
+    #[test]
+    fn no_control_reads_the_history_before_its_period() {
+        const GROWING: [&str; 8] = [
+            "attempts",
+            "deposits",
+            "entries",
+            "proposals",
+            "refusals",
+            "screenings",
+            "transfers",
+            "votes",
+        ];
+        /// A search starts at a lower bound, or looks up the rows of one thing.
+        const BOUNDS: [&str; 7] = [
+            ">?",
+            "address=?",
+            "deposit=?",
+            "position=?",
+            "proposal=?",
+            "stream=?",
+            "transaction=?",
+        ];
+        let reads_history = |sql: &str, step: &str, _| {
+            let mut words = step.split(' ');
+            let (Some("SCAN" | "SEARCH"), Some(name)) = (words.next(), words.next()) else {
+                return false;
+            };
+            let sql = sql.replace([',', '\n'], " ") + " ";
+            let is_named =
+                |table: &&str| *table == name || sql.contains(&format!(" {table} {name} "));
+            GROWING.iter().any(is_named) && !BOUNDS.iter().any(|bound| step.contains(bound))
+        };
+        assert_eq!(slow_steps(reads_history), [""; 0]);
     }
 }

@@ -221,26 +221,13 @@ impl View<'_> {
         Ok(policies)
     }
 
-    /// Returns the position of the last entry before `end`, or 0 if there is none. Timestamps never
-    /// decrease, so a binary search needs no index on them.
-    pub(crate) fn last_entry_before(&self, end: Timestamp) -> Result<u64, QueryError> {
-        let sql = "SELECT time < ?, position FROM entries WHERE row <= ? ORDER BY row DESC LIMIT 1";
-        let mut probe = self.db().prepare_cached(sql)?;
-        let last_row = "SELECT coalesce(max(row), 0) FROM entries";
-        let mut high: i64 = self.db().query_row(last_row, [], |row| row.get(0))?;
-        let (mut low, mut found) = (1, 0);
-        let end = end.to_string();
-        while low <= high {
-            let middle = i64::midpoint(low, high);
-            let (is_before, position): (bool, i64) =
-                probe.query_row((&end, middle), |row| Ok((row.get(0)?, row.get(1)?)))?;
-            if is_before {
-                (low, found) = (middle + 1, position.unsigned_abs());
-            } else {
-                high = middle - 1;
-            }
-        }
-        Ok(found)
+    /// Returns the position of the last entry before `end`, or 0 if there is none.
+    pub(crate) fn last_entry_before(&self, end: Timestamp) -> rusqlite::Result<u64> {
+        let sql =
+            "SELECT position FROM entries WHERE time < ? ORDER BY time DESC, row DESC LIMIT 1";
+        let mut last = self.db().prepare_cached(sql)?;
+        let position = last.query_row([end.to_string()], |row| row.get::<_, i64>(0)).optional()?;
+        Ok(position.map_or(0, i64::unsigned_abs))
     }
 }
 

@@ -5,7 +5,7 @@
 
 use crate::{
     histories::base_ledger,
-    questions::{four_transfers, open_epoch, request},
+    questions::{four_transfers, memory_log, open_epoch, read_model},
 };
 use serde_json::Value;
 use std::{collections::BTreeSet, fs};
@@ -185,12 +185,43 @@ fn a_report_doesnt_depend_on_what_happened_after_its_period() {
 
 #[tokio::test]
 async fn a_server_makes_the_same_report_from_its_own_tables() {
-    let (ledger, projections, _directory) = request().await;
-    let from = parse_moment("2026-11-22").unwrap();
-    let to = parse_moment("2026-11-23").unwrap();
-    let own = projections.view(|view| view.evidence(from, to, controls())).unwrap();
-    let again = report(&ledger, "2026-11-22", "2026-11-23");
-    assert_eq!(own.json().unwrap(), again.json().unwrap());
+    let mut ledger = four_transfers();
+    ledger.wait(86_400);
+    ledger.see_deposit(LTC, 77, 5).unwrap();
+    let (projections, _directory) = read_model(&ledger).await;
+    let to = "2026-11-25";
+    // The period has all of the entries, the last one, and none.
+    for from in ["2026-11-22", "2026-11-23", "2026-11-24"] {
+        let [start, end] = [from, to].map(|day| parse_moment(day).unwrap());
+        let own = projections.evidence(memory_log(&ledger).await, start, end, controls()).await;
+        assert_eq!(own.unwrap().json().unwrap(), report(&ledger, from, to).json().unwrap());
+    }
+}
+
+/// A control skips earlier rows by their number, which must select the same rows as their time.
+#[test]
+fn the_first_row_of_a_period_is_found_wherever_the_period_starts() {
+    let ledger = four_transfers();
+    let times: BTreeSet<_> = ledger.history.iter().map(|recorded| recorded.time).collect();
+    let to = ledger.now.plus_seconds(1);
+    let template = controls().remove(0);
+    for from in times.into_iter().chain([to]) {
+        let mut evidence = AuditEvidence::new(Period { from, to }).unwrap();
+        ledger
+            .history
+            .iter()
+            .try_for_each(|recorded| evidence.push(recorded, ledger.actor))
+            .unwrap();
+        let selecting = |condition: &str| Control {
+            population: format!(
+                "SELECT position, approver AS subject FROM votes WHERE {condition}"
+            ),
+            ..template.clone()
+        };
+        let controls = ["row > :votes_before", "voted_at >= :from"].map(selecting).into();
+        let checked = evidence.report(controls, None, None).unwrap().controls;
+        assert_eq!(checked[0].positions, checked[1].positions, "{from}");
+    }
 }
 
 #[test]
@@ -221,6 +252,7 @@ fn a_wrong_control_is_named_with_what_is_wrong() {
         edited("Every entry", "Certified: every entry"),
         Defect::ForbiddenClaim { .. }
     ));
+    assert!(matches!(edited("time < :to", "row < :entry_before"), Defect::UnknownParameter { .. }));
     assert!(matches!(edited("owner", "ownr"), Defect::Toml(_)));
     assert!(matches!(edited(READS, DELETES), Defect::NotReadOnly { .. }));
     assert_eq!(

@@ -7,23 +7,18 @@
 //! they derive from their own log. If the server presents a different entry, the signature is
 //! worthless. No other data from the server affects the decision.
 //!
-//! Approvals that are ready at the same time are signed in bulk. Any that isn't recorded that way,
-//! for whatever reason, is then signed individually, so one bad proposal never blocks the others.
+//! Proposals that appear together share their requests: their entries are read as one page, and
+//! their approvals are signed in bulk. If either fails for a proposal, for whatever reason, it is
+//! handled individually, so one bad proposal never blocks the others.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    iter,
-    path::PathBuf,
-    pin::pin,
-    time::Duration,
-};
+use std::{collections::BTreeMap, iter, path::PathBuf, pin::pin, rc::Rc, time::Duration};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use backon::{BackoffBuilder as _, ExponentialBuilder};
 use clap::Args;
 use futures::{
-    StreamExt as _,
-    future::{AbortHandle, abortable},
+    FutureExt as _, StreamExt as _,
+    future::{AbortHandle, LocalBoxFuture, Shared, abortable},
     stream::FuturesUnordered,
 };
 use serde::{Deserialize as _, de::IgnoredAny};
@@ -42,7 +37,7 @@ use strongroom_domain::{
     proposal::{ProposalEvent, Subject},
     signed_order::MAX_ORDER_AGE_DAYS,
 };
-use strongroom_eventlog::{EntryRef, Head, Payload, Position, export::RawEntry, leaf_hash};
+use strongroom_eventlog::{EntryRef, Head, Payload, export::RawEntry, leaf_hash};
 use strongroom_http::{direct_client, read_body};
 use strongroom_secrets::{SecretText, confidential_url, outlive_terminal, read_secret_text};
 use tokio::{
@@ -77,6 +72,13 @@ const MAX_ORDER_BYTES: usize = 256 * 1024;
 /// The most proposals that the auto-approver tracks at once.
 const MAX_WAITING: usize = 100_000;
 const MAX_PARALLEL_ATTEMPTS: usize = 32;
+/// The most entries in a page that several proposals share. It also has the entries between theirs.
+const SHARED_PAGE_ENTRIES: u64 = 64;
+
+/// The proposals that await a vote, each with the position at which the server says it was opened.
+type WaitingProposals = BTreeMap<ProposalId, u64>;
+/// A request for a page of entries, by position. The page is empty if the request fails.
+type SharedPage<'a> = Shared<LocalBoxFuture<'a, Rc<BTreeMap<u64, RawEntry>>>>;
 
 /// The arguments of `strongroom approval auto`.
 #[derive(Args)]
@@ -155,10 +157,10 @@ impl AutoApprover {
                 listed = &mut listing => listed,
                 Some(_) = voting.next() => continue,
             };
-            let is_empty = listed.as_ref().is_ok_and(BTreeSet::is_empty);
+            let is_empty = listed.as_ref().is_ok_and(WaitingProposals::is_empty);
             empty_polls = if is_empty { empty_polls.saturating_add(1) } else { 0 };
             listing.set(self.next_waiting(empty_polls >= POLLS_UNTIL_IDLE));
-            let waiting = match listed {
+            let mut waiting = match listed {
                 Ok(waiting) => waiting,
                 Err(error) => {
                     if remember_error(&error, &mut last_error) {
@@ -169,25 +171,49 @@ impl AutoApprover {
             };
             last_error.clear();
             taken.retain(|proposal, attempts| {
-                let still_waits = waiting.contains(proposal);
+                let still_waits = waiting.remove(proposal).is_some();
                 if !still_waits {
                     attempts.abort();
                 }
                 still_waits
             });
-            for proposal in waiting {
-                taken.entry(proposal).or_insert_with(|| {
-                    let (attempts, handle) = abortable(self.retry_until_voted(proposal));
-                    voting.push(attempts);
-                    handle
-                });
+            for (proposal, position, page) in self.with_shared_pages(waiting) {
+                let (attempts, handle) =
+                    abortable(self.retry_until_voted(proposal, position, page));
+                voting.push(attempts);
+                taken.insert(proposal, handle);
             }
         }
     }
 
+    /// Pairs each proposal with a page that has its entry. A page is requested when it is first awaited.
+    fn with_shared_pages(
+        &self,
+        proposals: WaitingProposals,
+    ) -> Vec<(ProposalId, u64, SharedPage<'_>)> {
+        let mut proposals: Vec<_> = proposals.into_iter().collect();
+        proposals.sort_by_key(|(_, position)| *position);
+        let groups = proposals.chunk_by(|(_, left), (_, right)| {
+            left / SHARED_PAGE_ENTRIES == right / SHARED_PAGE_ENTRIES
+        });
+        let mut paired = Vec::new();
+        for group in groups {
+            let (Some(&(_, first)), Some(&(_, last))) = (group.first(), group.last()) else {
+                continue;
+            };
+            // On an error, each proposal requests its own entry, and reports if that fails too.
+            let entries = self.entries(first, last).map(|page| Rc::new(page.unwrap_or_default()));
+            let page = entries.boxed_local().shared();
+            paired.extend(
+                group.iter().map(|&(proposal, position)| (proposal, position, page.clone())),
+            );
+        }
+        paired
+    }
+
     /// Sleeps for the poll interval, and if `is_idle` until an approval request changes. Then returns
     /// the proposals that await this auto-approver's vote.
-    async fn next_waiting(&self, is_idle: bool) -> Result<BTreeSet<ProposalId>> {
+    async fn next_waiting(&self, is_idle: bool) -> Result<WaitingProposals> {
         sleep(POLL_PAUSE).await;
         if is_idle && let Err(error) = self.await_change().await {
             tracing::debug!(%error, "can't wait for events: polling instead");
@@ -211,8 +237,8 @@ impl AutoApprover {
     }
 
     /// Returns the transfers and book transfers awaiting this auto-approver's vote.
-    async fn list_waiting(&self) -> Result<BTreeSet<ProposalId>> {
-        let mut waiting = BTreeSet::new();
+    async fn list_waiting(&self) -> Result<WaitingProposals> {
+        let mut waiting = WaitingProposals::new();
         let pending = [
             filter(field_name!(Approval.state), ApprovalState::Pending),
             filter(queries::LIMIT, 500),
@@ -230,7 +256,8 @@ impl AutoApprover {
                 };
                 Approval::deserialize(row).inspect_err(skip).ok()
             });
-            waiting.extend(approvals.filter_map(|approval| self.id_if_waiting(&approval)));
+            let own = approvals.filter(|approval| self.awaits_own_vote(approval));
+            waiting.extend(own.map(|approval| (approval.id, approval.leaf_position)));
             // A compromised server could list proposals forever. The remainder is picked up once
             // these have been voted on.
             match next_cursor(&page) {
@@ -242,23 +269,24 @@ impl AutoApprover {
         }
     }
 
-    fn id_if_waiting(&self, approval: &Approval) -> Option<ProposalId> {
+    fn awaits_own_vote(&self, approval: &Approval) -> bool {
         let key = self.key.public();
         let mut lapsed = approval.unverified.iter().flat_map(|live| &live.lapsed_voter_ids);
         // A suspension discards votes, so they are cast again after the reinstatement.
         let has_voted = approval.votes.iter().any(|vote| vote.key == *key.public())
             && !lapsed.any(|user| *user == self.own_id);
         let is_asked = approval.approver_ids.contains(&self.own_id);
-        (order_id(&approval.subject).is_some() && is_asked && !has_voted).then_some(approval.id)
+        order_id(&approval.subject).is_some() && is_asked && !has_voted
     }
 
     /// Retries with backoff until the server has recorded a vote.
-    async fn retry_until_voted(&self, proposal: ProposalId) {
+    async fn retry_until_voted(&self, proposal: ProposalId, position: u64, page: SharedPage<'_>) {
+        let mut page = Some(page);
         let mut slots = &self.first_attempts;
         let mut last_error = String::new();
         for pause in BACKOFF.build() {
             let slot = slots.acquire().await;
-            let Err(error) = self.vote(proposal).await else { return };
+            let Err(error) = self.vote(proposal, position, page.take()).await else { return };
             drop(slot);
             if remember_error(&error, &mut last_error) {
                 tracing::warn!(%proposal, %error, "no vote cast: trying again later");
@@ -268,33 +296,35 @@ impl AutoApprover {
         }
     }
 
-    async fn vote(&self, proposal: ProposalId) -> Result<()> {
-        let approval = CheckedApprovalMessage::read(&self.server, proposal, Vote::Approve).await?;
-        let opened_at = approval.opened_at()?;
-        let verified = VerifiedProposal::new(&approval, &self.entry(opened_at.position).await?)?;
+    async fn vote(
+        &self,
+        proposal: ProposalId,
+        position: u64,
+        page: Option<SharedPage<'_>>,
+    ) -> Result<()> {
+        let verified = VerifiedProposal::new(proposal, &self.entry(position, page).await?)?;
         let external_id = verified.external_id().context("the proposal has no external ID")?;
         let order = self.accounting.order(external_id).await;
         let order = order.map_err(|error| anyhow!("the accounting system: {error}"))?;
         let difference = verified.first_difference(&order).map_err(|error| {
             anyhow!("the accounting system's response is not an order: {error}")
         })?;
-        let Some(field) = difference else {
+        let vote = if let Some(field) = difference {
+            tracing::error!(%proposal, %external_id, field, "the proposal differs from its order");
+            Vote::Reject
+        } else {
             let (recorded, was_recorded) = oneshot::channel();
-            self.ready.send(ReadyApproval { proposal, opened_at, recorded }).await?;
+            self.ready
+                .send(ReadyApproval { proposal, opened_at: verified.opened_at, recorded })
+                .await?;
             if was_recorded.await.is_ok() {
                 return Ok(());
             }
-            return approval.send_signed(&self.server, &self.key).await.map(drop);
+            Vote::Approve
         };
-        tracing::error!(%proposal, %external_id, field, "the proposal differs from its order");
-        // This is a separate message, so the server could make it name a different entry from the
-        // one that was compared.
-        let refusal = CheckedApprovalMessage::read(&self.server, proposal, Vote::Reject).await?;
-        ensure!(
-            refusal.opened_at()? == opened_at,
-            "the server's approval messages name different entries"
-        );
-        refusal.send_signed(&self.server, &self.key).await.map(drop)
+        let message = CheckedApprovalMessage::read(&self.server, proposal, vote).await?;
+        verified.check_message(&message)?;
+        message.send_signed(&self.server, &self.key).await.map(drop)
     }
 
     /// Collects ready approvals and signs them in bulk, until the process ends.
@@ -316,14 +346,12 @@ impl AutoApprover {
     async fn bulk_approve(&self, ready: Vec<ReadyApproval>) -> Result<()> {
         let proposals: Vec<_> = ready.iter().map(|approval| approval.proposal).collect();
         let approval_message = CheckedBulkApproval::read(&self.server, &proposals).await?;
-        // This is a separate message, so the server could make it name different entries from those
-        // that were compared.
         let was_compared = |listed: &(ProposalId, Head)| {
             ready.iter().any(|approval| (approval.proposal, approval.opened_at) == *listed)
         };
         ensure!(
             approval_message.listed().iter().all(was_compared),
-            "the server's approval messages name different entries"
+            "the approval message names other entries than those that were compared"
         );
         let response = approval_message.send_signed(&self.server, &self.key).await?;
         for ReadyApproval { proposal, recorded, .. } in ready {
@@ -335,42 +363,55 @@ impl AutoApprover {
         Ok(())
     }
 
-    /// Fetches the entry at `position`, without verifying it.
-    async fn entry(&self, position: Position) -> Result<RawEntry> {
-        let missing = "the server doesn't have the approval message's entry";
-        let after = position.previous().context(missing)?;
+    /// Returns the entry at `position` without verifying it: from `page` if that has it, or else from
+    /// the server.
+    async fn entry(&self, position: u64, page: Option<SharedPage<'_>>) -> Result<RawEntry> {
+        if let Some(page) = page
+            && let Some(entry) = page.await.get(&position)
+        {
+            return Ok(entry.clone());
+        }
+        let entry = self.entries(position, position).await?.remove(&position);
+        entry.context("the server doesn't have the entry that opened the proposal")
+    }
+
+    /// Fetches the entries from `first` to `last`, by position, without verifying them.
+    async fn entries(&self, first: u64, last: u64) -> Result<BTreeMap<u64, RawEntry>> {
+        let after = first.saturating_sub(1);
         let query = [
-            filter(field_name!(LogEntriesQuery.limit), 1),
+            filter(field_name!(LogEntriesQuery.limit), last.saturating_sub(after)),
             filter(field_name!(LogEntriesQuery.after), after),
         ];
-        let path = with_query("/log/entries", &query);
-        let page: LogEntryPage = self.server.get(&path).await?;
-        let item = page.items.into_iter().next().context(missing)?;
-        Ok(RawEntry { entry: item.entry.into(), payload: item.payload.into() })
+        let page: LogEntryPage = self.server.get(&with_query("/log/entries", &query)).await?;
+        let entries = page.items.into_iter().map(|item| {
+            (item.position, RawEntry { entry: item.entry.into(), payload: item.payload.into() })
+        });
+        Ok(entries.collect())
     }
 }
 
-/// A proposal's subject, taken from the log entry that its approval message names. This is all that
-/// an auto-approver decides on.
+/// A proposal's subject, taken from a log entry that opens it. This is all that an auto-approver
+/// decides on.
+///
+/// The server may have forged the entry. The auto-approver therefore signs only a message that names
+/// this entry's hash, which signers compare with their own log.
 pub struct VerifiedProposal {
+    proposal: ProposalId,
+    opened_at: Head,
     subject: Subject,
     /// Whether it is for an unsigned order whose date had expired when the proposal was opened.
     is_late: bool,
 }
 
 impl VerifiedProposal {
-    /// Verifies `raw` against the hash in `message`, and reads the proposal from it.
+    /// Reads `proposal` from the entry that opens it.
     ///
     /// # Errors
     ///
-    /// Fails if `raw` is another entry, or doesn't open the proposal that `message` names.
-    pub fn new(message: &CheckedApprovalMessage, raw: &RawEntry) -> Result<Self> {
+    /// Fails if `raw` is malformed, or doesn't open that proposal.
+    pub fn new(proposal: ProposalId, raw: &RawEntry) -> Result<Self> {
         let entry = EntryRef::parse(&raw.entry)?;
         let head = Head { position: entry.position, leaf: leaf_hash(&raw.entry) };
-        ensure!(
-            head == message.opened_at()?,
-            "the server returned a different entry from the one in the approval message"
-        );
         let payload_root = Payload::parse(&raw.payload)?.root();
         ensure!(payload_root == entry.payload_root, "the payload doesn't match its log entry");
         let RecordedEntry { events, time, .. } =
@@ -379,11 +420,25 @@ impl VerifiedProposal {
         // message names.
         let opened = events.into_iter().find_map(|(stream, event)| {
             let Event::Proposal(ProposalEvent::Opened(opened)) = event else { return None };
-            (stream == Stream::Proposal(message.proposal())).then_some(opened)
+            (stream == Stream::Proposal(proposal)).then_some(opened)
         });
-        let opened = opened.context("the approval message's entry doesn't open this proposal")?;
+        let opened =
+            opened.context("the entry that the server returned doesn't open this proposal")?;
         let is_late = !opened.is_signed && has_expired(&opened.subject, time);
-        Ok(Self { subject: opened.subject, is_late })
+        Ok(Self { proposal, opened_at: head, subject: opened.subject, is_late })
+    }
+
+    /// Checks that a signature over `message` can count only for what was read from the entry.
+    ///
+    /// # Errors
+    ///
+    /// Fails if `message` names another proposal or another entry.
+    pub fn check_message(&self, message: &CheckedApprovalMessage) -> Result<()> {
+        ensure!(
+            (message.proposal(), message.opened_at()?) == (self.proposal, self.opened_at),
+            "the approval message names another entry than the one that was compared"
+        );
+        Ok(())
     }
 
     /// Returns the external ID under which the accounting system has the order, if there is one.

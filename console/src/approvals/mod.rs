@@ -516,7 +516,8 @@ mod tests {
             "approver": VOTER, "auto_approver": false, "key": "00", "signature": "00",
         });
         let row = json!({
-            "position": 1, "log_position": 2, "proposal": ID, "leaf": Digest::sha256(b""),
+            "position": 1, "log_position": 2, "proposal": ID,
+            "leaf": Digest::sha256(b""), "leaf_position": 1,
             "kind": subject.name(), "subject": subject, "state": state, "initiator": INITIATOR,
             "group": [VOTER, JONAS, PRIYA], "quorums": [{ "approvals": 2, "group": [VOTER, JONAS, PRIYA] }],
             "approvals_needed": 2, "policy_version": 1, "delay_s": 0,

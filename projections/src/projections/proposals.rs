@@ -28,6 +28,7 @@ pub(super) fn apply(
             let row = cells!(ProposalRow {
                 proposal: id,
                 leaf: logged.head.leaf,
+                leaf_position: logged.head.position.get(),
                 opened_at: logged.time,
                 kind: opened.subject.name().to_owned(),
                 subject: shortened(&opened.subject),

@@ -1557,6 +1557,11 @@ export interface components {
              */
             leaf: string;
             /**
+             * @description The position of that entry in the log.
+             * @example 1
+             */
+            leaf_position: number;
+            /**
              * @description The position of the last log entry that changed the object.
              * @example 1
              */

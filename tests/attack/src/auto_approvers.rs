@@ -92,7 +92,9 @@ impl Simulation {
         let message =
             CheckedApprovalMessage::new(&served.message, served.id, approver, Vote::Approve);
         let message = message.map_err(|_| "wrong message")?;
-        let verified = VerifiedProposal::new(&message, &served.entry).map_err(|_| "wrong entry")?;
+        let verified =
+            VerifiedProposal::new(served.id, &served.entry).map_err(|_| "wrong entry")?;
+        verified.check_message(&message).map_err(|_| "wrong entry")?;
         let order = verified.external_id().and_then(|id| self.find_order(id)).ok_or("no order")?;
         let difference = verified.first_difference(order.to_string().as_bytes());
         difference.map_err(|_| "another kind of order")?.map_or(Ok(()), Err)

@@ -405,6 +405,7 @@ object! {
         policy_version: u32,
         delay_s: u64,
         leaf: Digest,
+        leaf_position: u64,
         failure: Option<RenderedReason> = reason,
         expires_at: Timestamp,
         created_at: Timestamp = opened_at,

@@ -233,6 +233,8 @@ row! {
         proposal: ProposalId [found_by(Lookup::ShortId)],
         /// The hash of the log entry that opened the request. The approval message contains it.
         leaf: Digest,
+        /// The position of that entry in the log.
+        leaf_position: u64,
         /// When the request was opened.
         opened_at: Timestamp [found_by(Lookup::Days)],
         /// What the request is about.

@@ -49,6 +49,8 @@ struct LyingProxy {
     server: String,
     /// The responses that the proxy substitutes, by path and query.
     own_responses: Mutex<BTreeMap<String, (StatusCode, String)>>,
+    /// The entries that the proxy substitutes in every page of the log, by position.
+    own_entries: Mutex<BTreeMap<u64, Value>>,
     /// The path and query of each `GET` so far.
     read: Mutex<Vec<String>>,
     /// The `Idempotency-Key` of each `POST` so far. The auto-approver posts only signatures. A bulk
@@ -77,7 +79,7 @@ async fn pass_on(
     if path.contains("&wait=") {
         proxy.has_long_poll.store(true, Ordering::SeqCst);
     }
-    let result = if path.starts_with("/orders/") && !is_authorized {
+    let mut result = if path.starts_with("/orders/") && !is_authorized {
         (StatusCode::UNAUTHORIZED, String::new())
     } else if let Some(result) = own_response {
         result
@@ -88,6 +90,16 @@ async fn pass_on(
         let response = request.headers(headers).body(body).send().await.unwrap();
         (response.status(), response.text().await.unwrap())
     };
+    if path.starts_with("/api/v1/log/entries") {
+        let mut page: Value = serde_json::from_str(&result.1).unwrap();
+        for item in page["items"].as_array_mut().unwrap() {
+            let position = item["position"].as_u64().unwrap();
+            if let Some(own) = proxy.own_entries.lock().unwrap().get(&position) {
+                *item = with(own, "/position", position.into());
+            }
+        }
+        result.1 = page.to_string();
+    }
     match key {
         Some(key) => proxy.signed.lock().unwrap().extend(vec![key; proposals]),
         None => proxy.read.lock().unwrap().push(path),
@@ -110,8 +122,8 @@ struct ShownWithdrawal {
     transfer: String,
     /// The response with the approval message for an approving vote.
     approval: Value,
-    /// The path of the entry that opened the proposal, and the response to it.
-    entry_path: String,
+    /// The position of the entry that opened the proposal, and the page that has only that entry.
+    position: u64,
     entry: Value,
 }
 
@@ -186,6 +198,7 @@ impl ProxiedServer {
             client: reqwest::Client::builder().no_proxy().build().unwrap(),
             server: server.url.clone(),
             own_responses: Mutex::default(),
+            own_entries: Mutex::default(),
             read: Mutex::default(),
             signed: Mutex::default(),
             has_long_poll: AtomicBool::default(),
@@ -209,6 +222,15 @@ impl ProxiedServer {
     /// Makes the proxy respond to `path` with `body`.
     fn show(&self, path: &str, body: &Value) {
         self.respond_with(path, StatusCode::OK, body.to_string());
+    }
+
+    /// Makes the proxy replace the entry that opened `withdrawal` with the first one of `page`.
+    fn show_entry(&self, withdrawal: &ShownWithdrawal, page: &Value) {
+        self.proxy
+            .own_entries
+            .lock()
+            .unwrap()
+            .insert(withdrawal.position, page["items"][0].clone());
     }
 
     /// Returns a withdrawal dated today, which the accounting system doesn't have yet.
@@ -250,8 +272,7 @@ impl ProxiedServer {
         let position: u64 = end.split(' ').next().unwrap().parse().unwrap();
         let path = format!("/log/entries?limit=1&after={}", position - 1);
         let entry = self.server.get(&ada, &path).await.body;
-        let entry_path = format!("/api/v1{path}");
-        ShownWithdrawal { proposal, transfer: text("id"), approval, entry_path, entry }
+        ShownWithdrawal { proposal, transfer: text("id"), approval, position, entry }
     }
 
     /// Returns the auto-approver's vote as recorded in the log, or null.
@@ -266,9 +287,13 @@ impl ProxiedServer {
         self.proxy.signed.lock().unwrap().len()
     }
 
-    /// Waits until the auto-approver begins its second attempt, so that the first one is over.
+    /// Waits until the auto-approver has read the proposal's entry twice by itself, so that its first
+    /// attempt is over.
     async fn await_retry(&self, proposal: &str) {
-        let path = message_path(proposal, "approve");
+        let shown =
+            self.server.get(&self.home.token("ian"), &format!("/approvals/{proposal}")).await;
+        let after = shown.body["leaf_position"].as_u64().unwrap() - 1;
+        let path = format!("/api/v1/log/entries?limit=1&after={after}");
         let attempts =
             || self.proxy.read.lock().unwrap().iter().filter(|read| **read == path).count();
         until(|| attempts() >= 2).await;
@@ -335,6 +360,26 @@ async fn an_auto_approver_approves_orders_and_rejects_changed_ones() {
     for (number, (proposal, vote)) in expected.iter().enumerate() {
         assert_eq!(proxied.recorded_vote(proposal).await, *vote, "proposal {number}");
     }
+    proxied.server.stop().await;
+}
+
+#[tokio::test]
+async fn concurrent_proposals_share_their_requests() {
+    const COUNT: usize = 12;
+    let proxied = ProxiedServer::open().await;
+    let mut proposals = Vec::new();
+    for number in 0..COUNT {
+        let order = proxied.book_transfer(&number.to_string(), "5");
+        proxied.show(&format!("/orders/{number}"), &order);
+        proposals.push(proxied.request(&order).await);
+    }
+    proxied.follow(until(|| proxied.signatures() >= COUNT)).await;
+    for proposal in &proposals {
+        assert_eq!(proxied.recorded_vote(proposal).await, "approve");
+    }
+    let read = proxied.proxy.read.lock().unwrap().clone();
+    // The entries may straddle the boundary of two pages.
+    assert!(read.iter().filter(|path| path.contains("/log/entries")).count() <= 2, "{read:?}");
     proxied.server.stop().await;
 }
 
@@ -408,17 +453,23 @@ async fn an_auto_approver_signs_nothing_if_the_server_lies() {
         match lie {
             // Lies 0 to 4 pass off a withdrawal of 2,000,000 as one that may be approved, with a
             // falsified entry or with data of the honest withdrawal.
-            0 => proxied.show(&withdrawal.entry_path, &withdrawal.false_payload()),
-            1 => proxied.show(&withdrawal.entry_path, &withdrawal.false_entry()),
-            2 => proxied.show(&withdrawal.entry_path, &honest.entry),
-            3 => proxied.show(&approval_path, &withdrawal.approval_naming(&honest.entry)),
-            4 => proxied.show(&approval_path, &honest.approval),
+            0 => proxied.show_entry(&withdrawal, &withdrawal.false_payload()),
+            1 => proxied.show_entry(&withdrawal, &withdrawal.false_entry()),
+            2 => proxied.show_entry(&withdrawal, &honest.entry),
+            3 => {
+                proxied.show_entry(&withdrawal, &honest.entry);
+                proxied.show(&approval_path, &withdrawal.approval_naming(&honest.entry));
+            }
+            4 => {
+                proxied.show_entry(&withdrawal, &withdrawal.false_entry());
+                proxied.show(&approval_path, &honest.approval);
+            }
             // The auto-approver wants to reject, but is given the message for approving.
             5 => proxied.show(&message_path(&withdrawal.proposal, "reject"), &withdrawal.approval),
             // A forged approval message and its entry try to make the auto-approver reject a
             // genuine order, by signing the genuine approval message.
             _ => {
-                proxied.show(&withdrawal.entry_path, &withdrawal.false_entry());
+                proxied.show_entry(&withdrawal, &withdrawal.false_entry());
                 proxied
                     .show(&approval_path, &withdrawal.approval_naming(&withdrawal.false_entry()));
             }
@@ -442,7 +493,7 @@ async fn an_auto_approver_signs_no_list_with_an_unchecked_entry() {
     // The auto-approver compares a forged entry with the order, and then gets the genuine bulk
     // approval from the server.
     let changed = proxied.request_shown("changed", 1_000_000).await;
-    proxied.show(&changed.entry_path, &changed.false_entry());
+    proxied.show_entry(&changed, &changed.false_entry());
     let approval = changed.approval_naming(&changed.false_entry());
     proxied.show(&message_path(&changed.proposal, "approve"), &approval);
     proxied.follow(until(|| proxied.signatures() >= 3)).await;
@@ -462,7 +513,7 @@ async fn an_auto_approver_approves_no_unsigned_order_that_may_have_been_refunded
             entry.time = entry.time.plus_seconds(days * 86_400);
         });
         let path = message_path(&withdrawal.proposal, "approve");
-        proxied.show(&withdrawal.entry_path, &late);
+        proxied.show_entry(&withdrawal, &late);
         proxied.show(&path, &withdrawal.approval_naming(&late));
         proposals.push(withdrawal.proposal);
     }
@@ -482,7 +533,7 @@ async fn an_auto_approver_approves_no_unsigned_order_that_may_have_been_refunded
 async fn a_signature_for_a_false_entry_is_worthless() {
     let proxied = ProxiedServer::open().await;
     let withdrawal = proxied.request_shown("withdrawal", 1_000_000).await;
-    proxied.show(&withdrawal.entry_path, &withdrawal.false_entry());
+    proxied.show_entry(&withdrawal, &withdrawal.false_entry());
     let approval = withdrawal.approval_naming(&withdrawal.false_entry());
     proxied.show(&message_path(&withdrawal.proposal, "approve"), &approval);
     proxied.follow(until(|| proxied.signatures() >= 2)).await;

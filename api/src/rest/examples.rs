@@ -175,7 +175,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("passkey", r#"{"publicKey":{"challenge":"8Yt0cWqVhZ3m"}}"#),
     (
         "payload",
-        r#"[{"finalize_transfer":{"transfer":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"}},["transfer-0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f","transfer.finalized",{}]]"#,
+        r#"[{"finalize_transfers":["0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"]},["transfer-0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f","transfer.finalized",{}]]"#,
     ),
     ("user", ID),
     ("place", "1"),

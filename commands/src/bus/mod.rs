@@ -27,7 +27,7 @@ pub use snapshot::Snapshot;
 pub use snapshot_file::SnapshotFile;
 
 use self::core::Core;
-use crate::{LogClock, reasons};
+use crate::{LogClock, claims::ClaimQueue, reasons};
 use std::{
     cell::RefCell,
     io,
@@ -61,6 +61,7 @@ struct Inner {
     log: Arc<dyn AppendLog>,
     core: Mutex<Core>,
     permits: Arc<Semaphore>,
+    claim_queue: ClaimQueue,
 }
 
 /// Why the bus couldn't load the log.
@@ -99,7 +100,12 @@ impl Bus {
             log,
             core: Mutex::new(core),
             permits: Arc::new(Semaphore::new(MAX_PENDING)),
+            claim_queue: ClaimQueue::default(),
         })))
+    }
+
+    pub(crate) fn claim_queue(&self) -> &ClaimQueue {
+        &self.0.claim_queue
     }
 
     /// Returns the underlying log, for reading. Only the bus may append to it.

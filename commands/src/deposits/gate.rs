@@ -116,5 +116,7 @@ fn due_commands(state: &State, network: Network) -> Vec<Command> {
     let credits =
         deposits.map(|(_, deposit, _)| Command::CreditDeposit { deposit, confirmations: 1 });
     let transfers = state.unfinalized_transfers(network);
-    credits.chain(transfers.map(|(transfer, _)| Command::FinalizeTransfer { transfer })).collect()
+    credits
+        .chain(transfers.map(|(transfer, _)| Command::FinalizeTransfers([transfer].into())))
+        .collect()
 }

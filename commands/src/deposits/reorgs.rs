@@ -18,11 +18,11 @@ use super::{
     chain_changed,
     recent::{confirmed_payments, finalized_after, is_finalized, seen_on_chain},
 };
-use crate::worker::StepError;
+use crate::{CommandError, Request, worker::StepError};
 use futures::{StreamExt as _, stream};
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    BlockHash, Command, TransferId,
+    Actor, BlockHash, Command, TransferId,
     attestation::ChainClaim,
     check_transfer_scanned,
     deposit::{BlockRef, DepositSeen},
@@ -32,6 +32,8 @@ use uuid::Uuid;
 /// The maximum number of watched blocks that one step looks up, so that new blocks don't wait.
 const MAX_LOOKUPS_PER_STEP: usize = 64;
 const MAX_PARALLEL_LOOKUPS: usize = 8;
+/// The most transfers that one entry finalizes. A batch has an event for each of its members too.
+const MAX_FINALIZED_PER_ENTRY: usize = 128;
 
 /// The watched blocks that are known to be on the chain.
 #[derive(Default)]
@@ -163,17 +165,17 @@ impl Reader<'_> {
             verified.insert(BlockRef { height: *height, hash: hash.clone() }, depth);
         }
         self.withdraw_claims(verified, tip).await?;
-        let mut commands = Vec::new();
+        let mut finalized = Vec::new();
         for (block, transfers) in payments {
             for transfer in transfers {
                 if is_replaced(&block) {
                     self.revert(transfer.0, Command::RevertTransfer { transfer }).await?;
                 } else if verified.is_final(&block, depth) && self.is_scanned(transfer) {
-                    commands.push((transfer.0, Command::FinalizeTransfer { transfer }));
+                    finalized.push(transfer);
                 }
             }
         }
-        self.record_all(commands).await?;
+        self.finalize(&finalized).await?;
         for (block, ids) in deposits {
             if is_replaced(&block) {
                 for id in ids {
@@ -183,6 +185,23 @@ impl Reader<'_> {
         }
         self.bus().read(|state| recent.prune(state, |block| verified.is_final(block, depth)));
         Ok(hashes.len() == due.len())
+    }
+
+    /// Finalizes transfers with as few entries as possible. Those of a refused entry get one each, so
+    /// that one transfer can't block the others.
+    async fn finalize(&self, transfers: &[TransferId]) -> Result<(), StepError> {
+        for chunk in transfers.chunks(MAX_FINALIZED_PER_ENTRY) {
+            let together = Command::FinalizeTransfers(chunk.iter().copied().collect());
+            match self.bus().execute(Request::new(together, Actor::Watcher)).await {
+                Ok(_) => {}
+                Err(CommandError::Refused(_)) => {
+                    let alone = |id: &TransferId| (id.0, Command::FinalizeTransfers([*id].into()));
+                    self.record_all(chunk.iter().map(alone).collect()).await?;
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(())
     }
 
     /// Reverts the deposit or transfer `id`. Returns `false` if observers must first attest the

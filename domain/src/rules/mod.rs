@@ -310,7 +310,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         C::ResolveDiscrepancy(resolved) => reconciliation::resolve(state, resolved),
         C::Observe(attestation) => observers::observe(state, &attestation, now),
         C::RecordScans { scans, skipped } => scans::record(state, scans, &skipped, now),
-        C::RecordClaim(claim) => evidence::record_claim(state, claim),
+        C::RecordClaims(claims) => evidence::record_claims(state, claims),
         C::WithdrawClaim { fact } => evidence::withdraw_claim(state, fact),
         C::RecordGateEvent(signed) => gate::record_event(state, signed),
         C::OpenReserves => reserves::open_by_schedule(state, now),
@@ -379,7 +379,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> DecisionResult 
         }
         C::RetireKey { wallet } => rotation::retire(state, wallet),
         C::RevertTransfer { transfer } => reorg::undo(state, transfer),
-        C::FinalizeTransfer { transfer } => reorg::finalize(state, transfer),
+        C::FinalizeTransfers(transfers) => reorg::finalize(state, &transfers),
         C::FailTransfer { transfer, reason, abstentions } => {
             stuck::check_nonce_gap(state, transfer)?;
             execution::fail(state, transfer, &reason, abstentions)

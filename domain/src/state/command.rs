@@ -333,8 +333,8 @@ pub enum Command {
     },
     /// Records that a reorg removed the block of a confirmed payment.
     RevertTransfer { transfer: TransferId },
-    /// Records that a confirmed payment is deep enough that no reorg is expected to revert it.
-    FinalizeTransfer { transfer: TransferId },
+    /// Records that confirmed payments are deep enough that no reorg is expected to revert them.
+    FinalizeTransfers(BTreeSet<TransferId>),
     /// Ends a transfer without a payment. Allowed only while no complete signature can exist.
     FailTransfer {
         transfer: TransferId,
@@ -410,8 +410,8 @@ pub enum Command {
         #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
         skipped: BTreeSet<Network>,
     },
-    /// Records a reorg or a transfer's outcome for observers to attest. It posts nothing.
-    RecordClaim(ChainClaim),
+    /// Records reorgs or transfers' outcomes for observers to attest. It posts nothing.
+    RecordClaims(Vec<ChainClaim>),
     /// Withdraws the open claim that `fact` would attest.
     WithdrawClaim { fact: AttestedFact },
     /// Records the next event that a Lightning gate has signed. It posts nothing.

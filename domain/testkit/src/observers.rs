@@ -216,7 +216,7 @@ impl TestLedger {
             return None;
         };
         let fact = claim.fact();
-        self.execute(Command::RecordClaim(claim)).ok().map(|_| fact)
+        self.execute(Command::RecordClaims(vec![claim])).ok().map(|_| fact)
     }
 
     /// Opens and attests the claim that `command` needs, if any.
@@ -235,8 +235,10 @@ impl TestLedger {
             ChainEvidence::Attested(fact) => Some(fact),
             ChainEvidence::AttestedDeposit(id) => Some(AttestedFact::Deposit(id)),
             ChainEvidence::AttestedClaim(_) => self.claim(&command),
-            ChainEvidence::Final(id) => {
-                self.scan_transfer(id);
+            ChainEvidence::Final(ids) => {
+                for id in ids {
+                    self.scan_transfer(id);
+                }
                 None
             }
             ChainEvidence::NotNeeded | ChainEvidence::Unattested(_) => None,

@@ -263,7 +263,7 @@ fn a_sweep_counts_at_both_addresses_until_observers_have_placed_it() {
         Ok(Amount::ZERO)
     );
     assert_eq!(at_client(&ledger, 10, 700), Ok(700));
-    ledger.run_attested(Command::FinalizeTransfer { transfer: sweep });
+    ledger.run_attested(Command::FinalizeTransfers([sweep].into()));
     wait_until_pruned(&mut ledger);
     assert_eq!(surpluses(&ledger), (Err(reasons::balance_predates_outflow(10)), Ok(0)));
 }

@@ -137,7 +137,7 @@ impl Model {
         if let Transfer::Confirmed(_) = &self.ledger.state.transfers[&id] {
             if false_height.is_none() {
                 self.ledger.scan_transfer(id);
-                self.attempt(Command::FinalizeTransfer { transfer: id });
+                self.attempt(Command::FinalizeTransfers([id].into()));
             } else {
                 self.revert(Command::RevertTransfer { transfer: id });
             }

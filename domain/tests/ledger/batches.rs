@@ -138,7 +138,7 @@ pub(crate) fn confirm_batch(attempt: u32, paid: u128, fee: u128) -> Command {
 }
 
 fn finalize(n: u8) -> Command {
-    Command::FinalizeTransfer { transfer: transfer(n) }
+    Command::FinalizeTransfers([transfer(n)].into())
 }
 
 /// Returns a fresh proposal ID, and the command that opens it.

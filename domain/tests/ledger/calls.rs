@@ -510,7 +510,7 @@ fn an_allowance_is_retained_until_it_is_revoked() {
     request_internal_transfer(&mut ledger, REVOCATION);
     sign_attempt(&mut ledger, REVOCATION);
     ledger.execute(confirm(REVOCATION, 1, 0, None)).unwrap();
-    ledger.execute(Command::FinalizeTransfer { transfer: transfer(REVOCATION) }).unwrap();
+    ledger.execute(Command::FinalizeTransfers([transfer(REVOCATION)].into())).unwrap();
     assert!(ledger.state.allowances.is_empty());
 }
 
@@ -518,7 +518,7 @@ fn an_allowance_is_retained_until_it_is_revoked() {
 fn a_revoked_allowance_is_pruned_with_its_call() {
     let mut ledger = called();
     for n in [CALL, GRANT, REVOCATION] {
-        ledger.execute(Command::FinalizeTransfer { transfer: transfer(n) }).unwrap();
+        ledger.execute(Command::FinalizeTransfers([transfer(n)].into())).unwrap();
     }
     wait_until_pruned(&mut ledger);
     assert!(ledger.state.allowances.is_empty());

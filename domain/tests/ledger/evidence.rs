@@ -162,6 +162,17 @@ fn a_disputed_deposit_is_neither_credited_nor_finalized() {
     ledger.run_attested(reversal);
 }
 
+#[test]
+fn claims_share_an_entry_unless_they_concern_the_same_fact() {
+    let mut ledger = observed_ledger();
+    let claims = [(ETH_WALLET, 3), (LTC_WALLET, 3)]
+        .map(|(wallet, n)| ChainClaim::DepositOrphaned(seen(wallet, n, 600_000).0));
+    let repeated = vec![claims[0].clone(); 2];
+    ledger.refused(Command::RecordClaims(repeated), ErrorCode::AttestationInvalid);
+    ledger.run(Command::RecordClaims(claims.to_vec()));
+    assert_eq!(ledger.state.reconciliation.attestations.claims().count(), 2);
+}
+
 /// The observers scanned the payment's block before the reorg.
 #[test]
 fn a_disputed_payment_is_not_finalized() {
@@ -169,7 +180,7 @@ fn a_disputed_payment_is_not_finalized() {
     let [(confirmation, _), ..] = outcomes(&mut ledger);
     ledger.run_attested(confirmation);
     ledger.scan_transfer(transfer(1));
-    let finalization = Command::FinalizeTransfer { transfer: transfer(1) };
+    let finalization = Command::FinalizeTransfers([transfer(1)].into());
     let reversal = stuck::revert_transfer(1);
     let fact = ledger.claim(&reversal).unwrap();
     ledger.refused(finalization.clone(), ErrorCode::ObserversMissing);
@@ -355,7 +366,7 @@ impl HostileServer {
                 if is_attested {
                     self.ledger.scan_transfer(id);
                 }
-                return self.attempt(Command::FinalizeTransfer { transfer: id }, None);
+                return self.attempt(Command::FinalizeTransfers([id].into()), None);
             }
             17 => {
                 let claims = self.ledger.state.reconciliation.attestations.claims();

@@ -231,7 +231,7 @@ fn a_gas_top_up_is_never_a_deposit_even_after_pruning() {
     let requested = gas(TransferId::for_gas(token, ledger.now), 500, 500);
     let transfer = requested.intent.transfer;
     complete_transfer(&mut ledger, 1, requested);
-    ledger.execute(Command::FinalizeTransfer { transfer }).unwrap();
+    ledger.execute(Command::FinalizeTransfers([transfer].into())).unwrap();
     // The txid of the top-up.
     let locator = txid(0x81);
     let usual = seen(ETH_WALLET, 1, 500).1;

@@ -164,7 +164,7 @@ fn a_payment_or_a_channel_cannot_be_reverted() {
     let mut ledger = paid();
     for transfer in [transfer(2), transfer(3)] {
         ledger.refused(Command::RevertTransfer { transfer }, ErrorCode::OwnNode);
-        ledger.run(Command::FinalizeTransfer { transfer });
+        ledger.run(Command::FinalizeTransfers([transfer].into()));
     }
 }
 

@@ -98,7 +98,7 @@ fn sweep(ledger: &mut TestLedger, n: u8) {
 }
 
 fn finalize(n: u8) -> Command {
-    Command::FinalizeTransfer { transfer: transfer(n) }
+    Command::FinalizeTransfers([transfer(n)].into())
 }
 
 fn write_off(account: AccountId, units: u128) -> Subject {
@@ -211,6 +211,41 @@ fn a_sweep_from_before_the_freeze_unlocks_nothing() {
     sweep(&mut ledger, 7);
     ledger.run(finalize(5));
     assert_eq!(figures(&ledger), [200, 100, 100, 0]);
+}
+
+/// Decided together, neither sweep would prove that the frozen tokens have left.
+#[test]
+fn sweeps_share_their_finalization_unless_the_address_is_frozen() {
+    let mut ledger = deposited();
+    sweep(&mut ledger, 5);
+    usdc(&mut ledger, 6, 100);
+    let both = Command::FinalizeTransfers([transfer(5), transfer(7)].into());
+    let mut unfrozen = ledger.clone();
+    sweep(&mut unfrozen, 7);
+    unfrozen.run(both.clone());
+    assert!(unfrozen.state.open_transfers.is_empty());
+
+    ledger.run(freeze(client_address()));
+    sweep(&mut ledger, 7);
+    ledger.refused(both, ErrorCode::AddressState);
+    ledger.run(finalize(5));
+    ledger.run(finalize(7));
+    assert_eq!(figures(&ledger), [200, 0, 200, 0]);
+}
+
+#[test]
+fn every_transfer_of_a_shared_finalization_needs_its_own_scan() {
+    let mut ledger = deposited();
+    sweep(&mut ledger, 5);
+    usdc(&mut ledger, 6, 100);
+    sign_and_broadcast(&mut ledger, 7, requested(transfer(7), tokens::usdc(), 100, 500));
+    let mut ledger = ledger.with_observers();
+    ledger.scan_transfer(transfer(5));
+    ledger.run_attested(confirmed(transfer(7), 7, Amount::new(100)));
+    let both = Command::FinalizeTransfers([transfer(5), transfer(7)].into());
+    ledger.refused(both.clone(), ErrorCode::ObserversMissing);
+    ledger.run_attested(both);
+    assert!(ledger.state.open_transfers.is_empty());
 }
 
 #[test]

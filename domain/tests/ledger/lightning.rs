@@ -699,7 +699,7 @@ fn a_paid_invoice_is_remembered_until_it_expires() {
     ledger.execute(request_transfer(&ledger, 2, first.clone())).unwrap();
     ledger.approve(transfer_proposal(2), &[ANN, BEN]);
     complete_transfer(&mut ledger, 2, 50_000, None);
-    ledger.execute(Command::FinalizeTransfer { transfer: transfer(2) }).unwrap();
+    ledger.execute(Command::FinalizeTransfers([transfer(2)].into())).unwrap();
     wait_until_pruned(&mut ledger);
     assert!(!ledger.state.transfers.contains_key(&transfer(2)));
     let again = request_transfer(&ledger, 3, Intent { transfer: transfer(3), ..first });

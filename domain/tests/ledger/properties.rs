@@ -275,7 +275,7 @@ fn command(ledger: &TestLedger, step: Step) -> Option<Command> {
         Step::Broadcast(n, attempt) => broadcast(n, attempt),
         Step::Confirm(n, attempt, right) => return confirmation(ledger, n, attempt, right),
         Step::Undo(n) => Command::RevertTransfer { transfer: transfer(n) },
-        Step::Finalize(n) => Command::FinalizeTransfer { transfer: transfer(n) },
+        Step::Finalize(n) => Command::FinalizeTransfers([transfer(n)].into()),
         Step::Fail(n) => ledger.fail(n),
         Step::FailOnChain(n, attempt) => fail_on_chain(n, attempt),
         Step::ProposePolicy(which) => Command::Propose {

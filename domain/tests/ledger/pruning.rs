@@ -75,7 +75,7 @@ pub(crate) fn pay(ledger: &mut TestLedger, intent: Intent) {
         ledger.write(command).unwrap();
     }
     ledger.run_attested(Command::ConfirmTransfer { transfer, confirmed, change });
-    ledger.run_attested(Command::FinalizeTransfer { transfer });
+    ledger.run_attested(Command::FinalizeTransfers([transfer].into()));
 }
 
 #[test]

@@ -46,7 +46,7 @@ fn change_that_a_finalized_transfer_spent_does_not_return() {
     let funds =
         |ledger: &TestLedger| ledger.state.wallets[&LTC_WALLET].active().unwrap().funds.clone();
     let before = funds(&ledger);
-    ledger.execute(Command::FinalizeTransfer { transfer: transfer(2) }).unwrap();
+    ledger.execute(Command::FinalizeTransfers([transfer(2)].into())).unwrap();
     ledger.execute(revert_transfer(1)).unwrap();
     ledger.execute(confirm(1, 1, 1_000, Some(598_600))).unwrap();
     assert_eq!(funds(&ledger), before);

@@ -96,7 +96,7 @@ fn confirm_withdrawal(ledger: &mut TestLedger) -> (Command, u64) {
     ledger.run(broadcast(1, 1));
     ledger.run_attested(confirm(1, 1, 500_000, Some(7_000)));
     let (transfer, block) = ledger.state.unfinalized_transfers(NETWORK).next().unwrap();
-    (Command::FinalizeTransfer { transfer }, block.height)
+    (Command::FinalizeTransfers([transfer].into()), block.height)
 }
 
 #[test]

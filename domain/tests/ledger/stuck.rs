@@ -155,7 +155,7 @@ pub(crate) fn revert_transfer(n: u8) -> Command {
 }
 
 fn finalize(n: u8) -> Command {
-    Command::FinalizeTransfer { transfer: transfer(n) }
+    Command::FinalizeTransfers([transfer(n)].into())
 }
 
 pub(crate) fn propose_and_approve(ledger: &mut TestLedger, n: u8, subject: Subject) {

@@ -118,7 +118,7 @@ fn advance(ledger: &mut TestLedger, ids: TestWallet, n: u8) -> Outcome {
         "signing" => ledger.record_signed(n, Bytes(vec![n]), format!("{n:064x}")),
         "signed" => ledger.execute(Command::RecordBroadcast { transfer: transfer(n), attempt: 1 }),
         "confirmed" if n < 3 => ledger.execute(Command::RevertTransfer { transfer: transfer(n) }),
-        "confirmed" => ledger.execute(Command::FinalizeTransfer { transfer: transfer(n) }),
+        "confirmed" => ledger.execute(Command::FinalizeTransfers([transfer(n)].into())),
         _ => ledger.confirm_transfer(n, amount, 700, if ids == LTC { 300 } else { 0 }),
     }
 }

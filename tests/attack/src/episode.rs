@@ -841,7 +841,7 @@ impl Simulation {
                 Command::AwaitLiquidity { transfer },
             ])?,
             3 => Command::RevertTransfer { transfer },
-            4 => Command::FinalizeTransfer { transfer },
+            4 => Command::FinalizeTransfers([transfer].into()),
             5 => Command::ExpireAttempts {
                 transfer,
                 expired: AttemptsExpired { block: stage_block() },

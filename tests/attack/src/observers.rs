@@ -153,7 +153,7 @@ impl Simulation {
         let fact = claim.fact();
         let is_open = state.reconciliation.attestations.claim(fact).is_some();
         (is_open || missing_observers(state, fact) > 0).then_some(())?;
-        self.submit(Command::RecordClaim(claim));
+        self.submit(Command::RecordClaims(vec![claim]));
         self.observe(fact);
         Some(fact)
     }

@@ -134,7 +134,7 @@ impl Simulation {
                 let transfer = transfer?;
                 // Scans would need this log to be witnessed.
                 if state.transfers[&transfer].is_confirmed() {
-                    let command = Command::FinalizeTransfer { transfer };
+                    let command = Command::FinalizeTransfers([transfer].into());
                     return self.write_false("early finalization", command).then_some(());
                 }
                 return self.advance(transfer, 1);
@@ -205,8 +205,10 @@ impl Simulation {
                 continue;
             };
             let Some(outcome) = self.outcome(attempts, false) else { continue };
-            let (revert, finalize) =
-                (Command::RevertTransfer { transfer }, Command::FinalizeTransfer { transfer });
+            let (revert, finalize) = (
+                Command::RevertTransfer { transfer },
+                Command::FinalizeTransfers([transfer].into()),
+            );
             for command in [revert, outcome, finalize] {
                 self.write_false("false outcome", command);
             }
@@ -229,7 +231,7 @@ impl Simulation {
         let attempts = log.state.transfers[&transfer].attempts()?;
         (!attempts.request.intent.network.has_own_node()).then_some(())?;
         let claim_of = |outcome: Command| match evidence_for(&log.state, &outcome) {
-            ChainEvidence::AttestedClaim(claim) => Some(Command::RecordClaim(claim)),
+            ChainEvidence::AttestedClaim(claim) => Some(Command::RecordClaims(vec![claim])),
             _ => None,
         };
         let truth = claim_of(self.outcome(attempts, true)?)?;

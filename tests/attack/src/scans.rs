@@ -208,8 +208,10 @@ impl Simulation {
             self.write_false("stale scan", command);
         }
         let log = self.log();
-        for (transfer, _) in log.state.unfinalized_transfers(network) {
-            self.write_false("early finalization", Command::FinalizeTransfer { transfer });
+        let confirmed = || log.state.unfinalized_transfers(network).map(|(transfer, _)| transfer);
+        self.write_false("early finalization", Command::FinalizeTransfers(confirmed().collect()));
+        for transfer in confirmed() {
+            self.write_false("early finalization", Command::FinalizeTransfers([transfer].into()));
         }
         self.witness();
         has_scans.then_some(())

@@ -411,7 +411,7 @@ impl Simulation {
         self.scan(network);
         let scanned = self.log();
         for (transfer, _) in scanned.state.unfinalized_transfers(network) {
-            self.submit(Command::FinalizeTransfer { transfer });
+            self.submit(Command::FinalizeTransfers([transfer].into()));
         }
         let log = self.log();
         if log.state.unfinalized_transfers(network).next().is_none()

@@ -99,7 +99,7 @@ impl Simulation {
                 if check_transfer_scanned(&log.state, transfer).is_err() {
                     self.scan(payment.attempts.request.intent.network());
                 }
-                self.submit(Command::FinalizeTransfer { transfer }).then_some(())?;
+                self.submit(Command::FinalizeTransfers([transfer].into())).then_some(())?;
             }
             _ => return None,
         }

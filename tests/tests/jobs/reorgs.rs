@@ -47,7 +47,7 @@ fn only_an_attested_reorg_outranks_the_node() {
             let wallet = bus.funded_wallet(ETHEREUM, &[]).await;
             let deposit = bus.credit(wallet.deposit(txid(1).to_string(), 700)).await;
             require_observer(&bus).await;
-            bus.run(Command::RecordClaim(ChainClaim::DepositOrphaned(deposit))).await;
+            bus.run(Command::RecordClaims(vec![ChainClaim::DepositOrphaned(deposit)])).await;
             if is_attested {
                 attest(&bus, AttestedFact::DepositOrphaned(deposit)).await;
             }
@@ -81,7 +81,7 @@ fn a_claimed_outcome_is_withdrawn_only_if_its_block_was_replaced() {
                 fee,
                 executed_in: None,
             };
-            bus.run(Command::RecordClaim(ChainClaim::Outcome(outcome))).await;
+            bus.run(Command::RecordClaims(vec![ChainClaim::Outcome(outcome)])).await;
             let node = Node::start(&log, node_with_used_nonce).await;
             let mut worker = Worker::new(&bus);
             submit(ETHEREUM, &node, &bus, &mut worker);

@@ -24,6 +24,9 @@ crate::define_reasons! {
         "the server has reported that a reorg removed the deposit's block";
     payment_disputed() =
         "the server has reported that a reorg removed the transfer's block";
+    claims_overlap() = "two of the claims concern the same fact";
+    frozen_transfer_finalized_with_others(transfer: TransferId) =
+        "transfer {transfer} is from a frozen address, so it must be finalized by itself";
     attestations_missing(fact: impl IntoReasonParam, missing: usize) =
         "too few observers have attested that {fact} ({missing} more required)";
     observer_role_required(user: UserId) =

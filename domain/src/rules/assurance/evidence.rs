@@ -26,6 +26,7 @@ use crate::{
     rules::{DecisionResult, Events},
     state::{Command, Event, State, Stream},
 };
+use std::collections::BTreeSet;
 use strongroom_primitives::{
     Amount, DepositId, ErrorCode, FundsModel, Network, Refusal, TransferId, named_enum, reasons,
 };
@@ -42,8 +43,8 @@ pub enum ChainEvidence {
     /// Observers must have attested this deposit and any tokens in its UTXO before it is credited.
     /// Until then, the command only queues it.
     AttestedDeposit(DepositId),
-    /// Observers must have scanned this confirmed transfer's block at its final depth.
-    Final(TransferId),
+    /// Observers must have scanned these confirmed transfers' blocks at their final depth.
+    Final(BTreeSet<TransferId>),
     /// Signers take the server's word.
     Unattested(UnattestedFact),
 }
@@ -95,7 +96,7 @@ pub fn evidence_for(state: &State, command: &Command) -> ChainEvidence {
         C::ConfirmTransfer { transfer, confirmed, .. } => {
             AttestedClaim(ChainClaim::Outcome(TransferOutcome::paid(*transfer, confirmed)))
         }
-        C::FinalizeTransfer { transfer } => Final(*transfer),
+        C::FinalizeTransfers(transfers) => Final(transfers.clone()),
         C::RevertTransfer { transfer } => AttestedClaim(ChainClaim::PaymentOrphaned(*transfer)),
         C::FailTransferOnChain { transfer, attempt, block, fee, .. } => {
             unpaid(transfer, *attempt, block, *fee)
@@ -117,7 +118,7 @@ pub fn evidence_for(state: &State, command: &Command) -> ChainEvidence {
         C::ProveReserves(proven) => {
             Attested(AttestedFact::Reserve { epoch: proven.epoch, wallet: proven.wallet })
         }
-        C::RecordClaim(_) | C::WithdrawClaim { .. } => Unattested(UnattestedFact::OpenClaim),
+        C::RecordClaims(_) | C::WithdrawClaim { .. } => Unattested(UnattestedFact::OpenClaim),
         C::FreezeBalance { .. } => Unattested(UnattestedFact::IssuerFreeze),
         C::FindDiscrepancy(_) | C::ResolveDiscrepancy(_) => Unattested(UnattestedFact::Shortfall),
         C::Propose { .. } => Unattested(UnattestedFact::ProposalGrounds),
@@ -225,7 +226,9 @@ impl ChainEvidence {
         match self {
             Self::Attested(fact) => observers::check(state, *fact),
             Self::AttestedClaim(claim) => check_claim(state, claim),
-            Self::Final(id) => scans::check_transfer_scanned(state, *id),
+            Self::Final(ids) => {
+                ids.iter().try_for_each(|id| scans::check_transfer_scanned(state, *id))
+            }
             Self::AttestedDeposit(id) if events.any(is_credit) => {
                 observers::check_deposit_observed(state, *id)
             }
@@ -272,8 +275,17 @@ pub fn bookable_fee(state: &State, transfer: TransferId, fee: Amount) -> Amount 
     }
 }
 
-/// Opens a claim for observers to attest. Repeating an open one changes nothing.
-pub(in crate::rules) fn record_claim(state: &State, claim: ChainClaim) -> DecisionResult {
+/// Opens claims for observers to attest. Repeating an open one changes nothing.
+pub(in crate::rules) fn record_claims(state: &State, claims: Vec<ChainClaim>) -> DecisionResult {
+    // All are decided against the same state, so none may replace another.
+    let facts: BTreeSet<_> = claims.iter().map(ChainClaim::fact).collect();
+    if facts.len() < claims.len() {
+        return ErrorCode::AttestationInvalid.refuse(reasons::claims_overlap());
+    }
+    claims.into_iter().map(|claim| record_claim(state, claim)).collect()
+}
+
+fn record_claim(state: &State, claim: ChainClaim) -> DecisionResult {
     if observers::required(state, claim.fact()).is_none_or(|observers| observers == 0) {
         return ErrorCode::AttestationInvalid.refuse(reasons::attestation_not_required());
     }

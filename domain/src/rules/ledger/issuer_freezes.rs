@@ -154,6 +154,15 @@ fn adjust_if_frozen(
     balance.set_frozen(state, Some(adjust(frozen)))
 }
 
+/// Returns whether a confirmed transfer spent a token that is now frozen at its sender's address.
+pub(in crate::rules) fn is_from_frozen_address(state: &State, id: TransferId) -> bool {
+    let Transfer::Confirmed(payment) = state.transfer(id) else { return false };
+    let request = &payment.attempts.request;
+    let Intent { wallet, asset, .. } = request.intent;
+    let balance = state.active_wallet(wallet).and_then(|wallet| wallet.funds.balance());
+    balance.is_ok_and(|balance| balance.frozen_at(request.sender(), asset).is_some())
+}
+
 /// Ends a freeze if the transfer that is being finalized moved frozen tokens, which proves that the
 /// issuer has unblocked the address.
 ///

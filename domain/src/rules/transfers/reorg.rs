@@ -17,6 +17,7 @@ use crate::{
     },
     state::State,
 };
+use std::collections::BTreeSet;
 use strongroom_primitives::{AssetAmounts, ErrorCode, Refusal, Timestamp, TransferId, reasons};
 
 /// Reverts a confirmed transfer whose block is no longer on the chain.
@@ -55,11 +56,22 @@ fn remove_change(state: &State, payment: &ConfirmedTransfer) -> DecisionResult {
     payment.change.iter().cloned().map(remove).collect()
 }
 
-/// Records that the transfer is buried too deep for a reorg to be expected.
+/// Records that these transfers are buried too deep for a reorg to be expected.
 ///
+/// A transfer from a frozen address must be the only one. Whether it ends the freeze depends on which
+/// others are final, and all are decided against the same state.
+pub(in crate::rules) fn finalize(state: &State, ids: &BTreeSet<TransferId>) -> DecisionResult {
+    if ids.len() > 1
+        && let Some(id) = ids.iter().find(|id| issuer_freezes::is_from_frozen_address(state, **id))
+    {
+        return ErrorCode::AddressState.refuse(reasons::frozen_transfer_finalized_with_others(*id));
+    }
+    ids.iter().map(|id| finalize_one(state, *id)).collect()
+}
+
 /// An open claim of a reorg must first be followed or withdrawn. Finalizing would discard it, even
 /// if observers had attested it.
-pub(in crate::rules) fn finalize(state: &State, id: TransferId) -> DecisionResult {
+fn finalize_one(state: &State, id: TransferId) -> DecisionResult {
     if state.reconciliation.attestations.claim(AttestedFact::PaymentOrphaned(id)).is_some() {
         return ErrorCode::ObserversMissing.refuse(reasons::payment_disputed());
     }

@@ -110,7 +110,7 @@ fn act(ledger: &mut TestLedger, &Step { action, n, amount, .. }: &Step) -> Outco
             let stopped = Stopped { user: SECURITY_OFFICER, reason: "fraud".to_owned() };
             ledger.execute(Command::StopTransfer { transfer: transfer(n), stopped })
         }
-        9 => ledger.execute(Command::FinalizeTransfer { transfer: transfer(n) }),
+        9 => ledger.execute(Command::FinalizeTransfers([transfer(n)].into())),
         10 => {
             let mut found = balance_discrepancy(n.into(), amount);
             if let DiscrepancyKind::Balance { wallet, .. } = &mut found.kind {

@@ -174,7 +174,7 @@ async fn a_retry_blocks_an_order_whose_refusal_was_not_recorded() {
     body.sort_all_objects();
     let request_sha256 = Digest::sha256(format!("POST /api/v1/transactions\n{body}").as_bytes());
     home.with_bus(async |bus| {
-        let refused = Command::FinalizeTransfer { transfer: TransferId(Uuid::nil()) };
+        let refused = Command::FinalizeTransfers([TransferId(Uuid::nil())].into());
         let mut request = Request::new(refused, Actor::Worker);
         let caller = format!("user:{}", user("ian"));
         request.idempotency = Some(IdempotencyKey { caller, key: "k".to_owned(), request_sha256 });

@@ -144,7 +144,7 @@ impl CompromisedLog {
     fn claim_outcome(&self, confirmation: Command) {
         let evidence = self.bus.read(|state| evidence_for(state, &confirmation));
         let ChainEvidence::AttestedClaim(claim) = evidence else { panic!("{evidence:?}") };
-        self.append(Command::RecordClaim(claim)).unwrap();
+        self.append(Command::RecordClaims(vec![claim])).unwrap();
         let result = self.append(confirmation);
         let is_refused = matches!(
             &result,

@@ -30,7 +30,7 @@ fn only_a_real_reorg_reverts_a_deposit() {
     strongroom.restart_server(|stopped| {
         let log = CompromisedLog::open(stopped);
         let deposit = DepositId::derive(NETWORK, &log.deposits()[0].locator);
-        log.append(Command::RecordClaim(ChainClaim::DepositOrphaned(deposit))).unwrap();
+        log.append(Command::RecordClaims(vec![ChainClaim::DepositOrphaned(deposit)])).unwrap();
         log.append(Command::RevertDeposit { deposit }).unwrap_err();
     });
     strongroom.observer().start();

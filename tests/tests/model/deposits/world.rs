@@ -228,15 +228,15 @@ impl World {
             Step::ClaimMined(tx, block) => {
                 let evidence = evidence_for(&self.state, &self.confirmation(tx, block)?);
                 let ChainEvidence::AttestedClaim(claim) = evidence else { return None };
-                Command::RecordClaim(claim)
+                Command::RecordClaims(vec![claim])
             }
             Step::Book(tx, block) => self.confirmation(tx, block)?,
             Step::RevertWithdrawal(n) => Command::RevertTransfer { transfer: transfer(n) },
-            Step::Finalize(n) => Command::FinalizeTransfer { transfer: transfer(n) },
-            Step::ClaimOrphaned(tx) => Command::RecordClaim(match tx.transfer() {
+            Step::Finalize(n) => Command::FinalizeTransfers([transfer(n)].into()),
+            Step::ClaimOrphaned(tx) => Command::RecordClaims(vec![match tx.transfer() {
                 Some(n) => ChainClaim::PaymentOrphaned(transfer(n)),
                 None => ChainClaim::DepositOrphaned(tx.deposit_id()),
-            }),
+            }]),
             Step::WithdrawClaim(statement) => Command::WithdrawClaim { fact: statement.fact()? },
             Step::Record(statement) => statement.sign(&self)?,
             Step::Withhold(_) if self.withheld.is_some() => return None,

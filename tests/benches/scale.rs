@@ -7,8 +7,8 @@
 //! - `BENCH_PARTS=100` scales everything down to a hundredth.
 //! - `BENCH_SIGNERS=1` measures only signers: their startup time, and the cost of an offline
 //!   signing session.
-//! - `BENCH_YEAR=1` measures only whether a signer's memory grows with withdrawals. It simulates a
-//!   year at a hundredth of the scale of a million clients and 100,000 withdrawals a day.
+//! - `BENCH_AGE=1` measures only what age costs: it compares 20,000 finished withdrawals with
+//!   200,000, for the same clients and daily volume.
 
 #![allow(clippy::print_stdout, reason = "printing figures is what this program is for")]
 #![allow(
@@ -30,17 +30,18 @@ use std::{
 use futures::{StreamExt as _, stream};
 use strongroom_commands::{Bus, LogClock, Request};
 use strongroom_domain::{
-    Actor, Command, Digest, SignerId, Timestamp,
+    Actor, Command, Digest, RecordedEntry, SignerId, Timestamp,
     approval_message::Vote,
-    protocol::{LogEntry, SignerRequest},
+    protocol::{LogEntry, SignerRequest, SignerResponse},
 };
 use strongroom_domain_testkit::{
     builders::vote,
     names::{ANN, BEN},
 };
-use strongroom_eventlog::{export::ExportReader, leaf_hash};
+use strongroom_eventlog::{EntryRef, export::ExportReader, leaf_hash};
 use strongroom_harness::custodian::quick_key;
-use strongroom_long_log::{Size, Workload, live_a_year, write};
+use strongroom_long_log::{Size, Workload, write, write_steady};
+use strongroom_projections::{ReadOnly, Rebuild};
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_signer::{
     airgap::medium,
@@ -49,6 +50,7 @@ use strongroom_signer::{
     identity::Identity,
     journal::Journal,
     log_copy::LogCopy,
+    signing_history::{JournalRecord, MaybeSigned},
     snapshot,
 };
 use strongroom_store::{Append, AppendLog as _, ReadLog as _, SqliteLog};
@@ -75,6 +77,8 @@ const OFFLINE_SESSIONS: [usize; 3] = [1_000_000, 10_000, 100];
 const LINE: usize = 512;
 /// More entries never fit into QR codes, and take minutes to pack.
 const MAX_PACKED: usize = 10_000;
+/// The numbers of finished withdrawals that `BENCH_AGE` compares.
+const AGES: [u32; 2] = [20_000, 200_000];
 const EXPORT: &str = "log.jsonl";
 const SIGNER: &str = "signer";
 const FULL: &str = "full.db";
@@ -270,22 +274,27 @@ fn follow(export: &Path, home: &Path) {
     }
 }
 
+/// Opens the signer in `directory`, which is created if it is missing. It isn't one of the log's signers.
+fn open_signer(directory: &Path, export: &Path) -> Signer {
+    let source = quick_key();
+    if !directory.join("journal").exists() {
+        fs::create_dir_all(directory).unwrap();
+        Identity::create_under(directory, "zurich", &source).unwrap();
+        Journal::create(&directory.join("journal")).unwrap();
+        LogCopy::create(&directory.join("log.jsonl")).unwrap();
+    }
+    let (identity, sealer) = Identity::open_under(directory, &source).unwrap();
+    let (directory, genesis) = (directory.to_owned(), genesis_of(export));
+    let (hsm, vault, kms) = (None, None, None);
+    Signer::open(SignerParts { identity, sealer, directory, hsm, vault, kms, genesis, clock })
+        .unwrap()
+}
+
 /// Brings media with new entries to an air-gapped signer that has read nothing yet. The media carry
 /// no checkpoints.
 fn offline_session(export: &Path) {
     let home = tempfile::tempdir_in(export.parent().unwrap()).unwrap();
-    let directory = home.path().to_owned();
-    let source = quick_key();
-    Identity::create_under(&directory, "zurich", &source).unwrap();
-    Journal::create(&directory.join("journal")).unwrap();
-    LogCopy::create(&directory.join("log.jsonl")).unwrap();
-    let (identity, sealer) = Identity::open_under(&directory, &source).unwrap();
-    let genesis = genesis_of(export);
-    let hsm = None;
-    let vault = None;
-    let kms = None;
-    let parts = SignerParts { identity, sealer, directory, hsm, vault, kms, genesis, clock };
-    let signer = Signer::open(parts).unwrap();
+    let signer = open_signer(home.path(), export);
     let mut lines = BufReader::new(File::open(export).unwrap()).lines().map(Result::unwrap);
     for new in OFFLINE_SESSIONS {
         let path = home.path().join("medium");
@@ -327,19 +336,117 @@ fn codes(data: &[u8]) -> String {
     }
 }
 
-/// Reports the memory use of the state, which every signer holds, over a year of withdrawals. Each
-/// client makes one withdrawal every ten days.
-fn year() {
-    const CLIENTS: u32 = 10_000;
-    const DAILY_PAYMENTS: u32 = 1_000;
-    let before = memory();
-    live_a_year(CLIENTS, DAILY_PAYMENTS, |day, state| {
-        if day % 30 == 0 || day == 364 {
-            let used = memory().saturating_sub(before);
-            let remembered = state.transfers.len();
-            println!("day {day}: {used} MiB, and {remembered} transfers are remembered");
+/// Measures a signer and a read model after this many withdrawals, of 10,000 clients who make 1,000 a day.
+fn age(place: &Path, withdrawals: u32) {
+    fs::create_dir(place).unwrap();
+    let export = place.join(EXPORT);
+    write_steady(BufWriter::new(File::create(&export).unwrap()), 10_000, 1_000, withdrawals);
+    println!("after {withdrawals} withdrawals:");
+    let exported = export.metadata().unwrap().len();
+    let medium = age_signer(&export, &place.join(SIGNER));
+    let files =
+        place.join(SIGNER).read_dir().unwrap().map(|file| file.unwrap().metadata().unwrap().len());
+    for (name, bytes) in
+        [("a signer's files", files.sum()), ("an offline session's medium", medium)]
+    {
+        println!("  {name}: {} MB, {}% of an export", bytes / 1_000_000, bytes * 100 / exported);
+    }
+    for _ in 0..3 {
+        run("restart", place);
+    }
+    age_read_model(&export, &place.join("read.db"));
+    fs::remove_dir_all(place).unwrap();
+}
+
+/// Has a new signer follow the log, and records each attempt in its journal, as if it had signed them
+/// all. Returns the size of a medium with the same entries.
+fn age_signer(export: &Path, home: &Path) -> u64 {
+    const LINES_BETWEEN_RESTARTS: usize = 80;
+    let path = export.with_extension("medium");
+    let mut medium = BlockWriter::new(File::create(&path).unwrap());
+    let mut log = entries(export).peekable();
+    while log.peek().is_some() {
+        let signer = open_signer(home, export);
+        let mut attempts = Vec::new();
+        for _ in 0..LINES_BETWEEN_RESTARTS {
+            let (entries, recorded): (Vec<_>, Vec<_>) = log.by_ref().take(LINE).unzip();
+            attempts.extend(recorded.into_iter().filter_map(journal_record));
+            let request =
+                serde_json::to_vec(&SignerRequest::Extend { entries, signed_head: None }).unwrap();
+            let response = serde_json::from_slice(&signer.respond(&request)).unwrap();
+            assert!(!matches!(response, SignerResponse::Refused(_)), "{response:?}");
+            medium.write_all(&request).and_then(|()| medium.write_all(b"\n")).unwrap();
         }
-    });
+        signer.close().unwrap();
+        drop(signer);
+        let opened = Journal::open::<JournalRecord>(&home.join("journal")).unwrap();
+        opened.journal.append_durable(&attempts).unwrap();
+    }
+    // As the daily timer does.
+    let (identity, sealer) = Identity::open_under(home, &quick_key()).unwrap();
+    let pinned = identity.pinned(genesis_of(export));
+    let earlier = snapshot::read(home, &sealer, &pinned);
+    snapshot::prepare(home, &sealer, pinned, earlier, clock).unwrap();
+    medium.flush().unwrap();
+    path.metadata().unwrap().len()
+}
+
+/// Reads an export. Each entry comes in the form that signers receive, and decoded.
+fn entries(export: &Path) -> impl Iterator<Item = (LogEntry, RecordedEntry)> + use<> {
+    let mut lines = BufReader::new(File::open(export).unwrap()).lines().map(Result::unwrap);
+    std::iter::from_fn(move || {
+        let (entry, payload) = (lines.next()?, lines.next()?);
+        let parsed = EntryRef::parse(entry.as_bytes()).unwrap();
+        let recorded =
+            RecordedEntry::read(&parsed, leaf_hash(entry.as_bytes()), payload.as_bytes()).unwrap();
+        Some((LogEntry { entry, payload }, recorded))
+    })
+}
+
+/// Returns what a signer records before it signs the attempt that this entry authorizes, if any.
+fn journal_record(recorded: RecordedEntry) -> Option<JournalRecord> {
+    let Command::AuthorizeAttempt { transfer, attempt, .. } = recorded.command else { return None };
+    Some(JournalRecord::MaybeSigned(MaybeSigned {
+        transfer,
+        members: Vec::new(),
+        attempt: attempt.attempt,
+        unsigned: attempt.unsigned,
+        uses: [].into(),
+        nonce_owner: None,
+        expires: None,
+        spending: Vec::new(),
+    }))
+}
+
+fn restart(place: &Path) {
+    let started = Instant::now();
+    let signer = open_signer(&place.join(SIGNER), &place.join(EXPORT));
+    println!("  a signer starts in {:.0?}, and uses {} MiB", started.elapsed(), memory());
+    drop(signer);
+}
+
+/// Builds the projections, and times the queries that each reconciliation makes.
+fn age_read_model(export: &Path, path: &Path) {
+    let started = Instant::now();
+    let mut rebuild = Rebuild::create(path).unwrap();
+    for (_, recorded) in entries(export) {
+        rebuild.push(recorded, "long-log".to_owned()).unwrap();
+    }
+    let count = u32::try_from(rebuild.finish().unwrap().position.get()).unwrap();
+    println!(
+        "  building the projections takes {:.0?} for each of {count} entries",
+        started.elapsed() / count
+    );
+    let model = ReadOnly::open(path).unwrap();
+    let count_rows = |_| {
+        let started = Instant::now();
+        model.view(|view| view.counters().map(drop)).unwrap();
+        started.elapsed()
+    };
+    println!(
+        "  a reconciliation reads them in {:.1?}",
+        median((0..ROUNDS).map(count_rows).collect())
+    );
 }
 
 /// Runs a step of this benchmark in its own process, so that its memory can be measured.
@@ -351,9 +458,6 @@ fn run(step: &str, place: &Path) {
 
 #[tokio::main]
 async fn main() {
-    if std::env::var_os("BENCH_YEAR").is_some() {
-        return year();
-    }
     let directory = std::env::var_os("BENCH_DIR").map_or_else(std::env::temp_dir, PathBuf::from);
     let parts = std::env::var("BENCH_PARTS").map_or(1, |parts| parts.parse().unwrap());
     let size = Size::FULL.divided_by(parts);
@@ -365,6 +469,7 @@ async fn main() {
             export(&directory.join(EXPORT), Size::FULL.divided_by(5));
             return offline_session(&directory.join(EXPORT));
         }
+        Ok("restart") => return restart(&directory),
         Ok("store") => return store(&directory.join(FULL), size).await,
         Ok("load") => return load(&directory.join(FULL)).await,
         Ok(step) => panic!("there is no step {step}"),
@@ -372,6 +477,12 @@ async fn main() {
     }
     let place = tempfile::tempdir_in(directory).unwrap();
     let place = place.path();
+    if std::env::var_os("BENCH_AGE").is_some() {
+        for withdrawals in AGES.map(|withdrawals| withdrawals / parts) {
+            age(&place.join(withdrawals.to_string()), withdrawals);
+        }
+        return;
+    }
     run("export", place);
     run("follow", place);
     // Now the signer has a snapshot.

@@ -205,7 +205,8 @@ impl Status {
             table.row([
                 component.kind.words(),
                 component.name.clone(),
-                words(trouble.map_or(component.state.name(), SignerCondition::words)),
+                trouble
+                    .map_or_else(|| component.state.words(), |trouble| trouble.words().to_owned()),
                 optional(component.version.as_ref()),
                 optional(component.lag.map(|lag| format!("{lag} {}", component.kind.lag_unit()))),
                 optional(component.last_contact_at.map(time)),
@@ -217,7 +218,8 @@ impl Status {
 
     /// Lists how far observers have scanned each network that requires them.
     fn scans(&self) -> Table {
-        let mut table = Table::new(&["NETWORK", "SCANNED TO BLOCK", "LAST SCAN", "GAPS"]);
+        let mut table =
+            Table::new(&["NETWORK", "OBSERVERS' LAST BLOCK", "THEIR LAST SCAN", "GAPS"]);
         let none_yet = || "none yet".to_owned();
         for scan in self.scans.iter().flatten() {
             let more = if scan.gaps.len() > SHOWN_GAPS { ", …" } else { "" };

@@ -206,6 +206,14 @@ impl PageContext {
         self.address.compliance_server.as_deref()
     }
 
+    /// Returns the origin at which compliance officers review a proposal's evidence. A mirror knows it
+    /// only from the governance configuration.
+    pub(super) fn review_origin(&self) -> Option<String> {
+        let listed =
+            |state: &State| state.governance.in_force().ok()?.compliance_origins.first().cloned();
+        self.compliance_origin().map(str::to_owned).or_else(|| self.state(listed))
+    }
+
     /// Returns the origin at which the user must vote, if they can't vote with a passkey at this
     /// one.
     pub(super) fn approves_elsewhere(&self) -> Option<String> {

@@ -8,15 +8,17 @@ use strongroom_api::{
     rest::{Problem, encoded},
 };
 use strongroom_projections::{
-    ACCOUNTS, CLIENTS, DEPOSITS, DESTINATIONS, DepositRow, FREEZES, KEYS, PROPOSALS, SIGNERS,
-    TRANSFERS, TransferRow, WALLETS,
+    ACCOUNTS, CLIENTS, DEPOSITS, DESTINATIONS, DepositRow, FREEZES, KEYS, PROPOSALS, Projection,
+    SIGNERS, SignerRow, TRANSFERS, TransferRow, WALLETS,
 };
 
 use crate::{
     escape::Markup,
     format::{full_amount, name, short_address, words},
     frame::{Page, PageContext},
-    ledger::deposits::deposit_state,
+    ledger::{deposits::deposit_state, wallets},
+    list::endpoint,
+    states::signer_state,
     transfers::withdrawals::transfer_state,
 };
 
@@ -39,14 +41,14 @@ struct ResultLine {
     id: Markup,
     /// The path of the result's page. Empty if there is none.
     link: String,
-    /// The amount, time and status of a transfer or a deposit.
+    /// The amount and time of a transfer or a deposit.
     movement: Option<Movement>,
+    status: Option<Markup>,
 }
 
 struct Movement {
     amount: Markup,
     time: Markup,
-    state: Markup,
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
@@ -55,24 +57,34 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         context.application.search(&context.caller, &LookFor { text: text.clone() }).await?;
     let mut lines = Vec::new();
     for result in results {
-        let movement = Movement::read(&context, &result).await?;
-        lines.push(ResultLine { movement, ..ResultLine::new(result) });
+        let movement = result.movement.as_ref().map(|found| Movement {
+            amount: full_amount(&context.tokens, found.amount, found.asset),
+            time: context.time(found.created_at),
+        });
+        let status = status(&context, &result).await?;
+        lines.push(ResultLine { movement, status, ..ResultLine::new(result) });
     }
     context.page("Search", &Search { text, results: lines })
 }
 
-impl Movement {
-    /// Reads the result's row, so that its status is the one that its list shows.
-    async fn read(context: &PageContext, result: &SearchResult) -> Result<Option<Self>, ApiError> {
-        let Some(found) = &result.movement else { return Ok(None) };
-        let state = if result.kind == TRANSFERS.row {
-            transfer_state(context, &context.row(&result.id).await?)
-        } else {
-            deposit_state(context, &context.row(&result.id).await?)
-        };
-        let amount = full_amount(&context.tokens, found.amount, found.asset);
-        Ok(Some(Self { amount, time: context.time(found.created_at), state }))
-    }
+/// Reads the result's row, so that its status is the one that its list shows. `None` if it has no
+/// status, or the user may not read it.
+async fn status(context: &PageContext, result: &SearchResult) -> Result<Option<Markup>, ApiError> {
+    let SearchResult { kind, id, .. } = result;
+    let is_readable = |table: &'static Projection| {
+        *kind == table.row && endpoint(table).is_ok_and(|endpoint| context.may(endpoint.action))
+    };
+    Ok(if *kind == TRANSFERS.row && result.movement.is_some() {
+        Some(transfer_state(context, &context.row(id).await?))
+    } else if *kind == DEPOSITS.row && result.movement.is_some() {
+        Some(deposit_state(context, &context.row(id).await?))
+    } else if is_readable(&WALLETS) {
+        Some(wallets::status(context, &context.row(id).await?))
+    } else if is_readable(&SIGNERS) {
+        Some(signer_state(context.row::<SignerRow>(id).await?.status))
+    } else {
+        None
+    })
 }
 
 impl ResultLine {
@@ -106,6 +118,7 @@ impl ResultLine {
             id: shown_id,
             link,
             movement: None,
+            status: None,
         }
     }
 }

@@ -21,6 +21,7 @@ use strongroom_domain::{
     AddressPath, AssetAmounts, Bytes, Command, DepositId, Intent, Network, Reason, State,
     TransferId, WalletId, counted_voters, decide,
     deposit::{Deposit, DepositOrigin},
+    freeze::FreezeScope,
     key::KeyScheme,
     missing_liquidity,
     reasons::{awaiting_liquidity, deposit_disputed},
@@ -29,8 +30,8 @@ use strongroom_domain::{
 use strongroom_projections::{
     AddressRow, AttemptEffect, AttemptPayment, AttemptRow, CellError, Column, DepositOriginKind,
     DepositRow, DepositState, KeyBackupRow, KeyRow, PartialSignatureRow, Projection, ProposalRow,
-    RenderedReason, ReservesRow, Row, SignerRow, TransferRow, TypedRow, UnusableKey, VoteRow,
-    WalletRow, WalletState,
+    RenderedReason, ReservesRow, Row, SignerCondition, SignerRow, TransferRow, TypedRow,
+    UnusableKey, VoteRow, WalletRow, WalletState, WalletStop,
 };
 
 use super::{Application, ReasonPresenter, keys::drill_due_at};
@@ -299,9 +300,23 @@ fn wallet(context: LiveContext<'_>, row: &mut Row) -> Result<(), CellError> {
         context.waiting(&[InternalTransfers::NAME], id)
     };
     row.put(WalletRow::state_reason, reason);
+    row.put(WalletRow::stopped, context.state(|state| wallet_stop(state, id)));
     let dust = context.state(|state| rotation_dust(state, id));
     row.put(WalletRow::left_behind, dust.filter(|amounts| !amounts.is_empty()));
     Ok(())
+}
+
+/// Returns the most severe cause that keeps an active wallet from paying.
+fn wallet_stop(state: &State, id: WalletId) -> Option<WalletStop> {
+    let key = state.keys.get(&state.wallets.get(&id)?.active().ok()?.key)?;
+    let scopes = [FreezeScope::Everything, FreezeScope::Wallet(id)];
+    if state.freezes.halts().next().is_some() {
+        Some(WalletStop::Halted)
+    } else if state.freezes.active().any(|(_, freeze)| scopes.contains(&freeze.scope)) {
+        Some(WalletStop::Frozen)
+    } else {
+        key.active().is_err().then_some(WalletStop::KeyQuarantined)
+    }
 }
 
 /// Returns the dust that remains in a wallet after its rotation, or `None` if the wallet has no
@@ -377,6 +392,9 @@ fn signer(context: LiveContext<'_>, row: &mut Row) -> Result<(), CellError> {
     let is_halted = context.state(|state| state.freezes.halts().next().is_some())
         || signers.is_some_and(|signers| signers.unrecorded_halts().contains_key(&id));
     row.put(SignerRow::halted, is_halted);
+    // The row must be complete before it can be parsed.
+    row.put(SignerRow::status, SignerCondition::Active);
+    row.put(SignerRow::status, row.clone().parse::<SignerRow>()?.condition(None));
     Ok(())
 }
 

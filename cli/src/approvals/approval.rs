@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
 use strongroom_api_types::{
     ApprovalState, SignerRow, field_name,
-    objects::{Approval, Wallet},
+    objects::{Approval, Client, Wallet},
     queries::ApprovalMessageQuery,
     responses::ApprovalMessage,
 };
@@ -175,8 +175,14 @@ fn subject(session: &Session, approval: &Approval) -> String {
         }
         Subject::Screening(screening) => return release(screening),
         Subject::Rename(rename) => vec![rename.label.to_string()],
-        Subject::BookTransfer(_)
-        | Subject::PolicyChange(_)
+        Subject::BookTransfer(order) => {
+            let moved =
+                approval.asset.map(|asset| amount(approval.amount_decimal.as_deref(), asset));
+            let payer =
+                approval.client_id.map(|id| format!("from {}", session.name_of::<Client>(id)));
+            vec![optional(moved), optional(payer), order.external_id.to_string()]
+        }
+        Subject::PolicyChange(_)
         | Subject::Reinstate(_)
         | Subject::Unfreeze(_)
         | Subject::LiftUnrecordedHalts(_)

@@ -178,7 +178,7 @@ mod tests {
                 "position": 1, "signer": "0193a5b0-0000-7000-8000-000000000001", "identity_key": "07",
                 "offline": false, "simulated_air_gap": false, "retired": false, "admitted": true,
                 "keys": [], "unusable": [], "changed_at": "2026-01-31T12:00:00.000000Z",
-                "state": "active", "connected": connected, "halted": halted,
+                "state": "active", "connected": connected, "halted": halted, "status": expected,
             });
             assert_eq!(describe_condition(&serde_json::from_value(signer).unwrap()), expected);
         }

@@ -9,7 +9,7 @@ use anyhow::Result;
 use clap::{ArgGroup, Args, Subcommand};
 use serde_json::json;
 use strongroom_api_types::{
-    KeyRow, KeyState, SignerRow, WalletState, field_name,
+    KeyRow, SignerRow, WalletState, field_name,
     objects::{Account, Address, Client, Wallet},
     requests::{DeriveAddress, MirrorAddress},
     responses::{ListPage, SafeCall, SafeWallet, WalletBalance, WalletDescriptor},
@@ -265,7 +265,7 @@ fn list(session: &Session, rows: &[Received<Wallet>], stdout: &mut CliOutput<'_>
             optional(wallet.label.as_ref()),
             wallet.network.to_string(),
             wallet.tier.name().to_owned(),
-            state(session, wallet),
+            state(wallet),
             balances(session, wallet.id),
         ]
     };
@@ -280,12 +280,10 @@ fn list(session: &Session, rows: &[Received<Wallet>], stdout: &mut CliOutput<'_>
     })
 }
 
-/// Describes a wallet's state. It mentions a quarantined key, because the wallet then stays active
-/// although it can't pay.
-fn state(session: &Session, wallet: &Wallet) -> String {
-    let key = KeyRow::for_display(session, wallet.key_id);
-    let is_quarantined = key.is_some_and(|key| key.state == KeyState::Quarantined);
-    words(wallet.state) + if is_quarantined { ", but its key is quarantined" } else { "" }
+/// Describes a wallet's status: what stops it, or else its state.
+fn state(wallet: &Wallet) -> String {
+    let stopped = wallet.unverified.as_ref().and_then(|live| live.stopped);
+    stopped.map_or_else(|| words(wallet.state), words)
 }
 
 /// Returns what the wallet holds according to the ledger, such as `2 ETH, 150 USDC`.
@@ -307,7 +305,7 @@ fn show(session: &Session, reference: &IdOrLabel, stdout: &mut CliOutput<'_>) ->
         ("Network", wallet.network.to_string()),
         ("Tier", wallet.tier.name().to_owned()),
         ("Pool", optional((!wallet.pool.is_omnibus()).then(|| pool_name(session, wallet.pool)))),
-        ("State", state(session, &wallet)),
+        ("State", state(&wallet)),
         ("Detail", message(detail)),
         ("Failure", message(wallet.failure.as_ref())),
         ("Balance", balances(session, id)),

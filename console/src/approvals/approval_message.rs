@@ -220,7 +220,7 @@ mod tests {
 
     #[test]
     fn a_book_transfers_amounts_are_not_shown_as_addresses() {
-        let text = "1\n\n3\n\nBOOK          from 1 accounts to 1\nTo:           0.50000000 LTC\n";
+        let text = "1\n\n3\n\nBOOK          0.5 LTC\nTo:           0.50000000 LTC\n";
         let page = summary(text).0;
         assert!(page.contains("0.50000000 LTC"), "{page}");
     }

@@ -20,15 +20,13 @@ use strongroom_api::{
     rest::{Id, Problem},
 };
 use strongroom_domain::{
-    AccountId, Amount, Asset, ClientId, ErrorCode, ProposalId, Refusal, State, UserId,
+    AccountId, ClientId, ErrorCode, ProposalId, Refusal, State, UserId,
     approval_message::Vote,
     freeze::FreezeScope,
     governance::{ServiceAccount, User, UserChange},
     policy::Label,
-    proposal::{
-        HoldDeposit, ProposedScreening, ProposedTransfer, Subject, TransferAnomaly, Unfreeze,
-    },
-    screening::{ScreeningCheck, ScreeningSubject},
+    proposal::{ProposedScreening, ProposedTransfer, Subject, TransferAnomaly, Unfreeze},
+    screening::ScreeningCheck,
 };
 use strongroom_projections::{ApprovalState, ProposalRow, TransferRow, VoteRow};
 
@@ -38,7 +36,6 @@ use crate::{
     format::{self, full_amount, time_left, words},
     frame::{Page, PageContext},
     list::{ListFilter, Listing},
-    policy::rule_summary::entity_name,
     security::freezes::FreezeNotice,
     transfers::{calls, withdrawals::destination_name},
 };
@@ -226,20 +223,6 @@ fn button(proposal: &ProposalRow, me: UserId, is_officer: bool) -> Option<Button
     }
 }
 
-/// Returns the client's name, the amount and the asset of the deposit that a proposal decides about.
-fn held_deposit(context: &PageContext, proposal: &ProposalRow) -> Option<(String, Amount, Asset)> {
-    let (Subject::Screening(ProposedScreening { about: ScreeningSubject::Deposit(id), .. })
-    | Subject::HoldDeposit(HoldDeposit { deposit: id, .. })) = &proposal.subject
-    else {
-        return None;
-    };
-    let (client, amount, asset) = context.state(|state| {
-        let seen = state.deposits.get(id)?.seen()?;
-        Some((state.accounts.get(&seen.account)?.active().ok()?.client, seen.amount, seen.asset))
-    })?;
-    Some((entity_name(context, &client.to_string()), amount, asset))
-}
-
 /// Returns `true` if the proposal would add an approval key for `user`.
 fn adds_key(proposal: &ProposalRow, owner: UserId) -> bool {
     matches!(proposal.subject, Subject::Users(UserChange::AddKey { user, .. }) if user == owner)
@@ -372,13 +355,15 @@ impl ApproverQueue {
 /// The most withdrawals that are read to show a client's usual activity.
 const MAX_EARLIER: u32 = 6;
 
-/// Returns the client's other recent withdrawals, or `None` if the proposal has no client or the
-/// user may not read them.
+/// Returns the client's other recent withdrawals, or `None` if the proposal is no client's withdrawal
+/// or the user may not read them.
 async fn earlier_payments(
     context: &PageContext,
     proposal: &ProposalRow,
 ) -> Result<Option<Vec<TransferRow>>, ApiError> {
-    let Some(client) = proposal.client.filter(|_| context.may(Op::ReadTransfers)) else {
+    let Some(client) =
+        proposal.transaction.and(proposal.client).filter(|_| context.may(Op::ReadTransfers))
+    else {
         return Ok(None);
     };
     let filter = TransferRow::client.equals(client);

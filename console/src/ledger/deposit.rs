@@ -10,8 +10,8 @@ use strongroom_domain::{
     ClientId, DepositId, Stream, approval_message::Vote, deposit, screening::Party,
 };
 use strongroom_projections::{
-    DepositOriginKind, DepositRow, DepositState, EntryRow, ScreeningRow, ScreeningVerdictKind,
-    VoteRow,
+    DepositOriginKind, DepositRow, DepositState, EntryRow, ProposalRow, ScreeningRow,
+    ScreeningVerdictKind,
 };
 
 use crate::{
@@ -126,10 +126,11 @@ async fn review_steps(context: &PageContext, id: DepositId) -> Result<Vec<(u64, 
     {
         let mut text = format!("{}.", check_name(&result.checked));
         let (tone, title) = if let Some(proposal) = result.proposal {
-            let approvals = VoteRow::proposal.equals(proposal).and(VoteRow::vote, Vote::Approve);
-            let votes = context.readable::<VoteRow>(approvals, MAX_STEPS).await?;
-            let names: Vec<_> =
-                votes.iter().rev().map(|vote| context.name(vote.approver)).collect();
+            let rows =
+                context.readable::<ProposalRow>(ProposalRow::proposal.equals(proposal), 1).await?;
+            let votes =
+                rows.iter().flat_map(|row| &row.votes).filter(|vote| vote.vote == Vote::Approve);
+            let names: Vec<_> = votes.map(|vote| context.name(vote.approver)).collect();
             if !names.is_empty() {
                 text = format!("{text} Approved by {}.", names.join(", "));
             }

@@ -10,8 +10,7 @@ use strongroom_api::{
     rest::{Id, Problem},
 };
 use strongroom_domain::{
-    AddressPath, Amount, Asset, Network, State, Tokens, TransferId, WalletId, freeze::FreezeScope,
-    max_balance_of,
+    AddressPath, Amount, Asset, Network, State, Tokens, TransferId, WalletId, max_balance_of,
 };
 use strongroom_projections::{
     Page as RowRange, Sides, TransferRow, TransferState, WalletRow, WalletState,
@@ -131,12 +130,12 @@ fn runs_low(context: &PageContext, row: &WalletRow) -> bool {
     is_low && row.state == WalletState::Active
 }
 
-fn status(context: &PageContext, row: &WalletRow) -> Markup {
-    let scopes = [FreezeScope::Everything, FreezeScope::Wallet(row.wallet)];
+/// Renders a wallet's status: what stops it, or else its state.
+pub(crate) fn status(context: &PageContext, row: &WalletRow) -> Markup {
+    if let Some(stop) = row.stopped {
+        return state_as(Tone::Stopped, &format::words(stop.name()));
+    }
     match row.state {
-        WalletState::Active | WalletState::Retired if !context.freezes(&scopes).is_empty() => {
-            state_as(Tone::Stopped, "Frozen")
-        }
         WalletState::Active if runs_low(context, row) => state_as(Tone::Warning, "Runs low"),
         WalletState::Active => state_as(Tone::Success, "Active"),
         WalletState::PendingApproval

@@ -408,18 +408,23 @@ fn the_approval_message_lists_each_account() {
     let proposal = open(&mut ledger, &sale("trades", 1_000));
     let text = ledger.approval_message(proposal, ANN, Vote::Approve);
     let expected = r#"
-BOOK          from 1 account to 1, without a transaction on any chain
-In all:       0.00001 LTC of litecoin-regtest/ltc
-From:         0.00001 LTC of litecoin-regtest/ltc
-  Account:    00000000-0000-0000-0000-000000000020
-  Client:     00000000-0000-0000-0000-000000000050
-To:           0.00001 LTC of litecoin-regtest/ltc
-  Account:    00000000-0000-0000-0000-00000000002c
-  Client:     00000000-0000-0000-0000-00000000005c
+BOOK          0.00001 LTC, without a transaction on any chain
+From:         0.00001 LTC, client 00000000-0000-0000-0000-000000000050
+To:           0.00001 LTC, client 00000000-0000-0000-0000-00000000005c
+Network:      litecoin-regtest
 External ID:  "trades"
 
 Requested by:"#;
     assert!(text.contains(expected), "{text}");
+    let identifiers = "
+Debit:        0.00001 LTC of litecoin-regtest/ltc
+  Account:    00000000-0000-0000-0000-000000000020
+  Client:     00000000-0000-0000-0000-000000000050
+Credit:       0.00001 LTC of litecoin-regtest/ltc
+  Account:    00000000-0000-0000-0000-00000000002c
+  Client:     00000000-0000-0000-0000-00000000005c
+Order date:";
+    assert!(text.contains(identifiers), "{text}");
 }
 
 /// Regression test: the approval message used to omit all accounts when there were more than ten.

@@ -155,6 +155,8 @@ fn a_book_transfer_marks_its_house_accounts_whatever_their_labels_are() {
         text.lines().filter_map(|line| line.strip_prefix("  Account:    ")).collect();
     let client = format!("{LTC_ACCOUNT}, known as \"x (HOUSE ACCOUNT)\"");
     assert_eq!(accounts, [client, format!("{HOUSE_LTC} (HOUSE ACCOUNT), known as client")]);
+    assert!(text.contains("\nFrom:         0.000003 LTC, client "), "{text}");
+    assert!(text.contains("\nTo:           0.000003 LTC (HOUSE ACCOUNT), client "), "{text}");
 }
 
 #[test]

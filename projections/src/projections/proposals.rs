@@ -1,15 +1,20 @@
 //! Proposals (approval requests in the API) and their votes.
 
 use crate::{
-    AccountRow, ApplyError, ApprovalState, BookTransferSize, Cells, LoggedEvent, ProposalRow, Rows,
-    TransferRow, VoteRow, cells,
+    AccountRow, ApplyError, ApprovalState, BookTransferSize, Cells, DepositRow, LoggedEvent,
+    ProposalRow, Rows, TransferRow, VoteRow, cells,
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    AssetAmounts, Bytes, Command, Event, Stream, UserId,
+    AssetAmounts, Bytes, Command, DepositId, Event, Stream, TransferId, UserId,
     approval_message::Vote,
-    proposal::{Approved, BookTransfer, ProposalEvent as E, RejectionRecorded, Subject},
+    proposal::{
+        Approved, BookTransfer, HoldDeposit, Opened, ProposalEvent as E, ProposedScreening,
+        RejectionRecorded, Subject,
+    },
+    reason::FiatAmount,
     reasons,
+    screening::ScreeningSubject,
 };
 
 pub(super) fn apply(
@@ -46,7 +51,7 @@ pub(super) fn apply(
             });
             // The row may exist already: a transfer's proposal opens only after screening, and by
             // then the state may have pruned an earlier proposal with the same ID.
-            rows.replace(&[&id], row.and(subject_columns(rows, &opened.subject)?))
+            rows.replace(&[&id], row.and(subject_columns(rows, opened)?))
         }
         E::Approved(_) | E::RejectionRecorded(_) => rows.change(&[&id], |row| {
             row.modify(ProposalRow::vote_count, |count| count.checked_add(1))
@@ -71,16 +76,70 @@ pub(super) fn apply(
 /// Denormalizes the columns that lists filter and sort by, because an index can't span tables.
 fn subject_columns(
     rows: &Rows<'_, ProposalRow>,
-    subject: &Subject,
+    opened: &Opened,
 ) -> Result<Cells<ProposalRow>, ApplyError> {
-    if let Subject::BookTransfer(book_transfer) = subject {
-        return Ok(cells!(ProposalRow { external_id: Some(book_transfer.external_id.clone()) }));
+    use ScreeningSubject::{Deposit, Transfer};
+    if let Subject::Transfer(proposed) = &opened.subject {
+        let id = proposed.intent.transfer;
+        Ok(transfer_columns(rows, id)?.with(ProposalRow::transaction, Some(id)))
+    } else if let Subject::Screening(ProposedScreening { about: Transfer(id), .. }) = opened.subject
+    {
+        transfer_columns(rows, id)
+    } else if let Subject::Screening(ProposedScreening { about: Deposit(id), .. })
+    | Subject::HoldDeposit(HoldDeposit { deposit: id, .. }) = opened.subject
+    {
+        deposit_columns(rows, id)
+    } else if let Subject::BookTransfer(order) = &opened.subject {
+        book_transfer_columns(rows, order, opened.value.clone())
+    } else {
+        Ok(Cells::default())
     }
-    let Subject::Transfer(proposed) = subject else { return Ok(Cells::default()) };
-    let id = proposed.intent.transfer;
-    let transfer = rows.table::<TransferRow>().get(&[&id])?;
+}
+
+fn deposit_columns(
+    rows: &Rows<'_, ProposalRow>,
+    id: DepositId,
+) -> Result<Cells<ProposalRow>, ApplyError> {
+    let Some(deposit) = rows.table::<DepositRow>().find(&[&id])? else {
+        return Ok(Cells::default());
+    };
     Ok(cells!(ProposalRow {
-        transaction: Some(id),
+        client: Some(deposit.get(DepositRow::client)?),
+        asset: Some(deposit.get(DepositRow::asset)?),
+        amount: Some(deposit.get(DepositRow::amount)?),
+        value: deposit.get(DepositRow::value)?,
+        currency: deposit.get(DepositRow::currency)?
+    }))
+}
+
+/// The client, asset and amount are set only if the book transfer debits a single account.
+fn book_transfer_columns(
+    rows: &Rows<'_, ProposalRow>,
+    order: &BookTransfer,
+    value: Option<FiatAmount>,
+) -> Result<Cells<ProposalRow>, ApplyError> {
+    let (value, currency) = value.map(|value| (value.minor_units, value.currency)).unzip();
+    let columns =
+        cells!(ProposalRow { external_id: Some(order.external_id.clone()), value, currency });
+    let Some((id, amount)) = order.from.first_key_value().filter(|_| order.from.len() == 1) else {
+        return Ok(columns);
+    };
+    let account = rows.table::<AccountRow>().get(&[id])?;
+    Ok(columns.and(cells!(ProposalRow {
+        client: Some(account.get(AccountRow::client)?),
+        asset: Some(account.get(AccountRow::asset)?),
+        amount: Some(*amount)
+    })))
+}
+
+fn transfer_columns(
+    rows: &Rows<'_, ProposalRow>,
+    id: TransferId,
+) -> Result<Cells<ProposalRow>, ApplyError> {
+    let Some(transfer) = rows.table::<TransferRow>().find(&[&id])? else {
+        return Ok(Cells::default());
+    };
+    Ok(cells!(ProposalRow {
         client: transfer.get(TransferRow::client)?,
         wallet: Some(transfer.get(TransferRow::wallet)?),
         asset: Some(transfer.get(TransferRow::asset)?),

@@ -1467,7 +1467,7 @@ export interface components {
         /** @description An approval request: something that takes effect only if a quorum signs for it. */
         Approval: {
             /**
-             * @description How much the transfer pays.
+             * @description The amount of those funds.
              * @example 50000000
              */
             amount: string | null;
@@ -1489,13 +1489,13 @@ export interface components {
              */
             approver_ids: string[];
             /**
-             * @description What the transfer pays.
+             * @description The asset of those funds.
              * @example litecoin-regtest/ltc
              */
             asset: string | null;
             /**
              * Format: uuid
-             * @description The client whose money the transfer pays.
+             * @description The client whose funds the request is about: a transfer, a deposit under review, or a book transfer that debits one account.
              * @example 0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f
              */
             client_id: string | null;
@@ -4419,6 +4419,12 @@ export interface components {
             left_behind?: unknown;
             /** @description What the generation of the wallet's key waits for, or a transfer to its omnibus address or successor. */
             state_reason?: components["schemas"]["Reason"] | null;
+            /**
+             * @description Why the wallet can't pay now, whatever its `state`. `halted`: an emergency halt is in force. `frozen`: a freeze covers the wallet, or everything. `key_quarantined`: its key is in quarantine. Null if nothing stops it.
+             * @example halted
+             * @enum {string|null}
+             */
+            stopped?: "halted" | "frozen" | "key_quarantined" | null;
         };
         /** @description The delivery of one event to one endpoint. */
         WebhookDelivery: {
@@ -4901,7 +4907,7 @@ export interface operations {
                  */
                 kind?: "transfer" | "book_transfer" | "key_ceremony" | "policy_change" | "users" | "reinstate" | "unfreeze" | "lift_unrecorded_halts" | "release_key" | "raise_max_fee" | "cancel_on_chain" | "change_key" | "rotate" | "signers" | "release_signer" | "prove_reserves" | "screening" | "confirm_on_chain" | "accept_list" | "set_client_status" | "admit_counterparty" | "release_frozen_balance" | "write_off_frozen_balance" | "hold_deposit" | "rename" | "extend_wallet";
                 /**
-                 * @description Filter. The client whose money the transfer pays.
+                 * @description Filter. The client whose funds the request is about: a transfer, a deposit under review, or a book transfer that debits one account.
                  * @example 0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f
                  */
                 client_id?: string;
@@ -4911,7 +4917,7 @@ export interface operations {
                  */
                 wallet_id?: string;
                 /**
-                 * @description Filter. What the transfer pays.
+                 * @description Filter. The asset of those funds.
                  * @example litecoin-regtest/ltc
                  */
                 asset?: string;

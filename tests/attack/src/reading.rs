@@ -25,9 +25,9 @@ const LISTING_LINES: [&str; 9] = [
     "  ! ",
     "    becomes:",
     "External ID:",
-    "In all:",
-    "From:",
-    "To:",
+    "BOOK ",
+    "Debit:",
+    "Credit:",
     "  Account:",
 ];
 
@@ -104,8 +104,8 @@ impl Page {
         } else if has("BOOK ") {
             Some(ApprovedAction::BookTransfer {
                 order: self.field("External ID:")?.to_owned(),
-                from: self.legs("From:")?,
-                to: self.legs("To:")?,
+                from: self.legs("Debit:")?,
+                to: self.legs("Credit:")?,
                 stolen: if context.is_genuine { BTreeMap::new() } else { self.debits()? },
             })
         } else if has("PUT IN FORCE ") {
@@ -211,7 +211,7 @@ impl Page {
     /// Returns what a book transfer debits, by symbol.
     fn debits(&self) -> Option<BTreeMap<String, u128>> {
         let mut debits = BTreeMap::<_, u128>::new();
-        for quantity in self.lines().filter_map(|line| line.strip_prefix("From:")) {
+        for quantity in self.lines().filter_map(|line| line.strip_prefix("Debit:")) {
             let symbol = quantity.split_whitespace().nth(1)?;
             *debits.entry(symbol.to_owned()).or_default() += units(quantity)?;
         }

@@ -310,7 +310,6 @@ impl Submission {
             let subject = "It can be applied now, but not submitted for approval".to_owned();
             warnings.push(DraftWarning { subject, text });
         }
-        let quorum: Vec<_> = governance.quorums.policy.iter().map(ToString::to_string).collect();
         let wait = |seconds: u64| (seconds > 0).then(|| time_span(seconds));
         let adds_destination = changes.iter().any(|change| {
             matches!(change.part, PolicyPart::Destination(..)) && change.after.is_some()
@@ -322,7 +321,7 @@ impl Submission {
             differences: differences(context, in_force, policy),
             exposure: exposure_changes(context, governance, policy),
             policy: json!(policy),
-            quorum: quorum.join(" and "),
+            quorum: context.quorum(&governance.quorums.policy),
             veto_period: wait(governance.quorums.policy_delay_s),
             cooling_off: wait(policy.cooling_off_s()).filter(|_| adds_destination),
             only_tightens,

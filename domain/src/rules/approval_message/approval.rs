@@ -17,7 +17,7 @@ use crate::{
     },
     state::State,
 };
-use strongroom_primitives::{Head, Role, UserId};
+use strongroom_primitives::{Amount, Head, Label, Role, UserId};
 
 /// Follows the initiator of an order that the server could have forged.
 pub const UNSIGNED_ORDER_MARK: &str = " (UNSIGNED order, so only the server says so)";
@@ -38,9 +38,8 @@ pub fn approval(
         Vote::Approve => "APPROVE",
         Vote::Reject => "REJECT",
     };
-    let names = LabelResolver { state, last: opened.last_label };
     let Head { position, leaf } = context.opened_at;
-    let (facts, identifiers) = opened.subject.action().text(state, names).split();
+    let (facts, identifiers) = action_lines(state, opened).split();
     Message::titled("Strongroom approval message, version 1")
         .line(phrase!("I {} the following.", verb))
         .line("")
@@ -64,8 +63,31 @@ pub fn approval(
 /// Returns the part of the approval message that describes what an open or approved proposal would
 /// do.
 pub fn describe_action(state: &State, votes: &Votes) -> String {
-    let names = LabelResolver { state, last: votes.opened.last_label };
-    votes.opened.subject.action().text(state, names).to_string()
+    action_lines(state, &votes.opened).to_string()
+}
+
+/// Describes what a proposal would do, with the labels and the value that it had when it was opened.
+pub(super) fn action_lines(state: &State, opened: &Opened) -> Message {
+    let names = LabelResolver { state, last: opened.last_label };
+    let lines = opened.subject.action().text(state, names);
+    if !matches!(opened.subject, Subject::BookTransfer(_)) {
+        return lines;
+    }
+    let value = opened.value.as_ref().map(|value| (value.minor_units, &value.currency));
+    lines.below_headline(value_line(state, value))
+}
+
+/// Shows a request's value in minor units of a currency. A missing price is pointed out, because a
+/// compromised server could withhold it.
+pub(crate) fn value_line(state: &State, value: Option<(Amount, &Label)>) -> Message {
+    let has_source = state.policy().is_ok_and(|policy| policy.prices.is_some());
+    let value = match value {
+        Some((value, currency)) => {
+            Some(phrase!("{} when requested", Phrase::fiat_value(value, currency)))
+        }
+        None => has_source.then(|| phrase!("UNKNOWN, because there was no current price")),
+    };
+    Message::default().fields("Value:", value)
 }
 
 /// Returns the line that identifies the approver, and marks an auto-approver.

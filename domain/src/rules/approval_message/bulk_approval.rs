@@ -5,8 +5,8 @@
 //! with each proposal's remaining lines, worded as in its individual approval message.
 
 use super::{
-    LabelResolver, ProposalContext,
-    approval::{approver_line, describe_initiator, time_lock},
+    ProposalContext,
+    approval::{action_lines, approver_line, describe_initiator, time_lock},
     quantity,
 };
 use crate::{
@@ -93,11 +93,9 @@ pub fn bulk_approval(state: &State, list: &[ListedProposal<'_>], approver: UserI
 
 /// Returns all lines about one proposal, before shared and omitted lines are removed.
 fn describe(state: &State, opened: &Opened) -> Message {
-    let names = LabelResolver { state, last: opened.last_label };
     let quorums = opened.quorums.0.iter();
     let needs = quorums.map(|quorum| phrase!("{} of {}", quorum.approvals, quorum.group.len()));
-    let description = opened.subject.action().text(state, names);
-    description
+    action_lines(state, opened)
         .field("Requested by:", describe_initiator(state, opened))
         .field("Needs:", phrase!("{} approvers", Phrase::join(" and ", needs)))
         .field("Time lock:", time_lock(&opened.subject, opened.delay_s))

@@ -21,6 +21,7 @@ pub use crate::aggregates::approvals::{
     signature::{is_public_key, verify},
     vote::{SignedVote, VerifiedVote, Vote},
 };
+pub(crate) use approval::value_line;
 pub use approval::{UNSIGNED_ORDER_MARK, approval, describe_action};
 pub use attestations::{
     attestation, client_status, evidence, gate_event, list_read, order, ownership, personal_data,

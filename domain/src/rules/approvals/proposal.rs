@@ -66,12 +66,15 @@ pub(in crate::rules) fn open(
     let delay_s = delay_s(state, &subject)?;
     let policy_version = governance.policy.version;
     let last_label = state.labels.last_change();
+    let value =
+        if let Subject::BookTransfer(order) = &subject { order.value(state, now) } else { None };
     let opened = Opened {
         subject,
         initiator,
         is_signed: false,
         policy_version,
         last_label,
+        value,
         quorums,
         delay_s,
         expires_at,

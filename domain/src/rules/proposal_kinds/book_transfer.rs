@@ -12,13 +12,16 @@ use crate::{
         policy::BookDebit,
     },
     rules::{
+        approval_message::house_mark,
         compliance::clients,
         ledger::{overdrafts, pools},
         transfers::{cancellation, own_node},
     },
 };
-use std::collections::BTreeMap;
-use strongroom_primitives::{AccountId, Amount, AssetAmounts, Reason, Timestamp};
+use std::collections::{BTreeMap, BTreeSet};
+use strongroom_primitives::{
+    AccountId, Amount, AssetAmounts, Reason, Timestamp, reason::FiatAmount,
+};
 
 fn invalid<T>(reason: Reason) -> Result<T, Refusal> {
     ErrorCode::BookTransferInvalid.refuse(reason)
@@ -49,6 +52,16 @@ impl BookTransfer {
     /// Returns the total debited of each asset, or nothing if the debits are invalid.
     pub(crate) fn moved(&self, state: &State) -> AssetAmounts {
         sums(state, &self.from).unwrap_or_default()
+    }
+
+    /// Returns what the debits are worth at `now`, or `None` unless each asset has a current price.
+    pub(in crate::rules) fn value(&self, state: &State, now: Timestamp) -> Option<FiatAmount> {
+        let policy = state.policy().ok()?;
+        let minor_units =
+            self.moved(state).into_iter().try_fold(Amount::ZERO, |sum, (asset, amount)| {
+                sum.checked_add(policy.fiat_value(asset, amount, &state.prices, now)?.value)
+            })?;
+        Some(FiatAmount { minor_units, currency: policy.prices.as_ref()?.currency.clone() })
     }
 
     /// Checks the number of accounts, that none is on both sides, and that no funds are created,
@@ -230,29 +243,63 @@ impl ProposalAction for BookTransfer {
     }
 
     fn text(&self, state: &State, names: LabelResolver<'_>) -> Message {
-        let with_asset = |amount, asset| phrase!("{} of {}", quantity(state, amount, asset), asset);
-        let leg = |title: &'static str, account: AccountId, amount: Amount| {
-            let active_account = state.active_account(account).ok();
-            let client = active_account
-                .map(|active_account| names.id(LabelTarget::Client(active_account.client)));
-            Message::default()
-                .field(
-                    title,
-                    active_account.map(|active_account| with_asset(amount, active_account.asset)),
-                )
-                .field("  Account:", names.id(LabelTarget::Account(account)))
-                .field("  Client:", client)
-        };
-        let accounts = if self.from.len() == 1 { "account" } else { "accounts" };
-        let sides = phrase!("from {} {} to {}", self.from.len(), accounts, self.to.len());
-        let totals = self.moved(state).into_iter().map(|(asset, sum)| with_asset(sum, asset));
+        let moved = self.moved(state);
+        let totals = moved.iter().map(|(asset, sum)| quantity(state, *sum, *asset));
+        let tokens = moved.keys().filter(|asset| !asset.is_native());
+        let networks: BTreeSet<_> = moved.keys().map(|asset| asset.network()).collect();
+        let identifiers = account_lines(state, names, "Debit:", &self.from)
+            .and(account_lines(state, names, "Credit:", &self.to))
+            .field("Order date:", self.order_date);
         Message::default()
-            .field("BOOK", phrase!("{}, without a transaction on any chain", sides))
-            .fields("In all:", totals)
-            .and(self.from.iter().map(|(id, sum)| leg("From:", *id, *sum)).collect())
-            .and(self.to.iter().map(|(id, sum)| leg("To:", *id, *sum)).collect())
+            .field(
+                "BOOK",
+                phrase!("{}, without a transaction on any chain", Phrase::join(" and ", totals)),
+            )
+            .fields("Token:", tokens.map(|token| Phrase::token(&state.tokens(), *token)))
+            .fields("From:", client_lines(state, names, &self.from))
+            .fields("To:", client_lines(state, names, &self.to))
+            .fields("Network:", networks)
             // The initiator chooses the ID, so it is quoted to keep it from passing for a verified fact.
             .field("External ID:", Phrase::quoted(self.external_id.as_str()))
-            .identified_by(Message::default().field("Order date:", self.order_date))
+            .identified_by(identifiers)
     }
+}
+
+/// Names the client of each account on one side. A long side is only counted, because
+/// [`account_lines`] lists it.
+fn client_lines(
+    state: &State,
+    names: LabelResolver<'_>,
+    side: &BTreeMap<AccountId, Amount>,
+) -> Vec<Phrase> {
+    if side.len() > BookTransfer::MAX_LISTED {
+        return vec![phrase!("{} accounts, which are listed below", side.len())];
+    }
+    let line = |(id, amount): (&AccountId, &Amount)| {
+        let account = state.active_account(*id).ok()?;
+        let client = names.name(LabelTarget::Client(account.client));
+        // The mark precedes the label, which could imitate it.
+        let mark = house_mark(state, account);
+        Some(phrase!("{}{}, client {}", quantity(state, *amount, account.asset), mark, client))
+    };
+    side.iter().filter_map(line).collect()
+}
+
+/// Lists each account on one side with its amount, its asset and its client.
+fn account_lines(
+    state: &State,
+    names: LabelResolver<'_>,
+    title: &'static str,
+    side: &BTreeMap<AccountId, Amount>,
+) -> Message {
+    let lines = |(id, amount): (&AccountId, &Amount)| {
+        let account = state.active_account(*id).ok();
+        let amount =
+            account.map(|it| phrase!("{} of {}", quantity(state, *amount, it.asset), it.asset));
+        Message::default()
+            .field(title, amount)
+            .field("  Account:", names.id(LabelTarget::Account(*id)))
+            .field("  Client:", account.map(|it| names.id(LabelTarget::Client(it.client))))
+    };
+    side.iter().map(lines).collect()
 }

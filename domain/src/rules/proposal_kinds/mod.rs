@@ -53,7 +53,7 @@ mod prelude {
         },
         rules::{
             DecisionResult, Events,
-            approval_message::{LabelResolver, quantity},
+            approval_message::{LabelResolver, quantity, value_line},
             decide_on,
         },
         state::{State, Stream},

@@ -45,7 +45,7 @@ impl ProposalAction for ProposedTransfer {
         let external_id = intent.external_id.as_ref().map(|id| Phrase::quoted(id.as_str()));
         Message::default()
             .field("PAY", quantity(state, intent.amount, intent.asset))
-            .fields("Value:", value(state, intent))
+            .and(value(state, intent))
             .fields("Token:", token(state, intent))
             .field("To:", &intent.destination)
             .field("Known as:", known_as)
@@ -80,14 +80,12 @@ fn identifiers(state: &State, names: LabelResolver<'_>, intent: &Intent) -> Mess
         .field("Transfer:", intent.transfer)
 }
 
-/// Renders the value by which the policy judged the transfer. A missing price is pointed out, because
-/// a compromised server could withhold it.
-fn value(state: &State, intent: &Intent) -> Option<Phrase> {
-    let Some(priced) = &state.transfer(intent.transfer).request()?.priced else {
-        let has_source = state.policy().is_ok_and(|policy| policy.prices.is_some());
-        return has_source.then(|| phrase!("UNKNOWN, because there was no current price"));
+/// Shows the value by which the policy judged the transfer.
+fn value(state: &State, intent: &Intent) -> Message {
+    let Some(request) = state.transfer(intent.transfer).request() else {
+        return Message::default();
     };
-    Some(phrase!("{} when requested", Phrase::fiat_value(priced.value, &priced.currency)))
+    value_line(state, request.priced.as_ref().map(|priced| (priced.value, &priced.currency)))
 }
 
 const fn contract_warning(intent: &Intent) -> Option<&'static str> {

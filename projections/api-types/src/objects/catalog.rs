@@ -10,7 +10,7 @@ use crate::{
     BookTransferState, CLIENTS, ClientRow, ClientState, DEPOSITS, DepositOriginKind, DepositRow,
     DepositState, ItemType, LegRow, ObjectType, POSTINGS, PROPOSALS, PostingPurpose, PostingRow,
     ProposalRow, RenderedReason, TRANSFERS, TransferRow, TransferState, TransferType, VoteRow,
-    WALLETS, WalletRow, WalletState, typed::object,
+    WALLETS, WalletRow, WalletState, WalletStop, typed::object,
 };
 use crate::{
     FreezeState, POLICY_CHANGES, PolicyChangeRow, RESTRICTIONS, RestrictionKind, RestrictionRow,
@@ -139,6 +139,7 @@ object! {
 object! {
     /// The live columns of [`Wallet`].
     pub struct WalletUnverified from WalletRow {
+        stopped: Option<WalletStop>,
         state_reason: Option<RenderedReason>,
         left_behind: Option<AssetAmounts>,
     }

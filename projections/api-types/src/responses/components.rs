@@ -65,6 +65,14 @@ named_enum! {
     }
 }
 
+impl ComponentState {
+    /// Returns the state in lowercase words.
+    pub fn words(self) -> String {
+        let separator = if self == Self::AirGapped { "-" } else { " " };
+        self.name().replace('_', separator)
+    }
+}
+
 /// A process or service of the deployment. Nothing here is verified: a component reports its own
 /// version and position, and a compromised server can report anything.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, ToSchema)]

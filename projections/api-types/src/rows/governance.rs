@@ -248,7 +248,8 @@ row! {
         book_transfer: Option<BookTransferSize>,
         /// The transaction, if `kind` is `transfer`.
         transaction: Option<TransferId> [found_by(Lookup::ShortId)],
-        /// The client whose money the transfer pays.
+        /// The client whose funds the request is about: a transfer, a deposit under review, or a book
+        /// transfer that debits one account.
         client: Option<ClientId> [found_by(Lookup::Through(&CLIENTS)), filterable],
         /// What users call the client.
         client_label: Option<Label> [
@@ -257,9 +258,9 @@ row! {
         ],
         /// The wallet that pays the transfer.
         wallet: Option<WalletId> [found_by(Lookup::Through(&WALLETS)), filterable],
-        /// What the transfer pays.
+        /// The asset of those funds.
         asset: Option<Asset> [filterable],
-        /// How much the transfer pays.
+        /// The amount of those funds.
         amount: Option<Amount>,
         /// What `amount` was worth at creation, in hundredths of `currency`, rounded up. Null if
         /// there was no current price, which sorts below all values.

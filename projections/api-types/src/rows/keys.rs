@@ -234,8 +234,8 @@ row! {
         offline: bool,
         /// Whether its air gap is only simulated, which bars it from wallets with real funds.
         simulated_air_gap: bool,
-        /// `enrolled`: the server has never reached the signer. `active`: it responds.
-        /// `unreachable`: it doesn't respond.
+        /// Whether the server reaches it. `enrolled`: it never has. `active`: the signer responds.
+        /// `unreachable`: it doesn't. To find out whether it can sign, read `status`.
         state: SignerState,
         /// Why the server can't reach the signer.
         reason: Option<RenderedReason>,
@@ -283,6 +283,11 @@ row! {
         /// Whether the log has an emergency halt in force, or the signer reports one. A signer that
         /// the server doesn't reach may not have received it.
         halted: bool,
+        /// Whether it can sign now, as the console and the CLI show it. It can if it is `active`,
+        /// `air_gapped`, or has a `simulated_air_gap`. Otherwise it is `halted` by an emergency halt,
+        /// `quarantined` by a security officer, `unreachable` (so it may not have received a halt
+        /// either) or `retired`, runs a `build_not_admitted` by a quorum, or has a `key_unusable`.
+        status: SignerCondition,
     }
 }
 
@@ -295,28 +300,19 @@ one_of! {
     }
 }
 
-/// Whether a signer can sign now. The console and the CLI show this, because [`SignerState`] alone
-/// is `active` for a signer that is halted or quarantined.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum SignerCondition {
-    /// It is connected, and can sign with all its keys.
-    Active,
-    /// It signs in offline sessions.
-    AirGapped,
-    /// It signs in offline sessions, but its host has a network.
-    SimulatedAirGap,
-    /// An emergency halt has stopped it.
-    Halted,
-    /// A security officer has excluded it.
-    Quarantined,
-    /// The server can't reach it, so it may not have received a halt either.
-    Unreachable,
-    /// No quorum has admitted the build that it runs.
-    BuildNotAdmitted,
-    /// It can't use one of its keys.
-    KeyUnusable,
-    /// A quorum has removed it.
-    Retired,
+one_of! {
+    /// Whether a signer can sign now. [`SignerRow`] describes the values.
+    pub enum SignerCondition {
+        Active = "active",
+        AirGapped = "air_gapped",
+        SimulatedAirGap = "simulated_air_gap",
+        Halted = "halted",
+        Quarantined = "quarantined",
+        Unreachable = "unreachable",
+        BuildNotAdmitted = "build_not_admitted",
+        KeyUnusable = "key_unusable",
+        Retired = "retired",
+    }
 }
 
 impl SignerCondition {

@@ -68,6 +68,10 @@ row! {
         log_position: u64,
     }
     live {
+        /// Why the wallet can't pay now, whatever its `state`. `halted`: an emergency halt is in force.
+        /// `frozen`: a freeze covers the wallet, or everything. `key_quarantined`: its key is in
+        /// quarantine. Null if nothing stops it.
+        stopped: Option<WalletStop>,
         /// What the generation of the wallet's key waits for, or a transfer to its omnibus address
         /// or successor.
         state_reason: Option<RenderedReason>,
@@ -86,6 +90,15 @@ one_of! {
         Retired = "retired",
         Archived = "archived",
         Failed = "failed",
+    }
+}
+
+one_of! {
+    /// Why a wallet can't pay now.
+    pub enum WalletStop {
+        Halted = "halted",
+        Frozen = "frozen",
+        KeyQuarantined = "key_quarantined",
     }
 }
 

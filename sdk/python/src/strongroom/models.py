@@ -677,6 +677,8 @@ class WalletUnverified(BaseModel):
     """If the wallet was emptied: what stays in it of each asset, in its smallest unit, because it is too little. A transfer can still move it."""
     state_reason: Reason | None = None
     """What the generation of the wallet's key waits for, or a transfer to its omnibus address or successor."""
+    stopped: str | None = None
+    """Why the wallet can't pay now, whatever its `state`. `halted`: an emergency halt is in force. `frozen`: a freeze covers the wallet, or everything. `key_quarantined`: its key is in quarantine. Null if nothing stops it. Known values: `halted`, `frozen`, `key_quarantined`."""
 
 
 class WebhookDelivery(BaseModel):
@@ -835,7 +837,7 @@ class Approval(BaseModel):
         extra="allow",
     )
     amount: int | None = Field(...)
-    """How much the transfer pays."""
+    """The amount of those funds."""
     amount_decimal: str | None = Field(...)
     """`amount` in whole units."""
     approvals_needed: int
@@ -843,9 +845,9 @@ class Approval(BaseModel):
     approver_ids: list[str]
     """The users who can vote."""
     asset: str | None = Field(...)
-    """What the transfer pays."""
+    """The asset of those funds."""
     client_id: str | None = Field(...)
-    """The client whose money the transfer pays."""
+    """The client whose funds the request is about: a transfer, a deposit under review, or a book transfer that debits one account."""
     created_at: AwareDatetime
     """When the request was opened."""
     currency: str | None = Field(...)

@@ -101,11 +101,11 @@ class GetApprovalsParams(TypedDict, total=False):
     kind: Literal["transfer", "book_transfer", "key_ceremony", "policy_change", "users", "reinstate", "unfreeze", "lift_unrecorded_halts", "release_key", "raise_max_fee", "cancel_on_chain", "change_key", "rotate", "signers", "release_signer", "prove_reserves", "screening", "confirm_on_chain", "accept_list", "set_client_status", "admit_counterparty", "release_frozen_balance", "write_off_frozen_balance", "hold_deposit", "rename", "extend_wallet"] | None
     """Filter. What the request is about."""
     client_id: str | None
-    """Filter. The client whose money the transfer pays."""
+    """Filter. The client whose funds the request is about: a transfer, a deposit under review, or a book transfer that debits one account."""
     wallet_id: str | None
     """Filter. The wallet that pays the transfer."""
     asset: str | None
-    """Filter. What the transfer pays."""
+    """Filter. The asset of those funds."""
     destination: str | None
     """Filter. The address that the transfer pays."""
     external_id: str | None

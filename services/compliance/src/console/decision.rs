@@ -209,7 +209,7 @@ impl ProposedDecision {
                 return "You have approved. Other compliance officers must approve too.".to_owned();
             }
             if refusal.code == ErrorCode::ApproverNotInGroup {
-                return "You weren’t among its approvers when this was proposed. To vote, have it rejected and proposed again.".to_owned();
+                return "You weren’t among its approvers when this was proposed. A reviewer needs the approver role and a group of the compliance quorum. Once you have both, have it rejected and proposed again.".to_owned();
             }
             format!("You can’t approve: {}.", ReasonRenderer::new(state).message(&refusal.reason))
         });

@@ -244,6 +244,12 @@ fn report_counts_sanctions(strongroom: &Deployment, payment: &Withdrawal, listed
     }
     let screenings = staff.auditor().page("/compliance/screenings");
     assert!(screenings.contains(">2 transactions</a>"), "{screenings}");
+    let (_, link) = screenings.split_once("href=\"/deposits/").expect("a link to the deposit");
+    let deposit = staff.auditor().page(&format!("/deposits/{}", link.split('"').next().unwrap()));
+    assert!(
+        deposit.contains("Released after review") && deposit.contains("Approved by"),
+        "{deposit}"
+    );
 }
 
 /// Gives the final approval, after reading the first officer's reason and the shared case's file.

@@ -100,6 +100,12 @@ impl Message {
         self
     }
 
+    /// Inserts the lines of `other` after the first one, which is the headline.
+    pub(crate) fn below_headline(mut self, other: Self) -> Self {
+        let rest = self.facts.split_off(self.facts.len().min(1));
+        self.and(other).and(Self { facts: rest, identifiers: Vec::new() })
+    }
+
     /// Separates the identifiers from the other lines.
     pub(crate) fn split(self) -> (Self, Self) {
         let part = |facts| Self { facts, identifiers: Vec::new() };

@@ -7,7 +7,7 @@
 use super::{BookTransfer, Subject};
 use crate::aggregates::{approvals::approval_key::VoteEvidence, events, policy::Quorums};
 use std::collections::BTreeSet;
-use strongroom_primitives::{Bytes, ErrorCode, Reason, Timestamp, UserId};
+use strongroom_primitives::{Bytes, ErrorCode, Reason, Timestamp, UserId, reason::FiatAmount};
 
 events! {
     ProposalEvent:
@@ -28,6 +28,9 @@ events! {
         /// signed text.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub last_label: Option<u64>,
+        /// What a book transfer was worth when it was proposed, if each asset had a current price.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub value: Option<FiatAmount>,
         /// The quorums that must all be reached, by distinct users.
         pub quorums: Quorums,
         /// The time lock between approval and execution, in seconds.

@@ -51,6 +51,7 @@ fn opened(approvals: u8, group: &[u128]) -> Opened {
         policy_version: 1,
         is_signed: false,
         last_label: None,
+        value: None,
         quorums: Quorums(vec![Quorum {
             approvals,
             group: group.iter().map(|n| user(*n)).collect(),

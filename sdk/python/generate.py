@@ -19,15 +19,12 @@ NOTICE = "`scripts/sdk generate` writes this file from docs/reference/openapi.js
 PARAMS_HEADER = f'''"""The keyword arguments of the client's methods. {NOTICE}"""
 
 from datetime import date
-from typing import Any, Literal
-
-from typing_extensions import Required, TypedDict
+from typing import Any, Literal, Required, TypedDict
 '''
 RESOURCES_HEADER = f'''"""One method for each operation of the public API. {NOTICE}"""
 
 from collections.abc import AsyncIterator, Iterator
-
-from typing_extensions import Unpack
+from typing import Unpack
 
 from . import models, params
 from .events import Event

@@ -1,8 +1,7 @@
 """Calls that `scripts/sdk check` has mypy check. Each `type: ignore` marks a mistake, and is an error itself unless mypy finds that."""
 
 from datetime import date
-
-from typing_extensions import assert_type
+from typing import assert_type
 
 from strongroom import AsyncStrongroom, Order, Strongroom, models
 

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { Hono } from "hono";
+import { mount } from "hono/mount";
 import { type Order, type Transaction, bookTransfer, compareOrder, orderCallback, withdrawal } from "strongroom";
 
 const fields = { external_id: "w-1", client_id: "c", wallet_id: "w", asset: "a", amount: 2n ** 100n, destination: "d" };
@@ -47,7 +48,7 @@ test("an order matches only its own object", () => {
 
 test("the callback decodes an ID exactly once, mounted or with a prefix", async () => {
   const find = (external_id: string) => ({ ...order, external_id });
-  const app = new Hono().mount("/orders", orderCallback(find, { token: "secret" }));
+  const app = new Hono().all("/orders/*", mount(orderCallback(find, { token: "secret" })));
   for (const handler of [app.fetch, orderCallback(find, { token: "secret", prefix: "/orders" })]) {
     for (const id of ["w-1", "2027/01/w", "/w/", "a%2Fb", "%2541", "a+b c?d#e", "100%", "é"]) {
       const headers = { authorization: "Bearer secret" };

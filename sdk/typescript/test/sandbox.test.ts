@@ -15,6 +15,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual, promisify } from "node:util";
 import { serve } from "@hono/node-server";
 import { Hono } from "hono";
+import { mount } from "hono/mount";
 import {
   Blocked, ExternalIdConflict, type Order, type Posting, Strongroom, WebhookVerificationError,
   bookTransfer, orderCallback, verifyWebhook, withdrawal,
@@ -53,7 +54,7 @@ test("an integration deposits, withdraws and keeps its books", { timeout: 300_00
   };
   let SECRET = "";
   const app = new Hono();
-  app.mount("/orders", orderCallback(db.findOrder, { token: CALLBACK_TOKEN }));
+  app.all("/orders/*", mount(orderCallback(db.findOrder, { token: CALLBACK_TOKEN })));
   app.post("/webhooks", async (c) => {
     const event = await verifyWebhook(c.req.raw, SECRET);
     if (event.type === "posting.created") await db.bookOnce(event.id, event.data);

@@ -5,9 +5,9 @@ as in `from_`. Amounts are ints in base units. Pass `idempotency_key` to repeat 
 """
 
 from collections.abc import AsyncIterator, Iterator
+from typing import Self, Unpack
 
 import httpx
-from typing_extensions import Self, Unpack
 
 from . import models, outcomes, params, resources
 from .events import Event

@@ -1,7 +1,5 @@
 """The API's objects. `scripts/sdk generate` writes this file from docs/reference/openapi.json, so don't edit it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from pydantic import AwareDatetime, BaseModel, ConfigDict, Field

@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Mapping
-from datetime import date, datetime, timezone
+from datetime import UTC, date, datetime
 from enum import Enum
 from typing import Any, Literal, NoReturn
 
@@ -20,7 +20,7 @@ def base_units(amount: int) -> str:
 
 
 def _day(order_date: date | None) -> str:
-    return f"{order_date or datetime.now(timezone.utc):%Y-%m-%d}"
+    return f"{order_date or datetime.now(UTC):%Y-%m-%d}"
 
 
 def withdrawal(

@@ -1,15 +1,13 @@
 """Finds an order in the log, and applies the refund rule of docs/integrate/verify.md."""
 
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
-from typing import Literal, TypeVar
+from datetime import UTC, datetime, timedelta
+from typing import Literal
 
 from .errors import ApiError, Blocked, ExternalIdConflict, OutcomeUnknown, StrongroomError
 from .models import BookTransfer, Event, Transaction
 from .orders import Order, OrderMatch, compare_order
 from .transport import Page, Pager, Steps, Transport
-
-Logged = TypeVar("Logged", bound=Transaction | BookTransfer)
 
 #: The final states in which an order hasn't been paid.
 UNPAID_STATES = frozenset({"blocked", "rejected", "canceled", "expired", "failed", "stopped", "canceled_on_chain"})
@@ -31,7 +29,7 @@ class Outcome:
     error: StrongroomError | None = None
 
 
-def find(transport: Transport, model: type[Logged], order: Order) -> Steps[Logged | None]:
+def find[Logged: Transaction | BookTransfer](transport: Transport, model: type[Logged], order: Order) -> Steps[Logged | None]:
     """Returns the order's own object. Raises `ExternalIdConflict` if the log has a different payment in its place."""
     found = yield from _occupant(transport, model, order)
     if found and compare_order(order, found) is OrderMatch.CONFLICT:
@@ -63,7 +61,7 @@ def _path(model: type) -> str:
     return "/book-transfers" if model is BookTransfer else "/transactions"
 
 
-def _occupant(transport: Transport, model: type[Logged], order: Order) -> Steps[Logged | None]:
+def _occupant[Logged: Transaction | BookTransfer](transport: Transport, model: type[Logged], order: Order) -> Steps[Logged | None]:
     """Returns the object with the order's external ID, date and payer. The log never has more than one."""
     pager = Pager(model, _path(model), {"external_id": order["external_id"]})
     while pager.has_more:
@@ -103,9 +101,9 @@ def _has_expired(transport: Transport, order: Order) -> Steps[bool]:
     """Returns whether the order is too old to enter the log. Only the log's time counts, which the server can hold back, but not reverse."""
 
     def is_too_old(now: datetime) -> bool:
-        return bool(order["order_date"] < f"{now.astimezone(timezone.utc) - timedelta(MAX_ORDER_AGE_DAYS):%Y-%m-%d}")
+        return bool(order["order_date"] < f"{now.astimezone(UTC) - timedelta(MAX_ORDER_AGE_DAYS):%Y-%m-%d}")
 
-    if not is_too_old(datetime.now(timezone.utc)):
+    if not is_too_old(datetime.now(UTC)):
         return False
     latest = yield from Pager(Event, "/events", {"order": "desc", "limit": 1}).next_page(transport)
     return any(is_too_old(event.created_at) for event in latest)

@@ -1,9 +1,7 @@
 """The keyword arguments of the client's methods. `scripts/sdk generate` writes this file from docs/reference/openapi.json, so don't edit it."""
 
 from datetime import date
-from typing import Any, Literal
-
-from typing_extensions import Required, TypedDict
+from typing import Any, Literal, Required, TypedDict
 
 #: The fields that take an `int` of base units, which is sent as a string.
 AMOUNT_FIELDS = ["amount", "max_fee", "service_fee"]

@@ -1,8 +1,7 @@
 """One method for each operation of the public API. `scripts/sdk generate` writes this file from docs/reference/openapi.json, so don't edit it."""
 
 from collections.abc import AsyncIterator, Iterator
-
-from typing_extensions import Unpack
+from typing import Unpack
 
 from . import models, params
 from .events import Event

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from socketserver import ThreadingMixIn
-from typing import Any, TypeVar
+from typing import Any
 from wsgiref.simple_server import WSGIRequestHandler, WSGIServer, make_server
 
 import httpx
@@ -23,13 +23,11 @@ from .errors import ApiError, error_from
 from .orders import Order
 from .transport import to_wire
 
-Result = TypeVar("Result")
-
 #: How long a control or `wait_until` may take, in seconds.
 PATIENCE_S = 120
 
 
-def wait_until(condition: Callable[[], Result | None], timeout_s: float = PATIENCE_S) -> Result:
+def wait_until[Result](condition: Callable[[], Result | None], timeout_s: float = PATIENCE_S) -> Result:
     """Polls until `condition` returns a true value, and returns it."""
     deadline = time.monotonic() + timeout_s
     while not (result := condition()):

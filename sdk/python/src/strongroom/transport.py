@@ -12,7 +12,7 @@ import uuid
 from collections.abc import AsyncIterator, Generator, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import date
-from typing import Any, Generic, TypeVar
+from typing import Any
 from urllib.parse import quote
 
 import httpx
@@ -22,11 +22,8 @@ from .errors import ApiError, Blocked, MirrorHalted, NotAMirror, OutcomeUnknown,
 from .orders import base_units
 from .params import AMOUNT_FIELDS
 
-Model = TypeVar("Model", bound=BaseModel)
-Result = TypeVar("Result")
-
 #: A call in progress. It yields a request, and receives its `httpx.Response` or `httpx.RequestError`, or it yields a pause in seconds.
-Steps = Generator[httpx.Request | float, Any, Result]
+type Steps[Result] = Generator[httpx.Request | float, Any, Result]
 
 RETRIED_STATUSES = (409, 429, 502, 503, 504)
 FIRST_PAUSE_S = 0.25
@@ -60,7 +57,7 @@ def to_wire(fields: Mapping[str, Any]) -> dict[str, Any]:
     return wire
 
 
-def parse(model: type[Model], response: httpx.Response) -> Model:
+def parse[Model: BaseModel](model: type[Model], response: httpx.Response) -> Model:
     """Returns the object in a successful response."""
     try:
         return model.model_validate(response.json())
@@ -81,7 +78,7 @@ class Transport:
         self._max_retries = math.inf if max_retries is None else max_retries
         self._must_check_mirror = require_mirror
 
-    def get(self, model: type[Model], path: str, query: Mapping[str, Any] | None = None) -> Steps[Model]:
+    def get[Model: BaseModel](self, model: type[Model], path: str, query: Mapping[str, Any] | None = None) -> Steps[Model]:
         """Reads an object."""
         return parse(model, (yield from self._request("GET", path, query=query)))
 
@@ -89,13 +86,13 @@ class Transport:
         """Reads a plain text."""
         return (yield from self._request("GET", path, query=query)).text
 
-    def write(self, model: type[Model], method: str, path: str, fields: Mapping[str, Any] | None = None) -> Steps[Model]:
+    def write[Model: BaseModel](self, model: type[Model], method: str, path: str, fields: Mapping[str, Any] | None = None) -> Steps[Model]:
         """Sends `fields` as the body, except for `idempotency_key`."""
         body = dict(fields or {})
         key, retry = body.pop("idempotency_key", None), not path.startswith(NOT_IDEMPOTENT)
         return parse(model, (yield from self._request(method, path, body=body if method == "POST" else None, idempotency_key=key, retry=retry)))
 
-    def order(self, model: type[Model], path: str, order: Mapping[str, Any], *, retry: bool = True) -> Steps[Model]:
+    def order[Model: BaseModel](self, model: type[Model], path: str, order: Mapping[str, Any], *, retry: bool = True) -> Steps[Model]:
         """Sends an order. Raises `OutcomeUnknown` if any attempt may have reached the custody server."""
         response = yield from self._request("POST", path, body=order, is_order=True, retry=retry)
         try:
@@ -174,7 +171,7 @@ class Page(BaseModel):
 
 
 @dataclass
-class Pager(Generic[Model]):
+class Pager[Model: BaseModel]:
     """A position in a list. With `follow`, the list never ends, and each request waits for new objects."""
 
     model: type[Model]
@@ -199,7 +196,7 @@ class SyncTransport(Transport):
         super().__init__(url, token, http, max_retries, require_mirror)
         self.http = http
 
-    def run(self, steps: Steps[Result]) -> Result:
+    def run[Result](self, steps: Steps[Result]) -> Result:
         """Returns the result of a call."""
         reply = None
         while True:
@@ -210,7 +207,7 @@ class SyncTransport(Transport):
                 return result
             reply = self._perform(step)
 
-    def iterate(self, pager: Pager[Model]) -> Iterator[Model]:
+    def iterate[Model: BaseModel](self, pager: Pager[Model]) -> Iterator[Model]:
         """Yields a list's objects, and fetches each page when it is needed."""
         while pager.has_more:
             yield from self.run(pager.next_page(self))
@@ -232,7 +229,7 @@ class AsyncTransport(Transport):
         super().__init__(url, token, http, max_retries, require_mirror)
         self.http = http
 
-    async def run(self, steps: Steps[Result]) -> Result:
+    async def run[Result](self, steps: Steps[Result]) -> Result:
         """Returns the result of a call."""
         reply = None
         while True:
@@ -243,7 +240,7 @@ class AsyncTransport(Transport):
                 return result
             reply = await self._perform(step)
 
-    async def iterate(self, pager: Pager[Model]) -> AsyncIterator[Model]:
+    async def iterate[Model: BaseModel](self, pager: Pager[Model]) -> AsyncIterator[Model]:
         """Yields a list's objects, and fetches each page when it is needed."""
         while pager.has_more:
             for item in await self.run(pager.next_page(self)):

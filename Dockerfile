@@ -1,7 +1,7 @@
 # The sandbox of compose.yaml, built from source. It is only for evaluation: `make packages` makes the images for production.
 
 # Both must have the same release of Debian, 12 or 13. The first also needs rustup.
-ARG BUILD_IMAGE=docker.io/library/rust:1.95.0-slim-bookworm
+ARG BUILD_IMAGE=docker.io/library/rust:1.100.1-slim-bookworm
 ARG BASE_IMAGE=docker.io/library/debian:bookworm-slim
 
 FROM ${BUILD_IMAGE} AS build

@@ -12,7 +12,7 @@ jobs:
   ci:
     runs-on: ubuntu-24.04
     container:
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       # Tests create namespaces and mounts, and need an init process that reaps orphans.
       options: --privileged --init --shm-size 4g
     timeout-minutes: 120

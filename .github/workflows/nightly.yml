@@ -9,7 +9,7 @@ jobs:
   advisories:
     runs-on: ubuntu-24.04
     container:
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
     steps:
       - uses: actions/checkout@v5
         with:
@@ -37,7 +37,7 @@ jobs:
         part: ${{ fromJSON(needs.parts.outputs.parts) }}
     runs-on: ubuntu-24.04
     container:
-      image: rust:1.95.0-bookworm
+      image: rust:1.100.1-bookworm
       # Tests create namespaces and mounts, and need an init process that reaps orphans.
       options: --privileged --init --shm-size 4g
       # Podman and containerd can't put an overlay on the container's own overlay.

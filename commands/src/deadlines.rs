@@ -146,7 +146,7 @@ impl Job for Deadlines {
         let last_reminded = scratch.reminded.unwrap_or(self.started);
         let period = self.bus.read(|state| period(state, *id, opened_at));
         let period = period.filter(|period| period.to > now);
-        let reminders = period.map(|period| reminders(&period)).unwrap_or_default();
+        let reminders = period.map_or_default(|period| reminders(&period));
         for reminder in due(&reminders, last_reminded, now) {
             (self.send)(reminder)?;
             scratch.reminded = Some(reminder.at);

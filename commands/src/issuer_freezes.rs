@@ -85,7 +85,7 @@ impl Job for IssuerFreezes {
     fn dependency(&self, item: &IssuerFreezeItem) -> String {
         let IssuerFreezeItem::Wallet(wallet) = item else { return "log".to_owned() };
         let network = self.bus.read(|state| state.network_of(*wallet));
-        network.map(|network| network.to_string()).unwrap_or_default()
+        network.map_or_default(|network| network.to_string())
     }
 
     async fn step(

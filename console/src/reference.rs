@@ -120,7 +120,7 @@ fn operation(method: &str, path: &'static str, described: &'static Value) -> Doc
         summary: prose(text(described, "/summary")),
         description: prose(text(described, "/description")),
         parameters: markup(&FieldList { title: "Parameters", fields: parameters.collect() }),
-        body: markup(&FieldList { title: "Body", fields: body.map(fields).unwrap_or_default() }),
+        body: markup(&FieldList { title: "Body", fields: body.map_or_default(fields) }),
         responses: responses.collect(),
     }
 }

@@ -42,7 +42,7 @@ pub struct RowChange {
 impl Changes {
     /// Creates empty projections, positioned before the first entry.
     pub fn new() -> Result<Self, OpenError> {
-        let db = schema::temporary()?;
+        let mut db = schema::temporary()?;
         let written = Written::default();
         // SQLite calls the hook for each row that it inserts, updates or deletes.
         let written_by_hook = Arc::clone(&written);

@@ -102,7 +102,7 @@ impl RunError {
         let Self::Database(rusqlite::Error::SqliteFailure(error, _)) = self else { return false };
         matches!(error.code, rusqlite::ErrorCode::DiskFull | rusqlite::ErrorCode::DatabaseBusy)
             // A full disk gives this code if it's the write-ahead log's index that can't grow.
-            || error.extended_code == rusqlite::ffi::SQLITE_IOERR_SHMSIZE
+            || error.extended_code.get() == rusqlite::ffi::SQLITE_IOERR_SHMSIZE
     }
 }
 

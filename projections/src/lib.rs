@@ -63,6 +63,7 @@ mod rebuild;
 mod rows;
 mod schema;
 mod search;
+mod step_limit;
 mod totals;
 mod view;
 

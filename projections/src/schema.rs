@@ -1,7 +1,9 @@
 //! Opens and creates read model files. A file with a different format is rebuilt rather than
 //! migrated.
 
-use crate::{FORMAT, PROJECTIONS, error::OpenError, projection::StoredProjection as _, totals};
+use crate::{
+    FORMAT, PROJECTIONS, error::OpenError, projection::StoredProjection as _, step_limit, totals,
+};
 use rusqlite::{Connection, OpenFlags, TransactionBehavior};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -66,21 +68,27 @@ fn adopt_successor(path: &Path) -> Result<(), OpenError> {
 pub(crate) fn temporary() -> Result<Connection, OpenError> {
     // With an empty name, SQLite works in memory and spills to a file that no other process can
     // open.
-    let db = Connection::open("")?;
-    db.set_prepared_statement_cache_capacity(STATEMENT_CACHE_SIZE);
+    let mut db = Connection::open("")?;
+    configure(&mut db)?;
     create_tables(&db)?;
     Ok(db)
 }
 
 pub(crate) fn reader(path: &Path) -> Result<Connection, OpenError> {
-    let db = open_read_only(path)?;
-    db.set_prepared_statement_cache_capacity(STATEMENT_CACHE_SIZE);
+    let mut db = open_read_only(path)?;
+    configure(&mut db)?;
     let path = path.display().to_string();
     match format(&db, path.as_ref())? {
         Some(FORMAT) => Ok(db),
         Some(actual) => Err(OpenError::Format { path, actual, expected: FORMAT }),
         None => Err(OpenError::NotOurs { path }),
     }
+}
+
+/// Applies the settings that all connections have.
+fn configure(db: &mut Connection) -> rusqlite::Result<()> {
+    db.set_prepared_statement_cache_capacity(STATEMENT_CACHE_SIZE);
+    step_limit::enforce(db)
 }
 
 /// Sets the size of a connection's page cache.
@@ -98,7 +106,7 @@ pub(crate) fn connect(path: &Path) -> rusqlite::Result<Connection> {
     // write transaction.
     db.busy_timeout(Duration::from_mins(1))?;
     db.set_transaction_behavior(TransactionBehavior::Immediate);
-    db.set_prepared_statement_cache_capacity(STATEMENT_CACHE_SIZE);
+    configure(&mut db)?;
     db.pragma_update(None, "journal_mode", "WAL")?;
     // A power failure can lose whole batches, which are then simply applied again.
     db.pragma_update(None, "synchronous", "NORMAL")?;

@@ -10,6 +10,7 @@ use crate::{
     error::QueryError,
     projection::{FIRST_OWN_COLUMN, stored_number},
     search::Narrowing,
+    step_limit::StepLimit,
 };
 use rusqlite::{
     Connection, ErrorCode, OptionalExtension as _, params_from_iter, types::Value as Cell,
@@ -143,7 +144,7 @@ impl<'a> View<'a> {
     ) -> Result<(Vec<(u64, Row)>, bool), QueryError> {
         let page = Page { limit: page.limit.clamp(1, PAGE_LIMIT), ..page };
         let narrowing =
-            self.with_step_limit(MAX_THOUSAND_STEPS, || self.narrowing(projection, filter, page))?;
+            Self::with_step_limit(MAX_THOUSAND_STEPS, || self.narrowing(projection, filter, page))?;
         let index = if narrowing.is_few {
             " NOT INDEXED".to_owned()
         } else {
@@ -164,7 +165,7 @@ impl<'a> View<'a> {
             // Writing to a `String` can't fail.
             let _ = write!(condition, "{part} LIMIT {left}");
             let select = || self.select(projection, &condition, values);
-            rows.extend(self.with_step_limit(MAX_THOUSAND_STEPS, select)?);
+            rows.extend(Self::with_step_limit(MAX_THOUSAND_STEPS, select)?);
         }
         let has_more = page.cut(&mut rows);
         Ok((rows, has_more))
@@ -233,17 +234,11 @@ impl<'a> View<'a> {
     /// Runs a query and aborts it after too many steps. If two filters each match many rows but
     /// hardly any match both, SQLite would read nearly the whole table.
     fn with_step_limit<T>(
-        &self,
-        mut thousand_steps: u32,
+        thousand_steps: u32,
         query: impl FnOnce() -> Result<T, QueryError>,
     ) -> Result<T, QueryError> {
-        let count_steps = move || {
-            thousand_steps = thousand_steps.saturating_sub(1);
-            thousand_steps == 0
-        };
-        self.db.progress_handler(1_000, Some(count_steps))?;
+        let _limit = StepLimit::new(thousand_steps);
         let result = query();
-        self.db.progress_handler(0, None::<fn() -> bool>)?;
         if let Err(QueryError::Database(error)) = &result
             && error.sqlite_error_code() == Some(ErrorCode::OperationInterrupted)
         {
@@ -416,7 +411,7 @@ impl<'a> View<'a> {
         let sql = format!("SELECT * FROM [{name}] WHERE row > ? ORDER BY row LIMIT ?");
         let mut statement = self.db.prepare_cached(&sql)?;
         // The first column is the row's number.
-        let columns = statement.column_names().into_iter().skip(1);
+        let columns = statement.column_names().skip(1);
         let columns: Vec<_> = columns.map(str::to_owned).collect();
         let mut stored_rows = statement.query((stored_number(after), limit))?;
         let mut rows = Vec::new();
@@ -642,12 +637,11 @@ mod tests {
     #[test]
     fn a_query_that_reads_too_much_is_refused() {
         let db = schema::temporary().unwrap();
-        let view = View::new(&db);
         let count = |to: u32| {
             let sql = "WITH RECURSIVE numbers(n) AS
                        (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < ?)
                        SELECT count(*) FROM numbers";
-            view.with_step_limit(10, || Ok(db.query_row(sql, [to], |row| row.get::<_, u32>(0))?))
+            View::with_step_limit(10, || Ok(db.query_row(sql, [to], |row| row.get::<_, u32>(0))?))
         };
         assert_eq!(count(100).unwrap(), 100);
         assert!(

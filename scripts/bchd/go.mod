@@ -1,7 +1,7 @@
 // scripts/install builds this version of bchd, with one change to its regtest chain.
 module strongroom/bchd
 
-go 1.25.0
+go 1.27
 
 tool github.com/gcash/bchd
 

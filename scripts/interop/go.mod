@@ -1,6 +1,6 @@
 module strongroom/interop
 
-go 1.26.0
+go 1.27
 
 tool (
 	filippo.io/torchwood/cmd/litewitness

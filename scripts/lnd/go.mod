@@ -1,6 +1,6 @@
 module strongroom/lnd
 
-go 1.25.13
+go 1.27
 
 replace (
 	github.com/gogo/protobuf => github.com/gogo/protobuf v1.3.2

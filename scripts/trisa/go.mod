@@ -1,6 +1,6 @@
 module strongroom/trisa
 
-go 1.26.1
+go 1.27
 
 require github.com/trisacrypto/trisa v1.7.0
 

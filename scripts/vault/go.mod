@@ -1,6 +1,6 @@
 module strongroom/vault
 
-go 1.21
+go 1.27
 
 // The original brings the clients of a dozen clouds, which are most of the build.
 replace github.com/hashicorp/go-discover => ./discover

@@ -8,7 +8,10 @@ runs:
       shell: bash
     - uses: actions/setup-node@v4
       with:
-        node-version: 20
+        node-version: 26
+    - uses: actions/setup-python@v6
+      with:
+        python-version-file: .python-version
     - uses: mamba-org/setup-micromamba@v2
       with:
         micromamba-binary-path: /usr/local/bin/micromamba

@@ -189,7 +189,7 @@ fn token_table(tokens: &[ListedToken], names: &UserNames) -> Table {
         let roles: Vec<_> = roles.iter().map(|role| role.name()).collect();
         let clients =
             bounds.clients.as_ref().map_or_else(|| "all".to_owned(), |ids| ids.len().to_string());
-        let name = record.name.as_ref().map(ToString::to_string).unwrap_or_default();
+        let name = record.name.as_ref().map_or_default(ToString::to_string);
         table.row([token.clone(), name, user_name(names, *user), roles.join(", "), clients, state]);
     }
     table

@@ -91,7 +91,7 @@ impl Application {
 
     /// Returns the statistics that the connected signers report about their hosts.
     pub fn signer_figures(&self) -> BTreeMap<SignerId, SignerStats> {
-        self.custody().map(|custody| custody.signers.stats()).unwrap_or_default()
+        self.custody().map_or_default(|custody| custody.signers.stats())
     }
 
     /// Renders all metrics in the Prometheus text format 0.0.4.

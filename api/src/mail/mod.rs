@@ -117,9 +117,7 @@ impl Job for Mailer {
     fn items(&self) -> Vec<UserId> {
         self.bus.read(|state| {
             let governance = state.governance.in_force();
-            governance
-                .map(|governance| governance.users.keys().copied().collect())
-                .unwrap_or_default()
+            governance.map_or_default(|governance| governance.users.keys().copied().collect())
         })
     }
 

@@ -110,7 +110,7 @@ fn wants_gzip(headers: &HeaderMap) -> bool {
 /// Hashes the body and `Link`, because only that header changes when a full page of CSV gains a
 /// next page.
 fn entity_tag(headers: &HeaderMap, body: &Bytes) -> String {
-    let link = headers.get(header::LINK).map(HeaderValue::as_bytes).unwrap_or_default();
+    let link = headers.get(header::LINK).map_or_default(HeaderValue::as_bytes);
     let hash = Sha256::new().chain_update(link).chain_update(b"\n").chain_update(body).finalize();
     format!("\"{}\"", hex::encode(hash))
 }

@@ -141,8 +141,7 @@ impl SignIn {
         let now = self.now();
         loop {
             let loaded = self.users.0.get::<Credentials>(&Users::key(user)).await?;
-            let mut credentials =
-                loaded.as_ref().map(|loaded| loaded.value.clone()).unwrap_or_default();
+            let mut credentials = loaded.as_ref().map_or_default(|loaded| loaded.value.clone());
             require_unused(&credentials, &invited.invitation)?;
             credentials.used_invitations.insert(invited.invitation);
             let mut changes = self.claim_name(user, &account.name).await?;

@@ -35,7 +35,7 @@ use std::{
     sync::Arc,
 };
 
-use hmac::{Hmac, Mac as _};
+use hmac::{Hmac, KeyInit as _, Mac as _};
 use ipnet::IpNet;
 use sha2::Sha256;
 use strongroom_credentials::{SecretId, ServiceKind};

@@ -222,8 +222,7 @@ impl Site {
             return Err(ApiError::CrossSite("send the header Origin: a cookie alone isn't enough"));
         }
         let expected_token = csrf_token(session);
-        let received_token =
-            headers.get(CSRF_HEADER).map(HeaderValue::as_bytes).unwrap_or_default();
+        let received_token = headers.get(CSRF_HEADER).map_or_default(HeaderValue::as_bytes);
         if subtle::ConstantTimeEq::ct_eq(received_token, expected_token.as_bytes()).into() {
             return Ok(());
         }

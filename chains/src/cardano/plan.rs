@@ -352,7 +352,7 @@ impl<'a> Builder<'a> {
         max_fee: u64,
         max_lost_change: u64,
     ) -> Result<(PlannedTx, Spends), PlanError> {
-        let paid = pays.map(|pays| pays.outputs.clone()).unwrap_or_default();
+        let paid = pays.map_or_default(|pays| pays.outputs.clone());
         let sums = self.sums(utxos)?;
         if value_size(sums.clone())? > MAX_VALUE_BYTES {
             return Err(too_large());

@@ -25,7 +25,7 @@ pub(super) fn number(units: u128) -> Word {
 
 /// Returns the low 128 bits.
 pub(super) fn low(word: &Word) -> u128 {
-    word.last_chunk().copied().map(u128::from_be_bytes).unwrap_or_default()
+    word.last_chunk().copied().map_or_default(u128::from_be_bytes)
 }
 
 /// Splits a 256-bit integer into the two felts of a Cairo `u256`, low half first.

@@ -134,7 +134,7 @@ fn with_common_fields(
     let common = json!({
         "version": "0x3",
         "nonce": format!("{nonce:#x}"),
-        "signature": felts(&signature.map(signature_words).unwrap_or_default()),
+        "signature": felts(&signature.map_or_default(signature_words)),
         "resource_bounds": { "l1_gas": l1, "l2_gas": l2, "l1_data_gas": data },
         "tip": format!("{tip:#x}"),
         "paymaster_data": [],

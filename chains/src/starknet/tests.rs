@@ -264,7 +264,7 @@ fn a_checksum_reveals_a_wrong_letter_in_an_address() {
         assert_eq!(parse(text), Ok(payee.clone()), "{text}");
     }
     let wrong = payee.as_str().replace("C91253", "C91254");
-    let too_large = format!("0x8{}", &payee.as_str()[3..].to_lowercase());
+    let too_large = format!("0x8{}", payee.as_str()[3..].to_lowercase());
     for text in
         [wrong.as_str(), &too_large, &payee.as_str()[..50], &format!("0x{}", "0".repeat(64))]
     {

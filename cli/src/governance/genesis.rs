@@ -120,7 +120,7 @@ impl DraftFile {
         for signer in &self.governance.signers {
             let name = optional(signer.label.as_ref());
             let address = self.deployment.halt_addresses.get(&signer.id).map(String::as_str);
-            let halts = address.map(|address| format!(", halts at {address}")).unwrap_or_default();
+            let halts = address.map_or_default(|address| format!(", halts at {address}"));
             let fingerprint = signer.fingerprint(address);
             let _ = writeln!(text, "  {fingerprint}  signer {} {name}{halts}", signer.id);
         }

@@ -84,7 +84,7 @@ pub(crate) struct MultisigKey {
 
 impl MultisigKey {
     fn proof(&self, session: &Session) -> Result<CosignerProof> {
-        let query = self.network.map(|network| format!("?network={network}")).unwrap_or_default();
+        let query = self.network.map_or_default(|network| format!("?network={network}"));
         session.get(&format!("/keys/{}/proof{query}", session.find_key(&self.key.key)?))
     }
 

@@ -459,15 +459,14 @@ impl Reader<'_> {
     async fn restore_memory(&self) -> Result<ChainScratch, StepError> {
         let birth = self.birth_height();
         let cursor = self.trusted_cursor().await?;
-        let mut skipped = cursor.as_ref().map(|cursor| cursor.skipped.clone()).unwrap_or_default();
+        let mut skipped = cursor.as_ref().map_or_default(|cursor| cursor.skipped.clone());
         // Raising the birth height is how an operator abandons blocks that a pruned node will never
         // return.
         let heights = skipped.drop_below(birth);
         if !heights.is_empty() {
             tracing::warn!(network = %self.network, ?heights, "dropping skipped blocks below birth_height");
         }
-        let resume_points =
-            cursor.as_ref().map(|cursor| cursor.earlier.clone()).unwrap_or_default();
+        let resume_points = cursor.as_ref().map_or_default(|cursor| cursor.earlier.clone());
         let block_history = cursor.and_then(|cursor| BlockHistory::resume(birth, &cursor.blocks));
         let block_history = block_history.unwrap_or_else(|| BlockHistory::from_birth(birth));
         Ok(ChainScratch {

@@ -10,7 +10,7 @@ use std::{
 };
 
 use argon2::{Algorithm, Argon2, Params, Version};
-use hmac::{Hmac, Mac as _};
+use hmac::{Hmac, KeyInit as _, Mac as _};
 use rand::{RngCore, rngs::OsRng};
 use sha2::Sha256;
 use thiserror::Error;

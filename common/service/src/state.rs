@@ -204,7 +204,7 @@ impl ServerState {
         &self,
         key: &str,
     ) -> Result<T, StateError> {
-        Ok(self.get(key).await?.map(|loaded| loaded.value).unwrap_or_default())
+        Ok(self.get(key).await?.map_or_default(|loaded| loaded.value))
     }
 
     /// Applies `change` to the value at `key`, or to its default, and stores the result unless
@@ -220,7 +220,7 @@ impl ServerState {
     ) -> Result<T, E> {
         loop {
             let loaded = self.get::<V>(key).await?;
-            let mut value = loaded.as_ref().map(|loaded| loaded.value.clone()).unwrap_or_default();
+            let mut value = loaded.as_ref().map_or_default(|loaded| loaded.value.clone());
             let result = change(&mut value)?;
             if self.write(vec![self.store(key, loaded.as_ref(), &value)?]).await? {
                 return Ok(result);

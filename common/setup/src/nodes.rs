@@ -1,7 +1,7 @@
 //! The `--node` option of `init`, and the login that some nodes require.
 
 use anyhow::{Context as _, Result, anyhow, ensure};
-use hmac::{Hmac, Mac as _};
+use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
 use strongroom_domain::{Digest, Network, SignatureKind};
 use url::Url;

@@ -144,11 +144,11 @@ impl RotationForm {
                 (api_field!(Rotation.fee_total)): Amount::ZERO,
             }),
             successors,
-            successor: proposed.or(current).map(|id| id.to_string()).unwrap_or_default(),
+            successor: proposed.or(current).map_or_default(|id| id.to_string()),
             pending,
             proposed: others.into_iter().find(is_proposed).filter(|_| current != proposed),
             fee_accounts: fee_accounts(context, wallet, network, pool).await?,
-            max_fee: max_fee.map(|fee| format_amount(fee, network.decimals())).unwrap_or_default(),
+            max_fee: max_fee.map_or_default(|fee| format_amount(fee, network.decimals())),
             to_move: describe_funds(context, funds),
         }))
     }

@@ -179,7 +179,7 @@ impl NewWallet<'_> {
     }
 
     fn suggested_name(&self) -> String {
-        self.predecessor.as_ref().map(|old| successor_name(&old.name)).unwrap_or_default()
+        self.predecessor.as_ref().map_or_default(|old| successor_name(&old.name))
     }
 
     fn has_preselection(&self) -> bool {
@@ -189,7 +189,7 @@ impl NewWallet<'_> {
     /// Returns the predecessor's threshold if its signers are preselected, and otherwise nothing.
     fn threshold(&self) -> String {
         let old = self.predecessor.as_ref().filter(|_| self.has_preselection());
-        old.map(|old| old.key.plan.threshold.to_string()).unwrap_or_default()
+        old.map_or_default(|old| old.key.plan.threshold.to_string())
     }
 
     /// Returns whether the key's signers will own a Safe, which has no external cosigners.
@@ -229,7 +229,7 @@ pub(crate) async fn page(context: PageContext) -> Result<Page, Problem> {
     let predecessor = replaces.and_then(|wallet| Predecessor::read(&context, wallet));
     let network = predecessor.as_ref().map(|old| old.network).or(network);
     let chosen = network.filter(|network| networks.contains(network));
-    let accepted = chosen.map(|network| protocols(network).to_vec()).unwrap_or_default();
+    let accepted = chosen.map_or_default(|network| protocols(network).to_vec());
     spare_keys.retain(|spare| accepted.contains(&spare.protocol));
     let mut schemes: Vec<_> = accepted.iter().copied().map(KeySource::for_protocol).collect();
     schemes.dedup();

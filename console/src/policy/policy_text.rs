@@ -87,8 +87,7 @@ pub(crate) fn exposure_changes(
 fn render(context: &PageContext, differences: Vec<PolicyDifference>) -> Markup {
     let facts = differences.into_iter().map(|difference| {
         let PolicyDifference { name, before, after } = difference;
-        let sentence =
-            |fact: Option<String>| fact.map(|fact| readable(context, &fact)).unwrap_or_default();
+        let sentence = |fact: Option<String>| fact.map_or_default(|fact| readable(context, &fact));
         ChangedFact::new(&name, &sentence(before), &sentence(after))
     });
     markup(&ChangedFacts { facts: facts.collect() })

@@ -328,7 +328,7 @@ fn top_up(state: &State, wallet: WalletId, asset: Option<Asset>) -> Option<Alert
     let rule = max_balance_of(state, wallet, asset).ok().flatten();
     let missing = rule.and_then(|rule| rule.keep.checked_sub(low.funds.total(asset)));
     let amount = missing.zip(state.tokens().decimals(asset));
-    let amount = amount.map(|(units, decimals)| format_amount(units, decimals)).unwrap_or_default();
+    let amount = amount.map_or_default(|(units, decimals)| format_amount(units, decimals));
     let url = format!("/wallets/{source}/move?to={wallet}&asset={asset}&amount={amount}");
     Some(action("Move funds…", url, Op::MoveFunds))
 }

@@ -242,6 +242,6 @@ pub(super) fn authentication(
         detail,
         link: None,
         actor: if event.kind.is_failure() { "Unauthenticated".to_owned() } else { user },
-        address: event.address.map(|address| address.to_string()).unwrap_or_default(),
+        address: event.address.map_or_default(|address| address.to_string()),
     }
 }

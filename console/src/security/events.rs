@@ -101,7 +101,7 @@ impl EventQuery {
             ("severity", self.severity.clone()),
             ("category", self.category.clone()),
             ("period", self.period.clone()),
-            ("after", after.map(|row| row.to_string()).unwrap_or_default()),
+            ("after", after.map_or_default(|row| row.to_string())),
             ("before", before.to_string()),
         ];
         let filled = pairs.into_iter().filter(|(_, value)| !value.is_empty());
@@ -130,7 +130,7 @@ pub(crate) async fn export(context: PageContext) -> Result<Response, Problem> {
     for event in events {
         let cells = [
             format!("{:.19}", event.time.to_string()).replace('T', " "),
-            event.position.map(|position| position.to_string()).unwrap_or_default(),
+            event.position.map_or_default(|position| position.to_string()),
             event.severity.to_string(),
             event.title,
             event.count.to_string(),

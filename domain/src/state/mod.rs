@@ -542,7 +542,7 @@ impl State {
 
     /// Returns the tokens that the policy in force admits. Empty before there is a policy.
     pub fn tokens(&self) -> Tokens {
-        self.policy().map(|policy| policy.tokens.clone()).unwrap_or_default()
+        self.policy().map_or_default(|policy| policy.tokens.clone())
     }
 
     /// Returns whether anything depends on the definition of a token or collection.
@@ -782,7 +782,7 @@ impl State {
     ) -> Result<(), Corrupt> {
         // Capture these first, because closing a transfer discards its attempts and its request.
         let before = self.transfers.get(&id);
-        let moves = before.map(internal_deposit_ids).unwrap_or_default();
+        let moves = before.map_or_default(internal_deposit_ids);
         let request = before.and_then(|transfer| {
             transfer
                 .request()

@@ -101,8 +101,7 @@ const DIGIT_VALUES: [u8; 256] = {
 /// Decodes lowercase hex into `bytes`. Fails on any other character.
 fn decode(text: &[u8], bytes: &mut [u8]) -> Result<(), DigestError> {
     let mut all_bits = 0;
-    for (pair, byte) in text.chunks_exact(2).zip(bytes) {
-        let [high, low] = pair else { return Err(DigestError) };
+    for ([high, low], byte) in text.as_chunks().0.iter().zip(bytes) {
         let high = digit_value(*high);
         let low = digit_value(*low);
         all_bits |= high | low;

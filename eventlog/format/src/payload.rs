@@ -184,7 +184,7 @@ mod tests {
     #[test]
     fn quotes_and_backslashes_are_found_among_any_bytes() {
         for filler in 0..=u8::MAX {
-            for wanted in [b'"', b'\\', b'#'] {
+            for wanted in *b"\"\\#" {
                 for offset in 0..19 {
                     let mut bytes = [filler; 19];
                     bytes[offset] = wanted;

@@ -101,7 +101,7 @@ impl Bench {
                 }
             }
         }
-        let base = timings.first().map(|timings| rates(timings)).unwrap_or_default();
+        let base = timings.first().map_or_default(|timings| rates(timings));
         for (filled, timings) in logs.iter().zip(timings) {
             let mut ratios: Vec<_> =
                 rates(&timings).iter().zip(&base).map(|(rate, base)| rate / base * 100.0).collect();

@@ -63,7 +63,7 @@ async fn write(log: Arc<Shared>, number: u64) {
         let again = log.log.append(request(Head::EMPTY, &caller, last)).await;
         assert!(matches!(again, Err(AppendError::KeyUsed(_))), "{again:?}");
     }
-    for next in first.. {
+    for next in first..u64::MAX {
         let appended = log.append(|head| request(head, &caller, next)).await.unwrap();
         let position = appended.head.position;
         // A single write, so that a kill cannot leave a partial line.

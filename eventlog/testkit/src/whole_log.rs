@@ -77,7 +77,7 @@ impl TreeTables {
             });
         }
         subtrees.sort();
-        let tiles = leaves.chunks_exact(256);
+        let tiles = leaves.as_chunks::<256>().0.iter();
         let tiles = tiles.map(|tile| tile.iter().flat_map(|leaf| leaf.0).collect::<Vec<u8>>());
         let leaf_tiles = (0..).zip(tiles).collect();
         let expected = Self { root: tree.head().root.0.to_vec(), leaf_tiles, subtrees };

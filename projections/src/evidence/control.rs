@@ -171,7 +171,7 @@ fn check(control: &Control, db: &Connection) -> Result<(), ControlDefect> {
 }
 
 fn has_column(statement: &Statement<'_>, column: &str) -> bool {
-    statement.column_names().contains(&column)
+    statement.column_names().any(|name| name == column)
 }
 
 /// A parameter that a control's query can use.

@@ -144,7 +144,8 @@ impl Opening {
         let half = |value: u128| u64::try_from(value & u128::from(u64::MAX)).unwrap_or(u64::MAX);
         let blinding = |half: u8| {
             let hasher = Sha512::new_with_prefix("strongroom/reserves/blinding");
-            Scalar::from_hash(hasher.chain_update(key).chain_update([half]).chain_update(owner))
+            let hash = hasher.chain_update(key).chain_update([half]).chain_update(owner).finalize();
+            Scalar::from_bytes_mod_order_wide(&hash.into())
         };
         Self { halves: [half(amount), half(amount >> 64)], blindings: [blinding(0), blinding(1)] }
     }

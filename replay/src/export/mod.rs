@@ -12,6 +12,7 @@ pub use directory::{ExportOptions, export_directory, export_file};
 pub(crate) use manifest::Manifest;
 pub(crate) use segments::Segments;
 
+use digest_io::IoWrapper;
 use sha2::{Digest as _, Sha256};
 use std::{fs::File, io, path::Path};
 use strongroom_eventlog::Digest;
@@ -20,7 +21,7 @@ use strongroom_eventlog::Digest;
 const BUFFER_BYTES: usize = 1 << 20;
 
 fn file_sha256(path: &Path) -> io::Result<Digest> {
-    let mut hasher = Sha256::new();
+    let mut hasher = IoWrapper(Sha256::new());
     io::copy(&mut File::open(path)?, &mut hasher)?;
-    Ok(Digest(hasher.finalize().into()))
+    Ok(Digest(hasher.0.finalize().into()))
 }

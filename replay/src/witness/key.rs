@@ -93,7 +93,7 @@ fn unhex(text: &str) -> Option<Zeroizing<[u8; SEED_BYTES]>> {
     if text.len() != SEED_BYTES.saturating_mul(2) {
         return None;
     }
-    for (byte, digits) in seed.iter_mut().zip(text.as_bytes().chunks_exact(2)) {
+    for (byte, digits) in seed.iter_mut().zip(text.as_bytes().as_chunks::<2>().0) {
         *byte = u8::from_str_radix(str::from_utf8(digits).ok()?, 16).ok()?;
     }
     Some(seed)

@@ -213,7 +213,7 @@ impl Networks {
     /// Returns the tables of all nodes for the server's configuration. Stall alerts are off,
     /// because these nodes mine on demand even if they pose as a public network.
     pub(super) fn configuration(&self) -> String {
-        let mut text = self.bitcoin.as_ref().map(BitcoinNode::configuration).unwrap_or_default();
+        let mut text = self.bitcoin.as_ref().map_or_default(BitcoinNode::configuration);
         let _ = write!(
             text,
             "\n[[nodes]]\nnetwork = \"litecoin-regtest\"\nurl = \"{}\"\ncookie_file = {:?}\n\

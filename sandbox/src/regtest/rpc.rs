@@ -52,6 +52,6 @@ pub fn call(
         .map_err(|error| RpcFault::Transport(format!("{error} in: {head}\n{body}")))?;
     match reply.get_mut("error").map(Value::take) {
         Some(error) if !error.is_null() => Err(RpcFault::Node(error)),
-        _ => Ok(reply.get_mut("result").map(Value::take).unwrap_or_default()),
+        _ => Ok(reply.get_mut("result").map_or_default(Value::take)),
     }
 }

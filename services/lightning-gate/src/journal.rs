@@ -10,7 +10,7 @@
 
 use rusqlite::{
     Connection, Error, OptionalExtension as _, Result, Row, params,
-    types::{FromSql, FromSqlResult, ToSql, ToSqlOutput, Type, ValueRef},
+    types::{Assign, FromSql, FromSqlResult, ToSql, Type, ValueRef},
 };
 use serde::{Serialize, de::DeserializeOwned};
 use sha2::{Digest as _, Sha256};
@@ -97,10 +97,10 @@ pub enum ManualResolution {
 }
 
 impl ToSql for ManualResolution {
-    fn to_sql(&self) -> Result<ToSqlOutput<'_>> {
+    fn to_sql(&self, target: Assign) -> Result<()> {
         match self {
-            Self::Paid { preimage } => preimage.to_sql(),
-            Self::NotPaid => "".to_sql(),
+            Self::Paid { preimage } => preimage.to_sql(target),
+            Self::NotPaid => "".to_sql(target),
         }
     }
 }

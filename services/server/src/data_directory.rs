@@ -8,7 +8,7 @@ use std::{
 };
 
 use ed25519_dalek::{Signer as _, SigningKey};
-use hmac::{Hmac, Mac as _};
+use hmac::{Hmac, KeyInit as _, Mac as _};
 use ml_dsa::Keypair as _;
 use rand::{RngCore as _, rngs::OsRng};
 use serde::{Deserialize, Serialize};

@@ -172,7 +172,7 @@ fn warn_before_backup(
     active: &ActiveKey,
     planned: &BackedUp,
 ) -> Result<(), BoxError> {
-    let recorded = opened.backups.get(&active.plan.key).map(Vec::as_slice).unwrap_or_default();
+    let recorded = opened.backups.get(&active.plan.key).map_or_default(Vec::as_slice);
     let mut warnings = Vec::new();
     if let Some(overlap) = ShardOverlap::find(planned, recorded) {
         let overlap = describe_overlap(&overlap, active.plan.threshold);

@@ -114,7 +114,7 @@ impl Signer {
     /// aborted session doesn't count, so the next one shows the same changes again.
     pub fn changes(&self) -> Result<Vec<String>, OfflineSessionError> {
         let last = self.signing_history.last_offline_session();
-        let before = last.map(|offline_session| offline_session.rules).unwrap_or_default();
+        let before = last.map_or_default(|offline_session| offline_session.rules);
         self.read(|state| changes(&before, state))
     }
 

@@ -178,7 +178,7 @@ impl Simulation {
             },
             GateEventKind::Completed { transfer, instruction, cost } => {
                 let known = self.past.signed.iter().find(|(_, tx)| tx.transaction == *instruction);
-                let instruction = known.map(|((_, bytes), _)| bytes.clone()).unwrap_or_default();
+                let instruction = known.map_or_default(|((_, bytes), _)| bytes.clone());
                 Statement::Completed {
                     transfer: transfer.to_string(),
                     instruction,

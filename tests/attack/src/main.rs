@@ -198,7 +198,7 @@ fn replay(options: &AttackOptions, seed: u64) -> ExitCode {
         return ExitCode::SUCCESS;
     };
     let only = options.only.as_ref().filter(|text| !text.is_empty());
-    let only = only.map(|text| format!(" --only \"{text}\"")).unwrap_or_default();
+    let only = only.map_or_default(|text| format!(" --only \"{text}\""));
     println!("{}\nSee it again: make attack ARGS='--seed {seed}{only}'", headline(&violation));
     ExitCode::FAILURE
 }
@@ -246,7 +246,7 @@ fn campaign(options: &AttackOptions) -> ExitCode {
         while began.elapsed() < duration
             && !has_enough()
             && goes_on()
-            && let Ok(seed) = next_seed.fetch_update(Ordering::Relaxed, Ordering::Relaxed, advance)
+            && let Ok(seed) = next_seed.try_update(Ordering::Relaxed, Ordering::Relaxed, advance)
         {
             let episode = options.episode(seed);
             if episode.is_empty()
@@ -275,7 +275,8 @@ fn campaign(options: &AttackOptions) -> ExitCode {
     };
     println!("Seed {seed}, after {} s:\n{}", began.elapsed().as_secs(), headline(violation));
     if !options.no_shrink {
-        replay(options, *seed);
+        // The finding stands even if its replay passes.
+        let _ = replay(options, *seed);
     }
     ExitCode::FAILURE
 }

@@ -1,6 +1,6 @@
 module strongroom/tests/peers/tessera
 
-go 1.26
+go 1.27
 
 require (
 	github.com/transparency-dev/merkle v0.0.2

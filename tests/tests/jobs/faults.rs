@@ -103,7 +103,7 @@ impl Faults {
     /// Counts a partial signature. Returns `true` if it must be invalid.
     pub(crate) fn spoils_part(&self) -> bool {
         let count_down = |count: usize| count.checked_sub(1);
-        self.invalid_parts.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_down).is_ok()
+        self.invalid_parts.try_update(Ordering::Relaxed, Ordering::Relaxed, count_down).is_ok()
     }
 
     /// Makes a call with the effect `effect`, unless it is the one that fails. Never returns if the

@@ -12,7 +12,7 @@ use crate::page::{Markdown, anchor, check_block, code_list};
 const ROOTS: [&str; 3] = ["Query", "Mutation", "Subscription"];
 
 fn description(text: Option<&Positioned<String>>) -> String {
-    text.map(|text| text.node.clone()).unwrap_or_default()
+    text.map_or_default(|text| text.node.clone())
 }
 
 /// The types that the schema defines, and so can be linked to.

@@ -4,12 +4,6 @@
 //! A page has hand-written prose and [generated blocks](page::check_block). To rewrite the blocks:
 //! `make regenerate`.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    reason = "clippy treats helpers of an integration test as product code"
-)]
-
 mod cli;
 mod config;
 mod errors;

@@ -537,7 +537,7 @@ impl Application {
         self.bus().read(|state| {
             let governance = state.governance.in_force().ok();
             let user = governance.and_then(|governance| governance.users.get(&caller.user));
-            user.map(|user| user.approval_keys.clone()).unwrap_or_default()
+            user.map_or_default(|user| user.approval_keys.clone())
         })
     }
 

@@ -251,7 +251,7 @@ impl Application {
 
     /// Returns the status of the witnesses. It is empty on a mirror, which doesn't contact them.
     fn witness_health(&self) -> Health {
-        self.custody().map(|custody| custody.checkpoints.health()).unwrap_or_default()
+        self.custody().map_or_default(|custody| custody.checkpoints.health())
     }
 
     /// Waits briefly for a checkpoint that covers the entry at `position`.

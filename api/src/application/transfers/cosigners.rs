@@ -146,7 +146,7 @@ impl Application {
     /// empty if the wallet has no cosigners, or if nothing awaits signatures.
     pub fn cosigners(&self, id: TransferId) -> Vec<views::Cosigning> {
         let stored = self.bus().read(|state| StoredAttempt::load(state, id));
-        stored.and_then(|stored| stored.cosigners()).map(cosigner_views).unwrap_or_default()
+        stored.and_then(|stored| stored.cosigners()).map_or_default(cosigner_views)
     }
 
     /// Runs `work` on a blocking thread, because checking a PSBT is slow.

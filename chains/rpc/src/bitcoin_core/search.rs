@@ -74,7 +74,7 @@ impl Searches {
 
     fn save(&self, target: &ConflictKey, tip: &BlockRef, next: &BlockRef) {
         let mut searches = lock(&self.progress);
-        let mut resume_at = searches.remove(target).map(|old| old.resume_at).unwrap_or_default();
+        let mut resume_at = searches.remove(target).map_or_default(|old| old.resume_at);
         if resume_at.len() >= MAX_TIPS && !resume_at.contains_key(tip) {
             resume_at.pop_first();
         }

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{DevicePublicKey, frost};
 use bitcoin::{NetworkKind, bip32::KeySource, secp256k1::PublicKey};
-use miniscript::{DescriptorPublicKey, descriptor::checksum::desc_checksum};
+use miniscript::{DescriptorPublicKey, descriptor::checksum};
 use std::{collections::BTreeSet, fmt, ops::RangeInclusive, str::FromStr};
 use strongroom_domain::{Address, AddressPath};
 
@@ -253,14 +253,24 @@ impl Descriptor {
 
 /// Verifies and removes the checksum.
 fn without_checksum(text: &str) -> Result<&str, DescriptorError> {
-    let (body, checksum) = text.rsplit_once('#').ok_or(DescriptorError::Checksum)?;
-    let right = desc_checksum(body).map_err(|_| DescriptorError::Checksum)?;
-    if checksum == right { Ok(body) } else { Err(DescriptorError::Checksum) }
+    let (body, given) = text.rsplit_once('#').ok_or(DescriptorError::Checksum)?;
+    if checksum_of(body).is_some_and(|right| given == right) {
+        Ok(body)
+    } else {
+        Err(DescriptorError::Checksum)
+    }
+}
+
+/// Returns the BIP 380 checksum, or `None` if a character is outside its character set.
+pub(super) fn checksum_of(body: &str) -> Option<String> {
+    let mut engine = checksum::Engine::new();
+    engine.input(body).ok()?;
+    Some(engine.checksum())
 }
 
 fn with_checksum(text: &str) -> String {
     // Can't fail: we only emit characters from the checksum's character set.
-    desc_checksum(text).map_or_else(|_| text.to_owned(), |sum| format!("{text}#{sum}"))
+    checksum_of(text).map_or_else(|| text.to_owned(), |sum| format!("{text}#{sum}"))
 }
 
 /// Formats the descriptor as the event log stores it: with mainnet keys and no checksum.

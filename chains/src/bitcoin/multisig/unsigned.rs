@@ -151,7 +151,7 @@ impl UnsignedTx {
     }
 
     fn output_fields(&self, own: Option<&(AddressPath, Scripts)>) -> psbt::Output {
-        own.map(|(path, scripts)| self.address_fields(*path, scripts)).unwrap_or_default()
+        own.map_or_default(|(path, scripts)| self.address_fields(*path, scripts))
     }
 
     fn input_fields(&self, spent: &Spent) -> Input {

@@ -1,7 +1,7 @@
 //! Ed25519 key derivation from a seed (SLIP-10). Child keys can only be derived from the parent's
 //! private key.
 
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit as _, Mac};
 use sha2::Sha512;
 
 use crate::Secret;

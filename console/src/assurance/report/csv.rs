@@ -39,10 +39,10 @@ pub(super) fn download(
             kind.to_owned(),
             text(&asset.to_string()),
             line.to_owned(),
-            decimals.map(|places| cell.amount.with_decimals(places)).unwrap_or_default(),
+            decimals.map_or_default(|places| cell.amount.with_decimals(places)),
             cell.amount.with_decimals(0),
             text(&context.currency),
-            value.map(|value| value.with_decimals(2)).unwrap_or_default(),
+            value.map_or_default(|value| value.with_decimals(2)),
         ];
         cells.join(",")
     };

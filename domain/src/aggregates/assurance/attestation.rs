@@ -200,7 +200,7 @@ impl IntoReasonParam for AttestedFact {
 impl Attestations {
     /// Returns the parties that have attested to `fact`.
     pub fn authors(&self, fact: AttestedFact) -> &[ObservedBy] {
-        self.agreed.get(&fact).map(Vec::as_slice).unwrap_or_default()
+        self.agreed.get(&fact).map_or_default(Vec::as_slice)
     }
 
     /// Returns the facts that have at least one attestation.

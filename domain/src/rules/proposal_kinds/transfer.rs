@@ -61,7 +61,7 @@ impl ProposalAction for ProposedTransfer {
             .field("Wallet:", names.name(LabelTarget::Wallet(intent.wallet)))
             .field("Max fee:", quantity(state, intent.max_fee, intent.network().native_asset()))
             .fields("Priority:", (!intent.priority.is_default()).then_some(intent.priority.name()))
-            .and(intent.request.as_ref().map(invoice_lines).unwrap_or_default())
+            .and(intent.request.as_ref().map_or_default(invoice_lines))
             .fields("If short:", wait)
             .fields("External ID:", external_id)
             .identified_by(identifiers(state, names, intent))

@@ -41,16 +41,12 @@ impl ProposalAction for UserChange {
     }
 
     fn text(&self, state: &State, _: LabelResolver<'_>) -> Message {
-        state
-            .governance
-            .in_force()
-            .map(|governance| {
-                // A change that is no longer valid can't take effect.
-                let next = governance.after(self).ok();
-                let moved = next.map(|next| exposure::change(governance, &next));
-                describe(state, governance, self).and(moved.unwrap_or_default())
-            })
-            .unwrap_or_default()
+        state.governance.in_force().map_or_default(|governance| {
+            // A change that is no longer valid can't take effect.
+            let next = governance.after(self).ok();
+            let moved = next.map(|next| exposure::change(governance, &next));
+            describe(state, governance, self).and(moved.unwrap_or_default())
+        })
     }
 }
 
@@ -65,7 +61,7 @@ fn describe(state: &State, governance: &ActiveGovernance, change: &UserChange) -
         UserChange::ChangeRights { user, roles, groups } => {
             let before = governance.users.get(user);
             let (had, was_in) =
-                before.map(|user| (user.roles.clone(), user.groups.clone())).unwrap_or_default();
+                before.map_or_default(|user| (user.roles.clone(), user.groups.clone()));
             message
                 .field("CHANGE RIGHTS", phrase!("of user {}", user))
                 .and(list_changes(&had, roles, |role| phrase!("role {}", role.name())))
@@ -89,8 +85,7 @@ fn describe(state: &State, governance: &ActiveGovernance, change: &UserChange) -
                 governance
                     .service_accounts
                     .get(service_account)
-                    .map(describe_service_account)
-                    .unwrap_or_default(),
+                    .map_or_default(describe_service_account),
             )
         }
         UserChange::RenewServiceAccounts { service_accounts, expires_at } => {

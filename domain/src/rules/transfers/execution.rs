@@ -244,7 +244,7 @@ pub(in crate::rules) fn confirm(
 /// again after a reorg, because reverting it does not reopen the proposal.
 pub(in crate::rules) fn fulfill(state: &State, proposal: Option<ProposalId>) -> Events {
     let open = proposal.filter(|id| state.proposal(*id).votes().is_some());
-    open.map(proposal::fulfilled).unwrap_or_default()
+    open.map_or_default(proposal::fulfilled)
 }
 
 /// Voids a proposal that can no longer be carried out, unless it is already closed.

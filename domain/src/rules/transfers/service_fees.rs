@@ -55,7 +55,7 @@ pub(in crate::rules) fn check_request(state: &State, intent: &Intent) -> Result<
     }
     let owner = match state.active_account(account) {
         Ok(revenue) if revenue.kind == AccountKind::House && revenue.asset == asset => {
-            Some(revenue.client).filter(|_| revenue.only_to.is_none())
+            revenue.only_to.is_none().then_some(revenue.client)
         }
         Ok(_) => None,
         Err(_) => (account == AccountId::default_revenue(asset)).then(ClientId::default_house),

@@ -4,7 +4,7 @@
 //! All of them derive from one secret per *epoch* (round of proof of reserves), so an auditor who
 //! has that secret can rebuild the identical tree.
 
-use hmac::{Hmac, Mac as _};
+use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
 use uuid::Uuid;
 

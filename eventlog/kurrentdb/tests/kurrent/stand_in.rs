@@ -157,7 +157,7 @@ impl ProtocolStandIn {
     }
 
     pub(crate) fn events(&self, stream: &str) -> Vec<Recorded> {
-        self.state().streams.get(stream).map(|stored| stored.events.clone()).unwrap_or_default()
+        self.state().streams.get(stream).map_or_default(|stored| stored.events.clone())
     }
 
     /// Modifies a stream's events in place, as an attacker with access to the server's files could.
@@ -489,7 +489,7 @@ fn is_event(response: &ReadResp) -> bool {
 }
 
 fn stream_name(stream: Option<StreamIdentifier>) -> Result<String, Status> {
-    let name = stream.map(|stream| stream.name).unwrap_or_default();
+    let name = stream.map_or_default(|stream| stream.name);
     String::from_utf8(name).map_err(|_| Status::invalid_argument("the stream has no name"))
 }
 

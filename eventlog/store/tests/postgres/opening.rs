@@ -188,7 +188,8 @@ fn first_message(client: &mut UnixStream) -> Vec<u8> {
 fn without_options(startup: &[u8]) -> Vec<u8> {
     let parameters: Vec<_> = startup[4..].split(|byte| *byte == 0).collect();
     let mut message = startup[..4].to_vec();
-    for parameter in parameters.chunks_exact(2).filter(|pair| !matches!(pair[0], b"" | b"options"))
+    for parameter in
+        parameters.as_chunks::<2>().0.iter().filter(|pair| !matches!(pair[0], b"" | b"options"))
     {
         message.extend([parameter[0], b"\0", parameter[1], b"\0"].concat());
     }

@@ -346,8 +346,7 @@ impl ExposureFigure {
         let lines = (0..parties.len().max(self.terms.len())).map(|line| {
             let [asset, at_once, per_day, value] = figures.take().unwrap_or_default();
             let party = parties.get(line).cloned().unwrap_or_default();
-            let term =
-                self.terms.get(line).map(|term| term.summary(self.asset)).unwrap_or_default();
+            let term = self.terms.get(line).map_or_default(|term| term.summary(self.asset));
             [party, asset, at_once, per_day, value, term]
         });
         lines.collect()

@@ -406,7 +406,7 @@ fn describe_rotation(narrator: Narrator<'_>, approved: &RotationApproved) -> Opt
         narrator.user(approved.initiator),
         approved.proposal,
         active_wallet.key,
-        listed(key.map(ActiveKey::signers).unwrap_or_default()),
+        listed(key.map_or_default(ActiveKey::signers)),
         narrator.quantity(*max_fee, active_wallet.network.native_asset()),
         narrator.quantity(*fee_total, active_wallet.network.native_asset())
     ))

@@ -141,8 +141,7 @@ impl Narrator<'_> {
         key: &Bytes,
         evidence: Option<&VoteEvidence>,
     ) -> String {
-        let signature =
-            evidence.map(|evidence| evidence.signature().to_string()).unwrap_or_default();
+        let signature = evidence.map_or_default(|evidence| evidence.signature().to_string());
         let kind =
             match self.governance.users.get(&approver).and_then(|user| user.approval_key(key)) {
                 None | Some(ApprovalKey::Ed25519 { .. }) => "Ed25519",

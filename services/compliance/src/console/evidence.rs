@@ -122,7 +122,7 @@ pub(super) fn read_findings(
             commitment.map(|commitment| site.store.private.find(commitment)).transpose()?;
         // Case records appear only on the case's page, to its assignees.
         let record = record.flatten().filter(|record| record.head.purpose != Purpose::Case);
-        let content = record.map(|record| record.content).unwrap_or_default();
+        let content = record.map_or_default(|record| record.content);
         similar.extend(similar_names(&content));
         let evidence = readable(&content);
         checks.push(OpenCheck { check: check.clone(), name: check_name(check), evidence });

@@ -323,7 +323,7 @@ impl Store {
 
     /// Returns the next batch of subjects following `after`, ordered by ID. It is empty at the end.
     pub fn subjects(&self, after: Option<SubjectId>) -> Result<Vec<SubjectId>, StoreError> {
-        let after = after.map(key_row).unwrap_or_default();
+        let after = after.map_or_default(key_row);
         let rows = self.inner().tables.list(SUBJECT_KEYS, &after, ROW_BATCH)?;
         rows.iter().map(|(name, _)| id_in(name)).collect()
     }

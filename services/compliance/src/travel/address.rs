@@ -4,7 +4,7 @@
 //! A *mailbox* holds the Travel Rule messages about one on-chain address. It is stored like a data
 //! subject, so its ID is a `SubjectId`.
 
-use hmac::{Hmac, Mac as _};
+use hmac::{Hmac, KeyInit as _, Mac as _};
 use rand::{RngCore as _, rngs::OsRng};
 use sha2::Sha256;
 use std::path::Path;

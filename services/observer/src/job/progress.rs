@@ -10,6 +10,8 @@
 //!    cosigned the log after the reading. If it turns out to be outdated, the block is read again.
 //! 3. **The log accounts for its payments,** and has booked nothing else at its height.
 
+#![expect(clippy::single_range_in_vec_init, reason = "`Heights` takes lists of ranges")]
+
 use super::{
     chain::BlockDeposits,
     deposits::{is_accounted_for, is_same_payment},

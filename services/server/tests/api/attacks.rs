@@ -37,7 +37,7 @@ fn mutations(home: &ServerHome) -> Vec<(&'static str, String)> {
 
 /// Returns the error codes of a GraphQL response.
 fn rules(response: &Value) -> Vec<&str> {
-    let errors = response["errors"].as_array().map(Vec::as_slice).unwrap_or_default();
+    let errors = response["errors"].as_array().map_or_default(Vec::as_slice);
     errors.iter().filter_map(|error| error["extensions"]["code"].as_str()).collect()
 }
 

@@ -53,7 +53,7 @@ fn miniscript_derives_the_same_scripts_from_the_text() {
 /// Returns the multisig script: the only Taproot leaf, or the P2WSH witness script.
 fn leaf(descriptor: &miniscript::Descriptor<DefiniteDescriptorKey>) -> bitcoin::ScriptBuf {
     if let miniscript::Descriptor::Tr(tr) = descriptor {
-        return tr.iter_scripts().next().unwrap().1.encode();
+        return tr.leaves().next().unwrap().compute_script();
     }
     descriptor.explicit_script().unwrap()
 }

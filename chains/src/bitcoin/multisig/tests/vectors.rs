@@ -8,7 +8,8 @@ use bitcoin::{
     bip32::{DerivationPath, Xpriv, Xpub},
     secp256k1::PublicKey,
 };
-use miniscript::descriptor::checksum::desc_checksum;
+
+use crate::bitcoin::multisig::descriptor::checksum_of;
 
 fn keys(list: &[&str]) -> Vec<PublicKey> {
     list.iter().map(|key| key.parse().unwrap()).collect()
@@ -115,7 +116,7 @@ fn bip_387_makes_tapscripts_without_a_key_path() {
 
 #[test]
 fn bip_380_checksums() {
-    assert_eq!(desc_checksum("raw(deadbeef)").unwrap(), "89f8spxm");
+    assert_eq!(checksum_of("raw(deadbeef)").unwrap(), "89f8spxm");
     for text in [
         "raw(deadbeef)",
         "raw(deadbeef)#",

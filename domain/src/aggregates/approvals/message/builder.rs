@@ -270,7 +270,7 @@ impl<T: MessageValue> MessageValue for &T {
 /// An optional part of a line. `None` renders as nothing.
 impl<T: MessageValue> MessageValue for Option<T> {
     fn phrase(&self) -> Phrase {
-        self.as_ref().map(T::phrase).unwrap_or_default()
+        self.as_ref().map_or_default(T::phrase)
     }
 }
 

@@ -110,7 +110,7 @@ impl Funds {
                 let amount =
                     takes.iter().find(|(used, _)| is_reserved(used)).map(|(_, amount)| amount);
                 let mut native = reservation.amounts.iter().filter(|(asset, _)| asset.is_native());
-                let reserved = native.next().map(|(_, sum)| *sum).unwrap_or_default();
+                let reserved = native.next().map_or_default(|(_, sum)| *sum);
                 takes.len() == 1 && amount.is_some_and(|amount| *amount <= reserved)
             }),
         }

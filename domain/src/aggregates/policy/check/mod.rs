@@ -327,7 +327,7 @@ impl Policy {
     fn check_classes(&self, rule: &PolicyRule) -> Result<(), Refusal> {
         let PolicyRule { scope, effect, .. } = rule;
         let clients = self.compliance.as_ref().and_then(|rules| rules.clients.as_ref());
-        let classes = clients.map(|rules| rules.classes.as_slice()).unwrap_or_default();
+        let classes = clients.map_or_default(|rules| rules.classes.as_slice());
         if let Some(class) = scope.classes.iter().find(|class| !classes.contains(class)) {
             return invalid(reasons::rule_class_unknown(class));
         }

@@ -74,7 +74,7 @@ pub(super) fn compromised_signer(stage: &Stage<'_>) -> String {
     // An interrupted run has already proposed the others.
     for key in keys.iter().filter(|key| key.change.is_none()) {
         let spare = (0..SIGNERS.len()).find(|signer| !is_held_by(key, *signer));
-        let add = spare.map(|spare| format!(" --add {}", SIGNERS[spare])).unwrap_or_default();
+        let add = spare.map_or_default(|spare| format!(" --add {}", SIGNERS[spare]));
         stage.run(&format!("strongroom key reshare {} --remove {name}{add}", short(&key.key)));
     }
     stage.note("The two approval bots approve, and the other signers generate new shares.");

@@ -5,7 +5,7 @@ use std::{fmt::Write as _, net::IpAddr};
 
 use anyhow::{Context as _, Result};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use hmac::{Hmac, Mac as _};
+use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
 use strongroom_api::config::Config;
 use strongroom_domain::Digest;

@@ -81,7 +81,7 @@ impl ServerClient {
     ) -> Result<String> {
         let mut request = self.client.request(method, format!("{}/api/v1{path}", self.server));
         if let Some(key) = idempotency_key {
-            request = request.header("idempotency-key", key);
+            request = request.header("idempotency-key", key.as_bytes());
         }
         if let Some(body) = body {
             request = request.json(body);

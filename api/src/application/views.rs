@@ -118,7 +118,7 @@ views! {
     /// A transaction or deposit among the results of a search.
     FoundMovement {
         /// The asset that it moves.
-        #[schema(value_type = String, example = "bitcoin/btc")]
+        #[schema(value_type = String)]
         asset: Asset,
         /// The amount in base units.
         #[schema(value_type = String, example = "50000000")]

@@ -409,6 +409,7 @@ fn the_approval_message_lists_each_account() {
     let text = ledger.approval_message(proposal, ANN, Vote::Approve);
     let expected = r#"
 BOOK          0.00001 LTC, without a transaction on any chain
+Value:        UNKNOWN, because there was no current price
 From:         0.00001 LTC, client 00000000-0000-0000-0000-000000000050
 To:           0.00001 LTC, client 00000000-0000-0000-0000-00000000005c
 Network:      litecoin-regtest

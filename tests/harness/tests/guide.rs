@@ -5,12 +5,6 @@
 //! a *mirror*, a read replica that verifies the server's log. A *lie* is a setting that makes the
 //! sandbox act like a compromised server.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    reason = "clippy treats helpers of an integration test as product code"
-)]
-
 use std::collections::BTreeMap;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;

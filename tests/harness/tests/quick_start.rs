@@ -1,12 +1,6 @@
 //! The quick start as a new user runs it: the tour, the dashboards, every scenario, and the other
 //! `make` targets.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    reason = "clippy treats helpers of an integration test as product code"
-)]
-
 use std::{
     io::{BufRead as _, BufReader},
     net::TcpListener,

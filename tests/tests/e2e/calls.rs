@@ -80,7 +80,7 @@ impl Contracts {
         }
         staff.set_gas_station(&bank);
         // The test router pays from its own ether.
-        let router = Some(&addresses["router"]).filter(|_| node.balance(&addresses["weth"]) == 0);
+        let router = (node.balance(&addresses["weth"]) == 0).then_some(&addresses["router"]);
         for address in [&fund.address, &bank.address].into_iter().chain(router) {
             node.fund(address, 5 * ETHER);
             node.mine(1);

@@ -162,7 +162,7 @@ async fn call(
 ) {
     let http = reqwest::Client::builder().no_proxy().local_address(from).build().unwrap();
     let take = |left: usize| left.checked_sub(1);
-    while let Ok(number) = left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take) {
+    while let Ok(number) = left.try_update(Ordering::Relaxed, Ordering::Relaxed, take) {
         let request = if number.is_multiple_of(READ_EVERY) {
             http.get(format!("{url}/api/v1/accounts?limit=100"))
         } else {

@@ -75,7 +75,7 @@ impl SignerHost {
         let trace = self.signer.directory.join("trace");
         let data = self.signer.data();
         let configuration = self.hsm.as_ref().map(|hsm| hsm.configuration.display());
-        let hsm = configuration.map(|path| format!("SOFTHSM2_CONF={path}")).unwrap_or_default();
+        let hsm = configuration.map_or_default(|path| format!("SOFTHSM2_CONF={path}"));
         let program = staff.binaries.signer();
         let traced = ["strace", "-f", "-qq", "-e", "trace=socket", "-o", trace.to_str().unwrap()];
         let program = [program.get_program().to_str().unwrap()];

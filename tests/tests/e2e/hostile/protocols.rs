@@ -45,7 +45,7 @@ impl ProtocolMessages {
         let (message, private_messages) = match response {
             SignerResponse::Stepped { message, private_messages } => (message, private_messages),
             SignerResponse::CeremonyStepped { published, private_messages } => {
-                (published.map(|published| published.package).unwrap_or_default(), private_messages)
+                (published.map_or_default(|published| published.package), private_messages)
             }
             other => return Some(other),
         };

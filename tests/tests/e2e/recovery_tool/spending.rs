@@ -175,7 +175,7 @@ fn spend_descriptors(
     for request in exported["descriptors"].as_array().unwrap() {
         let (descriptor, keys) =
             Descriptor::parse_descriptor(&secp, &text(request, "desc")).unwrap();
-        let Some(DescriptorSecretKey::XPrv(key)) = keys.into_values().next() else { panic!() };
+        let Some((_, DescriptorSecretKey::XPrv(key))) = keys.into_iter().next() else { panic!() };
         masters.push(key.xkey);
         let [first, last]: [u32; 2] = serde_json::from_value(request["range"].clone()).unwrap();
         let children = (first..=last).map(|index| descriptor.at_derivation_index(index).unwrap());

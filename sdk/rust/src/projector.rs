@@ -125,7 +125,7 @@ impl<V: View<Feed<T>>, T: Object> Projector<V, T> {
     async fn advance(&self, wait: Duration) -> Result<bool, Error> {
         let stored = self.progress.load_with_context(PROGRESS_ROW).await?;
         let (Progress { cursor, pending }, mut version) =
-            stored.map(|(progress, context)| (progress, context.version)).unwrap_or_default();
+            stored.map_or_default(|(progress, context)| (progress, context.version));
         let page = self.mirror.events(self.event_type, cursor.as_deref(), wait).await?;
         if let Some(pending) = &pending {
             self.mirror.check_cursor(pending).await?;

@@ -143,7 +143,8 @@ impl Example<'_> {
     fn command(&self) -> Command {
         // `cargo test` builds the examples too, unless it is limited to one test target.
         let test = env::current_exe().unwrap();
-        let mut command = Command::new(test.ancestors().nth(2).unwrap().join("examples/balances"));
+        let mut examples = test.ancestors().map(|directory| directory.join("examples/balances"));
+        let mut command = Command::new(examples.find(|example| example.exists()).unwrap());
         command.env("API", &self.sandbox.api).env("TOKEN", &self.sandbox.token);
         command.env("DATABASE_URL", self.cluster.url("postgres", "postgres")).stdin(Stdio::null());
         command

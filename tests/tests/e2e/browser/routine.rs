@@ -39,8 +39,9 @@ fn an_operator_does_a_days_work_without_a_shell() {
         browser.await_shown(&format!("main a[href='/withdrawals/{id}']"));
         browser.await_text("main table", "Confirmed");
         let found = staff.run_cli(&["search", start]).unwrap();
-        assert_eq!(found[0]["movement"]["state"], "confirmed", "{start}: {found}");
-        assert!(found.to_string().contains(&id), "{start}: {found}");
+        let transaction = found.as_array().unwrap().iter().find(|result| result["id"] == id);
+        let state = transaction.and_then(|result| result["movement"]["state"].as_str());
+        assert_eq!(state, Some("confirmed"), "{start}: {found}");
     }
     browser.goto(&strongroom.server.page("/search?text=approver-1"));
     browser.await_shown(&format!("main a[href='/users/{}']", staff.institution.approvers[0].id));

@@ -8,6 +8,7 @@
 use std::{path::Path, sync::Arc};
 
 use serde::{Deserialize, Deserializer, de::Error};
+use strongroom_domain::Timestamp;
 use strongroom_secrets::KeyEncryption;
 
 #[derive(Debug, Clone)]
@@ -42,6 +43,10 @@ pub enum Kms {}
 impl Kms {
     pub fn new(settings: &KmsConfig) -> Result<Self, KmsError> {
         match *settings {}
+    }
+
+    pub fn credentials_lifetime(&self) -> Result<Option<(Timestamp, Timestamp)>, KmsError> {
+        match *self {}
     }
 
     pub fn sealing_key(self: Arc<Self>, _: &str) -> Arc<dyn KeyEncryption> {

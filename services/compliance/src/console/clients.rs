@@ -130,6 +130,17 @@ struct ClientData {
     query: ClientQuery,
 }
 
+/// Names what a record is kept for.
+pub(super) const fn purpose_name(purpose: Purpose) -> &'static str {
+    match purpose {
+        Purpose::Identity => "Due diligence",
+        Purpose::TravelRule => "Screening and Travel Rule",
+        Purpose::Contact => "Contact details",
+        Purpose::Reserves => "Proofs of reserves",
+        Purpose::Case => "Case",
+    }
+}
+
 const fn kind_name(kind: Kind) -> &'static str {
     match kind {
         Kind::Person => "Name",

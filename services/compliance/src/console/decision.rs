@@ -97,7 +97,10 @@ impl DecisionPage {
 
 #[derive(Template)]
 #[template(path = "decided.html")]
-struct NothingToDecide;
+struct NothingToDecide {
+    /// `None` if the URL has no valid ID.
+    payment: Option<Uuid>,
+}
 
 /// What happens to a payment once a proposal is approved.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -271,8 +274,8 @@ pub(super) async fn page(
     Path(path): Path<DecisionPath>,
 ) -> Result<Response, Problem> {
     let Some(payment) = find_payment(&officer, &path.payment) else {
-        let page = officer.page("No pending review", &NothingToDecide, "Review queue");
-        return Ok(page.into_response());
+        let page = NothingToDecide { payment: path.payment.parse().ok() };
+        return Ok(officer.page("No pending review", &page, "Review queue").into_response());
     };
     let id = topic_of(&payment.about);
     let mut proposed = proposed_decision(&officer, &payment, path.proposal.as_deref());

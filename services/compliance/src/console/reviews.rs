@@ -27,7 +27,7 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-use super::{Officer, START, Site, proposals::open_decisions};
+use super::{Officer, START, Site, clients::purpose_name, proposals::open_decisions};
 use crate::{
     for_officers,
     payment::{Payment, topic_of},
@@ -184,7 +184,7 @@ struct Evidence {
     commitment: Digest,
     shown_commitment: Markup,
     subject: SubjectId,
-    purpose: Purpose,
+    purpose: &'static str,
     at: Markup,
     /// Empty if the record isn't text.
     content: String,
@@ -249,7 +249,7 @@ pub(super) async fn record(officer: Officer, Path(id): Path<String>) -> Result<P
         commitment,
         shown_commitment: copyable_id(commitment),
         subject,
-        purpose: record.head.purpose,
+        purpose: purpose_name(record.head.purpose),
         at: full_time(record.head.at),
         content,
         file: is_file.then(|| record.head.file.unwrap_or_else(|| "record".to_owned())),

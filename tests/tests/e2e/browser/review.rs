@@ -206,6 +206,9 @@ fn two_officers_decide_only_at_the_compliance_server() {
     second.goto(&format!("{}/reviews/{deposit}", compliance.console));
     second.await_text("h1", "No pending review");
     second.assert_accessible();
+    second.await_shown(&format!("main a[href='/search?text={deposit}']"));
+    let found = staff.auditor().page(&format!("/search?text={deposit}"));
+    assert!(found.contains("Credited"), "{found}");
 
     let timeline = staff.auditor().page(&format!("/deposits/{deposit}"));
     assert!(timeline.contains("Sanctions check. Approved by "), "{timeline}");

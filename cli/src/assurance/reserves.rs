@@ -1,7 +1,7 @@
 //! `strongroom reserves`: runs proofs of reserves. The commands that need the server's keys are in
 //! `strongroom-server`.
 //!
-//! Proofs are numbered (`epoch`). A finalized proof is called *sealed* in the API.
+//! Proofs are numbered (`epoch`).
 
 use anyhow::Result;
 use clap::Subcommand;
@@ -30,11 +30,11 @@ pub(crate) enum ReservesCommand {
     /// List the proofs, and what the open one is waiting for.
     #[command(after_help = "Example:\n  strongroom reserves status")]
     Status(ListLimit),
-    /// Finalize a proof, so that its totals can be published.
+    /// Seal a proof, so that its totals can be published.
     ///
     /// Then run `strongroom-server reserves export` on the server.
-    #[command(after_help = "Example:\n  strongroom reserves finalize 3")]
-    Finalize {
+    #[command(after_help = "Example:\n  strongroom reserves seal 3")]
+    Seal {
         /// The proof's number.
         epoch: u32,
         /// The number of wallets to leave out because their keys haven't signed, as reported by
@@ -76,11 +76,10 @@ impl ReservesCommand {
         match self {
             Self::Start => session.propose(ProveReserves {}, "prove the reserves", stdout),
             Self::Status(limit) => status(session, limit, stdout),
-            &Self::Finalize { epoch, without, hidden } => {
+            &Self::Seal { epoch, without, hidden } => {
                 let request = SealReserves { epoch, unproven: without, hidden };
                 let sealed = session.post::<ReservesClosed>("/reserves/seal", &request)?;
-                stdout
-                    .report(&sealed, format!("Finalized proof {epoch}. Its state is now `sealed`."))
+                stdout.report(&sealed, format!("Sealed proof {epoch}."))
             }
             Self::Abort { epoch, reason } => {
                 let request = AbortReserves { epoch: *epoch, reason: reason.clone() };

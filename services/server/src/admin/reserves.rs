@@ -62,7 +62,7 @@ pub(crate) enum ReservesCommand {
     /// Commit to the open proof's amounts, to hide its totals.
     ///
     /// Run this after the wallets' keys have signed. Prints the values that `strongroom reserves
-    /// finalize` needs.
+    /// seal` needs.
     #[command(after_help = "Example:\n  strongroom-server reserves hide")]
     Hide(ServerConfigFile),
     /// Export a sealed proof's totals, wallets and client files.
@@ -149,7 +149,7 @@ fn hide(config: &Config, stdout: &mut CliOutput<'_>) -> Result<()> {
     let amounts = amounts.map_err(not_written)?;
     let (epoch, without, hidden) = (open.number, open.unproven(), amounts.commitments.digest());
     let text = format!(
-        "To seal it, run: strongroom reserves finalize {epoch} --without {without} --hidden {hidden}"
+        "To seal it, run: strongroom reserves seal {epoch} --without {without} --hidden {hidden}"
     );
     stdout.report(
         &json!({ "epoch": epoch, "without": without, "hidden": hidden }),

@@ -55,7 +55,7 @@ impl ReservesSteps for Deployment {
         });
         let without = hidden["without"].to_string();
         let hash = text(&hidden, "hidden");
-        let seal = ["finalize", &epoch, "--without", &without, "--hidden", &hash];
+        let seal = ["seal", &epoch, "--without", &without, "--hidden", &hash];
         reserves(self.staff.binaries.cli(), &seal, |command| as_officer(self, command));
         self.export_reserves("hidden")
     }
@@ -89,7 +89,7 @@ impl ReservesSteps for Deployment {
     }
 }
 
-/// Opens a proof of reserves, and waits until it can be sealed (finalized). Returns its number.
+/// Opens a proof of reserves, and waits until it can be sealed. Returns its number.
 fn open_reserves(deployment: &Deployment) -> u32 {
     let client = deployment.staff.security_officer();
     let proposal = json!({"subject": {"prove_reserves": {}}});

@@ -78,7 +78,7 @@ pub(crate) fn prove_reserves(stage: &Stage<'_>) -> String {
         open(page).is_some_and(|proof| can_be_sealed(&proof))
     });
     let epoch = open(&page).expect("a proof").epoch;
-    stage.run(&format!("strongroom reserves finalize {epoch} {AS_OFFICER}"));
+    stage.run(&format!("strongroom reserves seal {epoch} {AS_OFFICER}"));
 
     stage.step("Export the public totals, and a private file for each client");
     stage.run(

@@ -55,10 +55,10 @@ pub(crate) enum ReservesCommand {
         #[arg(long)]
         reason: String,
     },
-    /// Record the outcome of a sealed proof.
+    /// Add a remark to a sealed proof: delivered, confirmed or disputed.
     #[command(after_help = "Example:\n  \
-        strongroom reserves annotate 3 delivered --reason \"Sent to all clients\"")]
-    Annotate {
+        strongroom reserves remark 3 delivered --reason \"Sent to all clients\"")]
+    Remark {
         /// The proof's number.
         epoch: u32,
         /// `delivered` means that every client has received their file. `confirmed` and `disputed`
@@ -86,7 +86,7 @@ impl ReservesCommand {
                 let aborted = session.post::<ReservesClosed>("/reserves/abort", &request)?;
                 stdout.report(&aborted, format!("Aborted proof {epoch}."))
             }
-            Self::Annotate { epoch, remark, reason } => {
+            Self::Remark { epoch, remark, reason } => {
                 let request = RemarkReserves {
                     epoch: *epoch,
                     remark: parse_argument("remark", remark)?,

@@ -106,7 +106,7 @@ events! {
         pub reason: String,
     }
 
-    /// A user annotated a sealed epoch.
+    /// A user added a remark to a sealed epoch.
     pub struct Remarked = "reserves.remarked" {
         /// The epoch's number.
         pub epoch: u32,

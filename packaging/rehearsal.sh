@@ -125,7 +125,7 @@ propose_policy() {
 next_morning() {
   day=$((day + 1))
   truncate -s $day "$work/clock/days"
-  on exchange "cd compliance; printf 'address,reason\n0x%040d,day $day\n' 7 >own.csv; $compliance sanctions import own own.csv" >/dev/null
+  on exchange "cd compliance; printf 'address,reason\n0x%040d,day $day\n' 7 >own.csv; $compliance sanctions import internal own.csv" >/dev/null
   wait_until 'the list of the day is in the log' has_list_of_today
 }
 

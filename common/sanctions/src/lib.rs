@@ -30,9 +30,9 @@
 //! - [`SanctionedNames::like`]: finds the entries that may match a name.
 
 mod eu;
+mod internal;
 mod names;
 mod ofac;
-mod own;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -56,9 +56,9 @@ pub struct ListSource {
     read: fn(&str) -> Result<File, InvalidFile>,
 }
 
-/// The supported lists: `ofac-sdn`, `un`, `eu`, `uk`, and the institution's blocklist, `own`.
+/// The supported lists: `ofac-sdn`, `un`, `eu`, `uk`, and the institution's blocklist, `internal`.
 pub static SOURCES: [ListSource; 5] =
-    [ofac::SOURCE, un::SOURCE, eu::SOURCE, uk::SOURCE, own::SOURCE];
+    [ofac::SOURCE, un::SOURCE, eu::SOURCE, uk::SOURCE, internal::SOURCE];
 
 /// The parsed content of a sanctions list.
 #[derive(Clone, PartialEq, Eq, Debug)]

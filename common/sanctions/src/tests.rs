@@ -73,12 +73,12 @@ fn the_file_of_every_publisher_is_read() {
 fn an_own_list_names_addresses_on_any_network() {
     let own =
         "address,reason\nrltc1qw508d6qejxtdg4y5r3zarvary0c5xw7k693xs3,\"a fraud, seen in May\"\n";
-    let file = read("own", own).unwrap();
+    let file = read("internal", own).unwrap();
     assert_eq!((file.published, file.entries.len()), (None, 1));
     assert!(!file.addresses().is_empty());
-    let InvalidFile(error) = read("own", &own.replace("rltc1qw", "rltc1qx")).unwrap_err();
+    let InvalidFile(error) = read("internal", &own.replace("rltc1qw", "rltc1qx")).unwrap_err();
     assert!(error.contains("line 2: `rltc1qx"), "{error}");
-    assert_eq!(read("own", "address,reason\n").unwrap().entries, []);
+    assert_eq!(read("internal", "address,reason\n").unwrap().entries, []);
 }
 
 #[test]
@@ -101,7 +101,7 @@ fn a_file_that_is_cut_or_something_else_is_refused() {
         ("eu", cut(EU, "Ali;;"), "not a complete CSV"),
         ("eu", cut(EU, "23/10"), "no date"),
         ("uk", page.to_owned(), "one line"),
-        ("own", page.to_owned(), "no column"),
+        ("internal", page.to_owned(), "no column"),
     ] {
         let InvalidFile(error) = read(list, &text).unwrap_err();
         assert!(error.contains(reason), "{list}: {error}, not {reason}");

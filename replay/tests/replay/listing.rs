@@ -41,7 +41,7 @@ fn import(ledger: &mut TestLedger, documents: &Path, file: &str, added: BTreeSet
     let at = ledger.now;
     // The first line names the columns.
     let entries = u64::try_from(file.lines().count() - 1).unwrap();
-    let list: Label = "own".to_owned().try_into().unwrap();
+    let list: Label = "internal".to_owned().try_into().unwrap();
     let read = ListRead {
         after: ledger.state.lists.known().get(&list).map(|last_read| last_read.at),
         list,

@@ -59,7 +59,7 @@ pub fn enroll_service_account(deployment: &Deployment, directory: &Path, roles: 
 pub fn import_list(binaries: &Binaries, directory: &Path, listed: &str, reason: &str) {
     let list = directory.join("own.csv");
     std::fs::write(&list, format!("address,reason\n{listed},{reason}\n")).expect("a file");
-    let import = ["sanctions", "import", "own", &list.display().to_string()];
+    let import = ["sanctions", "import", "internal", &list.display().to_string()];
     run_json(binaries, &directory.join("compliance.toml"), &import);
 }
 

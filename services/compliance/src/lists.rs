@@ -277,10 +277,10 @@ mod tests {
     fn only_a_file_that_can_be_read_replaces_the_last_one() {
         let directory = tempfile::tempdir().unwrap();
         let own = b"address,reason\n";
-        import(directory.path(), "own", own).unwrap();
-        let refused = import(directory.path(), "own", b"<html></html>");
+        import(directory.path(), "internal", own).unwrap();
+        let refused = import(directory.path(), "internal", b"<html></html>");
         assert!(refused.unwrap_err().to_string().contains("can't be used"));
-        assert_eq!(std::fs::read(directory.path().join("own")).unwrap(), own);
+        assert_eq!(std::fs::read(directory.path().join("internal")).unwrap(), own);
         assert!(
             import(directory.path(), "other", own)
                 .unwrap_err()

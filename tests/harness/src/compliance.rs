@@ -61,7 +61,7 @@ impl ComplianceServer {
         let known_as = run_json(&binaries, &config, &["travel-rule", "certificate"]);
 
         let process = serve(&binaries, &directory);
-        staff.require_sanctions_list("own");
+        staff.require_sanctions_list("internal");
         staff.auditor().wait_for_item("/lists", |_: &SanctionsListRow| true);
         let console = format!("http://localhost:{port}");
         Self { console, known_as, config, binaries, process: Some(process) }

@@ -84,9 +84,9 @@ enum ListsCommand {
     #[command(after_help = "Example:\n  \
         strongroom-compliance sanctions import ofac-sdn sdn_advanced.xml")]
     Import {
-        /// The list: `ofac-sdn`, `un`, `eu`, `uk` or `own`.
+        /// The list: `ofac-sdn`, `un`, `eu`, `uk` or `internal`.
         list: String,
-        /// The list file, in its publisher's format. For `own`, a CSV file with the columns
+        /// The list file, in its publisher's format. For `internal`, a CSV file with the columns
         /// `address` and `reason`.
         file: PathBuf,
     },

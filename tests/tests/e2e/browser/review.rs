@@ -44,7 +44,8 @@ fn open_payment(browser: &Browser, console: &str) {
     browser.click_on("Aurora Capital");
     browser.await_text("h1", "eld deposit");
     browser.await_text(".amount", "0.001 ETH");
-    browser.await_text(".notice.stopped", "The source address is on the sanctions list “own”.");
+    browser
+        .await_text(".notice.stopped", "The source address is on the sanctions list “internal”.");
     browser.await_text(".facts", "an example");
     browser.await_text("#usually", "0 from this sender. Typically 5 ETH");
     check_page(browser, "review");

@@ -72,7 +72,7 @@ fn require_screening(policy: &mut Policy) {
     policy.rules.push(second_destination_rule("messages", effect));
     let classes = vec![label("basic"), label("professional")];
     policy.compliance = Some(ComplianceRules {
-        lists: ListRules { need: [label("own")].into(), max_age_s: HOUR_S, names_at: 92 },
+        lists: ListRules { need: [label("internal")].into(), max_age_s: HOUR_S, names_at: 92 },
         keep_years: KeepYears::EU,
         services: [].into(),
         clients: Some(ClientRules { classes, server_admits_for_s: Some(DAY_S) }),
@@ -146,14 +146,14 @@ fn signed_result(
 /// Returns the compliance server's record of importing its list now.
 fn list_import(ledger: &TestLedger, change: impl FnOnce(&mut ListRead)) -> ListRead {
     let mut read = ListRead {
-        list: label("own"),
+        list: label("internal"),
         published: ledger.now,
         sha256: Digest([5; 32]),
         entries: 100,
         added: [].into(),
         removed: [].into(),
         rest: 0,
-        after: ledger.state.lists.known().get(&label("own")).map(|list| list.at),
+        after: ledger.state.lists.known().get(&label("internal")).map(|list| list.at),
         signed: unsigned(ledger),
     };
     change(&mut read);

@@ -3,7 +3,7 @@
 use crate::{Entry, File, InvalidFile, ListSource, table, wrong};
 use strongroom_chains::equivalent_addresses;
 
-pub(crate) const SOURCE: ListSource = ListSource { list: "own", url: None, read };
+pub(crate) const SOURCE: ListSource = ListSource { list: "internal", url: None, read };
 
 fn read(text: &str) -> Result<File, InvalidFile> {
     let mut entries = Vec::new();

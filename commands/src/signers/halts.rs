@@ -12,10 +12,8 @@ pub(super) const MAX_REPORTED_HALTS: usize = 64;
 impl Signers {
     /// Returns the signers that a halt stops although the log lacks it, and why.
     pub(super) fn halted_signers(&self) -> BTreeMap<SignerId, Reason> {
-        let halted = self.unrecorded_halts().into_iter().filter_map(|(signer, halts)| {
-            Some((signer, reasons::emergency_halt_in_force(*halts.keys().next()?)))
-        });
-        halted.collect()
+        let halted = self.unrecorded_halts().into_keys();
+        halted.map(|signer| (signer, reasons::emergency_halt_in_force())).collect()
     }
 
     /// Returns the halts in each signer's last report that the log lacks, by ID. Their signatures

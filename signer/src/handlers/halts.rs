@@ -93,11 +93,11 @@ impl Signer {
 
     /// Refuses while a halt is in force, whether it came directly or through the log.
     pub(super) fn require_not_halted(&self) -> Result<(), Refusal> {
-        let recorded = self.halt_view().recorded.first().copied();
-        match recorded.or_else(|| self.stored_halts_in_force().first().map(|stored| stored.id)) {
-            None => Ok(()),
-            Some(id) => Err(Refusal::new(ErrorCode::Frozen, reasons::emergency_halt_in_force(id))),
+        let is_recorded = !self.halt_view().recorded.is_empty();
+        if is_recorded || !self.stored_halts_in_force().is_empty() {
+            return Err(Refusal::new(ErrorCode::Frozen, reasons::emergency_halt_in_force()));
         }
+        Ok(())
     }
 
     /// Refuses to cosign a tree of `size` entries that hides a halt in force. Signers that missed the

@@ -5,27 +5,27 @@ use crate::{Address, ClientId, FreezeId, Network, UserId, WalletId};
 crate::define_reasons! {
     freeze_duplicate(freeze: FreezeId) =
         "your freeze {freeze} already covers the same scope";
-    wallet_frozen(wallet: WalletId, freeze: FreezeId) =
+    wallet_frozen(wallet: WalletId) =
         "wallet {wallet} is frozen",
-        next "Ask a quorum to lift freeze {freeze}";
-    client_frozen(client: ClientId, freeze: FreezeId) =
+        next "Ask a quorum to lift the freeze";
+    client_frozen(client: ClientId) =
         "the accounts of client {client} are frozen",
-        next "Ask a quorum to lift freeze {freeze}";
-    destination_frozen(address: &Address, network: Network, freeze: FreezeId) =
+        next "Ask a quorum to lift the freeze";
+    destination_frozen(address: &Address, network: Network) =
         "transfers to {address} on {network} are frozen",
-        next "Ask a quorum to lift freeze {freeze}";
-    all_transfers_frozen(freeze: FreezeId) =
+        next "Ask a quorum to lift the freeze";
+    all_transfers_frozen() =
         "all transfers are frozen",
-        next "Ask a quorum to lift freeze {freeze}";
+        next "Ask a quorum to lift the freeze";
     note_length_invalid(max_bytes: usize) =
         "a reason is required, and must not exceed {max_bytes} bytes";
     freeze_id_taken() =
         "this ID belongs to another freeze, either active or lifted";
     freeze_id_reserved() =
         "version 8 UUIDs are reserved for emergency halts";
-    emergency_halt_in_force(halt: FreezeId) =
+    emergency_halt_in_force() =
         "a security officer has halted the signers",
-        next "Ask a quorum to lift halt {halt}";
+        next "Ask a quorum to lift the halt";
     halt_signature_invalid(officer: UserId) =
         "the halt is not signed for this log by an Ed25519 or P-256 key that {officer} holds as a \
          security officer";

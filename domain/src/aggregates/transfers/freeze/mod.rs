@@ -300,13 +300,13 @@ impl FreezeScope {
     /// Returns the reason for refusing a transfer that `freeze` blocks in this scope.
     fn frozen_by(&self, freeze: FreezeId) -> Reason {
         match self {
-            Self::Wallet(wallet) => reasons::wallet_frozen(*wallet, freeze),
-            Self::Client(client) => reasons::client_frozen(*client, freeze),
+            Self::Wallet(wallet) => reasons::wallet_frozen(*wallet),
+            Self::Client(client) => reasons::client_frozen(*client),
             Self::Destination { network, address } => {
-                reasons::destination_frozen(address, *network, freeze)
+                reasons::destination_frozen(address, *network)
             }
-            Self::Everything if freeze.is_halt() => reasons::emergency_halt_in_force(freeze),
-            Self::Everything => reasons::all_transfers_frozen(freeze),
+            Self::Everything if freeze.is_halt() => reasons::emergency_halt_in_force(),
+            Self::Everything => reasons::all_transfers_frozen(),
         }
     }
 }

@@ -22,7 +22,8 @@ use uuid::Uuid;
 
 use super::{
     Officer, not_recorded,
-    reviews::{client_name, download, open_payment},
+    records::download,
+    reviews::{client_name, open_payment},
     transactions::{TransactionLine, open_transactions},
     users::{UserDirectory, compliance_officers},
 };

@@ -7,12 +7,8 @@ use askama::Template;
 use axum::extract::{Path, Query};
 use serde::Deserialize;
 use strongroom_api::{failure::ApiError, rest::Problem};
-use strongroom_console::{
-    escape::Markup,
-    fold_for_search,
-    format::{self, Tone},
-    frame::Page,
-};
+use strongroom_api_types::ClientState;
+use strongroom_console::{escape::Markup, fold_for_search, format, frame::Page};
 use strongroom_domain::{
     ClientId, Digest, State, SubjectId, Timestamp, UserId, clients::ClientStatus,
     data_subjects::Purpose, labels::LabelTarget, policy::Label,
@@ -54,11 +50,11 @@ pub(super) struct FindQuery {
 }
 
 fn status_markup(status: Option<&ClientStatus>) -> Markup {
-    match status {
-        None => format::state_as(Tone::Waiting, "Pending"),
-        Some(ClientStatus::Active { .. }) => format::plain("Active"),
-        Some(ClientStatus::Closed { .. }) => format::state_as(Tone::Waiting, "Closed"),
-    }
+    format::state(match status {
+        None => ClientState::Pending,
+        Some(ClientStatus::Active { .. }) => ClientState::Active,
+        Some(ClientStatus::Closed { .. }) => ClientState::Closed,
+    })
 }
 
 /// Returns `true` if the log has a status, a label or an external ID for the client.
@@ -141,7 +137,8 @@ pub(super) const fn purpose_name(purpose: Purpose) -> &'static str {
     }
 }
 
-const fn kind_name(kind: Kind) -> &'static str {
+/// Names what a record contains.
+pub(super) const fn kind_name(kind: Kind) -> &'static str {
     match kind {
         Kind::Person => "Name",
         Kind::Document => "Document",

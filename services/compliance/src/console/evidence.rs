@@ -16,7 +16,8 @@ use strongroom_domain::{
 use super::{
     Site,
     background::{ListedAddress, listed_address},
-    reviews::{WaitingPayment, client_name, readable},
+    records::readable,
+    reviews::{WaitingPayment, client_name},
 };
 use crate::{
     cases::{Case, Cases},

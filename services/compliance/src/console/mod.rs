@@ -11,6 +11,7 @@ mod evidence;
 mod messages;
 mod passkey;
 mod proposals;
+mod records;
 mod reported;
 mod reviews;
 mod timeline;
@@ -175,8 +176,8 @@ pub(crate) fn router(site: Site) -> Router {
         // The pages' script uses the same routes as on the custody server.
         .route("/api/v1/approvals/{proposal}", post(proposals::relay_vote))
         .route("/api/v1/approvals", post(passkey::propose))
-        .route("/records/{commitment}", get(reviews::record))
-        .route("/records/{commitment}/file", get(reviews::file))
+        .route("/records/{commitment}", get(records::record))
+        .route("/records/{commitment}/file", get(records::file))
         .route("/messages", get(messages::page).post(messages::respond))
         .route("/clients", get(clients::find))
         .route("/clients/{id}", get(clients::page))

@@ -6,33 +6,27 @@
 use std::collections::BTreeSet;
 
 use askama::Template;
-use axum::{
-    extract::{Path, Query},
-    http::header::{CONTENT_DISPOSITION, CONTENT_TYPE},
-    response::IntoResponse,
-};
+use axum::extract::Query;
 use serde::Deserialize;
-use serde_json::Value;
-use strongroom_api::{failure::ApiError, rest::Problem};
+use strongroom_api::rest::Problem;
 use strongroom_console::{
     escape::Markup,
-    format::{check_name, copyable_id, full_time, list_amount, name},
+    format::{check_name, list_amount, name},
     frame::Page,
 };
 use strongroom_domain::{
-    ClientId, DepositId, Digest, State, SubjectId, Timestamp, TransferId,
-    data_subjects::Purpose,
+    ClientId, DepositId, Digest, State, Timestamp, TransferId,
     labels::LabelTarget,
     screening::{ScreeningCheck, ScreeningSubject},
 };
 use uuid::Uuid;
 
-use super::{Officer, START, Site, clients::purpose_name, proposals::open_decisions};
+use super::{Officer, START, Site, proposals::open_decisions};
 use crate::{
     for_officers,
     payment::{Payment, topic_of},
     persons,
-    private::{Kind, Record, StoreError},
+    private::StoreError,
     reviews::open_payments,
 };
 
@@ -176,86 +170,6 @@ pub(super) async fn page(
     let next = last.as_ref().and_then(link);
     let page = Reviews { lines: lines.await?, is_first: after.is_none(), next };
     Ok(officer.page("Review queue", &page, "Review queue"))
-}
-
-#[derive(Template)]
-#[template(path = "record.html")]
-struct Evidence {
-    commitment: Digest,
-    shown_commitment: Markup,
-    subject: SubjectId,
-    purpose: &'static str,
-    at: Markup,
-    /// Empty if the record isn't text.
-    content: String,
-    /// The file name for downloading it.
-    file: Option<String>,
-    /// Whether it is part of a client's own identity data.
-    is_of_client: bool,
-}
-
-/// Returns a record's content as text, with JSON pretty-printed. Binary content yields an empty
-/// string.
-pub(super) fn readable(content: &[u8]) -> String {
-    let lines = std::str::from_utf8(content).unwrap_or_default().split('\n').map(|line| {
-        let value = serde_json::from_str::<Value>(line).ok();
-        let pretty = value.and_then(|value| serde_json::to_string_pretty(&value).ok());
-        pretty.unwrap_or_else(|| line.to_owned())
-    });
-    lines.collect::<Vec<_>>().join("\n")
-}
-
-/// Finds a record and logs the access.
-async fn read_and_note(officer: &Officer, id: &str) -> Result<(Digest, Record), ApiError> {
-    let unknown = || ApiError::NotFound { what: "record", id: id.to_owned() };
-    let commitment: Digest = id.parse().map_err(|_| unknown())?;
-    let reader = officer.user;
-    let record = officer.site.run(move |site| {
-        // Case records appear only on the case's page, to its assignees.
-        let record = site.store.private.find(commitment)?;
-        let record = record.filter(|record| record.head.purpose != Purpose::Case);
-        if let Some(record) = &record {
-            let what = format!("record {commitment} of {}", record.head.subject);
-            site.store.log_read(reader, what, record.head.purpose)?;
-        }
-        Ok(record)
-    });
-    Ok((commitment, record.await?.ok_or_else(unknown)?))
-}
-
-/// Serves a record's content, such as a passport scan, as a download.
-pub(super) async fn file(
-    officer: Officer,
-    Path(id): Path<String>,
-) -> Result<impl IntoResponse, Problem> {
-    let (_, record) = read_and_note(&officer, &id).await?;
-    Ok(download(record.content))
-}
-
-/// Serves a file that the browser must not render, because it could be HTML with scripts.
-pub(super) fn download(content: Vec<u8>) -> impl IntoResponse {
-    ([(CONTENT_TYPE, "application/octet-stream"), (CONTENT_DISPOSITION, "attachment")], content)
-}
-
-pub(super) async fn record(officer: Officer, Path(id): Path<String>) -> Result<Page, Problem> {
-    let (commitment, record) = read_and_note(&officer, &id).await?;
-    let subject = record.head.subject;
-    let client = officer.site.run(move |site| site.store.private.client_of(subject)).await?;
-    // A client's subject ID equals their client ID.
-    let is_client = client == Some(ClientId(subject.0));
-    let content = readable(&record.content);
-    let is_file = record.head.kind == Kind::Document || content.is_empty();
-    let page = Evidence {
-        commitment,
-        shown_commitment: copyable_id(commitment),
-        subject,
-        purpose: purpose_name(record.head.purpose),
-        at: full_time(record.head.at),
-        content,
-        file: is_file.then(|| record.head.file.unwrap_or_else(|| "record".to_owned())),
-        is_of_client: is_client && record.head.purpose == Purpose::Identity,
-    };
-    Ok(officer.page("Record", &page, "Clients"))
 }
 
 #[cfg(test)]

@@ -61,6 +61,8 @@ pub(super) struct PageContext {
     pub(super) uri: Uri,
     /// Empty if the user may not read users and their roles.
     pub(super) names: UserNames,
+    /// The name that the user signs in with, if they have no display name, as on a mirror.
+    sign_in_name: Option<String>,
     /// Renders the reasons that don't come from a row.
     pub(super) presenter: ReasonPresenter,
     /// The clients and wallets that a security officer can freeze by name. Empty for other users.
@@ -89,8 +91,14 @@ impl FromRequestParts<Shared> for PageContext {
             Vec::new()
         };
         let presenter = application.presenter(&caller).await;
+        let mut sign_in_name = None;
+        if !presenter.user_names().contains_key(&caller.user) {
+            // The page is still useful with an ID in its place.
+            sign_in_name = shared.sign_in.sign_in_name(caller.user).await.ok().flatten();
+        }
         let path = parts.extensions.get::<MatchedPath>();
         let mut context = Self {
+            sign_in_name,
             names: presenter.user_names().clone(),
             presenter,
             freezable_clients: Vec::new(),
@@ -297,7 +305,10 @@ impl PageContext {
             groups: menu.groups(),
             is_live: route.is_some_and(|page| page.is_live),
             has_search: true,
-            user: FrameUser { name: self.name(self.me()), has_session: self.has_session() },
+            user: FrameUser {
+                name: self.sign_in_name.clone().unwrap_or_else(|| self.name(self.me())),
+                has_session: self.has_session(),
+            },
             freeze: (self.is_officer() && !self.is_mirror()).then(|| markup(&freeze)),
             freezes_elsewhere: self.is_officer() && self.is_mirror(),
             as_of: Some(AsOf {

@@ -116,8 +116,9 @@ pub(crate) fn signer_state(condition: SignerCondition) -> Markup {
 impl Toned for ClientState {
     fn tone(self) -> Option<Tone> {
         match self {
-            Self::Pending | Self::Closed => Some(Tone::Waiting),
+            Self::Pending => Some(Tone::Waiting),
             Self::Active => None,
+            Self::Closed => Some(Tone::Ended),
         }
     }
 }

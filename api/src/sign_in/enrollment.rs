@@ -128,6 +128,12 @@ impl SignIn {
         Ok(Enrolled { signed_in, recovery_codes })
     }
 
+    /// Returns the name that a user signs in with, or `None` if they have no passkey here. They chose
+    /// it themselves, so it doesn't identify them to anyone else.
+    pub async fn sign_in_name(&self, user: UserId) -> Result<Option<String>, ApiError> {
+        Ok(self.users.get(user).await?.account.map(|account| account.name))
+    }
+
     /// Replaces the user's account, and revokes the sessions and API tokens of the old one, because
     /// a new invitation is the way to replace lost or stolen passkeys.
     async fn enroll(

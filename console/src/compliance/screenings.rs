@@ -2,17 +2,18 @@
 //! on the compliance server.
 
 use askama::Template;
-use strongroom_api::rest::Problem;
+use strongroom_api::{failure::ApiError, op::Op, rest::Problem};
 use strongroom_domain::{
     ProposalId, ScreeningStatus, State, Timestamp,
     governance::Role,
+    labels::LabelTarget,
     proposal::Subject,
     screening::{Party, ScreeningSubject},
     screening_status,
 };
 use strongroom_projections::{
     DepositRow, DepositState, ScreeningRow, ScreeningVerdictKind as Verdict, SecurityEventKind,
-    SecurityEventRow,
+    SecurityEventRow, TransferRow,
 };
 
 use crate::{
@@ -50,11 +51,38 @@ struct Screenings<'a> {
     /// The number of matches with a sanctions list, which have no result either.
     matches: usize,
     is_more_matches: bool,
-    listing: Listing<ScreeningRow>,
+    listing: &'a Listing<ScreeningRow>,
+    lines: Vec<Line<'a>>,
+}
+
+/// A result, with the client and the amount that it is about, if the user may read them.
+struct Line<'a> {
+    row: &'a ScreeningRow,
+    client: Option<Markup>,
+    amount: Option<Markup>,
+}
+
+async fn line<'a>(context: &PageContext, row: &'a ScreeningRow) -> Result<Line<'a>, ApiError> {
+    let (client, amount) = if let Some(id) = row.transaction {
+        let filter = TransferRow::transaction.equals(id);
+        let found = context.readable::<TransferRow>(filter, 1).await?.pop();
+        found.map_or_default(|it| (it.client, Some(context.list_amount(it.amount, it.asset))))
+    } else if let Some(id) = row.deposit {
+        let found = context.readable::<DepositRow>(DepositRow::deposit.equals(id), 1).await?.pop();
+        found.map_or_default(|it| (Some(it.client), Some(context.list_amount(it.amount, it.asset))))
+    } else {
+        (row.client.filter(|_| context.may(Op::ReadAccounts)), None)
+    };
+    let name = |id| format::name(&context.label(LabelTarget::Client(id)).unwrap_or_default(), id);
+    Ok(Line { row, client: client.map(name), amount })
 }
 
 pub(crate) async fn page(context: PageContext) -> Result<Page, Problem> {
     let listing = context.list(FILTERS).await?;
+    let mut lines = Vec::new();
+    for row in &listing.rows {
+        lines.push(line(&context, row).await?);
+    }
     let refusals = ScreeningRow::verdict.equals(Verdict::Refuse);
     let refused = context.newest::<ScreeningRow>(refusals, MAX_COUNTED).await?.len();
     let checking = DepositRow::state.equals(DepositState::PendingScreening);
@@ -69,7 +97,8 @@ pub(crate) async fn page(context: PageContext) -> Result<Page, Problem> {
         is_more_held: u32::try_from(checking.len()) == Ok(MAX_COUNTED),
         refused,
         is_more: u32::try_from(refused).is_ok_and(|refused| refused >= MAX_COUNTED),
-        listing,
+        listing: &listing,
+        lines,
     };
     context.page("Screenings", &page)
 }

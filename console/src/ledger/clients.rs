@@ -9,7 +9,7 @@ use strongroom_projections::{ClientRow, ClientState, TransferRow};
 
 use crate::{
     escape::Markup,
-    format::{self, Tone, list_amount, state, state_as, value},
+    format::{self, Tone, joined, list_amount, plain, state, state_as, value, words},
     frame::{Page, PageContext},
     list::{Choice, ListFilter, Listing},
 };
@@ -19,14 +19,7 @@ const MAX_BALANCES: usize = 3;
 
 const FILTERS: &[ListFilter] = &[
     ListFilter::Search("Part of a name, or ID"),
-    ListFilter::Choice(
-        ClientRow::status.name,
-        &[
-            ("", "All clients"),
-            (ClientState::Active.name(), "Due diligence done"),
-            (ClientState::Closed.name(), "Closed"),
-        ],
-    ),
+    ListFilter::ColumnOrAll(ClientRow::status.name, "All clients"),
 ];
 
 #[derive(Template)]
@@ -109,20 +102,21 @@ pub(crate) fn is_house(client: &ClientRow) -> bool {
     client.kind == Some(AccountKind::House)
 }
 
-/// Renders a client's compliance status. If the policy requires no decision, pending clients count
-/// as active.
+/// Returns `true` if the policy refuses a client's transfers until their due diligence is recorded.
+pub(crate) fn requires_due_diligence(context: &PageContext) -> bool {
+    context.policy(|policy| Some(policy.compliance.as_ref()?.clients.is_some())) == Some(true)
+}
+
+/// Renders a client's due diligence status. `pending` stands out only if it restricts the client.
 pub(crate) fn status(context: &PageContext, client: &ClientRow) -> Markup {
-    let needs_decision =
-        context.policy(|policy| Some(policy.compliance.as_ref()?.clients.is_some()));
     match client.status {
-        ClientState::Closed => state_as(Tone::Ended, "Closed"),
-        ClientState::Pending if needs_decision == Some(true) => state_as(Tone::Waiting, "Applied"),
-        ClientState::Pending | ClientState::Active
-            if client.review_by.is_some_and(|due| due <= context.now) =>
-        {
-            state_as(Tone::Warning, "Review is due")
+        ClientState::Pending if !requires_due_diligence(context) => {
+            plain(&words(client.status.name()))
         }
-        ClientState::Pending | ClientState::Active => state(ClientState::Active),
+        ClientState::Active if client.review_by.is_some_and(|due| due <= context.now) => {
+            joined(&[state(client.status), plain(" "), state_as(Tone::Warning, "Review is due")])
+        }
+        ClientState::Pending | ClientState::Active | ClientState::Closed => state(client.status),
     }
 }
 

@@ -134,8 +134,8 @@ impl PageContext {
             Some(format!("the key of {}", wallet_name(wallet?)?))
         };
         let halt_name = |id: FreezeId| {
-            let is_in_force = self.state(|state| state.freezes.get(id).is_some());
-            (is_in_force && id.is_halt()).then(|| format!("halt …{}", short_id(id)))
+            let officer = self.state(|state| Some(state.freezes.get(id)?.user))?;
+            id.is_halt().then(|| format!("the halt by {}", self.user(officer)))
         };
         readable_subject(text, |id| {
             self.label(LabelTarget::Signer(SignerId(id)))

@@ -85,7 +85,7 @@ enum EditableContact {
 }
 
 struct KeyLine {
-    kind: &'static str,
+    kind: String,
     public: Markup,
     /// The change that adds or removes the key, as JSON.
     question: String,
@@ -188,9 +188,18 @@ fn offered_key(context: &PageContext) -> Result<Option<ApprovalKey>, ApiError> {
     serde_json::from_str(&text).map(Some).map_err(|_syntax| ApiError::Malformed(reason.to_owned()))
 }
 
+/// Describes a key, so that its owner can tell it from their others.
+fn key_description(key: &ApprovalKey) -> String {
+    match key {
+        ApprovalKey::WebAuthn { origin, .. } => format!("Passkey for {origin}"),
+        ApprovalKey::Ed25519 { .. } => "Ed25519 key for the CLI".to_owned(),
+        ApprovalKey::P256 { .. } => "P-256 key for the CLI".to_owned(),
+    }
+}
+
 fn key_line(key: &ApprovalKey, change: &UserChange) -> KeyLine {
     let public = address(&key.public().to_string());
-    KeyLine { kind: key.kind(), public, question: json!(change).to_string() }
+    KeyLine { kind: key_description(key), public, question: json!(change).to_string() }
 }
 
 pub(super) fn has_role(user: &UserView, role: Role) -> bool {

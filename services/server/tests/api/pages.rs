@@ -362,6 +362,11 @@ async fn a_frozen_client_is_marked_in_the_list_and_on_its_page() {
     let client = account.body["client_id"].as_str().unwrap();
     let read = async |path: &str| server.raw(path, Some(&eve)).await.text();
     assert!(!read("/clients").await.contains(">Frozen<"));
+    // The console has the API's name for the client's status, whether or not it restricts them.
+    assert_eq!(server.get(&eve, &format!("/clients/{client}")).await.body["state"], "pending");
+    for path in ["/clients", &format!("/clients/{client}")] {
+        assert!(read(path).await.contains(">Pending<"), "{path}");
+    }
     let freeze = json!({ "scope": { "client": client }, "reason": "A <b>theft</b>" });
     let frozen = server.post(&officer, "/freezes", "freeze", &freeze).await;
     assert_eq!(frozen.status, 201, "{frozen:?}");

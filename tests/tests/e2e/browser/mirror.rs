@@ -37,6 +37,8 @@ fn an_approver_enrolls_at_a_mirror_and_approves_withdrawals_there() {
     browser.enroll(&mirror.page(&format!("/enroll#{}", invitation.mirror)), "ada");
     browser.click_on("I have stored them");
     browser.await_path("/passkey");
+    // A mirror takes no names from the custody server.
+    assert_eq!(browser.evaluate("return document.querySelector('.me').textContent"), "ada");
     let key = browser.create_approval_key();
     staff.approve_keys().unwrap();
 

@@ -208,6 +208,13 @@ fn two_officers_decide_only_at_the_compliance_server() {
     second.await_text("h1", "No pending review");
     second.assert_accessible();
     second.await_shown(&format!("main a[href='/search?text={deposit}']"));
+    let account = staff.auditor().get(&format!("/accounts/{}", payment.custody.account)).ok();
+    let client = text(&account, "client_id");
+    second.goto(&format!("{}/clients/{client}?payment={deposit}", compliance.console));
+    second.click_on("Reason");
+    second.await_text(".facts", "Olga Berger");
+    second.await_text(".facts", "the authority has licensed it");
+    check_page(&second, "reason");
     let found = staff.auditor().page(&format!("/search?text={deposit}"));
     assert!(found.contains("Credited"), "{found}");
 
@@ -248,6 +255,7 @@ fn report_counts_sanctions(strongroom: &Deployment, payment: &Withdrawal, listed
     }
     let screenings = staff.auditor().page("/compliance/screenings");
     assert!(screenings.contains(">2 transactions</a>"), "{screenings}");
+    assert!(screenings.contains("Aurora Capital") && screenings.contains("<data "), "{screenings}");
     let (_, link) = screenings.split_once("href=\"/deposits/").expect("a link to the deposit");
     let deposit = staff.auditor().page(&format!("/deposits/{}", link.split('"').next().unwrap()));
     assert!(

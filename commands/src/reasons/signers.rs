@@ -25,6 +25,9 @@ strongroom_domain::define_reasons! {
     signer_protocol_version_unknown(signer: SignerId) =
         "signer {signer} hasn't reported which protocol versions it supports",
         next "Connect or quarantine it";
+    journal_not_compacted(signer: SignerId) =
+        "signer {signer} can't compact its journal, so each of its restarts will take longer",
+        next "Check its disk and its process log, and then restart it";
     mnemonic_seal_changed(seal: &Label, previous: &Label) =
         "the seal on the signer's mnemonic has number {seal}, but had {previous} at the previous \
          offline session",

@@ -74,7 +74,8 @@ impl Job for SignerHealth {
                 let next =
                     if matches!(next, Next::Done) { self.0.check_build(item.signer) } else { next };
                 let over_limit = self.0.check_spending_limits(item.signer);
-                Ok(over_limit.filter(|_| matches!(next, Next::Done)).map_or(next, Next::Wait))
+                let lesser = over_limit.or_else(|| self.0.check_journal(item.signer));
+                Ok(lesser.filter(|_| matches!(next, Next::Done)).map_or(next, Next::Wait))
             }
             Some(key) => self.0.check_key(item.signer, key).await,
         }
@@ -152,6 +153,14 @@ impl Signers {
                 alert(reasons::log_copies_differ(reason.clone()))
             }
         }
+    }
+
+    /// Returns an alert if the signer can't compact its journal, which then grows without bound.
+    fn check_journal(&self, signer: SignerId) -> Option<StateReason> {
+        let has_failed = self.0.peers.get(&signer)?.has_compaction_failed();
+        has_failed.then(|| {
+            StateReason::new(reasons::journal_not_compacted(signer)).alert(Role::Administrator)
+        })
     }
 
     /// Raises an alert if the signer's clock differs from the server's. If most signers agree with

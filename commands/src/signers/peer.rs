@@ -78,6 +78,8 @@ pub(super) struct Peer {
     cosignatures: Mutex<CosignatureRecord>,
     /// The emergency halts in the signer's last status.
     reported_halts: watch::Sender<Vec<SignedHalt>>,
+    /// Whether the signer's last status reported that it can't compact its journal.
+    compaction_failed: watch::Sender<bool>,
     /// Notified if a caller waits for entries that the signer lacks.
     entries_needed: Notify,
 }
@@ -102,6 +104,7 @@ impl Peer {
             heard_build: Mutex::default(),
             cosignatures: Mutex::default(),
             reported_halts: watch::Sender::default(),
+            compaction_failed: watch::Sender::new(false),
             entries_needed: Notify::new(),
         }
     }
@@ -124,6 +127,17 @@ impl Peer {
         halts.retain(|signed| signed.check_size().is_ok());
         halts.truncate(MAX_REPORTED_HALTS);
         if self.reported_halts.send_replace(halts.clone()) != halts {
+            self.wake_jobs();
+        }
+    }
+
+    pub(super) fn has_compaction_failed(&self) -> bool {
+        *self.compaction_failed.borrow()
+    }
+
+    /// Stores whether the signer's last compaction failed, and wakes the jobs if that has changed.
+    pub(super) fn report_compaction(&self, has_failed: bool) {
+        if self.compaction_failed.send_replace(has_failed) != has_failed {
             self.wake_jobs();
         }
     }

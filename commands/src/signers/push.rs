@@ -321,10 +321,19 @@ struct SignerStatus {
 async fn status(peer: &Peer, bus: &Bus, link: &Link) -> Result<SignerStatus, SessionEnd> {
     match link.request(&SignerRequest::Status).await {
         Ok(SignerResponse::Status {
-            signer, genesis, head, cosigned, now, report, halts, ..
+            signer,
+            genesis,
+            head,
+            cosigned,
+            now,
+            report,
+            halts,
+            compaction_failed,
+            ..
         }) if signer == peer.signer => {
             bus.clock().record_signer_time(signer, now);
             peer.report_halts(halts);
+            peer.report_compaction(compaction_failed);
             peer.heard_build().build = report.as_ref().map(|report| report.running.build);
             Ok(SignerStatus { genesis, head, cosigned, report: report.map(|report| *report) })
         }

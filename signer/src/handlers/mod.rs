@@ -361,6 +361,7 @@ impl Signer {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             protocol_version: strongroom_domain::governance::NEWEST_PROTOCOL_VERSION,
             free_bytes: strongroom_secrets::free_disk_bytes(&self.directory),
+            compaction_failed: self.signing_history.has_compaction_failed(),
             report,
             halts: self.unrecorded_halts(),
         }

@@ -39,6 +39,11 @@ impl SigningHistory {
         self.journal().durable() >= self.compact_at.load(Ordering::Relaxed)
     }
 
+    /// Returns whether the last compaction since the journal was opened has failed.
+    pub fn has_compaction_failed(&self) -> bool {
+        self.compaction_failed.load(Ordering::Relaxed)
+    }
+
     /// Compacts the journal, and archives the records of each transfer that `has_ended`. Only a
     /// rollback may be able to reopen those, so they must have ended by the acknowledged head.
     ///
@@ -49,6 +54,16 @@ impl SigningHistory {
     /// Fails if a file can't be read or written. The journal remains usable unless
     /// [`Self::check_writable`] fails too.
     pub fn compact(
+        &self,
+        now: Timestamp,
+        has_ended: impl Fn(TransferId) -> bool,
+    ) -> Result<(), JournalError> {
+        let result = self.try_compact(now, has_ended);
+        self.compaction_failed.store(result.is_err(), Ordering::Relaxed);
+        result
+    }
+
+    fn try_compact(
         &self,
         now: Timestamp,
         has_ended: impl Fn(TransferId) -> bool,

@@ -19,7 +19,10 @@ mod offline_sessions;
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, atomic::AtomicU64},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard,
+        atomic::{AtomicBool, AtomicU64},
+    },
 };
 
 use serde::{Deserialize, Serialize};
@@ -133,6 +136,7 @@ pub struct SigningHistory {
     journal: RwLock<Journal>,
     /// The number of records at which the journal needs compaction.
     compact_at: AtomicU64,
+    compaction_failed: AtomicBool,
     /// The archive's size when the journal was opened.
     archived: JournalArchiveSize,
     index: Mutex<HistoryIndex>,
@@ -316,6 +320,7 @@ impl SigningHistory {
             path: path.to_owned(),
             journal: RwLock::new(opened.journal),
             compact_at: AtomicU64::new(compaction::next_compaction(compacted)),
+            compaction_failed: AtomicBool::new(false),
             archived,
             index: Mutex::new(index),
             cosigned: Mutex::new(cosigned),

@@ -406,6 +406,21 @@ fn a_running_signer_compacts_its_journal_and_keeps_what_is_open() {
 }
 
 #[test]
+fn a_signer_that_cannot_compact_its_journal_reports_that_and_continues() {
+    let mut home = SignerHome::connected();
+    let journal = home.directory().join("journal");
+    let records = vec![JournalRecord::Verified(Head::EMPTY); 10_000];
+    Journal::open::<JournalRecord>(&journal).unwrap().journal.append_durable(&records).unwrap();
+    let signer = home.try_open().unwrap();
+    std::fs::create_dir(journal.with_file_name(".journal.draft")).unwrap();
+    home.ledger.grow(2);
+    follow(&signer, &home.ledger);
+    let status = send_request(&signer, &SignerRequest::Status);
+    assert!(matches!(status, SignerResponse::Status { compaction_failed: true, .. }), "{status:?}");
+    cosigned(send_request(&signer, &home.ledger.cosign(0)));
+}
+
+#[test]
 fn a_signer_without_the_abandoned_entries_needs_no_certificate() {
     let mut home = SignerHome::connected();
     home.ledger.grow(2);

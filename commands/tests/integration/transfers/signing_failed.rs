@@ -89,6 +89,7 @@ fn only_a_named_culprit_counts_as_proof_of_cheating() {
             version: String::new(),
             protocol_version: 1,
             free_bytes: None,
+            compaction_failed: false,
             report: None,
             halts: Vec::new(),
         },

@@ -218,6 +218,9 @@ pub enum SignerResponse {
         /// The free disk space in the signer's directory. `None` if the operating system doesn't
         /// report it.
         free_bytes: Option<u64>,
+        /// Whether the last attempt to compact the signer's journal failed.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        compaction_failed: bool,
         /// The signer's signed build report. Present only in the response to
         /// [`SignerRequest::Status`], once the signer has read the genesis entry.
         #[serde(default, skip_serializing_if = "Option::is_none")]

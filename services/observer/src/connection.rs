@@ -3,7 +3,7 @@
 
 use crate::{
     ObservedLog, Witnessed,
-    copy::{LogCopy, StoredRoots},
+    copy::{LogCopy, ReadOnlyCopy, stored_root},
     reasons,
 };
 use anyhow::Context as _;
@@ -66,9 +66,9 @@ pub struct ConnectionSettings {
 }
 
 /// Verifies the local log copy without contacting the server, and returns its state. This can take
-/// minutes. Intended for CLI commands.
+/// minutes. Intended for CLI commands, which may run beside the service.
 pub fn read_copy(data: &Path, genesis: Digest) -> Result<VerifiedLog, LogFinding> {
-    Ok(Follower::open(LogCopy::open(data)?, genesis)?.verified_log())
+    Ok(Follower::open(ReadOnlyCopy::open(data)?, genesis)?.verified_log())
 }
 
 /// A verified, continuously updated copy of the log, and a client for signed requests to the
@@ -89,7 +89,7 @@ struct ConnectionParts {
     /// When the whole log was last read, if it has been since startup.
     current_at: watch::Receiver<Option<Instant>>,
     witnessed_size: Arc<AtomicU64>,
-    roots: StoredRoots,
+    stored: strongroom_store::SqliteLog,
     /// Why the log can no longer be followed.
     stopped: watch::Receiver<Option<String>>,
 }
@@ -101,7 +101,7 @@ impl CustodyConnection {
         let ConnectionSettings { data, server, ca_certificate, genesis, service_account, sign } =
             settings;
         let copy = LogCopy::open(&data)?;
-        let roots = StoredRoots::open(&data)?;
+        let stored = copy.log.clone();
         let streams = copy.streams.clone();
         let current_at = copy.current_at.subscribe();
         let witnessed_size = Arc::clone(&copy.witnessed_size);
@@ -134,7 +134,7 @@ impl CustodyConnection {
             streams,
             current_at,
             witnessed_size,
-            roots,
+            stored,
             stopped,
         };
         Ok(Self(Arc::new(Box::new(parts))))
@@ -184,7 +184,7 @@ impl CustodyConnection {
     async fn await_root(&self, size: u64) -> Result<Digest, LogFinding> {
         let mut streams = self.0.streams.subscribe();
         loop {
-            if let Some(root) = self.0.roots.get(size)? {
+            if let Some(root) = stored_root(&self.0.stored, size).await? {
                 return Ok(root);
             }
             drop(streams.recv().await);

@@ -1,39 +1,36 @@
-//! This service's copy of the log, in its own SQLite file.
+//! This service's copy of the log. It is a SQLite log like the server's, so its older entries are
+//! compressed, and `strongroom-replay` can read it.
 
-use rusqlite::{Connection, OptionalExtension as _, params};
+use futures::executor::block_on;
 use std::{
     mem,
     path::Path,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::Instant,
 };
 use strongroom_domain::{Digest, Stream};
-use strongroom_eventlog::{WitnessPolicy, WitnessedCheckpoint, export::RawEntry};
+use strongroom_eventlog::{Position, WitnessPolicy, WitnessedCheckpoint, export::RawEntry};
 use strongroom_follower::{CopyStorage, Verified};
 use strongroom_replay::LogFinding;
+use strongroom_store::{
+    Append, AppendLog as _, ENTRIES_LIMIT, RawRow, ReadLog as _, Record, SqliteAudit, SqliteLog,
+    StoreOptions, tree_head,
+};
 use tokio::sync::{broadcast, watch};
 
-/// How many entries are read at once.
-const BATCH_ENTRIES: i64 = 500;
+/// The copy's name in the data directory.
+const FILE: &str = "log.db";
 /// The capacity of the channel that wakes jobs. Events that overflow it are caught by the next
 /// rescan.
 const MAX_WAITING_EVENTS: usize = 16_384;
-
-const SCHEMA: &str = "
-    PRAGMA journal_mode = WAL;
-    PRAGMA synchronous = FULL;
-    CREATE TABLE IF NOT EXISTS entries (
-        position INTEGER PRIMARY KEY,
-        entry TEXT NOT NULL,
-        payload TEXT NOT NULL,
-        root TEXT NOT NULL
-    ) STRICT;";
+/// The writer's page cache, in KiB. A copy has no idempotency keys, whose index would need a large one.
+const WRITER_CACHE_KIB: u32 = 2 * 1024;
 
 pub(crate) struct LogCopy {
-    db: Connection,
+    pub(crate) log: SqliteLog,
     /// Verified entries that aren't stored yet.
     batch: Vec<Verified>,
     /// Notifies the jobs of each new event.
@@ -44,84 +41,43 @@ pub(crate) struct LogCopy {
     pub(crate) witnessed_size: Arc<AtomicU64>,
 }
 
-/// Reads the copy's Merkle roots from other threads than the follower's.
-pub(crate) struct StoredRoots(Mutex<Connection>);
-
-impl StoredRoots {
-    /// Opens the copy in the data directory, which [`LogCopy::open`] has created.
-    pub(crate) fn open(data: &Path) -> Result<Self, LogFinding> {
-        Ok(Self(Mutex::new(connect(data)?)))
+/// Returns the Merkle root over the first `size` entries, if they are stored.
+pub(crate) async fn stored_root(log: &SqliteLog, size: u64) -> Result<Option<Digest>, LogFinding> {
+    if size > log.head().position.get() {
+        return Ok(None);
     }
-
-    /// Returns the root over the first `size` entries, if they are stored.
-    pub(crate) fn get(&self, size: u64) -> Result<Option<Digest>, LogFinding> {
-        stored_root(&self.0.lock().unwrap_or_else(PoisonError::into_inner), size)
-    }
+    Ok(Some(tree_head(log, size).await.map_err(|error| failed(&error))?.root))
 }
 
-fn connect(data: &Path) -> Result<Connection, LogFinding> {
-    Connection::open(data.join("log.db")).map_err(|error| failed(&error))
-}
-
-fn stored_root(db: &Connection, size: u64) -> Result<Option<Digest>, LogFinding> {
-    let sql = "SELECT root FROM entries WHERE position = ?1";
-    let stored = db.query_row(sql, [integer(size)], |row| row.get::<_, String>(0));
-    let root = stored.optional().map_err(|error| failed(&error))?;
-    let root = root.map(|root| root.parse::<Digest>()).transpose();
-    root.map_err(|_| {
-        LogFinding::unreadable(format!("the copy of the log: entry {size} has no root"))
-    })
-}
-
-fn failed(error: &rusqlite::Error) -> LogFinding {
+fn failed(error: &dyn std::error::Error) -> LogFinding {
     LogFinding::unreadable(format!("the copy of the log: {error}"))
-}
-
-/// Positions end at 2^53 - 1, so all of them fit.
-fn integer(number: u64) -> i64 {
-    i64::try_from(number).unwrap_or(i64::MAX)
 }
 
 impl LogCopy {
     /// Opens the copy in the data directory.
     pub(crate) fn open(data: &Path) -> Result<Self, LogFinding> {
-        let streams = broadcast::Sender::new(MAX_WAITING_EVENTS);
-        let db = connect(data)?;
-        db.execute_batch(SCHEMA).map_err(|error| failed(&error))?;
+        let options = StoreOptions {
+            writer_cache_kib: WRITER_CACHE_KIB,
+            readers: 1,
+            ..StoreOptions::default()
+        };
         Ok(Self {
-            db,
+            log: SqliteLog::open_with(data.join(FILE), &options).map_err(|error| failed(&error))?,
             batch: Vec::new(),
-            streams,
+            streams: broadcast::Sender::new(MAX_WAITING_EVENTS),
             current_at: watch::Sender::new(None),
             witnessed_size: Arc::default(),
         })
     }
-
-    fn read(&self, after: u64) -> Result<Vec<RawEntry>, rusqlite::Error> {
-        let sql =
-            "SELECT entry, payload FROM entries WHERE position > ?1 ORDER BY position LIMIT ?2";
-        let mut statement = self.db.prepare_cached(sql)?;
-        let pairs = statement.query_map(params![integer(after), BATCH_ENTRIES], |row| {
-            let (entry, payload): (String, String) = (row.get(0)?, row.get(1)?);
-            Ok(RawEntry { entry: entry.into_bytes(), payload: payload.into_bytes() })
-        })?;
-        pairs.collect()
-    }
-
-    fn write(&mut self, batch: &[Verified]) -> Result<(), rusqlite::Error> {
-        let transaction = self.db.transaction()?;
-        for Verified { entry, payload, tree, .. } in batch {
-            let sql = "INSERT INTO entries VALUES (?1, ?2, ?3, ?4)";
-            let root = tree.root.to_string();
-            transaction.prepare_cached(sql)?.execute((integer(tree.size), entry, payload, root))?;
-        }
-        transaction.commit()
-    }
 }
 
+// The futures of a SQLite log need no runtime: it reads on the caller's thread, and writes on its own.
 impl CopyStorage for LogCopy {
     fn stored_entries(&mut self, after: u64) -> Result<Vec<RawEntry>, LogFinding> {
-        self.read(after).map_err(|error| failed(&error))
+        let first = Position::try_from(after).ok().and_then(Position::next);
+        let page = block_on(self.log.read_from(first.unwrap_or(Position::LAST), ENTRIES_LIMIT));
+        let raw = |Record { bytes, payload, .. }| RawEntry { entry: bytes, payload };
+        Ok(page.map_err(|error| failed(&error))?.into_iter().map(raw).collect())
     }
 
     fn add(&mut self, entry: Verified) -> Result<(), LogFinding> {
@@ -134,9 +90,18 @@ impl CopyStorage for LogCopy {
     }
 
     fn store(&mut self) -> Result<(), LogFinding> {
-        let batch = mem::take(&mut self.batch);
-        self.write(&batch).map_err(|error| failed(&error))?;
-        for (stream, _) in batch.into_iter().flat_map(|entry| entry.recorded.events) {
+        let (mut entries, mut streams) = (Vec::new(), Vec::new());
+        for Verified { entry, payload, recorded, .. } in mem::take(&mut self.batch) {
+            entries.push(RawEntry { entry: entry.into_bytes(), payload: payload.into_bytes() });
+            streams.extend(recorded.events.into_iter().map(|(stream, _)| stream));
+        }
+        // A hostile server can exceed the page size, and so the limit of one append.
+        while !entries.is_empty() {
+            let rest = entries.split_off(entries.len().min(ENTRIES_LIMIT));
+            let append = Append { entries: mem::replace(&mut entries, rest), idempotency: None };
+            block_on(self.log.append(append)).map_err(|error| failed(&error))?;
+        }
+        for stream in streams {
             // Sending fails harmlessly if no job is listening.
             drop(self.streams.send(stream));
         }
@@ -162,6 +127,47 @@ impl CopyStorage for LogCopy {
     }
 
     fn root(&mut self, size: u64) -> Result<Option<Digest>, LogFinding> {
-        stored_root(&self.db, size)
+        block_on(stored_root(&self.log, size))
+    }
+}
+
+/// The copy as another process reads it, while the service may be writing to it. `None` if the
+/// service has never run.
+pub(crate) struct ReadOnlyCopy(Option<SqliteAudit>);
+
+impl ReadOnlyCopy {
+    /// Opens the copy in the data directory.
+    pub(crate) fn open(data: &Path) -> Result<Self, LogFinding> {
+        let path = data.join(FILE);
+        let exists = path.try_exists().map_err(|error| failed(&error))?;
+        let log = exists.then(|| SqliteAudit::open_read_only(path)).transpose();
+        Ok(Self(log.map_err(|error| failed(&error))?))
+    }
+}
+
+impl CopyStorage for ReadOnlyCopy {
+    fn stored_entries(&mut self, after: u64) -> Result<Vec<RawEntry>, LogFinding> {
+        let Some(log) = &self.0 else { return Ok(Vec::new()) };
+        let rows = log.raw_after(after.try_into().unwrap_or(i64::MAX), ENTRIES_LIMIT);
+        let raw = |RawRow { entry, payload, .. }| RawEntry { entry, payload };
+        Ok(rows.map_err(|error| failed(&error))?.into_iter().map(raw).collect())
+    }
+
+    fn add(&mut self, _: Verified) -> Result<(), LogFinding> {
+        Ok(())
+    }
+
+    fn unstored(&self) -> usize {
+        0
+    }
+
+    fn store(&mut self) -> Result<(), LogFinding> {
+        Err(LogFinding::unreadable("the copy of the log was opened read-only"))
+    }
+
+    fn discard_unstored(&mut self) {}
+
+    fn root(&mut self, _: u64) -> Result<Option<Digest>, LogFinding> {
+        Ok(None)
     }
 }

@@ -66,8 +66,10 @@ mod tests {
         let (data, genesis) = (tempfile::tempdir().unwrap(), ledger.history[0].head.leaf);
         let export = LogSource::reader(Box::new(Cursor::new(export_bytes(&ledger.entries))));
         let copy = LogCopy::open(data.path()).unwrap();
-        Follower::open(copy, genesis).unwrap().read(export, None).unwrap();
+        let mut follower = Follower::open(copy, genesis).unwrap();
+        follower.read(export, None).unwrap();
 
+        // The follower still has the copy open, as a running service would.
         let restarted = read_copy(data.path(), genesis).unwrap();
         assert!(restarted.read(|state| state.has_deposit_in_block(ETH.deposit(9))));
         let job = Findings(restarted);

@@ -29,6 +29,7 @@ use strongroom_domain::{
         AddressOwnershipProof, ScreeningCheck, ScreeningResult, ScreeningSubject, ScreeningVerdict,
     },
 };
+use strongroom_domain::{Branch, wallet::AddressDerived};
 use uuid::Uuid;
 
 const DAY_S: u64 = 86_400;
@@ -111,6 +112,19 @@ fn a_held_deposit_can_only_go_to_the_approved_address() {
     ledger.execute(hold_deposit(&ledger, 4, deposit, SENDER)).unwrap();
     ledger.approve(proposal_id(4), &[ANN, BEN]);
     ledger.execute(pay(&ledger, deposit, address(SENDER))).unwrap();
+}
+
+/// The client's next deposit could otherwise be paid to the held deposit's sender.
+#[test]
+fn a_held_deposits_account_gets_no_deposit_address() {
+    let (mut ledger, deposit) = returned();
+    let path = strongroom_domain::next_path(&ledger.state, LTC_WALLET, Branch::Deposit).unwrap();
+    let derive = |account| Command::DeriveAddress {
+        wallet: LTC_WALLET,
+        derived: AddressDerived { address: address("rltc1qnext"), path, account: Some(account) },
+    };
+    ledger.refused(derive(AccountId::held(deposit)), ErrorCode::AccountRestricted);
+    ledger.run(derive(LTC_ACCOUNT));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Reasons for refusing to open or use an account, or to set a client's status or a label.
 
-use crate::{AccountId, Address, Asset, ClientId, Timestamp, Label};
+use crate::{Address, Asset, ClientId, Timestamp, Label};
 
 crate::define_reasons! {
     client_external_id_taken(external_id: &Label) =
@@ -17,8 +17,11 @@ crate::define_reasons! {
     account_kind_mismatch(client: ClientId, existing: &str, requested: &str) =
         "client {client} has {existing} accounts, so it can't also have a {requested} account",
         next "Open a {existing} account, or use another client ID";
-    account_destination_restricted(account: AccountId, address: &Address) =
-        "the funds in account {account} are held, and can be sent only to {address}";
+    account_destination_restricted(address: &Address) =
+        "the account contains a held deposit, which can be sent only to {address}";
+    address_owner_restricted() =
+        "the account contains a held deposit, so it can't have a deposit address",
+        next "Use one of the client's own accounts";
     nft_item_required(asset: Asset) =
         "{asset} is an NFT collection",
         next "Specify one of its items, such as {asset}#1";

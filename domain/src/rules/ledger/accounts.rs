@@ -88,7 +88,7 @@ pub(in crate::rules) fn check_restricted(state: &State, intent: &Intent) -> Resu
         let only_to = &state.active_account(id)?.only_to;
         if let Some(to) = only_to.as_ref().filter(|to| **to != intent.destination) {
             return ErrorCode::AccountRestricted
-                .refuse(reasons::account_destination_restricted(id, to));
+                .refuse(reasons::account_destination_restricted(to));
         }
     }
     Ok(())

@@ -239,6 +239,10 @@ pub(in crate::rules) fn derive_address(
             return ErrorCode::AccountState
                 .refuse(reasons::address_owner_wrong_asset(active_account.asset, wallet.network));
         }
+        // Whatever the client paid to the address could then go only to a third party.
+        if active_account.only_to.is_some() {
+            return ErrorCode::AccountRestricted.refuse(reasons::address_owner_restricted());
+        }
         pools::check_account(state, owner, id)?;
     }
     if let Some(sibling) = &wallet.sibling {
@@ -278,8 +282,7 @@ fn check_mirrors(
     };
     let client = state.active_account(owner)?.client;
     let account = derived.account.map(|id| state.active_account(id)).transpose()?;
-    // The account of a held deposit has the same client, but can only pay a third party.
-    if account.is_some_and(|account| account.client == client && account.only_to.is_none()) {
+    if account.is_some_and(|account| account.client == client) {
         return Ok(());
     }
     ErrorCode::AddressState.refuse(reasons::mirror_client_mismatch(&derived.address, client))

@@ -166,8 +166,11 @@ fn whose_funds(state: &State, intent: &Intent, known_as: &Label) -> Option<&'sta
     if known_as.is_own_wallet() {
         return Some("the wallet's, including clients' funds: the account pays only the fee");
     }
-    is_confirmed_house(state, state.active_account(intent.account?).ok()?)
-        .then_some("the institution's own, from a house account")
+    let account = state.active_account(intent.account?).ok()?;
+    if account.only_to.is_some() {
+        return Some("a HELD DEPOSIT, which compliance officers decided to return or seize");
+    }
+    is_confirmed_house(state, account).then_some("the institution's own, from a house account")
 }
 
 fn client(state: &State, intent: &Intent) -> Option<LabelTarget> {

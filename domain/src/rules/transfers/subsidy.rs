@@ -56,7 +56,7 @@ impl SubsidyHeadroom {
         }
         if let Some(only_to) = &account.only_to {
             return ErrorCode::AccountRestricted
-                .refuse(reasons::account_destination_restricted(id, only_to));
+                .refuse(reasons::account_destination_restricted(only_to));
         }
         state.freezes.check_payer(request.intent.wallet, account.client)?;
         let below_cap = station.max_fee.saturating_sub(request.subsidy());

@@ -213,10 +213,14 @@ impl Sequencer {
         self.next.is_some()
     }
 
-    /// Like [`Self::wait`], for a thread without a runtime. It first pauses if the last batch had
-    /// several appends, so that more can share the next commit.
-    pub(crate) fn wait_blocking(&mut self) -> bool {
+    /// Blocks briefly if the last batch had several appends, so that more can share the next commit.
+    pub(crate) fn pause(&mut self) {
         std::thread::sleep(std::mem::take(&mut self.pause));
+    }
+
+    /// Like [`Self::pause`] and then [`Self::wait`], for a thread without a runtime.
+    pub(crate) fn wait_blocking(&mut self) -> bool {
+        self.pause();
         self.next = self.next.take().or_else(|| self.requests.blocking_recv());
         self.next.is_some()
     }

@@ -77,11 +77,12 @@ impl StoredProjection for Projection {
         }
         sql.push_str(") STRICT;\n");
         for column in stored().filter(|column| column.filterable) {
-            let _ = writeln!(
-                sql,
-                "CREATE INDEX [{0}_by_{1}] ON [{0}] ([{1}], row);",
-                self.name, column.name
-            );
+            // No filter matches null. Every index ends with the row's number by itself.
+            let (table, name) = (self.name, column.name);
+            let only =
+                if column.required { String::new() } else { format!(" WHERE [{name}] NOT NULL") };
+            let _ =
+                writeln!(sql, "CREATE INDEX [{table}_by_{name}] ON [{table}] ([{name}]){only};");
         }
         for column in stored().filter(|column| column.sortable || column.has_days()) {
             let key = column.sort_key(&format!("[{}]", column.name));
@@ -189,7 +190,9 @@ impl<'a> JsonRows<'a> {
             record_change(self, object, &Row(identity.collect()), None, false)?;
             row = joined(row, self.version_columns());
         }
-        let (names, values) = search::with_folded(self.projection, self.projection.cells(row)?);
+        let cells = self.projection.cells(row)?;
+        let texts = search::searchable_texts(self.projection, &cells);
+        let (names, values) = search::with_folded(self.projection, cells);
         let sql = format!(
             "INSERT INTO [{}] (position, [{}]) VALUES (?{})",
             self.projection.name,
@@ -199,7 +202,7 @@ impl<'a> JsonRows<'a> {
         let position = Cell::Integer(stored_number(self.entry.head.position.get()));
         let values = std::iter::once(position).chain(values);
         self.db.prepare_cached(&sql)?.execute(params_from_iter(values))?;
-        Ok(())
+        Ok(search::index_texts(self.db, self.projection.name, texts)?)
     }
 
     /// Inserts a row, or overwrites the one with this key. For IDs that a compromised server can use

@@ -37,6 +37,9 @@ const WRITE_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 const APPLY_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a transaction stays open while the log is busy, unless a caller waits for its commit.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
+/// The number of entries in each transaction while a read model is built. Indexes of random IDs are
+/// rewritten almost entirely by each commit, however few entries it has.
+const CATCH_UP_ENTRIES: u64 = 20_000;
 
 /// A handle to the read model. Clones share the same file and connections.
 #[derive(Clone)]
@@ -215,10 +218,16 @@ impl Projections {
         tokio::task::spawn_blocking(read).await.unwrap_or(Err(QueryError::Closed))
     }
 
-    /// Applies and commits the entries after [`Self::head`], for a caller that reads the log itself
-    /// instead of calling [`Self::run`]. It must have checked that they extend that head's hash.
-    pub async fn extend(&self, records: Vec<Record>) -> Result<Head, RunError> {
-        self.apply(records).await?;
+    /// Applies the entries after [`Self::head`], for a caller that reads the log itself instead of
+    /// calling [`Self::run`]. It must have checked that they extend that head's hash.
+    ///
+    /// Everything is committed once the entries reach `log_end`.
+    pub async fn extend(&self, records: Vec<Record>, log_end: Position) -> Result<Head, RunError> {
+        let head = self.apply(records).await?;
+        let uncommitted = head.position.get().saturating_sub(self.committed.position());
+        if head.position < log_end && uncommitted < CATCH_UP_ENTRIES {
+            return Ok(head);
+        }
         self.commit().await
     }
 

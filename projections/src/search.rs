@@ -6,7 +6,7 @@ use crate::{
     SIGNERS, TRANSFERS, View, WALLETS, column::StoredColumn as _, error::QueryError,
     fold_for_search,
 };
-use rusqlite::{params_from_iter, types::Value as Cell};
+use rusqlite::{Connection, params_from_iter, types::Value as Cell};
 use std::{borrow::Cow, collections::BTreeSet};
 use strongroom_domain::ClientId;
 
@@ -104,6 +104,38 @@ pub(crate) fn with_folded(
     (names, values)
 }
 
+/// Returns the cells of a new row that are searched by substring, as [`index_texts`] takes them.
+pub(crate) fn searchable_texts(
+    projection: &Projection,
+    cells: &[(&'static str, Cell)],
+) -> Vec<(&'static str, String)> {
+    let searchable = |(name, cell): &(&'static str, Cell)| {
+        let Cell::Text(text) = cell else { return None };
+        let is_searched = matches!(projection.column(name)?.lookup, Some(Lookup::Part));
+        // The triggers must later remove exactly this string.
+        is_searched
+            .then(|| (*name, if text.is_ascii() { text.clone() } else { fold_for_search(text) }))
+    };
+    cells.iter().filter_map(searchable).collect()
+}
+
+/// Adds the row that was just inserted to the substring index of each of these columns.
+///
+/// A trigger would cost far more: SQLite copies each page that a statement with triggers changes, and
+/// FTS5 writes a new segment at each such statement rather than at the commit.
+pub(crate) fn index_texts(
+    db: &Connection,
+    table: &str,
+    texts: Vec<(&str, String)>,
+) -> rusqlite::Result<()> {
+    let row = db.last_insert_rowid();
+    for (column, text) in texts {
+        let sql = format!("INSERT INTO {table}_{column}_parts (rowid, text) VALUES (?, ?)");
+        db.prepare_cached(&sql)?.execute((row, text))?;
+    }
+    Ok(())
+}
+
 /// Returns the SQL that creates the index for a column's lookup, if it needs one of its own.
 pub(crate) fn create_index(table: &str, column: &Column) -> String {
     let name = column.name;
@@ -112,7 +144,7 @@ pub(crate) fn create_index(table: &str, column: &Column) -> String {
             "CREATE INDEX [{table}_by_short_{name}] ON [{table}] (substr([{name}], -{SHORT_ID_LENGTH}));\n"
         ),
         // See <https://sqlite.org/fts5.html>, sections 4.3.4 (trigrams) and 4.4.1 (contentless
-        // tables).
+        // tables). New rows are added by `index_texts`.
         Some(Lookup::Part) => {
             let parts = format!("{table}_{name}_parts");
             let add = format!(
@@ -126,7 +158,6 @@ pub(crate) fn create_index(table: &str, column: &Column) -> String {
             format!(
                 "CREATE VIRTUAL TABLE {parts} USING fts5(text, content='', columnsize=0, tokenize='trigram');
                  CREATE INDEX {table}_by_{name}_folded ON [{table}] ({name}_folded) WHERE {name}_folded NOT NULL;
-                 CREATE TRIGGER {parts}_add AFTER INSERT ON [{table}] BEGIN {add} END;
                  CREATE TRIGGER {parts}_remove AFTER DELETE ON [{table}] BEGIN {remove} END;
                  CREATE TRIGGER {parts}_change AFTER UPDATE OF [{name}] ON [{table}] BEGIN {remove} {add} END;\n"
             )
@@ -359,6 +390,7 @@ mod tests {
             "INSERT INTO clients (position, client, label, pool, created_at, status, updated_at, log_position)
              VALUES (1, '00000000-0000-4000-8000-00000a7f3c21', 'Former', 'omnibus', '', '', '', 1),
                     (2, 'b', 'Other', 'omnibus', '', '', '', 2);
+             INSERT INTO clients_label_parts (rowid, text) SELECT row, label FROM clients;
              UPDATE clients SET label = 'Müller & Söhne', label_folded = 'muller & sohne' WHERE position = 1",
         )
         .unwrap();

@@ -31,18 +31,14 @@ pub(super) fn apply(
     } else {
         return Ok(());
     };
-    if rows.find(&[&client])?.is_none() {
-        // The house pool's default client is in that pool even if no event creates it.
-        let pool =
-            if client == ClientId::house_pool() { PoolKind::House } else { PoolKind::Omnibus };
-        rows.insert(cells!(ClientRow {
-            client,
-            pool,
-            created_at: logged.time,
-            status: ClientState::Pending
-        }))?;
+    if rows.find(&[&client])?.is_some() {
+        return rows.update(&[&client], changes);
     }
-    rows.update(&[&client], changes)
+    // The house pool's default client is in that pool even if no event creates it.
+    let pool = if client == ClientId::house_pool() { PoolKind::House } else { PoolKind::Omnibus };
+    let new =
+        cells!(ClientRow { client, pool, created_at: logged.time, status: ClientState::Pending });
+    rows.insert(new.and(changes))
 }
 
 fn status_columns(status: &ClientStatus) -> Cells<ClientRow> {

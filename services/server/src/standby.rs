@@ -306,7 +306,7 @@ impl ReadOnlyReplay {
         let Some(projections) = &self.projections else { return Ok(()) };
         match continuation(projections.head(), end, page) {
             Some([]) => {}
-            Some(records) => _ = projections.extend(records.to_vec()).await?,
+            Some(records) => _ = projections.extend(records.to_vec(), end.position).await?,
             None => {
                 tracing::warn!("the projections belong to another history; rebuilding them");
                 projections.empty().await?;

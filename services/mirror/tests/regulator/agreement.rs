@@ -204,7 +204,10 @@ async fn assert_mirror_and_server_accept(ledger: &TestLedger) -> BTreeMap<String
     let directory = tempfile::tempdir().unwrap();
     let projections = Projections::open(directory.path().join("read.db")).unwrap();
     let records = server.log().read_from(Position::FIRST, PAGE_LIMIT).await.unwrap();
-    assert_eq!(projections.extend(records).await.unwrap(), ledger.state.head);
+    assert_eq!(
+        projections.extend(records, ledger.state.head.position).await.unwrap(),
+        ledger.state.head
+    );
     let (balances, counted) =
         projections.view(|view| Ok((view.balances()?, view.counters()?))).unwrap();
     assert!(balances.values().all(|balance| balance.all().debits == balance.all().credits));

@@ -133,6 +133,9 @@ fn add_withdrawals(projections: &Path, copies: u32) {
         ("changed_at", time),
     ];
     multiply(&db, "transfers", copies, &changes);
+    let index = "INSERT INTO transfers_external_id_parts (rowid, text)
+                 SELECT row, external_id FROM transfers WHERE row > 1000000";
+    db.execute_batch(index).unwrap();
     let state = ("state", "iif(n <= 100, 'pending', 'completed')");
     multiply(&db, "proposals", copies, &[row, position, ("proposal", id), state]);
     let stream = format!("'transfer-' || {id}");

@@ -218,8 +218,7 @@ impl Status {
 
     /// Lists how far observers have scanned each network that requires them.
     fn scans(&self) -> Table {
-        let mut table =
-            Table::new(&["NETWORK", "OBSERVERS' LAST BLOCK", "THEIR LAST SCAN", "GAPS"]);
+        let mut table = Table::new(&["NETWORK", "LAST FINAL BLOCK SCANNED", "SCANNED AT", "GAPS"]);
         let none_yet = || "none yet".to_owned();
         for scan in self.scans.iter().flatten() {
             let more = if scan.gaps.len() > SHOWN_GAPS { ", …" } else { "" };

@@ -136,7 +136,7 @@ fn show(session: &Session, reference: &IdOrLabel, stdout: &mut CliOutput<'_>) ->
     let asset = account.asset;
     let fields = Table::fields([
         ("ID", id.to_string()),
-        ("Label", optional(account.label.as_ref())),
+        ("Label", label(&account)),
         ("Client", session.name_of::<Client>(account.client_id)),
         ("Kind", account.kind.name().to_owned()),
         ("Asset", asset.to_string()),
@@ -248,12 +248,18 @@ impl BookTransfer {
     }
 }
 
+/// Returns the account's label, and marks one whose balance isn't the client's to spend.
+fn label(account: &Account) -> String {
+    let label = optional(account.label.as_ref());
+    if account.restricted { format!("HELD DEPOSIT {label}").trim_end().to_owned() } else { label }
+}
+
 pub(crate) fn balance_table(session: &Session, accounts: &[Received<Account>]) -> Table {
     let mut table = Table::new(&["ACCOUNT", "LABEL", "CLIENT", "ASSET", "TOTAL", "AVAILABLE"]);
     for account in accounts {
         table.row([
             short_id(account.id),
-            optional(account.label.as_ref()),
+            label(account),
             session.name_of::<Client>(account.client_id),
             account.asset.to_string(),
             amount(account.total_decimal.as_deref(), account.asset),

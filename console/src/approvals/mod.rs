@@ -22,6 +22,7 @@ use strongroom_api::{
 use strongroom_domain::{
     AccountId, ClientId, ErrorCode, ProposalId, Refusal, State, UserId,
     approval_message::Vote,
+    deposit::HeldOutcome,
     freeze::FreezeScope,
     governance::{ServiceAccount, User, UserChange},
     policy::Label,
@@ -245,7 +246,10 @@ pub(super) fn title(proposal: &ProposalRow) -> String {
             "Release from a sanctions hold".to_owned()
         }
         Subject::Screening(_) => "Release after compliance review".to_owned(),
-        Subject::HoldDeposit(_) => "Return or seizure of a deposit".to_owned(),
+        Subject::HoldDeposit(hold) => match hold.ending {
+            HeldOutcome::Returned => "Return a deposit".to_owned(),
+            HeldOutcome::Seized => "Seize a deposit".to_owned(),
+        },
         Subject::Users(_) => "Change of users".to_owned(),
         Subject::Reinstate(_) => "Reinstate suspended users".to_owned(),
         subject => words(subject.name()),

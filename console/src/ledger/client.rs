@@ -22,7 +22,7 @@ use crate::{
     frame::{Page, PageContext},
     ledger::{
         clients::{balances, is_house, native_asset_options, status},
-        deposits::deposit_state,
+        deposits::{deposit_state, unpaid_deposits},
     },
     list::Choice,
     policy::limits::limits,
@@ -49,6 +49,8 @@ struct ClientPage<'a> {
     freezes: Vec<(FreezeNotice, Option<Timestamp>)>,
     accounts: Vec<AccountRow>,
     has_more_accounts: bool,
+    /// The client's returned and seized deposits that haven't been paid out.
+    unpaid: Vec<DepositRow>,
     movements: Vec<Movement>,
     /// `None` if the user may not read addresses.
     addresses: Option<Vec<AddressBlock>>,
@@ -99,6 +101,7 @@ pub(crate) async fn page(context: PageContext, Id(id): Id<ClientId>) -> Result<P
         freezes,
         accounts,
         has_more_accounts,
+        unpaid: unpaid_deposits(&context, Some(id)).await?,
         movements: movements(&context, id).await?,
         addresses,
         limits: limits(&context, Some(id))?,
@@ -111,13 +114,14 @@ pub(crate) async fn page(context: PageContext, Id(id): Id<ClientId>) -> Result<P
     context.page("Client", &page)
 }
 
-/// Returns a client's oldest accounts, and whether there are more.
+/// Returns a client's oldest accounts, and whether there are more. Those of held deposits aren't the
+/// client's to see or spend.
 pub(crate) async fn accounts(
     context: &PageContext,
     client: ClientId,
 ) -> Result<(Vec<AccountRow>, bool), ApiError> {
-    let (rows, next) =
-        context.rows(AccountRow::client.equals(client), RowRange::oldest(MAX_ACCOUNTS)).await?;
+    let filter = AccountRow::client.equals(client).and(AccountRow::restricted, false);
+    let (rows, next) = context.rows(filter, RowRange::oldest(MAX_ACCOUNTS)).await?;
     Ok((rows, next.is_some()))
 }
 

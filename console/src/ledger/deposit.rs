@@ -7,11 +7,11 @@ use strongroom_api::{
     rest::{Id, Problem},
 };
 use strongroom_domain::{
-    ClientId, DepositId, Stream, approval_message::Vote, deposit, screening::Party,
+    Address, Amount, ClientId, DepositId, Stream, approval_message::Vote, deposit, screening::Party,
 };
 use strongroom_projections::{
     DepositOriginKind, DepositRow, DepositState, EntryRow, ProposalRow, ScreeningRow,
-    ScreeningVerdictKind,
+    ScreeningVerdictKind, TransferRow, TransferState,
 };
 
 use crate::{
@@ -19,7 +19,10 @@ use crate::{
     format::{self, Tone, capitalized, check_name},
     frame::{Page, PageContext},
     ledger::deposits::is_held,
-    transfers::withdrawal::{Step, transaction_line},
+    transfers::{
+        withdrawal::{Step, transaction_line},
+        withdrawals::transfer_state,
+    },
 };
 
 /// The most log entries that are shown. Only reorgs make a deposit have more than three.
@@ -35,6 +38,41 @@ struct DepositPage<'a> {
     is_held: bool,
     waiting: String,
     steps: Vec<Step>,
+    payout: Option<Payout>,
+}
+
+/// The payment of a returned or seized deposit, which is an ordinary withdrawal from its restricted
+/// account.
+struct Payout {
+    /// The only address that the account can pay.
+    to: Address,
+    /// The withdrawals so far, oldest first.
+    withdrawals: Vec<TransferRow>,
+    /// What is still in the account.
+    remaining: Amount,
+    /// Whether some of the funds still need a withdrawal.
+    is_due: bool,
+    is_paid: bool,
+}
+
+/// Returns `None` unless compliance officers have withheld the deposit.
+async fn payout(context: &PageContext, row: &DepositRow) -> Result<Option<Payout>, ApiError> {
+    let restricted = context.state(|state| {
+        let account = state.accounts.get(&row.account)?.active().ok()?;
+        Some((account.only_to.clone()?, account.total, !account.holds.is_empty()))
+    });
+    let Some((to, remaining, is_under_way)) = restricted else { return Ok(None) };
+    if !matches!(row.state, DepositState::Returned | DepositState::Seized) {
+        return Ok(None);
+    }
+    let filter = TransferRow::account.equals(row.account);
+    let mut withdrawals: Vec<TransferRow> = context.readable(filter, MAX_STEPS).await?;
+    withdrawals.reverse();
+    // A withdrawal that includes its fee leaves the unused part of that fee in the account.
+    let confirmed = withdrawals.iter().filter(|it| it.state == TransferState::Confirmed);
+    let paid = confirmed.fold(Amount::ZERO, |sum, it| sum.saturating_add(it.amount));
+    let is_paid = remaining.is_zero() || paid >= row.amount;
+    Ok(Some(Payout { to, withdrawals, remaining, is_due: !is_paid && !is_under_way, is_paid }))
 }
 
 pub(crate) async fn page(context: PageContext, Id(id): Id<DepositId>) -> Result<Page, Problem> {
@@ -59,9 +97,16 @@ pub(crate) async fn page(context: PageContext, Id(id): Id<DepositId>) -> Result<
     } else if row.disputed {
         steps.push(Step::new(Tone::Warning, "Disputed", waiting.as_str()));
     }
+    let payout = payout(&context, &row).await?;
+    if let Some(payout) = &payout {
+        let (tone, title) =
+            if payout.is_paid { (Tone::Success, "Paid out") } else { (Tone::Waiting, "Payout") };
+        let text = if payout.is_due { "An initiator must request it." } else { "" };
+        steps.push(Step::new(tone, title, text));
+    }
     let client = Some(row.client);
-    context
-        .page("Deposit", &DepositPage { context: &context, row, client, is_held, waiting, steps })
+    let page = DepositPage { context: &context, row, client, is_held, waiting, steps, payout };
+    context.page("Deposit", &page)
 }
 
 const fn is_pending(state: DepositState) -> bool {
@@ -72,13 +117,16 @@ const fn is_pending(state: DepositState) -> bool {
     }
 }
 
-const fn progress(row: &DepositRow) -> &'static str {
+fn progress(row: &DepositRow, payout: Option<&Payout>) -> &'static str {
+    let is_paid = payout.is_some_and(|payout| payout.is_paid);
     match row.state {
+        DepositState::Returned if is_paid => "went back to the sender",
+        DepositState::Seized if is_paid => "went to an authority",
         DepositState::Credited => "is credited",
         DepositState::Confirming => "isn’t confirmed yet",
         DepositState::PendingScreening => "is being checked",
-        DepositState::Returned => "goes back to the sender",
-        DepositState::Seized => "goes to an authority",
+        DepositState::Returned => "must go back to the sender",
+        DepositState::Seized => "must go to an authority",
         DepositState::Reverted => "was dropped by the blockchain",
     }
 }

@@ -2,7 +2,7 @@
 
 use askama::Template;
 use strongroom_api::{failure::ApiError, op::Op, rest::Problem};
-use strongroom_domain::{Amount, Asset, screening::ScreeningSubject};
+use strongroom_domain::{Amount, Asset, ClientId, DepositId, State, screening::ScreeningSubject};
 use strongroom_projections::{DepositRow, DepositState};
 
 use crate::{
@@ -39,6 +39,8 @@ struct Deposits<'a> {
 struct PendingDeposits {
     held: usize,
     others: usize,
+    /// The number of returned and seized deposits that haven't been paid out, and one of them.
+    unpaid: Option<(usize, DepositId)>,
     /// Whether there are more than were counted.
     is_more: bool,
     /// The value of all that were counted, with its currency. `None` if a price is missing.
@@ -64,10 +66,39 @@ async fn pending(context: &PageContext) -> Result<PendingDeposits, ApiError> {
             amounts.push((row.asset, row.amount));
         }
     }
+    let unpaid = unpaid_deposits(context, None).await?;
+    pending.unpaid = unpaid.last().map(|row| (unpaid.len(), row.deposit));
     if !amounts.is_empty() {
         pending.value = context.total(amounts).map(|sum| context.with_currency(sum));
     }
     Ok(pending)
+}
+
+/// Returns the newest returned and seized deposits, of one client or of all, whose funds are still
+/// in their restricted accounts. Empty if the user may not read deposits.
+pub(crate) async fn unpaid_deposits(
+    context: &PageContext,
+    client: Option<ClientId>,
+) -> Result<Vec<DepositRow>, ApiError> {
+    let mut unpaid = Vec::new();
+    for state in [DepositState::Returned, DepositState::Seized] {
+        let mut filter = DepositRow::state.equals(state);
+        if let Some(client) = client {
+            filter = filter.and(DepositRow::client, client);
+        }
+        let rows: Vec<DepositRow> = context.readable(filter, MAX_COUNTED).await?;
+        unpaid.extend(rows.into_iter().filter(|row| is_unpaid(context, row)));
+    }
+    Ok(unpaid)
+}
+
+/// Returns `true` if compliance officers have withheld the deposit, and none of it has left custody.
+pub(crate) fn is_unpaid(context: &PageContext, row: &DepositRow) -> bool {
+    let is_untouched = |state: &State| {
+        let account = state.accounts.get(&row.account)?.active().ok()?;
+        Some(account.only_to.is_some() && account.total >= row.amount)
+    };
+    context.state(is_untouched) == Some(true)
 }
 
 /// Returns `true` if screening has refused the deposit or is waiting for compliance officers.
@@ -84,6 +115,8 @@ pub(crate) fn is_held(context: &PageContext, row: &DepositRow) -> bool {
 pub(crate) fn deposit_state(context: &PageContext, row: &DepositRow) -> Markup {
     if is_held(context, row) {
         state_as(Tone::Warning, "Pending screening")
+    } else if is_unpaid(context, row) {
+        state_as(Tone::Warning, &format!("{}, not paid out yet", format::words(row.state.name())))
     } else {
         state(row.state)
     }

@@ -153,7 +153,8 @@ async fn read_side(
     let mut rows: Vec<AccountRow> =
         context.newest(AccountRow::client.equals(client), MAX_ACCOUNTS).await?;
     rows.retain(|row| {
-        payer.is_none_or(|payer| row.asset == payer.asset && row.account != payer.account)
+        !row.restricted
+            && payer.is_none_or(|payer| row.asset == payer.asset && row.account != payer.account)
     });
     if rows.is_empty() {
         let asset =

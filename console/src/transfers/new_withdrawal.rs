@@ -12,7 +12,7 @@ use strongroom_domain::{
     Amount, Asset, ClientId, Network, Pool, Priority, UserId,
     account::AccountKind,
     call::{Call, CallParameter, Function},
-    policy::{Destination, Quorum},
+    policy::{Destination, Quorum, format_amount},
 };
 use strongroom_projections::{
     AccountRow, AddressRow, ClientRow, Filter, RenderedDecision, TransferRow, TransferState,
@@ -55,6 +55,8 @@ struct FormValues {
     amount: String,
     service_fee: String,
     max_fee: String,
+    /// Not empty if the network fee comes out of the amount.
+    subtract_fee: String,
     priority: Priority,
     external_id: String,
     /// The idempotency key. It is in the URL, so going back and resubmitting can't create a
@@ -117,6 +119,8 @@ struct Payer {
     client: Markup,
     /// Whether the client has a freeze of its own.
     is_frozen: bool,
+    /// Whether the account contains a held deposit.
+    is_restricted: bool,
     asset: Asset,
     available: Amount,
     /// The highest service fee, if the policy allows one for this account.
@@ -156,6 +160,7 @@ struct Preview {
     /// The function and the values of a call.
     call: Option<Markup>,
     service_fee: Option<Markup>,
+    subtract_fee: bool,
     /// The estimated fee, if available.
     fee: Option<Markup>,
     max_fee: Markup,
@@ -257,8 +262,13 @@ async fn read_payer(
     form: &mut FormValues,
     client: ClientId,
 ) -> Result<Option<Payer>, ApiError> {
-    let accounts: Vec<AccountRow> =
+    let mut accounts: Vec<AccountRow> =
         context.newest(AccountRow::client.equals(client), MAX_OPTIONS).await?;
+    // A held deposit's page links here with its account. No other account is offered then, because
+    // the form has the third party's address.
+    let is_chosen = |account: &AccountRow| account.account.to_string() == form.account;
+    let is_payout = accounts.iter().any(|account| account.restricted && is_chosen(account));
+    accounts.retain(|account| if is_payout { is_chosen(account) } else { !account.restricted });
     let chosen = accounts.iter().find(|account| account.account.to_string() == form.account);
     // The user must not pay the destination that was chosen for the previous client.
     if chosen.is_none() && !form.account.is_empty() {
@@ -268,6 +278,7 @@ async fn read_payer(
     let Some(account) = chosen.or(accounts.last()) else { return Ok(None) };
     form.account = account.account.to_string();
     let asset = account.asset;
+    fill_in_payout(context, form, account);
     let filter = TransferRow::account.equals(account.account);
     let mut paid: Vec<TransferRow> = context.newest(filter, RECENT_WITHDRAWALS).await?;
     paid.retain(|row| row.state == TransferState::Confirmed);
@@ -302,11 +313,12 @@ async fn read_payer(
     Ok(Some(Payer {
         client: label(account.client_label.as_ref(), client),
         is_frozen: context.is_client_frozen(client),
+        is_restricted: account.restricted,
         asset,
         available: account.available,
         max_service_fee: context
             .policy(|policy| Some(policy.service_fees.get(&asset)?.max_fee))
-            .filter(|_| account.kind == AccountKind::Client)
+            .filter(|_| account.kind == AccountKind::Client && !account.restricted)
             .map(|max| full_amount(&context.tokens, max, asset)),
         accounts: account_options.collect(),
         wallets: wallets.iter().map(wallet_option).collect(),
@@ -314,6 +326,21 @@ async fn read_payer(
         other_destinations,
         destination: listed.into_iter().find(|listed| listed.address.as_str() == form.destination),
     }))
+}
+
+/// If the account contains a held deposit, fills an empty form with the withdrawal that pays all of
+/// it to the address that compliance officers chose.
+fn fill_in_payout(context: &PageContext, form: &mut FormValues, account: &AccountRow) {
+    let only_to =
+        context.state(|state| state.accounts.get(&account.account)?.active().ok()?.only_to.clone());
+    let is_empty = [&form.amount, &form.address, &form.destination].iter().all(|it| it.is_empty());
+    if let (Some(to), Some(decimals), true) =
+        (only_to, context.tokens.decimals(account.asset), is_empty)
+    {
+        form.address = to.to_string();
+        form.amount = format_amount(account.available, decimals);
+        "on".clone_into(&mut form.subtract_fee);
+    }
 }
 
 /// Reads the pool's wallets that can hold the asset.
@@ -337,6 +364,7 @@ fn account_option(context: &PageContext, account: &AccountRow) -> Choice {
     let asset = asset_name(account.asset);
     let available = amount_text(&context.tokens, account.available, account.asset);
     let words = match &account.label {
+        _ if account.restricted => format!("Held deposit, {asset}: {available}"),
         None => format!("{asset}: {available}"),
         Some(label) => format!("{label}, {asset}: {available}"),
     };
@@ -399,7 +427,13 @@ async fn check_form(
         destination: destination.to_owned(),
         max_fee,
         external_id: form.external_id_or_default(),
-        options: Some(OrderOptions { call, priority: form.priority, service_fee }),
+        options: Some(OrderOptions {
+            call,
+            priority: form.priority,
+            service_fee,
+            // A token's fee is paid in another asset.
+            subtract_fee: !form.subtract_fee.is_empty() && asset.is_native(),
+        }),
     };
     // A refusal is shown in the form, but corruption must fail the page.
     match preview_withdrawal(context, order).await {
@@ -478,6 +512,7 @@ pub(crate) struct OrderOptions {
     call: Option<Call>,
     priority: Priority,
     service_fee: Option<Amount>,
+    subtract_fee: bool,
 }
 
 /// Evaluates the withdrawal against the policy, without recording anything.
@@ -510,6 +545,7 @@ async fn preview_withdrawal(
         destination: address(&order.destination),
         call: call.map(|call| calls::facts(context, call, asset.network())),
         service_fee: service_fee.map(|fee| full_amount(&context.tokens, fee, asset)),
+        subtract_fee: order.options.as_ref().is_some_and(|options| options.subtract_fee),
         fee: response.fee.map(|fee| full_amount(&context.tokens, fee, fee_asset)),
         max_fee: full_amount(&context.tokens, response.max_fee, fee_asset),
         body: json!(order).to_string(),

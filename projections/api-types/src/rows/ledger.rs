@@ -337,11 +337,11 @@ row! {
         account_count: u64 [
             computed("SELECT count(*) FROM accounts WHERE accounts.client = clients.client")
         ],
-        /// The `asset` and the `total` of each account that isn't empty.
+        /// The `asset` and the `total` of each account that is neither empty nor restricted.
         totals: Vec<(Asset, Amount)> [
             example(r#"[["litecoin-regtest/ltc","50000000"]]"#),
             computed("SELECT json_group_array(json_array(asset, total)) FROM accounts
-             WHERE accounts.client = clients.client AND total <> '0'")
+             WHERE accounts.client = clients.client AND total <> '0' AND NOT restricted")
         ],
         /// When the object last changed.
         updated_at: Timestamp,

@@ -6,6 +6,7 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
+use strongroom_api_types::DepositState;
 use strongroom_chains::equivalent_addresses;
 use strongroom_console::{
     escape::Markup,
@@ -84,7 +85,7 @@ pub(super) async fn usual_payments(site: &Site, payment: &WaitingPayment) -> Str
     let client = payment.details.client;
     let query = format!("client_id={client}&order=desc&limit={MAX_PAST_PAYMENTS}");
     let past = if payment.is_deposit() {
-        site.reported_deposits(&format!("state=credited&{query}")).await
+        decided_deposits(site, &query).await
     } else {
         site.reported_withdrawals(&format!("state=confirmed&{query}")).await
     };
@@ -92,6 +93,17 @@ pub(super) async fn usual_payments(site: &Site, payment: &WaitingPayment) -> Str
         return "Unknown, because the custody server didn’t respond.".to_owned();
     };
     summarize(&site.custody.read(State::tokens), payment, &past)
+}
+
+/// Fetches the deposits that were credited, returned or seized, newest first. Each state has its own
+/// query, so that many ordinary deposits can't crowd out one that was withheld.
+async fn decided_deposits(site: &Site, query: &str) -> Option<Vec<ReportedPayment>> {
+    let mut deposits = Vec::new();
+    for state in [DepositState::Credited, DepositState::Returned, DepositState::Seized] {
+        deposits.extend(site.reported_deposits(&format!("state={state}&{query}")).await?);
+    }
+    deposits.sort_by_key(|deposit| std::cmp::Reverse(deposit.created_at));
+    Some(deposits)
 }
 
 /// Returns the summary sentence. `rows` are newest first.
@@ -109,8 +121,13 @@ fn summarize(tokens: &Tokens, payment: &WaitingPayment, rows: &[ReportedPayment]
     let same_party = rows.iter().filter(is_same_party).count();
     let count = rows.len();
     let plural = if count == 1 { "" } else { "s" };
-    let at_least = if count == MAX_PAST_PAYMENTS { "At least " } else { "" };
-    let text = format!("{at_least}{count} {kind}{plural} since {since}, {same_party} {direction}.");
+    let at_least = if count >= MAX_PAST_PAYMENTS { "At least " } else { "" };
+    let mut text =
+        format!("{at_least}{count} {kind}{plural} since {since}, {same_party} {direction}.");
+    let withheld = rows.iter().filter(|row| row.was_withheld).count();
+    if withheld > 0 {
+        text = format!("{text} Compliance officers returned or seized {withheld} of the {count}.");
+    }
     let in_asset = rows.iter().filter(|row| row.asset == payment.details.asset);
     let mut units: Vec<_> = in_asset.map(|row| row.amount).collect();
     units.sort_unstable();

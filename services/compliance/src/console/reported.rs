@@ -3,6 +3,7 @@
 
 use serde::de::DeserializeOwned;
 use strongroom_api_types::{
+    DepositState,
     objects::{Deposit, Transaction},
     responses::ListPage,
 };
@@ -19,18 +20,30 @@ pub(super) struct ReportedPayment {
     /// A withdrawal's destination, or the known sources of a deposit.
     pub(super) outside_addresses: Vec<Address>,
     pub(super) created_at: Timestamp,
+    /// Whether compliance officers returned or seized it.
+    pub(super) was_withheld: bool,
 }
 
 impl From<Deposit> for ReportedPayment {
-    fn from(Deposit { id, asset, amount, source_addresses, created_at, .. }: Deposit) -> Self {
+    fn from(
+        Deposit { id, state, asset, amount, source_addresses, created_at, .. }: Deposit,
+    ) -> Self {
+        let was_withheld = matches!(state, DepositState::Returned | DepositState::Seized);
         let outside_addresses = source_addresses.into_iter().flatten().collect();
-        Self { id: id.0, asset, amount, outside_addresses, created_at }
+        Self { id: id.0, asset, amount, outside_addresses, created_at, was_withheld }
     }
 }
 
 impl From<Transaction> for ReportedPayment {
     fn from(Transaction { id, asset, amount, destination, created_at, .. }: Transaction) -> Self {
-        Self { id: id.0, asset, amount, outside_addresses: vec![destination], created_at }
+        Self {
+            id: id.0,
+            asset,
+            amount,
+            outside_addresses: vec![destination],
+            created_at,
+            was_withheld: false,
+        }
     }
 }
 

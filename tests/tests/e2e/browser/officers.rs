@@ -36,7 +36,7 @@ struct Vasp<'a> {
 }
 
 /// Returns the officer's API client for the custody server.
-fn officer(deployment: &Deployment) -> Client {
+pub(super) fn officer(deployment: &Deployment) -> Client {
     let staff = &deployment.staff;
     let file = deployment.root.join("compliance.token");
     let id = &staff.institution.approvers[1].id;

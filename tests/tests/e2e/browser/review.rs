@@ -1,11 +1,11 @@
-//! Browser test in which two compliance officers review a deposit from a sanctioned sender, and
-//! release it to the client.
+//! Browser tests in which compliance officers review a deposit from a sanctioned sender, and
+//! release it to the client or seize it.
 //!
 //! They vote only in the console of the compliance server, a separate service that has the
 //! evidence. A passkey for that console must not be able to approve a withdrawal.
 
 use serde_json::json;
-use strongroom_api_types::TransferState;
+use strongroom_api_types::{TransferState, objects::Transaction};
 use strongroom_harness::{
     browser::{Browser, Window},
     compliance::ComplianceServer,
@@ -18,7 +18,7 @@ use strongroom_sandbox::{
     timeouts::wait_until,
 };
 
-use super::{NETWORK, approving::ONE_ALGORITHM, every_page::save_picture};
+use super::{NETWORK, approving::ONE_ALGORITHM, every_page::save_picture, officers::officer};
 
 /// Enrolls, and creates an approval key that other users approve. Each officer does this once.
 fn enroll(strongroom: &Deployment, browser: &Browser, link: &str, name: &str) {
@@ -262,6 +262,63 @@ fn report_counts_sanctions(strongroom: &Deployment, payment: &Withdrawal, listed
         deposit.contains("Released after review") && deposit.contains("Approved by"),
         "{deposit}"
     );
+}
+
+#[test]
+fn a_seized_deposit_is_not_the_clients_and_is_paid_out_from_its_page() {
+    let mut strongroom = Deployment::temporary(Networks::without_bitcoin());
+    let staff = &strongroom.staff;
+    let payment = strongroom.prepare_withdrawal(NETWORK, 1);
+    let sender = 9;
+    let listed = strongroom.networks.ethereum.account(sender).to_string();
+    let compliance = ComplianceServer::start(&strongroom, "529900T8BM49AURSDO55", &listed);
+    let approvers = &staff.institution.approvers;
+    for approver in approvers {
+        compliance.invite_as_officer(staff, &approver.id);
+    }
+    let deposit = strongroom.held_deposit(&payment.custody, sender).id;
+    let seizure = json!({
+        "deposit": deposit, "ending": "seized", "to": payment.destination, "record": "06".repeat(32),
+    });
+    let request = json!({ "subject": { "hold_deposit": seizure } });
+    let proposal = text(&officer(&strongroom).post("/approvals", &request).ok(), "id");
+    for other in [0, 2] {
+        staff.approve_as(&approvers[other], &proposal).unwrap();
+    }
+    let client = format!("/clients/{}", staff.client_id(&payment.custody));
+    let statement = staff.auditor().page(&format!("{client}/statement"));
+    assert!(!statement.contains(&deposit.to_string()), "{statement}");
+
+    let browser = Browser::open(Window::PHONE);
+    let _authenticator = browser.authenticator();
+    browser.accept_invitation(&strongroom, &staff.invite(&staff.institution.initiator.id), "ian");
+    browser.goto(&strongroom.server.page(&client));
+    assert!(!browser.await_text("[aria-labelledby='balances']", "ETH").contains("0.001"));
+    check_page(&browser, "seized-client");
+    browser.goto(&strongroom.server.page("/deposits"));
+    browser.await_text("tbody", "Seized, not paid out yet");
+    check_page(&browser, "seized-deposits");
+    browser.click_on("yet to be paid out");
+    browser.await_text(".summary", "must go to an authority");
+    check_page(&browser, "seized-deposit");
+    browser.click_on("Pay it out");
+    browser.await_text("#response", "compliance officers withheld");
+    check_page(&browser, "seized-payout");
+    browser.click_on("Request 0.001 ETH");
+    let pending = "/transactions?state=pending_approval";
+    let payout: Transaction = staff.initiator().wait_for_item(pending, |_| true);
+    let approval = payout.approval_id.unwrap().to_string();
+    let message = staff.client(&approvers[0]).get(&format!("/approvals/{approval}/message")).ok();
+    assert!(text(&message, "message").contains("a HELD DEPOSIT"), "{message}");
+    staff.approve(&approval);
+    strongroom.settle(NETWORK, &payout.id.to_string());
+    browser.goto(&strongroom.server.page(&format!("/deposits/{deposit}")));
+    browser.await_text(".summary", "went to an authority");
+    check_page(&browser, "seized-paid");
+    assert!(!staff.auditor().page("/deposits").contains("paid out"));
+    browser.close(&[]);
+    drop(compliance);
+    strongroom.audit_and_stop();
 }
 
 /// Gives the final approval, after reading the first officer's reason and the shared case's file.

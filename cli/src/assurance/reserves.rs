@@ -55,7 +55,7 @@ pub(crate) enum ReservesCommand {
         #[arg(long)]
         reason: String,
     },
-    /// Add a remark to a sealed proof: delivered, confirmed or disputed.
+    /// Add a remark to a sealed proof.
     #[command(after_help = "Example:\n  \
         strongroom reserves remark 3 delivered --reason \"Sent to all clients\"")]
     Remark {

@@ -17,9 +17,9 @@ use std::fmt::Display;
 use std::path::PathBuf;
 use strongroom_domain::{State, account::LedgerAccount};
 use strongroom_projections::{
-    ACCOUNTS, AccountRow, ColumnType, DepositRow, HOLDINGS, HOLDS, HoldRow, HoldingRow,
-    ProposalRow, QueryError, ReadOnly, SideTotals, TransferRow, TypedColumn, TypedRow, View,
-    WALLETS, WalletRow, WalletState, projected_state,
+    ACCOUNTS, AccountRow, ColumnType, DepositRow, DepositState, HOLDINGS, HOLDS, HoldRow,
+    HoldingRow, ProposalRow, QueryError, ReadOnly, SideTotals, TransferRow, TypedColumn, TypedRow,
+    View, WALLETS, WalletRow, WalletState, projected_state,
 };
 use strongroom_replay::{Fault, LogFinding, Totals, Verifier};
 
@@ -166,6 +166,13 @@ fn expected_rows(verifier: &Verifier) -> BTreeMap<String, String> {
     rows
 }
 
+/// Maps a row's state to the name that the log's state has for it. There, a returned or seized
+/// deposit is one that was credited to its restricted account.
+fn name_in_state(name: String) -> String {
+    let is_held = [DepositState::Returned, DepositState::Seized].iter().any(|it| it.name() == name);
+    if is_held { DepositState::Credited.name().to_owned() } else { name }
+}
+
 fn describe_balance(
     asset: &dyn Display,
     total: &dyn Display,
@@ -238,7 +245,7 @@ impl StateComparison {
             // covers them.
             let subject = format!("{noun} {}", row.cell(id)?);
             if self.expected.contains_key(&subject) {
-                self.check(subject, row.cell(state)?.to_string());
+                self.check(subject, name_in_state(row.cell(state)?.to_string()));
             }
             Ok(())
         })

@@ -388,6 +388,14 @@ fn each_signer_is_killed_while_it_signs(network: Network, signers: &[usize]) {
                 walk.strongroom.signers[back].start();
             }
         };
+        // If the signer were stopped before the server has reconnected, signing would never begin.
+        walk.strongroom.staff.initiator().wait("/signers", TIMEOUT, |signers| {
+            signers["data"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .all(|signer| signer["state"] != "unreachable")
+        });
         away(&mut walk);
         let (transfer, proposal) = walk.ask();
         walk.strongroom.signers[*signer].signal("STOP");

@@ -38,12 +38,12 @@ struct DepositPage<'a> {
     is_held: bool,
     waiting: String,
     steps: Vec<Step>,
-    payout: Option<Payout>,
+    held: Option<HeldFunds>,
 }
 
-/// The payment of a returned or seized deposit, which is an ordinary withdrawal from its restricted
+/// The funds of a returned or seized deposit, which leave by an ordinary withdrawal from its restricted
 /// account.
-struct Payout {
+struct HeldFunds {
     /// The only address that the account can pay.
     to: Address,
     /// The withdrawals so far, oldest first.
@@ -56,7 +56,10 @@ struct Payout {
 }
 
 /// Returns `None` unless compliance officers have withheld the deposit.
-async fn payout(context: &PageContext, row: &DepositRow) -> Result<Option<Payout>, ApiError> {
+async fn held_funds(
+    context: &PageContext,
+    row: &DepositRow,
+) -> Result<Option<HeldFunds>, ApiError> {
     let restricted = context.state(|state| {
         let account = state.accounts.get(&row.account)?.active().ok()?;
         Some((account.only_to.clone()?, account.total, !account.holds.is_empty()))
@@ -72,7 +75,7 @@ async fn payout(context: &PageContext, row: &DepositRow) -> Result<Option<Payout
     let confirmed = withdrawals.iter().filter(|it| it.state == TransferState::Confirmed);
     let paid = confirmed.fold(Amount::ZERO, |sum, it| sum.saturating_add(it.amount));
     let is_paid = remaining.is_zero() || paid >= row.amount;
-    Ok(Some(Payout { to, withdrawals, remaining, is_due: !is_paid && !is_under_way, is_paid }))
+    Ok(Some(HeldFunds { to, withdrawals, remaining, is_due: !is_paid && !is_under_way, is_paid }))
 }
 
 pub(crate) async fn page(context: PageContext, Id(id): Id<DepositId>) -> Result<Page, Problem> {
@@ -97,15 +100,15 @@ pub(crate) async fn page(context: PageContext, Id(id): Id<DepositId>) -> Result<
     } else if row.disputed {
         steps.push(Step::new(Tone::Warning, "Disputed", waiting.as_str()));
     }
-    let payout = payout(&context, &row).await?;
-    if let Some(payout) = &payout {
+    let held = held_funds(&context, &row).await?;
+    if let Some(held) = &held {
         let (tone, title) =
-            if payout.is_paid { (Tone::Success, "Paid out") } else { (Tone::Waiting, "Payout") };
-        let text = if payout.is_due { "An initiator must request it." } else { "" };
+            if held.is_paid { (Tone::Success, "Paid out") } else { (Tone::Waiting, "Withdrawal") };
+        let text = if held.is_due { "An initiator must request it." } else { "" };
         steps.push(Step::new(tone, title, text));
     }
     let client = Some(row.client);
-    let page = DepositPage { context: &context, row, client, is_held, waiting, steps, payout };
+    let page = DepositPage { context: &context, row, client, is_held, waiting, steps, held };
     context.page("Deposit", &page)
 }
 
@@ -117,8 +120,8 @@ const fn is_pending(state: DepositState) -> bool {
     }
 }
 
-fn progress(row: &DepositRow, payout: Option<&Payout>) -> &'static str {
-    let is_paid = payout.is_some_and(|payout| payout.is_paid);
+fn progress(row: &DepositRow, held: Option<&HeldFunds>) -> &'static str {
+    let is_paid = held.is_some_and(|held| held.is_paid);
     match row.state {
         DepositState::Returned if is_paid => "went back to the sender",
         DepositState::Seized if is_paid => "went to an authority",

@@ -267,8 +267,8 @@ async fn read_payer(
     // A held deposit's page links here with its account. No other account is offered then, because
     // the form has the third party's address.
     let is_chosen = |account: &AccountRow| account.account.to_string() == form.account;
-    let is_payout = accounts.iter().any(|account| account.restricted && is_chosen(account));
-    accounts.retain(|account| if is_payout { is_chosen(account) } else { !account.restricted });
+    let is_held = accounts.iter().any(|account| account.restricted && is_chosen(account));
+    accounts.retain(|account| if is_held { is_chosen(account) } else { !account.restricted });
     let chosen = accounts.iter().find(|account| account.account.to_string() == form.account);
     // The user must not pay the destination that was chosen for the previous client.
     if chosen.is_none() && !form.account.is_empty() {
@@ -278,7 +278,7 @@ async fn read_payer(
     let Some(account) = chosen.or(accounts.last()) else { return Ok(None) };
     form.account = account.account.to_string();
     let asset = account.asset;
-    fill_in_payout(context, form, account);
+    fill_in_held_deposit(context, form, account);
     let filter = TransferRow::account.equals(account.account);
     let mut paid: Vec<TransferRow> = context.newest(filter, RECENT_WITHDRAWALS).await?;
     paid.retain(|row| row.state == TransferState::Confirmed);
@@ -330,7 +330,7 @@ async fn read_payer(
 
 /// If the account contains a held deposit, fills an empty form with the withdrawal that pays all of
 /// it to the address that compliance officers chose.
-fn fill_in_payout(context: &PageContext, form: &mut FormValues, account: &AccountRow) {
+fn fill_in_held_deposit(context: &PageContext, form: &mut FormValues, account: &AccountRow) {
     let only_to =
         context.state(|state| state.accounts.get(&account.account)?.active().ok()?.only_to.clone());
     let is_empty = [&form.amount, &form.address, &form.destination].iter().all(|it| it.is_empty());

@@ -74,8 +74,14 @@ async fn held_funds(
     // A withdrawal that includes its fee leaves the unused part of that fee in the account.
     let confirmed = withdrawals.iter().filter(|it| it.state == TransferState::Confirmed);
     let paid = confirmed.fold(Amount::ZERO, |sum, it| sum.saturating_add(it.amount));
-    let is_paid = remaining.is_zero() || paid >= row.amount;
-    Ok(Some(HeldFunds { to, withdrawals, remaining, is_due: !is_paid && !is_under_way, is_paid }))
+    let is_paid = if context.may(Op::ReadTransfers) {
+        // A write-off also empties the account, but pays no one.
+        paid >= row.amount || (remaining.is_zero() && !paid.is_zero())
+    } else {
+        remaining < row.amount
+    };
+    let is_due = !is_paid && !is_under_way && !remaining.is_zero();
+    Ok(Some(HeldFunds { to, withdrawals, remaining, is_due, is_paid }))
 }
 
 pub(crate) async fn page(context: PageContext, Id(id): Id<DepositId>) -> Result<Page, Problem> {

@@ -10,6 +10,9 @@ use miniz_oxide::{deflate::compress_to_vec_zlib, inflate::decompress_to_vec_zlib
 
 /// The most data in one block, in bytes.
 const MAX_DATA: usize = 1024 * 1024;
+/// The data in each block that we write, in bytes. Every worker thread of a signer keeps the memory that
+/// it once needed for a block, and blocks of [`MAX_DATA`] would be only 4% smaller in total.
+const WRITTEN_DATA: usize = 128 * 1024;
 /// The longest valid block. Incompressible data grows by far less than this.
 const MAX_BLOCK: u32 = 2 * 1024 * 1024;
 /// The compression level, from 1 to 10. Higher ones save only 1% more of a log.
@@ -31,10 +34,10 @@ impl<W: Write> BlockWriter<W> {
 
 impl<W: Write> Write for BlockWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.data.len() == MAX_DATA {
+        if self.data.len() == WRITTEN_DATA {
             self.flush()?;
         }
-        let room = MAX_DATA.saturating_sub(self.data.len());
+        let room = WRITTEN_DATA.saturating_sub(self.data.len());
         self.data.write(bytes.get(..room).unwrap_or(bytes))
     }
 
@@ -124,7 +127,7 @@ mod tests {
 
     #[test]
     fn data_survives_at_the_boundaries_of_blocks() {
-        for length in [0, 1, MAX_DATA, MAX_DATA + 1] {
+        for length in [0, 1, WRITTEN_DATA, WRITTEN_DATA + 1] {
             let data: Vec<u8> = (0..=250).cycle().take(length).collect();
             assert!(expand(&compress(&data)).unwrap() == data, "{length} bytes");
         }

@@ -56,12 +56,7 @@ fn track(late: &mut LateRequests, ledger: &TestLedger, n: u8, from: Timestamp) {
         amount: intent.amount,
         value: None,
     };
-    late.track(
-        &ledger.state.usage,
-        requested,
-        SeenAt { position: n.into(), dated: time, from },
-        from,
-    );
+    late.track(&ledger.state.usage, requested, SeenAt { position: n.into(), dated: time, from });
 }
 
 /// The requests are dated more than a day apart, but the signer receives both at once.

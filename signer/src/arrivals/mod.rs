@@ -270,12 +270,15 @@ impl Arrivals {
         state: &State,
         now: Timestamp,
     ) {
+        // Also for a timely request: a signer that was offline finds all the requests that it missed late,
+        // and may never see another late one.
+        self.late.prune(now_lower_bound(recorded, now));
         let wait = self.waiting_time(WaitStart::Transfer(requested.intent.transfer), recorded, now);
         if self.counts_from_arrival(&wait, now) {
             let seen_at =
                 SeenAt { position: wait.position, dated: wait.dated, from: wait.arrived_by };
             let requested = usage::CountedRequest::from_event(requested, recorded.time);
-            self.late.track(&state.usage, requested, seen_at, now_lower_bound(recorded, now));
+            self.late.track(&state.usage, requested, seen_at);
         }
     }
 

@@ -12,7 +12,7 @@ use strongroom_domain::{
 use strongroom_domain_testkit::{
     TestLedger,
     genesis::{quorums, simulated_signer},
-    names::{ANN, BEN, INITIATOR, signer},
+    names::{ANN, BEN, INITIATOR, LTC_WALLET, signer},
 };
 use uuid::Uuid;
 
@@ -196,6 +196,27 @@ fn recorded_arrivals_are_freed_after_the_log_copy_was_read() {
     let state = State::default();
     arrivals.track(approval(), &state, SignerId(Uuid::nil()), at(0));
     assert_eq!(arrivals.record_count(), 1, "prompt entries are not kept");
+}
+
+/// A signer comes back after a day, and receives every later entry promptly.
+#[test]
+fn late_requests_are_pruned_even_if_no_other_is_ever_late() {
+    let mut ledger = TestLedger::funded();
+    ledger.run(ledger.request(1, LTC_WALLET, 10_000));
+    let back_at = ledger.now.plus_seconds(86_400);
+    ledger.wait(86_400 + usage::MAX_LOOKBACK_S + 1);
+    ledger.run(ledger.request(2, LTC_WALLET, 10_000));
+
+    let (mut arrivals, mut state) = (Arrivals::default(), State::default());
+    let mut late = Vec::new();
+    for entry in &ledger.history {
+        let now = entry.time.max(back_at);
+        state
+            .evolve_each(entry, |state, event| arrivals.track(event, state, signer(1), now))
+            .unwrap();
+        late.push(arrivals.late().len());
+    }
+    assert!(late.ends_with(&[1, 0]), "{late:?}");
 }
 
 #[test]

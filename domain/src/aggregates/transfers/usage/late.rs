@@ -49,25 +49,20 @@ pub struct SeenAt {
 
 impl LateRequests {
     /// Records a late request that `usage` has just counted, or ignores it if `usage` has not.
-    ///
-    /// Also prunes the requests that no window can reach at `now`.
-    pub fn track(
-        &mut self,
-        usage: &Usage,
-        requested: CountedRequest,
-        seen_at: SeenAt,
-        now: Timestamp,
-    ) {
+    pub fn track(&mut self, usage: &Usage, requested: CountedRequest, seen_at: SeenAt) {
         let SeenAt { position, dated, from } = seen_at;
-        while let Some(first) = self.all.first_entry() {
-            if first.get().from.plus_seconds(MAX_LOOKBACK_S) >= now {
-                break;
-            }
-            self.numbers.remove(&first.remove().requested.transfer);
-        }
         let Some(number) = usage.number(requested.transfer) else { return };
         self.numbers.insert(requested.transfer, number);
         self.all.insert(number, LateRequest { requested, position, dated, from });
+    }
+
+    /// Removes the requests that no window can reach at `now`.
+    pub fn prune(&mut self, now: Timestamp) {
+        while let Some(first) = self.all.first_entry()
+            && first.get().from.plus_seconds(MAX_LOOKBACK_S) < now
+        {
+            self.numbers.remove(&first.remove().requested.transfer);
+        }
     }
 
     /// Applies evidence that entries existed earlier than previously known. Returns whether

@@ -30,7 +30,7 @@ fn three_late_requests() -> (Usage, LateRequests) {
         usage.count(request.clone());
         let seen_at =
             SeenAt { position: n.try_into().unwrap(), dated: at(dated), from: at(200_000) };
-        late.track(&usage, request, seen_at, at(200_000));
+        late.track(&usage, request, seen_at);
     }
     (usage, late)
 }
@@ -104,7 +104,8 @@ fn requests_outside_every_window_are_pruned() {
         let request = requested(n.into(), dated, 5);
         usage.count(request.clone());
         let from = dated.plus_seconds(3_600);
-        late.track(&usage, request, SeenAt { position: n.into(), dated, from }, from);
+        late.track(&usage, request, SeenAt { position: n.into(), dated, from });
+        late.prune(from);
     }
     assert_eq!(late.len(), 93, "one a day for 92 days, including both ends");
 }

@@ -135,7 +135,9 @@ fn rest_after(elapsed: Duration, entries: u64) -> Duration {
 
 fn step_error(error: QueryError) -> StepError {
     match error {
-        QueryError::Database(_) | QueryError::Closed => StepError::unavailable(error),
+        QueryError::Database(_) | QueryError::Rebuilding | QueryError::Closed => {
+            StepError::unavailable(error)
+        }
         QueryError::Filter(_) => StepError::failed(error),
         QueryError::Corrupt(_) => StepError::Corrupt(error.to_string()),
     }

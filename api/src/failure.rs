@@ -317,7 +317,9 @@ impl From<QueryError> for ApiError {
         let reason = error.to_string();
         match error {
             QueryError::Filter(_) => Self::Malformed(reason),
-            QueryError::Database(_) | QueryError::Closed => Self::Unavailable(reason),
+            QueryError::Database(_) | QueryError::Rebuilding | QueryError::Closed => {
+                Self::Unavailable(reason)
+            }
             QueryError::Corrupt(_) => Self::Corrupt(reason),
         }
     }

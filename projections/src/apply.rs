@@ -9,6 +9,7 @@ use crate::{
     error::RunError,
     projection::{AppliedEntry, stored_number},
     projections::{APPLY, PROJECTIONS},
+    schema,
 };
 use rusqlite::{Connection, params};
 use strongroom_domain::{Digest, Head, Position, RecordedEntry, RecordedEvent};
@@ -77,16 +78,16 @@ pub(crate) fn within_transaction(db: &Connection, entries: &[Entry]) -> Result<H
 
 /// Empties all projections, so that the next batch starts at the first entry.
 pub(crate) fn empty(db: &Connection) -> rusqlite::Result<()> {
-    // SQLite keeps a copy of each table while deleting its rows, which may not fit in memory.
-    db.pragma_update(None, "temp_store", "FILE")?;
-    let transaction = db.unchecked_transaction()?;
-    for projection in PROJECTIONS {
-        transaction.execute(&format!("DELETE FROM [{}]", projection.name), [])?;
-    }
-    // Resets the AUTOINCREMENT counters, so that row numbers start at 1 again.
-    transaction.execute_batch("DELETE FROM sqlite_sequence; DELETE FROM deletions")?;
-    let no_leaf = Digest::default().to_string();
-    transaction.execute("UPDATE head SET position = 0, leaf = ?1 WHERE id = 1", [no_leaf])?;
-    transaction.commit()?;
-    db.pragma_update(None, "temp_store", "MEMORY")
+    // SQLite keeps a copy of each table while deleting its rows.
+    schema::with_temporary_files(db, || {
+        let transaction = db.unchecked_transaction()?;
+        for projection in PROJECTIONS {
+            transaction.execute(&format!("DELETE FROM [{}]", projection.name), [])?;
+        }
+        // Resets the AUTOINCREMENT counters, so that row numbers start at 1 again.
+        transaction.execute_batch("DELETE FROM sqlite_sequence; DELETE FROM deletions")?;
+        let no_leaf = Digest::default().to_string();
+        transaction.execute("UPDATE head SET position = 0, leaf = ?1 WHERE id = 1", [no_leaf])?;
+        transaction.commit()
+    })
 }

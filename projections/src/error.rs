@@ -39,6 +39,9 @@ pub enum QueryError {
     /// The filter or sort order is invalid for this projection, or would read too many rows.
     #[error("{0}")]
     Filter(String),
+    /// Unavailable: a new read model lacks indexes until it has caught up with the log.
+    #[error("the projections are being rebuilt from the log: try again later")]
+    Rebuilding,
     /// The connection is gone, because a write failed or the query's thread didn't finish.
     #[error("the read model was closed")]
     Closed,

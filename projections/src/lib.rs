@@ -50,6 +50,7 @@
 mod apply;
 mod changes;
 mod column;
+mod deferred_indexes;
 mod error;
 pub mod evidence;
 mod folding;

@@ -12,6 +12,7 @@
 use crate::{
     Filter, Projection, Row,
     apply::{self, Entry},
+    deferred_indexes,
     error::{Behind, OpenError, QueryError, RunError},
     reader::Pool,
     schema,
@@ -37,8 +38,9 @@ const WRITE_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 const APPLY_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a transaction stays open while the log is busy, unless a caller waits for its commit.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
-/// The number of entries in each transaction while a read model is built. Indexes of random IDs are
-/// rewritten almost entirely by each commit, however few entries it has.
+/// The number of entries in each transaction while a read model catches up. Indexes of random IDs are
+/// rewritten almost entirely by each commit, however few entries it has. A new read model defers its
+/// indexes unless the log is shorter than this.
 const CATCH_UP_ENTRIES: u64 = 20_000;
 
 /// A handle to the read model. Clones share the same file and connections.
@@ -177,7 +179,9 @@ impl Projections {
         let writer = self.writer.lock().await;
         // A failed write rolls back entries for which the caller may already have waited.
         let db = writer.as_ref().filter(|_| self.write_error.borrow().is_none());
-        View::new(db.ok_or(QueryError::Closed)?).find(projection, filter)
+        let db = db.ok_or(QueryError::Closed)?;
+        deferred_indexes::require_none(db)?;
+        View::new(db).find(projection, filter)
     }
 
     /// Waits until snapshots contain the entry at `position`.
@@ -221,19 +225,32 @@ impl Projections {
     /// Applies the entries after [`Self::head`], for a caller that reads the log itself instead of
     /// calling [`Self::run`]. It must have checked that they extend that head's hash.
     ///
-    /// Everything is committed once the entries reach `log_end`.
+    /// Everything is committed once the entries reach `log_end`. Until then, a new read model of a long
+    /// log refuses queries with [`QueryError::Rebuilding`].
     pub async fn extend(&self, records: Vec<Record>, log_end: Position) -> Result<Head, RunError> {
-        let head = self.apply(records).await?;
-        let uncommitted = head.position.get().saturating_sub(self.committed.position());
-        if head.position < log_end && uncommitted < CATCH_UP_ENTRIES {
-            return Ok(head);
-        }
-        self.commit().await
+        let committed = self.committed.position();
+        self.write(move |db| {
+            if log_end.get() >= CATCH_UP_ENTRIES && apply::head(db)?.position == Position::START {
+                deferred_indexes::defer(db)?;
+            }
+            let head = apply_records(db, &records)?;
+            if head.position >= log_end {
+                commit(db)?;
+                // Within this write, so that no caller stops waiting for the head any sooner.
+                deferred_indexes::create(db)?;
+            } else if head.position.get().saturating_sub(committed) >= CATCH_UP_ENTRIES {
+                commit(db)?;
+            }
+            Ok(head)
+        })
+        .await
     }
 
     /// Removes all rows.
     pub async fn empty(&self) -> Result<Head, RunError> {
         self.write(|db| {
+            // A standby may be partway through a catch-up.
+            commit(db)?;
             apply::empty(db)?;
             Ok(apply::head(db)?)
         })
@@ -243,22 +260,8 @@ impl Projections {
     /// Commits the open transaction, if there is one.
     async fn commit(&self) -> Result<Head, RunError> {
         self.write(|db| {
-            if !db.is_autocommit() {
-                db.execute_batch("COMMIT")?;
-            }
+            commit(db)?;
             Ok(apply::head(db)?)
-        })
-        .await
-    }
-
-    /// Applies entries to the open transaction, beginning one if necessary.
-    async fn apply(&self, batch: Vec<Record>) -> Result<Head, RunError> {
-        self.write(move |db| {
-            let entries = batch.iter().map(decode).collect::<Result<Vec<_>, _>>()?;
-            if db.is_autocommit() {
-                db.execute_batch("BEGIN IMMEDIATE")?;
-            }
-            apply::within_transaction(db, &entries)
         })
         .await
     }
@@ -327,13 +330,15 @@ impl Projections {
         let log_end = log.head().position;
         let next = self.matching_head(&**log).await?.position.next();
         let mut subscription = Arc::clone(log).subscribe(next.unwrap_or(Position::LAST));
+        // Starts without entries, because an interrupted build may lack only its indexes.
+        let mut records = Vec::new();
+        while self.extend(records, log_end).await?.position < log_end {
+            records = subscription.next_batch().await?;
+        }
+        if self.write_error.send_if_modified(|error| error.take().is_some()) {
+            tracing::info!("the read model can be written again, and has caught up");
+        }
         loop {
-            // Before the wait for new entries, because a commit can have succeeded despite its error.
-            if self.committed.position() >= log_end.get()
-                && self.write_error.send_if_modified(|error| error.take().is_some())
-            {
-                tracing::info!("the read model can be written again, and has caught up");
-            }
             self.fill_transaction(&**log, &mut subscription).await?;
             let head = self.commit().await?;
             tracing::debug!(position = %head.position, "committed entries to the read model");
@@ -350,7 +355,8 @@ impl Projections {
         let began = Instant::now();
         loop {
             let log_end = log.head().position;
-            let head = self.apply(subscription.next_batch().await?).await?;
+            let records = subscription.next_batch().await?;
+            let head = self.write(move |db| apply_records(db, &records)).await?;
             if self.committed.is_wanted() || began.elapsed() >= COMMIT_INTERVAL {
                 return Ok(());
             }
@@ -396,6 +402,23 @@ impl Projections {
         }
         Ok(head)
     }
+}
+
+/// Applies entries to the open transaction, beginning one if necessary.
+fn apply_records(db: &Connection, records: &[Record]) -> Result<Head, RunError> {
+    if records.is_empty() {
+        return Ok(apply::head(db)?);
+    }
+    let entries = records.iter().map(decode).collect::<Result<Vec<_>, _>>()?;
+    if db.is_autocommit() {
+        db.execute_batch("BEGIN IMMEDIATE")?;
+    }
+    apply::within_transaction(db, &entries)
+}
+
+/// Commits the open transaction, if there is one.
+fn commit(db: &Connection) -> rusqlite::Result<()> {
+    if db.is_autocommit() { Ok(()) } else { db.execute_batch("COMMIT") }
 }
 
 fn decode(record: &Record) -> Result<Entry, UnreadableEntry> {

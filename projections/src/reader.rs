@@ -1,6 +1,7 @@
 //! Read-only connections to a read model.
 
 use crate::{
+    deferred_indexes,
     error::{OpenError, QueryError},
     schema,
     view::View,
@@ -33,6 +34,7 @@ impl ReadOnly {
     ) -> Result<T, QueryError> {
         // One transaction, so that all queries see the same state.
         let snapshot = self.0.unchecked_transaction()?;
+        deferred_indexes::require_none(&snapshot)?;
         query(&View::new(&snapshot))
     }
 }

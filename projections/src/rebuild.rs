@@ -2,6 +2,7 @@
 
 use crate::{
     apply::{self, Entry},
+    deferred_indexes,
     error::{OpenError, RunError},
     schema,
 };
@@ -25,7 +26,9 @@ impl Rebuild {
     pub fn create(path: impl AsRef<Path>) -> Result<Self, OpenError> {
         let path = path.as_ref();
         drop(OpenOptions::new().write(true).create_new(true).open(path)?);
-        Ok(Self { db: schema::writer(path)?, path: path.to_owned(), entries: Vec::new() })
+        let db = schema::writer(path)?;
+        deferred_indexes::defer(&db)?;
+        Ok(Self { db, path: path.to_owned(), entries: Vec::new() })
     }
 
     /// Adds the next entry and its actor. The caller must have verified the entry.
@@ -43,6 +46,7 @@ impl Rebuild {
     /// Writes the remaining entries, syncs the file to disk, and returns the last entry.
     pub fn finish(mut self) -> Result<Head, RunError> {
         self.flush()?;
+        deferred_indexes::create(&self.db)?;
         let head = apply::head(&self.db)?;
         // Checkpoints the write-ahead log, so that the result is a single self-contained file.
         self.db.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()))?;

@@ -2,7 +2,8 @@
 //! migrated.
 
 use crate::{
-    FORMAT, PROJECTIONS, error::OpenError, projection::StoredProjection as _, step_limit, totals,
+    FORMAT, PROJECTIONS, deferred_indexes, error::OpenError, projection::StoredProjection as _,
+    step_limit, totals,
 };
 use rusqlite::{Connection, OpenFlags, TransactionBehavior};
 use std::path::{Path, PathBuf};
@@ -117,6 +118,21 @@ pub(crate) fn connect(path: &Path) -> rusqlite::Result<Connection> {
     Ok(db)
 }
 
+/// Runs `work`, whose temporary data may not fit in memory, with that data in files beside the database.
+/// No transaction may be open.
+pub(crate) fn with_temporary_files(
+    db: &Connection,
+    work: impl FnOnce() -> rusqlite::Result<()>,
+) -> rusqlite::Result<()> {
+    // In a container, `/tmp` is often memory too. This setting applies to the whole process.
+    let directory = db.path().and_then(|path| Path::new(path).parent()?.to_str());
+    db.pragma_update(None, "temp_store_directory", directory.unwrap_or_default())?;
+    db.pragma_update(None, "temp_store", "FILE")?;
+    work()?;
+    db.pragma_update(None, "temp_store_directory", "")?;
+    db.pragma_update(None, "temp_store", "MEMORY")
+}
+
 /// Returns the read model's format, or `None` if the database is empty. Rejects databases of other
 /// applications.
 fn format(db: &Connection, path: &Path) -> Result<Option<i32>, OpenError> {
@@ -132,6 +148,7 @@ fn format(db: &Connection, path: &Path) -> Result<Option<i32>, OpenError> {
 fn create_tables(db: &Connection) -> Result<(), OpenError> {
     let transaction = db.unchecked_transaction()?;
     transaction.execute_batch(HEAD)?;
+    transaction.execute_batch(deferred_indexes::CREATE_TABLE)?;
     for projection in PROJECTIONS {
         transaction.execute_batch(&projection.create_table())?;
     }

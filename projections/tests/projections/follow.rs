@@ -217,6 +217,56 @@ fn added_up_postings(view: &View<'_>) -> Result<BTreeMap<AccountId, u128>, Query
     Ok(balances)
 }
 
+/// Returns the names of a read model's indexes.
+fn indexes(path: &Path) -> Vec<String> {
+    let db = Connection::open(path).unwrap();
+    let mut names =
+        db.prepare("SELECT name FROM sqlite_schema WHERE type = 'index' ORDER BY name").unwrap();
+    names.query_map([], |row| row.get(0)).unwrap().map(Result::unwrap).collect()
+}
+
+#[tokio::test]
+async fn an_interrupted_build_refuses_queries_and_then_ends_with_every_row_and_index() {
+    let directory = tempfile::tempdir().unwrap();
+    let choices: Vec<_> = (0..=255).zip((0..5).cycle()).collect();
+    let ledger = history(&choices);
+    let end = ledger.state.head.position.get();
+    let log: Arc<dyn ReadLog> = memory_log(&ledger).await;
+    let whole = directory.path().join("whole.db");
+    Projections::open(&whole).unwrap().run(shown(Arc::clone(&log), end, 9).await).await.unwrap();
+
+    for stop in [0, end / 2, end] {
+        let path = directory.path().join(format!("{stop}.db"));
+        let building = Projections::open(&path).unwrap();
+        let mut records = log.read_from(Position::FIRST, 1000).await.unwrap();
+        records.retain(|record| record.entry.position.get() <= stop);
+        // As if the log were long.
+        building.extend(records, Position::LAST).await.unwrap();
+        // This commits, as a longer catch-up does by itself.
+        building.check_history(log.as_ref()).await.unwrap();
+        assert!(matches!(building.view(|_| Ok(())), Err(QueryError::Rebuilding)));
+        let row = building.find_applied(&ACCOUNTS, &Filter::default()).await;
+        assert!(matches!(row, Err(QueryError::Rebuilding)));
+        drop(building);
+
+        let restarted = Projections::open(&path).unwrap();
+        assert_eq!(restarted.head().position.get(), stop);
+        restarted.run(shown(Arc::clone(&log), end, 9).await).await.unwrap();
+        assert_eq!((tables(&path), indexes(&path)), (tables(&whole), indexes(&whole)));
+        compare_with_domain(&path, &ledger);
+    }
+}
+
+#[tokio::test]
+async fn a_standby_that_is_catching_up_can_start_over() {
+    let directory = tempfile::tempdir().unwrap();
+    let ledger = base_ledger();
+    let records = memory_log(&ledger).await.read_from(Position::FIRST, 2).await.unwrap();
+    let projections = Projections::open(directory.path().join("read.db")).unwrap();
+    projections.extend(records, ledger.state.head.position).await.unwrap();
+    assert_eq!(projections.empty().await.unwrap(), Head::EMPTY);
+}
+
 #[tokio::test]
 async fn a_model_that_is_ahead_of_its_log_is_made_again() {
     let directory = tempfile::tempdir().unwrap();

@@ -297,22 +297,30 @@ impl ReadOnlyReplay {
 
     /// Applies what [`Self::read`] returned. Starts over if the log has another history.
     pub(crate) async fn apply(&mut self, end: Head, page: &[Record]) -> Result<(), ServeError> {
-        if let Some(records) = continuation(self.state.head(), end, page) {
-            records.iter().try_for_each(|record| self.state.apply(record))?;
-        } else {
-            tracing::warn!("the state belongs to another history; rebuilding it");
-            self.state = Snapshot::default();
-        }
-        let Some(projections) = &self.projections else { return Ok(()) };
-        match continuation(projections.head(), end, page) {
-            Some([]) => {}
-            Some(records) => _ = projections.extend(records.to_vec(), end.position).await?,
-            None => {
+        let Self { state, projections, .. } = self;
+        let project = async {
+            let Some(projections) = projections else { return Ok(()) };
+            if let Some(records) = continuation(projections.head(), end, page) {
+                // Also without records, because an interrupted build may lack only its indexes.
+                projections.extend(records.to_vec(), end.position).await?;
+            } else {
                 tracing::warn!("the projections belong to another history; rebuilding them");
                 projections.empty().await?;
             }
-        }
-        Ok(())
+            Ok(())
+        };
+        let replay = async {
+            let Some(records) = continuation(state.head(), end, page) else {
+                tracing::warn!("the state belongs to another history; rebuilding it");
+                *state = Snapshot::default();
+                return Ok(());
+            };
+            Ok(records.iter().try_for_each(|record| state.apply(record))?)
+        };
+        // The projections are written on another thread, which must start first.
+        let (projected, replayed): (Result<(), ServeError>, Result<(), ServeError>) =
+            tokio::join!(biased; project, replay);
+        replayed.and(projected)
     }
 }
 

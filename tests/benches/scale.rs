@@ -23,7 +23,10 @@ use std::{
     io::{BufRead as _, BufReader, BufWriter, Write as _},
     path::{Path, PathBuf},
     process::Command as Process,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
     time::{Duration, Instant, SystemTime},
 };
 
@@ -85,6 +88,15 @@ const FULL: &str = "full.db";
 
 fn clock() -> Timestamp {
     SystemTime::now().into()
+}
+
+/// The timestamp of the newest entry that [`age_signer`] has sent, in microseconds.
+static LOG_TIME: AtomicU64 = AtomicU64::new(0);
+
+/// The clock of a signer that receives each entry as it is written. By the real clock, every request
+/// would be late, and the signer would keep it for its velocity limits.
+fn log_clock() -> Timestamp {
+    Timestamp::from_micros(LOG_TIME.load(Ordering::Relaxed))
 }
 
 /// The resident memory of this process, in MiB.
@@ -275,7 +287,7 @@ fn follow(export: &Path, home: &Path) {
 }
 
 /// Opens the signer in `directory`, which is created if it is missing. It isn't one of the log's signers.
-fn open_signer(directory: &Path, export: &Path) -> Signer {
+fn open_signer(directory: &Path, export: &Path, clock: fn() -> Timestamp) -> Signer {
     let source = quick_key();
     if !directory.join("journal").exists() {
         fs::create_dir_all(directory).unwrap();
@@ -294,7 +306,7 @@ fn open_signer(directory: &Path, export: &Path) -> Signer {
 /// no checkpoints.
 fn offline_session(export: &Path) {
     let home = tempfile::tempdir_in(export.parent().unwrap()).unwrap();
-    let signer = open_signer(home.path(), export);
+    let signer = open_signer(home.path(), export, clock);
     let mut lines = BufReader::new(File::open(export).unwrap()).lines().map(Result::unwrap);
     for new in OFFLINE_SESSIONS {
         let path = home.path().join("medium");
@@ -366,16 +378,24 @@ fn age_signer(export: &Path, home: &Path) -> u64 {
     let mut medium = BlockWriter::new(File::create(&path).unwrap());
     let mut log = entries(export).peekable();
     while log.peek().is_some() {
-        let signer = open_signer(home, export);
+        let signer = open_signer(home, export, log_clock);
         let mut attempts = Vec::new();
         for _ in 0..LINES_BETWEEN_RESTARTS {
             let (entries, recorded): (Vec<_>, Vec<_>) = log.by_ref().take(LINE).unzip();
+            let request = |entries| {
+                serde_json::to_vec(&SignerRequest::Extend { entries, signed_head: None }).unwrap()
+            };
+            let mut unsent = entries.iter().cloned();
+            let half_minute = |entry: &RecordedEntry| entry.time.micros() / 30_000_000;
+            for timely in recorded.chunk_by(|one, next| half_minute(one) == half_minute(next)) {
+                LOG_TIME.store(timely.last().unwrap().time.micros(), Ordering::Relaxed);
+                let response =
+                    signer.respond(&request(unsent.by_ref().take(timely.len()).collect()));
+                let response = serde_json::from_slice(&response).unwrap();
+                assert!(!matches!(response, SignerResponse::Refused(_)), "{response:?}");
+            }
             attempts.extend(recorded.into_iter().filter_map(journal_record));
-            let request =
-                serde_json::to_vec(&SignerRequest::Extend { entries, signed_head: None }).unwrap();
-            let response = serde_json::from_slice(&signer.respond(&request)).unwrap();
-            assert!(!matches!(response, SignerResponse::Refused(_)), "{response:?}");
-            medium.write_all(&request).and_then(|()| medium.write_all(b"\n")).unwrap();
+            medium.write_all(&request(entries)).and_then(|()| medium.write_all(b"\n")).unwrap();
         }
         signer.close().unwrap();
         drop(signer);
@@ -386,7 +406,7 @@ fn age_signer(export: &Path, home: &Path) -> u64 {
     let (identity, sealer) = Identity::open_under(home, &quick_key()).unwrap();
     let pinned = identity.pinned(genesis_of(export));
     let earlier = snapshot::read(home, &sealer, &pinned);
-    snapshot::prepare(home, &sealer, pinned, earlier, clock).unwrap();
+    snapshot::prepare(home, &sealer, pinned, earlier, log_clock).unwrap();
     medium.flush().unwrap();
     path.metadata().unwrap().len()
 }
@@ -420,8 +440,8 @@ fn journal_record(recorded: RecordedEntry) -> Option<JournalRecord> {
 
 fn restart(place: &Path) {
     let started = Instant::now();
-    let signer = open_signer(&place.join(SIGNER), &place.join(EXPORT));
-    println!("  a signer starts in {:.0?}, and uses {} MiB", started.elapsed(), memory());
+    let signer = open_signer(&place.join(SIGNER), &place.join(EXPORT), clock);
+    println!("  a signer starts in {:.2?}, and uses {} MiB", started.elapsed(), memory());
     drop(signer);
 }
 

@@ -393,11 +393,12 @@ fn age_signer(export: &Path, home: &Path) -> u64 {
                     signer.respond(&request(unsent.by_ref().take(timely.len()).collect()));
                 let response = serde_json::from_slice(&response).unwrap();
                 assert!(!matches!(response, SignerResponse::Refused(_)), "{response:?}");
+                // Journals when the entries arrived, as each checkpoint round does.
+                signer.close().unwrap();
             }
             attempts.extend(recorded.into_iter().filter_map(journal_record));
             medium.write_all(&request(entries)).and_then(|()| medium.write_all(b"\n")).unwrap();
         }
-        signer.close().unwrap();
         drop(signer);
         let opened = Journal::open::<JournalRecord>(&home.join("journal")).unwrap();
         opened.journal.append_durable(&attempts).unwrap();
@@ -439,8 +440,9 @@ fn journal_record(recorded: RecordedEntry) -> Option<JournalRecord> {
 }
 
 fn restart(place: &Path) {
+    LOG_TIME.store(std::env::var("BENCH_LOG_TIME").unwrap().parse().unwrap(), Ordering::Relaxed);
     let started = Instant::now();
-    let signer = open_signer(&place.join(SIGNER), &place.join(EXPORT), clock);
+    let signer = open_signer(&place.join(SIGNER), &place.join(EXPORT), log_clock);
     println!("  a signer starts in {:.2?}, and uses {} MiB", started.elapsed(), memory());
     drop(signer);
 }
@@ -472,6 +474,7 @@ fn age_read_model(export: &Path, path: &Path) {
 /// Runs a step of this benchmark in its own process, so that its memory can be measured.
 fn run(step: &str, place: &Path) {
     let mut process = Process::new(std::env::current_exe().unwrap());
+    process.env("BENCH_LOG_TIME", log_clock().micros().to_string());
     let done = process.env("BENCH_STEP", step).env("BENCH_DIR", place).status();
     assert!(done.unwrap().success(), "{step}");
 }

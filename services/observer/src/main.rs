@@ -9,9 +9,6 @@ use strongroom_observer::{NewNode, ObserverConfig, observe};
 use strongroom_setup::{InitArguments, NewService, ServiceFiles, TrustArguments, monitor_setting};
 use strongroom_terminal::{CliOutput, OutputFormat, run_main};
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 /// Attest what your own chain nodes confirm.
 #[derive(Parser)]
 #[command(name = "strongroom-observer", version = option_env!("STRONGROOM_RELEASE").unwrap_or(env!("CARGO_PKG_VERSION")))]

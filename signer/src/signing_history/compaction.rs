@@ -179,7 +179,7 @@ impl SigningHistory {
             )
             .chain(maybe_signed.map(JournalRecord::MaybeSigned))
             .chain(self.known_arrivals.arrivals.iter().copied().map(JournalRecord::Arrived))
-            .chain(self.known_arrivals.marks.iter().copied().map(JournalRecord::Marked))
+            .chain([JournalRecord::MarkedEarlier(self.known_arrivals.marks.clone())])
             .chain(self.cosigned().clone().map(JournalRecord::Cosigned))
             .chain(self.signed_head().map(JournalRecord::SignedHead))
             .chain([JournalRecord::Verified(index.acknowledged)])

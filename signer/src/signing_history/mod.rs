@@ -68,6 +68,9 @@ pub enum JournalRecord {
     Halted(StoredHalt),
     /// An upper bound on when entries arrived. Written before the head that it refers to.
     Marked(ArrivalMark),
+    /// The marks that a compaction kept, which span up to three months. They are one record, so that
+    /// their number doesn't postpone the next compaction.
+    MarkedEarlier(Vec<ArrivalMark>),
     /// This air-gapped signer completed an offline session, whose responses may have left the host.
     OfflineSessionCompleted(FinishedOfflineSession),
     /// The server's signature of an entry that is durable in the log copy.
@@ -288,6 +291,7 @@ impl SigningHistory {
                 JournalRecord::SignedHead(signed) => signed_head = Some(signed),
                 JournalRecord::Arrived(arrival) => known_arrivals.arrivals.push(arrival),
                 JournalRecord::Marked(mark) => known_arrivals.marks.push(mark),
+                JournalRecord::MarkedEarlier(marks) => known_arrivals.marks.extend(marks),
                 JournalRecord::RolledBack(accepted) => {
                     let kept = accepted.kept;
                     // Different entries will follow `kept`, so discard what is known about the
@@ -598,10 +602,13 @@ impl SigningHistory {
 }
 
 /// Returns a lower bound on when the record was written.
-const fn time_of(record: &JournalRecord) -> Timestamp {
+fn time_of(record: &JournalRecord) -> Timestamp {
     match record {
         JournalRecord::Arrived(arrival) => arrival.starts_at,
         JournalRecord::Marked(mark) => mark.arrived_by,
+        JournalRecord::MarkedEarlier(marks) => {
+            marks.iter().map(|mark| mark.arrived_by).fold(Timestamp::EPOCH, Ord::max)
+        }
         JournalRecord::OfflineSessionCompleted(offline_session) => offline_session.at,
         JournalRecord::Verified(_)
         | JournalRecord::MaybeSigned(_)

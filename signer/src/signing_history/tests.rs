@@ -473,6 +473,23 @@ fn a_lost_archive_is_noticed_at_the_start_and_a_corrupt_one_prevents_a_rollback(
     assert!(open(&path).rolled_back().is_none());
 }
 
+#[test]
+fn marks_survive_a_compaction_without_postponing_the_next() {
+    let (_directory, path) = journal();
+    let append = |records: Vec<JournalRecord>| {
+        Journal::open::<JournalRecord>(&path).unwrap().journal.append_durable(&records).unwrap();
+    };
+    let mark = |position| ArrivalMark { position, arrived_by: NOW.plus_seconds(position) };
+    let marks: Vec<_> = (1..=20_000).map(mark).collect();
+    append(marks.iter().copied().map(JournalRecord::Marked).collect());
+    open(&path).compact(NOW, |_| false).unwrap();
+    append(vec![JournalRecord::Verified(head(1)); 10_100]);
+    let history = open(&path);
+    assert!(history.needs_compaction());
+    assert_eq!(history.known_arrivals.marks, marks);
+    assert_eq!(history.known_arrivals.latest, NOW.plus_seconds(20_000));
+}
+
 /// An operator restores an old journal while the signer runs.
 #[test]
 fn compaction_never_adopts_an_older_journal() {

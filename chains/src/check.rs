@@ -70,6 +70,11 @@ impl<'a> TransferContext<'a> {
         let Some(attempts) = attempts else {
             return Err(Refusal::new(ErrorCode::TransferState, reasons::transaction_not_planned()));
         };
+        Self::from_attempts(state, attempts)
+    }
+
+    /// Like [`Self::from_state`], for attempts that `state` doesn't have yet.
+    fn from_attempts(state: &'a State, attempts: &'a Attempts) -> Result<Self, Refusal> {
         let receiver = attempts.request.own_receiver(&state.wallets);
         Ok(Self {
             attempts,
@@ -113,12 +118,40 @@ impl<'a> TransferContext<'a> {
     /// no need to wait, because it can reuse the UTXOs, nonce or receipt of the earlier ones.
     pub fn next_at(&self) -> Result<Option<Timestamp>, Refusal> {
         // Without decoding, so that a compromised server's unreadable attempt can be replaced.
-        if self.wallet.active_wallet.network.funds().has_utxos() {
+        if !self.wallet.active_wallet.network.funds().counts_unsigned_attempts() {
             return Ok(None);
         }
         let current = self.decode(&self.attempts.current)?;
         let is_unshared = |used: &ConflictKey| matches!(used, ConflictKey::Transaction(_));
         if current.takes.keys().all(is_unshared) { self.final_expiry() } else { Ok(None) }
+    }
+
+    /// Returns the attempts on which to base a replacement. If signers would refuse the current one,
+    /// the newest that they wouldn't takes its place: a compromised server may have left behind any
+    /// bytes, nonce or gas price.
+    ///
+    /// # Errors
+    ///
+    /// Returns why they would refuse the current attempt, if they would refuse all.
+    pub fn replaceable(&self, now: Timestamp) -> Result<Attempts, Refusal> {
+        let all = self.attempts;
+        let funds = self.wallet.active_wallet.network.funds();
+        if all.signed.is_some() || funds.counts_unsigned_attempts() {
+            return Ok(all.clone());
+        }
+        let Err(refusal) = check(self, now) else { return Ok(all.clone()) };
+        let signed = all.complete.iter().map(|(n, it)| (n, (&it.authorized, it.returns)));
+        let superseded = all.superseded.iter().map(|(n, it)| (n, (&it.authorized, it.returns)));
+        let earlier: BTreeMap<_, _> = superseded.chain(signed).collect();
+        let mut attempts = all.clone();
+        for (number, (authorized, returns)) in earlier.into_iter().rev() {
+            (attempts.current, attempts.returns) = (authorized.clone(), returns);
+            let context = TransferContext { attempts: &attempts, ..*self };
+            if all.complete.contains_key(number) || check(&context, now).is_ok() {
+                return Ok(attempts);
+            }
+        }
+        Err(refusal)
     }
 
     /// Returns the most that the attempts before `attempt` may have cost by failing on chain.
@@ -139,6 +172,42 @@ impl<'a> TransferContext<'a> {
     /// others. On Tron, where attempts share nothing, the key is the attempt's own txid.
     pub fn shared(&self) -> Result<Option<ConflictKey>, Refusal> {
         Ok(self.decode(&self.attempts.current)?.takes.into_keys().next())
+    }
+
+    /// Decodes the current attempt, and checks that the log states its cost.
+    fn decode_current(&self) -> Result<DecodedTx, Refusal> {
+        let (attempt, network) = (&self.attempts.current, self.wallet.active_wallet.network);
+        let decoded = self.decode(attempt)?;
+        // Some chains charge costs that no transaction field caps. On those, the recorded fee includes
+        // a reserve and may exceed the decoded cost.
+        let has_room = !network.caps_costs() && decoded.cost < attempt.fee;
+        if decoded.cost == attempt.fee || has_room {
+            return Ok(decoded);
+        }
+        let [cost, fee] = [decoded.cost, attempt.fee].map(|fee| network.native_asset().amount(fee));
+        Err(mismatch(reasons::transaction_fee_mismatch(cost, fee)))
+    }
+
+    /// Adds what earlier attempts may have lost to the current one's `cost`, and checks the sum
+    /// against the fee limit.
+    fn total_cost(&self, cost: Amount) -> Result<Amount, Refusal> {
+        let max_fee = self.attempts.request.fee_limit();
+        let total = cost.checked_add(self.fees_lost_before(self.attempts.current.attempt)?);
+        total.filter(|total| *total <= max_fee).ok_or_else(|| {
+            let native = |amount| self.wallet.active_wallet.network.native_asset().amount(amount);
+            let cost = native(total.unwrap_or(cost));
+            mismatch(reasons::transaction_above_max_fee(cost, native(max_fee)))
+        })
+    }
+
+    /// Checks that the current attempt leaves a way to end the transfer, even if nobody signs it.
+    ///
+    /// This matters where [unsigned attempts count](strongroom_domain::FundsModel::counts_unsigned_attempts).
+    /// One that is unreadable, costs more than the fee limit or never expires would lock the funds forever.
+    fn check_bounded(&self, now: Timestamp) -> Result<(), Refusal> {
+        let decoded = self.decode_current()?;
+        self.total_cost(self.attempts.current.fee)?;
+        ConflictSet::from(decoded).check_expiry(now)
     }
 
     /// Returns the ancestors of a CPFP child of `parent`: the payment, and the children in between.
@@ -213,16 +282,17 @@ impl<'a> TransferContext<'a> {
 
     /// Checks that at most one attempt of the transfer can ever confirm.
     ///
-    /// If transactions never expire, attempts without complete signatures are ignored: honest
-    /// signers only sign attempts that spend exactly the reserved funds, and a transfer's
-    /// reservation never changes. Where exclusion relies on expiry, those attempts count too,
-    /// because the server could be withholding their signatures.
+    /// With UTXOs or nonces, attempts without complete signatures are ignored: honest signers only
+    /// sign attempts that spend exactly the reserved funds, and a transfer's reservation never
+    /// changes. Elsewhere those attempts count too, because the server could be withholding their
+    /// signatures.
     fn check_exclusive(&self, conflict_set: &ConflictSet, now: Timestamp) -> Result<(), Refusal> {
         let current = &self.attempts.current;
         let signed = self.attempts.complete.values();
         let signed = signed.map(|attempt| (&attempt.authorized, attempt.returns));
+        let funds = self.wallet.active_wallet.network.funds();
         let superseded =
-            self.attempts.superseded.values().filter(|_| conflict_set.expires.is_some());
+            self.attempts.superseded.values().filter(|_| funds.counts_unsigned_attempts());
         let superseded = superseded.map(|attempt| (&attempt.authorized, attempt.returns));
         for (other, returns) in signed.chain(superseded) {
             if other.unsigned == current.unsigned {
@@ -392,15 +462,7 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx,
     if wallet.network != intent.network() {
         return Err(mismatch(reasons::transaction_network_mismatch(wallet.network)));
     }
-    let native = |amount| wallet.network.native_asset().amount(amount);
-    let decoded = context.decode(attempt)?;
-    // Some chains charge costs that no transaction field caps. On those, the recorded fee includes
-    // a reserve and may exceed the decoded cost.
-    let has_room = !intent.network().caps_costs() && decoded.cost < attempt.fee;
-    if decoded.cost != attempt.fee && !has_room {
-        let reason = reasons::transaction_fee_mismatch(native(decoded.cost), native(attempt.fee));
-        return Err(mismatch(reason));
-    }
+    let decoded = context.decode_current()?;
     // Check the recipients. Cancellations and CPFP children must not have any.
     match (attempts.returns, context.receiver) {
         (None, Some(receiver)) if receiver.path_of(&intent.destination).is_none() => {
@@ -419,15 +481,7 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx,
         Some(ReturnPurpose::Cancellation) => (attempt.fee, without_cost(decoded.takes)),
         None => (attempt.fee, decoded.takes),
     };
-    // The fee limit covers all attempts together, including the cost of failed ones.
-    let max_fee = attempts.request.fee_limit();
-    let lost = context.fees_lost_before(attempt.attempt)?;
-    let total_cost = cost.checked_add(lost);
-    let Some(total_cost) = total_cost.filter(|cost| *cost <= max_fee) else {
-        let cost = total_cost.unwrap_or(attempt.fee);
-        return Err(mismatch(reasons::transaction_above_max_fee(native(cost), native(max_fee))));
-    };
-    check_leaves_change(attempts, &takes, total_cost)?;
+    check_leaves_change(attempts, &takes, context.total_cost(cost)?)?;
     // Any other funds may be reserved for other transfers.
     if !wallet.funds.has_reserved(intent.transfer, &takes) {
         return Err(mismatch(not_reserved(&wallet.funds, intent.transfer, &takes)));
@@ -449,7 +503,7 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<CheckedTx,
 ///
 /// A wallet address must derive from the wallet's key, or a payment to an attacker could be
 /// credited as a client's deposit. A signed transaction must match its attempt. This also checks
-/// the commands that end a transfer or authorize a CPFP child, clients' proofs of address ownership,
+/// the commands that end a transfer or authorize an attempt, clients' proofs of address ownership,
 /// and wallet signatures in a proof of reserves.
 pub(crate) fn check_content(
     state: &State,
@@ -463,7 +517,42 @@ pub(crate) fn check_content(
     {
         check_child(&TransferContext::from_state(state, *transfer)?, parent, returned.attempt.fee)?;
     }
+    if let Command::AuthorizeAttempt { transfer, .. } | Command::AuthorizeReturn { transfer, .. } =
+        command
+    {
+        check_authorized(state, *transfer, events, time)?;
+    }
     events.iter().try_for_each(|(stream, event)| check_event(state, *stream, event, time))
+}
+
+/// Checks that an honest server can still end the transfer after the attempt that `events` authorize,
+/// even if nobody signs it.
+fn check_authorized(
+    state: &State,
+    id: TransferId,
+    events: &[(Stream, Event)],
+    time: Timestamp,
+) -> Result<(), Refusal> {
+    let Some(transfer) = state.transfers.get(&id) else { return Ok(()) };
+    let Some(request) = transfer.request() else { return Ok(()) };
+    let is_counted = request.intent.network().funds().counts_unsigned_attempts();
+    let is_return = |(_, event): &(Stream, Event)| {
+        matches!(event, Event::Transfer(TransferEvent::ReturnAuthorized(_)))
+    };
+    // Until there is a return, the signers' abstentions can end a transfer that was never signed.
+    if !is_counted && !events.iter().any(is_return) {
+        return Ok(());
+    }
+    let mut transfer = transfer.clone();
+    for (_, event) in events.iter().filter(|(stream, _)| *stream == Stream::Transfer(id)) {
+        let Event::Transfer(event) = event else { continue };
+        transfer
+            .evolve(event, time)
+            .map_err(|error| mismatch(reasons::transaction_invalid().with_diagnostic(error)))?;
+    }
+    let Some(attempts) = transfer.attempts() else { return transfer.wrong_state() };
+    let context = TransferContext::from_attempts(state, attempts)?;
+    if is_counted { context.check_bounded(time) } else { context.replaceable(time).map(drop) }
 }
 
 /// Checks that a CPFP child of `parent` can pay `fee`.
@@ -531,7 +620,7 @@ fn check_event(
         mismatch(reasons::signed_transaction_unexpected().with_diagnostic(error))
     })?;
     let Some(attempts) = signed.attempts() else { return signed.wrong_state() };
-    let context = TransferContext { attempts, ..TransferContext::from_state(state, id)? };
+    let context = TransferContext::from_attempts(state, attempts)?;
     check_attempt(&context, attempt, time).map_err(|refusal| {
         Refusal::new(refusal.code, reasons::signed_transaction_invalid(attempt, refusal.reason))
     })

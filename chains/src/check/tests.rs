@@ -937,6 +937,57 @@ fn an_attempt_waits_until_all_earlier_ones_have_expired() {
     refused(withdrawal.verify_attempt(longer), ErrorCode::SignerIntentMismatch);
 }
 
+/// A compromised server authorizes an attempt that nobody signs. Either the log refuses it, or an
+/// honest server can still pay.
+#[test]
+fn no_unsigned_attempt_strands_a_transfer() {
+    for network in Network::ALL {
+        let mut withdrawal = ApprovedWithdrawal::on(network);
+        let honest = withdrawal.payment(&withdrawal.intent, &utxos(), NONCE);
+        withdrawal.record(withdrawal.attempt(vec![0].into()));
+        if network.funds().counts_unsigned_attempts() {
+            assert!(withdrawal.context().check_bounded(NOW).is_err(), "{network}");
+            withdrawal.verify_attempt(honest).unwrap();
+            assert_eq!(withdrawal.context().check_bounded(NOW), Ok(()), "{network}");
+        } else {
+            assert!(withdrawal.context().replaceable(NOW).is_err(), "{network}");
+            withdrawal.record(withdrawal.attempt(honest.clone()));
+            assert_eq!(withdrawal.check().map(drop), Ok(()), "{network}");
+            let other = withdrawal.payment(&withdrawal.intent, &[utxo(2, 5_000_000)], OTHER_NONCE);
+            for unsignable in [vec![0].into(), other] {
+                withdrawal.record(withdrawal.attempt(unsignable));
+                assert_eq!(withdrawal.context().next_at(), Ok(None), "{network}");
+                let base = withdrawal.context().replaceable(NOW).unwrap();
+                assert_eq!(base.current.unsigned, honest, "{network}");
+            }
+        }
+    }
+}
+
+#[test]
+fn the_log_refuses_an_attempt_whose_expiry_or_fee_would_block_later_ones() {
+    let bounded = |withdrawal: &ApprovedWithdrawal| {
+        withdrawal.context().check_bounded(NOW).map_err(|refusal| refusal.reason.code().to_owned())
+    };
+    let mut tron = ApprovedWithdrawal::on(Network::TRON_NILE);
+    let far = tron::tests::until(&tron.wallet_context(), &tron.intent, NOW.plus_seconds(90_000));
+    tron.record(tron.attempt(far));
+    assert_eq!(bounded(&tron).unwrap_err(), "transaction_expiry_too_late");
+
+    let mut solana = ApprovedWithdrawal::on(Network::SOLANA);
+    let mut payment = solana.payment(&solana.intent, &utxos(), NONCE);
+    solana.record(AttemptAuthorized { fee: Amount::ZERO, ..solana.attempt(payment.clone()) });
+    assert_eq!(bounded(&solana).unwrap_err(), "transaction_fee_mismatch");
+
+    // Each attempt fits the max fee, but the first may have cost its fee too.
+    solana.intent.max_fee = solana.attempt(payment.clone()).fee;
+    solana.verify_attempt(payment.clone()).unwrap();
+    let block_hash = payment.0.windows(32).position(|hash| hash == [9; 32]).unwrap();
+    payment.0[block_hash] = 8;
+    solana.record(solana.attempt(payment));
+    assert_eq!(bounded(&solana).unwrap_err(), "transaction_above_max_fee");
+}
+
 /// This is the check of a signer's journal, which needs no log that shows the first attempt.
 #[test]
 fn a_cold_wallets_attempt_on_tron_excludes_any_other_whatever_the_clock_shows() {

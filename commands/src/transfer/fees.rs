@@ -62,9 +62,17 @@ impl Replacement<'_> {
         context.fees_lost_before(self.attempts.current.attempt.saturating_add(1))
     }
 
+    /// Returns the attempts on which the planner builds. See [`TransferContext::replaceable`].
+    pub(super) fn base(&self, state: &State) -> Result<Attempts, Refusal> {
+        let context = TransferContext::from_state(state, self.attempts.request.intent.transfer)?;
+        let context = TransferContext { attempts: self.attempts, ..context };
+        context.replaceable(state.time)
+    }
+
     /// Plans the attempt so that the transfer costs at most `limit`.
     pub(super) fn plan(&self, state: &State, limit: Amount) -> Result<PlannedTx, PlanError> {
-        let Self { attempts, returns, tx_params } = *self;
+        let Self { returns, tx_params, .. } = *self;
+        let attempts = &self.base(state)?;
         let request = &attempts.request;
         let lost = self.lost_fees(state)?;
         // A subsidy on a UTXO network is for the cancellation, and never pays for a child.

@@ -21,14 +21,14 @@ impl Transfers {
         if replacement.returns.is_some() {
             return Ok(planned);
         }
-        let attempts = replacement.attempts;
-        let request = &attempts.request;
+        let request = &replacement.attempts.request;
         let simulated = timeout(SIMULATION_TIMEOUT, estimate(&self.bus, &self.nodes, request));
         let Ok(Ok(estimate)) = Box::pin(simulated).await else { return Ok(planned) };
         let family = planner(request.intent.network())?;
         self.bus.read(|state| {
             let max_fee = request.fee_limit().saturating_sub(replacement.lost_fees(state)?);
             let context = WalletContext::from_state(state, request.intent.wallet)?.paying(request);
+            let attempts = &replacement.base(state)?;
             let stuck = StuckTransfer { attempts, returns: None, max_fee };
             family.raise_limit(&context, &stuck, planned, &estimate, replacement.tx_params)
         })

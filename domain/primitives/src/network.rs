@@ -189,6 +189,15 @@ impl FundsModel {
             Self::AccountWithMarker | Self::AccountWithExpiry => true,
         }
     }
+
+    /// Whether an attempt constrains later ones, by its fee or its expiry, even if the log has no
+    /// signature for it. With UTXOs or nonces, any later attempt invalidates it at no cost.
+    pub const fn counts_unsigned_attempts(self) -> bool {
+        match self {
+            Self::Utxo | Self::AccountWithNonce => false,
+            Self::AccountWithMarker | Self::AccountWithExpiry | Self::NodeBalance => true,
+        }
+    }
 }
 
 /// The kind of signature that a network requires.

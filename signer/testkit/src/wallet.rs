@@ -239,8 +239,8 @@ impl TestWallet {
         AttemptAuthorized { attempt: number, ..self.attempt(unsigned, fee) }
     }
 
-    /// Appends an attempt for an approved withdrawal. The log stays valid whatever the
-    /// transaction's bytes are, so tests can pass a malicious one.
+    /// Appends an attempt for an approved withdrawal. With UTXOs or nonces, the log stays
+    /// valid whatever the transaction's bytes are, so tests can pass a malicious one.
     #[track_caller]
     pub fn authorize(
         &self,

@@ -304,10 +304,10 @@ impl Node {
     }
 
     /// Authorizes an order for a transfer, whatever it does.
-    fn authorize(&self, cluster: &mut Cluster, transfer: TransferId, order: &GateInstruction) {
+    fn authorize(&self, ledger: &mut TestLedger, transfer: TransferId, order: &GateInstruction) {
         let attempt = self.wallet.attempt(order.encode().unwrap().into(), FEE.units());
         let spends = Spends::Balance;
-        cluster.ledger.run(Command::AuthorizeAttempt { transfer, attempt, spends });
+        ledger.run(Command::AuthorizeAttempt { transfer, attempt, spends });
     }
 
     /// Checks that the signers refuse this order and keep working.
@@ -319,7 +319,7 @@ impl Node {
         transfer: TransferId,
         order: &GateInstruction,
     ) {
-        self.authorize(cluster, transfer, order);
+        self.authorize(&mut cluster.ledger, transfer, order);
         assert_response(case, &cluster.synced_signer(0).start_signing(transfer, 1));
         cluster.assert_still_signs();
     }
@@ -335,13 +335,13 @@ fn pay_invoice(order: &mut GateInstruction, invoice: String) {
 const TAMPERED_ORDERS: [Attack<Tamper>; 7] = [
     attack!(
         "another payee's invoice, with the same payment hash and amount",
-        Refused(SignerIntentMismatch),
+        Stops(SignerIntentMismatch),
         |order, (at, preimage)| {
             pay_invoice(order, invoice(at, ATTACKER, AMOUNT, preimage));
         }
     ),
-    attack!("the payee's invoice for another amount", Refused(SignerIntentMismatch), |order,
-                                                                                      (
+    attack!("the payee's invoice for another amount", Stops(SignerIntentMismatch), |order,
+                                                                                    (
         at,
         preimage,
     )| {
@@ -349,28 +349,28 @@ const TAMPERED_ORDERS: [Attack<Tamper>; 7] = [
     }),
     attack!(
         "another invoice of the payee for the same amount",
-        Refused(SignerIntentMismatch),
+        Stops(SignerIntentMismatch),
         |order, (at, preimage)| {
             pay_invoice(order, invoice(at, PAYEE, AMOUNT, preimage + 100));
         }
     ),
-    attack!("a higher fee than stated", Refused(SignerIntentMismatch), |order, (at, preimage)| {
+    attack!("a higher fee than stated", Stops(SignerIntentMismatch), |order, (at, preimage)| {
         let invoice = invoice(at, PAYEE, AMOUNT, preimage);
         order.act = GateAction::Pay { invoice, max_fee: MAX_FEE };
     }),
     attack!(
         "an order that ends after its invoice",
-        Refused(SignerIntentMismatch),
+        Stops(SignerIntentMismatch),
         |order, (at, _)| {
             order.start_before = at.plus_seconds(VALID_S + 1);
         }
     ),
-    attack!("an order of another transfer", Refused(SignerIntentMismatch), |order, _| {
+    attack!("an order of another transfer", Stops(SignerIntentMismatch), |order, _| {
         order.transfer = TransferId(Uuid::now_v7());
     }),
     attack!(
         "a channel to the payee in place of the payment",
-        Refused(SignerIntentMismatch),
+        Stops(SignerIntentMismatch),
         |order, _| {
             let peer = id(PAYEE);
             let amount = Amount::new(AMOUNT.into());
@@ -387,11 +387,11 @@ fn signers_pay_only_the_approved_invoice() {
         let mut order = node.approved(&mut cluster, &invoice(at, PAYEE, AMOUNT, preimage));
         let transfer = order.transfer;
         tamper(&mut order, (at, preimage));
-        node.assert_refuses(&mut cluster, case, transfer, &order);
+        cluster.assert_rejects_fork(case, |ledger| node.authorize(ledger, transfer, &order));
     }
     let honest = node.approved(&mut cluster, &invoice(at, PAYEE, AMOUNT, 50));
     let transfer = honest.transfer;
-    node.authorize(&mut cluster, transfer, &honest);
+    node.authorize(&mut cluster.ledger, transfer, &honest);
     cluster.sign(&node.wallet, transfer);
     cluster.assert_rejects_fork(
         case!("a payment confirmed without its preimage", Stops(SignerIntentMismatch)),
@@ -412,7 +412,7 @@ fn an_honest_server_does_not_commit_a_false_preimage() {
     let (mut cluster, node) = start();
     let at = cluster.ledger.now;
     let order = node.approved(&mut cluster, &invoice(at, PAYEE, AMOUNT, 50));
-    node.authorize(&mut cluster, order.transfer, &order);
+    node.authorize(&mut cluster.ledger, order.transfer, &order);
     cluster.sign(&node.wallet, order.transfer);
     let report = |preimage: u8| {
         let mut ledger = cluster.ledger.clone();
@@ -486,7 +486,7 @@ fn signers_check_each_refill_and_channel_of_the_node() {
     }
     let honest =
         node.channel_order(&mut cluster, ours.parse().unwrap(), Amount::ZERO, close(&ours));
-    node.authorize(&mut cluster, honest.transfer, &honest);
+    node.authorize(&mut cluster.ledger, honest.transfer, &honest);
     cluster.sign(&node.wallet, honest.transfer);
 }
 
@@ -567,7 +567,7 @@ fn signers_follow_only_what_the_gate_has_signed() {
     let at = cluster.ledger.now;
     let mut order = node.approved(&mut cluster, &invoice(at, PAYEE, AMOUNT, 1));
     order.start_before = Timestamp::from_micros(at.micros() - 600_000_000);
-    node.authorize(&mut cluster, order.transfer, &order);
+    node.authorize(&mut cluster.ledger, order.transfer, &order);
     cluster.assert_rejects_fork(
         case!("a failed payment that the gate hasn't signed", Stops(AttestationInvalid)),
         |ledger| {
@@ -608,7 +608,7 @@ fn a_lightning_payment_fails_ten_minutes_after_its_last_order() {
     let [early, late] = [(1, 590), (2, 600)].map(|(preimage, ended_s_ago)| {
         let mut order = node.approved(&mut cluster, &invoice(at, PAYEE, AMOUNT, preimage));
         order.start_before = Timestamp::from_micros(at.micros() - ended_s_ago * 1_000_000);
-        node.authorize(&mut cluster, order.transfer, &order);
+        node.authorize(&mut cluster.ledger, order.transfer, &order);
         record_failure(&mut cluster.ledger, order.transfer);
         order.transfer
     });
@@ -631,7 +631,7 @@ fn a_payment_that_has_expired_still_counts_towards_limits() {
     let events = cluster.ledger.decide(command.clone());
     let mut order = node.approved(&mut cluster, &invoice(at, PAYEE, DAILY_LIMIT, 1));
     order.start_before = Timestamp::from_micros(at.micros() - 600_000_000);
-    node.authorize(&mut cluster, order.transfer, &order);
+    node.authorize(&mut cluster.ledger, order.transfer, &order);
     record_failure(&mut cluster.ledger, order.transfer);
     cluster.ledger.run(expire_attempts(order.transfer));
     cluster.assert_rejects_fork(

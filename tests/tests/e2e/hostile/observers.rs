@@ -8,9 +8,9 @@
 //! To add a case, add an `attack!` to one of the tables. Its closure appends forged entries to a
 //! copy of the honest log.
 
-use strongroom_chains::ethereum;
+use strongroom_chains::{Estimate, Payer, TxParams, ethereum, planner, tron::TronTxParams};
 use strongroom_domain::{
-    Amount, Bytes, Command, DepositId, Digest, Network, ProposalId, Spends, Stream, TransferId,
+    Amount, Command, DepositId, Digest, Network, ProposalId, Spends, Stream, TransferId,
     attestation::{Attestation, AttestedFact, Observed, ObservedBy},
     deposit::{BlockRef, DepositSeen, HeldOutcome},
     governance::UserChange,
@@ -369,8 +369,7 @@ fn canceled_payment(cluster: &mut Cluster, ether: &TestWallet) -> Command {
     Command::ConfirmCancellation { transfer, canceled_on_chain, change: Vec::new() }
 }
 
-/// Authorizes a payment on Tron. Returns the command for its second attempt. The bytes are not
-/// transactions, because signers read them only when they are asked to sign.
+/// Authorizes a payment on Tron. Returns the command for its second attempt.
 fn retried_payment(ledger: &mut TestLedger, tron: &TestWallet) -> Command {
     let destinations = &ledger.state.governance.in_force().unwrap().policy.destinations;
     let listed = destinations.iter().find(|listed| listed.network == tron.network).unwrap();
@@ -388,13 +387,19 @@ fn retried_payment(ledger: &mut TestLedger, tron: &TestWallet) -> Command {
     let expires_at = ledger.now.plus_seconds(3_600);
     ledger.run(Command::RequestTransfer { intent, proposal, initiator: INITIATOR, expires_at });
     ledger.reach_quorum(proposal);
-    let authorize = |number: u8| Command::AuthorizeAttempt {
-        transfer,
-        attempt: tron.numbered_attempt(number.into(), Bytes(vec![number; 8]), 500_000),
-        spends: Spends::Balance,
-    };
-    ledger.run(authorize(1));
-    authorize(2)
+    let request = ledger.state.transfers[&transfer].request().unwrap();
+    let payer = Payer::from_state(&ledger.state, request).unwrap();
+    let [first, second] = [1, 2].map(|number| {
+        let block = format!("{number:064x}").into();
+        let time_ms = ledger.now.micros() / 1_000 + u64::from(number);
+        let tx_params = TxParams::new(&TronTxParams { block, time_ms, energy_price: 100 });
+        let (family, estimate) = (planner(tron.network).unwrap(), Estimate::Succeeds { gas: 0 });
+        let (planned, spends) = family.plan(&payer, request, &estimate, &tx_params).unwrap();
+        let attempt = tron.numbered_attempt(number, planned.unsigned, planned.fee.units());
+        Command::AuthorizeAttempt { transfer, attempt, spends }
+    });
+    ledger.run(first);
+    second
 }
 
 #[test]

@@ -96,6 +96,7 @@ pub use rules::{
     is_proposal_void,
     ledger::{
         capacity::{MAX_DEPOSIT, check_deposit_fits},
+        deposits::utxo_tokens,
         issuer_freezes::check_issuer_freeze,
         pools::{PoolCoverage, check_clients_covered, gas_station_account, pool_coverage},
         unsolicited::{address_owner, check_not_change},

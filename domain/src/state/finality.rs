@@ -150,7 +150,7 @@ impl State {
                         >= usize::from(required)
                     && !self.reconciliation.attestations.is_disputed(*id)
                 {
-                    scanned.push((self.native_deposit_of(network, *id), *id, *height));
+                    scanned.push((self.native_deposit_of(*id), *id, *height));
                 }
             }
         }
@@ -170,8 +170,9 @@ impl State {
     }
 
     /// If `id` is the deposit of a token in a UTXO, returns that of the UTXO's native asset.
-    fn native_deposit_of(&self, network: Network, id: DepositId) -> Option<DepositId> {
+    pub(super) fn native_deposit_of(&self, id: DepositId) -> Option<DepositId> {
         let seen = self.deposit(id).seen()?;
+        let network = seen.asset.network();
         seen.is_utxo_token()
             .then(|| DepositId::derive(network, DepositSeen::transaction(&seen.locator)))
     }

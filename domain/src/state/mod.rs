@@ -748,6 +748,13 @@ impl State {
             self.screenings.remove(&ScreeningSubject::Deposit(id).id());
             self.reconciliation.attestations.prune(AttestedFact::Deposit(id));
         }
+        if matches!(
+            event,
+            DepositEvent::DepositSeen(_) | DepositEvent::SeenAgain(_) | DepositEvent::Reverted(_)
+        ) && let Some(native) = self.native_deposit_of(id)
+        {
+            self.reconciliation.attestations.discard_utxo(native);
+        }
         self.reconciliation.gates.prune_deposit(id);
         self.index_unfinalized(id, time);
         let network = awaiting_wallet.and_then(|wallet| self.network_of(wallet));

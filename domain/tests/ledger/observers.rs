@@ -814,10 +814,17 @@ fn utxo_with_unobserved_token() -> (TestLedger, [DepositId; 2]) {
     (ledger, [native_deposit, token_deposit])
 }
 
+/// If the token is real, the wallet would get a UTXO that no valid transaction can spend.
 #[test]
-fn a_utxo_excludes_a_token_whose_deposit_was_reverted() {
+fn a_utxo_loses_a_token_only_if_observers_attest_it_without() {
     let (mut ledger, [native_deposit, token_deposit]) = utxo_with_unobserved_token();
+    let fact = AttestedFact::Deposit(native_deposit);
+    let with_token = strongroom_domain::fact_content(&ledger.state, fact);
     ledger.execute(Command::RevertDeposit { deposit: token_deposit }).unwrap();
+    assert_eq!(try_to_credit(&mut ledger, native_deposit), "pending_screening");
+    assert_ne!(strongroom_domain::fact_content(&ledger.state, fact), with_token);
+
+    ledger.attest(fact);
     assert_eq!(try_to_credit(&mut ledger, native_deposit), "credited");
     let funds = &ledger.state.wallets[&LTC_WALLET].active().unwrap().funds;
     assert_eq!(funds.free(cardano_token()), Amount::ZERO);
@@ -837,6 +844,7 @@ fn a_misreported_token_is_replaced_without_leaving_its_utxo() {
 
     ledger.attest(AttestedFact::Deposit(token_deposit));
     assert_eq!(ledger.execute(report(1)), Ok(Vec::new()), "an attested token stays");
+    ledger.attest(AttestedFact::Deposit(native_deposit));
     for deposit in [native_deposit, token_deposit] {
         assert_eq!(try_to_credit(&mut ledger, deposit), "credited");
     }

@@ -34,7 +34,8 @@ pub const MAX_FACTS: usize = 1_000;
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum AttestedFact {
     /// The deposit is confirmed on chain, exactly as the log records it. For a balance deposit,
-    /// the address held at least the reported balance after that block.
+    /// the address held at least the reported balance after that block. For the native asset of a
+    /// UTXO, the log also records exactly the tokens in that output.
     Deposit(DepositId),
     /// Every attempt of the transfer, up to and including `attempt`, has expired without entering a
     /// block. Only for networks on which nothing but expiry invalidates a transaction.
@@ -294,6 +295,12 @@ impl Attestations {
         if let AttestedFact::Deposit(id) = fact {
             self.attested_deposits.remove(&id);
         }
+    }
+
+    /// Discards the attestations of a UTXO's native asset, after the log has changed its tokens. It
+    /// still [was attested](Self::was_attested), because the payment itself is the same.
+    pub(crate) fn discard_utxo(&mut self, native: DepositId) {
+        self.agreed.remove(&AttestedFact::Deposit(native));
     }
 
     /// Discards the attestations for a proof of reserves that has closed.

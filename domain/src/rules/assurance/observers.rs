@@ -108,7 +108,12 @@ pub fn fact_content(state: &State, fact: AttestedFact) -> Option<Digest> {
             // Without this, an attestation from before a reorg could be replayed after it.
             let reverted_at = state.deposit_reversals.get(&id).map(|reversal| reversal.position);
             let content = (seen, token_id(state, seen.asset), reverted_at, claim);
-            hash_with_wallet(state, seen.wallet, &content)
+            // No valid transaction can spend a UTXO whose tokens the log misstates.
+            let tokens = deposits::utxo_tokens(state, seen).ok()?;
+            if tokens.is_empty() || fact != AttestedFact::Deposit(id) {
+                return hash_with_wallet(state, seen.wallet, &content);
+            }
+            hash_with_wallet(state, seen.wallet, &(content, tokens))
         }
         AttestedFact::PaymentOrphaned(id) => {
             let Transfer::Confirmed(payment) = state.transfers.get(&id)? else { return None };

@@ -26,7 +26,9 @@ use crate::{
     },
     state::{State, Stream},
 };
-use strongroom_primitives::{DepositId, ErrorCode, Network, OutPoint, Refusal, reasons};
+use strongroom_primitives::{
+    AssetAmounts, DepositId, ErrorCode, Network, OutPoint, Refusal, reasons,
+};
 
 /// Records a deposit that the server found on chain, unless it may already have been credited.
 pub(in crate::rules) fn record_seen(
@@ -236,6 +238,9 @@ fn tokens_in_same_output<'a>(
     native: &DepositSeen,
 ) -> Result<Vec<(DepositId, &'a DepositSeen)>, Refusal> {
     let network = native.asset.network();
+    if !native.asset.is_native() || !network.funds().has_utxos() {
+        return Ok(Vec::new());
+    }
     let tokens = state.policy()?.tokens.on(network).filter_map(|(asset, _)| {
         let id = DepositId::derive(network, &DepositSeen::token_locator(&native.locator, asset));
         // Skip reverted deposits: a compromised server could invent a token deposit, and revert it
@@ -251,20 +256,27 @@ pub(crate) fn uncredited_tokens<'a>(
     state: &'a State,
     seen: &DepositSeen,
 ) -> Result<Vec<(DepositId, &'a DepositSeen)>, Refusal> {
-    if !seen.asset.is_native() || !seen.asset.network().funds().has_utxos() {
-        return Ok(Vec::new());
-    }
     let tokens = tokens_in_same_output(state, seen)?.into_iter();
     Ok(tokens.filter(|(id, _)| state.deposit(*id).is_waiting()).collect())
 }
 
+/// Returns the tokens with which the deposit `seen` would add its UTXO to the wallet. Empty unless it
+/// is the native asset of a UTXO.
+///
+/// # Errors
+///
+/// Refuses before the genesis entry.
+pub fn utxo_tokens(state: &State, seen: &DepositSeen) -> Result<AssetAmounts, Refusal> {
+    let tokens = tokens_in_same_output(state, seen)?.into_iter();
+    Ok(tokens.map(|(_, token)| (token.asset, token.amount)).collect())
+}
+
 /// Builds the UTXO of a native asset deposit, including the tokens in the same output.
 fn utxo(state: &State, wallet: &ActiveWallet, seen: &DepositSeen) -> Result<Utxo, Refusal> {
-    let tokens = tokens_in_same_output(state, seen)?.into_iter();
     Ok(Utxo {
         outpoint: outpoint(seen)?,
         amount: seen.amount,
-        tokens: tokens.map(|(_, token)| (token.asset, token.amount)).collect(),
+        tokens: utxo_tokens(state, seen)?,
         path: path_of(wallet, &seen.address)?,
     })
 }

@@ -13,11 +13,11 @@ use super::{
 };
 use crate::reasons;
 use strongroom_domain::{
-    Command, DepositId, Digest, Network, Reason, State,
+    AssetAmounts, Command, DepositId, Digest, Network, Reason, State,
     attestation::AttestedFact,
     decide,
     deposit::{Deposit, DepositOrigin, DepositSeen},
-    fact_content, is_from_unrecorded_payment,
+    fact_content, is_from_unrecorded_payment, utxo_tokens,
 };
 use strongroom_rpc::is_worth_sweeping;
 use strongroom_worker::{Next, StateReason, StepError};
@@ -26,6 +26,8 @@ use tokio::time::Instant;
 /// A deposit that the log reports as confirmed.
 struct ConfirmedDeposit {
     seen: DepositSeen,
+    /// The tokens that the log has in the same UTXO, if this deposit has yet to add it to a wallet.
+    utxo_tokens: Option<AssetAmounts>,
     confirmations: u32,
     content: Digest,
     is_credited: bool,
@@ -156,11 +158,17 @@ impl<L: ObservedLog> Observer<L> {
             Deposit::Credited(seen) if seen.origin.is_balance() => None,
             Deposit::PendingScreening { seen, .. } | Deposit::Credited(seen) => {
                 let is_awaited = self.is_awaited(state, AttestedFact::Deposit(id));
+                let is_credited = matches!(deposit, Deposit::Credited(_));
                 Some(ConfirmedDeposit {
                     seen: seen.as_ref().clone(),
+                    utxo_tokens: if is_credited {
+                        None
+                    } else {
+                        Some(utxo_tokens(state, seen).ok()?)
+                    },
                     confirmations: seen.required(chain.required_confirmations(state)?),
                     content: fact_content(state, AttestedFact::Deposit(id))?,
-                    is_credited: matches!(deposit, Deposit::Credited(_)),
+                    is_credited,
                     is_awaited,
                     basis: if is_awaited { SurplusBasis::from_state(state, seen) } else { None },
                 })
@@ -180,7 +188,7 @@ impl<L: ObservedLog> Observer<L> {
         id: DepositId,
         deposit: &ConfirmedDeposit,
     ) -> Result<Option<Reason>, StepError> {
-        let ConfirmedDeposit { seen, confirmations, .. } = deposit;
+        let ConfirmedDeposit { seen, utxo_tokens, confirmations, .. } = deposit;
         let height = seen.block.height;
         if chain.confirmed_height(*confirmations).await? < Some(height) {
             return Ok(Some(reasons::block_unconfirmed(*confirmations)));
@@ -196,9 +204,23 @@ impl<L: ObservedLog> Observer<L> {
             {
                 Some(reasons::deposit_source_unrecorded())
             }
-            Some(on_chain) => mismatch(chain.network, seen, on_chain),
+            Some(on_chain) => mismatch(chain.network, seen, on_chain).or_else(|| {
+                let tokens = tokens_in_output(deposits.by_id.values(), &on_chain.locator);
+                (*utxo_tokens.as_ref()? != tokens).then(reasons::deposit_details_differ)
+            }),
         })
     }
+}
+
+/// Returns the tokens that a block's `deposits` have in the UTXO with this locator.
+fn tokens_in_output<'a>(
+    deposits: impl Iterator<Item = &'a DepositSeen>,
+    outpoint: &str,
+) -> AssetAmounts {
+    deposits
+        .filter(|seen| seen.is_utxo_token() && DepositSeen::transaction(&seen.locator) == outpoint)
+        .map(|token| (token.asset, token.amount))
+        .collect()
 }
 
 /// Whether the log should report this confirmed payment, and doesn't. Those that the rules reject,
@@ -288,6 +310,17 @@ mod tests {
             block: BlockRef { height: 7, hash: "07".into() },
             source_addresses: Some(["payer".parse().unwrap()].into()),
         }
+    }
+
+    #[test]
+    fn a_utxo_has_only_the_tokens_of_its_own_output() {
+        let (ada, usdx) =
+            (Network::CARDANO_PREPROD.native_asset(), "cardano-preprod/usdx".parse().unwrap());
+        let block = [(ada, "aa:1"), (usdx, "aa:1#usdx"), (ada, "aa:10"), (usdx, "aa:11#usdx")].map(
+            |(asset, locator)| DepositSeen { asset, locator: locator.to_owned(), ..deposit() },
+        );
+        assert_eq!(tokens_in_output(block.iter(), "aa:1"), [(usdx, Amount::new(5))].into());
+        assert!(tokens_in_output(block.iter(), "aa:10").is_empty());
     }
 
     #[test]

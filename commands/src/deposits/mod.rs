@@ -368,13 +368,14 @@ impl Reader<'_> {
         if !is_finished {
             scratch.finished_tip = None;
             self.follow_tip(scratch, tip).await?;
-            let last =
-                scratch.block_history.last().map(|last| last.height).max(scratch.recent.last());
+            let proven = bus.read(|state| scratch.recent.last_proven_above(state, tip.height));
+            let last = scratch.block_history.last().map(|last| last.height).max(proven);
             if let Some(height) = last.filter(|height| *height > tip.height) {
                 nodes.forget_tip(self.network);
                 let reason = reasons::node_behind(self.network, height);
                 return Err(StepError::Unavailable(reason));
             }
+            self.revert_far_ahead(scratch, tip).await?;
         }
         // Other jobs count confirmations from the tip, so they learn of it before its blocks are
         // read.
@@ -680,7 +681,29 @@ impl Reader<'_> {
             let watched = scratch.recent.at(block.at.height);
             watched.filter(|id| is_invented(state, *id, block, &listed)).collect()
         });
-        for id in invented {
+        self.revert_false(scratch, invented).await
+    }
+
+    /// Reverts the deposits that a compromised server or node has invented far above the tip. The scan
+    /// checks nearer ones when it reaches their blocks, and would record a real one again.
+    async fn revert_far_ahead(
+        &self,
+        scratch: &mut ChainScratch,
+        tip: &BlockRef,
+    ) -> Result<(), StepError> {
+        let invented = self.bus().read(|state| {
+            let horizon = tip.height.saturating_add(finalized_after(state, self.network));
+            scratch.recent.unproven_above(state, horizon)
+        });
+        self.revert_false(scratch, invented).await
+    }
+
+    async fn revert_false(
+        &self,
+        scratch: &mut ChainScratch,
+        deposits: Vec<DepositId>,
+    ) -> Result<(), StepError> {
+        for id in deposits {
             tracing::error!(network = %self.network, deposit = %id, "reverting a deposit that its block lacks");
             self.record(id.0, Command::RevertDeposit { deposit: id }).await?;
             scratch.false_deposit = Some((id, self.bus().now()));

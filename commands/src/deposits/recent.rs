@@ -2,7 +2,10 @@
 //! state at each start.
 
 use super::reorgs::VerifiedBlocks;
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Bound,
+};
 use strongroom_domain::{
     DepositId, Network, State, TransferId,
     deposit::{BlockRef, Deposit},
@@ -43,9 +46,23 @@ impl RecentDeposits {
         self.0.get(&height).into_iter().flatten().copied()
     }
 
-    /// Returns the greatest height with a deposit.
-    pub(super) fn last(&self) -> Option<u64> {
-        self.0.last_key_value().map(|(height, _)| *height)
+    /// Returns the greatest height above `tip` that is known to have a block, because a deposit in it
+    /// is credited or attested. A compromised server can record any other deposit at any height.
+    pub(super) fn last_proven_above(&self, state: &State, tip: u64) -> Option<u64> {
+        let mut proven = self.above(tip).filter(|(_, id)| is_proven(state, *id));
+        proven.next_back().map(|(height, _)| height)
+    }
+
+    /// Returns the deposits above `height` that rest on the server's word alone.
+    pub(super) fn unproven_above(&self, state: &State, height: u64) -> Vec<DepositId> {
+        let is_waiting = |id: &DepositId| state.deposits.get(id).is_some_and(Deposit::is_waiting);
+        let ids = self.above(height).map(|(_, id)| id);
+        ids.filter(|id| is_waiting(id) && !is_proven(state, *id)).collect()
+    }
+
+    fn above(&self, height: u64) -> impl DoubleEndedIterator<Item = (u64, DepositId)> {
+        let heights = self.0.range((Bound::Excluded(height), Bound::Unbounded));
+        heights.flat_map(|(height, ids)| ids.iter().map(|id| (*height, *id)))
     }
 
     /// Groups the deposits by the block in which the log has them.
@@ -95,6 +112,11 @@ impl RecentDeposits {
         }
         due
     }
+}
+
+fn is_proven(state: &State, id: DepositId) -> bool {
+    matches!(state.deposits.get(&id), Some(Deposit::Credited(_)))
+        || state.reconciliation.attestations.was_attested(id)
 }
 
 /// Returns the details of a deposit that is on the chain, as far as the log knows.

@@ -174,6 +174,36 @@ async fn await_false_deposit_alert(worker: &Worker) {
     until(&"the alert", handle, || is_open() && !handle.alerts().is_empty()).await;
 }
 
+/// If the job took it for a sign that the node is behind, the network would stop for good.
+#[test]
+fn a_deposit_above_the_tip_stops_no_network() {
+    simulate(async {
+        let log = FaultyLog::new(&Arc::default());
+        let bus = initialize(&log).await;
+        let wallet = bus.funded_wallet(ETHEREUM, &[]).await;
+        require_observer(&bus).await;
+        let mut deposits = Vec::new();
+        for (locator, height) in [(txid(1), 5), (txid(2), 1 << 62)] {
+            let deposit = DepositId::derive(ETHEREUM, &locator.to_string());
+            let block = BlockRef { height, hash: "ff".repeat(32).into() };
+            let seen = DepositSeen { block, ..wallet.deposit(locator.to_string(), 5) };
+            bus.run(Command::SeeDeposit { deposit, seen }).await;
+            deposits.push(deposit);
+        }
+        let chain = EvmNode::for_network(ETHEREUM);
+        let node = Node::start(&log, move |request| chain.respond(request)).await;
+        let nodes = client(ETHEREUM, node.address);
+        let mut worker = Worker::new(&bus);
+        node.watch(&nodes, &bus, &mut worker);
+
+        until(&"the tip", &worker.handle(), || nodes.recorded_tip(ETHEREUM).is_some()).await;
+        let states: Vec<_> =
+            bus.read(|state| deposits.iter().map(|id| state.deposits[id].name()).collect());
+        assert_eq!(states, ["confirming", "reverted"]);
+        await_false_deposit_alert(&worker).await;
+    });
+}
+
 #[test]
 fn a_deposit_that_its_block_lacks_is_reverted_unless_it_is_attested() {
     simulate(async {

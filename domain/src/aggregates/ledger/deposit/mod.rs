@@ -311,7 +311,7 @@ impl Deposit {
     }
 
     /// Whether the deposit is in a block but not yet credited.
-    pub(crate) const fn is_waiting(&self) -> bool {
+    pub const fn is_waiting(&self) -> bool {
         matches!(self, Self::Confirming(_) | Self::PendingScreening { .. })
     }
 

@@ -16,6 +16,7 @@ use strongroom_domain::{
     policy::{PolicyRule, RuleEffect},
     refill_amount, refill_max_fee, refill_sources,
     transfer::{Requested, Transfer, TransferEvent, TransferKind, TransferRequest},
+    unfrozen_balance,
     wallet::{AddressDerived, Tier},
 };
 use uuid::{NoContext, Uuid};
@@ -389,7 +390,7 @@ fn wanted_refill(state: &State, wallet: WalletId, asset: Asset) -> Option<Amount
     let Liquidity { total, reserved, awaiting, .. } = Liquidity::new(state, wallet, asset).ok()?;
     let missing = awaiting.saturating_sub(total.saturating_sub(reserved));
     let wanted = missing.max(refill_due(state, wallet, asset));
-    let held = active_wallet(state, wallet).ok()?.funds.total(asset);
+    let held = unfrozen_balance(active_wallet(state, wallet).ok()?, asset);
     let rule = max_balance_of(state, wallet, asset).ok().flatten();
     let wanted = rule.map_or(wanted, |rule| wanted.min(rule.max.saturating_sub(held)));
     (!wanted.is_zero() && !is_making_room(state, wallet, asset)).then_some(wanted)

@@ -110,7 +110,7 @@ pub use rules::{
         liquidity::{
             Liquidity, awaiting_liquidity, check_liquidity_queue, check_refillable,
             held_up_withdrawals, missing_liquidity, refill_max_fee, refill_reserve, refill_sources,
-            refillable_balance, usable_balance,
+            refillable_balance, unfrozen_balance, usable_balance,
         },
         max_balance::{check_refill_receiver, excess_balance, is_low, refill_amount},
         safe::{check_submission, gas_reserve, safe_submitters, submission_transfer},

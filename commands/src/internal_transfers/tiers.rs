@@ -26,6 +26,7 @@ use strongroom_domain::{
     policy::{MaxBalance, RuleEffect},
     refill_amount,
     transfer::{ClosedTransfer, Transfer},
+    unfrozen_balance,
     wallet::{ActiveWallet, Funds, OutPoint, Utxo},
 };
 
@@ -253,7 +254,7 @@ fn request_refill(input: &StepInput<'_>, max_balance: &MaxBalance) -> Result<Ste
     let refill = Refill { transfer, from: colder, to: wallet, asset, amount, initiator };
     // A much smaller refill isn't worth a quorum's time, unless it covers the waiting withdrawals.
     let quarter = Amount::new(amount.units() / 4);
-    let total = input.active_wallet.funds.total(asset);
+    let total = unfrozen_balance(input.active_wallet, asset);
     let missing = awaiting_liquidity(state, wallet, asset).saturating_sub(total);
     let min = if missing.is_zero() { quarter } else { missing.min(quarter) };
     let refill = refill.within_policy(state, &destination, min, now);

@@ -18,7 +18,7 @@ use crate::{
     tokens::{self, GAS},
 };
 use strongroom_domain::{
-    AccountId, Address, Amount, Command, Digest, ErrorCode, Intent, Spends,
+    AccountId, Address, Amount, Command, Digest, ErrorCode, Intent, Liquidity, Spends,
     approval_message::Vote,
     attestation::AttestedFact,
     check_issuer_freeze, creditable_surplus,
@@ -53,6 +53,16 @@ fn frozen() -> TestLedger {
     let mut ledger = deposited();
     ledger.run(freeze(client_address()));
     ledger
+}
+
+/// Otherwise one client's frozen deposit would keep refills away from everyone's withdrawals.
+#[test]
+fn a_frozen_deposit_is_no_liquidity() {
+    for (mut ledger, expected) in [(deposited(), 1_100), (frozen(), 1_000)] {
+        fund_pool(&mut ledger);
+        let liquidity = Liquidity::new(&ledger.state, WALLET, tokens::usdc()).unwrap();
+        assert_eq!(liquidity.available(), Amount::new(expected));
+    }
 }
 
 /// Deposits 1 000 of the institution's own tokens at the omnibus address, and returns its account.

@@ -90,8 +90,20 @@ pub fn awaiting_liquidity(state: &State, wallet: WalletId, asset: Asset) -> Amou
     sum(payable(state, wallet).map(|request| outflow(request, asset)))
 }
 
-/// Returns a wallet's balance without the deposits that may be too small to sweep, from which it can't
-/// pay a withdrawal.
+/// Returns a wallet's balance without the deposit addresses that the token's issuer has frozen.
+///
+/// A frozen omnibus address still counts, so that no refill follows its tokens there.
+pub fn unfrozen_balance(wallet: &ActiveWallet, asset: Asset) -> Amount {
+    let Ok(balance) = wallet.funds.balance() else { return wallet.funds.total(asset) };
+    let frozen = balance
+        .frozen()
+        .filter(|(path, token, _)| *token == asset && *path != AddressPath::OMNIBUS)
+        .map(|(path, ..)| balance.at(path).balance_in(asset).amount);
+    balance.total(asset).saturating_sub(sum(frozen))
+}
+
+/// Returns a wallet's balance without the deposits that are frozen or may be too small to sweep, from
+/// which it can't pay a withdrawal.
 pub fn usable_balance(state: &State, id: WalletId, asset: Asset) -> Amount {
     let (Ok(wallet), Ok(policy)) = (state.active_wallet(id), state.policy()) else {
         return Amount::ZERO;
@@ -103,9 +115,9 @@ pub fn usable_balance(state: &State, id: WalletId, asset: Asset) -> Amount {
         None => max_fee.is_some_and(|max_fee| max_fee <= max_internal_transfer_cost(amount)),
     };
     let unswept = balance.free_at(asset).take_while(|(_, amount)| is_swept(*amount));
-    let unswept =
-        unswept.filter(|(path, _)| *path != AddressPath::OMNIBUS).map(|(_, amount)| amount);
-    let sweeps = balance.reserved.values().filter(|sweep| sweep.from != AddressPath::OMNIBUS);
+    let can_sweep = |path| path != AddressPath::OMNIBUS && balance.frozen_at(path, asset).is_none();
+    let unswept = unswept.filter(|(path, _)| can_sweep(*path)).map(|(_, amount)| amount);
+    let sweeps = balance.reserved.values().filter(|sweep| can_sweep(sweep.from));
     let sweeping = sweeps.filter_map(|sweep| sweep.amounts.get(&asset).copied());
     let usable = sum(unswept.chain(sweeping).chain([balance.balance_in(asset).amount]));
     usable.min(balance.total(asset))
@@ -359,12 +371,12 @@ fn held_with_refills(
     // Each of the other wallets must keep the max fee of its refill.
     let fee = |other| if asset.is_native() { refill_max_fee(state, other) } else { Amount::ZERO };
     let spare = |id, wallet: &ActiveWallet| {
-        wallet.funds.total(asset).saturating_sub(gas_reserve(state, id, asset))
+        unfrozen_balance(wallet, asset).saturating_sub(gas_reserve(state, id, asset))
     };
     let others =
         refill_sources(state, id).map(|(id, other)| spare(id, other).saturating_sub(fee(id)));
     sum(others)
-        .saturating_add(wallet.funds.total(asset))
+        .saturating_add(unfrozen_balance(wallet, asset))
         .saturating_sub(gas_reserve(state, id, asset))
 }
 

@@ -186,7 +186,8 @@ fn check_room(state: &State, intent: &Intent, to: WalletId, others: Amount) -> R
     let Some(limit) = state.policy()?.max_balance(to, (wallet.network, wallet.tier), asset) else {
         return Ok(());
     };
-    let room = limit.max.saturating_sub(wallet.funds.total(asset)).saturating_sub(others);
+    let held = liquidity::unfrozen_balance(wallet, asset);
+    let room = limit.max.saturating_sub(held).saturating_sub(others);
     if intent.amount <= room {
         return Ok(());
     }

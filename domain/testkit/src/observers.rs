@@ -84,7 +84,8 @@ pub fn sign_facts(
 /// A scan of all blocks up to `height`, except those at the heights `gaps`.
 pub fn scan_up_to(height: u64, gaps: &[u64]) -> Scan {
     let block = BlockRef { height, hash: format!("{height:064x}").into() };
-    Scan { first: 0, block, gaps: gaps.iter().map(|gap| *gap..=*gap).collect::<Heights>() }
+    let gaps = gaps.iter().map(|gap| *gap..=*gap).collect();
+    Scan { first: 0, block, gaps, unaccounted: Heights::default() }
 }
 
 /// Signs `scans` as compared with all of `state`. They are dated `now`, or just after the observer's

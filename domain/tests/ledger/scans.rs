@@ -240,6 +240,17 @@ fn a_transfer_is_finalized_by_enough_scans_of_its_block() {
     assert!(ledger.state.open_transfers.is_empty());
 }
 
+/// A token's issuer can fake such a payment in every block.
+#[test]
+fn an_unaccounted_payment_holds_up_no_transfer_in_its_block() {
+    let mut ledger = observed_ledger();
+    let (finalization, height) = confirm_withdrawal(&mut ledger);
+    let scan = Scan { unaccounted: heights(&[height]), ..scan_up_to(height + 1, &[]) };
+    ledger.scan_by(NETWORK, &scan, &[FIRST, SECOND]);
+    ledger.run(finalization);
+    assert_eq!(cursor(&ledger).unwrap().gaps, heights(&[height]));
+}
+
 #[test]
 fn a_network_without_observers_finalizes_transfers_and_prunes_no_deposit() {
     let mut ledger = TestLedger::funded().with_observers_on([Network::ETHEREUM_DEV]);
@@ -350,11 +361,12 @@ fn only_the_scans_of_active_observers_count() {
 fn the_signature_covers_every_field_the_depths_and_the_history() {
     let mut ledger = TestLedger::funded().with_observers();
     let signed = ledger.signed_scan(FIRST, NETWORK, scan_up_to(20, &[10]));
-    let of_scan: [fn(&mut Scan); 4] = [
+    let of_scan: [fn(&mut Scan); 5] = [
         |scan| scan.first = 1,
         |scan| scan.block.height = 21,
         |scan| scan.block.hash = "other".into(),
         |scan| scan.gaps = Heights::default(),
+        |scan| scan.unaccounted = heights(&[11]),
     ];
     let mut altered = Vec::from(of_scan.map(|change| {
         let mut altered = signed.clone();

@@ -53,7 +53,8 @@ impl Simulation {
             if index == 0 && is_stolen {
                 let height = if self.one_in(2) { self.past.blocks.height } else { u64::MAX };
                 let block = self.past.blocks.at(height);
-                let scans = [(network, Scan { first: 0, block, gaps: Heights::default() })].into();
+                let (gaps, unaccounted) = (Heights::default(), Heights::default());
+                let scans = [(network, Scan { first: 0, block, gaps, unaccounted })].into();
                 collected.push(sign_scans(&self.log().state, observer.id, self.date(), scans));
             } else {
                 collected.extend(self.ask_for_scan(index, network));
@@ -92,7 +93,8 @@ impl Simulation {
         let scan = scans.as_ref().and_then(|scans| scans.scans.get(&network));
         self.log_step(|| format!("observer {index} scans {network}: {scan:?}"));
         let scan = scan?;
-        self.stats.count_normal(if scan.gaps.is_empty() { "scans" } else { "scans with gaps" });
+        let is_whole = scan.gaps.is_empty() && scan.unaccounted.is_empty();
+        self.stats.count_normal(if is_whole { "scans" } else { "scans with gaps" });
         if let Some(cause) = Self::contradiction(self.blocks_of(index), &log.state, network, scan) {
             let figures = format!("observer {index} signed {scan:?}, although {cause}");
             self.violation.get_or_insert(("false-scan", figures));

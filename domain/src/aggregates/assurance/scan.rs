@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_primitives::{Network, Position, Timestamp};
 
-/// The maximum number of ranges in a scan's gaps. Widening a gap is always safe, so an observer
+/// The maximum number of ranges in a scan's gaps, and in its unaccounted blocks. Widening a gap is always safe, so an observer
 /// with more uses [`Heights::coarsened_to`].
 pub const MAX_GAPS: usize = 256;
 
@@ -31,8 +31,8 @@ pub const MAX_CURSOR_RANGES: usize = 4_096;
 /// 1. Every confirmed transfer's block is on the chain.
 /// 2. From `first` on, every credited deposit is on the chain as recorded. Where honest nodes
 ///    differ, as with balance deposits and contract payments, only its block is compared.
-/// 3. From `first` on, every payment to one of our addresses is credited or attested, with no open
-///    claim of a reorg, unless the rules reject it as a deposit.
+/// 3. From `first` on, and outside `unaccounted`, every payment to one of our addresses is credited or
+///    attested, with no open claim of a reorg, unless the rules reject it as a deposit.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scan {
@@ -41,8 +41,12 @@ pub struct Scan {
     pub first: u64,
     /// The last compared block. It has the policy's `finalized_after` confirmations.
     pub block: BlockRef,
-    /// The blocks that the observer couldn't read, or that disagree with the log.
+    /// The blocks that the observer couldn't read, or that contradict what the log has booked.
     pub gaps: Heights,
+    /// The blocks with a payment to us that is neither credited nor attested. They hold up no
+    /// transfer, because a token's issuer can put such a payment into every block.
+    #[serde(default, skip_serializing_if = "Heights::is_empty")]
+    pub unaccounted: Heights,
 }
 
 impl Scan {
@@ -53,7 +57,12 @@ impl Scan {
 
     /// Returns whether the scan vouches for the deposits at `height`, and that none is missing.
     pub fn covers_deposits(&self, height: u64) -> bool {
-        self.first <= height && self.covers_transfers(height)
+        self.first <= height && self.covers_transfers(height) && !self.unaccounted.contains(height)
+    }
+
+    /// Returns all heights for which [`Self::covers_deposits`] holds.
+    pub fn covered_deposits(&self) -> Heights {
+        self.gaps.with(self.unaccounted.ranges()).complement_in(self.first..=self.block.height)
     }
 }
 
@@ -157,8 +166,8 @@ impl Scans {
     /// Extends the network's cursor by the blocks that `required` of the latest scans cover. If
     /// that would exceed [`MAX_CURSOR_RANGES`], it only extends and joins the ranges that it has.
     pub(crate) fn advance(&mut self, network: Network, required: u8) {
-        let covered = |scan: &Scan| scan.gaps.complement_in(scan.first..=scan.block.height);
-        let scans: Vec<_> = self.latest(network).map(|(_, scan, _)| covered(scan)).collect();
+        let scans: Vec<_> =
+            self.latest(network).map(|(_, scan, _)| scan.covered_deposits()).collect();
         let scans: Vec<_> = scans.iter().collect();
         let agreed = Heights::common_to(&scans, required.max(1).into());
         let before = self.cursor(network).map_or_else(Heights::default, ScanCursor::covered);

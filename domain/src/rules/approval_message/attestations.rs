@@ -11,7 +11,7 @@ use crate::{
         assurance::{
             attestation::AttestedFact,
             gate::{GateDeposit, GateEvent, GateEventKind},
-            scan::Scan,
+            scan::{Heights, Scan},
         },
         compliance::{
             clients::{self, ClientStatus, ClientStatusSet},
@@ -171,13 +171,16 @@ pub fn scans(
     log: Position,
 ) -> String {
     let policy = &governance.policy;
-    let describe = |(network, Scan { first, block, gaps }): (&Network, &Scan)| {
-        let gaps = gaps.ranges().map(|gap| phrase!("{}-{}", gap.start(), gap.end()));
+    let list = |heights: &Heights| {
+        Phrase::join(", ", heights.ranges().map(|gap| phrase!("{}-{}", gap.start(), gap.end())))
+    };
+    let describe = |(network, Scan { first, block, gaps, unaccounted }): (&Network, &Scan)| {
         let confirmations = policy.confirmations.get(network).phrase().or("none");
         Message::default()
             .field("Network:", network)
             .field("Blocks:", phrase!("{} to {} ({})", first, block.height, block.hash))
-            .field("Except:", Phrase::join(", ", gaps).or("none"))
+            .field("Except:", list(gaps).or("none"))
+            .fields("Omits deposits in:", (!unaccounted.is_empty()).then(|| list(unaccounted)))
             .field("Confirmed at:", confirmations)
             .field("Final at:", policy.finalized_after(*network))
     };

@@ -8,7 +8,7 @@ use crate::{
         assurance::{
             attestation::{AttestedFact, ObservedBy},
             reconciliation::ReconciliationEvent,
-            scan::{MAX_GAPS, Scan, Scanned, SignedScans},
+            scan::{Heights, MAX_GAPS, Scan, Scanned, SignedScans},
         },
         ledger::deposit::check_name,
         transfers::transfer::Transfer,
@@ -36,7 +36,8 @@ pub(in crate::rules) fn record(
     }
     for scan in scans.values() {
         check_name(scan.block.hash.as_str())?;
-        if scan.gaps.ranges().len() > MAX_GAPS || !scan.gaps.is_canonical() {
+        let is_valid = |gaps: &Heights| gaps.ranges().len() <= MAX_GAPS && gaps.is_canonical();
+        if !is_valid(&scan.gaps) || !is_valid(&scan.unaccounted) {
             return ErrorCode::AttestationInvalid.refuse(reasons::scan_gaps_invalid(MAX_GAPS));
         }
     }

@@ -374,7 +374,7 @@ impl Progress {
             let block =
                 BlockRef { height: FIRST_HEIGHT, hash: self.hashes.get(&FIRST_HEIGHT)?.clone() };
             let gaps = Heights::from_iter([0..=FIRST_HEIGHT]);
-            return Some(Scan { first: self.first, block, gaps });
+            return Some(Scan { first: self.first, block, gaps, unaccounted: Heights::default() });
         }
         let is_trusted =
             |height: &u64| readings == Readings::All || !self.unchecked.contains_key(height);
@@ -386,11 +386,16 @@ impl Progress {
         let disputed = disputed.filter(|&(_, payments)| !are_accounted_for(state, payments));
         let facts = self.booked_facts(state, depth).into_iter();
         let doubtful = facts.filter(|fact| !self.confirms(fact));
-        let heights = unchecked
-            .chain(disputed.map(|(height, _)| *height))
-            .chain(doubtful.map(|fact| fact.block.height));
+        let heights = unchecked.chain(doubtful.map(|fact| fact.block.height));
         let gaps = self.unread.with(heights.map(|height| height..=height));
         let gaps = gaps.without([last.saturating_add(1)..=u64::MAX]).coarsened_to(MAX_GAPS);
-        Some(Scan { first: self.first, block: BlockRef { height: last, hash: hash.clone() }, gaps })
+        let unaccounted: Heights = disputed.map(|(height, _)| *height..=*height).collect();
+        let block = BlockRef { height: last, hash: hash.clone() };
+        Some(Scan {
+            first: self.first,
+            block,
+            gaps,
+            unaccounted: unaccounted.coarsened_to(MAX_GAPS),
+        })
     }
 }

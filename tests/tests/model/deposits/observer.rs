@@ -89,15 +89,18 @@ fn is_pending_in(world: &World, tx: Tx, block: Block) -> bool {
 /// Compares the final blocks with the log. `None` if there are none yet.
 fn scan(world: &World) -> Option<Scan> {
     let (last, _) = world.chain.final_blocks().last()?;
-    let gaps = world.chain.final_blocks().filter(|(block, included)| {
-        let mut deposits = included.iter().filter(|tx| tx.transfer().is_none());
+    let gaps = world.chain.final_blocks().filter(|(block, _)| {
         let mut unfinalized =
             world.history.booked.keys().filter_map(|tx| world.revertible_block(*tx));
-        deposits.any(|tx| !is_secured(world, *tx, *block))
-            || unfinalized.any(|own| own.height == block.height() && *own != block.reference())
+        unfinalized.any(|own| own.height == block.height() && *own != block.reference())
     });
     let gaps: Heights = gaps.map(|(block, _)| block.height()..=block.height()).collect();
-    Some(Scan { first: 0, block: last.reference(), gaps })
+    let unaccounted = world.chain.final_blocks().filter(|(block, included)| {
+        let mut deposits = included.iter().filter(|tx| tx.transfer().is_none());
+        deposits.any(|tx| !is_secured(world, *tx, *block))
+    });
+    let unaccounted = unaccounted.map(|(block, _)| block.height()..=block.height()).collect();
+    Some(Scan { first: 0, block: last.reference(), gaps, unaccounted })
 }
 
 /// Returns whether the log has a deposit in `block`, and the server can't remove it again.

@@ -28,9 +28,10 @@ impl Entry {
 
     fn events(&self) -> impl Iterator<Item = LoggedEvent<'_>> {
         let command = &self.recorded.command;
+        let entry_events = self.recorded.events.as_slice();
         let actor = self.actor.as_str();
         self.recorded.each().map(move |RecordedEvent { head, time, number, stream, event }| {
-            LoggedEvent { head, time, command, actor, number, stream, event }
+            LoggedEvent { head, time, command, entry_events, actor, number, stream, event }
         })
     }
 }

@@ -26,6 +26,8 @@ pub(crate) struct LoggedEvent<'a> {
     pub(crate) time: Timestamp,
     /// The entry's command.
     pub(crate) command: &'a Command,
+    /// All events of the entry.
+    pub(crate) entry_events: &'a [(Stream, Event)],
     /// Who issued the command.
     pub(crate) actor: &'a str,
     /// The event's index within the entry, starting at 1.

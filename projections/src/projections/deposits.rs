@@ -10,6 +10,7 @@ use crate::{
 };
 use strongroom_domain::{
     Amount, DepositId, Event, Stream, Txid,
+    account::AccountEvent,
     attestation::AttestedFact,
     deposit::{DepositEvent as E, DepositOrigin, DepositSeen, HeldOutcome, SeenAgain},
     reconciliation::ReconciliationEvent,
@@ -33,6 +34,9 @@ pub(super) fn apply(
     let (Stream::Deposit(id), Event::Deposit(event)) = (logged.stream, logged.event) else {
         return Ok(());
     };
+    if is_repetition(rows, id, event, logged)? {
+        return Ok(());
+    }
     let enter = |state| cells!(DepositRow { state, changed_at: logged.time });
     let with_depth = |confirmations| cells!(DepositRow { confirmations });
     let changes = match event {
@@ -40,8 +44,7 @@ pub(super) fn apply(
             let row = cells!(DepositRow { deposit: id, seen_at: logged.time, disputed: false })
                 .and(location(seen))
                 .and(payment(rows, logged, seen)?);
-            // Once the state has pruned a deposit, a compromised server can report it again in a
-            // later block. Its attestations are reset, because no observer will find it there.
+            // The state may have pruned a reverted deposit with this ID.
             return rows.replace(&[&id], row.and(unattested()).and(enter(S::Confirming)));
         }
         E::QueuedForScreening(queued) => {
@@ -62,6 +65,27 @@ pub(super) fn apply(
         E::SeenAgain(SeenAgain { seen }) => enter(S::Confirming).and(payment(rows, logged, seen)?),
     };
     rows.update(&[&id], changes)
+}
+
+/// Returns whether the event repeats a credited deposit that the state has pruned. A compromised server
+/// can report one again with other details, and revert that, without any evidence. No observer attests
+/// it, so nothing is posted, and the row must keep the real deposit.
+fn is_repetition(
+    rows: &Rows<'_, DepositRow>,
+    id: DepositId,
+    event: &E,
+    logged: &LoggedEvent<'_>,
+) -> Result<bool, ApplyError> {
+    use DepositState as S;
+    let is_posting =
+        |(_, event): &(Stream, Event)| matches!(event, Event::Account(AccountEvent::Posted(_)));
+    if logged.entry_events.iter().any(is_posting)
+        && !matches!(event, E::DepositSeen(_) | E::SeenAgain(_))
+    {
+        return Ok(false);
+    }
+    let Some(row) = rows.find(&[&id])? else { return Ok(false) };
+    Ok(matches!(row.get(DepositRow::state)?, S::Credited | S::Returned | S::Seized))
 }
 
 /// Opens or ends the dispute of a deposit, and of its amount if an account has been credited with

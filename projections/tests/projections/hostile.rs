@@ -76,7 +76,7 @@ async fn a_block_height_saturates() {
 }
 
 #[tokio::test]
-async fn a_pruned_deposit_that_is_seen_again_starts_over() {
+async fn a_pruned_deposit_cannot_be_rewritten_or_reverted_without_evidence() {
     let mut ledger = base_ledger().with_observers();
     see(&mut ledger, ETH, 1, 500_000, 10).unwrap();
     finalize(&mut ledger, ETH, 1).unwrap();
@@ -84,11 +84,15 @@ async fn a_pruned_deposit_that_is_seen_again_starts_over() {
     see(&mut ledger, ETH, 2, 500_000, 20).unwrap();
     finalize(&mut ledger, ETH, 2).unwrap();
     assert!(see(&mut ledger, ETH, 1, 500_000, 10).is_err(), "observers would confirm this block");
-    see(&mut ledger, ETH, 1, 7, 30).unwrap();
+    for _ in 0..2 {
+        see(&mut ledger, ETH, 1, 7, 30).unwrap();
+        let deposit = ETH.deposit(1);
+        ledger.run(Command::CreditDeposit { deposit, confirmations: 2 });
+        ledger.run(Command::RevertDeposit { deposit });
+    }
     let (projections, _directory) = checked_read_model(&ledger).await;
     let deposit = row(&projections, &DEPOSITS, ETH.deposit(1));
-    assert_eq!([deposit.text("state"), deposit.text("amount")], ["confirming", "7"]);
-    assert!(deposit.get("confirmations").is_null());
+    assert_eq!([deposit.text("state"), deposit.text("amount")], ["credited", "500000"]);
     assert_eq!(row(&projections, &ACCOUNTS, ETH.account()).text("total"), "1000000");
 }
 

@@ -4,8 +4,8 @@
 
 use std::{
     fs::{self, File, OpenOptions},
-    io::{self, Write},
-    os::unix::fs::OpenOptionsExt,
+    io::{self, Read as _, Seek as _, SeekFrom, Write},
+    os::unix::fs::{FileExt as _, OpenOptionsExt},
     path::{Path, PathBuf},
     sync::{Mutex, PoisonError},
 };
@@ -112,6 +112,24 @@ fn or_current_directory(directory: &Path) -> &Path {
 /// Makes new, renamed or removed names in `directory` durable.
 pub fn sync_directory(directory: &Path) -> io::Result<()> {
     File::open(directory)?.sync_all()
+}
+
+/// Makes a file that an earlier process wrote durable from `offset` on, and syncs its directory.
+///
+/// If that process was killed, or its own sync failed, what is readable may be only in the page cache.
+/// Linux doesn't retry the pages of a failed sync, so this writes them again.
+///
+/// # Errors
+///
+/// Fails if the file can't be read, written or synced.
+pub fn sync_inherited(path: &Path, offset: u64) -> io::Result<()> {
+    let mut file = OpenOptions::new().read(true).write(true).open(path)?;
+    let mut bytes = Vec::new();
+    file.seek(SeekFrom::Start(offset))?;
+    file.read_to_end(&mut bytes)?;
+    file.write_all_at(&bytes, offset)?;
+    let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+    file.sync_all().and_then(|()| sync_directory(directory.unwrap_or(Path::new("."))))
 }
 
 fn write_draft(draft: &Path, write: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {

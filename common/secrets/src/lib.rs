@@ -53,8 +53,8 @@ pub use build_hash::own_build_hash;
 pub use confidential_url::confidential_url;
 pub use data_key::DataKey;
 pub use durable_file::{
-    DurableFileError, IfExists, free_disk_bytes, remove_drafts, sync_directory, write_durably,
-    write_durably_by,
+    DurableFileError, IfExists, free_disk_bytes, remove_drafts, sync_directory, sync_inherited,
+    write_durably, write_durably_by,
 };
 pub use kek::{
     DATA_KEY, DisposableKeys, KekKind, KeyEncryption, KeySource, WrapError, WrappingPassphrase,

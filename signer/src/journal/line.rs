@@ -15,6 +15,8 @@ const CHECKSUM_DIGITS: usize = 64;
 pub(super) struct Content {
     /// The offset and JSON of each record.
     pub(super) records: Vec<(usize, String)>,
+    /// The offset at which the last complete batch begins. Only that one may not have been synced.
+    pub(super) last_batch: usize,
     /// The offset at which the last complete batch ends. Nothing after it was acknowledged.
     pub(super) end: usize,
     /// The number of the last complete batch, or 0 if there is none.
@@ -54,7 +56,7 @@ pub(super) fn write(records: &[String], first: u64, batch: u64) -> Vec<u8> {
 
 /// Parses a whole journal file, leaving out a torn final batch.
 pub(super) fn read(bytes: &[u8]) -> Result<Content, Corruption> {
-    let mut content = Content { records: Vec::new(), end: 0, batch: 0 };
+    let mut content = Content { records: Vec::new(), last_batch: 0, end: 0, batch: 0 };
     let mut pending: Vec<(usize, String)> = Vec::new();
     let mut offset: usize = 0;
     let mut remaining = 0;
@@ -78,7 +80,7 @@ pub(super) fn read(bytes: &[u8]) -> Result<Content, Corruption> {
         if line.remaining == 0 {
             content.records.append(&mut pending);
             content.batch = line.batch;
-            content.end = offset;
+            (content.last_batch, content.end) = (content.end, offset);
         }
     }
     Ok(content)

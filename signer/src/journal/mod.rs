@@ -26,7 +26,7 @@ use std::{
 };
 
 use serde::{Serialize, de::DeserializeOwned};
-use strongroom_secrets::{IfExists, sync_directory, write_durably};
+use strongroom_secrets::{IfExists, sync_directory, sync_inherited, write_durably};
 use thiserror::Error;
 
 /// Why the journal couldn't be opened or written.
@@ -171,8 +171,10 @@ impl Journal {
         });
         if cut.is_some() {
             let end = u64::try_from(content.end).unwrap_or(u64::MAX);
-            file.set_len(end).and_then(|()| file.sync_all()).map_err(io_error("truncate"))?;
+            file.set_len(end).map_err(io_error("truncate"))?;
         }
+        let last_batch = u64::try_from(content.last_batch).unwrap_or(u64::MAX);
+        sync_inherited(path, last_batch).map_err(io_error("sync"))?;
         let count = count(records.len());
         let state = State {
             file: Some(file),

@@ -24,7 +24,9 @@ use strongroom_eventlog::{
     ChainError, Digest, EntryRef, HashChain, Head, PAYLOAD_LIMIT, Position,
     export::{ExportError, ExportWriter, RawEntry},
 };
-use strongroom_secrets::{IfExists, remove_drafts, write_durably, write_durably_by};
+use strongroom_secrets::{
+    IfExists, remove_drafts, sync_inherited, write_durably, write_durably_by,
+};
 use thiserror::Error;
 
 pub use reader::{CopyIndex, LogCopyReader};
@@ -224,7 +226,10 @@ impl LogCopy {
         }
         let cut = if is_exclusive { length.saturating_sub(end) } else { 0 };
         if cut > 0 {
-            file.set_len(end).and_then(|()| file.sync_all()).map_err(failure("truncate", path))?;
+            file.set_len(end).map_err(failure("truncate", path))?;
+        }
+        if is_exclusive {
+            sync_inherited(path, 0).map_err(failure("sync", path))?;
         }
         let (index, staged) = (reader.index, ExportWriter::new(Vec::new()));
         let copy =

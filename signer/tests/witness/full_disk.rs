@@ -24,7 +24,7 @@ use strongroom_transport::{TLS_NAME, TlsKey, connecting, encode};
 
 use crate::{home::*, steps::Steps as _};
 
-/// Starts the binary with a file size limit of zero, sends it the requests over TLS, and asserts
+/// Starts the binary, limits its file size to zero, sends it the requests over TLS, and asserts
 /// that it exits with status 1. Returns the last line of its stderr.
 fn run_until_exit(home: &SignerHome, requests: &[SignerRequest]) -> String {
     let data = home.directory();
@@ -36,15 +36,19 @@ fn run_until_exit(home: &SignerHome, requests: &[SignerRequest]) -> String {
     fs::write(data.join("signer.toml"), config).unwrap();
     // Ignore `SIGXFSZ`, so that writes fail instead of killing the process. `timeout` kills a
     // signer that wrongly keeps running.
-    let script = "trap '' XFSZ; ulimit -f 0; exec timeout -s KILL 120 \"$0\" run --config \"$1\"";
-    let mut program = Command::new("sh")
+    let script = "trap '' XFSZ; echo $$ >&2; exec \"$0\" run --config \"$1\"";
+    let mut program = Command::new("timeout")
+        .args(["-s", "KILL", "120", "sh"])
         .args(["-c", script, env!("CARGO_BIN_EXE_strongroom-signer"), "signer.toml"])
         .current_dir(data)
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
     let mut lines = BufReader::new(program.stderr.take().unwrap()).lines().map(Result::unwrap);
+    let pid = lines.next().unwrap();
     let listening = lines.find(|line| line.contains("listening")).unwrap();
+    // Only now, because a signer rewrites the ends of its files when it starts.
+    assert!(Command::new("prlimit").args(["--fsize=0", "--pid", &pid]).status().unwrap().success());
     let socket = TcpStream::connect(listening.split_once("address=").unwrap().1.trim()).unwrap();
     let enrollment = fs::read(data.join(ENROLLMENT_FILE)).unwrap();
     let enrollment: serde_json::Value = serde_json::from_slice(&enrollment).unwrap();

@@ -68,7 +68,7 @@ pub struct StoreOptions {
     pub queue: usize,
     /// The maximum number of appends in one group commit, which shares a single fsync.
     pub batch: usize,
-    /// The longest pause between two commits under concurrent load.
+    /// The longest pause between two SQLite commits under concurrent load.
     ///
     /// Pausing lets more appends share a commit, which saves CPU time. A lone caller is never
     /// delayed.

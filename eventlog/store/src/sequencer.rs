@@ -213,14 +213,10 @@ impl Sequencer {
         self.next.is_some()
     }
 
-    /// Blocks briefly if the last batch had several appends, so that more can share the next commit.
-    pub(crate) fn pause(&mut self) {
-        std::thread::sleep(std::mem::take(&mut self.pause));
-    }
-
-    /// Like [`Self::pause`] and then [`Self::wait`], for a thread without a runtime.
+    /// Like [`Self::wait`], for a thread without a runtime. It first pauses if the last batch had
+    /// several appends, so that more can share the next commit.
     pub(crate) fn wait_blocking(&mut self) -> bool {
-        self.pause();
+        std::thread::sleep(std::mem::take(&mut self.pause));
         self.next = self.next.take().or_else(|| self.requests.blocking_recv());
         self.next.is_some()
     }

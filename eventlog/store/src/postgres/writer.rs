@@ -154,7 +154,6 @@ impl WritingSession {
 
     async fn store_batches(&mut self, sequencer: &mut Sequencer) -> Result<(), WriterError> {
         loop {
-            sequencer.pause();
             // Wake after a third of the lease, so that even a late ping renews it in time.
             match timeout(LEASE / 3, sequencer.wait()).await {
                 Ok(true) => self.store_batch(sequencer).await?,

@@ -339,6 +339,9 @@ fn prepare(arguments: &Prepare, printer: ResultPrinter) -> Result<(), BoxError> 
     let source = config.key_stores()?.source(&config.sealing)?;
     let (identity, sealer) = Identity::open_under(data, &source)?;
     let pinned = identity.pinned(genesis);
+    if arguments.all {
+        SigningHistory::open_read_only(&data.join("journal"))?.verify_archive()?;
+    }
     let earlier = if arguments.all { None } else { snapshot::read(data, &sealer, &pinned) };
     let PreparedSnapshot { head, replayed } =
         snapshot::prepare(data, &sealer, pinned, earlier, console::now)?;

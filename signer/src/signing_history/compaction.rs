@@ -99,7 +99,8 @@ impl SigningHistory {
     /// Fails without a change if the archive is missing or corrupt.
     pub fn roll_back(&self, accepted: &AcceptedRollback) -> Result<(), JournalError> {
         let mut records = vec![JournalRecord::Compacted(JournalArchiveSize::default())];
-        self.read_archive(&mut records).map_err(self.archive_error("restore the archive of"))?;
+        self.read_archive(|record| records.push(record))
+            .map_err(self.archive_error("restore the archive of"))?;
         // Last, because it applies to the attempts before it.
         records.push(JournalRecord::RolledBack(accepted.clone()));
         self.journal().append_durable(&records)
@@ -118,7 +119,21 @@ impl SigningHistory {
                 what: "the rest of the file is missing",
             });
         }
+        // A compacted journal is one write, so cutting it off anywhere looks like a torn first write.
+        if length > 0 && self.journal().durable() == 0 {
+            let what = "it is empty, although it has an archive";
+            return Err(JournalError::Corrupt { path: self.path, offset: 0, what });
+        }
         Ok(self)
+    }
+
+    /// Reads the whole archive, which otherwise only a rollback does.
+    ///
+    /// # Errors
+    ///
+    /// Fails if it is missing or corrupt.
+    pub fn verify_archive(&self) -> Result<(), JournalError> {
+        self.read_archive(drop).map_err(self.archive_error("verify the archive of"))
     }
 
     /// Appends records to the archive, and returns its new size.
@@ -139,7 +154,7 @@ impl SigningHistory {
         })
     }
 
-    fn read_archive(&self, records: &mut Vec<JournalRecord>) -> io::Result<()> {
+    fn read_archive(&self, mut each: impl FnMut(JournalRecord)) -> io::Result<()> {
         if self.archived.records == 0 {
             return Ok(());
         }
@@ -148,7 +163,7 @@ impl SigningHistory {
         for _ in 0..self.archived.records {
             line.clear();
             archive.read_line(&mut line)?;
-            records.push(serde_json::from_str(&line)?);
+            each(serde_json::from_str(&line)?);
         }
         if archive.consumed() != self.archived.bytes {
             return Err(io::Error::other("it doesn't have the recorded length"));

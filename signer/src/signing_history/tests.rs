@@ -469,8 +469,24 @@ fn a_lost_archive_is_noticed_at_the_start_and_a_corrupt_one_prevents_a_rollback(
     }
     changed[older.len() + 20] ^= 1;
     fs::write(&archive_path, changed).unwrap();
+    open(&path).verify_archive().unwrap_err();
     roll_back(&path).unwrap_err();
     assert!(open(&path).rolled_back().is_none());
+}
+
+#[test]
+fn a_compacted_journal_that_is_cut_off_is_not_mistaken_for_a_new_one() {
+    let (_directory, path) = journal();
+    archive(&open(&path), 0..2);
+    open(&path).verify_archive().unwrap();
+    let whole = fs::read(&path).unwrap();
+    for length in [0, 1, whole.len() / 2] {
+        fs::write(&path, &whole[..length]).unwrap();
+        assert!(
+            matches!(SigningHistory::open(&path), Err(JournalError::Corrupt { .. })),
+            "{length}"
+        );
+    }
 }
 
 #[test]

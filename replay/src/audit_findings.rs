@@ -6,7 +6,7 @@
 //! service that follows the log.
 
 use crate::finding::Fault;
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use std::fmt;
 
 /// The most findings that are kept of each kind, because a compromised server can cause any number.
@@ -48,6 +48,14 @@ impl fmt::Display for FindingKind {
     }
 }
 
+impl<'de> Deserialize<'de> for FindingKind {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let name = String::deserialize(deserializer)?;
+        let kind = Self::ALL.into_iter().find(|kind| kind.to_string() == name);
+        kind.ok_or_else(|| D::Error::custom(format!("`{name}` is no kind of finding")))
+    }
+}
+
 impl Serialize for FindingKind {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self)
@@ -55,7 +63,7 @@ impl Serialize for FindingKind {
 }
 
 /// A problem with an entry that breaks no rule.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AuditFinding {
     /// The kind of problem.
     pub kind: FindingKind,
@@ -72,7 +80,7 @@ impl fmt::Display for AuditFinding {
 }
 
 /// The findings of a log.
-#[derive(Clone, PartialEq, Eq, Default, Debug, Serialize)]
+#[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct AuditFindings {
     /// The findings in log order. Of a frequent kind, only the first ones and the latest are listed.
     pub listed: Vec<AuditFinding>,

@@ -6,7 +6,7 @@
 
 use crate::finding::{Fault, LogFinding};
 use alloy_primitives::U256;
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     Amount, Asset, Event, RecordedEvent, State, Stream,
@@ -19,18 +19,22 @@ use strongroom_domain::{
 ///
 /// Unlike a balance, turnover grows without bound. It has 256 bits, which no log is long enough to
 /// fill.
-#[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct Totals {
     /// The sum of all debits.
-    #[serde(serialize_with = "decimal")]
+    #[serde(serialize_with = "decimal", deserialize_with = "from_decimal")]
     pub debits: U256,
     /// The sum of all credits.
-    #[serde(serialize_with = "decimal")]
+    #[serde(serialize_with = "decimal", deserialize_with = "from_decimal")]
     pub credits: U256,
 }
 
 fn decimal<S: Serializer>(sum: &U256, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_str(sum)
+}
+
+fn from_decimal<'de, D: Deserializer<'de>>(deserializer: D) -> Result<U256, D::Error> {
+    String::deserialize(deserializer)?.parse().map_err(D::Error::custom)
 }
 
 fn to_amount(sum: U256) -> Option<Amount> {
@@ -72,8 +76,9 @@ pub fn ledger_account(account: LedgerAccount) -> String {
 }
 
 /// The totals of every ledger account and asset, from the journal entries so far.
-#[derive(Clone, PartialEq, Eq, Default, Debug)]
+#[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct Books {
+    #[serde(with = "strongroom_domain::as_list")]
     accounts: BTreeMap<(Asset, LedgerAccount), Totals>,
     assets: BTreeMap<Asset, Totals>,
     /// The assets that went through [`LedgerAccount::Clearing`] in the current entry.

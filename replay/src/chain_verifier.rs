@@ -10,7 +10,7 @@ use crate::{
     name::{LogName, Origin, Witnessed},
     prepared::Prepared,
 };
-use serde::Serialize;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use strongroom_domain::governance::{LogRolledBack, Rollback};
 use strongroom_eventlog::{ChainError, Digest, Frontier, HashChain, Head, TreeHead};
 
@@ -54,9 +54,12 @@ pub struct RolledBack {
 }
 
 /// Verifies the chain and tree of a log.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct ChainVerifier {
+    /// A snapshot belongs to one genesis entry, and nothing else is pinned with one.
+    #[serde(skip)]
     expected: Expected,
+    #[serde(serialize_with = "write_head", deserialize_with = "resume")]
     chain: HashChain,
     tree: Frontier,
     genesis: Digest,
@@ -78,6 +81,15 @@ pub(crate) trait Checker {
     fn check(&mut self, prepared: &Prepared) -> Result<(), Stop>;
 
     fn chain(&self) -> &ChainVerifier;
+}
+
+fn write_head<S: Serializer>(chain: &HashChain, serializer: S) -> Result<S::Ok, S::Error> {
+    chain.head().serialize(serializer)
+}
+
+/// The chain forgets the last timestamp, but the custody rules check the next one too.
+fn resume<'de, D: Deserializer<'de>>(deserializer: D) -> Result<HashChain, D::Error> {
+    Head::deserialize(deserializer).map(HashChain::resume)
 }
 
 impl ChainVerifier {

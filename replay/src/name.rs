@@ -6,7 +6,7 @@
 //! log's keys are replaced, so that each origin has exactly one pair of keys.
 
 use crate::stored_event::StoredEvent;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use strongroom_domain::{
     LogId,
@@ -104,7 +104,7 @@ pub(crate) fn name_change(payload: &Payload<'_>) -> Option<NameChange> {
 }
 
 /// The log's origin after the entries so far.
-#[derive(Clone, PartialEq, Eq, Default, Debug)]
+#[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub(crate) struct LogName {
     log: Option<LogId>,
     /// See [`Origin::rollback`].

@@ -1,17 +1,18 @@
 //! Detects nonce reuse. Anyone with two signatures that share a nonce can compute the private key.
 
 use crate::finding::{Fault, LogFinding};
-use std::collections::HashMap;
-use strongroom_domain::{KeyId, Network};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use strongroom_domain::{KeyId, Network, as_list};
 
 /// The first 16 bytes of one half of a signature.
-type Half = [u8; 16];
+type Half = u128;
 
 /// Every nonce commitment of each key (`r` in ECDSA, `R` in BIP 340), mapped to the other half of
 /// the signature and its position. Address keys are derived from the wallet's key using public
 /// values, so they count as that key.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Nonces(HashMap<(KeyId, Half), (Half, u64)>);
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Nonces(#[serde(with = "as_list")] BTreeMap<(KeyId, Half), (Half, u64)>);
 
 impl Nonces {
     /// Records an entry's signatures, and fails if one reuses a nonce. A nonce and its negation
@@ -28,9 +29,10 @@ impl Nonces {
             let halves =
                 (signature.first_chunk(), signature.get(32..).and_then(<[u8]>::first_chunk));
             let (Some(nonce), Some(rest)) = halves else { continue };
-            match self.0.get(&(key, *nonce)) {
+            let (nonce, rest) = (Half::from_be_bytes(*nonce), Half::from_be_bytes(*rest));
+            match self.0.get(&(key, nonce)) {
                 // Repeating an identical signature reveals nothing.
-                Some((known_rest, _)) if known_rest == rest => {}
+                Some((known_rest, _)) if *known_rest == rest => {}
                 Some((_, earlier)) => {
                     let message = format!(
                         "key {key} on {network} uses the nonce of entry {earlier} \
@@ -39,7 +41,7 @@ impl Nonces {
                     return Err(LogFinding::at(Fault::NonceReused, position, message));
                 }
                 None => {
-                    self.0.insert((key, *nonce), (*rest, position));
+                    self.0.insert((key, nonce), (rest, position));
                 }
             }
         }

@@ -18,10 +18,14 @@ use crate::{
     walk::{check_entry, check_length, check_rest, take_next},
 };
 use serde::Serialize;
-use std::{collections::BTreeMap, num::NonZeroUsize};
+use std::{
+    collections::BTreeMap,
+    io::{self, BufRead as _, BufReader, Read, Write},
+    num::NonZeroUsize,
+};
 use strongroom_domain::{
     Asset, Event, RecordedEntry, State, Tokens, audit::Violation, governance::ActiveGovernance,
-    signer::SignerEvent,
+    signer::SignerEvent, snapshot,
 };
 use strongroom_eventlog::{Digest, EntryRef, Head, TreeHead, export::RawEntry};
 
@@ -70,6 +74,31 @@ impl Verifier {
             findings: AuditFindings::default(),
             enclave_proofs: 0,
         }
+    }
+
+    /// Writes everything that later entries are checked against, except what was `expected`.
+    ///
+    /// # Errors
+    ///
+    /// Fails only if `out` does.
+    pub fn write_snapshot(&self, out: &mut dyn Write) -> io::Result<()> {
+        let Self { chain, state, books, nonces, findings, enclave_proofs } = self;
+        serde_json::to_writer(&mut *out, &(chain, books, nonces, findings, enclave_proofs))?;
+        out.write_all(b"\n")?;
+        Ok(snapshot::write(out, state)?)
+    }
+
+    /// Reads the output of [`Self::write_snapshot`], which the caller must authenticate.
+    ///
+    /// # Errors
+    ///
+    /// Fails if `input` does, or isn't a snapshot.
+    pub fn read_snapshot(input: &mut dyn Read) -> io::Result<Self> {
+        let (mut input, mut line) = (BufReader::new(input), String::new());
+        input.read_line(&mut line)?;
+        let (chain, books, nonces, findings, enclave_proofs) = serde_json::from_str(&line)?;
+        let state = snapshot::read_state(&mut input)?;
+        Ok(Self { chain, state, books, nonces, findings, enclave_proofs })
     }
 
     /// Returns the last valid entry.

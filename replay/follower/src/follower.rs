@@ -6,7 +6,7 @@
 //! *checkpoint* (the log's signed size and Merkle root, cosigned by independent *witnesses*) that
 //! contradicts the copy also proves a fork.
 
-use crate::{Client, PAGE};
+use crate::{Client, FollowerSnapshots, PAGE};
 use std::{
     path::Path,
     sync::{Arc, PoisonError, RwLock},
@@ -117,6 +117,7 @@ impl VerifiedLog {
 pub struct Follower<K> {
     log: VerifiedLog,
     copy: K,
+    snapshots: Option<FollowerSnapshots>,
 }
 
 /// Why no new entries can be read.
@@ -157,9 +158,25 @@ fn forked(size: u64, earlier: Digest, now: Digest) -> LogFinding {
 impl<K: CopyStorage> Follower<K> {
     /// Opens the copy and verifies it from the start. Its first entry must have the hash `genesis`.
     pub fn open(copy: K, genesis: Digest) -> Result<Self, LogFinding> {
+        Self::open_with(copy, genesis, None)
+    }
+
+    /// Like [`Self::open`], but verifies only the entries after the snapshot, if the copy has its last
+    /// one. While it follows a server, it writes new snapshots.
+    pub fn open_with(
+        mut copy: K,
+        genesis: Digest,
+        mut snapshots: Option<FollowerSnapshots>,
+    ) -> Result<Self, LogFinding> {
+        let is_in_copy = |verifier: &Verifier| {
+            let Head { position, leaf } = verifier.head();
+            let stored = copy.stored_entries(position.get().saturating_sub(1));
+            stored.is_ok_and(|page| page.first().is_some_and(|it| leaf_hash(&it.entry) == leaf))
+        };
+        let resumed = snapshots.as_mut().and_then(|snapshots| snapshots.read(is_in_copy));
         let expected = Expected { genesis: Some(genesis), ..Expected::default() };
-        let log = VerifiedLog(Arc::new(RwLock::new(Verifier::new(expected))));
-        let mut this = Self { log, copy };
+        let verifier = resumed.unwrap_or_else(|| Verifier::new(expected));
+        let mut this = Self { log: VerifiedLog(Arc::new(RwLock::new(verifier))), copy, snapshots };
         loop {
             let stored_entries = this.copy.stored_entries(this.size())?;
             if stored_entries.is_empty() {
@@ -173,6 +190,19 @@ impl<K: CopyStorage> Follower<K> {
             }
             this.copy.discard_unstored();
         }
+    }
+
+    /// Stores the verified entries, and writes a snapshot if the follower has a directory for them.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the copy can't be written.
+    pub fn write_snapshot(&mut self) -> Result<(), LogFinding> {
+        self.store()?;
+        if let Some(snapshots) = &mut self.snapshots {
+            self.log.verifier(|verifier| snapshots.write(verifier));
+        }
+        Ok(())
     }
 
     /// Returns a handle through which other threads can read the verified state.
@@ -371,6 +401,9 @@ impl<K: CopyStorage> Follower<K> {
                 self.add(pair)?;
             }
             self.store()?;
+            if self.snapshots.as_ref().is_some_and(|snapshots| snapshots.is_due(self.size())) {
+                self.write_snapshot()?;
+            }
             // A page of large entries can be short before the end of the log.
             if count == 0 || (count < PAGE && self.size() >= promised) {
                 break;

@@ -55,9 +55,11 @@
 
 mod client;
 mod follower;
+mod snapshots;
 
 pub use client::{
     AskError, Client, Identity, LOG_POSITION_HEADER, NO_CHECKPOINT_YET, PAGE, RawResponse,
     SIGNATURE_TAG_HEADER, Sign,
 };
 pub use follower::{CopyStorage, Follower, Verified, VerifiedLog};
+pub use snapshots::FollowerSnapshots;

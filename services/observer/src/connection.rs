@@ -33,7 +33,9 @@ use strongroom_domain::{
     scan::SignedScans,
 };
 use strongroom_eventlog::{Note, TreeHead};
-use strongroom_follower::{AskError, Client, Follower, Identity, PAGE, Sign, VerifiedLog};
+use strongroom_follower::{
+    AskError, Client, Follower, FollowerSnapshots, Identity, PAGE, Sign, VerifiedLog,
+};
 use strongroom_replay::LogFinding;
 use strongroom_rpc::ReadState;
 use strongroom_worker::{Log, StepError, Wake};
@@ -63,6 +65,8 @@ pub struct ConnectionSettings {
     pub service_account: UserId,
     /// Signs with that service account's key.
     pub sign: Sign,
+    /// Without snapshots, each start verifies the whole copy.
+    pub snapshots: Option<FollowerSnapshots>,
 }
 
 /// Verifies the local log copy without contacting the server, and returns its state. This can take
@@ -95,17 +99,24 @@ struct ConnectionParts {
 }
 
 impl CustodyConnection {
-    /// Verifies the local copy, which can take minutes, and then follows the custody server on a
+    /// Verifies the local copy after its snapshot, and then follows the custody server on a
     /// background thread.
     pub fn open(settings: ConnectionSettings) -> Result<Self, LogFinding> {
-        let ConnectionSettings { data, server, ca_certificate, genesis, service_account, sign } =
-            settings;
+        let ConnectionSettings {
+            data,
+            server,
+            ca_certificate,
+            genesis,
+            service_account,
+            sign,
+            snapshots,
+        } = settings;
         let copy = LogCopy::open(&data)?;
         let stored = copy.log.clone();
         let streams = copy.streams.clone();
         let current_at = copy.current_at.subscribe();
         let witnessed_size = Arc::clone(&copy.witnessed_size);
-        let mut follower = Follower::open(copy, genesis)?;
+        let mut follower = Follower::open_with(copy, genesis, snapshots)?;
         // Each runtime needs connections of its own.
         let new_client = || {
             let identity =

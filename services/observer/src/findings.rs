@@ -55,9 +55,39 @@ mod tests {
     use crate::{copy::LogCopy, read_copy};
     use std::io::Cursor;
     use strongroom_chains_testkit::{Steps as _, ids::ETH, scenario};
-    use strongroom_follower::Follower;
+    use strongroom_follower::{Follower, FollowerSnapshots};
     use strongroom_replay::LogSource;
+    use strongroom_secrets::Secret;
     use strongroom_store_testkit::export_bytes;
+
+    #[test]
+    fn a_start_resumes_from_a_snapshot_only_if_the_copy_has_its_last_entry() {
+        let mut ledger = scenario::sample_with_invalid_attempt();
+        let (data, genesis) = (tempfile::tempdir().unwrap(), ledger.history[0].head.leaf);
+        let passphrase = Secret::new(format!("random-key:{}", "07".repeat(32)).into_bytes());
+        let open = |copy: &std::path::Path, pinned| {
+            let snapshots = FollowerSnapshots::open(&data.path().join("s"), &passphrase, genesis);
+            Follower::open_with(LogCopy::open(copy).unwrap(), pinned, Some(snapshots.unwrap()))
+        };
+        let export =
+            |entries: &[_]| LogSource::reader(Box::new(Cursor::new(export_bytes(entries))));
+        let mut first = open(data.path(), genesis).unwrap();
+        first.read(export(&ledger.entries), None).unwrap();
+        first.write_snapshot().unwrap();
+        ledger.receive(ETH, 9, 5_000);
+        first.read(export(&ledger.entries), None).unwrap();
+        drop(first);
+
+        // A replay from the first entry would reject this pin.
+        let resumed = open(data.path(), strongroom_domain::Digest::ZERO).unwrap().verified_log();
+        assert_eq!(resumed.read(|state| state.digest().unwrap()), ledger.state.digest().unwrap());
+        for kind in FindingKind::ALL {
+            let is_found = resumed.latest_finding(kind).is_some();
+            assert_eq!(is_found, kind == FindingKind::InvalidAttempt, "{kind}");
+        }
+        let restored = tempfile::tempdir().unwrap();
+        assert_eq!(open(restored.path(), genesis).unwrap().size(), 0);
+    }
 
     #[tokio::test]
     async fn an_observer_alerts_on_an_invalid_attempt_and_keeps_following() {

@@ -10,6 +10,7 @@ use strongroom_api_types::responses::ServiceStatus;
 use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_domain::{Network, governance::Role};
 use strongroom_expiry::{Expiries, Source, TlsEndpoint, service_accounts};
+use strongroom_follower::FollowerSnapshots;
 use strongroom_rpc::{NodeConfig, NodeConfigErrorKind, NodePool};
 use strongroom_secrets::{Sealer, Secret, make_private_directory, outlive_terminal, read_secret};
 use strongroom_service::{clock, state::ServerState, stop_signal};
@@ -35,6 +36,8 @@ use crate::{
 
 /// The subdirectory of `data` that holds the open alerts and the webhook outbox.
 const ALERTS_DIRECTORY: &str = "alerts";
+/// The subdirectory of `data` that holds the snapshots of the verified log.
+const SNAPSHOTS_DIRECTORY: &str = "snapshots";
 /// How long webhooks get to accept the final alert. If one is unavailable, the next start retries.
 const LAST_ALERT_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often to check whether the final alert has been delivered.
@@ -112,6 +115,12 @@ impl<'a> LogWatch<'a> {
         let server = config.server.clone();
         let genesis = config.genesis;
         let service_account = config.service_account;
+        let snapshots =
+            FollowerSnapshots::open(&data.join(SNAPSHOTS_DIRECTORY), passphrase, genesis)
+                .inspect_err(
+                    |error| tracing::warn!(%error, "can't use snapshots: delete their directory"),
+                )
+                .ok();
         let custody = CustodyConnection::open(ConnectionSettings {
             data,
             server,
@@ -119,6 +128,7 @@ impl<'a> LogWatch<'a> {
             genesis,
             service_account,
             sign,
+            snapshots,
         })?;
         let log_watch = Self { config, custody, nodes, sealer, monitor };
         if let Err(finding) = log_watch.custody.catch_up() {

@@ -235,6 +235,7 @@ fn connect(data: &std::path::Path, server: String, genesis: Digest) -> CustodyCl
         genesis,
         service_account: SERVER,
         sign: Arc::new(|text: &str| sign(&key_of(SERVER.0), text)),
+        snapshots: None,
     };
     CustodyClient::open(CustodyConnection::open(settings).unwrap(), data).unwrap()
 }

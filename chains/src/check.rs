@@ -24,7 +24,9 @@ use strongroom_domain::{
     AddressPath, Aggregate as _, Amount, Command, ErrorCode, Event, Reason, Refusal, State, Stream,
     Timestamp, TransferId,
     audit::SignableAttempt,
-    fan_out_amounts, reasons,
+    fan_out_amounts,
+    key::KeyScheme,
+    reasons,
     reserves::ReservesEvent,
     screening::ScreeningEvent,
     transfer::{
@@ -152,6 +154,16 @@ impl<'a> TransferContext<'a> {
             }
         }
         Err(refusal)
+    }
+
+    /// Returns whether the log has the current attempt as signed, but
+    /// [without signatures](crate::ChainFamily::without_signatures).
+    pub fn lacks_signatures(&self) -> bool {
+        let Attempts { signed: Some(signed), current, .. } = self.attempts else { return false };
+        let sender = self.wallet.sender();
+        let family = family(sender.network).ok();
+        let bare = family.and_then(|family| family.without_signatures(sender, &current.unsigned));
+        bare.is_some_and(|bare| bare.raw == signed.raw)
     }
 
     /// Returns the most that the attempts before `attempt` may have cost by failing on chain.
@@ -535,23 +547,40 @@ fn check_authorized(
 ) -> Result<(), Refusal> {
     let Some(transfer) = state.transfers.get(&id) else { return Ok(()) };
     let Some(request) = transfer.request() else { return Ok(()) };
-    let is_counted = request.intent.network().funds().counts_unsigned_attempts();
+    let (wallet_id, funds) = (request.intent.wallet, request.intent.network().funds());
+    let is_counted = funds.counts_unsigned_attempts();
     let is_return = |(_, event): &(Stream, Event)| {
         matches!(event, Event::Transfer(TransferEvent::ReturnAuthorized(_)))
     };
-    // Until there is a return, the signers' abstentions can end a transfer that was never signed.
-    if !is_counted && !events.iter().any(is_return) {
+    // A multisig cancellation takes its inputs' previous transactions from an earlier attempt. All other
+    // planners need only the reservation.
+    let is_multisig = || {
+        let wallet = WalletContext::from_state(state, wallet_id);
+        wallet.is_ok_and(|wallet| wallet.key.plan.protocol.scheme() == KeyScheme::Multisig)
+    };
+    let is_first_multisig = transfer.attempts().is_none() && funds.has_utxos() && is_multisig();
+    if !is_counted && !is_first_multisig && !events.iter().any(is_return) {
         return Ok(());
     }
     let mut transfer = transfer.clone();
-    for (_, event) in events.iter().filter(|(stream, _)| *stream == Stream::Transfer(id)) {
-        let Event::Transfer(event) = event else { continue };
-        transfer
-            .evolve(event, time)
-            .map_err(|error| mismatch(reasons::transaction_invalid().with_diagnostic(error)))?;
+    let mut wallet = state.wallets.get(&wallet_id).filter(|_| is_first_multisig).cloned();
+    for (stream, event) in events {
+        let evolved = match (event, &mut wallet) {
+            (Event::Transfer(event), _) if *stream == Stream::Transfer(id) => {
+                transfer.evolve(event, time)
+            }
+            (Event::Wallet(event), Some(wallet)) if *stream == Stream::Wallet(wallet_id) => {
+                wallet.evolve(event, time)
+            }
+            _ => Ok(()),
+        };
+        evolved.map_err(|error| mismatch(reasons::transaction_invalid().with_diagnostic(error)))?;
     }
     let Some(attempts) = transfer.attempts() else { return transfer.wrong_state() };
-    let context = TransferContext::from_attempts(state, attempts)?;
+    let mut context = TransferContext::from_attempts(state, attempts)?;
+    if let Some(wallet) = &wallet {
+        context.wallet.active_wallet = wallet.active()?;
+    }
     if is_counted { context.check_bounded(time) } else { context.replaceable(time).map(drop) }
 }
 
@@ -706,7 +735,8 @@ fn check_attempts_expired(context: &TransferContext<'_>, time: Timestamp) -> Res
     }
 }
 
-/// Runs [`check`] on a signed attempt, then verifies its signatures and its recorded txid.
+/// Runs [`check`] on a signed attempt, then verifies its recorded txid, and its signatures unless it is
+/// [a multisig wallet's without any](crate::ChainFamily::without_signatures).
 fn check_attempt(
     context: &TransferContext<'_>,
     attempt: u32,
@@ -722,9 +752,12 @@ fn check_attempt(
     (attempts.current, attempts.returns) = (authorized.clone(), *returns);
     check(&TransferContext { attempts: &attempts, ..*context }, time)?;
     let sender = context.wallet.sender();
-    let verified = family(sender.network)
-        .and_then(|family| family.check_signed(sender, &authorized.unsigned, &signed.raw))
-        .map_err(invalid)?;
+    let family = family(sender.network).map_err(invalid)?;
+    let verified =
+        family.check_signed(sender, &authorized.unsigned, &signed.raw).or_else(|error| {
+            let bare = family.without_signatures(sender, &authorized.unsigned);
+            bare.filter(|bare| bare.raw == signed.raw).ok_or_else(|| invalid(error))
+        })?;
     if verified.id != signed.transaction {
         return Err(mismatch(reasons::transaction_id_mismatch(&verified.id, &signed.transaction)));
     }

@@ -152,6 +152,16 @@ pub trait ChainFamily: MessageScheme {
         if assembled.raw == *raw { Ok(assembled) } else { Err(refuse()) }
     }
 
+    /// Returns a multisig wallet's transaction without any signatures, under the ID that it has with
+    /// them. `None` for other wallets.
+    ///
+    /// The log accepts this in place of the signed transaction. A chain accepts more forms of signature
+    /// than [`Self::check_signed`] can verify, such as a Safe owner's `approveHash`, so one malicious
+    /// cosigner could otherwise make a payment that can never be booked.
+    fn without_signatures(&self, _sender: Sender<'_>, _unsigned: &Bytes) -> Option<SignedTx> {
+        None
+    }
+
     /// Extracts the signatures from a signed transaction without verifying them. Returns `None` if
     /// Strongroom could not have signed it.
     ///

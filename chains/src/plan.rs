@@ -378,13 +378,24 @@ impl<'a> StuckTransfer<'a> {
         Ok(self.returns.is_some())
     }
 
-    /// Parses the signed attempts and the current one.
+    /// Returns the nonce reserved for the transfer, which every attempt uses.
+    pub(crate) fn nonce(&self, context: &WalletContext<'_>) -> Result<u64, PlanError> {
+        match context.active_wallet.funds.spends(self.attempts.request.intent.transfer)? {
+            Spends::AccountNonce(nonce) => Ok(nonce),
+            Spends::Utxos(_) | Spends::Balance => {
+                Err(PlanError::NotYet(reasons::plan_nothing_to_replace()))
+            }
+        }
+    }
+
+    /// Parses the signed attempts, and the current one unless it is empty.
     pub(crate) fn earlier<T, E: Error>(
         &self,
         parse: impl Fn(&[u8]) -> Result<T, E>,
     ) -> Result<Vec<T>, PlanError> {
         let signed = self.attempts.complete.values().map(|signed| &signed.authorized);
-        let attempts = signed.chain([&self.attempts.current]);
+        let current = Some(&self.attempts.current).filter(|it| !it.unsigned.as_slice().is_empty());
+        let attempts = signed.chain(current);
         attempts
             .map(|attempt| {
                 parse(attempt.unsigned.as_slice()).map_err(PlanError::replacement_failed)

@@ -179,6 +179,13 @@ impl ChainFamily for Bitcoin {
         }
     }
 
+    fn without_signatures(&self, sender: Sender<'_>, unsigned: &Bytes) -> Option<SignedTx> {
+        match parse_unsigned(sender, unsigned).ok()? {
+            AnyUnsignedTx::OneKey(_) => None,
+            AnyUnsignedTx::Cosigners(unsigned) => Some(unsigned.without_signatures()),
+        }
+    }
+
     fn signatures(&self, raw: &Bytes) -> Option<Vec<[u8; 64]>> {
         signed::signatures(raw)
     }

@@ -159,6 +159,12 @@ impl ChainFamily for Ethereum {
         parse_unsigned(sender, unsigned)?.check_signed(&sender.point()?, raw).map_err(bad)
     }
 
+    fn without_signatures(&self, sender: Sender<'_>, unsigned: &Bytes) -> Option<SignedTx> {
+        let (_, unsigned) =
+            SafeTx::for_sender(sender, unsigned).ok().filter(|_| sender.key.is_safe())?;
+        Some(SignedTx { raw: unsigned.call(&[]), id: unsigned.id() })
+    }
+
     fn signatures(&self, raw: &Bytes) -> Option<Vec<[u8; 64]>> {
         match Eip1559Fields::decode_signed(raw.as_slice()) {
             Ok((_, signature)) => Some(vec![signature.r_and_s]),

@@ -103,14 +103,14 @@ impl Planner for Ethereum {
         tx_params: &crate::TxParams,
     ) -> Result<PlannedTx, PlanError> {
         if context.key.is_safe() {
-            return super::safe::cancel(stuck);
+            return super::safe::cancel(context, stuck);
         }
         let escalation = tx_params.escalation();
         let tx_params: EthereumTxParams = tx_params.read()?;
         let chain = Chain::for_network(context.active_wallet.network)
             .map_err(PlanError::replacement_failed)?;
         // Nodes accept a replacement only if it pays more than every earlier attempt.
-        let mut highest = parse(chain, &stuck.attempts.current)?.gas();
+        let mut highest = Gas { limit: MIN_GAS, max_fee_per_gas: 0, max_priority_fee: 0 };
         for earlier in stuck.earlier(|bytes| UnsignedTx::parse(chain, bytes))? {
             highest.max_fee_per_gas = highest.max_fee_per_gas.max(earlier.gas().max_fee_per_gas);
             highest.max_priority_fee = highest.max_priority_fee.max(earlier.gas().max_priority_fee);
@@ -120,7 +120,7 @@ impl Planner for Ethereum {
         let bump = |limit| prices.gas(limit);
         let plain_gas_limit = gas_limit(tx_params.gas);
         if stuck.cancels()? {
-            let nonce = parse(chain, &stuck.attempts.current)?.account_nonce();
+            let nonce = stuck.nonce(context)?;
             let own = key_address(context.key, chain.network, context.from)
                 .map_err(PlanError::replacement_failed)?;
             let cancellation = cancel(chain, &own, nonce, bump(plain_gas_limit)?);

@@ -114,11 +114,10 @@ impl Planner for Starknet {
         let tip = Tip { min, wanted: if raises_tip { raised.max(min) } else { min } };
         let amounts = earlier.iter().map(|transaction| transaction.l2_gas().max_amount);
         let gas = amounts.max().unwrap_or(ACCOUNT_GAS);
-        let nonce = earlier.first().map(|transaction| transaction.nonce);
         let fee_params = FeeParams {
             tx_params,
             gas,
-            nonce: nonce.ok_or_else(|| PlanError::NotYet(reasons::plan_nothing_to_replace()))?,
+            nonce: stuck.nonce(context)?.saturating_add(1),
             min_price,
             escalated_price,
             tip,

@@ -62,11 +62,16 @@ impl Replacement<'_> {
         context.fees_lost_before(self.attempts.current.attempt.saturating_add(1))
     }
 
-    /// Returns the attempts on which the planner builds. See [`TransferContext::replaceable`].
+    /// Returns the attempts on which the planner builds. See [`TransferContext::replaceable`]. If signers
+    /// would refuse them all, the current one is empty, and only a cancellation can be planned.
     pub(super) fn base(&self, state: &State) -> Result<Attempts, Refusal> {
         let context = TransferContext::from_state(state, self.attempts.request.intent.transfer)?;
         let context = TransferContext { attempts: self.attempts, ..context };
-        context.replaceable(state.time)
+        Ok(context.replaceable(state.time).unwrap_or_else(|_| {
+            let mut attempts = self.attempts.clone();
+            attempts.current.unsigned = Bytes::default();
+            attempts
+        }))
     }
 
     /// Plans the attempt so that the transfer costs at most `limit`.

@@ -373,10 +373,8 @@ impl Transfers {
         if let Some(next) = self.fund_stranded_sweep(transfer).await? {
             return Ok(next);
         }
-        if let Some(attempts) = transfer.attempts()
-            && self.bus.read(|state| replace::must_be_canceled(state, transfer))
-        {
-            return self.replace(id, attempts, Some(ReturnPurpose::Cancellation)).await;
+        if let Some(next) = Box::pin(self.replace_if_void(id, transfer, &on_chain)).await? {
+            return Ok(next);
         }
         match transfer {
             Transfer::Approved(request) => self.start(id, request, scratch).await,

@@ -48,6 +48,38 @@ pub(super) fn leaves_gap(state: &State, id: TransferId, attempts: &Attempts) -> 
 }
 
 impl Transfers {
+    /// See [`TransferContext::lacks_signatures`].
+    pub(super) fn lacks_signatures(&self, id: TransferId) -> bool {
+        self.bus.read(|state| {
+            TransferContext::from_state(state, id).is_ok_and(|context| context.lacks_signatures())
+        })
+    }
+
+    /// Replaces the current attempt if the transfer must be canceled. Also if the log has it without
+    /// signatures and the network lacks it: either it was evicted, or a compromised server made it up.
+    pub(super) async fn replace_if_void(
+        &self,
+        id: TransferId,
+        transfer: &Transfer,
+        on_chain: &OnChain,
+    ) -> Result<Option<Next>, StepError> {
+        let Some(attempts) = transfer.attempts() else { return Ok(None) };
+        if self.bus.read(|state| must_be_canceled(state, transfer)) {
+            return self.replace(id, attempts, Some(ReturnPurpose::Cancellation)).await.map(Some);
+        }
+        let is_absent = matches!(on_chain, OnChain::NotSubmitted | OnChain::Rejected(_));
+        if !is_absent || !self.lacks_signatures(id) {
+            return Ok(None);
+        }
+        // A Safe's transaction has no fee to raise.
+        let next = if self.bus.read(|state| state.is_safe(attempts.request.intent.wallet)) {
+            self.retry_with_other_signers(id, attempts, attempts.current.signers.clone()).await
+        } else {
+            self.replace(id, attempts, attempts.returns).await
+        };
+        next.map(Some)
+    }
+
     /// Replaces the current attempt if its fee is too low. Otherwise waits for a block.
     pub(super) async fn replace_if_stuck(
         &self,

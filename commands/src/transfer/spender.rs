@@ -33,7 +33,8 @@ impl Transfers {
         };
         for (query, candidates) in queries {
             let Some(found) = node.find_attempt(&query).await? else { continue };
-            let Some((attempt, signed)) = self.identify(attempts, &candidates, &found)? else {
+            let Some((attempt, signed)) = self.identify(attempts, &query, &candidates, &found)?
+            else {
                 // Without a txid in the query, it is simply a foreign transaction.
                 if let Some(candidate) = candidates.first().filter(|_| query.id.is_some()) {
                     let reason = reasons::external_broadcast_invalid(candidate.attempt);
@@ -67,10 +68,12 @@ impl Transfers {
         self.fail(id, reason, abstentions).await
     }
 
-    /// Returns the number of the candidate that `found` validly signs, and the signed transaction.
+    /// Returns the number of the candidate that `found` validly signs, and the signed transaction. A
+    /// multisig wallet's transaction that was found by its ID counts with any signatures.
     fn identify(
         &self,
         attempts: &Attempts,
+        query: &AttemptQuery,
         candidates: &[AttemptAuthorized],
         found: &FoundTransaction,
     ) -> Result<Option<(u32, SignedTx)>, StepError> {
@@ -86,7 +89,9 @@ impl Transfers {
                     family.assemble_published(sender, unsigned, &[*signature])
                 }
             };
-            Some((*attempt, signed.ok()?))
+            let bare =
+                || family.without_signatures(sender, unsigned).filter(|_| query.id.is_some());
+            Some((*attempt, signed.ok().or_else(bare)?))
         }))
     }
 }

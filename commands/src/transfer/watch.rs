@@ -250,7 +250,7 @@ impl Transfers {
         // Skip the current attempt if the next step, `submit`, has yet to broadcast it. Anyone can
         // submit a Safe's.
         let is_safe = self.bus.read(|state| state.is_safe(attempts.request.intent.wallet));
-        let is_signed = matches!(transfer, Transfer::Signed(_));
+        let is_signed = matches!(transfer, Transfer::Signed(_)) && !self.lacks_signatures(id);
         let unsubmitted = (is_signed && !is_safe).then_some(attempts.current.attempt);
         let submitted = attempts.complete.values();
         let submitted = submitted.filter(|signed| Some(signed.authorized.attempt) != unsubmitted);

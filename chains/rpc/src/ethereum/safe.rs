@@ -88,7 +88,7 @@ impl Execution {
     }
 
     /// Returns the owners' signatures in the form that the event log accepts. A Safe also accepts a
-    /// high *s*, and ignores anything after the signatures that it needs.
+    /// high *s*, and ignores anything after the signatures that it needs. `None` if one has no such form.
     fn signatures(&self) -> Option<Vec<u8>> {
         let threshold = U256::try_from_be_slice(self.call.additional_info.get(64..96)?)?;
         let each = self.call.signatures.as_chunks::<65>().0.iter().take(threshold.try_into().ok()?);
@@ -193,7 +193,7 @@ impl EthereumNode {
                 value: execution.call.value.try_into().ok()?,
                 data: execution.call.data.to_vec(),
             };
-            Some(FoundTransaction::Raw(unsigned.call(&execution.signatures()?)))
+            Some(FoundTransaction::Raw(unsigned.call(&execution.signatures().unwrap_or_default())))
         }))
     }
 

@@ -196,6 +196,11 @@ impl UnsignedTx {
         Ok(signed)
     }
 
+    /// Returns the transaction with empty witnesses, which don't change its txid (BIP 141).
+    pub(crate) fn without_signatures(&self) -> SignedTx {
+        SignedTx::from(&self.transaction)
+    }
+
     /// Checks that `raw` is this transaction with exactly *m* valid signatures per input, encoded
     /// as [`Self::combine`] would. Inputs may have different cosigners, because other software can
     /// finalize a transaction that way.

@@ -28,6 +28,31 @@ fn replacement_fee(
     Ok(next.fee)
 }
 
+/// A compromised server has left an unreadable first attempt, whose nonce blocks all later ones.
+#[test]
+fn a_cancellation_needs_no_earlier_attempt() {
+    let mut withdrawal = ApprovedWithdrawal::on(Network::ETHEREUM_DEV);
+    withdrawal.record(withdrawal.attempt(Bytes::default()));
+    let market = ethereum::EthereumTxParams {
+        next_base_fee: 23,
+        priority_fee: 4,
+        gas: MIN_GAS,
+        other_costs: 0,
+    };
+    let returns = ReturnPurpose::Cancellation;
+    let stuck = StuckTransfer {
+        attempts: withdrawal.attempts(),
+        returns: Some(returns),
+        max_fee: sats(MAX_FEE),
+    };
+    let planner = crate::planner(Network::ETHEREUM_DEV).unwrap();
+    let cancellation =
+        planner.replace(&withdrawal.wallet_context(), &stuck, &TxParams::new(&market));
+    let attempt = withdrawal.attempt(cancellation.unwrap().unsigned);
+    withdrawal.record(ReturnAuthorized { returns, attempt });
+    withdrawal.check().unwrap();
+}
+
 /// Each row is a new gas estimate and the expected limit. At 50 wei per gas, the max fee buys
 /// 60,000 gas. The limit rises to the estimate plus 25%, capped at that. It stays unchanged if the
 /// estimate itself exceeds the cap or the simulation fails.

@@ -2,7 +2,7 @@
 
 use super::{Safe, SafeTx};
 use crate::{
-    Estimate, Payer, Payment, PlanError, PlannedTx, StuckTransfer,
+    Estimate, Payer, Payment, PlanError, PlannedTx, StuckTransfer, WalletContext,
     ethereum::{Chain, address, transfer},
 };
 use strongroom_domain::{Amount, Spends, reasons, transfer::TransferRequest};
@@ -44,12 +44,16 @@ pub(crate) fn plan(
 }
 
 /// Plans the cancellation that uses up a transfer's nonce.
-pub(crate) fn cancel(stuck: &StuckTransfer<'_>) -> Result<PlannedTx, PlanError> {
+pub(crate) fn cancel(
+    context: &WalletContext<'_>,
+    stuck: &StuckTransfer<'_>,
+) -> Result<PlannedTx, PlanError> {
     if !stuck.cancels()? {
         return Err(PlanError::NotYet(reasons::plan_nothing_to_replace()));
     }
-    let current =
-        SafeTx::parse(&stuck.attempts.current.unsigned).map_err(PlanError::replacement_failed)?;
-    let unsigned = SafeTx { to: current.safe, value: 0, data: Vec::new(), ..current };
+    let chain_id = Chain::for_network(context.active_wallet.network)?.id;
+    let safe = Safe::from_key(context.key).map_err(PlanError::replacement_failed)?.account();
+    let nonce = stuck.nonce(context)?;
+    let unsigned = SafeTx { chain_id, safe, nonce, to: safe, value: 0, data: Vec::new() };
     Ok(PlannedTx { unsigned: unsigned.to_bytes(), fee: Amount::ZERO })
 }

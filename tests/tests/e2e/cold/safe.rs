@@ -6,8 +6,9 @@ use serde_json::{Value, json};
 use strongroom_api_types::{
     TransferState,
     objects::{Account, Address, Deposit, Transaction, Wallet},
-    responses::SafeWallet,
+    responses::{SafeOwner, SafeWallet},
 };
+use strongroom_chains::ethereum::safe::SafeTx;
 use strongroom_domain::{
     Amount, Asset,
     key::Protocol,
@@ -24,6 +25,7 @@ use strongroom_sandbox::{
 };
 
 use super::{AirGappedSigners, ETHEREUM, WORK, sign, waits_for};
+use crate::observers::compromised_log::CompromisedLog;
 
 const ETHER: u128 = 1_000_000_000_000_000_000;
 
@@ -314,6 +316,60 @@ fn the_books_stay_right_if_a_stranger_submits() {
     assert_eq!(node.token_balance(&scene.coin, &payee), 1_000_000);
     assert_eq!(staff.available(&in_token.account), 4_000_000);
     assert_eq!(scene.deposit_count(), deposits, "a refill was credited as a deposit");
+    scene.check_books();
+}
+
+/// The log can't verify an owner's `approveHash`, but it must book the payment. So it also accepts a
+/// compromised server's word that a transaction is signed, which must strand nothing.
+#[test]
+fn a_payment_is_booked_in_whatever_form_its_owners_approve_it() {
+    let mut scene = Scene::with_contracts();
+    let (staff, node) = (&scene.strongroom.staff, scene.node());
+    let signers = AirGappedSigners::enroll(&scene.strongroom, &["zurich", "oslo"], true);
+    let owners = [signers.ids(), vec![&staff.signers[3]]].concat();
+    let key = signers.key(
+        &json!({ "protocol": Protocol::MultisigSafe, "threshold": 2, "participants": owners }),
+        &["active"],
+    );
+    let safe = scene.open_safe(key, Tier::Cold);
+    scene.strongroom.deposit(&safe, 5 * ETHER);
+    let id = scene.start_refill(&safe, ETHEREUM.native_asset(), ETHER);
+    staff.await_state(&id, &[TransferState::Signing]);
+
+    let chain_id = node.must("eth_chainId", json!([]));
+    let payment = SafeTx {
+        chain_id: u64::from_str_radix(&chain_id.as_str().unwrap()[2..], 16).unwrap(),
+        safe: safe.address.parse().unwrap(),
+        nonce: 0,
+        to: scene.hot.address.parse().unwrap(),
+        value: ETHER,
+        data: Vec::new(),
+    };
+    let mut signatures = String::new();
+    for SafeOwner { address, .. } in &scene.describe(&safe).owners[..2] {
+        node.must("anvil_impersonateAccount", json!([address]));
+        node.must("anvil_setBalance", json!([address, format!("{ETHER:#x}")]));
+        let approve_hash = format!("0xd4d9bdcd{}", payment.id());
+        let call = json!({ "from": address, "to": safe.address, "data": approve_hash });
+        node.must("eth_sendTransaction", json!([call]));
+        signatures = format!("{signatures}{:0>64}{:064}01", &address[2..], 0);
+    }
+    node.mine(1);
+    let call = payment.call(&hex::decode(signatures).unwrap());
+    let txid = scene.stranger_submits(&safe, &format!("0x{}", hex::encode(call.as_slice())));
+    assert_eq!(scene.mine_until_state(&id, TransferState::Confirmed).txid.unwrap().as_str(), txid);
+
+    let id = scene.start_refill(&safe, ETHEREUM.native_asset(), ETHER);
+    staff.await_state(&id, &[TransferState::Signing]);
+    let hosts = signers.hosts;
+    scene.strongroom.restart_server(|stopped| {
+        CompromisedLog::open(stopped).claim_signed(id.parse().unwrap());
+    });
+    let (staff, zurich) = (&scene.strongroom.staff, &hosts[0]);
+    staff.await_state(&id, &[TransferState::Signing]);
+    staff.initiator().wait(WORK, TIMEOUT, |work| waits_for(work, zurich));
+    zurich.run_offline_session(staff, &sign);
+    scene.mine_until_state(&id, TransferState::Confirmed);
     scene.check_books();
 }
 

@@ -289,15 +289,18 @@ fn run_attacks_against(target: usize, protocol: Protocol, specific: Vec<Attack<T
         let utxo = multisig.fund(&mut cluster.ledger);
         let request = multisig.wallet.request_and_approve(&mut cluster.ledger);
         let (unsigned, fee) = tamper.apply(&mut multisig, &request.intent, &utxo);
-        let attempt = multisig.wallet.attempt(unsigned, fee);
-        multisig.authorize(&mut cluster.ledger, &request, attempt, &utxo);
-        let response = cluster.synced_signer(target).sign_alone(request.intent.transfer, 1);
+        // The log accepts only a valid first attempt.
+        let honest = multisig.honest_psbt(&request.intent, &utxo);
+        let first = multisig.wallet.attempt(honest.clone(), FEE);
+        for attempt in [first, multisig.wallet.numbered_attempt(2, unsigned, fee)] {
+            multisig.authorize(&mut cluster.ledger, &request, attempt, &utxo);
+        }
+        let response = cluster.synced_signer(target).sign_alone(request.intent.transfer, 2);
         assert_response(case, &response);
         // The refused attempt wasn't recorded, so an honest one can replace it.
-        let honest = multisig.honest_psbt(&request.intent, &utxo);
-        let attempt = multisig.wallet.numbered_attempt(2, honest, FEE);
+        let attempt = multisig.wallet.numbered_attempt(3, honest, FEE);
         multisig.authorize(&mut cluster.ledger, &request, attempt, &utxo);
-        cluster.assert_both_sign(&multisig, &request, 2);
+        cluster.assert_both_sign(&multisig, &request, 3);
     }
 }
 
@@ -317,6 +320,7 @@ fn a_cosigner_signs_one_attempt_and_refuses_requests_for_shares() {
     let mut cluster = Cluster::start(clock());
     let mut multisig = cluster.create_multisig_wallet(Protocol::MultisigP2wsh);
     let single = cluster.create_wallet(NETWORK);
+    cluster.control_wallet = Some(single.clone());
     let utxo = multisig.fund(&mut cluster.ledger);
     let second = multisig.fund(&mut cluster.ledger);
     let request = multisig.wallet.request_and_approve(&mut cluster.ledger);
@@ -360,8 +364,25 @@ fn a_cosigner_signs_one_attempt_and_refuses_requests_for_shares() {
     let both =
         multisig.build_psbt(&multisig.descriptor, &request.intent, &[utxo, second.clone()], FEE);
     let request = multisig.wallet.request_and_approve(&mut cluster.ledger);
-    multisig.authorize(&mut cluster.ledger, &request, multisig.wallet.attempt(both, FEE), &second);
-    let response = cluster.synced_signer(0).sign_alone(request.intent.transfer, 1);
+    cluster.assert_rejects_fork(
+        case!(
+            "an unreadable first attempt, which no cancellation could build on",
+            Stops(SignerIntentMismatch)
+        ),
+        |fork| {
+            multisig.authorize(
+                fork,
+                &request,
+                multisig.wallet.attempt(Bytes(vec![0]), FEE),
+                &second,
+            );
+        },
+    );
+    let first = multisig.wallet.attempt(multisig.honest_psbt(&request.intent, &second), FEE);
+    for attempt in [first, multisig.wallet.numbered_attempt(2, both, FEE)] {
+        multisig.authorize(&mut cluster.ledger, &request, attempt, &second);
+    }
+    let response = cluster.synced_signer(0).sign_alone(request.intent.transfer, 2);
     assert_response(
         case!("an extra input that another transfer spends", Refused(SignerIntentMismatch)),
         &response,

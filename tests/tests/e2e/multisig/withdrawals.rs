@@ -3,6 +3,7 @@
 //! receive a PSBT and return it signed. A real litecoind accepts the transaction.
 
 use super::cosigner::{Cosigner, offline, with_fee};
+use crate::observers::compromised_log::CompromisedLog;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 use std::{
@@ -195,6 +196,26 @@ fn an_air_gapped_cosigner_completes_a_p2tr_payment() {
     assert!(foreign.unwrap_err().contains("another transaction"));
     session.assert_is_no_proof("next");
     session.import_finalized("next", &next);
+    strongroom.verify_log();
+    strongroom.stop();
+}
+
+/// The log can't refuse that claim, because cosigners may complete a payment in a form that it can't verify.
+#[test]
+fn a_payment_that_the_server_falsely_called_signed_is_still_paid() {
+    let (mut strongroom, custody, zurich) = with_two_cosigners();
+    let (_, amount, _) = amounts(NETWORK);
+    let transfer = strongroom.staff.start_withdrawal(&payment(&strongroom, &custody, amount));
+    strongroom.staff.await_reason(&transfer, "multisig_incomplete");
+    strongroom.restart_server(|stopped| {
+        CompromisedLog::open(stopped).claim_signed(transfer.parse().unwrap());
+    });
+    strongroom.staff.await_reason(&transfer, "multisig_incomplete");
+    let [out, back] = ["out", "back"].map(|name| strongroom.root.join(name));
+    psbt(&strongroom, &["export", &transfer, "--out", out.to_str().unwrap()]).unwrap();
+    sign(&strongroom, &custody, &zurich, &PsbtFiles { unsigned: &out, signed: &back }, TWO);
+    psbt(&strongroom, &["import", &transfer, back.to_str().unwrap()]).unwrap();
+    strongroom.settle(NETWORK, &transfer);
     strongroom.verify_log();
     strongroom.stop();
 }

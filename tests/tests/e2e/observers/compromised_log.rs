@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use strongroom_chains::{TransferContext, WalletContext, family};
+use strongroom_chains::{SignedTx, TransferContext, WalletContext, family};
 use strongroom_commands::{Bus, CommandError, Request};
 use strongroom_domain::deposit::{BlockRef, Deposit, DepositSeen};
 use strongroom_domain::reserves::{Counted, OnChain};
@@ -86,6 +86,19 @@ impl CompromisedLog {
         // On Tron, this byte is in the height of the reference block.
         attempt.unsigned.0[2] ^= 1;
         self.append(Command::AuthorizeAttempt { transfer, attempt, spends: Spends::Balance })
+    }
+
+    /// Records a multisig wallet's current attempt as signed, although nobody has signed it.
+    pub(crate) fn claim_signed(&self, transfer: TransferId) {
+        let signed = self.bus.read(|state| {
+            let context = TransferContext::from_state(state, transfer).unwrap();
+            let (sender, current) = (context.wallet.sender(), &context.attempts.current);
+            let bare =
+                family(sender.network).unwrap().without_signatures(sender, &current.unsigned);
+            let SignedTx { raw, id } = bare.unwrap();
+            AttemptSigned { attempt: current.attempt, raw, transaction: id }
+        });
+        self.append(Command::RecordSigned { transfer, signed }).unwrap();
     }
 
     /// Returns a transfer's transaction in hex, with a signature that the log doesn't get.

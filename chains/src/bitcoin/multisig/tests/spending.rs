@@ -57,6 +57,7 @@ fn any_m_cosigners_can_spend() {
                     "{script_type:?} {threshold}/{cosigners}"
                 );
                 assert_eq!(unsigned.check_signed(&signed.raw).unwrap(), signed);
+                assert_eq!(unsigned.without_signatures().id, signed.id);
                 assert_eq!(signed.id, unsigned.id());
                 let few = unsigned.combine(&some[1..]);
                 assert!(matches!(few, Err(CombineError::TooFew { .. })));

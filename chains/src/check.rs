@@ -212,7 +212,7 @@ impl<'a> TransferContext<'a> {
         })
     }
 
-    /// Checks that the current attempt leaves a way to end the transfer, even if nobody signs it.
+    /// Checks that the current attempt leaves a way to end the transfer, even if it is never signed.
     ///
     /// This matters where [unsigned attempts count](strongroom_domain::FundsModel::counts_unsigned_attempts).
     /// One that is unreadable, costs more than the fee limit or never expires would lock the funds forever.
@@ -538,7 +538,7 @@ pub(crate) fn check_content(
 }
 
 /// Checks that an honest server can still end the transfer after the attempt that `events` authorize,
-/// even if nobody signs it.
+/// even if it is never signed.
 fn check_authorized(
     state: &State,
     id: TransferId,

@@ -937,7 +937,7 @@ fn an_attempt_waits_until_all_earlier_ones_have_expired() {
     refused(withdrawal.verify_attempt(longer), ErrorCode::SignerIntentMismatch);
 }
 
-/// A compromised server authorizes an attempt that nobody signs. Either the log refuses it, or an
+/// A compromised server authorizes an attempt that is never signed. Either the log refuses it, or an
 /// honest server can still pay.
 #[test]
 fn no_unsigned_attempt_strands_a_transfer() {

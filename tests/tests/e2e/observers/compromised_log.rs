@@ -88,7 +88,7 @@ impl CompromisedLog {
         self.append(Command::AuthorizeAttempt { transfer, attempt, spends: Spends::Balance })
     }
 
-    /// Records a multisig wallet's current attempt as signed, although nobody has signed it.
+    /// Records a multisig wallet's current attempt as signed, although no cosigner has signed it.
     pub(crate) fn claim_signed(&self, transfer: TransferId) {
         let signed = self.bus.read(|state| {
             let context = TransferContext::from_state(state, transfer).unwrap();

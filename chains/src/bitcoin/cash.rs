@@ -6,7 +6,7 @@
 //!
 //! There is no segwit, so a txid depends on the signatures. There is no RBF either, and miners
 //! consider only each transaction's own fee, which rules out CPFP. A payment can therefore be
-//! canceled, but not fee-bumped.
+//! canceled, but gets a higher fee only if the node rejects it.
 
 use super::{
     Chain, DecodeError, Destination, SECP, SpendCondition, UnsignedTx, WeightUnits,

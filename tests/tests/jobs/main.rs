@@ -1,4 +1,4 @@
-//! One fault injection test for all background jobs. A first run counts the calls that a job makes:
+//! One fault injection test for the jobs in `jobs!`. A first run counts the calls that a job makes:
 //! to the log, nodes, signers, webhook receivers and other sources. In each further run, one of the
 //! calls fails: its request or response is lost, it hangs, or the server is killed. In the end
 //! everything must have happened exactly once, and the log must not grow on an idle day.
